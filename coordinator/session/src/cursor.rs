@@ -5,19 +5,22 @@
 
 use super::Session;
 use super::block::State;
+use super::cursor_sources::{Identity, Opened, Sources, invalid_state};
 use super::dispatch::done;
 use super::query::{self, QueryPlan};
 use super::scroll::{Scroll, Trail};
 use arrow::array::RecordBatch;
 use datafusion::scalar::ScalarValue;
+use definitions::TableDef;
+use functions::error::to_error;
 use futures::StreamExt;
 use futures::stream::Fuse;
-use planner::Memory;
-use proto::{Error, Result, SqlState};
+use planner::{Engine, Memory};
+use proto::{Error, Result, SqlState, TableId};
 use service::{Outcome, OutputColumn, RowStream, Tag};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use syntax::ast::{CloseCursor, Declare, DeclareType, Statement};
+use syntax::ast::{CloseCursor, Declare, DeclareType, Query, Statement};
 use syntax::parse::{Direction, fold};
 use types::PgType;
 
@@ -58,6 +61,7 @@ pub enum Opener {
 
 struct Cursor {
     declared: Arc<Declared>,
+    sources: Sources,
     /// Of a SCROLL cursor, whose rows are here and nowhere else.
     scroll: Option<Scroll>,
     /// What becomes its `scroll` when it is asked to go back.
@@ -81,7 +85,12 @@ struct Cursor {
 impl Cursors {
     /// # Errors
     /// `42P03` when the name is taken, `53400` when there are too many.
-    pub fn declare(&mut self, declared: Declared, stream: RowStream, memory: impl FnOnce() -> Memory) -> Result<()> {
+    pub fn declare(
+        &mut self,
+        declared: Declared,
+        Opened { stream, sources, .. }: Opened,
+        memory: impl FnOnce() -> Memory,
+    ) -> Result<()> {
         if self.open.contains_key(&declared.name) {
             return Err(Error::new(SqlState::new("42P03"), format!("cursor \"{}\" already exists", declared.name)));
         }
@@ -103,6 +112,7 @@ impl Cursors {
             name,
             Cursor {
                 declared,
+                sources,
                 scroll,
                 trail,
                 stream,
@@ -150,9 +160,11 @@ impl Cursors {
             return Err(Error::unsupported(what).hint("Cast the column to text in the cursor's query."));
         }
         let stream = match direction {
-            Direction::Forward(u64::MAX) if cursor.scroll.is_none() => cursor.all(),
+            Direction::Forward(u64::MAX) if cursor.scroll.is_none() && !cursor.sources.is_affected() => cursor.all(),
             direction => futures::stream::iter(cursor.reach(direction).await?.into_iter().map(Ok)).boxed(),
         };
+        let shown = (0..columns.len()).collect::<Vec<_>>();
+        let stream = stream.map(move |batch| batch?.project(&shown).map_err(|error| to_error(error.into()))).boxed();
         Ok(Outcome::Rows { columns, stream, tag: Tag::Counted("FETCH".into()) })
     }
 
@@ -180,6 +192,46 @@ impl Cursors {
             Direction::Forward(count @ 1..) if cursor.scroll.is_none() => cursor.skip(count).await,
             direction => Ok(cursor.reach(direction).await?.iter().map(|batch| batch.num_rows() as u64).sum()),
         }
+    }
+
+    /// Of the table's row that WHERE CURRENT OF means.
+    ///
+    /// # Errors
+    /// As [`Cursors::fetch`] and [`Sources::identity`].
+    pub fn identity(&mut self, name: &str, table: &TableDef) -> Result<Identity> {
+        let cursor = self.usable(name)?;
+        if cursor.held {
+            return Err(invalid_state(name, "is held from a previous transaction"));
+        }
+        cursor.sources.identity(name, table, cursor.current_row())
+    }
+
+    /// WHERE CURRENT OF has left the row with this identity.
+    pub fn follow(
+        &mut self,
+        name: &str,
+        table: &TableDef,
+        identity: Identity,
+        generation: u64,
+        engine: &Engine,
+    ) -> Result<()> {
+        if !self.identity(name, table).is_ok_and(|former| former == identity)
+            && let Some(cursor) = self.open.get_mut(name)
+            && let Some((position, _)) = cursor.current_row()
+        {
+            cursor.sources.follow((table.id, position), identity, generation, engine)?;
+        }
+        Ok(())
+    }
+
+    /// As [`Sources::note_update`], for all but the cursor that the statement has `used`.
+    pub fn note_update(&mut self, used: Option<&str>, tables: &[TableId], generation: u64) {
+        let others = self.open.iter_mut().filter(|(name, _)| used != Some(name.as_str()));
+        others.for_each(|(_, cursor)| cursor.sources.note_update(tables, generation));
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.open.is_empty()
     }
 
     fn usable(&mut self, name: &str) -> Result<&mut Cursor> {
@@ -214,6 +266,7 @@ impl Cursors {
     /// Closes those declared in other generations.
     pub fn keep(&mut self, is_alive: impl Fn(u64) -> bool) {
         self.open.retain(|_, cursor| cursor.held || is_alive(cursor.declared.generation));
+        self.open.values_mut().for_each(|cursor| cursor.sources.keep(&is_alive));
     }
 
     /// The transaction is about to end: those that outlive it read the rest of their rows.
@@ -253,9 +306,15 @@ impl Cursors {
 }
 
 impl Cursor {
+    /// Its position, and the row there.
+    fn current_row(&self) -> Option<(u64, RecordBatch)> {
+        self.scroll.as_ref().map_or_else(|| Some((self.position, self.current.clone()?)), Scroll::current)
+    }
+
     async fn reach(&mut self, direction: Direction) -> Result<Vec<RecordBatch>> {
         if let Some(scroll) = &mut self.scroll {
-            return scroll.go(direction).await.inspect_err(|_| self.failed = true);
+            let rows = scroll.go(direction).await.inspect_err(|_| self.failed = true)?;
+            return if rows.is_empty() { Ok(rows) } else { self.sources.check_volatile_reads().map(|()| rows) };
         }
         match direction {
             Direction::Forward(0) | Direction::Relative(0) => Ok(self.current.iter().cloned().collect()),
@@ -311,7 +370,16 @@ impl Cursor {
                 (self.current, self.has_ended) = (None, true);
                 break;
             };
-            let taken = batch.num_rows().min(usize::try_from(left).unwrap_or(usize::MAX));
+            let mut taken = batch.num_rows().min(usize::try_from(left).unwrap_or(usize::MAX));
+            if taken > 0 && self.sources.is_affected() {
+                self.sources.check_volatile_reads().inspect_err(|_| self.failed = true)?;
+                if self.sources.is_superseded(&batch) {
+                    // The trail would bring the row back.
+                    (self.rest, self.trail) = (Some(batch.slice(1, batch.num_rows() - 1)), None);
+                    continue;
+                }
+                taken = 1;
+            }
             if taken < batch.num_rows() {
                 self.rest = Some(batch.slice(taken, batch.num_rows() - taken));
             }
@@ -365,29 +433,44 @@ pub(super) async fn declare(
     params: &[ScalarValue],
     text: &Arc<str>,
 ) -> Result<Outcome> {
-    let [Declare { names, hold, scroll, .. }] = declarations else { return Err(Error::internal("not one DECLARE")) };
+    let [Declare { names, hold, scroll, for_query: Some(query), .. }] = declarations else {
+        return Err(Error::internal("not one DECLARE"));
+    };
     let [name] = &names[..] else { return Err(Error::unsupported("several names in one DECLARE")) };
     let holdable = *hold == Some(true);
     if session.block.state != State::Open && !holdable {
         let message = "DECLARE CURSOR can only be used in transaction blocks";
         return Err(Error::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
     }
-    let (columns, stream) = query::rows(session, plan, params).await?;
+    session.functions.begin_opening();
+    let opened = start(session, query, plan, params).await;
+    let (volatile_reads, mut opened) = (session.functions.end_opening(), opened?);
+    opened.sources.watch_volatile_reads(session, volatile_reads).await;
     let made_us = session.server.clock.now_us();
     let (generation, scrollable) = (session.block.savepoint_generation(), *scroll);
     let declared = Declared {
         name: fold(name),
         text: text.clone(),
         made_us,
-        columns,
+        columns: Arc::clone(&opened.columns),
         generation,
         holdable,
         scrollable,
         opener: Opener::Declare,
     };
     let engine = &session.server.engine;
-    session.cursors.declare(declared, stream, || engine.memory("rows of a cursor"))?;
+    session.cursors.declare(declared, opened, || engine.memory("rows of a cursor"))?;
     done("DECLARE CURSOR")
+}
+
+async fn start(session: &mut Session, query: &Query, plan: &QueryPlan, params: &[ScalarValue]) -> Result<Opened> {
+    if let Some(locked) = Box::pin(super::locking::open(session, query, plan.params(), &Arc::default(), params)).await?
+    {
+        return Ok(locked);
+    }
+    let (columns, stream) = query::rows(session, plan, params).await?;
+    let sources = Sources::of_unlocked(&*session.catalog().await, query, &columns);
+    Ok(Opened { columns, stream, sources })
 }
 
 /// FETCH, and MOVE, which only says how many rows it passed.

@@ -29,6 +29,7 @@ mod control;
 mod copy;
 mod copy_file;
 mod cursor;
+mod cursor_sources;
 mod ddl_context;
 mod dispatch;
 mod ending;

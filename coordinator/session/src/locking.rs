@@ -4,6 +4,7 @@
 //! The tables that FROM names are locked, also through updatable views. What other views and sub-queries read is not.
 
 use super::Session;
+use super::cursor_sources::{Opened, Scan, Sources, identity_columns};
 use super::query::{self, QueryPlan};
 use super::relations::LocalRelations;
 use super::write::{self, Basis, Start, Target, is_unchanged};
@@ -17,7 +18,7 @@ use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
 use planner::target::ADDRESS;
 use planner::{Bindable, ForClient};
-use proto::{Error, Result, SqlState, TableId, WriteKind};
+use proto::{ColumnId, Error, Result, SqlState, TableId, WriteKind};
 use resources::Spool;
 use service::{Outcome, OutputColumn, Tag};
 use std::collections::HashSet;
@@ -27,12 +28,14 @@ use syntax::ast::Query;
 use types::PgType;
 
 pub struct LockingPlan {
-    /// Its last columns are the addresses of each target's rows.
+    /// After the columns that were asked for come the addresses of each target's rows.
     query: QueryPlan,
     /// How many columns come before them.
     shown_count: usize,
     targets: Vec<(Target, WriteKind)>,
     waiting: Waiting,
+    /// For a cursor: the columns of each target that the query gives after all addresses.
+    identities: Option<Vec<Vec<ColumnId>>>,
     basis: Basis,
     variables: Arc<Variables>,
 }
@@ -62,11 +65,21 @@ pub(super) async fn prepare(
     declared: &[Option<PgType>],
     variables: &Arc<Variables>,
 ) -> Result<Option<LockingPlan>> {
+    prepare_for(session, query, declared, variables, false).await
+}
+
+async fn prepare_for(
+    session: &mut Session,
+    query: &Query,
+    declared: &[Option<PgType>],
+    variables: &Arc<Variables>,
+    is_cursor: bool,
+) -> Result<Option<LockingPlan>> {
     if query.locks.is_empty() {
         return Ok(None);
     }
     let bind = |environment: &Environment| bind_locking(query, declared, &Environment { variables, ..*environment });
-    let (BoundLocking { query: bound, targets, unlocked, waiting }, basis) =
+    let (BoundLocking { query: mut bound, targets, unlocked, waiting }, basis) =
         Box::pin(write::bound(session, bind)).await?;
     let catalog = session.catalog().await;
     let role = session.current_user();
@@ -84,10 +97,20 @@ pub(super) async fn prepare(
     });
     let targets = targets.collect::<Result<Vec<_>>>()?;
     let shown_count = bound.query.columns.len() - ADDRESS.len() * targets.len();
+    let identities = is_cursor.then(|| {
+        let identities = targets.iter().map(|(target, _)| {
+            // The query does not have the columns of a table below a view.
+            let ids =
+                if target.reader() == tree::Reader::Session { identity_columns(&target.table) } else { Vec::new() };
+            bound.add_outputs(write::columns(&target.table, &target.columns, &ids));
+            ids
+        });
+        identities.collect()
+    });
     let bound: Arc<dyn Bindable> = if variables.is_empty() { Arc::new(ForClient(bound)) } else { Arc::new(bound) };
     let own = relations(session, &targets).await?;
     let query = query::prepare_bindable(session, bound, &own).await?;
-    Ok(Some(LockingPlan { query, shown_count, targets, waiting, basis, variables: Arc::clone(variables) }))
+    Ok(Some(LockingPlan { query, shown_count, targets, waiting, identities, basis, variables: Arc::clone(variables) }))
 }
 
 /// `None` where there is no count, or it is NULL. `clause` is LIMIT or OFFSET, and `code` that of its error.
@@ -112,23 +135,66 @@ pub(super) async fn run(
     plan: &LockingPlan,
     params: &[ScalarValue],
 ) -> Result<Outcome> {
+    let rows = locked_rows(session, query, plan, params).await?;
+    let places = (0..plan.shown_count).collect::<Vec<_>>();
+    let shown =
+        move |batch: Result<RecordBatch>| batch?.project(&places).map_err(|error| Error::internal(error.to_string()));
+    Ok(Outcome::Rows {
+        columns: plan.columns().into(),
+        stream: rows.batches().into_stream().map(shown).boxed(),
+        tag: Tag::Counted("SELECT".into()),
+    })
+}
+
+/// Locks all rows of a cursor's query. `None` if it locks none, or is of a kind whose rows cannot be locked.
+///
+/// # Errors
+/// As [`prepare`] and [`run`].
+pub(super) async fn open(
+    session: &mut Session,
+    query: &Query,
+    types: Vec<PgType>,
+    variables: &Arc<Variables>,
+    params: &[ScalarValue],
+) -> Result<Option<Opened>> {
+    let declared = types.into_iter().map(Some).collect::<Vec<_>>();
+    let plan = match prepare_for(session, query, &declared, variables, true).await {
+        Ok(Some(plan)) => plan,
+        Err(error) if error.code != SqlState::FEATURE_NOT_SUPPORTED => return Err(error),
+        _ => return Ok(None),
+    };
+    let rows = locked_rows(session, query, &plan, params).await?;
+    let (mut scans, mut positions) = (Vec::new(), plan.shown_count + plan.targets.len() * ADDRESS.len()..);
+    for (number, ids) in plan.identities.iter().flatten().enumerate() {
+        let (table, address) = (plan.targets[number].0.table.id, Some(plan.shown_count + number * ADDRESS.len()));
+        scans.push(Scan {
+            table,
+            columns: ids.iter().copied().zip(&mut positions).collect(),
+            address,
+            updated_in: None,
+        });
+    }
+    let sources = Sources::of_locked(session, scans, &rows).await?;
+    Ok(Some(Opened { columns: plan.columns().into(), stream: rows.batches().into_stream(), sources }))
+}
+
+async fn locked_rows(
+    session: &mut Session,
+    query: &Query,
+    plan: &LockingPlan,
+    params: &[ScalarValue],
+) -> Result<Spool> {
     let shares = plan.targets.iter().all(|(_, kind)| *kind == WriteKind::Share);
     session.check_writable(if shares { "SELECT FOR SHARE" } else { "SELECT FOR UPDATE" })?;
     let tables = plan.targets.iter().map(|(target, _)| &*target.table).collect::<Vec<_>>();
     let mut start = Start::of_locking(session, &tables).await?;
-    let rows = loop {
+    loop {
         let renewed = renewed(session, query, plan).await?;
         match attempt(session, renewed.as_ref().unwrap_or(plan), params).await {
-            Ok(locked) => break locked,
+            Ok(locked) => return Ok(locked),
             Err(error) => start.again(session, error, false).await?,
         }
-    };
-    let columns = plan.columns().into();
-    let places = (0..plan.shown_count).collect::<Vec<_>>();
-    let shown =
-        move |batch: Result<RecordBatch>| batch?.project(&places).map_err(|error| Error::internal(error.to_string()));
-    let stream = rows.batches().into_stream().map(shown);
-    Ok(Outcome::Rows { columns, stream: stream.boxed(), tag: Tag::Counted("SELECT".into()) })
+    }
 }
 
 /// # Errors
@@ -150,8 +216,11 @@ async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Re
         return Ok(None);
     }
     let declared = plan.params().into_iter().map(Some).collect::<Vec<_>>();
-    match Box::pin(prepare(session, query, &declared, &plan.variables)).await? {
-        Some(renewed) if OutputColumn::are_alike(&plan.columns(), &renewed.columns()) => {
+    match Box::pin(prepare_for(session, query, &declared, &plan.variables, plan.identities.is_some())).await? {
+        Some(renewed)
+            if OutputColumn::are_alike(&plan.columns(), &renewed.columns())
+                && plan.identities == renewed.identities =>
+        {
             for (target, _) in &renewed.targets {
                 session.lock_for_rows(&target.table, Mode::RowShare).await?;
             }

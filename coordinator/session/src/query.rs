@@ -245,6 +245,7 @@ async fn start(
 ) -> Result<(RowStream, Option<Source>)> {
     let catalog = session.catalog().await;
     let (context, relations) = context(session, &catalog, own).await?;
+    session.functions.note_reads(plan.prepared.dependencies());
     session.functions.check_complete(plan.prepared.dependencies())?;
     let result = session.server.engine.run(&plan.prepared, params, &context).await?;
     relations.check_readable(session.current_user())?;

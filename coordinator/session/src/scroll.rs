@@ -107,6 +107,11 @@ impl Scroll {
         }
     }
 
+    /// The number of the row that it stands on, and that row.
+    pub fn current(&self) -> Option<(u64, RecordBatch)> {
+        Some((self.place, self.rows(self.place, self.place).ok()?.pop()?))
+    }
+
     async fn to(&mut self, place: u64) -> Result<Vec<RecordBatch>> {
         self.read_to(place).await?;
         self.place = place.min(self.count + 1);

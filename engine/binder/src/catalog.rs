@@ -92,6 +92,9 @@ pub trait Catalog {
         Ok(RoutineBody::Statements)
     }
 
+    /// A volatile function whose body has become part of the statement reads this table or view.
+    fn note_volatile_read(&self, _: proto::TableId) {}
+
     /// A view that [`Catalog::writable`] has found.
     ///
     /// # Errors

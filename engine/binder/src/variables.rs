@@ -61,7 +61,7 @@ impl Variables {
     }
 
     /// The variable that the name begins with, and the parts that are left: its fields.
-    fn find<'a>(&self, parts: &'a [String]) -> Option<(Expr, &'a [String])> {
+    pub(crate) fn find<'a>(&self, parts: &'a [String]) -> Option<(Expr, &'a [String])> {
         self.all.iter().enumerate().rev().find_map(|(at, variable)| {
             let fields = match parts {
                 [first, second, rest @ ..]

@@ -127,6 +127,8 @@ pub(crate) struct Scope {
     relations: Mutex<HashMap<RelationName, Option<Relation>>>,
     /// What the binder has asked the session's catalog, by a key for each question.
     answers: Mutex<HashMap<String, Answer>>,
+    /// The relations that inlined volatile functions read.
+    pub volatile_reads: Mutex<Vec<proto::TableId>>,
     next_scan: AtomicU32,
     /// What EXPLAIN says of continuous aggregates.
     notes: Mutex<Vec<String>>,
@@ -138,6 +140,7 @@ impl Scope {
             context: context.clone(),
             relations: Mutex::default(),
             answers: Mutex::default(),
+            volatile_reads: Mutex::default(),
             next_scan: AtomicU32::new(0),
             notes: Mutex::default(),
         }

@@ -17,11 +17,17 @@ pub(crate) type Answer = Arc<dyn Fn(&dyn binder::Catalog) -> bool + Send + Sync>
 pub struct Dependencies {
     relations: Vec<(RelationName, Used)>,
     answers: Vec<Answer>,
+    /// The tables and views that inlined volatile functions read.
+    pub volatile_reads: Vec<TableId>,
 }
 
 impl Dependencies {
     pub(super) fn of(scope: &Scope) -> Dependencies {
-        Dependencies { relations: scope.used().into_iter().map(used).collect(), answers: scope.answers() }
+        Dependencies {
+            relations: scope.used().into_iter().map(used).collect(),
+            answers: scope.answers(),
+            volatile_reads: scope.volatile_reads.lock().clone(),
+        }
     }
 
     /// Whether all names mean to this statement what they meant then. Relations that a write brings along are not looked for.
@@ -43,7 +49,11 @@ impl Dependencies {
 
     /// Whether the table is read, also by a view, a policy or an inlined function.
     pub fn has_table(&self, table: TableId) -> bool {
-        self.relations.iter().any(|(_, used)| matches!(used, Used::Table(def) if def.id == table))
+        self.tables().any(|id| id == table)
+    }
+
+    pub fn tables(&self) -> impl Iterator<Item = TableId> {
+        self.relations.iter().filter_map(|(_, used)| if let Used::Table(def) = used { Some(def.id) } else { None })
     }
 
     pub(super) fn has_changed_rows(&self) -> bool {

@@ -129,6 +129,10 @@ impl Catalog for Planner<'_> {
         self.session().writable(name)
     }
 
+    fn note_volatile_read(&self, relation: proto::TableId) {
+        self.scope.volatile_reads.lock().push(relation);
+    }
+
     fn view(&self, id: proto::TableId) -> Result<binder::View> {
         self.asked(format!("view {id:?}"), move |catalog| catalog.view(id))
     }

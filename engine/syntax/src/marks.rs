@@ -136,6 +136,12 @@ pub(crate) fn function_of(name: ObjectName, args: FunctionArguments) -> Function
     }
 }
 
+/// `WHERE CURRENT OF cursor` is kept as the condition `PRIOR cursor` of Oracle.
+pub fn current_of(condition: &Expr) -> Option<&Ident> {
+    let Expr::Prior(cursor) = condition else { return None };
+    if let Expr::Identifier(name) = &**cursor { Some(name) } else { None }
+}
+
 /// `SET a[1] = x` is kept as `SET a = f(x, 1)`, with this name for `f`.
 pub const SET_ELEMENT: &str = "set element";
 

@@ -17,6 +17,15 @@ pub struct Change {
     pub is_joined: bool,
     /// `None` for DELETE.
     pub set: Option<Assignments>,
+    /// WHERE CURRENT OF: only the row on which this cursor stands is meant.
+    pub cursor: Option<CursorName>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum CursorName {
+    Written(String),
+    /// A variable of PL/pgSQL has it.
+    Parameter(usize),
 }
 
 #[derive(Debug, Clone, PartialEq)]

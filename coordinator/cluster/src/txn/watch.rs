@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 pub enum Watched {
     /// Any of its rows.
     Table(TableId),
-    /// By its address. The transaction has locked the row, so it does not move.
+    /// By its address. The transaction has locked the row, so it moves only if its node runs short of write memory.
     Row((i64, i64, i64)),
 }
 

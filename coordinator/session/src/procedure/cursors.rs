@@ -7,7 +7,6 @@ use crate::cursor::{Declared, Opener};
 use datafusion::scalar::ScalarValue;
 use plpgsql::body::Opening;
 use proto::{Error, Result, SqlState};
-use service::Outcome;
 use syntax::parse::Direction;
 use types::PgType;
 
@@ -31,23 +30,24 @@ impl Run<'_> {
             );
         }
         let may_commit = std::mem::take(&mut session.functions.may_commit);
-        let started = statement.start(session, &variables, values).await;
+        session.functions.begin_opening();
+        let opened = statement.open(session, &variables, values).await;
+        let volatile_reads = session.functions.end_opening();
         session.functions.may_commit = may_commit;
-        let (Outcome::Rows { columns, stream, .. }, _) = started? else {
-            return Err(refused("a statement without rows"));
-        };
+        let mut opened = opened?.ok_or_else(|| refused("a statement without rows"))?;
+        opened.sources.watch_volatile_reads(session, volatile_reads).await;
         let declared = Declared {
             name: name.clone(),
             text: statement.text().into(),
             made_us: session.server.clock.now_us(),
-            columns,
+            columns: opened.columns.clone(),
             generation: session.block.savepoint_generation(),
             holdable: false,
             scrollable: opening.scrollable,
             opener,
         };
         let engine = &session.server.engine;
-        session.cursors.declare(declared, stream, || engine.memory("rows of a cursor"))?;
+        session.cursors.declare(declared, opened, || engine.memory("rows of a cursor"))?;
         self.frame.set(opening.cursor, name.as_str().into());
         Ok(name)
     }

@@ -2,6 +2,7 @@
 
 use super::values::Epoch;
 use crate::Session;
+use crate::cursor_sources::{Opened, Sources};
 use crate::dispatch::{self, Plan, Typed};
 use crate::parse_memory::reserve;
 use crate::routines::{self, Reading};
@@ -104,6 +105,30 @@ impl Statement {
 
     pub(super) fn writes(&self) -> bool {
         matches!(self.command(), Command::Sql(statement) if crate::write::writes(statement) || binder::writes_in_with(statement))
+    }
+
+    /// Starts it for a cursor. `None` if it returns no rows.
+    pub(super) async fn open(
+        &self,
+        session: &mut Session,
+        variables: &Arc<Variables>,
+        values: Vec<ScalarValue>,
+    ) -> Result<Option<Opened>> {
+        let query = if let Command::Sql(ast::Statement::Query(query)) = self.command() { Some(&**query) } else { None };
+        if let Some(query) = query.filter(|query| !query.locks.is_empty()) {
+            begin(session, &self.parsed).await?;
+            let types = variables.all.iter().map(|variable| variable.ty.clone()).collect();
+            let locked = Box::pin(crate::locking::open(session, query, types, variables, &values)).await;
+            if let Some(locked) = locked.map_err(Error::without_location)? {
+                return Ok(Some(locked));
+            }
+        }
+        let (Outcome::Rows { columns, stream, .. }, _) = self.start(session, variables, values).await? else {
+            return Ok(None);
+        };
+        let catalog = session.catalog().await;
+        let sources = query.map(|query| Sources::of_unlocked(&catalog, query, &columns)).unwrap_or_default();
+        Ok(Some(Opened { columns, stream, sources }))
     }
 
     /// Its rows are still to be read.

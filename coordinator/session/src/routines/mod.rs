@@ -15,7 +15,7 @@ use datafusion::scalar::ScalarValue;
 use ddl::routines;
 use planner::Dependencies;
 use proto::{Error, OwnChanges, Result, SqlState, TableId};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 pub(super) use call::{call, call_by_name, prepare as prepare_call};
@@ -62,6 +62,8 @@ pub(super) struct Running {
     pub written: Option<TableId>,
     /// The same of the statements whose volatile functions are running.
     incomplete: Vec<TableId>,
+    /// For each cursor that is being opened: the `depth` there, and the relations that its volatile functions have read.
+    openings: Vec<(usize, BTreeSet<TableId>)>,
 }
 
 impl Running {
@@ -70,6 +72,7 @@ impl Running {
         (self.depth, self.is_definer, self.is_restricted) = (0, false, false);
         (self.written, self.reading, self.may_commit) = (None, Reading::Latest, false);
         self.incomplete.clear();
+        self.openings.clear();
         (self.writing_loops_count, self.passed) = (0, None);
         self.transition.clear();
     }
@@ -82,6 +85,25 @@ impl Running {
         }
         self.depth += 1;
         Ok(())
+    }
+
+    pub fn begin_opening(&mut self) {
+        self.openings.push((self.depth, BTreeSet::new()));
+    }
+
+    /// A query starts.
+    pub fn note_reads(&mut self, query: &Dependencies) {
+        for (depth, relations) in &mut self.openings {
+            relations.extend(&query.volatile_reads);
+            if self.depth > *depth && self.reading == Reading::Latest {
+                relations.extend(query.tables());
+            }
+        }
+    }
+
+    /// The relations that volatile functions have read since `begin_opening`.
+    pub fn end_opening(&mut self) -> BTreeSet<TableId> {
+        self.openings.pop().unwrap_or_default().1
     }
 
     pub fn ascend(&mut self) {

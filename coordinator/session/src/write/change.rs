@@ -43,7 +43,9 @@ pub struct ChangePlan {
     referred: Vec<ColumnId>,
     /// The whole row as it was is read behind them, for triggers.
     has_old: bool,
-    event: Event,
+    pub(super) event: Event,
+    /// Of WHERE CURRENT OF.
+    pub(super) cursor: Option<tree::CursorName>,
     /// Of DELETE: the row as it was, for RETURNING.
     new: NewRow,
     has_returning: bool,
@@ -135,9 +137,14 @@ pub(super) async fn prepare(
     let select =
         Builder::after(&bound.write.target.address).select(values, Some(change.from.clone()), change.filter.clone());
     let own = target.own(session).await?;
+    let mut select = bound.query(select);
+    if change.cursor.is_some() {
+        super::current_of::narrow(&mut select, table, row);
+    }
     Ok(ChangePlan {
+        cursor: change.cursor.clone(),
         writing: event.writing,
-        query: query::prepare_bindable(session, Arc::new(bound.query(select)), &own).await?,
+        query: query::prepare_bindable(session, Arc::new(select), &own).await?,
         row_key: change.filter.as_ref().filter(|_| !change.is_joined).and_then(|filter| RowKey::of(table, row, filter)),
         joined: change.is_joined,
         keeps_keys,
@@ -151,12 +158,14 @@ pub(super) async fn prepare(
 }
 
 /// These columns of the table, whose `row` is given.
-pub(super) fn columns(table: &TableDef, row: &[Column], ids: &[ColumnId]) -> Vec<Expr> {
+pub(crate) fn columns(table: &TableDef, row: &[Column], ids: &[ColumnId]) -> Vec<Expr> {
     let position = |id: &ColumnId| table.columns.iter().position(|column| column.id == *id);
     ids.iter().filter_map(position).map(|at| row[at].read()).collect()
 }
 
 /// Returns the number of rows.
+///
+/// With WHERE CURRENT OF, `successor` gets the new version of the row.
 ///
 /// # Errors
 /// Of the query and of the nodes; the transaction is then to be rolled back.
@@ -165,6 +174,7 @@ pub(super) async fn run(
     plan: &ChangePlan,
     params: &[ScalarValue],
     returned: &mut Returned,
+    successor: &mut Option<RecordBatch>,
 ) -> Result<u64> {
     let table = &plan.target.table;
     let rules = RowRules::of(session, table, Some(&plan.event)).await?;
@@ -178,7 +188,8 @@ pub(super) async fn run(
     };
     let runs_queries = checks.run_queries() || rules.as_deref().is_some_and(RowRules::run_queries);
     let mut changes = ChangeBuffer::new(session, table, Effects { keeps_keys: plan.keeps_keys, runs_queries });
-    let mut stream = changes.input(query::rows_with(session, &plan.query, params, &own).await?.1).await?;
+    let params = super::current_of::parameters(session, plan, params)?;
+    let mut stream = changes.input(query::rows_with(session, &plan.query, &params, &own).await?.1).await?;
     let coercion = RowCoercion::new(table, context);
     let (mut met, mut rows) = (Met::default(), 0);
     while let Some(batch) = stream.next().await {
@@ -224,6 +235,9 @@ pub(super) async fn run(
                 .zip(batch.columns()[plan.located()..].iter().cloned())
                 .collect::<Vec<_>>();
             take_away(session, table, &old, new.as_ref()).await?;
+        }
+        if plan.cursor.is_some() {
+            successor.clone_from(&new);
         }
         if plan.has_returning {
             let read = read(plan, &batch)?;

@@ -33,7 +33,7 @@ impl Session {
         let (views, needs, checks) = Default::default();
         let target =
             tree::Target { table: table.id, alias: table.name.clone(), views, columns, address, needs, checks };
-        let update = Change { from: target.source(), filter: None, is_joined: false, set };
+        let update = Change { from: target.source(), filter: None, is_joined: false, set, cursor: None };
         let write =
             Write { with: Vec::new(), target, action: Action::Change(Box::new(update.clone())), returning: None };
         let (parameters, origins, warnings) = Default::default();

@@ -9,7 +9,7 @@
 //! | `change`, `merge`, `with` | UPDATE and DELETE; MERGE; parts of a WITH that write |
 //! | `change_buffer` | stages removals and new rows as early as the statement allows |
 //! | `view`, `fill` | the columns of a view that can be written; the values of a column that was added |
-//! | `returning` | RETURNING |
+//! | `returning`, `current_of` | RETURNING; WHERE CURRENT OF |
 //! | `assign`, `expressions` | bring values to their stored form; compute expressions over rows |
 //! | `computed`, `triggers`, `row_checks` | generated columns and checks; triggers; policies |
 //! | `foreign_keys`, `pending_keys`, `key_lookups`, `referring_rows`, `timing` | foreign keys, their queries and actions, SET CONSTRAINTS |
@@ -35,6 +35,7 @@ mod change_buffer;
 mod computed;
 mod conflict;
 mod constants;
+mod current_of;
 mod exclusions;
 mod expressions;
 mod fill;
@@ -63,6 +64,7 @@ mod with;
 
 pub(super) use assign::{RowCoercion, fitted, target_columns};
 pub(super) use autocommit::Autocommit;
+pub(super) use change::columns;
 pub(super) use computed::RowRules;
 pub(super) use exclusions::{ExclusionPlans, check_exclusions, validate_exclusion};
 pub(super) use expressions::RowExpressions;
@@ -154,11 +156,12 @@ async fn run_as(
         let mut returned = Returned::of(session, plan.returning.as_ref()).await?;
         let written = plan.has_several_rows.then(|| plan.target().table.id);
         let outer = std::mem::replace(&mut session.functions.written, written);
+        let mut successor = None;
         let done = match &plan.action {
             Action::Insert(plan) => {
                 insert::run(session, statement.and_then(inserted), plan, params, &mut returned).await
             }
-            Action::Change(plan) => Box::pin(change::run(session, plan, params, &mut returned)).await,
+            Action::Change(plan) => Box::pin(change::run(session, plan, params, &mut returned, &mut successor)).await,
             Action::Merge(plan) => Box::pin(merge::run(session, plan, params)).await,
         };
         session.functions.written = outer;
@@ -173,6 +176,9 @@ async fn run_as(
         };
         match done {
             Ok(rows_count) => {
+                if rows_count > 0 && !session.cursors.is_empty() {
+                    Box::pin(current_of::tell_cursors(session, plan, params, successor)).await?;
+                }
                 if turn.is_some() && rows_count > 0 {
                     session.transaction().lock().await.keep_turns(turn);
                 }
@@ -238,7 +244,8 @@ pub(super) async fn explain(
         }
         Action::Change(plan) => {
             let own = plan.target.own(session).await?;
-            (plan.node(), query::explain(session, plan.query(), &[], &own, options).await?)
+            let params = current_of::parameters(session, plan, &[])?;
+            (plan.node(), query::explain(session, plan.query(), &params, &own, options).await?)
         }
         Action::Merge(plan) => {
             let own = plan.target.own(session).await?;

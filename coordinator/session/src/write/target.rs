@@ -180,6 +180,12 @@ impl Target {
         self.needs.iter().any(|(privilege, _)| *privilege == wanted)
     }
 
+    /// The columns that the statement sets in existing rows.
+    pub fn updated_columns(&self) -> Vec<ColumnId> {
+        let updates = self.needs.iter().filter(|(privilege, _)| *privilege == Privilege::Update);
+        updates.flat_map(|(_, columns)| columns).copied().collect()
+    }
+
     pub fn is_read(&self) -> bool {
         self.needs(Privilege::Select)
     }

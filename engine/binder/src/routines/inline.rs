@@ -310,13 +310,20 @@ impl<'a> Inliner<'a> {
 
     /// In PostgreSQL a volatile function sees the rows that its caller has written so far. Here they are written afterwards.
     fn check_unread(&self, routine: &Routine, body: &Query) -> Result<()> {
-        let Some(table) = self.written.filter(|_| routine.volatility == Volatility::Volatile) else { return Ok(()) };
-        let is_table = |source: &Source| {
-            let Rows::Relation(name) = &source.rows else { return false };
-            matches!(self.environment.catalog.stored_relation(name), Some(StoredRelation::Id { id, .. }) if id == table)
-        };
-        let mut is_read = false;
-        body.visit_queries(&mut |query| is_read |= query.sources().into_iter().any(is_table));
+        if routine.volatility != Volatility::Volatile {
+            return Ok(());
+        }
+        let (catalog, mut is_read) = (self.environment.catalog, false);
+        body.visit_queries(&mut |query| {
+            for source in query.sources() {
+                if let Rows::Relation(name) = &source.rows
+                    && let Some(StoredRelation::Id { id, .. }) = catalog.stored_relation(name)
+                {
+                    catalog.note_volatile_read(id);
+                    is_read |= self.written == Some(id);
+                }
+            }
+        });
         if !is_read {
             return Ok(());
         }

@@ -55,7 +55,9 @@ impl Binder<'_> {
         self.level().namespace = names;
 
         let filter = |binder: &mut Self, written| binder.in_clause(Clause::Where, |it| it.condition("WHERE", written));
-        let filter = clauses.selection.map(|written| filter(self, written)).transpose()?;
+        let cursor = clauses.selection.and_then(syntax::marks::current_of);
+        let cursor = cursor.map(|name| self.cursor_name(name, &target)).transpose()?;
+        let filter = clauses.selection.filter(|_| cursor.is_none()).map(|written| filter(self, written)).transpose()?;
         let mut returning = self.returning(clauses.returning, &mut target)?;
         if let (Some(scanned), Some(_)) = (&scanned, clauses.set) {
             // The new version of a row has no address yet.
@@ -84,7 +86,7 @@ impl Binder<'_> {
         }
         conditions.extend(filter);
         let filter = (!conditions.is_empty()).then(|| Expr::all(conditions));
-        let action = Action::Change(Box::new(Change { from, filter, is_joined, set }));
+        let action = Action::Change(Box::new(Change { from, filter, is_joined, set, cursor }));
         Ok(Write { with: Vec::new(), target: target.bound, action, returning })
     }
 

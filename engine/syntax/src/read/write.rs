@@ -157,6 +157,13 @@ fn default() -> Expr {
     Expr::Identifier(Ident::new("DEFAULT"))
 }
 
+fn chosen_rows(parser: &mut Parser<'_>) -> Read<Option<Expr>> {
+    match parser.eat("WHERE CURRENT OF") {
+        true => Ok(Some(Expr::Prior(Box::new(Expr::Identifier(parser.parse_identifier()?))))),
+        false => parser.expr_after("WHERE"),
+    }
+}
+
 fn update(parser: &mut Parser<'_>, update_token: AttachedToken) -> Read<Statement> {
     Ok(Statement::Update(Update {
         update_token,
@@ -164,7 +171,7 @@ fn update(parser: &mut Parser<'_>, update_token: AttachedToken) -> Read<Statemen
         table: from::joins(parser)?,
         assignments: assignments(parser)?,
         from: parser.eat("FROM").then(|| parser.list(from::joins)).transpose()?.map(UpdateTableFromKind::AfterSet),
-        selection: parser.expr_after("WHERE")?,
+        selection: chosen_rows(parser)?,
         returning: returning(parser)?,
         output: None,
         or: None,
@@ -180,7 +187,7 @@ fn delete(parser: &mut Parser<'_>, delete_token: AttachedToken) -> Read<Statemen
         tables: Vec::new(),
         from: FromTable::WithFromKeyword(vec![from::joins(parser)?]),
         using: parser.eat("USING").then(|| parser.list(from::joins)).transpose()?,
-        selection: parser.expr_after("WHERE")?,
+        selection: chosen_rows(parser)?,
         returning: returning(parser)?,
         output: None,
         order_by: Vec::new(),
