@@ -3,6 +3,7 @@
 
 use crate::group::GroupArgs;
 use crate::memory::{Budget, QueryMemory, WriteMemory};
+use crate::recover::Recover;
 use crate::replication::Replication;
 use crate::security::{self, CertCommand, MemberTls, SqlTls};
 use crate::sql::SqlClient;
@@ -75,6 +76,8 @@ pub enum Command {
     Restore(Restore),
     /// Exits with 0 if the cluster can do without a server, and can wait until it can
     SafeToStop(SafeToStop),
+    /// Lets one stopped server go on when the others are gone for good. It first says what will be lost
+    Recover(Recover),
     /// Makes the certificates by which the machines of a cluster know each other
     #[command(subcommand)]
     Cert(CertCommand),

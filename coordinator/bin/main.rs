@@ -6,7 +6,7 @@
 //! `cluster` processes with SQL, `local_nodes` the data nodes in them, `server` one on each of several machines · `relay` clients
 //! on their way to the leader · `copy_dir` the files of COPY · `security` certificates and files that say who may come in ·
 //! `http`, `health` and `safe_to_stop` what monitoring asks · `sql` a small client · `demo` the tutorial before your eyes · `inspect` files at
-//! rest. The commands `status`, `import`, `backup` and `restore` are in the crate `tools`.
+//! rest · `recover` one surviving server. The commands `status`, `import`, `backup` and `restore` are in the crate `tools`.
 
 mod args;
 mod cluster;
@@ -21,6 +21,7 @@ mod log_filter;
 mod machine;
 mod memory;
 mod options;
+mod recover;
 mod relay;
 mod replication;
 mod safe_to_stop;
@@ -93,6 +94,9 @@ fn start_log(args: &Args) -> anyhow::Result<()> {
 #[expect(clippy::print_stderr, reason = "the last word of a process that could not start goes to its terminal")]
 fn fail(error: &anyhow::Error) -> ExitCode {
     eprintln!("seriatim: {error:#}");
+    if let Some(hint) = error.downcast_ref::<proto::Error>().and_then(|error| error.hint.as_ref()) {
+        eprintln!("{hint}");
+    }
     ExitCode::FAILURE
 }
 
@@ -134,6 +138,7 @@ fn run(args: Args) -> anyhow::Result<()> {
             Command::Restore(restore) => backup::restore(restore).await,
             Command::Sql(client) => sql::run(client).await,
             Command::SafeToStop(question) => tools::safe_to_stop::run(question).await,
+            Command::Recover(survivor) => recover::run(survivor),
             Command::Import(import) => import::run(import).await,
             Command::Status(_) | Command::Verify(_) | Command::DumpSegment(_) | Command::Cert(_) => Ok(()),
         }

@@ -31,13 +31,16 @@ pub async fn run(args: args::Server) -> anyhow::Result<()> {
     crate::cluster::serve_sql(options).await
 }
 
-/// The error of a directory that cannot be opened. A server is told how to get over damage.
-pub fn cannot_open(dir: &Path, options: &ClusterOptions, error: proto::Error) -> anyhow::Error {
-    let remedy = match options.servers().is_some() && error.code == SqlState::DATA_CORRUPTED {
-        true => " (if the other servers are running, start this one with an empty data directory and they fill it)",
-        false => "",
-    };
-    anyhow::Error::new(error).context(format!("cannot open {}{remedy}", dir.display()))
+/// The error of a directory that cannot be opened, with the way to get over damage in this kind of process.
+pub fn cannot_open(dir: &Path, options: &ClusterOptions, mut error: proto::Error) -> anyhow::Error {
+    if error.code == SqlState::DATA_CORRUPTED {
+        error = error.hint(match (options.servers(), &options.group) {
+            (Some(_), _) => "Move the whole data directory aside and start this server with an empty one. The other servers fill it.",
+            (None, Some(_)) => "The other coordinators go on without this one. To have all again, restore a backup into a new cluster.",
+            (None, None) => "`seriatim verify` lists all the damage. Put good copies of the files back, or restore a backup.",
+        });
+    }
+    anyhow::Error::new(error).context(format!("cannot open {}", dir.display()))
 }
 
 /// The servers of a cluster, as the one that leads looks after them.

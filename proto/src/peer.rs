@@ -23,6 +23,8 @@ pub struct PeerIdentity {
     /// Where the data node in its process listens, on the same host; `None` when it has none.
     pub node_port: Option<u16>,
     pub log: LogState,
+    /// How often its cluster has gone on from one surviving server. A member that knows of fewer was given up.
+    pub recoveries: u64,
 }
 
 /// How far a coordinator's copy of the replicated log has come.

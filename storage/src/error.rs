@@ -145,6 +145,13 @@ impl From<StorageError> for proto::Error {
                  --write-memory-mib.",
             ),
             StorageError::LockTimeout { holder, .. } => text.blocker(holder),
+            StorageError::Locked { .. } => text.hint("Stop that process first."),
+            StorageError::Poisoned(_) => text.hint("Check the disk and the log of that process, then restart it."),
+            StorageError::Damaged { .. } | StorageError::Replay { .. } => text.hint(
+                "`seriatim verify` lists the damage of a stopped process. If other nodes have replicas of its chunks, move \
+                 its data directory aside and start it with an empty one. Otherwise restore a backup.",
+            ),
+            _ if code == SqlState::DISK_FULL => text.hint("Free some space, for example with drop_chunks. No restart is needed."),
             _ => text,
         }
     }

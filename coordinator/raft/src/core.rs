@@ -17,7 +17,7 @@ use super::injected::{InjectedBug, InjectedBugs};
 use super::step::{After, Apply, Decided, Input, Persist, Proposal, Refusal, Role, Step};
 use bytes::Bytes;
 use proto::peer::{EntryId, LogState};
-use raft::prelude::{Config, Entry, EntryType, Message, MessageType, RawNode, Ready};
+use raft::prelude::{ConfChange, ConfChangeType, Config, Entry, EntryType, Message, MessageType, RawNode, Ready};
 use raft::{INVALID_ID, ProgressState, SnapshotStatus, StateRole};
 use std::collections::BTreeMap;
 
@@ -90,6 +90,7 @@ pub struct Core {
     candidacy: Candidacy,
     divergence: Divergence,
     checks_quorum: bool,
+    is_sole_voter: bool,
     bugs: InjectedBugs,
 }
 
@@ -131,6 +132,7 @@ impl Core {
             candidacy: Candidacy::default(),
             divergence: Divergence::default(),
             checks_quorum: true,
+            is_sole_voter: false,
             bugs,
         };
         core.hold_timeout();
@@ -153,6 +155,23 @@ impl Core {
     /// Whether it steps down when no majority has answered within an election timeout.
     pub(super) fn check_quorum_as_leader(&mut self, checks_quorum: bool) {
         self.checks_quorum = checks_quorum;
+    }
+
+    /// Whether its own vote is a majority although the group has others. See `survivor`.
+    pub(super) fn is_sole_voter(&self) -> bool {
+        self.is_sole_voter
+    }
+
+    /// Not persisted. A leader steps down.
+    pub(super) fn set_sole_voter(&mut self, is_sole_voter: bool) {
+        self.take_in(Input::StepDown(self.node.raft.term));
+        self.is_sole_voter = is_sole_voter;
+        let others = self.entries().voters().iter().copied().filter(|voter| *voter != self.options.member);
+        for node_id in others.collect::<Vec<_>>() {
+            let mut change = ConfChange { node_id, ..ConfChange::default() };
+            change.set_change_type(if is_sole_voter { ConfChangeType::RemoveNode } else { ConfChangeType::AddNode });
+            self.node.apply_conf_change(&change).expect("one voter comes or goes, and this member stays");
+        }
     }
 
     /// Whether a step without inputs would yield something.
@@ -252,7 +271,7 @@ impl Core {
                 self.node.tick();
                 self.give_up_snapshots();
             }
-            Input::Message(message) if self.divergence.has_diverged(message.from) => {}
+            Input::Message(message) if self.is_sole_voter || self.divergence.has_diverged(message.from) => {}
             // The algorithm answers a message it cannot use with an error and forgets it.
             Input::Message(mut message) if self.accepts(&message) && self.allows_election(&message) => {
                 self.limit_commit(&mut message);

@@ -66,7 +66,10 @@ impl Entries {
     /// What a start may apply to the snapshot's state: index and data. Of a member that is alone that is all there is,
     /// else what is known to be committed. Entries of new leaders are left out, they have no data.
     pub fn since_snapshot(&self) -> impl Iterator<Item = (u64, &Bytes)> {
-        let until = if self.voters.len() == 1 { self.last() } else { self.state.commit };
+        self.since_snapshot_until(if self.voters.len() == 1 { self.last() } else { self.state.commit })
+    }
+
+    pub(super) fn since_snapshot_until(&self, until: u64) -> impl Iterator<Item = (u64, &Bytes)> {
         let since =
             self.entries.iter().filter(move |entry| entry.index > self.snapshot_index() && entry.index <= until);
         since.filter(|entry| !entry.data.is_empty()).map(|entry| (entry.index, &entry.data))

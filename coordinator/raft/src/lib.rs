@@ -1,7 +1,7 @@
 //! One log on one coordinator or on three: raft, cut so that its rules can be tested without a disk, a network or a clock.
 //!
 //! It is not the consensus algorithm itself (the `raft` crate is), knows nothing of what entries mean, and does not
-//! change its membership: voters are those the directory was made with.
+//! change its membership: voters are those the directory was made with. Only a `survivor` votes alone for a while.
 //!
 //! `core` decides: messages, ticks and proposals in; what to persist, to send and to apply out, in that order (`step`) →
 //! `disk` persists: one record of `storage::Log` per step (`record`), a snapshot now and then, all of it read back at
@@ -33,6 +33,7 @@ mod record;
 #[doc(hidden)]
 pub mod simulation;
 mod step;
+mod survivor;
 
 pub use self::core::{Core, ELECTION_TICKS, Options};
 pub use disk::{Disk, Durable, FORMAT, Genesis, SNAPSHOT_FILE, read_only};
@@ -40,3 +41,4 @@ pub use divergence::DIVERGENCE_REMEDY;
 pub use driver::{Driver, DriverOptions, Leadership, Outbox, Standing, StateMachine, with_hint};
 pub use entries::Entries;
 pub use step::{After, Apply, Decided, Input, Persist, Proposal, Refusal, Role, Step};
+pub use survivor::SurvivingLog;

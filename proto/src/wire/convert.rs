@@ -193,6 +193,7 @@ pub(super) fn peer_to(peer: PeerIdentity) -> v1::PeerIdentity {
     let entry = |EntryId { term, index }: EntryId| Some(v1::EntryId { term, index });
     v1::PeerIdentity {
         term: peer.log.term,
+        recoveries: peer.recoveries,
         committed: entry(peer.log.committed),
         committed_checksum: peer.log.committed_checksum,
         last: entry(peer.log.last),
@@ -212,6 +213,7 @@ pub(super) fn peer_from(peer: v1::PeerIdentity) -> Result<PeerIdentity> {
         entry.map(|v1::EntryId { term, index }| EntryId { term, index }).unwrap_or_default()
     };
     Ok(PeerIdentity {
+        recoveries: peer.recoveries,
         log: LogState {
             term: peer.term,
             committed: entry(peer.committed),

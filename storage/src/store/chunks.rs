@@ -59,6 +59,10 @@ impl Store {
         chunks
     }
 
+    pub fn is_dropped(&self, chunk: ReplicaId) -> bool {
+        self.core.state.lock().dropped.contains(chunk)
+    }
+
     /// Removes chunks for ever: later writes and scans are refused, scans in progress go on, staged rows go nowhere.
     /// Idempotent; durable on return.
     pub fn drop_chunks(&self, chunks: &[ReplicaId]) -> Result<(), StorageError> {

@@ -17,8 +17,10 @@ use proto::peer::ClockReading;
 use proto::{Clock, ClusterId, Error, PROTOCOL, PeerIdentity, Result, Rng, SqlState};
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use storage::Vfs;
+
+const REPLACE_REMEDY: &str = "Move its data directory aside, and start it with an empty one.";
 
 /// Who belongs to the group, decided when the directory is made.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,6 +58,8 @@ pub struct Coordinator {
     found: Mutex<BTreeMap<u64, PeerIdentity>>,
     /// A member whose lost directory this coordinator may still count on.
     replacing: Mutex<Option<u64>>,
+    /// Set when it learns that the cluster has gone on without this directory.
+    retired: OnceLock<Error>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) clocks: Arc<Clocks>,
     roster: Arc<Roster>,
@@ -112,7 +116,9 @@ impl Coordinator {
                 group.member,
                 group.voters.len()
             );
-            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
+            let hint = "Start it with the --peers and --member that it had before. If the other servers are gone for good, \
+                        see `seriatim recover --help`.";
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text).hint(hint));
         }
         let clocks = Arc::new(Clocks::new(Arc::clone(&clock), group.voters.len()));
         Ok(Coordinator {
@@ -122,6 +128,7 @@ impl Coordinator {
             node_port,
             found: Mutex::default(),
             replacing: Mutex::default(),
+            retired: OnceLock::new(),
             roster: Arc::new(Roster::new(&group, Arc::clone(&clocks))),
             clocks,
             clock,
@@ -141,7 +148,7 @@ impl Coordinator {
             let now = standing.borrow_and_update().clone();
             let begun = match now {
                 Standing::Leading { leadership, machine } => machine.take().map(|machine| (leadership, machine)),
-                Standing::Ended(error) => return Err(error),
+                Standing::Ended(error) => return Err(self.retired.get().cloned().unwrap_or(error)),
                 Standing::Following { .. } => None,
             };
             let Some((leadership, machine)) = begun else {
@@ -191,7 +198,7 @@ impl Coordinator {
 
     /// How this coordinator introduces itself to the others.
     pub fn introduce(&self) -> PeerIdentity {
-        let cluster = self.driver.look(|machine| machine.catalog.cluster());
+        let (cluster, recoveries) = self.driver.look(|machine| (machine.catalog.cluster(), machine.recoveries));
         PeerIdentity {
             protocol: PROTOCOL,
             build: env!("CARGO_PKG_VERSION").to_owned(),
@@ -201,6 +208,7 @@ impl Coordinator {
             voters: self.driver.voters().to_vec(),
             node_port: self.node_port,
             log: self.driver.log_state(),
+            recoveries,
         }
     }
 
@@ -269,31 +277,52 @@ impl Coordinator {
     /// # Errors
     /// 55000: it belongs elsewhere, or has lost what it had promised to remember.
     pub fn admit(&self, peer: &PeerIdentity) -> Result<()> {
-        let refuse = |text: String| Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
+        // The remedy is the detail, which the logs of both members show.
+        let refusal =
+            |text: String, remedy: &str| Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text).detail(remedy);
         let me = self.introduce();
         let member = peer.member;
         if peer.protocol != PROTOCOL {
-            return refuse(format!("coordinator {member} speaks protocol {}, this one {PROTOCOL}", peer.protocol));
+            let text = format!("coordinator {member} speaks protocol {}, this one {PROTOCOL}", peer.protocol);
+            return Err(refusal(text, "Run the same version of Seriatim everywhere."));
         }
         if peer.voters != me.voters || member == me.member || !me.voters.contains(&member) {
-            return refuse(format!("coordinator {member} of {} is none of this group", peer.voters.len()));
+            let text = format!("coordinator {member} of {} is none of this group", peer.voters.len());
+            return Err(refusal(text, "Give all members the same --peers, and each its own --member."));
         }
-        if let (Some(theirs), Some(ours)) = (peer.cluster, me.cluster)
-            && theirs != ours
-        {
-            return refuse(format!("coordinator {member} belongs to cluster {theirs}, this one to {ours}"));
+        if let (Some(theirs), Some(ours)) = (peer.cluster, me.cluster) {
+            if theirs != ours {
+                let text = format!("coordinator {member} belongs to cluster {theirs}, this one to {ours}");
+                return Err(refusal(text, "Check --peers and --data-dir on both."));
+            }
+            if peer.recoveries != me.recoveries {
+                let former = if peer.recoveries < me.recoveries { member } else { me.member };
+                let error = refusal(format!("the cluster was recovered without coordinator {former}"), REPLACE_REMEDY);
+                // With another former member it would be a majority, and would serve the old state.
+                if former == me.member && self.retired.set(error.clone()).is_ok() {
+                    self.driver.abandon();
+                }
+                return Err(error);
+            }
         }
         // Also if it is refused below, or refuses this one: two empty members must not found a cluster beside it.
         self.driver.report(member, peer.log);
         let is_another = self.incarnation_of(member).is_some_and(|known| known != peer.incarnation);
         if is_another || *self.replacing.lock() == Some(member) {
-            let text = format!(
-                "coordinator {member} has another data directory than the one that joined: what it voted for is lost"
-            );
-            let remedy = "If its disk is not mounted, mount it and start it again. If the directory is lost or has \
-                          been replaced since, a `seriatim server` with an empty one rejoins by itself while a majority of \
-                          the group is running. If the directories of a majority are lost, restore a backup into a new cluster.";
-            return refuse(text).map_err(|error| error.detail(remedy));
+            let (problem, remedy) = match (peer.node_port, peer.cluster) {
+                (None, _) => (
+                    "has another data directory than the one that joined: what it voted for is lost",
+                    "If its disk is not mounted, mount it and start it again. A separate coordinator cannot be replaced: \
+                     go on without it, or restore a backup into a new cluster.",
+                ),
+                (Some(_), None) => (
+                    "has an empty data directory, and waits for a leader to admit it",
+                    "That takes a few seconds while a majority runs with its data. Otherwise mount the missing disks, or \
+                     see `seriatim recover --help` if they are gone for good.",
+                ),
+                (Some(_), Some(_)) => ("has a data directory that was replaced by another", REPLACE_REMEDY),
+            };
+            return Err(refusal(format!("coordinator {member} {problem}"), remedy));
         }
         self.met.lock().insert(member, peer.incarnation);
         Ok(())

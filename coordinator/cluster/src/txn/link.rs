@@ -94,8 +94,8 @@ struct State {
     report: Option<(String, NodeUsage)>,
     /// A handshake has ended in this leadership, well or not.
     was_tried: bool,
-    /// The log has said that it has lost commits, and it has not been up since.
-    is_loss_logged: bool,
+    /// What the log has last told the operator to do about it, unless it has been up since.
+    logged_remedy: Option<String>,
 }
 
 impl Link {
@@ -111,7 +111,7 @@ impl Link {
             damaged: BTreeSet::new(),
             report: None,
             was_tried: false,
-            is_loss_logged: false,
+            logged_remedy: None,
         });
         Link {
             shared: Arc::new(Shared { name, timeouts, state, acknowledged: Mutex::default(), disk: Mutex::default() }),
@@ -151,9 +151,9 @@ impl Link {
         self.shared.state.read().was_tried
     }
 
-    /// Whether the node's loss of commits is still to be logged. True once, until the node has been up again.
-    pub(super) fn should_log_loss(&self) -> bool {
-        !std::mem::replace(&mut self.shared.state.write().is_loss_logged, true)
+    /// True once for each remedy, until the node has been up again.
+    pub(super) fn should_log_remedy(&self, remedy: &str) -> bool {
+        self.shared.state.write().logged_remedy.replace(remedy.to_owned()).is_none_or(|logged| logged != remedy)
     }
 
     pub fn is_damaged(&self, replica: ReplicaId) -> bool {
@@ -203,7 +203,7 @@ impl Link {
         state.flight_addr = flight_addr;
         state.generation += 1;
         state.was_tried = true;
-        state.is_loss_logged = false;
+        state.logged_remedy = None;
         if state.node.is_none() {
             state.down = CancellationToken::new();
         }

@@ -118,6 +118,10 @@ impl StateMachine for Machine {
         let record = Record::decode(entry)?;
         Machine::apply(self, &record).map_err(|error| error.to_string())
     }
+
+    fn has_sole_voter(&self) -> bool {
+        self.has_sole_voter
+    }
 }
 
 /// Reads the catalog and every record since, and applies them as a start would. Changes nothing.

@@ -10,7 +10,8 @@
 //! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them. `history` keeps the recent past readable;
 //! `backup` gives one snapshot away, and takes the catalog of another cluster.
 //!
-//! `clocks` compares the wall clocks of the group's members. `health` finds sick disks, and leaders that should make way. `status` sums everything up for operators.
+//! `clocks` compares the wall clocks of the group's members. `health` finds sick disks, and leaders that should make way.
+//! `survivor` lets one server go on after the loss of the majority. `status` sums everything up for operators.
 //!
 //! `sequence_cache` holds the numbers that sequences give, which no transaction takes back. `change_map` notes which times each commit has changed.
 //! `key_cache` remembers keys that tables have, for the checks of foreign keys.
@@ -66,6 +67,7 @@ mod serializable;
 #[cfg(test)]
 mod simulation;
 pub mod status;
+mod survivor;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
@@ -93,10 +95,13 @@ pub use partial_restore::PartialRestore;
 pub use peers::Peers;
 pub use record::{Decision, Machine, Record};
 pub use repeats::{KEY_BYTES_MAX, KEYS_MAX};
-pub use replicas::{ListedReplica, ReplicaChoice, ReplicaGoal, ReplicaOptions, ReplicaReport, Verified};
+pub use replicas::{
+    ListedReplica, ReplicaChoice, ReplicaGoal, ReplicaOptions, ReplicaReport, Verified, describe_chunks,
+};
 pub use savepoint::Savepoint;
 pub use sequence::{Sequence, Snapshot};
 pub use serializable::Reads;
+pub use survivor::{RecoveryPlan, Survivor};
 pub use transaction::Transaction;
 pub use watch::{Watch, Watched};
 pub use writes::redefined;

@@ -2,7 +2,7 @@
 //! coordinator, and a record applied twice counts once.
 
 use super::repeats::Repeats;
-use catalog::{CatalogChange, CatalogState};
+use catalog::{CatalogChange, CatalogState, VACANT};
 use proto::{ClusterId, CommitSeq, Error, NodeName, Result, TxnId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -66,6 +66,12 @@ pub struct Machine {
     /// For each data node, the highest commit that it is known to have made durable.
     #[serde(default)]
     pub acknowledged: BTreeMap<NodeName, CommitSeq>,
+    /// How often the cluster has gone on from one surviving server.
+    #[serde(default)]
+    pub recoveries: u64,
+    /// Too few servers for a majority have joined since the last time.
+    #[serde(default)]
+    pub has_sole_voter: bool,
 }
 
 impl Machine {
@@ -77,6 +83,8 @@ impl Machine {
             repeats: Repeats::default(),
             undone: BTreeMap::new(),
             acknowledged: BTreeMap::new(),
+            recoveries: 0,
+            has_sole_voter: false,
         }
     }
 
@@ -121,7 +129,12 @@ impl Machine {
             Record::Member { member, incarnation } => {
                 self.members.entry(*member).or_insert(*incarnation);
             }
-            Record::Replace { member, incarnation } => drop(self.members.insert(*member, *incarnation)),
+            Record::Replace { member, incarnation } => {
+                self.members.insert(*member, *incarnation);
+                // With five members, the first new one is no majority with the survivor.
+                let vacant = self.members.values().filter(|incarnation| **incarnation == VACANT).count();
+                self.has_sole_voter &= 2 * vacant > self.members.len();
+            }
             Record::Commit { seq, .. } if *seq <= self.seq => {}
             Record::Commit { txn, seq, participants, changes, key } => {
                 for change in changes {

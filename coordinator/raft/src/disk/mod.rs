@@ -184,7 +184,7 @@ impl Disk {
     }
 
     /// Records whose entries all lie at or below `covered` count no more.
-    fn replace_snapshot(&mut self, entries: &Entries, covered: u64) -> Result<(), StorageError> {
+    pub(super) fn replace_snapshot(&mut self, entries: &Entries, covered: u64) -> Result<(), StorageError> {
         if !self.bugs.has(InjectedBug::SnapshotBeforeLog) {
             self.log.mark()?;
         }

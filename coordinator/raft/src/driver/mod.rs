@@ -65,6 +65,11 @@ pub trait StateMachine: Clone + Send + Sync + Sized + 'static {
     /// # Errors
     /// Entries pass here before they are proposed, so that a refusal means damage.
     fn apply(&mut self, entry: &[u8]) -> Result<(), String>;
+
+    /// Whether the member that has this state commits without the rest of its group. Only `SurvivingLog::replace` begins that.
+    fn has_sole_voter(&self) -> bool {
+        false
+    }
 }
 
 /// Carries messages to the other members.
@@ -186,7 +191,11 @@ impl<M: StateMachine> Driver<M> {
         let (standing, seen) = watch::channel(Standing::Following { leader: None });
         let alone = voters == [member];
         let applied = entries.snapshot_index();
-        let core = Core::new(Options { has_reports: !alone, ..Options::new(member, incarnation) }, entries);
+        let mut core = Core::new(Options { has_reports: !alone, ..Options::new(member, incarnation) }, entries);
+        let is_sole_voter = machine.read().has_sole_voter();
+        if is_sole_voter {
+            core.set_sole_voter(true);
+        }
         let parts = (Arc::clone(&machine), Arc::clone(&shared), standing.clone());
         let mut rounds = Rounds::new(core, disk, applied, parts);
         rounds.log_bytes_max = options.log_bytes_max;
@@ -194,7 +203,7 @@ impl<M: StateMachine> Driver<M> {
         rounds.reserve = alone.then(|| Reserve::new(vfs, dir, options.reserve_bytes));
         shared.waiting.lock().disk_full = rounds.reserve.as_mut().is_some_and(|reserve| !reserve.restore());
         rounds.ticks = (!alone).then(|| rounds::Ticks::new(Arc::clone(&clock), options.tick));
-        rounds.run(if alone { vec![Input::Campaign] } else { Vec::new() })?;
+        rounds.run(if alone || is_sole_voter { vec![Input::Campaign] } else { Vec::new() })?;
         assert!(!alone || matches!(rounds.role(), Role::Leader { .. }), "who is alone is elected at once");
         let thread = Some(spawn("raft", move || rounds.run_all())?);
         let mut driver =

@@ -21,6 +21,8 @@ use tokio::sync::watch;
 const FULL_DISK_INTERVAL: Duration = Duration::from_millis(100);
 /// Ticks that are made up for after a pause: enough that a leader nobody answered in the meantime steps down.
 const TICKS_MAX: usize = 25;
+/// Nobody can replace a sole voter, so its lease need not end while its disk is slow.
+const SOLE_LEASE: Duration = Duration::from_hours(24);
 
 pub(super) struct Rounds<M> {
     core: Core,
@@ -196,7 +198,8 @@ impl<M: StateMachine> Rounds<M> {
                 && voters.contains(&message.from)
         };
         messages.iter().filter(is_answer).for_each(|answer| self.heard.note(answer));
-        let Some(end) = self.heard.lease_end(voters.len(), ticks.interval) else { return };
+        let sole_end = self.core.is_sole_voter().then(|| ticks.clock.elapsed() + SOLE_LEASE);
+        let Some(end) = sole_end.or_else(|| self.heard.lease_end(voters.len(), ticks.interval)) else { return };
         leadership.progress.send_if_modified(|progress| {
             let longer = end > progress.assured_until;
             progress.assured_until = end.max(progress.assured_until);
@@ -224,8 +227,22 @@ impl<M: StateMachine> Rounds<M> {
             }
             self.crown();
         }
+        if self.core.is_sole_voter() && !self.machine.read().has_sole_voter() {
+            return self.rejoin_group();
+        }
         let news = self.applied.0 > self.core.entries().snapshot_index();
         if news && self.disk.bytes() > self.log_bytes_max { self.take_snapshot() } else { Ok(()) }
+    }
+
+    /// Ends the time as the sole voter; see `survivor`. On a full disk it is tried again after the next round.
+    fn rejoin_group(&mut self) -> Result<()> {
+        self.take_snapshot()?;
+        if self.core.entries().snapshot_index() < self.applied.0 {
+            return Ok(());
+        }
+        tracing::info!("this coordinator has served alone, and needs a majority of its group again");
+        self.core.set_sole_voter(false);
+        self.run(Vec::new())
     }
 
     /// Lets other threads see how far the log has come, and which members contradict it.

@@ -198,16 +198,30 @@ pub(in crate::txn) fn check_identity(
 ) -> Result<()> {
     check_protocol(&def.name, status)?;
     let refuse = |text: String| Err(Error::new(SqlState::DATA_NODE_INVALID_CONFIG, text).reaction(Reaction::GiveUp));
+    let wrong_directory = |text: String| {
+        refuse(text).map_err(|error: Error| {
+            error.hint(format!(
+                "Check its address, and that the right disk is mounted. If its directory is lost or was replaced, start it \
+                 with an empty one. If it then stays down, call seriatim.restore_stale_node('{}').",
+                def.name
+            ))
+        })
+    };
     let expected = NodeIdentity { cluster, name: def.name.clone() };
     match &status.identity {
         Some(identity) if *identity == expected => {}
         Some(other) => {
-            return refuse(format!("{} belongs to cluster {} as \"{}\"", def.address(), other.cluster, other.name));
+            return wrong_directory(format!(
+                "{} belongs to cluster {} as \"{}\"",
+                def.address(),
+                other.cluster,
+                other.name
+            ));
         }
-        None => return refuse(format!("{} has an empty data directory", def.address())),
+        None => return wrong_directory(format!("{} has an empty data directory", def.address())),
     }
     if status.incarnation != def.incarnation {
-        return refuse(format!("{} has another data directory than the one that was added", def.address()));
+        return wrong_directory(format!("{} has another data directory than the one that was added", def.address()));
     }
     if status.epoch_max > epoch {
         return refuse(format!("{} follows a newer coordinator", def.address()));
@@ -221,5 +235,6 @@ pub(in crate::txn) fn check_protocol(name: &NodeName, status: &NodeStatus) -> Re
     }
     let text = format!("data node \"{name}\" has an incompatible version");
     Err(Error::new(SqlState::DATA_NODE_INVALID_CONFIG, text)
-        .detail(format!("Coordinator protocol: {PROTOCOL}, data node protocol: {}.", status.protocol)))
+        .detail(format!("Coordinator protocol: {PROTOCOL}, data node protocol: {}.", status.protocol))
+        .hint("Run the same version of Seriatim everywhere."))
 }

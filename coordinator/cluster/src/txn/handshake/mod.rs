@@ -41,7 +41,8 @@ impl Cluster {
         let catalog = self.catalog();
         let Ok(node) = catalog.node(link.name()) else { return };
         if !node.available {
-            return link.set_down(Error::new(SqlState::CONNECTION_FAILURE, "the node was marked as not available"));
+            let error = Error::new(SqlState::CONNECTION_FAILURE, "the node was marked as not available");
+            return link.set_down(error.hint(format!("Call alter_data_node('{}', available => true).", node.name)));
         }
         let before = self.running.lock().clone();
         if link.is_up()
@@ -67,7 +68,7 @@ impl Cluster {
             Err(error) => {
                 tracing::debug!(node = %link.name(), %error, "a data node stays down");
                 if !link.is_up() {
-                    link.set_down(error);
+                    self.keep_down(&link, error);
                 }
             }
         }
@@ -170,7 +171,7 @@ impl Cluster {
         // A directory restored from a backup might be behind its nodes: never give a sequence twice.
         self.sequence.raise_to(status.commit_seq_max);
         if !renewed && self.is_stale(node.as_ref(), &status, &expected).await? {
-            self.renew_stale(def, link, node.as_ref()).await?;
+            self.renew_stale(def, node.as_ref()).await?;
         }
         let mut recovery = Recovery::begin(name, self.leadership(), &status, &before, InjectedBugs::default());
         let mut answer = None;

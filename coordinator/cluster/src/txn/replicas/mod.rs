@@ -4,7 +4,7 @@
 //! In a transaction: `holders` which replicas have all its writes, and what its commit says of the others · `choice` which
 //! one a statement reads. In the background: `balance` decides what to add and remove, `upkeep` does it · `catch_up` brings a
 //! replica in sync, at the end under a `barrier` · `renewal` takes an empty disk for a lost one · `stale` renews a node
-//! that has lost commits · `scrub` checks files and compares. For people: `status`.
+//! that has lost commits · `scrub` checks files and compares. For people: `loss` and `status`.
 //!
 //! Invariants
 //! - A commit is on every replica that is in sync behind it. Its own record marks the others as behind: the mark and the first
@@ -21,6 +21,7 @@ mod barrier;
 mod catch_up;
 mod choice;
 mod holders;
+mod loss;
 mod renewal;
 mod scrub;
 mod stale;
@@ -29,6 +30,7 @@ mod upkeep;
 
 pub use choice::ReplicaChoice;
 pub(super) use holders::{Entry, Touched};
+pub use loss::describe_chunks;
 pub use scrub::Verified;
 pub use status::{ListedReplica, ReplicaGoal, ReplicaReport};
 

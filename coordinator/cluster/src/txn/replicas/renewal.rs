@@ -1,10 +1,11 @@
 //! A new disk for a lost one: a node that answers at a known address with an empty data directory takes the old one's name, and
 //! is filled from the other replicas. Only when these have every row: the old directory may just not be mounted.
 
+use super::describe_chunks;
 use crate::txn::Cluster;
 use crate::txn::handshake::within;
-use catalog::{CatalogChange, NodeDef, ReplicaChange};
-use proto::{CommitSeq, DataNode, Error, NodeIdentity, NodeStatus, PROTOCOL, Result, SqlState};
+use catalog::{CatalogChange, NodeDef, ReplicaChange, VACANT};
+use proto::{CommitSeq, DataNode, Error, NodeIdentity, NodeName, NodeStatus, PROTOCOL, Result, SqlState};
 use std::sync::Arc;
 
 impl Cluster {
@@ -20,11 +21,9 @@ impl Cluster {
     ) -> Result<bool> {
         let (catalog, name) = (self.catalog(), &def.name);
         let identity = NodeIdentity { cluster: self.id, name: name.clone() };
-        // An earlier try may have bound it.
-        let is_empty = status.epoch_max == 0 && status.identity.as_ref().is_none_or(|bound| *bound == identity);
         let replicates =
             || catalog.default_replication_factor() > 1 || catalog.all_chunks().any(|chunk| chunk.replicas.len() > 1);
-        if status.protocol != PROTOCOL || status.incarnation == def.incarnation || !is_empty || !replicates() {
+        if !self.is_empty_successor(def, status) || (def.incarnation != VACANT && !replicates()) {
             return Ok(false);
         }
         let mut lost =
@@ -37,7 +36,11 @@ impl Cluster {
                     (def.address(), catalog.table_by_id(chunk.table).map_or("", |table| &table.name));
                 let text =
                     format!("{address} has an empty data directory, and no other node has all rows of \"{table}\"");
-                return Err(Error::new(SqlState::DATA_NODE_INVALID_CONFIG, text));
+                let hint = format!(
+                    "If its disk is not mounted, mount it and start it again. If its directory is lost for good, \
+                     seriatim.restore_stale_node('{name}') says what that costs, and can let the node in."
+                );
+                return Err(Error::new(SqlState::DATA_NODE_INVALID_CONFIG, text).hint(hint));
             }
             lost.push(replica.id);
             changes.push((chunk, replica.id));
@@ -55,5 +58,35 @@ impl Cluster {
         self.forget_acknowledged(name, CommitSeq::MAX).await?;
         self.owed.lock().forget_nodes(|node| node == name);
         Ok(true)
+    }
+
+    pub(super) fn is_empty_successor(&self, def: &NodeDef, status: &NodeStatus) -> bool {
+        // An earlier try may have bound it.
+        let is_free = status.identity.as_ref().is_none_or(|bound| bound.cluster == self.id && bound.name == def.name);
+        status.protocol == PROTOCOL && status.incarnation != def.incarnation && status.epoch_max == 0 && is_free
+    }
+
+    /// Stops waiting for the node's former directory, so that the next check of the nodes takes the empty one. Gives the
+    /// number of chunks that lose rows. Durable on return.
+    ///
+    /// # Errors
+    /// 55000 when rows would be lost and that is not accepted; the log's.
+    pub(super) async fn give_up_directory(self: &Arc<Self>, name: &NodeName, accept_data_loss: bool) -> Result<usize> {
+        let catalog = self.catalog();
+        let loss = catalog.loss_of(&[name.clone()].into(), |_| false);
+        let mut lines = Vec::new();
+        for (what, chunks) in [("All rows", &loss.dropped), ("The latest changes", &loss.outdated)] {
+            lines.extend(describe_chunks(&catalog, chunks).iter().map(|line| format!("{what} are lost in {line}.")));
+        }
+        if !lines.is_empty() && !accept_data_loss {
+            let text = format!("chunks on data node \"{name}\" would lose committed changes");
+            let hint = "If its directory is lost for good, use accept_data_loss => true.";
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
+                .detail(lines.join("\n"))
+                .hint(hint));
+        }
+        self.change(loss.changes).await?;
+        tracing::warn!(node = %name, loss = %lines.join(" "), "the directory of a data node was given up");
+        Ok(loss.dropped.len() + loss.outdated.len())
     }
 }

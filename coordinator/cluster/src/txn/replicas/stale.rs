@@ -4,9 +4,9 @@
 //! copied from another replica. If some chunk has no other replica that can be read, the node stays down and its files
 //! stay as they are, until the right directory is back or an operator accepts the loss.
 
+use crate::txn::Cluster;
 use crate::txn::handshake::core::check_identity;
 use crate::txn::handshake::within;
-use crate::txn::{Cluster, Link};
 use catalog::{CatalogChange, CatalogState, NodeDef, ReplicaChange};
 use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{CommitSeq, DataNode, Error, NodeName, ReplicaId, Result, SqlState};
@@ -21,22 +21,11 @@ impl Cluster {
     ///
     /// # Errors
     /// TS174 when rows would be lost; the node's, the log's.
-    pub(in crate::txn) async fn renew_stale(
-        self: &Arc<Self>,
-        def: &NodeDef,
-        link: &Link,
-        node: &dyn DataNode,
-    ) -> Result<()> {
+    pub(in crate::txn) async fn renew_stale(self: &Arc<Self>, def: &NodeDef, node: &dyn DataNode) -> Result<()> {
         let (catalog, name) = (self.catalog(), &def.name);
-        // A new leader calls all nodes at once, so those with the other replicas may be about to come up.
-        let are_all_tried = self.nodes.all().iter().all(|other| other.name() == name || other.was_tried());
         let irreplaceable = replicas_on(&catalog, name).find(|(chunk, own)| !self.is_replaceable(chunk, own));
         if let Some((chunk, _)) = irreplaceable {
-            let error = stale_error(def, table_name(&catalog, chunk));
-            if are_all_tried && link.should_log_loss() {
-                tracing::error!(node = %name, %error, hint = error.hint.as_deref(), "a data node stays down");
-            }
-            return Err(error);
+            return Err(stale_error(def, table_name(&catalog, chunk)));
         }
         tracing::warn!(
             node = %name,
@@ -46,7 +35,7 @@ impl Cluster {
         self.replace_replicas(name, node, changes).await
     }
 
-    /// Lets a stale node back in although rows are lost. Each chunk without another complete replica goes on with the
+    /// Lets a stale or empty node back in although rows are lost. Each chunk without another complete replica goes on with the
     /// most recent replica that is available. Gives the number of these chunks. Durable on return.
     ///
     /// # Errors
@@ -57,6 +46,9 @@ impl Cluster {
         let expected = self.expected_of(&link);
         let node = self.nodes.connector.connect(name, &def.address())?;
         let status = within(self.nodes.timeouts().hello, node.hello()).await?;
+        if self.is_empty_successor(def, &status) {
+            return self.give_up_directory(name, accept_data_loss).await;
+        }
         check_identity(def, &status, (self.id, self.epoch))?;
         if link.is_up() || !self.is_stale(node.as_ref(), &status, &expected).await? {
             return Err(refused(format!("data node \"{name}\" has not lost any commits")));

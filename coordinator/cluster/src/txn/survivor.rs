@@ -1,0 +1,144 @@
+//! The way back for one server whose group has lost its majority for good. It works on the directory of the stopped server.
+//!
+//! Afterwards the server is the sole voter of its group, and the places of the others are vacant, so empty servers join as they
+//! do after any loss of a machine. Three things keep the former members out: their directories are not on record any more, they
+//! have seen fewer recoveries (`Coordinator::admit`), and the data nodes are fenced with a far higher epoch than theirs.
+
+use super::coordinator::Group;
+use super::health::node_of_member;
+use super::record::Machine;
+use catalog::{Action, CatalogChange, CatalogState, Job, Loss, VACANT};
+use consensus::SurvivingLog;
+use proto::{Clock, CommitSeq, Error, NodeIdentity, NodeName, NodeStatus, Result, Rng, SqlState};
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use storage::{StorageError, Store, StoreOptions, Vfs};
+
+/// More elections than the lost members can plausibly have held without the survivor.
+const TERM_MARGIN: u64 = 10_000;
+
+/// Holds the locks of the server's directories.
+pub struct Survivor {
+    log: SurvivingLog,
+    machine: Machine,
+    store: Store,
+    status: NodeStatus,
+    node: NodeName,
+}
+
+/// What a recovery would do.
+pub struct RecoveryPlan {
+    /// As it is before the recovery.
+    pub catalog: Arc<CatalogState>,
+    pub lost_nodes: BTreeSet<NodeName>,
+    pub loss: Loss,
+    /// Transactions that the survivor has voted for, and whose outcome it has not heard. They are rolled back.
+    pub undecided_count: usize,
+    /// Replicas on the survivor with a missing or damaged file.
+    pub damaged_count: usize,
+    /// The survivor's data node lacks commits that it had acknowledged.
+    pub is_stale: bool,
+    /// Scheduled backups. They are paused, or they would soon remove the backups that still have the lost rows.
+    pub paused_jobs: Vec<u32>,
+}
+
+impl Survivor {
+    /// Opens a server's data directory as a start would. Blocks.
+    ///
+    /// # Errors
+    /// 55000 when it is in use, or not that of this member of a cluster of servers; XX001 for damage.
+    pub fn open(
+        vfs: Arc<dyn Vfs>,
+        clock: Arc<dyn Clock>,
+        rng: Arc<dyn Rng>,
+        dir: &Path,
+        group: &Group,
+    ) -> Result<Survivor> {
+        let refused =
+            |text: &str| Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("{} {text}", dir.display()));
+        let log = SurvivingLog::open(Arc::clone(&vfs), &dir.join("coordinator"))?;
+        if log.member() != group.member || log.voters() != group.voters {
+            let text = format!("belongs to member {} of {}", log.member(), log.voters().len());
+            return Err(refused(&text).hint("Give the --peers and --member that the server was started with."));
+        }
+        let (machine, node) = (log.state::<Machine>()?, node_of_member(group.member));
+        let no_server =
+            || refused("does not hold a server that has joined a group").hint("Restore a backup into a new cluster.");
+        let node_dir = dir.join(node.as_str());
+        if group.voters.len() == 1 || !vfs.exists(&node_dir).map_err(StorageError::io("open", &node_dir))? {
+            return Err(no_server());
+        }
+        let store =
+            Store::open(vfs, clock, rng, &node_dir, StoreOptions { background: false, ..StoreOptions::default() })?;
+        let (status, identity) =
+            (store.status(), NodeIdentity { cluster: machine.catalog.cluster(), name: node.clone() });
+        let is_listed = machine.catalog.node(&node).is_ok_and(|listed| listed.incarnation == status.incarnation);
+        if !is_listed || status.identity != Some(identity) {
+            return Err(no_server());
+        }
+        Ok(Survivor { log, machine, store, status, node })
+    }
+
+    /// The data nodes of all other servers count as lost. Separate data nodes do only if `also_lost` names them.
+    ///
+    /// # Errors
+    /// 42704 for a name that is no other data node's.
+    pub fn plan(&self, also_lost: &[NodeName]) -> Result<RecoveryPlan> {
+        let catalog = Arc::clone(&self.machine.catalog);
+        let is_other = |node: &NodeName| *node != self.node && catalog.node(node).is_ok();
+        if let Some(name) = also_lost.iter().find(|name| !is_other(name)) {
+            return Err(Error::new(
+                SqlState::UNDEFINED_OBJECT,
+                format!("the cluster has no other data node \"{name}\""),
+            ));
+        }
+        let servers = self.log.voters().iter().copied().map(node_of_member);
+        let lost_nodes = servers.filter(is_other).chain(also_lost.iter().cloned()).collect::<BTreeSet<_>>();
+        // The node may have been told to drop a replica by a commit that this copy of the log lacks.
+        let mut loss =
+            catalog.loss_of(&lost_nodes, |replica| replica.node == self.node && self.store.is_dropped(replica.id));
+        let mut paused_jobs = Vec::new();
+        for job in catalog.jobs().filter(|job| job.scheduled && matches!(job.action, Action::Backup(_))) {
+            loss.changes.push(CatalogChange::AlterJob(Job { scheduled: false, ..Job::clone(job) }));
+            paused_jobs.push(job.id);
+        }
+        Ok(RecoveryPlan {
+            undecided_count: self.status.in_doubt.iter().filter(|txn| !self.machine.undone.contains_key(*txn)).count(),
+            damaged_count: self.status.damaged.len(),
+            is_stale: self.status.commit_seq_max < self.machine.acknowledged_by(&self.node),
+            catalog,
+            lost_nodes,
+            loss,
+            paused_jobs,
+        })
+    }
+
+    /// Durable on return. After a failure it can be planned and run again.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn recover(self, plan: &RecoveryPlan) -> Result<()> {
+        let Survivor { log, mut machine, store, status, node } = self;
+        let term = log.term().max(status.epoch_max) + TERM_MARGIN;
+        machine.seq = CommitSeq::before(term);
+        let catalog = Arc::make_mut(&mut machine.catalog);
+        catalog.apply_commit(machine.seq, &plan.loss.changes)?;
+        catalog.follow_lost_log(&node, &store.chunks());
+        // Whatever the survivor has is the truth from now on. It is only told the outcomes that it is waiting for.
+        machine.acknowledged.retain(|name, _| *name != node && !plan.lost_nodes.contains(name));
+        for (txn, decision) in &mut machine.undone {
+            decision.participants.retain(|name| match *name == node {
+                true => status.in_doubt.contains(txn),
+                false => !plan.lost_nodes.contains(name),
+            });
+        }
+        machine.members =
+            log.voters().iter().filter(|voter| **voter != log.member()).map(|voter| (*voter, VACANT)).collect();
+        machine.recoveries += 1;
+        machine.has_sole_voter = true;
+        store.fence(machine.catalog.cluster(), term)?;
+        store.close()?;
+        log.replace(term, &machine)
+    }
+}
