@@ -176,7 +176,7 @@ impl Head {
             Seen::All(rows) => Some(rows),
             Seen::TooMany => None,
         };
-        memory.try_grow(in_hand.chain(all).map(bytes_of).sum())?;
+        memory.grow(in_hand.chain(all).map(bytes_of).sum());
         Head { seen, begun: Arc::new(Mutex::new(begun)), _memory: Arc::new(memory) }
     }
 }

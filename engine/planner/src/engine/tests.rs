@@ -35,7 +35,7 @@ pub(crate) async fn physical_plan(
     prepared: &Prepared,
     context: &QueryContext,
 ) -> Arc<dyn ExecutionPlan> {
-    engine.plan(prepared, &[], context, Joins::Hashed).await.expect("a test's statement can be planned").plan
+    engine.plan(prepared, &[], context).await.expect("a test's statement can be planned").plan
 }
 
 /// Whether the statement's last run has found a cached plan, and for each of its cached plans whether it has a template.
