@@ -18,6 +18,8 @@ pub struct Machines {
     /// Of each: where it serves SQL, its peers, its node and HTTP.
     addrs: Vec<Vec<SocketAddr>>,
     flags: Vec<String>,
+    /// A library that the servers are started with.
+    pub preload: Option<PathBuf>,
     pub dir: TempDir,
 }
 
@@ -28,7 +30,7 @@ impl Machines {
     pub fn on_loopback(flags: &[&str]) -> Machines {
         let (addrs, flags) =
             ((0..COUNT).map(|_| free_addrs(4)).collect(), flags.iter().map(ToString::to_string).collect());
-        Machines { processes: Default::default(), network: None, addrs, flags, dir: scratch_dir() }
+        Machines { processes: Default::default(), network: None, addrs, flags, preload: None, dir: scratch_dir() }
     }
 
     pub fn on_hosts(flags: &[&str]) -> Machines {
@@ -59,20 +61,25 @@ impl Machines {
         self.addrs[machine][3]
     }
 
+    /// The value of `--peers`.
+    pub fn peers(&self) -> String {
+        let peer = |addrs: &Vec<SocketAddr>| {
+            if self.network.is_some() { addrs[1].ip().to_string() } else { addrs[1].to_string() }
+        };
+        self.addrs.iter().map(peer).collect::<Vec<_>>().join(",")
+    }
+
+    pub fn log(&self, machine: usize) -> String {
+        std::fs::read_to_string(self.data_dir(machine).with_extension("log")).unwrap()
+    }
+
     pub fn start(&mut self, machine: usize) {
         let (member, own) = ((machine + 1).to_string(), |at: usize| self.addrs[machine][at].to_string());
         let host = self.host(machine);
         let mut command = host.map_or_else(binary, |host| host.command(&super::binary_path()));
-        let peer =
-            |addrs: &Vec<SocketAddr>| if host.is_some() { addrs[1].ip().to_string() } else { addrs[1].to_string() };
+        command.envs(self.preload.iter().map(|library| ("LD_PRELOAD", library)));
         command.current_dir(self.dir.path()).env("SERIATIM_SUPERUSER_PASSWORD", Machines::PASSWORD);
-        command.args([
-            "server",
-            "--member",
-            &member,
-            "--peers",
-            &self.addrs.iter().map(peer).collect::<Vec<_>>().join(","),
-        ]);
+        command.args(["server", "--member", &member, "--peers", &self.peers()]);
         command.args(["--sql-addr", &own(0), "--http-addr", &own(3), "--data-dir"]).arg(self.data_dir(machine));
         command.args(self.flags.iter().map(|flag| flag.replace("{}", &member)));
         if host.is_none() {
@@ -102,6 +109,21 @@ impl Machines {
         socket.write_all(b"GET /leader HTTP/1.0\r\n\r\n").unwrap();
         socket.read_exact(&mut status).unwrap();
         status.ends_with(b"200")
+    }
+
+    /// Asks until the body of the answer begins so.
+    pub async fn until_http(&self, machine: usize, path: &str, beginning: &str) {
+        let (mut ticks, mut answer) = (tokio::time::interval(ASK_INTERVAL), String::new());
+        for _ in 0..ASKS_MAX {
+            ticks.tick().await;
+            let mut socket = TcpStream::connect(self.http_addr(machine)).unwrap();
+            socket.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
+            answer = std::io::read_to_string(socket).unwrap();
+            if answer.contains(&format!("\r\n\r\n{beginning}")) {
+                return;
+            }
+        }
+        panic!("{path}: {answer}");
     }
 
     /// A session at this machine in which the statements have just ended well, and the last has given `t`. Asks until then,

@@ -1,12 +1,15 @@
 //! Chunks on more than one node: `failures` of nodes, `moves` while people write, `repair` of files, the SQL `functions`,
-//! three `servers` of which any one dies, `stale` directories that lack what they acknowledged.
+//! three `servers` of which any one dies, `stale` directories that lack what they acknowledged, the `health` of
+//! servers that still answer, and one `survivor`.
 
 mod failures;
 mod functions;
+mod health;
 mod moves;
 mod repair;
 mod servers;
 mod stale;
+mod survivor;
 
 use crate::bank::{Bank, Clients, Fate};
 use crate::cluster::{Cluster, Session, Shape};

@@ -1,0 +1,129 @@
+//! Servers that answer and still cannot do their part, and the questions of a rolling restart.
+
+use super::servers::{THREE_UP, whole};
+use super::*;
+use crate::cluster::{Machines, binary};
+use crate::full_disk::SmallDisk;
+use std::io::Write;
+use std::process::{Command, Stdio};
+
+const WRITE: &str = "UPDATE t SET v = v + 1; SELECT count(*) = 10 FROM t";
+/// No timeout of a call can rescue a test.
+const NO_TIMEOUTS: [&str; 4] = ["--node-stage-timeout", "1h", "--node-commit-timeout", "1h"];
+
+async fn started(mut machines: Machines) -> Machines {
+    (0..3).for_each(|machine| machines.start(machine));
+    readings(&machines.until(0, THREE_UP).await, 10).await;
+    machines
+}
+
+/// The leader first.
+async fn roles(machines: &Machines) -> [usize; 3] {
+    loop {
+        whole(machines, 0).await;
+        if let Some(leader) = (0..3).find(|machine| machines.leads(*machine)) {
+            return [leader, (leader + 1) % 3, (leader + 2) % 3];
+        }
+    }
+}
+
+/// The exit code, and what it has printed.
+fn safe_to_stop(machines: &Machines, machine: usize, flags: &[&str]) -> (i32, String) {
+    let address = machines.http_addr(machine).to_string();
+    let output = binary().args(["safe-to-stop", "--http-addr", &address]).args(flags).output().unwrap();
+    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn writes_go_on_without_a_hung_disk_of_a_follower_or_the_leader() {
+    let mut machines = Machines::on_loopback(&[&BRISK[..], &NO_TIMEOUTS[..]].concat());
+    let library = machines.dir.path().join("hanging_fsync.so");
+    let arguments = ["-shared", "-fPIC", "-x", "c", "-", "-o"];
+    let mut compiler = Command::new("cc").args(arguments).arg(&library).stdin(Stdio::piped()).spawn().unwrap();
+    compiler.stdin.take().unwrap().write_all(include_bytes!("hanging_fsync.c")).unwrap();
+    assert!(compiler.wait().unwrap().success());
+    machines.preload = Some(library);
+    let machines = started(machines).await;
+
+    for role in [1, 0] {
+        let roles = roles(&machines).await;
+        let (victim, witness) = (roles[role], roles[2]);
+        // Only under the data node, where the replicated log does not notice.
+        let marker = machines.data_dir(victim).join(format!("dn{}/HANG", victim + 1));
+        std::fs::write(&marker, "").unwrap();
+        machines.until(witness, WRITE).await;
+        machines.until_http(victim, "/leader", "not leader").await;
+        machines.until_http(victim, "/readyz", "not ready: the disk").await;
+        assert!(machines.log(victim).contains("the disk has been hung or very slow"));
+        assert_eq!(safe_to_stop(&machines, witness, &[]).0, 1);
+        std::fs::remove_file(marker).unwrap();
+        machines.until_http(victim, "/readyz", "ready").await;
+    }
+    verify_all(&whole(&machines, 0).await).await;
+
+    // A node with a chunk's only replica stays readable, and other tables are written without it.
+    let [leader, victim, _] = roles(&machines).await;
+    let node = format!("dn{}", victim + 1);
+    let session = whole(&machines, leader).await;
+    session.run("CREATE TABLE single (time timestamptz NOT NULL)").await;
+    let placed = format!("replication_factor => 1, data_nodes => '{{{node}}}'");
+    session.run(&format!("SELECT create_distributed_hypertable('single', 'time', {placed})")).await;
+    session.run("INSERT INTO single VALUES ('2024-01-05')").await;
+    std::fs::write(machines.data_dir(victim).join("HANG"), "").unwrap();
+    machines.until_http(victim, "/readyz", "not ready: the disk has been hung").await;
+    session.run(WRITE).await;
+    assert_eq!(session.number("SELECT count(*) FROM single").await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_leader_that_cannot_reach_the_data_ports_makes_way() {
+    let machines = Machines::on_hosts(&["--insecure"]);
+    let rule = |machines: &Machines, machine: usize, verb: &str| {
+        let arguments = ["rule", verb, "ipproto", "tcp", "dport", "5435", "blackhole"];
+        machines.host(machine).is_some_and(|host| host.command("ip").args(arguments).status().unwrap().success())
+    };
+    if !(rule(&machines, 0, "add") && rule(&machines, 0, "delete")) {
+        println!("skipped: no network namespace with routing rules can be made here");
+        return;
+    }
+    let machines = started(machines).await;
+    let [leader, other, _] = roles(&machines).await;
+    assert!(rule(&machines, leader, "add"));
+    machines.until(other, WRITE).await;
+    assert!(!machines.leads(leader));
+    assert!(rule(&machines, leader, "delete"));
+    machines.until_http(leader, "/readyz", "ready").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_server_is_ready_and_the_next_may_stop_only_when_the_replicas_have_caught_up() {
+    let mut machines = started(Machines::on_loopback(&[])).await;
+    let [leader, first, second] = roles(&machines).await;
+    assert_eq!(safe_to_stop(&machines, first, &["--wait", "1min"]).0, 0);
+    machines.take(first).terminate();
+    let (code, text) = safe_to_stop(&machines, second, &[]);
+    assert!(code == 1 && text.contains("not safe to stop"), "{text}");
+    machines.until(leader, WRITE).await;
+    machines.start(first);
+    machines.until_http(first, "/readyz", "ready").await;
+    machines.take(second).terminate();
+    machines.until(leader, WRITE).await;
+
+    machines.start(second);
+    assert_eq!(safe_to_stop(&machines, second, &["--wait", "1min", "--node", &format!("dn{}", leader + 1)]).0, 0);
+    machines.take(leader).terminate();
+    machines.until(second, WRITE).await;
+    machines.until_http(second, "/safe-to-stop/dn9", "there is no such data node").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_server_with_a_full_disk_is_not_ready() {
+    let mut machines = Machines::on_loopback(&[]);
+    let Some(disk) = SmallDisk::mount(machines.data_dir(0), 32) else { return };
+    machines.start(0);
+    disk.fill();
+    machines.until_http(0, "/readyz", "not ready: the disk is full").await;
+    disk.make_room();
+    machines.until_http(0, "/readyz", "not ready: no coordinator leads; member 2 does not answer").await;
+}

@@ -1,0 +1,98 @@
+//! Going on after directories are lost for good.
+
+use super::servers::{THREE_UP, whole};
+use super::*;
+use crate::cluster::{Machines, Member, binary};
+
+const COUNT: &str = "SELECT count(*) FROM t";
+
+/// Of the first machine: whether it has recovered, and what it has printed.
+fn recover(machines: &Machines, flags: &[&str]) -> (bool, String) {
+    let mut command = binary();
+    command.args(["recover", "--member", "1", "--peers", &machines.peers(), "--data-dir"]).arg(machines.data_dir(0));
+    let output = command.args(flags).output().unwrap();
+    (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn one_survivor_serves_alone_keeps_former_members_out_and_grows_to_three() {
+    let mut machines = Machines::on_loopback(&BRISK);
+    (0..3).for_each(|machine| machines.start(machine));
+    readings(&machines.until(0, THREE_UP).await, 100).await;
+    let own_rows = "SELECT sum(num_rows)::bigint FROM seriatim_information.replicas WHERE node_name = 'dn1'";
+    let kept = whole(&machines, 0).await.number(own_rows).await;
+    assert!(0 < kept && kept < 100);
+    machines.take(2).kill();
+    // With the third gone, this commit and all before it are in the survivor's log.
+    machines.until(0, "CREATE TABLE IF NOT EXISTS later (n integer); SELECT true").await;
+    let refuses = |machines: &Machines, reason: &str| {
+        let (has_recovered, text) = recover(machines, &["--accept-data-loss"]);
+        assert!(!has_recovered && text.contains(reason), "{text}");
+    };
+    refuses(&machines, "in use by another process");
+    machines.take(0).kill();
+    refuses(&machines, "member 2 is running");
+    machines.take(1).kill();
+
+    let (has_recovered, text) = recover(&machines, &[]);
+    assert!(!has_recovered && text.contains("table public.t in database postgres: 1 of 3 chunks"), "{text}");
+    let (has_recovered, text) = recover(&machines, &["--accept-data-loss"]);
+    assert!(has_recovered && text.contains("2 complete, 0 outdated, 1 lost"), "{text}");
+    machines.start(0);
+    let session = machines.until(0, "SELECT count(*) > 0 FROM t").await;
+    assert_eq!(session.number(COUNT).await, kept);
+    session.run(&insert(101, 200)).await;
+    machines.take(0).kill();
+    machines.start(0);
+    machines.until_http(0, "/readyz", "ready").await;
+
+    for former in [1, 2] {
+        machines.start(former);
+        assert!(!machines.take(former).wait().success());
+        assert!(machines.log(former).contains("the cluster was recovered without"));
+        std::fs::remove_dir_all(machines.data_dir(former)).unwrap();
+    }
+    (1..3).for_each(|machine| machines.start(machine));
+    verify_all(&whole(&machines, 2).await).await;
+    machines.until_http(0, "/safe-to-stop", "safe").await;
+    machines.take(0).kill();
+    let session = machines.until(1, "SELECT count(*) > 0 FROM t").await;
+    assert_eq!(session.number(COUNT).await, kept + 100);
+
+    // It has stopped voting alone for good.
+    (1..3).for_each(|machine| machines.take(machine).kill());
+    machines.start(0);
+    machines.until_http(0, "/readyz", "not ready: no coordinator leads").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_empty_node_that_is_kept_out_names_the_chunk_and_can_be_let_in() {
+    let (mut cluster, session) = replicated(2, &[]).await;
+    session.run("CREATE TABLE t AS SELECT 1 AS v").await;
+    cluster.kill(Member::Node(0));
+    session.run("INSERT INTO t VALUES (2); CREATE TABLE u AS SELECT 3 AS v").await;
+    cluster.kill(Member::Node(1));
+    std::fs::remove_dir_all(cluster.data_dir(Member::Node(1))).unwrap();
+    (0..2).for_each(|node| cluster.restart(Member::Node(node)));
+    let mut ticks = tokio::time::interval(ASK_INTERVAL);
+    let has_remedies =
+        |hint: &str| hint.contains("restore_stale_chunk('public.t')") && hint.contains("restore_stale_node('dn2')");
+    for statement in [COUNT, "INSERT INTO t VALUES (4)"] {
+        let mut error = session.error(statement).await;
+        for _ in 0..ASKS_MAX {
+            if error.hint().is_some_and(has_remedies) {
+                break;
+            }
+            ticks.tick().await;
+            error = session.error(statement).await;
+        }
+        assert!(error.hint().is_some_and(has_remedies), "{error:?}");
+    }
+    let refusal = session.error("SELECT seriatim.restore_stale_node('dn2')").await;
+    let expected = "All rows are lost in table public.u in database postgres.\n\
+                    The latest changes are lost in table public.t in database postgres.";
+    assert_eq!(refusal.detail(), Some(expected));
+    assert_eq!(session.value("SELECT seriatim.restore_stale_node('dn2', accept_data_loss => true)").await, "2");
+    until_whole(&session).await;
+    assert_eq!(session.lines("SELECT v FROM t UNION ALL SELECT v FROM u").await, ["1"]);
+}
