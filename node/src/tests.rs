@@ -319,6 +319,7 @@ async fn a_fragment_that_is_no_plan_is_an_error() {
         now_us: 0,
         shuffle: Default::default(),
         is_brief: false,
+        quota: None,
     };
     let mut stream = node.execute(request).await.unwrap();
     assert_eq!(stream.next().await.unwrap().unwrap_err().code, SqlState::INTERNAL_ERROR);

@@ -176,6 +176,14 @@ pub struct FragmentRequest {
     pub shuffle: Shuffle,
     /// A hint: it is expected to end soon and with few bytes, which may then come in one piece. It may be run twice.
     pub is_brief: bool,
+    pub quota: Option<MemoryQuota>,
+}
+
+/// How much query memory the sessions of a role may use together in each process.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct MemoryQuota {
+    pub role: String,
+    pub bytes_max: u64,
 }
 
 /// Rows that a client fetches from the node itself, by a ticket that nobody else was told.

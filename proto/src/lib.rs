@@ -40,8 +40,8 @@ pub mod wire;
 
 pub use data_node::{
     ChunkLayout, ChunkStats, ChunkWrite, CommitMode, DataNode, Digest, FragmentMessage, FragmentRequest,
-    FragmentStream, FrameStream, NodeIdentity, NodeStatus, NodeUsage, Offer, Round, ScanChunks, Traffic, TxnOutcome,
-    TxnStep, UniqueKey, WriteKind, WriteStream,
+    FragmentStream, FrameStream, MemoryQuota, NodeIdentity, NodeStatus, NodeUsage, Offer, Round, ScanChunks, Traffic,
+    TxnOutcome, TxnStep, UniqueKey, WriteKind, WriteStream,
 };
 pub use env::{Clock, Rng, SystemClock, SystemRng};
 pub use error::{Error, Reaction, Result, SqlState};

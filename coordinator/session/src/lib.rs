@@ -80,7 +80,7 @@ use cluster::txn::locks::{Owner, Term};
 use cluster::txn::{Cluster, Reads, Snapshot, Transaction};
 use cursor::Cursors;
 use definitions::{AggregateUse, Settings, Shuffling};
-use proto::{Error, OwnChanges, Result, SqlState};
+use proto::{Error, MemoryQuota, OwnChanges, Result, SqlState};
 use routines::Reading;
 use service::{Cancels, Configuration, Notice, Statements};
 use settings::Variables;
@@ -321,7 +321,19 @@ impl Session {
             },
             unnest: self.variables.is_on(settings::UNNEST),
             partitions: self.server.partitions,
+            quota: self.quota(),
         }
+    }
+
+    /// It is that of the role that has logged in, so SET ROLE gains no memory.
+    fn quota(&self) -> Option<MemoryQuota> {
+        let kilobytes = self.variables.raw(settings::QUERY_MEMORY_LIMIT).parse::<u64>().ok().filter(|it| *it > 0)?;
+        Some(MemoryQuota { role: self.login_user.clone(), bytes_max: kilobytes << 10 })
+    }
+
+    /// For rows that the session itself keeps: they count against its role's limit.
+    pub(crate) fn engine(&self) -> planner::Engine {
+        self.server.engine.limited(self.quota().as_ref())
     }
 
     /// # Errors

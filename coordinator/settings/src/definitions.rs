@@ -69,6 +69,9 @@ pub const USE_AGGREGATES: &str = "seriatim.use_continuous_aggregates";
 /// Whether Arrow Flight clients are sent to the data nodes for large results; `auto`: those that read more than one part.
 pub const FLIGHT_ENDPOINTS: &str = "seriatim.flight_endpoints";
 
+/// The query memory that the sessions of the login role share in each process. Only superusers set it.
+pub const QUERY_MEMORY_LIMIT: &str = "seriatim.query_memory_limit";
+
 /// `off`: sub-queries do not become joins.
 pub const UNNEST: &str = "seriatim.unnest";
 
@@ -157,6 +160,12 @@ const DEFINITIONS: &[Definition] = &[
         "auto",
         Kind::Choice(&["auto", "one", "nodes"]),
         "Sets whether Arrow Flight clients fetch large results from the data nodes.",
+    ),
+    var(
+        QUERY_MEMORY_LIMIT,
+        "0",
+        Kind::Int { min: 0, max: i32::MAX as i64, unit: Unit::Kilobytes },
+        "Sets the maximum query memory of a role's sessions in each process.",
     ),
     var(UNNEST, "on", Kind::Bool, "Enables joins in the place of sub-queries."),
     reported("server_encoding", "UTF8", Kind::Fixed, "Shows the server (database) character set encoding."),

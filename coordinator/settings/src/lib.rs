@@ -19,7 +19,8 @@ mod zone;
 
 pub use check::is_on;
 pub use definitions::{
-    FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, SERVER_VERSION, SHUFFLE, UNNEST, USE_AGGREGATES, all_definitions,
+    FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, QUERY_MEMORY_LIMIT, SERVER_VERSION, SHUFFLE, UNNEST, USE_AGGREGATES,
+    all_definitions,
 };
 
 use check::{checked, fixed, is_custom, of_any_kind, unknown, with_unit};
@@ -246,7 +247,11 @@ impl Variables {
             Kind::Real { min, max, unit } => (unit.name(), unit::general(min), unit::general(max)),
             _ => ("", String::new(), String::new()),
         };
-        let context = if definition.kind == Kind::Fixed { "internal" } else { "user" };
+        let context = match definition.kind {
+            Kind::Fixed => "internal",
+            _ if needs_superuser(definition.name) => "superuser",
+            _ => "user",
+        };
         Shown {
             name: definition.name.to_owned(),
             value: self.raw(definition.name).to_owned(),
@@ -339,7 +344,8 @@ pub fn spelled(name: &str) -> &str {
 
 /// Whether only superusers may set it.
 pub fn needs_superuser(name: &str) -> bool {
-    definition(name).and_then(|definition| recorded::find(definition.name)).is_some_and(|it| it.context == "superuser")
+    let name = spelled(name);
+    name == QUERY_MEMORY_LIMIT || recorded::find(name).is_some_and(|it| it.context == "superuser")
 }
 
 /// # Errors

@@ -1,6 +1,6 @@
 //! What a statement inherits from its session.
 
-use proto::Result;
+use proto::{MemoryQuota, Result};
 use types::{Styles, TimeContext, TimeZone};
 
 /// Which joins have their rows sent from node to node.
@@ -45,6 +45,8 @@ pub struct Settings {
     pub aggregates: AggregateUse,
     /// Parallel streams per process.
     pub partitions: usize,
+    /// `seriatim.query_memory_limit`.
+    pub quota: Option<MemoryQuota>,
 }
 
 impl Settings {
@@ -70,6 +72,7 @@ impl Default for Settings {
             unnest: true,
             aggregates: AggregateUse::default(),
             partitions: 2,
+            quota: None,
         }
     }
 }

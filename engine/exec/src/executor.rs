@@ -28,12 +28,13 @@ use lru::LruCache;
 use parking_lot::Mutex;
 use proto::metrics::METRICS;
 use proto::{
-    Clock, Error, FetchRequest, FragmentMessage, FragmentRequest, FragmentStream, Publishers, Reaction, Shuffle,
-    SqlState,
+    Clock, Error, FetchRequest, FragmentMessage, FragmentRequest, FragmentStream, MemoryQuota, Publishers, Reaction,
+    Shuffle, SqlState,
 };
 use resources::admission::Admission;
 use resources::cooperative::Scheduling;
 use resources::memory::SharedMemory;
+use resources::quota::Quotas;
 use resources::spill::Spill;
 use resources::unread::{Unread, bytes_of};
 use std::collections::HashMap;
@@ -103,17 +104,20 @@ pub struct Executor {
     store: Arc<dyn ChunkStore>,
     clock: Arc<dyn Clock>,
     runtime: Arc<RuntimeEnv>,
+    quotas: Quotas,
     published: Sources,
-    /// By bytes and by the settings that functions take from their session.
-    decoded: Mutex<LruCache<(Bytes, String, u32, u32), Plan>>,
+    decoded: Mutex<LruCache<PlanKey, Plan>>,
 }
 
+/// The bytes of a plan, and the settings that functions take from their session.
+type PlanKey = (Bytes, String, u32, u32, Option<MemoryQuota>);
 type Plan = Arc<dyn ExecutionPlan>;
 
 impl Executor {
     pub fn new(store: Arc<dyn ChunkStore>, clock: Arc<dyn Clock>, options: &EngineOptions) -> Executor {
-        let published = Sources::default();
-        Executor { store, clock, runtime: runtime(options), published, decoded: Mutex::new(LruCache::new(DECODED_MAX)) }
+        let (published, runtime) = (Sources::default(), runtime(options));
+        let quotas = Quotas::new(&runtime.memory_pool);
+        Executor { store, clock, runtime, quotas, published, decoded: Mutex::new(LruCache::new(DECODED_MAX)) }
     }
 
     /// Finds the nodes that fragments fetch rows from.
@@ -150,7 +154,7 @@ impl Executor {
         let admission = admission.filter(|_| request.shuffle == Shuffle::default());
         let context = task(
             config(&settings_of(request)),
-            &self.runtime,
+            &self.runtime_of(request),
             Scheduling { clock: Arc::clone(&self.clock), admission: admission.cloned() },
         );
         let plan = self.decoded(request)?;
@@ -197,10 +201,17 @@ impl Executor {
         self.published.exchanges.is_empty()
     }
 
+    fn runtime_of(&self, request: &FragmentRequest) -> Arc<RuntimeEnv> {
+        match &request.quota {
+            Some(quota) => with_pool(&self.runtime, self.quotas.pool(quota)),
+            None => Arc::clone(&self.runtime),
+        }
+    }
+
     /// Statements come again, and decoding their plan costs as much as running it. What is kept was never executed.
     fn decoded(&self, request: &FragmentRequest) -> proto::Result<Plan> {
         let decode = || {
-            let plan = codec::decode(&request.plan, &decoding(&settings_of(request), &self.runtime))?;
+            let plan = codec::decode(&request.plan, &decoding(&settings_of(request), &self.runtime_of(request)))?;
             // One that publishes ends in an exchange, which must stay.
             let narrows = request.partitions == 1 && request.shuffle.publishes.is_none();
             if narrows { narrow(plan).map_err(from_datafusion) } else { Ok(plan) }
@@ -208,7 +219,13 @@ impl Executor {
         if request.plan.len() > DECODED_BYTES_MAX {
             return decode();
         }
-        let key = (request.plan.clone(), request.time_zone.clone(), request.styles, request.partitions);
+        let key = (
+            request.plan.clone(),
+            request.time_zone.clone(),
+            request.styles,
+            request.partitions,
+            request.quota.clone(),
+        );
         if let Some(plan) = self.decoded.lock().get(&key) {
             return Ok(Arc::clone(plan));
         }

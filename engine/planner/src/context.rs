@@ -117,7 +117,12 @@ impl Engine {
     /// For expressions that the statement computes without a plan. The host answers for as long as the caller keeps `context`.
     pub fn surroundings(&self, context: &QueryContext) -> Surroundings {
         let QueryContext { settings, relations, .. } = context;
-        Surroundings::new(settings, self.query_memory(), relations.sequences(), relations.host())
+        Surroundings::new(
+            settings,
+            self.limited(settings.quota.as_ref()).query_memory(),
+            relations.sequences(),
+            relations.host(),
+        )
     }
 }
 

@@ -5,7 +5,7 @@ use crate::lookups::session_catalog;
 use arrow::datatypes::SchemaRef;
 use definitions::view::ViewQuery;
 use definitions::{DateParsingContext, Settings, TableDef};
-use proto::TableId;
+use proto::{MemoryQuota, TableId};
 use std::sync::Arc;
 use tree::RelationName;
 
@@ -68,6 +68,8 @@ pub(super) struct FoldedSettings {
     user: String,
     database: String,
     search_path: Vec<String>,
+    /// Functions keep the pool in which they reserve their results.
+    quota: Option<MemoryQuota>,
 }
 
 impl FoldedSettings {
@@ -77,6 +79,7 @@ impl FoldedSettings {
             user: settings.user.clone(),
             database: settings.database.clone(),
             search_path: settings.search_path.clone(),
+            quota: settings.quota.clone(),
         }
     }
 
@@ -89,6 +92,7 @@ impl FoldedSettings {
             && self.user == settings.user
             && self.database == settings.database
             && self.search_path == settings.search_path
+            && self.quota == settings.quota
     }
 }
 

@@ -218,6 +218,7 @@ pub(crate) fn request(
         now_us: context.settings.now_us,
         shuffle,
         is_brief: false,
+        quota: context.settings.quota.clone(),
     }
 }
 

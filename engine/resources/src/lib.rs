@@ -4,6 +4,7 @@
 //! the rest goes. `admission` decides who computes next. `cooperative` lets joins be stopped in their middle, and `interrupt` and
 //! `abandon` let planning and loops be. `workers` are the threads that queries run on.
 //! A `spool` keeps the rows that a statement needs later, in memory or on disk.
+//! `quota` limits one role's part of the memory.
 //!
 //! It knows no SQL and no tables.
 //!
@@ -16,6 +17,7 @@ pub mod admission;
 pub mod cooperative;
 pub mod interrupt;
 pub mod memory;
+pub mod quota;
 pub mod spill;
 pub mod spool;
 pub mod unread;

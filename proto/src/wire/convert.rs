@@ -4,9 +4,9 @@ use super::v1;
 use crate::peer::{EntryId, LogState};
 use crate::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, Error, FetchRequest,
-    FragmentRequest, NodeAddress, NodeIdentity, NodeName, NodeStatus, NodeUsage, Offer, OwnChanges, PeerIdentity,
-    QueryId, ReplicaId, Result, Round, ScanChunks, Shuffle, ShuffledInput, Source, SqlState, SubTxn, TableId, TxnId,
-    TxnOutcome, TxnStep, UniqueKey, WriteKind,
+    FragmentRequest, MemoryQuota, NodeAddress, NodeIdentity, NodeName, NodeStatus, NodeUsage, Offer, OwnChanges,
+    PeerIdentity, QueryId, ReplicaId, Result, Round, ScanChunks, Shuffle, ShuffledInput, Source, SqlState, SubTxn,
+    TableId, TxnId, TxnOutcome, TxnStep, UniqueKey, WriteKind,
 };
 use std::time::Duration;
 
@@ -264,6 +264,7 @@ pub(super) fn fragment_to(fragment: FragmentRequest) -> v1::FragmentRequest {
         time_zones: fragment.time_zones,
         partitions: fragment.partitions,
         now_us: fragment.now_us,
+        quota: fragment.quota.map(|quota| v1::MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),
         publishes: fragment.shuffle.publishes,
         inputs: fragment.shuffle.inputs.into_iter().map(input_to).collect(),
     }
@@ -320,6 +321,7 @@ pub(super) fn fragment_from(fragment: v1::FragmentRequest) -> Result<FragmentReq
             inputs: fragment.inputs.into_iter().map(input_from).collect::<Result<_>>()?,
         },
         is_brief: false,
+        quota: fragment.quota.map(|quota| MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),
     })
 }
 

@@ -18,14 +18,15 @@ use datafusion::common::ScalarValue;
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use definitions::continuous::ContinuousDef;
-use exec::executor::{EngineOptions, runtime};
+use exec::executor::{EngineOptions, runtime, with_pool};
 use functions::error::from_datafusion;
 use functions::options::QueryMemory;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use planning::state;
-use proto::{Clock, Result};
+use proto::{Clock, MemoryQuota, Result};
 use resources::cooperative::Scheduling;
+use resources::quota::Quotas;
 use resources::workers::{Rows, Workers};
 use semantics::host;
 use std::sync::Arc;
@@ -46,6 +47,7 @@ pub struct QueryResult {
 #[derive(Clone)]
 pub struct Engine {
     runtime: Arc<RuntimeEnv>,
+    quotas: Arc<Quotas>,
     statements: Arc<StatementMemory>,
     clock: Arc<dyn Clock>,
     /// `None`: queries are computed where their rows are asked for.
@@ -55,12 +57,21 @@ pub struct Engine {
 impl Engine {
     pub fn new(options: &EngineOptions, clock: Arc<dyn Clock>) -> Engine {
         let statements = Arc::new(StatementMemory::new(options.memory_bytes));
-        Engine { runtime: runtime(options), statements, clock, workers: None }
+        let runtime = runtime(options);
+        Engine { quotas: Arc::new(Quotas::new(&runtime.memory_pool)), runtime, statements, clock, workers: None }
     }
 
     /// Queries are computed on `workers`.
     pub fn on(self, workers: Arc<Workers>) -> Engine {
         Engine { workers: Some(workers), ..self }
+    }
+
+    /// The engine whose memory is that of a role. Whatever takes a `QueryContext` applies the quota of its settings by itself.
+    pub fn limited(&self, quota: Option<&MemoryQuota>) -> Engine {
+        match quota {
+            Some(quota) => Engine { runtime: with_pool(&self.runtime, self.quotas.pool(quota)), ..self.clone() },
+            None => self.clone(),
+        }
     }
 
     /// What all queries of the process together hold at the moment.
@@ -96,10 +107,11 @@ impl Engine {
         params: &[ScalarValue],
         context: &QueryContext,
     ) -> Result<QueryResult> {
-        let planned = self.planned(prepared, params, context).await?;
+        let engine = self.limited(context.settings.quota.as_ref());
+        let planned = engine.planned(prepared, params, context).await?;
         if crate::row_by_row::waits_for_session(&planned.plan) {
             let only_calls_first = only_calls_first(&planned.plan);
-            let stream = host::workers()?.carry(planned.interruptible()?.rows(), &self.runtime.memory_pool);
+            let stream = host::workers()?.carry(planned.interruptible()?.rows(), &engine.runtime.memory_pool);
             let stream = with_record_fields(stream, &prepared.columns);
             return Ok(QueryResult {
                 columns: prepared.columns.clone(),
@@ -113,7 +125,7 @@ impl Engine {
         let rows = planned.interruptible()?.rows();
         Ok(QueryResult {
             columns: prepared.columns.clone(),
-            stream: with_record_fields(self.carried(rows, small), &prepared.columns),
+            stream: with_record_fields(engine.carried(rows, small), &prepared.columns),
             direct,
             calls_session: false,
             only_calls_first: false,
@@ -148,8 +160,9 @@ impl Engine {
         context: &QueryContext,
         options: &ExplainOptions,
     ) -> Result<Explained> {
+        let engine = self.limited(context.settings.quota.as_ref());
         let started = self.clock.elapsed();
-        let planned = with_large_stack_async(self.plan(prepared, params, context)).await?;
+        let planned = with_large_stack_async(engine.plan(prepared, params, context)).await?;
         let planned = planned.interruptible()?;
         let plan = Arc::clone(&planned.plan);
         let planning = self.clock.elapsed() - started;
@@ -158,8 +171,8 @@ impl Engine {
         if options.analyze {
             let started = self.clock.elapsed();
             let mut stream = match waits_for_session(&plan) {
-                true => host::workers()?.carry(planned.rows(), &self.runtime.memory_pool),
-                false => self.carried(planned.rows(), false),
+                true => host::workers()?.carry(planned.rows(), &engine.runtime.memory_pool),
+                false => engine.carried(planned.rows(), false),
             };
             let mut rows = 0;
             while let Some(batch) = stream.next().await {
@@ -184,11 +197,12 @@ impl Engine {
         query: &Maintenance,
         context: &QueryContext,
     ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
+        let engine = self.limited(context.settings.quota.as_ref());
         let scope = Arc::new(Scope::new(context));
-        let state = state(&scope, &self.runtime);
+        let state = state(&scope, &engine.runtime);
         let analyzed = with_large_stack(|| query.plan(aggregate, &state, &scope)).map_err(from_datafusion)?;
-        let planned = with_large_stack_async(self.over_partials(analyzed, &state, &scope)).await?;
-        Ok(self.carried(planned.interruptible()?.rows(), false))
+        let planned = with_large_stack_async(engine.over_partials(analyzed, &state, &scope)).await?;
+        Ok(engine.carried(planned.interruptible()?.rows(), false))
     }
 }
 

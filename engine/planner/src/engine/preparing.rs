@@ -69,7 +69,7 @@ impl Engine {
         bind: impl FnOnce(&Environment) -> Result<T>,
     ) -> Result<(T, Dependencies)> {
         let scope = Arc::new(Scope::new(context));
-        let state = state(&scope, &self.runtime);
+        let state = state(&scope, &self.limited(scope.context.settings.quota.as_ref()).runtime);
         let bound = with_large_stack(|| bind(&Planner::new(&state, &scope)?.environment()))?;
         Ok((bound, Dependencies::of(&scope)))
     }
@@ -81,7 +81,7 @@ impl Engine {
         context: &QueryContext,
     ) -> Result<Prepared> {
         let scope = Arc::new(Scope::new(context));
-        let state = state(&scope, &self.runtime);
+        let state = state(&scope, &self.limited(scope.context.settings.quota.as_ref()).runtime);
         with_large_stack(|| {
             let expressions_count = query.expressions_count();
             let _memory = self.statements.for_planning(expressions_count, &[])?;

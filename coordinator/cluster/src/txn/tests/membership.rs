@@ -59,6 +59,7 @@ async fn a_query_that_is_lost_takes_no_node_down_that_still_answers() {
         now_us: 0,
         shuffle: Shuffle::default(),
         is_brief: false,
+        quota: None,
     };
     for is_up in [true, false] {
         let error = node.execute(request()).await.err().expect("every query is lost");
