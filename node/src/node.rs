@@ -317,8 +317,8 @@ impl DataNode for Node {
         self.stored(move |store| store.staged(txn, replica).map(streamed)).await
     }
 
-    async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq) -> Result<FrameStream> {
-        self.store.check_epoch(until.epoch())?;
+    async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq, epoch: u64) -> Result<FrameStream> {
+        self.store.check_epoch(epoch)?;
         self.stored(move |store| store.export(replica, after, until).map(streamed)).await
     }
 

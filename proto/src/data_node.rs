@@ -149,6 +149,8 @@ pub struct ScanChunks {
     pub chunks: Vec<ReplicaId>,
     /// What it may skip of them.
     pub predicates: Vec<ColumnPredicate>,
+    /// It reads at this snapshot instead of the fragment's, and sees no rows of an open transaction.
+    pub as_of: Option<CommitSeq>,
 }
 
 /// The part of a plan one node runs.
@@ -405,7 +407,14 @@ pub trait DataNode: Send + Sync + 'static {
 
     /// The commits of a replica behind `after`, up to and with `until`; all up to `until` when rows that were removed in
     /// between are gone for good. The node must have been told of all of them.
-    async fn export(&self, _replica: ReplicaId, _after: CommitSeq, _until: CommitSeq) -> Result<FrameStream> {
+    /// A caller whose `epoch` is over is refused.
+    async fn export(
+        &self,
+        _replica: ReplicaId,
+        _after: CommitSeq,
+        _until: CommitSeq,
+        _epoch: u64,
+    ) -> Result<FrameStream> {
         no_replicas()
     }
 

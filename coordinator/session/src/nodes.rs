@@ -25,6 +25,10 @@ impl Nodes for ClusterNodes {
         Ok(Arc::new(self.cluster.nodes().link(name)?.noting(self.reads.clone())))
     }
 
+    fn epoch(&self) -> u64 {
+        self.cluster.snapshot().epoch()
+    }
+
     fn addresses(&self, names: &[NodeName]) -> Option<Vec<NodeAddress>> {
         if !self.cluster.nodes().are_connected(names) {
             return None;

@@ -23,6 +23,11 @@ pub trait Nodes: Send + Sync {
     /// When there is no such node, or it is known to be unreachable.
     fn node(&self, name: &NodeName) -> Result<Arc<dyn DataNode>>;
 
+    /// That of the leadership. Nodes refuse a fragment whose snapshot is of an earlier one.
+    fn epoch(&self) -> u64 {
+        0
+    }
+
     /// Where these nodes find each other, in this order; `None` when they cannot.
     fn addresses(&self, names: &[NodeName]) -> Option<Vec<NodeAddress>> {
         _ = names;

@@ -351,7 +351,8 @@ pub(crate) fn ordered_inputs(plan: &Plan) -> Vec<bool> {
 
 fn chunks_on(scan: &ChunkScan, node: &NodeName) -> ScanChunks {
     let chunks = scan.source.as_ref().map_or(&[][..], |source| &source.chunks);
-    ScanChunks { scan: scan.scan, chunks: ids_on(chunks, node), predicates: scan.predicates.clone() }
+    let as_of = scan.source.as_ref().and_then(|source| source.as_of);
+    ScanChunks { scan: scan.scan, as_of, chunks: ids_on(chunks, node), predicates: scan.predicates.clone() }
 }
 
 /// Those that the node reads.

@@ -27,7 +27,7 @@ use functions::error::to_datafusion;
 use futures::future::{BoxFuture, Shared, WeakShared};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use parking_lot::Mutex;
-use proto::{Error, FragmentMessage, FragmentRequest, NodeName, ScanChunks, Shuffle, Traffic};
+use proto::{CommitSeq, Error, FragmentMessage, FragmentRequest, NodeName, ScanChunks, Shuffle, Traffic};
 use resources::unread::{Unread, bytes_of};
 use std::fmt;
 use std::sync::Arc;
@@ -199,17 +199,22 @@ impl fmt::Debug for Settling {
 pub(crate) fn request(
     plan: Bytes,
     values: Bytes,
-    scans: Vec<ScanChunks>,
+    mut scans: Vec<ScanChunks>,
     shuffle: Shuffle,
     scope: &Scope,
 ) -> FragmentRequest {
     let context = &scope.context;
+    // A transaction in the past may read a snapshot of an earlier leader, and the fragment's own must show who leads now.
+    let snapshot = context.snapshot.max(CommitSeq::before(context.nodes.epoch()));
+    if snapshot != context.snapshot {
+        scans.iter_mut().for_each(|scan| scan.as_of = scan.as_of.or(Some(context.snapshot)));
+    }
     FragmentRequest {
         query: context.query,
         plan,
         values,
         scans,
-        snapshot: context.snapshot,
+        snapshot,
         txn: context.txn,
         time_zone: context.settings.time_zone.clone(),
         styles: context.settings.styles.code(),

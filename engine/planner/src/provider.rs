@@ -178,10 +178,10 @@ impl Located {
         values: &[ScalarValue],
         scope: &Scope,
     ) -> Result<Located> {
-        let (table, chunks, narrowing) = match scope.relation(name) {
-            Some(Relation::Table { def, chunks }) => (def, chunks, None),
+        let (table, chunks, narrowing, as_of) = match scope.relation(name) {
+            Some(Relation::Table { def, chunks }) => (def, chunks, None, None),
             Some(Relation::Target { def, chunks, only }) => {
-                (def, chunks, conjunction(only.iter().filter_map(|only| only.condition(schema))))
+                (def, chunks, conjunction(only.iter().filter_map(|only| only.condition(schema))), None)
             }
             _ => return Err(changed()),
         };
@@ -189,7 +189,8 @@ impl Located {
         conditions.extend(narrowing.clone());
         let predicates = bounds::predicates(&table, &conditions);
         let (chunks_total, chunks) = (chunks.len(), bounds::surviving(&table, &chunks, &predicates));
-        let source = ScanSource { table, chunks, chunks_total, relation: name.clone(), filters: filters.to_vec() };
+        let source =
+            ScanSource { table, chunks, chunks_total, relation: name.clone(), filters: filters.to_vec(), as_of };
         Ok(Located { source, predicates, narrowing })
     }
 }

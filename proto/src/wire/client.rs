@@ -311,8 +311,8 @@ impl DataNode for GrpcNode {
         Ok(writes.map(|write| convert::write_from(write.map_err(retry)?)).boxed())
     }
 
-    async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq) -> Result<FrameStream> {
-        let request = v1::ExportRequest { replica: replica.0, after: after.0, until: until.0 };
+    async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq, epoch: u64) -> Result<FrameStream> {
+        let request = v1::ExportRequest { replica: replica.0, after: after.0, until: until.0, epoch };
         let frames = self.copies.clone().export(request).await.map_err(retry)?.into_inner();
         Ok(frames.map(|frame| Ok(frame.map_err(retry)?.frame)).boxed())
     }

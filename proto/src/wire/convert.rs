@@ -275,7 +275,12 @@ fn scan_to(scan: ScanChunks) -> v1::ScanChunks {
         [] => Vec::new(),
         some => serde_json::to_vec(some).expect("numbers and strings always encode"),
     };
-    v1::ScanChunks { scan: scan.scan, chunks: chunks_to(scan.chunks), predicates: predicates.into() }
+    v1::ScanChunks {
+        scan: scan.scan,
+        chunks: chunks_to(scan.chunks),
+        predicates: predicates.into(),
+        as_of: scan.as_of.map(|seq| seq.0),
+    }
 }
 
 fn scan_from(scan: v1::ScanChunks) -> Result<ScanChunks> {
@@ -283,7 +288,7 @@ fn scan_from(scan: v1::ScanChunks) -> Result<ScanChunks> {
         [] => Vec::new(),
         json => serde_json::from_slice(json).map_err(|error| missing(&format!("predicates ({error})")))?,
     };
-    Ok(ScanChunks { scan: scan.scan, chunks: chunks_from(scan.chunks), predicates })
+    Ok(ScanChunks { scan: scan.scan, chunks: chunks_from(scan.chunks), predicates, as_of: scan.as_of.map(CommitSeq) })
 }
 
 pub(super) fn offer_to(offer: Offer) -> v1::OfferRequest {

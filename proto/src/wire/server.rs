@@ -210,8 +210,8 @@ impl Service for Adapter<dyn DataNode> {
     type ExportStream = BoxStream<'static, Result<v1::Frame, Status>>;
 
     async fn export(&self, request: Request<v1::ExportRequest>) -> Reply<Self::ExportStream> {
-        let v1::ExportRequest { replica, after, until } = request.into_inner();
-        let frames = self.node.export(ReplicaId(replica), CommitSeq(after), CommitSeq(until)).await;
+        let v1::ExportRequest { replica, after, until, epoch } = request.into_inner();
+        let frames = self.node.export(ReplicaId(replica), CommitSeq(after), CommitSeq(until), epoch).await;
         let packed =
             move |frame: crate::Result<Bytes>| Ok(v1::Frame { replica, frame: frame.map_err(error::to_status)? });
         Ok(Response::new(frames.map_err(error::to_status)?.map(packed).boxed()))

@@ -206,8 +206,8 @@ macro_rules! calls {
                 self.stream(move |node| async move { node.staged(txn, replica).await }).await
             }
 
-            async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq) -> Result<FrameStream> {
-                self.stream(move |node| async move { node.export(replica, after, until).await }).await
+            async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq, epoch: u64) -> Result<FrameStream> {
+                self.stream(move |node| async move { node.export(replica, after, until, epoch).await }).await
             }
         }
     };

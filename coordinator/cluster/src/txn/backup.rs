@@ -92,7 +92,7 @@ impl Transaction {
         let (cluster, chunk) = (Arc::clone(&self.cluster), Arc::clone(chunk));
         let link = cluster.nodes.link(&replica.node)?;
         let failure = move |error: Error| Arc::clone(&cluster).export_failure(Arc::clone(&chunk), error);
-        match link.export(replica.id, after, snapshot).await {
+        match link.export(replica.id, after, snapshot, self.cluster.epoch).await {
             Ok(frames) => Ok(frames.or_else(move |error| failure(error).map(Err)).boxed()),
             Err(error) => Err(failure(error).await),
         }

@@ -161,6 +161,7 @@ impl Cluster {
         cluster.keep_replicas();
         cluster.keep_markers();
         cluster.keep_change_maps();
+        cluster.repeat(cluster.options.horizon_interval, |cluster| async move { cluster.record_history().await });
         // Who takes longer comes up while clients are served.
         let _ = tokio::time::timeout(NODES_TIMEOUT, checked).await;
         Ok(cluster)
@@ -206,7 +207,7 @@ impl Cluster {
         nodes.follow(&catalog);
         let sequence = Sequence::new(epoch);
         Cluster {
-            history: Mutex::new(History::new(options.history, clock.now_us(), &sequence, &catalog)),
+            history: Mutex::new(History::new(options.history, clock.now_us(), &sequence, &machine)),
             replication: Replication::new(clock.elapsed()),
             computed_keys: OnceLock::new(),
             clock,
@@ -314,6 +315,7 @@ impl Cluster {
         self.stop.cancel();
         let finish = async {
             self.all_tasks().await;
+            self.record_history().await;
             self.record_acknowledged_at_stop().await;
         };
         tokio::select! {

@@ -1,9 +1,14 @@
 //! The recent past: which snapshot was the newest at what time, and which catalog belongs to it. Holding the oldest of these
 //! snapshots keeps removed rows and dropped chunks on the nodes.
 //!
-//! It is in the leader's memory: the next leader's history begins with its leadership.
+//! It is in the leader's memory, and is recorded in the log for the next leader (`recorded_history`).
+//!
+//! Invariants
+//! - What the durable log says can be read is still on the nodes: a snapshot is released only after a record has given it up.
 
 use super::cluster::Cluster;
+use super::record::{Machine, Record};
+use super::recorded_history::thinned;
 use super::sequence::{Sequence, Snapshot};
 use catalog::CatalogState;
 use proto::{CommitSeq, Error, Result, SqlState};
@@ -14,6 +19,8 @@ use std::time::Duration;
 /// With more commits than this, 64 MiB of them, or more versions of the catalog, the history is shorter than was asked for.
 const MOMENTS_MAX: usize = 4 << 20;
 const CATALOGS_MAX: usize = 4096;
+/// One record has about this many moments at most.
+const RECORDED_MAX: usize = 64;
 
 pub(super) struct History {
     length_us: i64,
@@ -23,6 +30,9 @@ pub(super) struct History {
     oldest: Option<Arc<Snapshot>>,
     /// That of the first moment and all later ones, durable or not.
     catalogs: VecDeque<Arc<CatalogState>>,
+    /// The oldest and the newest snapshot that the durable log knows.
+    recorded_oldest: Option<Arc<Snapshot>>,
+    recorded_newest: Option<CommitSeq>,
 }
 
 /// A snapshot, and the catalog with exactly the commits that it shows.
@@ -33,13 +43,32 @@ pub(super) struct Moment {
 }
 
 impl History {
-    pub(super) fn new(length: Duration, now_us: i64, sequence: &Sequence, catalog: &Arc<CatalogState>) -> History {
+    /// Goes on from what earlier leaders have recorded. Their commits after that count as made now.
+    pub(super) fn new(length: Duration, now_us: i64, sequence: &Sequence, machine: &Machine) -> History {
+        let recorded = machine.history.as_ref();
+        let recorded = recorded.and_then(|past| Some((past.moments.clone(), past.catalogs(&machine.catalog)?)));
+        let (mut moments, mut catalogs) = recorded.unwrap_or_default();
+        catalogs.pop_back();
+        catalogs.push_back(Arc::clone(&machine.catalog));
+        let last = moments.back().copied();
+        moments.push_back((last.map_or(now_us, |(last_us, _)| now_us.max(last_us)), sequence.snapshot()));
+        let recorded_oldest = (machine.history.is_some() || !length.is_zero()).then(|| sequence.inherit(moments[0].1));
         History {
             length_us: length.as_micros() as i64,
-            moments: [(now_us, sequence.snapshot())].into(),
-            oldest: (!length.is_zero()).then(|| sequence.read()),
-            catalogs: [Arc::clone(catalog)].into(),
+            moments,
+            oldest: recorded_oldest.clone().filter(|_| !length.is_zero()),
+            catalogs,
+            recorded_oldest,
+            recorded_newest: last.map(|(_, seq)| seq),
         }
+    }
+
+    /// What the log lacks, if anything.
+    fn unrecorded(&self) -> Option<Record> {
+        let (recorded, oldest) = (self.recorded_oldest.as_ref()?.seq(), self.oldest.as_ref().map(|it| it.seq()));
+        let known_count = self.moments.partition_point(|(_, seq)| Some(*seq) <= self.recorded_newest);
+        let moments = thinned(&self.moments.range(known_count..).copied().collect::<Vec<_>>(), RECORDED_MAX);
+        (!moments.is_empty() || oldest != Some(recorded)).then_some(Record::History { moments, oldest })
     }
 
     /// Under the commit lock.
@@ -77,6 +106,21 @@ impl Cluster {
         self.history.lock().note(self.clock.now_us(), self.sequence.snapshot());
     }
 
+    /// Brings the log up to date with the history. A log that has ended is noticed by `watch`.
+    pub(super) async fn record_history(&self) {
+        let (record, oldest, newest) = {
+            let history = self.history.lock();
+            let Some(record) = history.unrecorded() else { return };
+            (record, history.oldest.clone(), history.moments.back().map(|(_, seq)| *seq))
+        };
+        let appended = self.tip.lock().apply_once(&record, || self.log.append(&record));
+        let Ok(position) = appended else { return };
+        if self.log.sync(position).await.is_ok() {
+            let mut history = self.history.lock();
+            (history.recorded_oldest, history.recorded_newest) = (oldest, newest);
+        }
+    }
+
     /// `None`: now.
     ///
     /// # Errors
@@ -94,8 +138,12 @@ impl Cluster {
                     let seconds = (now_us - history.moments[0].0).min(history.length_us) / 1_000_000;
                     return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
                         .detail(format!("The history goes back {seconds} seconds."))
-                        .hint("The flag --history says how much is kept. It begins anew with each leader."));
+                        .hint("The flag --history says how much is kept."));
                 };
+                if history.moments[at].1 < self.catalog().rewound() {
+                    return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
+                        .detail("The cluster or one of its chunks has been restored since."));
+                }
                 oldest.later(history.moments[at].1)
             }
         };

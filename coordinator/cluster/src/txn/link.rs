@@ -481,8 +481,8 @@ impl DataNode for Link {
         self.stream(|node| async move { node.staged(txn, replica).await }).await
     }
 
-    async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq) -> Result<FrameStream> {
-        self.stream(|node| async move { node.export(replica, after, until).await }).await
+    async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq, epoch: u64) -> Result<FrameStream> {
+        self.stream(|node| async move { node.export(replica, after, until, epoch).await }).await
     }
 
     async fn import(&self, replica: ReplicaId, frames: FrameStream) -> Result<()> {

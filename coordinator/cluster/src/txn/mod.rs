@@ -58,6 +58,7 @@ mod owed;
 mod partial_restore;
 mod peers;
 mod record;
+mod recorded_history;
 mod repeats;
 mod replicas;
 mod savepoint;
@@ -94,6 +95,7 @@ pub use options::ClusterOptions;
 pub use partial_restore::PartialRestore;
 pub use peers::Peers;
 pub use record::{Decision, Machine, Record};
+pub use recorded_history::RecordedHistory;
 pub use repeats::{KEY_BYTES_MAX, KEYS_MAX};
 pub use replicas::{
     ListedReplica, ReplicaChoice, ReplicaGoal, ReplicaOptions, ReplicaReport, Verified, describe_chunks,

@@ -1,6 +1,7 @@
 //! The records of the two-phase log, and the state they add up to. No I/O: the same records give the same state on every
 //! coordinator, and a record applied twice counts once.
 
+use super::recorded_history::RecordedHistory;
 use super::repeats::Repeats;
 use catalog::{CatalogChange, CatalogState, VACANT};
 use proto::{ClusterId, CommitSeq, Error, NodeName, Result, TxnId};
@@ -33,6 +34,8 @@ pub enum Record {
     Acknowledged { node: NodeName, seq: CommitSeq },
     /// The data node has lost commits, and the catalog no longer counts on any that it took part in up to `until`.
     Forget { node: NodeName, until: CommitSeq },
+    /// These snapshots became the newest at these times. Those before `oldest` may no longer be read, and with `None` no past is kept.
+    History { moments: Vec<(i64, CommitSeq)>, oldest: Option<CommitSeq> },
 }
 
 impl Record {
@@ -66,6 +69,8 @@ pub struct Machine {
     /// For each data node, the highest commit that it is known to have made durable.
     #[serde(default)]
     pub acknowledged: BTreeMap<NodeName, CommitSeq>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<RecordedHistory>,
     /// How often the cluster has gone on from one surviving server.
     #[serde(default)]
     pub recoveries: u64,
@@ -83,6 +88,7 @@ impl Machine {
             repeats: Repeats::default(),
             undone: BTreeMap::new(),
             acknowledged: BTreeMap::new(),
+            history: None,
             recoveries: 0,
             has_sole_voter: false,
         }
@@ -150,6 +156,9 @@ impl Machine {
                 if let Some(key) = key {
                     self.repeats.add(key, *seq);
                 }
+                if let Some(history) = &mut self.history {
+                    history.note_commit(*seq, changes);
+                }
                 self.seq = *seq;
             }
             Record::Done { txn } => {
@@ -158,6 +167,10 @@ impl Machine {
                 }
             }
             Record::Acknowledged { node, seq } => self.acknowledge(node, *seq),
+            Record::History { moments, oldest } => {
+                let history = self.history.take().unwrap_or_else(|| RecordedHistory::new(&self.catalog));
+                self.history = oldest.and_then(|oldest| history.advanced(moments, oldest));
+            }
             Record::Forget { node, until } => self.forget(node, *until),
         }
     }

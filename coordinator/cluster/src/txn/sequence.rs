@@ -18,21 +18,45 @@ pub struct Sequence {
     readers: Arc<Readers>,
 }
 
-/// How many read each snapshot.
-type Readers = Mutex<BTreeMap<CommitSeq, usize>>;
+/// How many read each snapshot, by the oid of the only database that they read.
+type Readers = Mutex<BTreeMap<(CommitSeq, Option<u32>), usize>>;
 
 /// A snapshot that somebody reads: what it shows stays as long as this lives.
 pub struct Snapshot {
     seq: CommitSeq,
+    /// Dropped chunks stay only if they were in this database.
+    database: Option<u32>,
+    /// The oldest snapshot at which one of its statements reads a table.
+    earlier: Mutex<Option<Arc<Snapshot>>>,
     readers: Arc<Readers>,
 }
 
 impl Snapshot {
+    /// `seq` is asked under the lock, so that `Sequence::oldest` cannot pass it meanwhile.
+    fn held(readers: &Arc<Readers>, database: Option<u32>, seq: impl FnOnce() -> CommitSeq) -> Arc<Snapshot> {
+        let mut counts = readers.lock();
+        let seq = seq();
+        *counts.entry((seq, database)).or_default() += 1;
+        Arc::new(Snapshot { seq, database, earlier: Mutex::default(), readers: Arc::clone(readers) })
+    }
+
     /// A younger one. What it shows is still there, because this one is held.
     pub(super) fn later(&self, seq: CommitSeq) -> Arc<Snapshot> {
         assert!(seq >= self.seq, "what an older snapshot showed may be gone");
-        *self.readers.lock().entry(seq).or_default() += 1;
-        Arc::new(Snapshot { seq, readers: Arc::clone(&self.readers) })
+        Snapshot::held(&self.readers, self.database, || seq)
+    }
+
+    /// The same one, for a reader of a single database.
+    pub(super) fn confined(&self, database: u32) -> Arc<Snapshot> {
+        Snapshot::held(&self.readers, Some(database), || self.seq)
+    }
+
+    /// Holds `other` for as long as it is held itself.
+    pub(super) fn keep(&self, other: Arc<Snapshot>) {
+        let mut earlier = self.earlier.lock();
+        if earlier.as_ref().is_none_or(|earlier| other.seq < earlier.seq) {
+            *earlier = Some(other);
+        }
     }
 
     pub fn seq(&self) -> CommitSeq {
@@ -42,11 +66,11 @@ impl Snapshot {
 
 impl Drop for Snapshot {
     fn drop(&mut self) {
-        let mut readers = self.readers.lock();
-        let count = readers.get_mut(&self.seq).expect("it was counted");
+        let (mut readers, key) = (self.readers.lock(), (self.seq, self.database));
+        let count = readers.get_mut(&key).expect("it was counted");
         *count -= 1;
         if *count == 0 {
-            readers.remove(&self.seq);
+            readers.remove(&key);
         }
     }
 }
@@ -98,16 +122,29 @@ impl Sequence {
 
     /// The same, for somebody who reads it.
     pub fn read(&self) -> Arc<Snapshot> {
-        let mut readers = self.readers.lock();
-        let seq = self.snapshot();
-        *readers.entry(seq).or_default() += 1;
-        Arc::new(Snapshot { seq, readers: Arc::clone(&self.readers) })
+        Snapshot::held(&self.readers, None, || self.snapshot())
+    }
+
+    /// The same, for the reader of `former`.
+    pub(super) fn read_again(&self, former: &Snapshot) -> Arc<Snapshot> {
+        Snapshot::held(&self.readers, former.database, || self.snapshot())
+    }
+
+    /// A snapshot that the previous leader held. It must be taken before anybody asks for `oldest`.
+    pub(super) fn inherit(&self, seq: CommitSeq) -> Arc<Snapshot> {
+        Snapshot::held(&self.readers, None, || seq)
     }
 
     /// No older snapshot is read, now or later.
     pub fn oldest(&self) -> CommitSeq {
+        self.oldest_in(None)
+    }
+
+    /// The same for the database with this oid, or for all with `None`.
+    pub(super) fn oldest_in(&self, database: Option<u32>) -> CommitSeq {
         let readers = self.readers.lock();
-        readers.first_key_value().map_or_else(|| self.snapshot(), |(seq, _)| *seq)
+        let oldest = readers.keys().find(|(_, own)| own.zip(database).is_none_or(|(own, database)| own == database));
+        oldest.map_or_else(|| self.snapshot(), |(seq, _)| *seq)
     }
 
     /// Waits until snapshots include `seq`.

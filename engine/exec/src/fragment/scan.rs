@@ -22,7 +22,7 @@ use datafusion::physical_plan::{
 };
 use definitions::{ChunkDef, TableDef};
 use functions::error::to_datafusion;
-use proto::{ColumnId, ColumnPredicate, Error, LastPoint, ReplicaId};
+use proto::{ColumnId, ColumnPredicate, CommitSeq, Error, LastPoint, ReplicaId};
 use std::fmt;
 use std::sync::Arc;
 pub use tree::RelationName;
@@ -51,6 +51,8 @@ pub struct ScanSource {
     pub relation: RelationName,
     /// What excluded them, and what the scan's predicates were made of. In a template they have parameters.
     pub filters: Vec<Expr>,
+    /// The snapshot of a table that is read as it was earlier.
+    pub as_of: Option<CommitSeq>,
 }
 
 impl ScanSource {

@@ -140,7 +140,12 @@ impl Template {
         let encoded = parameter::encode(values)?;
         let chunks = |scan: u32, node: &NodeName| {
             let Located { source, predicates, .. } = &inputs.tables[&scan];
-            ScanChunks { scan, chunks: ids_on(&source.chunks, node), predicates: predicates.clone() }
+            ScanChunks {
+                scan,
+                as_of: source.as_of,
+                chunks: ids_on(&source.chunks, node),
+                predicates: predicates.clone(),
+            }
         };
         let small = cut.load.is_small(inputs.tables.values().map(|table| most_on_a_node(&table.source.chunks)).sum());
         let run = Run { values: &encoded, chunks: &chunks, narrow: small, load: &cut.load };

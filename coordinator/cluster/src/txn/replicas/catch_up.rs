@@ -184,7 +184,7 @@ impl Rounds<'_> {
         let chunk =
             catalog.chunk(self.chunk).filter(is_as_it_was).ok_or_else(|| errors::changed_meanwhile("the chunk"))?;
         let source = chunk.in_sync().find(|source| nodes.is_sound(source)).unwrap_or(chunk.preferred());
-        let frames = nodes.link(&source.node)?.export(source.id, self.after, until).await?;
+        let frames = nodes.link(&source.node)?.export(source.id, self.after, until, until.epoch()).await?;
         let (cluster, replica) = (Arc::clone(self.cluster), self.replica.clone());
         let rate = (self.after == CommitSeq::ZERO).then_some(cluster.options.replicas.copy_bytes_per_second);
         let mut paid_until = cluster.clock.elapsed();
