@@ -449,6 +449,16 @@ impl CatalogState {
         if of_node.is_empty() {
             garbage.remove(node);
         }
+        Arc::make_mut(&mut self.garbage_databases).retain(|id, _| garbage.values().any(|own| own.contains_key(id)));
+    }
+
+    /// The replicas are those of a chunk that the table has lost.
+    pub(super) fn add_garbage_of(&mut self, table: TableId, replicas: &[Replica]) {
+        self.add_garbage(replicas);
+        if let Some(database) = self.tables.get(&table).and_then(|table| self.databases.get(&table.database)) {
+            Arc::make_mut(&mut self.garbage_databases)
+                .extend(replicas.iter().map(|replica| (replica.id, database.oid)));
+        }
     }
 
     pub(super) fn add_garbage(&mut self, replicas: &[Replica]) {

@@ -244,7 +244,7 @@ impl CatalogState {
 
     fn discard_chunks(&mut self, id: TableId) {
         let Some(chunks) = Arc::make_mut(&mut self.chunks).remove(&id) else { return };
-        chunks.iter().for_each(|chunk| self.add_garbage(&chunk.replicas));
+        chunks.iter().for_each(|chunk| self.add_garbage_of(chunk.table, &chunk.replicas));
     }
 
     fn add_column(&mut self, id: TableId, column: &ColumnDef) -> Result<()> {
@@ -442,7 +442,7 @@ impl CatalogState {
         let chunk = chunks.and_then(|chunks| Arc::make_mut(chunks).remove(id));
         let chunk = chunk.ok_or_else(|| errors::changed_meanwhile(&format!("chunk {id}")))?;
         self.follow_dropped_chunk(&chunk);
-        self.add_garbage(&chunk.replicas);
+        self.add_garbage_of(chunk.table, &chunk.replicas);
         Ok(())
     }
 

@@ -167,6 +167,7 @@ impl CatalogState {
         (self.cluster, self.seq, self.rewound, self.restoring) = (former.cluster, former.seq, former.seq, true);
         (self.garbage, self.next_replica) = (Arc::clone(&former.garbage), former.next_replica);
         self.rewritten = former.seq;
+        self.garbage_databases = Arc::default();
         self.forget_refresh_points();
         self.next_oid = self.next_oid.max(former.next_oid);
         self.next_chunk = self.next_chunk.max(former.next_chunk);

@@ -61,6 +61,9 @@ pub struct CatalogState {
     pub(super) chunks: Arc<BTreeMap<TableId, Arc<ChunkIndex>>>,
     /// Dropped chunks whose files a node still has, with the commit that dropped them.
     pub(super) garbage: Arc<BTreeMap<NodeName, BTreeMap<ReplicaId, CommitSeq>>>,
+    /// The oid of the database that each of them was in, where that is known.
+    #[serde(default)]
+    pub(super) garbage_databases: Arc<BTreeMap<ReplicaId, u32>>,
     #[serde(default)]
     pub(super) sequences: Arc<BTreeMap<TableId, Arc<SequenceDef>>>,
     #[serde(default)]
@@ -186,6 +189,7 @@ impl CatalogState {
             grants: Arc::default(),
             chunks: Arc::default(),
             garbage: Arc::default(),
+            garbage_databases: Arc::default(),
             sequences: Arc::default(),
             enums: Arc::default(),
             domains: Arc::default(),
@@ -383,5 +387,10 @@ impl CatalogState {
     /// Per node: chunks to remove, each with the commit that dropped it.
     pub fn garbage(&self) -> &BTreeMap<NodeName, BTreeMap<ReplicaId, CommitSeq>> {
         &self.garbage
+    }
+
+    /// The oid of the only database whose sessions may still read this garbage. `None`: those of any.
+    pub fn garbage_database(&self, replica: ReplicaId) -> Option<u32> {
+        self.garbage_databases.get(&replica).copied()
     }
 }

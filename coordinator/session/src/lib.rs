@@ -166,7 +166,9 @@ impl Session {
     /// The open transaction, begun now if there is none.
     pub(crate) fn transaction(&mut self) -> SharedTransaction {
         let (cluster, owner) = (&self.server.cluster, self.lock_owner());
-        self.transaction.get_or_insert_with(|| Arc::new(Mutex::new(cluster.begin_for(owner)))).clone()
+        self.transaction
+            .get_or_insert_with(|| Arc::new(Mutex::new(cluster.begin_for(owner).confined_to(&self.database))))
+            .clone()
     }
 
     /// Who takes its locks.

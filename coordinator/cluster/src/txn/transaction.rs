@@ -135,6 +135,14 @@ impl Transaction {
         }
     }
 
+    /// It reads no other database, so it does not keep their dropped chunks. `go_back` lifts that.
+    pub fn confined_to(mut self, database: &str) -> Transaction {
+        if let Ok(database) = self.base.database(database) {
+            self.snapshot = self.snapshot.confined(database.oid);
+        }
+        self
+    }
+
     /// From now on it is SERIALIZABLE: what it reads is to be noted here, and must be unchanged when it commits.
     pub fn reads(&mut self) -> Arc<Reads> {
         Arc::clone(self.reads.get_or_insert_default())
@@ -192,7 +200,7 @@ impl Transaction {
     /// # Errors
     /// When another transaction committed what makes this one's changes impossible.
     pub fn refresh(&mut self) -> Result<()> {
-        let snapshot = self.cluster.sequence.read();
+        let snapshot = self.cluster.sequence.read_again(&self.snapshot);
         let base = self.cluster.catalog.current();
         if !Arc::ptr_eq(&base, &self.base) {
             self.view = self.view_over(&base)?;
@@ -218,7 +226,7 @@ impl Transaction {
     /// # Errors
     /// As `refresh`.
     pub fn newest(&self) -> Result<(Arc<Snapshot>, Arc<CatalogState>)> {
-        let snapshot = self.cluster.sequence.read();
+        let snapshot = self.cluster.sequence.read_again(&self.snapshot);
         let base = self.cluster.catalog.current();
         Ok((snapshot, if Arc::ptr_eq(&base, &self.base) { Arc::clone(&self.view) } else { self.view_over(&base)? }))
     }

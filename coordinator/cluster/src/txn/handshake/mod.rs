@@ -222,9 +222,12 @@ impl Cluster {
     /// catalogs do not count: a prepared statement keeps one for as long as its session lives.
     pub(super) async fn drop_garbage(self: &Arc<Self>) {
         let catalog = self.catalog();
-        let reachable_from = self.sequence.oldest();
+        let mut oldest = std::collections::BTreeMap::new();
+        let mut reachable_from = |replica: ReplicaId| {
+            *oldest.entry(catalog.garbage_database(replica)).or_insert_with_key(|own| self.sequence.oldest_in(*own))
+        };
         for (name, chunks) in catalog.garbage() {
-            let droppable = chunks.iter().filter(|(_, dropped)| **dropped <= reachable_from);
+            let droppable = chunks.iter().filter(|(replica, dropped)| **dropped <= reachable_from(**replica));
             let chunks = droppable.map(|(chunk, _)| *chunk).take(DROPS_MAX).collect::<Vec<ReplicaId>>();
             if chunks.is_empty() || !self.nodes.is_up(name) || !self.owed.lock().commits_of(name).is_empty() {
                 continue;
