@@ -30,6 +30,7 @@ pub(super) async fn call(session: &mut Session, args: &Arguments) -> Result<Opti
         }
         "pg_cancel_backend" => vec![Value::Bool(session.cancels().cancel_backend(target(session, args)?))],
         "pg_terminate_backend" => vec![Value::Bool(session.cancels().terminate_backend(target(session, args)?))],
+        "pg_export_snapshot" => vec![Value::text(super::snapshots::export(session).await?)],
         "pg_notify" => {
             session.notify(args.text("channel").unwrap_or_default(), args.text("payload").unwrap_or_default())?;
             void()

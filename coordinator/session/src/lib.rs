@@ -10,7 +10,8 @@
 //! - Queries: `query`, `explain`, `cursor` and `locking`. `relations` and `lookups` resolve their names, `policies` and
 //!   `restricted` limit what a role sees, and `host` answers the calls of their plans.
 //! - Writes: `write/` and `copy`. Routines: `routines/` calls them, and `procedure/` runs PL/pgSQL.
-//! - The session's own state: `control`, `savepoint`, `setting_statements`, `prepared`, `notifications`, `sequences` and `temporary`.
+//! - The session's own state: `control`, `savepoint`, `snapshots`,
+//!   `setting_statements`, `prepared`, `notifications`, `sequences` and `temporary`.
 //! - For the crates below: `ddl_context` answers `ddl`, `system` answers `pgcatalog`, and `job` runs jobs.
 //! - Maintenance: `continuous/` refreshes aggregates, `backup` reads the past and restores, and `upgrade` binds old definitions.
 //!
@@ -59,6 +60,7 @@ mod scroll;
 mod sequences;
 mod server;
 mod setting_statements;
+mod snapshots;
 mod sql_session;
 mod statement_cache;
 mod system;

@@ -57,9 +57,8 @@ pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
         Set::SetNames { charset_name, .. } => {
             assign(session, "client_encoding", Some(charset_name.value.clone()), false).await?;
         }
-        Set::SetTransaction { snapshot: Some(_), .. } => {
-            return Err(Error::unsupported("SET TRANSACTION SNAPSHOT")
-                .hint("Let each session read the same moment with BEGIN AS OF SYSTEM TIME."));
+        Set::SetTransaction { snapshot: Some(identifier), .. } => {
+            super::snapshots::import(session, &setting_text(&Expr::Value(identifier.clone()))).await?;
         }
         Set::SetTransaction { modes, session: true, .. } => set_defaults(&mut session.variables, modes)?,
         Set::SetTransaction { modes, .. } => set_transaction(session, modes)?,

@@ -3,6 +3,7 @@
 use super::change_map::ChangeMaps;
 use super::clocks::Clocks;
 use super::coordinator::{Coordinator, Met, Seat};
+use super::exports::Exports;
 use super::history::History;
 use super::key_cache::KeyCache;
 use super::listing::Progress;
@@ -101,6 +102,7 @@ pub struct Cluster {
     pub(super) new_chunks: NewChunks,
     computed_keys: OnceLock<Box<dyn ComputedKeys>>,
     pub(super) sequence_cache: SequenceCache,
+    pub(super) exports: Mutex<Exports>,
     pub(super) history: Mutex<History>,
     pub(super) replication: Replication,
     next_oid: AtomicU32,
@@ -207,6 +209,7 @@ impl Cluster {
         nodes.follow(&catalog);
         let sequence = Sequence::new(epoch);
         Cluster {
+            exports: Mutex::default(),
             history: Mutex::new(History::new(options.history, clock.now_us(), &sequence, &machine)),
             replication: Replication::new(clock.elapsed()),
             computed_keys: OnceLock::new(),

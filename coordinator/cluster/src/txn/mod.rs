@@ -7,7 +7,8 @@
 //! be told is `owed`, and is told by `handshake`, the one way by which a node becomes available (`link`, `nodes`), on a
 //! watch that `cluster` owns. `acknowledged` remembers what each node must still have when it returns.
 //!
-//! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them. `history` keeps the recent past readable;
+//! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them. `history` keeps the recent past readable,
+//! `recorded_history` hands it to the next leader, and `exports` shares snapshots between transactions;
 //! `backup` gives one snapshot away, and takes the catalog of another cluster.
 //!
 //! `clocks` compares the wall clocks of the group's members. `health` finds sick disks, and leaders that should make way.
@@ -40,6 +41,7 @@ mod clocks;
 mod cluster;
 mod commit;
 mod coordinator;
+mod exports;
 #[cfg(test)]
 mod golden;
 mod handshake;
@@ -84,6 +86,7 @@ pub use backup_job::BackupDestination;
 pub use change_map::ChangeView;
 pub use cluster::Cluster;
 pub use coordinator::{Coordinator, Group, Seat};
+pub use exports::{ExportedSnapshot, Exporter};
 pub use health::node_of_member;
 pub use link::{Link, Timeouts};
 pub use listing::{ListedTransaction, Phase};

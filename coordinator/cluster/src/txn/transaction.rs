@@ -1,6 +1,7 @@
 //! A transaction as a session holds it: a snapshot, the catalog with its own changes, rows staged on nodes.
 
 use super::cluster::Cluster;
+use super::exports::ExportedSnapshot;
 use super::history::Moment;
 use super::key_cache::OwnKeys;
 use super::listing::Phase;
@@ -33,7 +34,8 @@ pub struct Transaction {
     pub(super) id: TxnId,
     /// Who takes locks for it.
     pub(super) owner: Owner,
-    snapshot: Arc<Snapshot>,
+    pub(super) snapshot: Arc<Snapshot>,
+    pub(super) exports: Vec<Arc<ExportedSnapshot>>,
     /// The newest when the snapshot was taken.
     pub(super) base: Arc<CatalogState>,
     /// `base` and the transaction's own changes.
@@ -115,6 +117,7 @@ impl Transaction {
             must_follow: false,
             entry: None,
             as_of_us: None,
+            exports: Vec::new(),
             keys: BTreeMap::new(),
             private: BTreeSet::new(),
             own_keys: OwnKeys::default(),
@@ -461,6 +464,7 @@ impl Drop for Transaction {
             must_follow: false,
             entry: None,
             as_of_us: None,
+            exports: Vec::new(),
             keys: BTreeMap::new(),
             private: BTreeSet::new(),
             own_keys: OwnKeys::default(),
