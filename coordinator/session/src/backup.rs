@@ -89,7 +89,7 @@ async fn go_back(session: &mut Session, begins: bool, time: &str) -> Result<Outc
 }
 
 /// A timestamp, or a negative interval from now; `None` for `now`.
-fn instant(text: &str, now_us: i64, times: &TimeContext) -> Result<Option<i64>> {
+pub(super) fn instant(text: &str, now_us: i64, times: &TimeContext) -> Result<Option<i64>> {
     if text.eq_ignore_ascii_case("now") {
         return Ok(None);
     }

@@ -4,6 +4,7 @@ use super::Session;
 use super::endpoints::Source;
 use super::host::{StatementHost, answering, served};
 use super::nodes::{ClusterNodes, with_failover};
+use super::past::Present;
 use super::relations::{LocalRelations, StatementRelations};
 use crate::system::System;
 use catalog::{CatalogState, Relation as Found};
@@ -164,7 +165,8 @@ async fn context_noting(
     );
     let mut own = session.parts.beside(own);
     own.extend_from_slice(&session.functions.transition);
-    let relations = relations.with_sequences(session.sequences(catalog)).with_own(own);
+    let present = Present { cluster: Arc::clone(session.cluster()), snapshot: Arc::downgrade(&snapshot) };
+    let relations = relations.with_present(present).with_sequences(session.sequences(catalog)).with_own(own);
     let relations = Arc::new(relations.noting(reads.clone()).with_unstored(session.unstored.clone()));
     let context = QueryContext {
         settings,

@@ -5,6 +5,7 @@
 //! it has `security_invoker`.
 
 use super::host::StatementHost;
+use super::past::Present;
 use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation as Found, Securable};
 use cluster::txn::{ChangeView, Reads, ReplicaChoice};
@@ -40,6 +41,7 @@ pub(super) struct StatementRelations {
     sequences: Option<Arc<dyn Sequences>>,
     /// Tables that lack rows which the statement should see.
     unstored: Vec<TableId>,
+    present: Option<Present>,
 }
 
 impl StatementRelations {
@@ -65,6 +67,7 @@ impl StatementRelations {
             reads,
             sequences,
             unstored: Vec::new(),
+            present: None,
         }
     }
 
@@ -83,6 +86,11 @@ impl StatementRelations {
 
     pub fn with_unstored(self, unstored: Vec<TableId>) -> Self {
         StatementRelations { unstored, ..self }
+    }
+
+    /// Lets the statement read tables of the past.
+    pub fn with_present(self, present: Present) -> Self {
+        StatementRelations { present: Some(present), ..self }
     }
 
     pub fn with_own(self, own: LocalRelations) -> Self {
@@ -222,6 +230,10 @@ impl Aggregates for StatementRelations {
 impl Relations for StatementRelations {
     fn aggregates(&self) -> Option<&dyn Aggregates> {
         Some(self)
+    }
+
+    fn past(&self, table: &RelationName, time: &str) -> Result<Option<Relation>> {
+        self.present.as_ref().map_or(Ok(None), |present| present.table(self, table, time))
     }
 
     fn sequences(&self) -> Option<Arc<dyn Sequences>> {

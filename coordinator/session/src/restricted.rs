@@ -54,7 +54,7 @@ impl StatementRelations {
         })))
     }
 
-    fn visible(&self, table: &TableDef, role: &str) -> Result<Vec<Vec<Stored>>> {
+    pub(super) fn visible(&self, table: &TableDef, role: &str) -> Result<Vec<Vec<Stored>>> {
         check_not_circular(&self.catalog, table.id, role, &self.host.system.current_user())?;
         let row_security = self.host.system.setting("row_security").as_deref() != Some("off");
         let policies = Policies::of(&self.catalog, table, role, row_security)?;

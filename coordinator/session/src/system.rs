@@ -60,6 +60,10 @@ impl System {
         }
     }
 
+    pub(crate) fn session_times(&self) -> proto::Result<types::TimeContext> {
+        self.variables.lock().times(self.now_us)
+    }
+
     /// The rest of the statement sees the session's settings as they are now.
     pub(crate) fn reread_settings(&self, session: &Session) {
         *self.variables.lock() = session.variables_now();

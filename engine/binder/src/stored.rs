@@ -178,6 +178,9 @@ fn close(source: &mut Source, read: &HashSet<ColumnRef>, catalog: &dyn Catalog) 
     if let RelationName::WithCtid(_) = name {
         return Err(Error::unsupported("tableoid or ctid in a definition"));
     }
+    if let RelationName::AsOf { .. } = name {
+        return Err(Error::unsupported("FOR SYSTEM_TIME in a definition").hint("Copy the rows with CREATE TABLE AS."));
+    }
     if catalog.is_chunk(name) {
         return Err(Error::unsupported("a chunk in a definition").hint("Read its hypertable with a range of time."));
     }

@@ -39,6 +39,15 @@ pub trait Nodes: Send + Sync {
 pub trait Relations: Send + Sync {
     fn relation(&self, name: &RelationName) -> Option<Relation>;
 
+    /// What `RelationName::AsOf` means. `None` where no past is kept, or if there was no such table.
+    ///
+    /// # Errors
+    /// When the time is outside of the history, or the role may not read the table.
+    fn past(&self, table: &RelationName, time: &str) -> Result<Option<Relation>> {
+        _ = (table, time);
+        Ok(None)
+    }
+
     /// The session's types, routines and other objects. Its `relation` is not asked.
     fn catalog(&self) -> Option<&dyn binder::Catalog> {
         None
@@ -65,6 +74,12 @@ pub enum Relation {
     Table {
         def: Arc<TableDef>,
         chunks: Arc<Vec<Arc<ChunkDef>>>,
+    },
+    /// A table with the definition and the rows that it had at an earlier snapshot.
+    Past {
+        def: Arc<TableDef>,
+        chunks: Arc<Vec<Arc<ChunkDef>>>,
+        snapshot: CommitSeq,
     },
     View {
         id: proto::TableId,
@@ -99,7 +114,10 @@ impl Relation {
     /// The table it is or stands for.
     pub fn table(&self) -> Option<&Arc<TableDef>> {
         match self {
-            Relation::Table { def, .. } | Relation::Target { def, .. } | Relation::Changed { def, .. } => Some(def),
+            Relation::Table { def, .. }
+            | Relation::Past { def, .. }
+            | Relation::Target { def, .. }
+            | Relation::Changed { def, .. } => Some(def),
             Relation::Restricted(part) => part.table.as_ref(),
             Relation::View { .. } | Relation::Rows(_) | Relation::Spooled { .. } | Relation::Catalog(_) => None,
         }
@@ -174,7 +192,12 @@ impl Scope {
         }
         let mut relations = self.relations.lock();
         let found = relations.entry(name.clone());
-        found.or_insert_with(|| self.context.relations.relation(name)).clone()
+        let look_up = || match name {
+            // Without it no plan holds, and binding again reports the error.
+            RelationName::AsOf { table, time } => self.context.relations.past(table, time).ok().flatten(),
+            _ => self.context.relations.relation(name),
+        };
+        found.or_insert_with(look_up).clone()
     }
 
     /// A relation that the planner itself has named.

@@ -33,7 +33,9 @@ impl Dependencies {
     /// Whether all names mean to this statement what they meant then. Relations that a write brings along are not looked for.
     pub fn hold(&self, context: &QueryContext) -> bool {
         let scope = Scope::new(context);
-        let is_stored = |name: &RelationName| matches!(name, RelationName::Written { .. } | RelationName::Id { .. });
+        let is_stored = |name: &RelationName| {
+            matches!(name, RelationName::Written { .. } | RelationName::Id { .. } | RelationName::AsOf { .. })
+        };
         let mut stored = self.relations.iter().filter(|(name, _)| is_stored(name));
         stored.all(|used| is_unchanged(used, &scope)) && self.has_same_answers(context)
     }
@@ -110,7 +112,7 @@ enum Used {
 
 fn used((name, relation): (RelationName, Relation)) -> (RelationName, Used) {
     let used = match relation {
-        Relation::Table { def, .. } => Used::Table(def),
+        Relation::Table { def, .. } | Relation::Past { def, .. } => Used::Table(def),
         Relation::Target { def, .. } => Used::Target(def),
         Relation::Changed { schema, .. } => Used::Changed(schema),
         Relation::View { id, query } => Used::View(id, query),
@@ -127,7 +129,7 @@ fn is_unchanged((name, before): &(RelationName, Used), scope: &Scope) -> bool {
         Arc::ptr_eq(a, b) || (a.id == b.id && a.columns == b.columns && a.keys == b.keys && a.partition == b.partition)
     };
     match (before, scope.relation(name)) {
-        (Used::Table(a), Some(Relation::Table { def: b, .. })) => same_table(a, &b),
+        (Used::Table(a), Some(Relation::Table { def: b, .. } | Relation::Past { def: b, .. })) => same_table(a, &b),
         (Used::Target(a), Some(Relation::Target { def: b, .. })) => same_table(a, &b),
         (Used::Changed(a), Some(Relation::Changed { schema: b, .. })) => *a == b,
         (Used::View(view, a), Some(Relation::View { id, query: b })) => *view == id && *a == b,

@@ -48,7 +48,12 @@ impl Planner<'_> {
 
 impl Catalog for Planner<'_> {
     fn relation(&self, name: &RelationName) -> Result<Option<binder::Relation>> {
-        let Some(relation) = self.scope.relation(name) else { return Ok(None) };
+        let Some(relation) = self.scope.relation(name) else {
+            if let RelationName::AsOf { table, time } = name {
+                self.scope.context.relations.past(table, time)?;
+            }
+            return Ok(None);
+        };
         let source = self.source(name)?;
         let shown_count = match (name, &relation) {
             (_, Relation::Catalog(table)) => source.columns.len() - table.system_columns_count(),

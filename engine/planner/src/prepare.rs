@@ -191,7 +191,9 @@ impl<'a> Planner<'a> {
             return Ok(Rc::clone(known));
         }
         let source = Rc::new(match self.scope.relation(name).ok_or_else(redefined)? {
-            Relation::Table { def, .. } => scan(name, HypertableProvider::new(name.clone(), def))?,
+            Relation::Table { def, .. } | Relation::Past { def, .. } => {
+                scan(name, HypertableProvider::new(name.clone(), def))?
+            }
             Relation::Target { def, .. } => scan(name, HypertableProvider::with_addresses(name.clone(), def))?,
             Relation::Changed { schema, .. } | Relation::Spooled { schema, .. } => {
                 scan(name, RowsProvider::new(name.clone(), schema))?

@@ -180,6 +180,7 @@ impl Located {
     ) -> Result<Located> {
         let (table, chunks, narrowing, as_of) = match scope.relation(name) {
             Some(Relation::Table { def, chunks }) => (def, chunks, None, None),
+            Some(Relation::Past { def, chunks, snapshot }) => (def, chunks, None, Some(snapshot)),
             Some(Relation::Target { def, chunks, only }) => {
                 (def, chunks, conjunction(only.iter().filter_map(|only| only.condition(schema))), None)
             }

@@ -5,10 +5,16 @@ use datafusion::common::TableReference;
 use proto::{ChunkId, TableId};
 use tree::{Reader, RelationName};
 
+const AS_OF: &str = "as of ";
+
 pub(crate) fn reference(name: &RelationName) -> TableReference {
     let (kind, view, number) = match name {
         RelationName::Written { schema: Some(schema), name } | RelationName::System { schema, name, .. } => {
             return TableReference::partial(schema.as_str(), name.as_str());
+        }
+        RelationName::AsOf { table, time } => {
+            let table = reference(table);
+            return TableReference::full(format!("{AS_OF}{time}"), table.schema().unwrap_or_default(), table.table());
         }
         RelationName::WithCtid(table) => return reference(table),
         RelationName::Written { schema: None, name } => return TableReference::bare(name.as_str()),
@@ -29,6 +35,10 @@ pub(crate) fn reference(name: &RelationName) -> TableReference {
 
 /// The inverse of [`reference()`].
 pub(crate) fn name_of(reference: &TableReference) -> RelationName {
+    if let Some(time) = reference.catalog().and_then(|kind| kind.strip_prefix(AS_OF)) {
+        let table = RelationName::written(reference.schema().filter(|schema| !schema.is_empty()), reference.table());
+        return RelationName::AsOf { table: Box::new(table), time: time.to_owned() };
+    }
     let unnamed = || {
         let mut others = reference.schema()?.split(' ').filter_map(|number| number.parse::<u32>().ok());
         let number = reference.table().parse().ok()?;

@@ -121,6 +121,17 @@ impl Cluster {
         }
     }
 
+    /// The snapshot and the catalog of an earlier time. Their rows stay for as long as `reader` is held.
+    ///
+    /// # Errors
+    /// 22023 for the future, 72000 for a time before the history.
+    pub fn past(&self, time_us: i64, reader: &Snapshot) -> Result<(CommitSeq, Arc<CatalogState>)> {
+        let Moment { snapshot, catalog, .. } = self.moment(Some(time_us))?;
+        let seq = snapshot.seq();
+        reader.keep(snapshot);
+        Ok((seq, catalog))
+    }
+
     /// `None`: now.
     ///
     /// # Errors

@@ -200,10 +200,17 @@ impl Binder<'_> {
 
     pub(crate) fn factor(&mut self, written: &TableFactor) -> Result<Item> {
         match written {
-            TableFactor::Table { name, alias, args: None, sample, with_hints, partitions, .. }
+            TableFactor::Table { name, alias, args: None, sample, with_hints, partitions, version, .. }
                 if with_hints.is_empty() =>
             {
-                let item = self.table(name, alias.as_ref()).map_err(|error| errors::at_name(error, name))?;
+                let item = match version {
+                    None => self.table(name, alias.as_ref()),
+                    Some(_) if !partitions.is_empty() => {
+                        Err(Error::unsupported("ONLY with FOR SYSTEM_TIME").hint("Leave out ONLY."))
+                    }
+                    Some(version) => self.past_table(name, version, alias.as_ref()),
+                };
+                let item = item.map_err(|error| errors::at_name(error, name))?;
                 // The parser keeps ONLY in `partitions`.
                 if !partitions.is_empty()
                     && let FromItem::Source(source) = &item.from
@@ -253,6 +260,26 @@ impl Binder<'_> {
             return self.relation_source(rows, &name, alias);
         }
         self.relation_source(RelationName::Written { schema, name: name.clone() }, &name, alias)
+    }
+
+    /// The time decides which columns the table has, so it must be known now.
+    fn past_table(
+        &mut self,
+        written: &ast::ObjectName,
+        version: &ast::TableVersion,
+        alias: Option<&TableAlias>,
+    ) -> Result<Item> {
+        let time = match version {
+            ast::TableVersion::ForSystemTimeAsOf(ast::Expr::Value(time)) => time.value.clone().into_string(),
+            _ => None,
+        };
+        let time = time.ok_or_else(|| {
+            Error::unsupported("FOR SYSTEM_TIME AS OF an expression")
+                .hint("Write a timestamp or a negative interval as a string, such as '-10 minutes'.")
+        })?;
+        let (schema, name) = self.qualified(parts(written))?;
+        let table = Box::new(RelationName::Written { schema, name: name.clone() });
+        self.relation_source(RelationName::AsOf { table, time }, &name, alias)
     }
 
     /// A relation of the catalog, which goes by `own_name` unless it has an alias.

@@ -103,6 +103,11 @@ impl Binder<'_> {
                 Some(false) => LockStrength::Update,
             };
             let found = match &source.rows {
+                Rows::Relation(RelationName::AsOf { .. }) => {
+                    return Err(
+                        Error::unsupported("locking rows of the past").hint("Name the other tables in FOR UPDATE OF.")
+                    );
+                }
                 Rows::Relation(RelationName::WithCtid(_)) => {
                     return Err(Error::unsupported("tableoid or ctid in a query that locks rows"));
                 }

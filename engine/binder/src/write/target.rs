@@ -149,7 +149,7 @@ pub fn column_positions(relation: &str, all: &[&str], named: &[String]) -> Resul
 impl Binder<'_> {
     /// The target of an UPDATE, DELETE or MERGE. `command` names the statement.
     pub(crate) fn target_in(&mut self, written: &ast::TableFactor, command: &'static str) -> Result<Target> {
-        let ast::TableFactor::Table { name, alias, args: None, partitions, .. } = written else {
+        let ast::TableFactor::Table { name, alias, args: None, version: None, partitions, .. } = written else {
             return Err(errors::syntax(format!("{command} changes one table")));
         };
         let mut target = self.target(name, alias.as_ref().map(|alias| &alias.name), command)?;

@@ -7,7 +7,7 @@ use crate::marks::{ROWS_FROM, USING_ALIAS};
 use crate::parse::fold;
 use sqlparser::ast::{
     Ident, Join, JoinConstraint, JoinOperator, ObjectName, TableAlias, TableAliasColumnDef, TableFactor, TableSample,
-    TableSampleKind, TableSampleMethod, TableSampleModifier, TableSampleQuantity, TableWithJoins,
+    TableSampleKind, TableSampleMethod, TableSampleModifier, TableSampleQuantity, TableVersion, TableWithJoins,
 };
 use sqlparser::parser::Parser;
 
@@ -143,7 +143,10 @@ pub(super) fn name_length(parser: &Parser<'_>) -> usize {
 
 pub(super) fn table(parser: &mut Parser<'_>) -> Read<TableFactor> {
     let mut table = relation(parser)?;
-    if let TableFactor::Table { alias, sample, .. } = &mut table {
+    if let TableFactor::Table { alias, sample, version, .. } = &mut table {
+        if parser.eat("FOR SYSTEM_TIME AS OF") {
+            *version = Some(TableVersion::ForSystemTimeAsOf(parser.parse_expr()?));
+        }
         *alias = parser.maybe_parse_table_alias()?;
         *sample = parser.eat("TABLESAMPLE").then(|| table_sample(parser)).transpose()?;
     }

@@ -1,0 +1,101 @@
+//! `FROM t FOR SYSTEM_TIME AS OF '…'`: a table of the past in a statement of the present. Its name, columns and rows are those of
+//! that time. Privileges and policies are today's, and a table that has been dropped since is only its owner's to read.
+
+use super::backup::instant;
+use super::relations::StatementRelations;
+use catalog::search_path::find;
+use catalog::temporary::is_temporary;
+use catalog::{CatalogState, Privilege, Relation as Found, Securable};
+use cluster::txn::{Cluster, Snapshot};
+use definitions::TableDef;
+use pgcatalog::SystemCatalog;
+use planner::{Relation, Restricted};
+use proto::{Error, Result, SqlState};
+use std::sync::{Arc, Weak};
+use tree::{Reader, RelationName};
+
+/// The statement from which the past is read.
+pub(super) struct Present {
+    pub cluster: Arc<Cluster>,
+    /// Plans outlive their statement, and must not hold its snapshot.
+    pub snapshot: Weak<Snapshot>,
+}
+
+impl Present {
+    pub fn table(&self, relations: &StatementRelations, name: &RelationName, time: &str) -> Result<Option<Relation>> {
+        let (times, today) = (relations.host.system.session_times()?, &relations.catalog);
+        let reader = self.snapshot.upgrade().ok_or_else(|| Error::internal("a statement has lost its snapshot"))?;
+        let (snapshot, then) =
+            self.cluster.past(instant(time, times.now_us, &times)?.unwrap_or(times.now_us), &reader)?;
+        today.check_not_restoring()?;
+        let oid = today.database(&relations.database)?.oid;
+        let found = match name {
+            _ if !then.database(&relations.database).is_ok_and(|database| database.oid == oid) => None,
+            RelationName::Written { schema, name } => {
+                find(&then, &relations.database, &relations.search_path, schema.as_deref(), name)
+            }
+            RelationName::Id { id, .. } => then.relation_by_id(*id),
+            _ => None,
+        };
+        let def = match found {
+            None => return Ok(None),
+            Some(Found::Table(def)) if !is_temporary(&def.schema) => Arc::clone(def),
+            Some(other) => {
+                let text = format!("\"{}\" is not a permanent table", other.name());
+                return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text)
+                    .hint("To read a view as it was, use BEGIN AS OF SYSTEM TIME."));
+            }
+        };
+        if name.reader() != Reader::System
+            && let Some(part) = visible_part(relations, &then, &def, time)?
+        {
+            return Ok(Some(Relation::Restricted(Arc::new(part))));
+        }
+        let mut chunks = Arc::new(then.chunks_in(def.id).cloned().collect::<Vec<_>>());
+        relations.replicas.apply(None, &mut chunks);
+        Ok(Some(Relation::Past { def, chunks, snapshot }))
+    }
+}
+
+/// `None` if the current role may see all of the table.
+fn visible_part(
+    relations: &StatementRelations,
+    then: &CatalogState,
+    table: &Arc<TableDef>,
+    time: &str,
+) -> Result<Option<Restricted>> {
+    let (today, role, object) =
+        (&relations.catalog, relations.host.system.current_user(), Securable::Relation(table.id));
+    let Some(current) = today.table_by_id(table.id) else {
+        let owner = |catalog: &CatalogState| catalog.role(&table.owner).ok().map(|owner| owner.oid);
+        let is_owner = owner(then) == owner(today) && today.acts_as(&role, &table.owner);
+        return match today.is_superuser(&role) || (is_owner && !today.is_under_policies(&role, table)) {
+            true => Ok(None),
+            false => Err(then.denied(object).detail("The table has been dropped, with its privileges and policies.")),
+        };
+    };
+    if !today.may_reach(&role, table.id) || !today.may_with_columns(&role, table.id, Privilege::Select, &[]) {
+        return Err(then.denied(object));
+    }
+    let hides_rows = today.is_under_policies(&role, current);
+    let conditions = if hides_rows { relations.visible(current, &role)? } else { Vec::new() };
+    for read in conditions.iter().flatten().flat_map(|condition| condition.columns()) {
+        if table.column_by_id(read.id).map(|it| &it.ty) != current.column_by_id(read.id).map(|it| &it.ty) {
+            return Err(then.denied(object).detail("A policy reads a column that has been added or changed since."));
+        }
+    }
+    let hidden = table.columns.iter().filter(|column| match current.column_by_id(column.id) {
+        Some(_) => !today.may_with_columns(&role, table.id, Privilege::Select, &[column.id]),
+        None => !today.acts_as(&role, &current.owner),
+    });
+    let hidden_columns = hidden.map(|column| column.name.clone()).collect::<Vec<_>>();
+    Ok((hides_rows || !hidden_columns.is_empty()).then(|| Restricted {
+        source: RelationName::AsOf { table: Box::new(RelationName::unchecked(table.id)), time: time.to_owned() },
+        table: Some(Arc::clone(table)),
+        conditions,
+        reader: Reader::Session,
+        hides_rows,
+        hidden_columns,
+        shown_as: then.described(object),
+    }))
+}
