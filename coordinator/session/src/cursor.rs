@@ -458,7 +458,7 @@ pub(super) async fn declare(
         scrollable,
         opener: Opener::Declare,
     };
-    let engine = &session.server.engine;
+    let engine = &session.engine();
     session.cursors.declare(declared, opened, || engine.memory("rows of a cursor"))?;
     done("DECLARE CURSOR")
 }

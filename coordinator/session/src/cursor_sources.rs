@@ -84,7 +84,7 @@ impl Scan {
 
 impl Sources {
     pub async fn of_locked(session: &mut Session, scans: Vec<Scan>, locked: &Spool) -> Result<Sources> {
-        let memory = session.server.engine.memory("rows of a cursor");
+        let memory = session.engine().memory("rows of a cursor");
         // The watch has each in a map, and may have it in its list of changes.
         memory.grow(3 * size_of::<Watched>() * scans.len() * locked.rows_count())?;
         let (mut addresses, mut batches) = (Vec::new(), locked.batches());

@@ -53,7 +53,7 @@ impl Session {
         Box::pin(write::run_deferred_checks(self, true)).await?;
         write::check_exclusions(self, 0).await?;
         self.subscription.check_room()?;
-        let engine = &self.server.engine;
+        let engine = &self.engine();
         self.cursors.hold(|cursor| cursor.holdable, || engine.memory("rows of a cursor")).await
     }
 

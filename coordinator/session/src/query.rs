@@ -23,7 +23,7 @@ use types::PgType;
 impl Session {
     /// A place for rows that the statement needs later.
     pub(crate) fn spool(&self) -> Spool {
-        self.server.engine.spool()
+        self.engine().spool()
     }
 }
 

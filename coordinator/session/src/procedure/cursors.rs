@@ -46,7 +46,7 @@ impl Run<'_> {
             scrollable: opening.scrollable,
             opener,
         };
-        let engine = &session.server.engine;
+        let engine = &session.engine();
         session.cursors.declare(declared, opened, || engine.memory("rows of a cursor"))?;
         self.frame.set(opening.cursor, name.as_str().into());
         Ok(name)

@@ -180,12 +180,12 @@ impl Run<'_> {
             session.functions.may_commit = may_commit;
             last = Some(answer?);
         }
-        Ok((last.unwrap_or_else(|| Answer::empty(session.server.engine.memory("rows of a DO block"))), statements))
+        Ok((last.unwrap_or_else(|| Answer::empty(session.engine().memory("rows of a DO block"))), statements))
     }
 
     pub fn ready(&mut self, session: &Session, sql: &Sql) -> Result<Ready> {
         self.sites.forget_session();
-        let engine = &session.server.engine;
+        let engine = &session.engine();
         let (statements, variables, values) = match sql {
             Sql::Written { sql, visible, number } => {
                 let statements = self.body.statements[*number]

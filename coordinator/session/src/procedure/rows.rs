@@ -75,7 +75,7 @@ impl Run<'_> {
             },
         };
         let piece = values.iter().zip(&self.body.columns).map(|(values, ty)| held_as(values, ty));
-        self.rows.push(&session.server.engine, piece.collect::<Result<_>>()?)
+        self.rows.push(&session.engine(), piece.collect::<Result<_>>()?)
     }
 
     /// # Errors
@@ -106,6 +106,6 @@ impl Run<'_> {
             scope.check(session, &values, ty, self.body.column_domains[position].as_ref()).await?;
             piece.push(values);
         }
-        self.rows.push(&session.server.engine, piece)
+        self.rows.push(&session.engine(), piece)
     }
 }

@@ -96,7 +96,7 @@ impl Statement {
         kept_count: usize,
     ) -> Result<Answer> {
         let (outcome, outputs) = self.start(session, variables, values).await?;
-        answer(outcome, outputs, session.server.engine.memory("rows of a DO block"), kept_count).await
+        answer(outcome, outputs, session.engine().memory("rows of a DO block"), kept_count).await
     }
 
     pub(super) fn text(&self) -> &str {

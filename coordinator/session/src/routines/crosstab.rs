@@ -34,7 +34,7 @@ struct Pivot<'a> {
 pub async fn crosstab(session: &mut Session, call: &HostCall, catalogs: &Catalogs) -> Result<host::Answer> {
     let context = session.times()?;
     let columns = call.columns.iter().map(|ty| ColumnBuilder::new(ty, context, 0)).collect();
-    let memory = session.server.engine.memory("rows of crosstab");
+    let memory = session.engine().memory("rows of crosstab");
     let mut pivot = Pivot { types: &call.columns, catalogs, columns, context, memory };
     let queries = call.arguments.iter().filter_map(|(values, _)| values.as_string_opt::<i32>()).collect::<Vec<_>>();
     let mut counts = Vec::with_capacity(call.rows_count);

@@ -134,7 +134,7 @@ impl Session {
             let text = "cannot perform transaction commands inside a cursor loop that is not read-only";
             return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
         }
-        let engine = &self.server.engine;
+        let engine = &self.engine();
         self.cursors.hold(|cursor| cursor.opener == Opener::Loop, || engine.memory("rows of a cursor")).await?;
         let (depth, characteristics) = (self.procedures_depth, self.block.characteristics);
         // Deferred triggers run now.

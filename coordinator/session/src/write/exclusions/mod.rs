@@ -162,7 +162,7 @@ impl Arbiter {
         index: &IndexDef,
         rows: &RecordBatch,
     ) -> Result<Arbiter> {
-        let (exclusion, memory) = (Exclusion::new(table, index)?, session.server.engine.memory("changed rows"));
+        let (exclusion, memory) = (Exclusion::new(table, index)?, session.engine().memory("changed rows"));
         memory.grow(rows.num_rows() * ENTRY_BYTES)?;
         let entries = exclusion.entries_of_rows(rows)?;
         let (nearby, Entries { ranges, .. }) = (Nearby::of(&exclusion, &entries), entries);
