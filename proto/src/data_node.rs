@@ -244,7 +244,7 @@ pub type FrameStream = BoxStream<'static, Result<Bytes>>;
 pub type WriteStream = BoxStream<'static, Result<ChunkWrite>>;
 
 fn no_replicas<T>() -> Result<T> {
-    Err(Error::unsupported("replicas on this data node"))
+    Err(Error::unsupported("replicas on this data node").hint("Run the same version of Seriatim on all data nodes."))
 }
 
 /// # Errors
@@ -367,7 +367,8 @@ pub trait DataNode: Send + Sync + 'static {
     /// Of a node where clients cannot come, or that keeps too many.
     async fn offer(&self, offer: Offer) -> Result<()> {
         let _ = offer;
-        Err(Error::unsupported("rows for clients at this data node"))
+        Err(Error::unsupported("rows for clients at this data node")
+            .hint("Run the same version of Seriatim on all data nodes."))
     }
 
     /// No older snapshot than this one is read any more: rows that were removed before it may go for good. One that keeps
@@ -382,7 +383,8 @@ pub trait DataNode: Send + Sync + 'static {
     /// For each chunk, a commit after which none has added or removed a row. On return all commits so far are durable,
     /// asynchronous ones too.
     async fn last_commits(&self, _chunks: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {
-        Err(Error::unsupported("continuous aggregates on this data node"))
+        Err(Error::unsupported("continuous aggregates on this data node")
+            .hint("Run the same version of Seriatim on all data nodes."))
     }
 
     /// Brings all committed rows of the chunks, which belong to one table, into segments of the layout's order now, and

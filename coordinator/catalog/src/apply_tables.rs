@@ -274,7 +274,8 @@ impl CatalogState {
             }
             if hypertable.compression.iter().flat_map(Compression::columns).any(|other| other == column) {
                 let text = "cannot drop orderby or segmentby column from a hypertable with compression enabled";
-                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+                    .hint("Take the column out of timescaledb.segmentby and timescaledb.orderby first."));
             }
         }
         if expressions(table).iter().any(|(_, stored)| stored.names(column)) {
@@ -461,7 +462,8 @@ impl CatalogState {
         }
         if compression.is_none() && self.chunks(id).iter().any(|chunk| chunk.compressed) {
             let text = "cannot disable compression on hypertable with compressed chunks";
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+                .hint("Call decompress_chunk for each compressed chunk first."));
         }
         self.edit_hypertable(id)?.compression.clone_from(compression);
         Ok(())

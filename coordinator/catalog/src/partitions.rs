@@ -250,7 +250,8 @@ impl CatalogState {
                     && trigger.has_transition_tables()
                     && !self.existing_table(*table)?.partition.is_empty() =>
             {
-                Err(Error::unsupported("a row trigger with transition tables on a partitioned table or a partition"))
+                Err(Error::unsupported("a row trigger with transition tables on a partitioned table or a partition")
+                    .hint("Use a statement trigger on the partitioned table, or OLD and NEW in the row trigger."))
             }
             C::MakeHypertable { table, .. } if !self.existing_table(*table)?.partition.is_empty() => {
                 let text = format!("table \"{}\" is already partitioned", self.existing_table(*table)?.name);
@@ -363,7 +364,9 @@ fn check_key(table: &TableDef, key: &KeyDef) -> Result<()> {
                 format!("{kind} constraints cannot be used when partition keys include expressions."),
             ),
         };
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).detail(detail));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+            .hint("Partition by plain columns and include them all in the key, or create the key on each partition.")
+            .detail(detail));
     }
     Ok(())
 }

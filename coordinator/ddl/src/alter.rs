@@ -260,7 +260,8 @@ pub async fn add_constraint(
     }
     if let TableConstraint::Exclude(written) = constraint {
         if not_valid {
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "EXCLUDE constraints cannot be marked NOT VALID"));
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "EXCLUDE constraints cannot be marked NOT VALID")
+                .hint("Remove the conflicting rows, and add the constraint without NOT VALID."));
         }
         return super::exclusion::add(session, table.id, written).await;
     }

@@ -72,7 +72,8 @@ pub async fn change_types(session: &mut dyn Context, table: &TableDef, mut chang
     for (at, TypeChange { column, ty, using }) in changes.iter().enumerate() {
         if changes[..at].iter().any(|earlier| earlier.column.id == column.id) {
             let text = format!("cannot alter type of column \"{}\" twice", column.name);
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+                .hint("Use one ALTER TABLE for each change of the type."));
         }
         check_cast(column, ty, using.is_some())?;
         check_column(table, column, ty)?;
@@ -141,7 +142,9 @@ async fn change_rows(session: &mut dyn Context, table: &TableDef, changes: &[Typ
     }
     if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
         let text = "operation not supported on hypertables that have compression enabled";
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(
+            "Decompress all chunks and set timescaledb.compress to false. Enable compression again afterwards.",
+        ));
     }
     let value =
         |change: &TypeChange| Ok((change.column.id, change.using.clone().map_or_else(|| change.old_value(), Ok)?));
@@ -238,7 +241,9 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
         {
             let text = "cannot alter type of a column used by a generated column";
             let detail = format!("Column \"{}\" is used by generated column \"{}\".", column.name, other.name);
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).detail(detail));
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+                .hint("Drop the generated column, and add it again afterwards.")
+                .detail(detail));
         }
     }
     let Some(hypertable) = &table.hypertable else { return Ok(()) };
@@ -249,7 +254,8 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
     let same_axis = (is_whole(ty) && is_whole(&column.ty)) || (is_time(ty) && is_time(&column.ty));
     if partitioning.is_some() && !same_axis {
         let text = format!("cannot change the type of the column that partitions the hypertable to {ty}");
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+            .hint("Create a new hypertable with that type, and fill it with INSERT … SELECT."));
     }
     Ok(())
 }
@@ -259,7 +265,8 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
 fn check_readers(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -> Result<()> {
     let object = Object::Column(table.id, column.id);
     let refused = |text: &str, reader: String| {
-        let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot alter type of a column used {text}"));
+        let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot alter type of a column used {text}"))
+            .hint("Drop the object that uses the column, and create it again afterwards.");
         Err(error.detail(format!("{reader} depends on column \"{}\"", column.name)))
     };
     if let Some(view) = catalog.dependent_views(object).first() {

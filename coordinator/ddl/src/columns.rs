@@ -45,7 +45,7 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ColumnAst, id
             | ColumnOption::Unique(_)
             | ColumnOption::Check(_)
             | ColumnOption::ForeignKey(_) => {}
-            other => return Err(unserved(&format!("column option {other}"))),
+            other => return Err(unserved(&format!("column option {other}")).hint("A column can have NOT NULL, DEFAULT, GENERATED, CHECK, UNIQUE, PRIMARY KEY and REFERENCES. Use a trigger for other rules.")),
         }
     }
     column.nullable &= domain.is_none_or(|domain| domain.nullable);

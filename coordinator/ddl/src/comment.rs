@@ -75,7 +75,9 @@ pub async fn comment(
                     .map(|()| "COMMENT");
             }
             if text.as_deref() != pgcatalog::extension_comment(&name) {
-                return Err(unserved("another comment on an extension"));
+                return Err(
+                    unserved("another comment on an extension").hint("Put the comment on the database or a schema.")
+                );
             }
             return Ok("COMMENT");
         }

@@ -83,7 +83,9 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
         keys::check_type(ty)?;
         // Its values would be stored otherwise once it has further labels.
         if matches!(ty, PgType::Enum(_)) {
-            return Err(unserved("a unique key over an expression of an enum"));
+            return Err(
+                unserved("a unique key over an expression of an enum").hint("Name the enum column itself in the key.")
+            );
         }
     }
     let (mut stored, mut columns) = (key.stored.iter().map(|(id, _)| *id), Vec::new());
@@ -124,7 +126,7 @@ pub async fn copy(
 
 pub fn checked_type(stored: &Stored, place: &str) -> Result<PgType> {
     if stored.reads_whole_row() {
-        return Err(unserved("a unique key over a whole row"));
+        return Err(unserved("a unique key over a whole row").hint("List the columns in the key."));
     }
     if is_mutable(stored) || depends_on_settings(stored) {
         let text = format!("functions in {place} must be marked IMMUTABLE");
@@ -150,6 +152,7 @@ fn inlined(table: &TableDef, stored: &Stored, environment: &Environment) -> Resu
     let inlined = Stored::new(expr, columns)?;
     match inlined.dependencies().routines.is_empty() && !is_mutable(&inlined) {
         true => Ok(inlined),
-        false => Err(unserved("a unique key over a function that is more than an immutable SQL expression")),
+        false => Err(unserved("a unique key over a function that is more than an immutable SQL expression")
+            .hint("Store the function's result in a generated column, and create the key on that column.")),
     }
 }

@@ -166,7 +166,8 @@ impl Former {
     ) -> Result<()> {
         let (former, coverage) = (&self.partials.aggregate, &self.partials.aggregate.coverage);
         if former.source != aggregate.source {
-            return Err(Error::unsupported("replacing a continuous aggregate by one over another source"));
+            return Err(Error::unsupported("replacing a continuous aggregate by one over another source")
+                .hint("Drop the continuous aggregate, and create it again."));
         }
         aggregate.coverage = Coverage { version: coverage.version + 1, ..coverage.clone() };
         if layout.stores_as(&self.layout) {
@@ -235,7 +236,8 @@ pub(super) async fn make(
     check_functions(&catalog, definition)?;
     if former.is_none() && matches!(source, Relation::Table(table) if table.security.is_enabled) {
         let text = "cannot create continuous aggregate on hypertable with row security";
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+            .hint("Disable row-level security on the hypertable, or use an ordinary view."));
     }
     let lower = catalog.aggregates().get(&source.id());
     // Its retention will wait for the aggregate, and queries of it will be answered from there.
@@ -283,8 +285,11 @@ pub(super) async fn make(
 
 /// With the view itself.
 fn source_of(catalog: &CatalogState, view: TableId) -> Result<(Relation<'_>, &ViewDef)> {
-    let invalid =
-        |detail| Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate view").detail(detail);
+    let invalid = |detail| {
+        Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate view")
+            .hint("Read exactly one hypertable or continuous aggregate in FROM, or use an ordinary materialized view.")
+            .detail(detail)
+    };
     let Some(Relation::View(view)) = catalog.relation_by_id(view) else { return Err(invalid("It is not a view.")) };
     let is_source = |read: &Relation<'_>| {
         matches!(read, Relation::Table(table) if table.hypertable.is_some())
@@ -311,6 +316,7 @@ fn check_functions(catalog: &CatalogState, view: &ViewDef) -> Result<()> {
     let Some(function) = called.find(|function| function.volatility != 'i') else { return Ok(()) };
     let text = "only immutable functions supported in continuous aggregate view";
     Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+        .hint("Declare the function IMMUTABLE if it is, or call it in a view on top of the aggregate.")
         .detail(format!("The function {} is not declared IMMUTABLE.", function.name)))
 }
 
@@ -383,7 +389,7 @@ pub async fn alter(
     let Some(found) = session.find(&catalog, name) else { return skip_or(session, if_exists, no_relation(name)) };
     let now = locked(session, &catalog, found).await?;
     if options.continuous == Some(false) {
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot disable continuous aggregates"));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot disable continuous aggregates").hint("Drop the aggregate with DROP MATERIALIZED VIEW, or stop its refreshes with remove_continuous_aggregate_policy."));
     }
     let mut aggregate = ContinuousDef::clone(now.aggregate(found.id())?);
     let layout = Layout::of_view(aggregate.view, aggregate.source, &session.query_context().await?)?;

@@ -220,7 +220,10 @@ pub async fn alter_schema(session: &mut dyn Context, alter: &AlterSchema) -> Res
                     name: name.clone(),
                     owner: owner_name(session, owner),
                 },
-                _ => return Err(unserved("this form of ALTER SCHEMA")),
+                _ => {
+                    return Err(unserved("ALTER SCHEMA other than RENAME TO and OWNER TO")
+                        .hint("Use GRANT for the privileges of a schema, and COMMENT for its description."));
+                }
             })
             .await?;
     }
@@ -322,7 +325,7 @@ pub async fn drop_extension(session: &mut dyn Context, drop: &DropExtension) -> 
         }
         let hypertables = catalog.tables().filter(|table| table.database == database && table.hypertable.is_some());
         if name == "timescaledb" && hypertables.count() > 0 {
-            return Err(unserved("DROP EXTENSION while there are hypertables"));
+            return Err(unserved("DROP EXTENSION while there are hypertables").hint("Drop the hypertables first."));
         }
         session.change(CatalogChange::DropExtension { database, name }).await?;
     }

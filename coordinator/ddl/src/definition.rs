@@ -36,7 +36,8 @@ pub async fn bind(
     let routines = uses.routines.iter().filter(|_| is_permanent).filter_map(|oid| catalog.function(*oid));
     let mut all = relations.chain(routines.map(|routine| (routine.kind(), routine.schema.as_str())));
     match all.find(|(_, schema)| temporary::is_temporary(schema)) {
-        Some((kind, _)) => Err(Error::unsupported(format!("a temporary {kind} in {}", definition.names().1))),
+        Some((kind, _)) => Err(Error::unsupported(format!("a temporary {kind} in {}", definition.names().1))
+            .hint("Create that object in a permanent schema.")),
         None => Ok(stored),
     }
 }

@@ -34,7 +34,8 @@ pub async fn add(session: &mut dyn Context, table: TableId, written: &ExcludeCon
         return Err(Error::new(
             SqlState::FEATURE_NOT_SUPPORTED,
             "exclusion constraints are not supported on partitioned tables",
-        ));
+        )
+        .hint("Add the constraint to each partition."));
     }
     let (mut items, mut exclusion) = (Vec::new(), Vec::new());
     for element in &written.elements {
@@ -86,7 +87,8 @@ pub async fn validate(session: &mut dyn Context, table: &TableDef, index: &Index
         }
     }
     if index.exclusion.iter().filter(|operator| **operator == ExclusionOperator::Overlaps).count() > 1 {
-        return Err(unserved("an exclusion constraint with more than one &&"));
+        return Err(unserved("an exclusion constraint with more than one &&")
+            .hint("Keep one && in the constraint, or check the overlap in a trigger."));
     }
     session.validate_exclusion(table, index).await
 }
@@ -123,13 +125,15 @@ fn check_clauses(written: &ExcludeConstraint, method: &str) -> Result<()> {
     let is_deferrable = (written.characteristics.as_ref())
         .is_some_and(|given| given.deferrable == Some(true) || given.initially == Some(DeferrableInitial::Deferred));
     match method {
-        _ if is_deferrable => Err(unserved("a DEFERRABLE exclusion constraint")),
-        _ if !written.include.is_empty() => Err(unserved("INCLUDE in an exclusion constraint")),
+        _ if is_deferrable => Err(unserved("a DEFERRABLE exclusion constraint")
+            .hint("Leave DEFERRABLE out, and change the rows in one statement. The constraint is checked at its end.")),
+        _ if !written.include.is_empty() => Err(unserved("INCLUDE in an exclusion constraint")
+            .hint("Leave INCLUDE out. No index is built, so it would not speed up queries.")),
         _ if written.elements.len() > keys::COLUMNS_MAX => Err(keys::too_many_columns()),
         "gist" | "spgist" | "btree" | "hash" => Ok(()),
         "gin" | "brin" => {
             let message = format!("access method \"{method}\" does not support exclusion constraints");
-            Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message))
+            Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Write USING gist."))
         }
         _ => Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("access method \"{method}\" does not exist"))),
     }
@@ -163,7 +167,8 @@ fn check_overlaps(ty: &PgType, method: &str) -> Result<()> {
             Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).hint("Write EXCLUDE USING gist."))
         }
         _ if resolve_operator("&&", &[ty, ty]).is_ok() => {
-            Err(unserved(&format!("an exclusion constraint with && on type {ty}")))
+            Err(unserved(&format!("an exclusion constraint with && on type {ty}"))
+                .hint("Use a range, as in tstzrange(starts, ends) WITH &&."))
         }
         _ => Err(Error::new(SqlState::UNDEFINED_FUNCTION, format!("operator does not exist: {ty} && {ty}"))),
     }

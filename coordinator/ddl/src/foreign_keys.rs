@@ -44,7 +44,9 @@ pub async fn resolved(
     wanted: &ForeignKeyConstraint,
 ) -> Result<ForeignKeyDef> {
     match wanted.match_kind {
-        Some(ConstraintReferenceMatchKind::Partial) => return Err(unserved("MATCH PARTIAL")),
+        Some(ConstraintReferenceMatchKind::Partial) => {
+            return Err(unserved("MATCH PARTIAL").hint("Use MATCH SIMPLE, which is the default."));
+        }
         // Of one column it says nothing.
         Some(ConstraintReferenceMatchKind::Full) if wanted.columns.len() > 1 => {
             return Err(unserved("MATCH FULL of several columns")
@@ -67,7 +69,8 @@ pub async fn resolved(
     };
     if referenced.hypertable.is_some() {
         let text = format!("cannot have FOREIGN KEY constraints to hypertable \"{}\"", referenced.name);
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+            .hint("Keep the referenced keys in a plain table, or check them in a trigger."));
     }
     let named =
         wanted.referred_columns.iter().filter_map(|name| Some(referenced.column(&fold(name))?.id)).collect::<Vec<_>>();

@@ -39,7 +39,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
     let name = checked_name(name)?;
     let language = language(create)?;
     if create.temporary {
-        return Err(Error::unsupported("CREATE TEMPORARY FUNCTION"));
+        return Err(Error::unsupported("CREATE TEMPORARY FUNCTION").hint("Create the function in the schema pg_temp."));
     }
     let catalog = session.catalog().await;
     let written = create.args.as_deref().unwrap_or_default();
@@ -48,7 +48,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
     for (argument, written) in arguments.iter_mut().zip(inputs) {
         if let Some(value) = &written.default_expr {
             if argument.ty.is_polymorphic() {
-                return Err(Error::unsupported("a default for a polymorphic argument"));
+                return Err(Error::unsupported("a default for a polymorphic argument")
+                    .hint("Create a second function without that argument, which calls this one."));
             }
             let place = DefinedTable { schema: &schema, ..DefinedTable::default() };
             let default = Definition::Default { column: &argument.name, ty: &argument.ty };
@@ -66,7 +67,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
     };
     // Nothing follows the table of such a column when that is changed.
     if !is_temporary && columns.iter().any(|(_, ty)| matches!(ty, PgType::Composite(_))) {
-        return Err(Error::unsupported("rows of tables as OUT arguments but in pg_temp"));
+        return Err(Error::unsupported("rows of tables as OUT arguments but in pg_temp")
+            .hint("Return the row as the function's result, or declare an OUT argument for each column."));
     }
     let body = body(create.function_body.as_ref())?;
     let volatility = create.behavior.as_ref().map_or('v', volatility);
@@ -143,7 +145,8 @@ fn check_determined(def: &FunctionDef) -> Result<()> {
     };
     for (_, ty) in def.columns.iter().filter(|(_, ty)| ty.is_polymorphic()) {
         if def.is_procedure {
-            return Err(Error::unsupported("a polymorphic OUT or INOUT argument of a procedure"));
+            return Err(Error::unsupported("a polymorphic OUT or INOUT argument of a procedure")
+                .hint("Use a function, or create a procedure for each type."));
         }
         if def.arguments.iter().all(|own| family(&own.ty) != family(ty)) {
             let detail = format!("A result of type {ty} requires at least one polymorphic input of its family.");
@@ -257,7 +260,8 @@ async fn set(
 ) -> Result<()> {
     let name = param.name.to_string().replace('"', "").to_lowercase();
     if matches!(name.as_str(), "role" | "session_authorization") || name.starts_with("transaction_") {
-        return Err(Error::unsupported(format!("a function that sets {name}")));
+        return Err(Error::unsupported(format!("a function that sets {name}"))
+            .hint("Use SECURITY DEFINER to run as another role, and BEGIN to set the properties of a transaction."));
     }
     if needs_superuser(&name) && !session.is_superuser().await {
         return Err(Error::new(
@@ -388,7 +392,7 @@ fn returned(
         "void" => return Ok(Returned::default()),
         "trigger" if language == "plpgsql" => return Ok(Returned::default()),
         "record" => return Ok(Returned { columns: vec![(name.to_owned(), PgType::Record)], ..Returned::default() }),
-        "trigger" | "event_trigger" => return Err(Error::unsupported(format!("functions that return {ty}"))),
+        "trigger" | "event_trigger" => return Err(Error::unsupported(format!("functions that return {ty}")).hint("Write a trigger function in plpgsql. Instead of an event trigger, call a function from the script that changes the definitions.")),
         _ => {}
     }
     Ok(match (type_of(session, catalog, ty)?, table_of(session, catalog, ty)) {
@@ -430,7 +434,10 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterFunction) -> Result<&
         AlterFunctionOperation::SetSchema { schema_name } => {
             def.schema = session.target_schema(Some(&object_name(schema_name).1)).await?;
         }
-        _ => return Err(Error::unsupported("this ALTER FUNCTION")),
+        _ => {
+            return Err(Error::unsupported("ALTER FUNCTION … DEPENDS ON EXTENSION")
+                .hint("Drop the function yourself when you drop the extension."));
+        }
     }
     check_not_aggregated(&catalog, &old, &def)?;
     session.change(CatalogChange::AlterFunction(def)).await?;

@@ -28,7 +28,8 @@ pub async fn run(session: &mut dyn Context, granting: &Granting) -> Result<Outco
     if let Some(name) = &granting.granted_by
         && checked_grantee(session, name).await? != Grantee::Role(session.current_user().to_owned())
     {
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "grantor must be current user"));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "grantor must be current user")
+            .hint("Use SET ROLE to act as the grantor."));
     }
     if granting.grant && granting.option && grantees.contains(&Grantee::Public) {
         return Err(invalid("grant options can only be granted to roles".to_owned()));

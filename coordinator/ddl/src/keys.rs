@@ -92,7 +92,7 @@ fn refuse_deferrable(given: bool) -> Result<()> {
 fn column_names(columns: &[IndexColumn]) -> Result<Vec<String>> {
     let name = |column: &IndexColumn| match &column.column.expr {
         Expr::Identifier(ident) => Ok(fold(ident)),
-        _ => Err(unserved("a unique key over an expression")),
+        _ => Err(unserved("a unique key over an expression").hint("Use CREATE UNIQUE INDEX, which takes expressions.")),
     };
     columns.iter().map(name).collect()
 }
@@ -184,7 +184,9 @@ pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &KeyDe
 pub async fn rewrite_rows(session: &mut dyn Context, table: &TableDef, changes: Vec<CatalogChange>) -> Result<()> {
     if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
         let text = "operation not supported on hypertables that have compression enabled";
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(
+            "Decompress all chunks and set timescaledb.compress to false. Enable compression again afterwards.",
+        ));
     }
     session.rewrite_table(table, &[], changes).await
 }
@@ -233,7 +235,8 @@ pub fn check_type(ty: &PgType) -> Result<()> {
         _ if matches!(ty, PgType::Jsonb | PgType::Array(_) | PgType::Interval)
             || ty.as_range() == Some(RangeType::Numeric) =>
         {
-            Err(unserved(&format!("a key over type {ty}")))
+            Err(unserved(&format!("a key over type {ty}"))
+                .hint("Create a unique index on an expression that gives a text or a number."))
         }
         _ => Ok(()),
     }

@@ -134,7 +134,8 @@ pub async fn materialized_view(
     match options.continuous {
         Some(true) => continuous::create(session, create, &options, with_data).await?,
         _ if create.or_replace => {
-            return Err(Error::unsupported("OR REPLACE of a materialized view that is not continuous"));
+            return Err(Error::unsupported("OR REPLACE of a materialized view that is not continuous")
+                .hint("Drop the materialized view and create it again, in one transaction."));
         }
         _ => return materialized::create(session, create, with_data).await,
     }
@@ -267,7 +268,10 @@ async fn drop_objects(
             ObjectType::Index => index::drop(session, &name, if_exists).await?,
             ObjectType::Sequence => sequence::drop(session, &name, if_exists, cascade).await?,
             ObjectType::Type => user_type::drop(session, &name, if_exists, cascade).await?,
-            other => return Err(Error::unsupported(format!("DROP {other}"))),
+            other => {
+                return Err(Error::unsupported(format!("DROP {other}"))
+                    .hint("Objects of this kind cannot be created here, so leave the statement out."));
+            }
         }
     }
     Ok(match kind {

@@ -43,7 +43,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateView, with_data: b
     let (query, columns) = view::bound(session, create).await?;
     if view::reads_temporary(&catalog, &query) {
         let text = "materialized views must not use temporary tables or views";
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint("Use CREATE TEMPORARY TABLE … AS instead."));
     }
     table::check_columns(&columns)?;
     let query = Some(Materialized { query, is_populated: false });
@@ -80,14 +80,15 @@ pub async fn refresh(
         }
         Some(_) => {
             let text = format!("\"{}\" is not a materialized view", name.1);
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+                .hint("Only a materialized view needs a refresh. Query other relations directly."));
         }
         None => return Err(no_relation(name)),
     };
     session.check_owner_of("materialized view", &view.name, &view.owner).await?;
     if concurrently && !view.query.as_ref().is_some_and(|query| query.is_populated) {
         let text = "CONCURRENTLY cannot be used when the materialized view is not populated";
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint("Refresh it once without CONCURRENTLY."));
     }
     match with_data {
         true => {

@@ -36,7 +36,8 @@ pub async fn alter(session: &mut dyn Context, statement: &Statement) -> Result<(
     let mut view = ViewDef::clone(before);
     for operation in &alter.operations {
         let AlterTableOperation::AddColumn { column_def, if_not_exists, .. } = operation else {
-            return Err(Error::unsupported("this ALTER action on a continuous aggregate"));
+            return Err(Error::unsupported("changing or dropping a column of a continuous aggregate")
+                .hint("Give it a new query with CREATE OR REPLACE MATERIALIZED VIEW."));
         };
         add_column(session, &mut view, column_def, *if_not_exists).await?;
     }

@@ -32,7 +32,10 @@ pub async fn alter(
         return Ok(tag);
     }
     if kind == RelationKind::Index {
-        let RelationChange::Rename(new) = wanted else { return Err(unserved(&format!("this {tag}"))) };
+        let RelationChange::Rename(new) = wanted else {
+            return Err(unserved(&format!("this {tag}"))
+                .hint("An index has the owner and the schema of its table, so use ALTER TABLE."));
+        };
         index::rename(session, name, if_exists, new).await?;
         return Ok(tag);
     }

@@ -99,7 +99,10 @@ pub async fn default_privileges(session: &mut dyn Context, alter: &DefaultPrivil
             warn_without_effect(session, "privileges on types", "Every role may use them.");
             return done("ALTER DEFAULT PRIVILEGES");
         }
-        other => return Err(Error::unsupported(format!("ALTER DEFAULT PRIVILEGES … ON {}", other.to_uppercase()))),
+        other => {
+            return Err(Error::unsupported(format!("ALTER DEFAULT PRIVILEGES … ON {}", other.to_uppercase()))
+                .hint("Grant the privilege on each object after you have created it."));
+        }
     };
     let (privileges, of_sequences) = (chosen_of(&alter.privileges, kind, known, alter.grant)?, kind == "sequence");
     let schemas = match alter.schemas.is_empty() {

@@ -273,7 +273,10 @@ pub async fn alter(session: &mut dyn Context, name: &Ident, operation: &AlterRol
             return Err(unserved("ALTER ROLE … RENAME")
                 .hint("Create a new role, and move the objects to it with REASSIGN OWNED."));
         }
-        other => return Err(unserved(&format!("ALTER ROLE … {other}"))),
+        other => {
+            return Err(unserved(&format!("ALTER ROLE … {other}"))
+                .hint("Use GRANT and REVOKE to change the members of a role."));
+        }
     }
     Ok("ALTER ROLE")
 }

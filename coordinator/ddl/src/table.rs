@@ -46,7 +46,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     }
     if create.partition_of.is_some() {
         if hypertable.is_some() {
-            return Err(unserved("a hypertable as a partition"));
+            return Err(unserved("a hypertable as a partition")
+                .hint("Use a plain table as the partition, or one hypertable instead of the partitioned table."));
         }
         let table = new_table(session, schema, name);
         let id = table.id;
@@ -149,7 +150,8 @@ fn check_declared(
     for (written, given) in create.columns.iter().zip(output).filter(|(own, _)| own.data_type != DataType::Unspecified)
     {
         if fold(&written.name) != given.name || column_type(session, catalog, &written.data_type)? != given.ty {
-            let error = Error::unsupported("CREATE TABLE AS with column definitions that differ from the query's");
+            let error = Error::unsupported("CREATE TABLE AS with column definitions that differ from the query's")
+                .hint("Cast the columns in the query, or create the table first and fill it with INSERT … SELECT.");
             return Err(error.hint("List only the names, and cast the values in the query."));
         }
     }
@@ -228,7 +230,12 @@ async fn refuse_unserved(session: &mut dyn Context, create: &CreateTable) -> Res
     if create.partition_by.is_some() && create.query.is_some() {
         return Err(unserved("CREATE TABLE AS with PARTITION BY").hint("Fill the table with INSERT … SELECT."));
     }
-    if create.external || create.like.is_some() { Err(unserved("this form of CREATE TABLE")) } else { Ok(()) }
+    if create.external || create.like.is_some() {
+        Err(unserved("CREATE TABLE with EXTERNAL, or with LIKE outside of parentheses,")
+            .hint("Write CREATE TABLE name (LIKE other), and load files with COPY."))
+    } else {
+        Ok(())
+    }
 }
 
 fn check_columns_count(count: usize) -> Result<()> {

@@ -42,7 +42,10 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
         let text = format!("trigger \"{name}\" for relation \"{}\" already exists", table.name);
         return Err(Error::new(SqlState::DUPLICATE_OBJECT, text));
     }
-    let body = create.exec_body.as_ref().ok_or_else(|| Error::unsupported("a trigger without a function"))?;
+    let body = create.exec_body.as_ref().ok_or_else(|| {
+        Error::unsupported("a trigger without a function")
+            .hint("Put the statements into a function that returns trigger, and write EXECUTE FUNCTION.")
+    })?;
     let catalog = session.catalog().await;
     let constant = |argument: &OperateFunctionArg| match &argument.data_type {
         DataType::Custom(name, _) => Ok(object_name(name).1),
@@ -96,7 +99,11 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
                 }
             }
             TriggerEvent::Truncate if each_statement => trigger.on_truncate = true,
-            TriggerEvent::Truncate => return Err(not_allowed("TRUNCATE FOR EACH ROW triggers are not supported")),
+            TriggerEvent::Truncate => {
+                return Err(
+                    not_allowed("TRUNCATE FOR EACH ROW triggers are not supported").hint("Write FOR EACH STATEMENT.")
+                );
+            }
         }
     }
     for table in &create.referencing {
@@ -135,12 +142,15 @@ fn name_transition_table(trigger: &mut TriggerDef, table: &TriggerReferencing, e
     };
     match () {
         () if !trigger.after => invalid("transition table name can only be specified for an AFTER trigger"),
-        () if trigger.on_truncate => Err(not_allowed("TRUNCATE triggers with transition tables are not supported")),
+        () if trigger.on_truncate => Err(not_allowed("TRUNCATE triggers with transition tables are not supported")
+            .hint("Read the table itself in a BEFORE TRUNCATE trigger.")),
         () if events_count > 1 => {
-            Err(not_allowed("transition tables cannot be specified for triggers with more than one event"))
+            Err(not_allowed("transition tables cannot be specified for triggers with more than one event")
+                .hint("Create a trigger for each event."))
         }
         () if !trigger.columns.is_empty() => {
-            Err(not_allowed("transition tables cannot be specified for triggers with column lists"))
+            Err(not_allowed("transition tables cannot be specified for triggers with column lists")
+                .hint("Leave the column list out, and compare the old and new rows in the function."))
         }
         () if !has_rows => {
             invalid(&format!("{} can only be specified for {event} or UPDATE trigger", table.refer_type))

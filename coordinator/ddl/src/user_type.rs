@@ -51,7 +51,10 @@ pub async fn create(
 }
 
 fn range_type(session: &dyn Context, catalog: &CatalogState, options: &[RangeOption]) -> Result<RangeType> {
-    let refused = |option: &str| unserved(&format!("a range type with {option}"));
+    let refused = |option: &str| {
+        unserved(&format!("a range type with {option}"))
+            .hint("Define the range only by a SUBTYPE that a built-in range has, or store the bounds in two columns.")
+    };
     let mut subtypes = Vec::new();
     for option in options {
         match option {
@@ -117,7 +120,10 @@ pub async fn move_to(
     match wanted {
         RelationChange::Rename(name) => altered.ty.name = checked_name(name.clone())?,
         RelationChange::SetOwner(owner) => altered.owner.clone_from(owner),
-        RelationChange::SetSchema(_) => return Err(unserved("ALTER TYPE … SET SCHEMA")),
+        RelationChange::SetSchema(_) => {
+            return Err(unserved("ALTER TYPE … SET SCHEMA")
+                .hint("Create the type in the other schema, and convert the columns with ALTER COLUMN … TYPE."));
+        }
     }
     session.change(CatalogChange::AlterEnum(altered)).await?;
     Ok("ALTER TYPE")
@@ -169,7 +175,8 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterType) -> Result<&'sta
             {
                 return Err(unserved(
                     "ALTER TYPE … RENAME VALUE of a type that a unique index or a continuous aggregate uses",
-                ));
+                )
+                .hint("Drop the index or the aggregate, and create it again afterwards."));
             }
         }
     }

@@ -72,7 +72,8 @@ pub async fn define(session: &mut dyn Context, create: &CreateView) -> Result<Ta
     };
     set_options(&mut view, &written_options(&create.options))?;
     if view.is_invoker && create.materialized {
-        return Err(Error::unsupported("security_invoker for a continuous aggregate"));
+        return Err(Error::unsupported("security_invoker for a continuous aggregate")
+            .hint("Create an ordinary view with security_invoker on top of the aggregate."));
     }
     session.change(if replaces { CatalogChange::ReplaceView(view) } else { CatalogChange::CreateView(view) }).await?;
     Ok(id)

@@ -29,7 +29,8 @@ pub fn due_chunks(catalog: &CatalogState, job: &Job, now: i64) -> Result<Due> {
     };
     if matches!(job.action, Action::Compression(_)) && hypertable.compression.is_none() {
         let message = format!("compression not enabled on hypertable \"{}\"", table.name);
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+            .hint("Enable compression with ALTER TABLE … SET (timescaledb.compress), or remove the policy."));
     }
     let chunks = catalog.chunks(table.id).iter().filter(|chunk| wanted(chunk)).cloned().collect();
     Ok((table, chunks))

@@ -140,7 +140,8 @@ pub fn values(array: &dyn Array) -> Result<Vec<Value>> {
         DataType::Dictionary(_, ty) => values(&converted(ty)?)?,
         other => {
             let ty = functions::scalar::type_name(other);
-            return Err(Error::unsupported(format_args!("an argument of type {ty} for this function")));
+            return Err(Error::unsupported(format_args!("an argument of type {ty} for this function"))
+                .hint("Cast the argument to text."));
         }
     })
 }

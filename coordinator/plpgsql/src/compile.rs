@@ -129,7 +129,10 @@ impl Compiler {
             Declaration::Variable { name, ty, value, not_null } => {
                 self.declare(name, ty, value.as_ref(), *not_null);
             }
-            Declaration::Alias { of, .. } if of[0] == "$0" => return Err(Error::unsupported("the variable $0")),
+            Declaration::Alias { of, .. } if of[0] == "$0" => {
+                return Err(Error::unsupported("the variable $0")
+                    .hint("Declare the variable with the type of an argument, as in result value%TYPE."));
+            }
             Declaration::Alias { name, of } => {
                 let (of, slot) = (self.variable_named(of)?, self.variable(name, PgType::Bool));
                 self.body.slots[slot].alias_of = Some(of);

@@ -158,7 +158,7 @@ pub trait SqlSession: Send {
     ) -> BoxFuture<'a, Result<Box<dyn BatchSink>>> {
         Box::pin(async move {
             let _ = (schema, table, columns);
-            Err(Error::unsupported("writing columns"))
+            Err(Error::unsupported("writing columns").hint("Write the rows with INSERT."))
         })
     }
 

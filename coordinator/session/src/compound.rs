@@ -17,7 +17,8 @@ pub(super) async fn run(session: &mut Session, parts: &[Parsed], prepared: &Prep
         return Err(Error::new(
             SqlState::FEATURE_NOT_SUPPORTED,
             "CREATE SCHEMA IF NOT EXISTS cannot include schema elements",
-        ));
+        )
+        .hint("Create the objects with statements of their own."));
     }
     let (schema, owner) = match schema_name {
         SchemaName::Simple(name) => (object_name(name).1, session.current_user().to_owned()),

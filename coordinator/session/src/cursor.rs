@@ -414,9 +414,11 @@ pub(super) async fn prepare(
     declarations: &[Declare],
     declared: &[Option<PgType>],
 ) -> Result<QueryPlan> {
-    let [declare] = declarations else { return Err(Error::unsupported("several cursors in one DECLARE")) };
+    let [declare] = declarations else {
+        return Err(Error::unsupported("several cursors in one DECLARE").hint("Use one DECLARE for each cursor."));
+    };
     let (Some(DeclareType::Cursor), Some(query)) = (&declare.declare_type, &declare.for_query) else {
-        return Err(Error::unsupported("this form of DECLARE"));
+        return Err(Error::unsupported("DECLARE of anything but a cursor").hint("Declare variables within a DO block."));
     };
     if declare.binary == Some(true) {
         return Err(Error::unsupported("a BINARY cursor").hint("Ask for binary results when you bind the FETCH."));
@@ -436,7 +438,9 @@ pub(super) async fn declare(
     let [Declare { names, hold, scroll, for_query: Some(query), .. }] = declarations else {
         return Err(Error::internal("not one DECLARE"));
     };
-    let [name] = &names[..] else { return Err(Error::unsupported("several names in one DECLARE")) };
+    let [name] = &names[..] else {
+        return Err(Error::unsupported("several names in one DECLARE").hint("Use one DECLARE for each cursor."));
+    };
     let holdable = *hold == Some(true);
     if session.block.state != State::Open && !holdable {
         let message = "DECLARE CURSOR can only be used in transaction blocks";

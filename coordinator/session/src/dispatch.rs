@@ -161,7 +161,8 @@ pub(super) async fn execute(
     }
     if let Some(other) = parsed.databases.iter().find(|name| **name != session.database) {
         let text = format!("cross-database references are not implemented: \"{other}\" is not the current database");
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+            .hint("Connect to the other database, or keep the tables in two schemas of one database."));
     }
     match (&parsed.command, plan) {
         (_, Some(Plan::Query(plan))) => query::run(session, plan, &params, prepared.columns.clone()).await,
@@ -293,7 +294,8 @@ pub(super) async fn rows_of_any(session: &mut Session, query: &Statement) -> Res
     let parsed = Parsed::new(command, text, 0);
     let answer = Box::pin(procedure::execute(session, parsed, Vec::new())).await?;
     if answer.columns.is_empty() {
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "the query must have a RETURNING clause"));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "the query must have a RETURNING clause")
+            .hint("Add RETURNING to the statement that writes."));
     }
     Ok((answer.columns.into(), futures::stream::iter(answer.batches).map(Ok).boxed()))
 }

@@ -97,7 +97,7 @@ impl Host for StatementHost {
                 if sent {
                     Ok(())
                 } else {
-                    Err(Error::unsupported("a function that has effects or runs SQL in this place"))
+                    Err(Error::unsupported("a function that has effects or runs SQL in this place").hint("Call the function in the select list of a statement of its own, and pass the result on. Use INSERT instead of COPY."))
                 }
             }),
         }

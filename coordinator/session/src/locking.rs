@@ -226,7 +226,8 @@ async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Re
             }
             Ok(Some(renewed))
         }
-        _ => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")),
+        _ => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
+            .hint("Prepare the statement again.")),
     }
 }
 

@@ -84,7 +84,8 @@ impl Subscription {
 
     fn change(&mut self, generation: u64, change: Change) -> Result<()> {
         if self.inbox.is_none() {
-            return Err(Error::unsupported("LISTEN over Arrow Flight"));
+            return Err(Error::unsupported("LISTEN over Arrow Flight")
+                .hint("Listen on a connection that uses the PostgreSQL protocol."));
         }
         let listening = if matches!(change, Change::Listen(_)) { self.listening.len() } else { 0 };
         if listening + self.changes.len() >= CHANNELS_MAX {

@@ -40,7 +40,8 @@ pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<s
 
 pub(super) fn executed<'a>(statements: &'a Statements, statement: &Statement) -> Result<&'a Prepared> {
     let Statement::Execute { name: Some(name), .. } = statement else {
-        return Err(Error::unsupported("EXECUTE without a name"));
+        return Err(Error::unsupported("EXECUTE without a name")
+            .hint("Name a prepared statement, or use EXECUTE within a DO block."));
     };
     statements.get(&syntax::parse::object_name(name).1)
 }
@@ -73,7 +74,8 @@ pub(super) async fn create_table(
     let parsed = parsed_of(&prepared.statement);
     let query = match parsed.as_ref().map(|parsed| &parsed.command) {
         Some(Command::Sql(statement)) if binder::writes_in_with(statement) && !arguments.is_empty() => {
-            return Err(Error::unsupported("CREATE TABLE AS EXECUTE of a query that writes and has parameters"));
+            return Err(Error::unsupported("CREATE TABLE AS EXECUTE of a query that writes and has parameters")
+                .hint("Write the query itself after AS, with the values in it."));
         }
         Some(Command::Sql(statement @ Statement::Query(query))) if !write::writes(statement) => query.clone(),
         _ => return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "prepared statement is not a SELECT")),

@@ -420,7 +420,10 @@ impl SqlServer {
         variables.set_base("max_connections", &self.shared.options.connections_max.to_string());
         variables.set_base("ssl", if self.shared.options.encrypts { "on" } else { "off" });
         let start = |variables: &mut Variables, name: &str, value: &str| match name {
-            "session_authorization" if value != startup.user => Err(Error::unsupported("SET SESSION AUTHORIZATION")),
+            "session_authorization" if value != startup.user => {
+                Err(Error::unsupported("session_authorization as an option of the connection")
+                    .hint("Run SET SESSION AUTHORIZATION after you have connected."))
+            }
             "role" => check_role(catalog, &startup.user, value).and_then(|()| variables.set_start(name, value)),
             _ => variables.set_start(name, value),
         };

@@ -70,7 +70,9 @@ pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
             assign(session, "session_authorization", user, false).await?;
         }
         _ => {
-            return Err(Error::unsupported(format!("\"SET {set}\"")));
+            return Err(
+                Error::unsupported(format!("\"SET {set}\"")).hint("Set each setting by itself with SET name = value.")
+            );
         }
     }
     done("SET")

@@ -129,7 +129,8 @@ impl SqlSession for Session {
                     .map_err(|error| own.locate_bound(error))?;
                 let told = prepared.columns.as_deref().unwrap_or_default();
                 if !OutputColumn::are_alike(told, typed.columns.as_deref().unwrap_or_default()) {
-                    return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
+                    return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
+                        .hint("Prepare the statement again."));
                 }
                 plan = Some(own_plan.insert(typed.plan));
             } else if let Some(Plan::Write(_)) = plan

@@ -143,7 +143,8 @@ pub(super) async fn run(session: &mut Session, lock: &Lock) -> Result<Outcome> {
         let table = match session.find(&catalog, &name) {
             Some(Relation::Table(table)) => table.clone(),
             Some(found) => {
-                return Err(Error::unsupported(format!("LOCK TABLE of {} \"{}\"", found.kind(), name.1)));
+                return Err(Error::unsupported(format!("LOCK TABLE of {} \"{}\"", found.kind(), name.1))
+                    .hint("Lock the underlying tables, or use an advisory lock."));
             }
             None => return Err(no_relation(&name)),
         };

@@ -32,7 +32,8 @@ impl Session {
         if self.catalog().await.aggregates_over(table.id).any(would_lose) {
             return Err(Error::unsupported(
                 "rewriting a hypertable whose continuous aggregates have seen retention or are materialized only",
-            ));
+            )
+            .hint("Create a new hypertable with the definition that you need, and fill it with INSERT … SELECT."));
         }
         // It knows the chunks there are now, whose files stay until nobody reads them.
         let plan = query::prepare_bindable(self, query, &Vec::new()).await?;

@@ -166,7 +166,8 @@ impl Binder<'_> {
             PgType::Text | PgType::Varchar(None) => return Ok(Expr::constant(ty.clone(), text)),
             ty if ty.innermost().0.is_object() => return self.object_constant(text, ty),
             PgType::Composite(_) | PgType::Record => {
-                return Err(errors::not_allowed("input of anonymous composite types is not implemented"));
+                return Err(errors::not_allowed("input of anonymous composite types is not implemented")
+                    .hint("Build the value with ROW(…), or pass it as jsonb."));
             }
             PgType::Array(_) if has_elements => with_dimensions(ty, dimensions_of(text).min(DIMENSIONS_MAX)),
             ty => ty.external(),

@@ -92,7 +92,10 @@ pub fn bind_definition(
         binder.defined_value(value, definition).map_err(|error| binder.located(error, written))
     });
     let has_no_row = matches!(definition, Definition::Default { .. } | Definition::PartitionBound { .. });
-    let misplaced_column = || errors::not_allowed(format!("cannot use column reference in {}", definition.names().0));
+    let misplaced_column = || {
+        errors::not_allowed(format!("cannot use column reference in {}", definition.names().0))
+            .hint("Use a constant, or compute the value in a generated column or a BEFORE trigger.")
+    };
     let names_column = |error: &Error| has_no_row && error.code == SqlState::UNDEFINED_COLUMN;
     let mut expr = bound.map_err(|error| if names_column(&error) { misplaced_column() } else { error })?;
     if !binder.parameters.is_empty() {
@@ -110,7 +113,8 @@ pub fn bind_definition(
     })?;
     let stored = Stored::new(expr, &columns)?;
     if stored.has_subquery() && !matches!(definition, Definition::Policy) {
-        return Err(errors::not_allowed(format!("cannot use subquery in {}", definition.names().0)));
+        return Err(errors::not_allowed(format!("cannot use subquery in {}", definition.names().0))
+            .hint("Put the subquery into a function, and call that."));
     }
     if has_no_row && !stored.columns().is_empty() {
         return Err(misplaced_column());

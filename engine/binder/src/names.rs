@@ -37,7 +37,8 @@ impl Binder<'_> {
     pub(crate) fn qualified(&self, mut parts: Vec<String>) -> Result<(Option<String>, String)> {
         match parts.len() {
             3 if parts[0] != self.environment.database => {
-                Err(errors::not_allowed(format!("cross-database references are not implemented: {}", parts.join("."))))
+                Err(errors::not_allowed(format!("cross-database references are not implemented: {}", parts.join(".")))
+                    .hint("Connect to the other database, or keep the tables in two schemas of one database."))
             }
             1..=3 => {
                 let name = parts.pop().unwrap_or_default();

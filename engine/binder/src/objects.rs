@@ -12,7 +12,8 @@ impl Binder<'_> {
             return Ok(Expr::constant(ty.clone(), self.oid_of(text, ty)?.to_string()));
         };
         if dimensions_of(text) > 1 {
-            return Err(Error::unsupported(format_args!("an array of {object} with several dimensions")));
+            return Err(Error::unsupported(format_args!("an array of {object} with several dimensions"))
+                .hint("Use an array of oid or text."));
         }
         let oid = |name: Option<String>| match name {
             Some(name) => self.oid_of(&name, object).map(|oid| oid.to_string()),

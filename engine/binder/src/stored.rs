@@ -176,7 +176,8 @@ fn close(source: &mut Source, read: &HashSet<ColumnRef>, catalog: &dyn Catalog) 
     }
     let Rows::Relation(name) = &source.rows else { return Ok(()) };
     if let RelationName::WithCtid(_) = name {
-        return Err(Error::unsupported("tableoid or ctid in a definition"));
+        return Err(Error::unsupported("tableoid or ctid in a definition")
+            .hint("Identify rows by their key, or select the system column in the query itself."));
     }
     if let RelationName::AsOf { .. } = name {
         return Err(Error::unsupported("FOR SYSTEM_TIME in a definition").hint("Copy the rows with CREATE TABLE AS."));

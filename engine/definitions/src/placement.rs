@@ -71,7 +71,10 @@ pub fn slots_of(array: &dyn Array) -> Result<Vec<Slot>> {
         }
         T::FixedSizeBinary(_) => bytes(array.as_fixed_size_binary().iter()),
         T::Dictionary(_, _) => dictionary(array)?,
-        other => return Err(Error::unsupported(format!("a space column of type {other}"))),
+        other => {
+            return Err(Error::unsupported(format!("a space column of type {other}"))
+                .hint("Use an integer, text or uuid column."));
+        }
     })
 }
 

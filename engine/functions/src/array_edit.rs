@@ -142,6 +142,7 @@ fn null_subscript() -> Error {
 
 fn other_lower_bound() -> Error {
     Error::unsupported("an array whose subscripts do not begin with 1")
+        .hint("Leave the lower bounds out, and add the offset to the subscripts.")
 }
 
 fn too_many() -> Error {
@@ -157,7 +158,8 @@ fn fill(call: &Call) -> Result<ArrayRef> {
             (_, Some(lower)) if lower.iter().any(|bound| *bound != 1) => Err(other_lower_bound()),
             ([], _) => Ok(0),
             ([length], _) => usize::try_from(*length).map_err(|_| too_many()),
-            _ => Err(Error::unsupported("array_fill with several lengths that are not written as ARRAY[…]")),
+            _ => Err(Error::unsupported("array_fill with several lengths that are not written as ARRAY[…]")
+                .hint("Write the lengths in the call, as in array_fill(0, ARRAY[m, n]).")),
         }
     };
     let lengths = (0..call.rows).map(length).collect::<Result<Vec<_>, Error>>().map_err(raise)?;

@@ -17,7 +17,12 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     let marker = Function::new(
         MARKER,
         |types| (types.len() == 1).then(|| Overload::new([DataType::Boolean], DataType::Boolean)),
-        |_| Err(raise(Error::unsupported("an ASOF JOIN here"))),
+        |_| {
+            Err(raise(
+                Error::unsupported("an ASOF JOIN here")
+                    .hint("Use LEFT JOIN LATERAL (SELECT … ORDER BY time DESC LIMIT 1) ON true."),
+            ))
+        },
     );
     let resolve = |types: &[DataType]| {
         matches!(types, [_, DataType::Boolean]).then(|| Overload::new(types.to_vec(), types[0].clone()))

@@ -246,7 +246,10 @@ fn numeric_to_integer(value: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
         if let Some(number) = number.as_ref().filter(|number| !number.is_finite()) {
             let what = if *number == Numeric::NaN { "NaN" } else { "infinity" };
             let message = format!("cannot convert {what} to {}", type_name(to));
-            return Err(raise(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)));
+            return Err(raise(
+                Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                    .hint("Replace such values first, for example with nullif or CASE."),
+            ));
         }
         integers.push(number.map(|number| number.to_i128().and_then(|value| i64::try_from(value).ok())));
     }

@@ -57,6 +57,7 @@ pub(super) fn unknown_field(field: &str, ty: &DataType) -> Error {
 pub(super) fn unsupported_field(field: &str, ty: &DataType) -> Error {
     let ty = super::scalar::type_name(ty);
     Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("unit \"{field}\" not supported for type {ty}"))
+        .hint("Cast the value to a type that has this unit, such as timestamptz.")
 }
 
 /// One spelling for each field.

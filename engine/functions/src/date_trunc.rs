@@ -212,7 +212,8 @@ fn date_bin(call: &Call) -> Result<ArrayRef> {
         let (months, days, nanos) = IntervalMonthDayNanoType::to_parts(strides.value(row));
         if months != 0 {
             let message = "timestamps cannot be binned into intervals containing months or years";
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                .hint("Use time_bucket or date_trunc, which take months."));
         }
         let stride = i64::from(days).checked_mul(DAY_US).and_then(|us| us.checked_add(nanos / 1000));
         let stride = stride.ok_or_else(|| Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "interval out of range"))?;

@@ -30,7 +30,9 @@ fn hashes(call: &Call) -> Result<ArrayRef> {
 fn partition_hashes(call: &Call) -> Result<ArrayRef> {
     let name = call.scalar(1).and_then(|name| name.try_as_str()?).unwrap_or_default();
     let ty = PgType::parse(name).filter(|ty| Strategy::Hash.takes(ty) || ty.arrow().is_floating());
-    let ty = ty.ok_or_else(|| raise(Error::unsupported(format!("{PARTITION_HASH} of type {name}"))))?;
+    let ty = ty.ok_or_else(|| {
+        raise(Error::unsupported(format!("{PARTITION_HASH} of type {name}")).hint("Cast the value to text."))
+    })?;
     let values = Value::of_column(&call.array(0)?, &ty).map_err(raise)?;
     let hashes = values.iter().map(|value| hash::of_value(value, &ty, 0).map(|hash| (hash as i32) & i32::MAX));
     Ok(Arc::new(hashes.collect::<Int32Array>()))

@@ -97,7 +97,8 @@ fn slot(value: f64, min: f64, max: f64, buckets: i32) -> usize {
 impl Accumulator for Counts {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         if self.is_distinct {
-            let error = Error::unsupported("histogram(DISTINCT …)");
+            let error = Error::unsupported("histogram(DISTINCT …)")
+                .hint("Remove the duplicates in a subquery with SELECT DISTINCT.");
             return Err(raise(error.hint("Remove the duplicates with SELECT DISTINCT in a subquery.")));
         }
         let (value, min, max) = (

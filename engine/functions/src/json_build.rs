@@ -92,7 +92,12 @@ impl Source {
                 Shape::Array(lists.offsets().clone(), Box::new(Source::new(lists.values(), element, formatter)?))
             }
             // The text of a record tells neither the names nor the types of its fields.
-            (_, None | Some(PgType::Record)) => return Err(raise(Error::unsupported("JSON of a value of this type"))),
+            (_, None | Some(PgType::Record)) => {
+                return Err(raise(
+                    Error::unsupported("JSON of a record whose fields are not known")
+                        .hint("Name the fields with json_build_object, or cast the value to text."),
+                ));
+            }
             (_, Some(ty)) => {
                 let text = ColumnText::new(array.as_ref(), &ty, formatter).map_err(raise)?;
                 Shape::Scalar(ty, Box::new(text))

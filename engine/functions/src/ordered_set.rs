@@ -71,9 +71,10 @@ impl AggregateUDFImpl for OrderedSet {
         let known = |ty: &DataType| if ty.is_null() { DataType::Utf8 } else { ty.clone() };
         let number = |ty: &DataType| matches!(class(ty), Class::Integer | Class::Numeric | Class::Float);
         match (self.pick, types) {
-            (_, [_, fractions]) if super::arrays::innermost(fractions).1 > 1 => {
-                Err(raise(Error::unsupported("an array of fractions with several dimensions")))
-            }
+            (_, [_, fractions]) if super::arrays::innermost(fractions).1 > 1 => Err(raise(
+                Error::unsupported("an array of fractions with several dimensions")
+                    .hint("Pass the fractions as an array of one dimension."),
+            )),
             (Pick::Mode, [value]) => Ok(vec![known(value)]),
             (Pick::Percentile, [value, fraction]) => Ok(vec![known(value), fractions_type(fraction)]),
             // A computed `numeric` is cast when its type is known.

@@ -125,7 +125,12 @@ fn test_pairs(operator: &str, left: &ArrayRef, right: &ArrayRef) -> Result<Boole
         "!~~*" => compute::nilike,
         "@>" => return containing(left, right),
         "<@" => return containing(right, left),
-        other => return Err(raise(Error::unsupported(format_args!("{other} before ANY or ALL")))),
+        other => {
+            return Err(raise(
+                Error::unsupported(format_args!("{other} before ANY or ALL"))
+                    .hint("Write EXISTS (SELECT FROM unnest(array) AS element WHERE …), or NOT EXISTS for ALL."),
+            ));
+        }
     };
     Ok(kernel(left, right)?)
 }

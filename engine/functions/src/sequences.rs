@@ -115,7 +115,12 @@ fn to_value(types: &[DataType]) -> Option<Overload> {
 
 fn sequences(config: &ConfigOptions) -> Result<&Arc<dyn Sequences>> {
     let access = config.extensions.get::<SequenceAccess>();
-    let refused = || raise(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "sequences are not known here"));
+    let refused = || {
+        raise(
+            Error::new(SqlState::FEATURE_NOT_SUPPORTED, "sequences are not known here")
+                .hint("Call the sequence function in the select list of a query or in the default of a column."),
+        )
+    };
     access.map(|access| &access.0).ok_or_else(refused)
 }
 

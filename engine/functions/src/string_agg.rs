@@ -76,7 +76,12 @@ impl AggregateUDFImpl for StringAgg {
         let delimiter = match args.exprs[1].downcast_ref::<Literal>().map(Literal::value) {
             Some(ScalarValue::Binary(bytes)) => bytes.clone().unwrap_or_default(),
             Some(value) if value.is_null() => Vec::new(),
-            _ => return Err(raise(Error::unsupported("string_agg with a delimiter that is not a literal"))),
+            _ => {
+                return Err(raise(
+                    Error::unsupported("Append the delimiter to each value, as in string_agg(value ")
+                        .hint(" delimiter, '')."),
+                ));
+            }
         };
         let return_field = array_of_bytes();
         let (exprs, expr_fields) = (&args.exprs[..1], &args.expr_fields[..1]);

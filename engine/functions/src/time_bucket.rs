@@ -108,7 +108,8 @@ fn dates(call: &Call) -> Result<ArrayRef> {
         if let Width::Us(us) = width
             && us % DAY_US != 0
         {
-            let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "interval must not have sub-day precision");
+            let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "interval must not have sub-day precision")
+                .hint("Cast the date to timestamp, or use a width of whole days.");
             return Err(raise(error));
         }
         let us = midnight(days.value(row)).ok_or_else(|| raise(range_error()))?;

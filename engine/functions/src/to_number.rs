@@ -60,10 +60,10 @@ fn patterns(template: &str) -> Result<Vec<Pattern>, Error> {
     while let Some(c) = rest.chars().next() {
         let (width, pattern) = match rest.get(..2).map(str::to_ascii_uppercase).as_deref() {
             Some("EE") => {
-                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "\"EEEE\" not supported for input"));
+                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "\"EEEE\" not supported for input").hint("Cast the text to numeric, which reads exponents."));
             }
             Some("RN" | "TH" | "PL") => {
-                return Err(Error::unsupported(format!("the number pattern in to_number(…, '{template}')")));
+                return Err(Error::unsupported(format!("the number pattern in to_number(…, '{template}')")).hint("Leave RN, TH, PL and V out of the pattern, and handle those parts of the text with string functions."));
             }
             Some("FM") => (2, None),
             Some("MI") => (2, Some(Pattern::Minus)),
@@ -75,7 +75,7 @@ fn patterns(template: &str) -> Result<Vec<Pattern>, Error> {
                 ',' | 'G' => (1, Some(Pattern::Group)),
                 'S' => (1, Some(Pattern::Sign)),
                 'L' => (1, Some(Pattern::Currency)),
-                'V' => return Err(Error::unsupported(format!("the number pattern in to_number(…, '{template}')"))),
+                'V' => return Err(Error::unsupported(format!("the number pattern in to_number(…, '{template}')")).hint("Leave RN, TH, PL and V out of the pattern, and handle those parts of the text with string functions.")),
                 _ => (c.len_utf8(), Some(Pattern::Other)),
             },
         };

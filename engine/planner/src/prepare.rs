@@ -240,7 +240,9 @@ pub(crate) fn position(id: &str) -> Option<usize> {
 fn typed_columns(schema: &arrow::datatypes::Schema) -> Result<Vec<(String, PgType)>> {
     let columns = schema.fields().iter().map(|field| match PgType::from_field(field) {
         Some(ty) => Ok((field.name().clone(), ty)),
-        None => Err(Error::unsupported(format!("a column of type {}", field.data_type()))),
+        None => {
+            Err(Error::unsupported(format!("a column of type {}", field.data_type())).hint("Cast the column to text."))
+        }
     });
     columns.collect()
 }

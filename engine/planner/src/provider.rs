@@ -34,7 +34,10 @@ use types::PgType;
 
 /// The error PostgreSQL gives when a prepared statement's relation changed shape under it.
 pub(super) fn changed() -> datafusion::error::DataFusionError {
-    to_datafusion(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"))
+    to_datafusion(
+        Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
+            .hint("Prepare the statement again."),
+    )
 }
 
 pub(super) fn scope(state: &dyn Session) -> Arc<Scope> {

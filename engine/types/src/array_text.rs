@@ -42,7 +42,8 @@ pub(super) fn split_nested(text: &str) -> Result<(Vec<usize>, Vec<Element>)> {
             return Err(malformed("Specified array dimensions do not match array contents."));
         }
         if bounds.iter().any(|(lower, _)| *lower != 1) {
-            return Err(Error::unsupported("an array whose subscripts do not begin with 1"));
+            return Err(Error::unsupported("an array whose subscripts do not begin with 1")
+                .hint("Leave the lower bounds out, and add the offset to the subscripts."));
         }
         return Ok((lengths, elements));
     }

@@ -124,12 +124,17 @@ fn write_text(ty: &PgType, text: &str, out: &mut Vec<u8>) -> Result<()> {
             out.extend(std::iter::repeat_n(b' ', (*n as usize).saturating_sub(text.chars().count())));
         }
         // It would need the types of its values.
-        PgType::Record => return Err(Error::unsupported("a result of type record in binary")),
+        PgType::Record => {
+            return Err(Error::unsupported("a result of type record in binary")
+                .hint("Select the fields as columns, cast the record to text, or ask for results in text format."));
+        }
         // A `"char"` is one byte, also when it is empty.
         PgType::Char => out.push(text.bytes().next().unwrap_or(0)),
         ty if ty.is_object() => {
             // The text stands for a number that is not at hand.
-            let oid: u32 = text.parse().map_err(|_| Error::unsupported(format_args!("{ty} by name in binary")))?;
+            let oid: u32 = text.parse().map_err(|_| {
+                Error::unsupported(format_args!("{ty} by name in binary")).hint("Cast the value to oid or text.")
+            })?;
             out.extend_from_slice(&oid.to_be_bytes());
         }
         _ => out.extend_from_slice(text.as_bytes()),
@@ -148,7 +153,8 @@ fn write_array(ty: &PgType, elements: &Column, range: std::ops::Range<usize>, ou
         let within = offsets[range.start] as usize..offsets[range.end] as usize;
         let length = within.len().checked_div(range.len()).unwrap_or(0);
         if range.clone().any(|row| rows.value_length(row) as usize != length) {
-            return Err(Error::unsupported("an array whose rows differ in length, in binary"));
+            return Err(Error::unsupported("an array whose rows differ in length, in binary")
+                .hint("Ask for the result in text format, or convert it with to_jsonb."));
         }
         lengths.push(length);
         (elements, range) = (inner, within);

@@ -21,6 +21,7 @@ pub fn range_error() -> Error {
 
 fn mixed_error() -> Error {
     Error::new(SqlState::FEATURE_NOT_SUPPORTED, "month intervals cannot have day or time component")
+        .hint("Use either whole months, or days and smaller units.")
 }
 
 /// A bucket width that has been checked.

@@ -359,7 +359,11 @@ fn append_string(ty: &PgType, text: &str, builder: &mut StringBuilder) -> Result
             builder.append_value(text);
         }
         PgType::Jsonb => builder.append_value(normalize_jsonb(text)?),
-        PgType::Record => return Err(Error::unsupported("input of type record")),
+        PgType::Record => {
+            return Err(
+                Error::unsupported("input of type record").hint("Build the value with ROW(…), or pass it as jsonb.")
+            );
+        }
         _ => builder.append_value(text),
     }
     Ok(())

@@ -31,7 +31,8 @@ pub fn parse_decimal(text: &str, limits: DecimalLimits) -> Result<i128> {
     if ["nan", "inf", "infinity"].iter().any(|word| body.eq_ignore_ascii_case(word)) {
         let DecimalLimits { precision, scale } = limits;
         return Err(match body.eq_ignore_ascii_case("nan") {
-            true => Error::unsupported(format_args!("NaN in a column of type numeric({precision},{scale})")),
+            true => Error::unsupported(format_args!("NaN in a column of type numeric({precision},{scale})"))
+                .hint("Use numeric without a precision, or store NULL instead."),
             false => overflow(limits)
                 .detail(format!("A field with precision {precision}, scale {scale} cannot hold an infinite value.")),
         });
@@ -181,7 +182,8 @@ pub(super) fn decimal_from_binary(bytes: &[u8], limits: DecimalLimits) -> Result
         return Err(invalid());
     };
     if sign != 0 && sign != SIGN_NEGATIVE {
-        return Err(Error::unsupported("numeric NaN or infinity"));
+        return Err(Error::unsupported("numeric NaN or infinity")
+            .hint("Use numeric without a precision, or store NULL instead."));
     }
     if bytes.len() != 8 + usize::from(count) * 2 {
         return Err(invalid());

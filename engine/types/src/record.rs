@@ -25,7 +25,10 @@ pub fn record_fields(column: &Field) -> Option<Vec<PgType>> {
 /// `0A000` for a field that has no binary form.
 pub fn write_record_binary(text: &str, types: &[PgType], context: &TimeContext, out: &mut Vec<u8>) -> Result<()> {
     let values = fields(text).filter(|values| values.len() == types.len());
-    let values = values.ok_or_else(|| Error::unsupported("this record in binary"))?;
+    let values = values.ok_or_else(|| {
+        Error::unsupported("this record in binary")
+            .hint("Select the fields as columns, cast the record to text, or ask for results in text format.")
+    })?;
     out.extend_from_slice(&(types.len() as i32).to_be_bytes());
     for (value, ty) in values.iter().zip(types) {
         out.extend_from_slice(&ty.oid().to_be_bytes());

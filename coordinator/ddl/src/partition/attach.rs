@@ -76,7 +76,10 @@ async fn set_options(session: &mut dyn Context, table: &mut TableDef, written: &
             }
             ColumnOption::Null | ColumnOption::Collation(_) | ColumnOption::Check(_) => {}
             ColumnOption::PrimaryKey(_) | ColumnOption::Unique(_) | ColumnOption::ForeignKey(_) => {}
-            other => return Err(Error::unsupported(format!("{other} for a column of a partition"))),
+            other => {
+                return Err(Error::unsupported(format!("{other} for a column of a partition"))
+                    .hint("Declare it for the column of the partitioned table."));
+            }
         }
     }
     let catalog = session.catalog().await;
@@ -145,9 +148,11 @@ fn check_attachable(catalog: &CatalogState, parent: &TableDef, table: &TableDef)
             Err(Error::new(SqlState::DUPLICATE_TABLE, "circular inheritance not allowed"))
         }
         _ if table.triggers.iter().any(|trigger| !trigger.each_statement && trigger.has_transition_tables()) => {
-            Err(Error::unsupported("a row trigger with transition tables on a partition"))
+            Err(Error::unsupported("a row trigger with transition tables on a partition")
+                .hint("Use a statement trigger on the partitioned table, or OLD and NEW in the row trigger."))
         }
-        _ if table.hypertable.is_some() => Err(Error::unsupported("a hypertable as a partition")),
+        _ if table.hypertable.is_some() => Err(Error::unsupported("a hypertable as a partition")
+            .hint("Use a plain table as the partition, or one hypertable instead of the partitioned table.")),
         _ if !table.referenced_by.is_empty() => {
             Err(Error::unsupported("attaching a table that a foreign key refers to")
                 .hint("Drop the foreign key, and refer to the partitioned table instead."))

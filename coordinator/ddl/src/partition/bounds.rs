@@ -45,7 +45,8 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &E
             crate::keys::check_type(&ty)?;
         }
         if !strategy.takes(&ty) {
-            return Err(Error::unsupported(format!("{name} partitioning by a key of type {ty}")));
+            return Err(Error::unsupported(format!("{name} partitioning by a key of type {ty}"))
+                .hint("Partition by a column or an expression of an integer, text or timestamp type."));
         }
         key.push(item);
     }
@@ -86,7 +87,8 @@ async fn key_item(session: &mut dyn Context, table: &TableDef, written: &Expr) -
     if !uses.routines.is_empty() || !uses.types.is_empty() || stored.reads_whole_row() {
         return Err(Error::unsupported(
             "a user-defined function, an enum or a whole row in a partition key expression",
-        ));
+        )
+        .hint("Store the value in a column, and partition by that column."));
     }
     Ok(KeyItem::Expression(stored))
 }

@@ -94,7 +94,8 @@ pub fn drop(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let catalog = host.catalog();
     let is_by_age = ["newer_than", "created_before", "created_after"].iter().all(|bound| args.value(bound).is_null());
     if catalog.aggregate_in(table.id).is_some() && !is_by_age {
-        return Err(Error::unsupported("dropping chunks of a continuous aggregate by anything but older_than"));
+        return Err(Error::unsupported("dropping chunks of a continuous aggregate by anything but older_than")
+            .hint("Pass only older_than."));
     }
     let is_aggregated = catalog.is_aggregated(table.id);
     if is_aggregated {

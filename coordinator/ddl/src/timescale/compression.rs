@@ -90,7 +90,7 @@ fn check(table: &TableDef, settled: &Compression) -> Result<()> {
             Err(Error::new(SqlState::UNDEFINED_FUNCTION, message)
                 .detail("Could not identify a less-than operator for the type."))
         }
-        Some(column) => Err(Error::unsupported(format!("compression by a column of type {}", column.ty))),
+        Some(column) => Err(Error::unsupported(format!("compression by a column of type {}", column.ty)).hint("Leave the column out of segmentby and orderby, or use a generated column with the part that queries filter by.")),
     }
 }
 

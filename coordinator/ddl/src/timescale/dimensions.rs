@@ -80,7 +80,12 @@ pub(super) fn check_time_type(host: &mut Host<'_>, time: &ColumnDef) -> Result<(
 }
 
 pub(super) fn refuse_given(args: &Arguments, name: &str) -> Result<()> {
-    if args.value(name).is_null() { Ok(()) } else { Err(Error::unsupported(format!("argument {name}"))) }
+    if args.value(name).is_null() {
+        Ok(())
+    } else {
+        Err(Error::unsupported(format!("argument {name}"))
+            .hint("Leave the argument out. To partition by a computed value, store that value in a column."))
+    }
 }
 
 pub(super) fn space_dimension(
@@ -186,7 +191,8 @@ fn place_by(host: &mut Host<'_>, table: &TableDef, hypertable: Hypertable) -> Re
         if compressed || session.catalog().await.aggregates_over(table.id).next().is_some() {
             let what =
                 "a first space dimension for a hypertable that has rows, and compression or continuous aggregates";
-            return Err(Error::unsupported(what));
+            return Err(Error::unsupported(what)
+                .hint("Create a new hypertable with the space dimension, and fill it with INSERT … SELECT."));
         }
         session.rewrite_table(table, &[], vec![change]).await
     })

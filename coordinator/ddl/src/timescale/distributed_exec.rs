@@ -60,7 +60,9 @@ fn names_all_nodes(host: &mut Host<'_>, args: &Arguments) -> Result<bool> {
 /// Runs a query for its effects and its errors.
 pub(super) async fn run(session: &mut dyn Context, query: &Statement) -> Result<()> {
     if RUNNING.try_with(|_| ()).is_ok() {
-        return Err(Error::unsupported("distributed_exec() within distributed_exec()"));
+        return Err(
+            Error::unsupported("distributed_exec() within distributed_exec()").hint("Pass the inner statement itself.")
+        );
     }
     if let (_, Some(mut rows)) = RUNNING.scope((), session.select(query, true)).await? {
         while rows.try_next().await?.is_some() {}

@@ -165,7 +165,8 @@ impl Host<'_> {
             "hypertable_data_node_relation_size" => sizes::by_node(self, args),
             "chunks_detailed_size" => sizes::chunks(self, args),
             "approximate_row_count" => sizes::rows(self, args),
-            _ => Err(Error::unsupported(format!("function {}", args.function.name))),
+            _ => Err(Error::unsupported(format!("function {}", args.function.name))
+                .hint("Read the views in timescaledb_information, or use a function from the manual's reference.")),
         }
     }
 

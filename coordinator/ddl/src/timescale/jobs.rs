@@ -108,7 +108,10 @@ fn procedure(host: &mut Host<'_>, oid: u32, types: &[PgType]) -> Result<(String,
 fn checked(host: &mut Host<'_>, args: &Arguments, mut action: Action) -> Result<Action> {
     let named = args.oid("check_config");
     let Action::Call(call) = &mut action else {
-        return named.map_or(Ok(action), |_| Err(Error::unsupported("a check function of one's own for a policy")));
+        return named.map_or(Ok(action), |_| {
+            Err(Error::unsupported("a check function of one's own for a policy")
+                .hint("Leave check_config out, or schedule a procedure of your own with add_job."))
+        });
     };
     if let Some(oid) = named {
         call.check = Some(procedure(host, oid, &[PgType::Jsonb])?);
@@ -216,13 +219,15 @@ fn configured(job: &Job, text: &str, table: Option<&TableDef>) -> Result<Action>
     };
     let is_option = |key: &str| matches!(job.action, Action::Refresh { .. }) && super::policies::is_refresh_option(key);
     if let Some(other) = config.keys().find(|key| !keys.contains(&key.as_str()) && !is_option(key)) {
-        return Err(Error::unsupported(format!("\"{other}\" in the config of a job")));
+        return Err(Error::unsupported(format!("\"{other}\" in the config of a job"))
+            .hint("Remove that key. For further settings, schedule a procedure of your own with add_job."));
     }
     if config
         .get(id)
         .is_some_and(|id| id.as_u64() != table.and_then(|table| Some(table.hypertable.as_ref()?.id.into())))
     {
-        return Err(Error::unsupported("moving a job to another hypertable"));
+        return Err(Error::unsupported("moving a job to another hypertable")
+            .hint("Remove the policy, and add one to the other hypertable."));
     }
     let counts_units = table.and_then(TableDef::time_column).is_some_and(|(_, time)| time.ty.arrow().is_integer());
     let age = |key: &str| {

@@ -84,7 +84,8 @@ impl TimescaleOptions {
         for (key, option) in &mut self.0 {
             if !matches!(key, OptionKey::SegmentBy | OptionKey::OrderBy | OptionKey::SparseIndex) {
                 let message = format!("parameter \"{}\" cannot be reset", option.name);
-                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                    .hint("Give it the value that you want with ALTER TABLE … SET."));
             }
             option.value = Some(String::new());
         }

@@ -103,7 +103,8 @@ pub(super) fn add_default(host: &mut Host<'_>, table: &TableDef, hypertable: &Hy
 pub(super) fn check_age(host: &mut Host<'_>, table: &TableDef, age: Age) -> Result<()> {
     match age {
         Age::SinceMade(_) if host.catalog().aggregate_in(table.id).is_some() => {
-            Err(Error::unsupported("a policy by the time of creation on a continuous aggregate"))
+            Err(Error::unsupported("a policy by the time of creation on a continuous aggregate")
+                .hint("Give the age of the buckets with drop_after or compress_after."))
         }
         _ => Ok(()),
     }
@@ -268,7 +269,8 @@ fn age(args: &Arguments, kind: Kind, table: &TableDef, hypertable: &Hypertable) 
             }
             None => {
                 let message = format!("unsupported {after} argument type, expected type : interval");
-                Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message))
+                Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                    .hint("Pass an interval, as in INTERVAL '7 days'."))
             }
         },
     }
@@ -295,7 +297,8 @@ pub(super) fn check_interval(interval: Span) -> Result<()> {
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "schedule interval must be positive"));
     }
     if interval.months != 0 && (interval.days != 0 || interval.micros != 0) {
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "month intervals cannot have day or time component"));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "month intervals cannot have day or time component")
+            .hint("Use either whole months, or days and smaller units."));
     }
     Ok(())
 }

@@ -396,7 +396,8 @@ async fn changed(
                     tag = done.with_count(rows_count);
                 }
                 Outcome::CopyIn(_) | Outcome::CopyOut { .. } => {
-                    return Err(Error::unsupported("COPY over Arrow Flight"));
+                    return Err(Error::unsupported("COPY over Arrow Flight")
+                        .hint("Use bulk ingestion to write rows, and SELECT to read them."));
                 }
             }
         }

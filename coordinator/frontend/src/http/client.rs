@@ -75,7 +75,8 @@ impl Client {
                     }
                     Ok((tag.with_count(rows_count), columns))
                 }
-                Outcome::CopyIn(_) | Outcome::CopyOut { .. } => Err(Error::unsupported("COPY over HTTP")),
+                Outcome::CopyIn(_) | Outcome::CopyOut { .. } => Err(Error::unsupported("COPY over HTTP")
+                    .hint("Use INSERT or SELECT, or run COPY from a PostgreSQL client such as psql.")),
             }
         };
         if statement.interruptible { watch.guard(work).await } else { work.await }

@@ -187,7 +187,9 @@ impl Connection {
                 Ok(Then::Ready)
             }
             Frontend::Terminate => Err(End::Gone.into()),
-            Frontend::FunctionCall => Err(Error::unsupported("the function call protocol").into()),
+            Frontend::FunctionCall => {
+                Err(Error::unsupported("the function call protocol").hint("Call the function with SELECT.").into())
+            }
             Frontend::CopyData(_) | Frontend::CopyDone | Frontend::CopyFail { .. } => Ok(Then::Continue),
         }
     }

@@ -335,6 +335,7 @@ impl Connection {
 fn check_plan_kept(prepared: &Prepared, columns: &[OutputColumn]) -> Result<()> {
     match OutputColumn::are_alike(prepared.columns.as_deref().unwrap_or_default(), columns) {
         true => Ok(()),
-        false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")),
+        false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
+            .hint("Prepare the statement again.")),
     }
 }

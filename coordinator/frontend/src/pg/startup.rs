@@ -63,7 +63,10 @@ pub(super) async fn open(inlet: &mut Inlet, outlet: &mut Outlet) -> Result<Openi
 
 pub(super) fn unsupported_version((major, minor): (u16, u16)) -> End {
     let message = format!("unsupported frontend protocol {major}.{minor}: server supports 3.0 to 3.{MINOR_MAX}");
-    End::Fatal(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message))
+    End::Fatal(
+        Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+            .hint("Use a client that speaks version 3 of the protocol."),
+    )
 }
 
 fn greet((major, minor): (u16, u16), mut packet: Body, outlet: &mut Outlet) -> Result<Greeting, End> {
@@ -91,7 +94,9 @@ fn greet((major, minor): (u16, u16), mut packet: Body, outlet: &mut Outlet) -> R
         outlet.feed(&NegotiateProtocolVersion::new(spoken, unknown))?;
     }
     if options.remove("replication").is_some_and(|value| !matches!(value.as_str(), "false" | "off" | "no" | "0")) {
-        return Err(Error::unsupported("the replication protocol").into());
+        return Err(Error::unsupported("the replication protocol")
+            .hint("Connect without the option replication. Use seriatim backup or pg_dump to copy a database.")
+            .into());
     }
     let user = options.remove("user").unwrap_or_default();
     if user.is_empty() {

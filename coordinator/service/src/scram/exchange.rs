@@ -90,7 +90,8 @@ impl<'a> Exchange<'a> {
         let (header, bare) = gs2_header(client_first, binding)?;
         if bare.starts_with("m=") {
             let message = "client requires an unsupported SCRAM extension";
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                .hint("Configure the client for SCRAM-SHA-256 without extensions."));
         }
         let (_ignored_user, rest) = attribute('n', bare)?;
         let (client_nonce, _optional_extensions) = attribute('r', next(rest, 'r')?)?;
@@ -198,7 +199,8 @@ fn gs2_header<'a>(client_first: &'a str, binding: Binding<'_>) -> Result<(Vec<u8
     };
     if rest.starts_with('a') {
         let message = "client uses authorization identity, but it is not supported";
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+            .hint("Log in without an authorization identity, and then use SET ROLE."));
     }
     match rest.strip_prefix(',') {
         Some(bare) => Ok((header, bare)),

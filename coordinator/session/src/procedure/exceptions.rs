@@ -74,7 +74,10 @@ pub(super) fn diagnostic(error: &Error, item: &str) -> Result<String> {
         "schema_name" => place.map(|place| place.schema.as_str()),
         "table_name" => place.map(|place| place.table.as_str()),
         "column_name" => place.and_then(|place| place.column.as_deref()),
-        _ => return Err(Error::unsupported(format!("\"{item}\" in GET STACKED DIAGNOSTICS"))),
+        _ => {
+            return Err(Error::unsupported(format!("\"{item}\" in GET STACKED DIAGNOSTICS"))
+                .hint("Read RETURNED_SQLSTATE, MESSAGE_TEXT or PG_EXCEPTION_DETAIL instead."));
+        }
     };
     Ok(text.unwrap_or_default().to_owned())
 }

@@ -249,7 +249,7 @@ async fn answer(outcome: Outcome, outputs: Outputs, memory: Memory, kept_count: 
 }
 
 fn refused() -> Error {
-    Error::unsupported("COPY or this transaction command within a routine")
+    Error::unsupported("COPY or transaction control in SQL within a routine").hint("Run COPY from the client. In plpgsql, use a block with EXCEPTION instead of a savepoint, and COMMIT in a procedure.")
 }
 
 /// The type of a column's values. A statement without variables gives objects by their names, as it would to a client.

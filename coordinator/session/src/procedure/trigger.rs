@@ -148,7 +148,10 @@ impl TriggerBody {
         rows: &[ColumnarValue; 2],
         count: usize,
     ) -> Result<(ArrayRef, Option<BooleanArray>)> {
-        let routine = self.routine.as_ref().ok_or_else(|| Error::unsupported("this trigger here"))?;
+        let routine = self.routine.as_ref().ok_or_else(|| {
+            Error::unsupported("a BEFORE row trigger that runs SQL during a bulk load")
+                .hint("Load the rows into a staging table, and move them with INSERT … SELECT.")
+        })?;
         let selected = self.selected_in(scope, rows, count)?;
         let inputs = rows.iter().cloned().chain(self.constants.iter().cloned().map(ColumnarValue::Scalar));
         Ok((routine.run(inputs.collect(), count, selected.as_ref(), &scope.around)?, selected))

@@ -53,7 +53,10 @@ pub async fn crosstab(session: &mut Session, call: &HostCall, catalogs: &Catalog
 }
 
 async fn rows_of(session: &mut Session, text: &str) -> Result<Answer> {
-    let refusal = || Error::unsupported("crosstab of anything but a single query that only reads");
+    let refusal = || {
+        Error::unsupported("crosstab of anything but a single query that only reads")
+            .hint("Store the rows in a temporary table first, and pass a SELECT from that table.")
+    };
     let [parsed] = <[Parsed; 1]>::try_from(parse(text).map_err(Error::without_location)?).map_err(|_| refusal())?;
     if !matches!(&parsed.command, Command::Sql(statement) if only_reads(statement)) {
         return Err(refusal());

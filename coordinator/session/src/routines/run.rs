@@ -46,7 +46,8 @@ pub async fn run(
         .zip(&def.arguments)
         .any(|(value, own)| dimensions(&value.data_type()) != dimensions(&own.ty.arrow()))
     {
-        return Err(Error::unsupported(format!("an array with other dimensions than function {} declares", def.name)));
+        return Err(Error::unsupported(format!("an array with other dimensions than function {} declares", def.name))
+            .hint("Declare the argument with one [] for each dimension, or as anyarray."));
     }
     let (written, outer_count) = (session.functions.written, session.functions.incomplete.len());
     let caller = session.enter_function(&def)?;

@@ -71,7 +71,7 @@ pub fn fitted(columns: &[ColumnDef], batch: &RecordBatch, context: TimeContext) 
 /// `0A000` for a table without columns, whose rows cannot be stored.
 pub(super) fn table_rows(schema: SchemaRef, columns: Vec<ArrayRef>) -> Result<RecordBatch> {
     if columns.is_empty() {
-        return Err(Error::unsupported("INSERT into a table without columns"));
+        return Err(Error::unsupported("INSERT into a table without columns").hint("Add a column to the table first."));
     }
     RecordBatch::try_new(schema, columns).map_err(|error| Error::internal(error.to_string()))
 }

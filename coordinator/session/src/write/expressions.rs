@@ -123,7 +123,8 @@ impl RowExpressions {
     pub fn values_alone(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
         match &self.compiled.method {
             Method::Evaluator(evaluator) => evaluator.evaluate(rows, &self.surroundings),
-            Method::Query(_) => Err(Error::unsupported("a sub-query in this place")),
+            Method::Query(_) => Err(Error::unsupported("a subquery in an expression that is computed without a query")
+                .hint("Put the subquery into a function, or compute its value in a statement of its own.")),
         }
     }
 }

@@ -157,7 +157,8 @@ impl PartitionRules {
                     if run.places.len() < deleted_count {
                         return Err(Error::unsupported(
                             "a BEFORE INSERT trigger that skips a row which moves to its partition",
-                        ));
+                        )
+                        .hint("Skip the row in a BEFORE UPDATE trigger, or move it with DELETE and INSERT."));
                     }
                     run
                 }
@@ -205,7 +206,8 @@ impl PartitionRules {
             return Ok(());
         }
         Err(match leaf.partition.inherited.contains_key(&trigger.oid) {
-            true => Error::unsupported("moving row to another partition during a BEFORE FOR EACH ROW trigger"),
+            true => Error::unsupported("moving row to another partition during a BEFORE FOR EACH ROW trigger")
+                .hint("Give the partition key its final value in the statement."),
             false => {
                 let text = format!("new row for relation \"{}\" violates partition constraint", leaf.name);
                 Error::new(SqlState::CHECK_VIOLATION, text)

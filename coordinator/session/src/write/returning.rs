@@ -53,7 +53,8 @@ impl Returning {
         let mut table_oid = None;
         if let Some((at, column)) = &returning.table_oid {
             if table.hypertable.is_some() {
-                return Err(Error::unsupported("tableoid in RETURNING of new rows of a hypertable"));
+                return Err(Error::unsupported("tableoid in RETURNING of new rows of a hypertable")
+                    .hint("Return the key, and select tableoid by that key afterwards."));
             }
             changed.insert(*table_oid.insert(table.columns.len() + at), column.clone());
         }
@@ -67,7 +68,8 @@ impl Returning {
         returning.query.visit(&mut |part| has_subquery |= matches!(part.kind, tree::ExprKind::Subquery(_)));
         let catalog = session.catalog().await;
         if has_subquery && catalog.sharing_rows(table.id).any(|other| query.prepared.dependencies().has_table(other)) {
-            return Err(Error::unsupported("a sub-query in RETURNING that reads the changed table"));
+            return Err(Error::unsupported("a sub-query in RETURNING that reads the changed table")
+                .hint("Put the write into WITH, and the subquery into the SELECT that follows it."));
         }
         Ok(Some(Returning { query, layout }))
     }

@@ -198,7 +198,8 @@ async fn renewed(session: &mut Session, statement: &Statement, prepared: &WithPl
         let declared = prepared.params().into_iter().map(Some).collect::<Vec<_>>();
         let plan = Box::pin(prepare(session, statement, &declared, &prepared.variables)).await?;
         if !OutputColumn::are_alike(&prepared.columns().unwrap_or_default(), &plan.columns().unwrap_or_default()) {
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
+                .hint("Prepare the statement again."));
         }
         renewed = Some(plan);
     }

@@ -48,7 +48,11 @@ fn clauses(function: &ast::Function) -> Result<Clauses<'_>> {
             FunctionArgumentClause::IgnoreOrRespectNulls(how) => {
                 found.ignore_nulls = *how == NullTreatment::IgnoreNulls
             }
-            other => return Err(Error::unsupported(format!("{other} in a call"))),
+            other => {
+                return Err(Error::unsupported(format!("{other} in a call")).hint(
+                    "Use FILTER (WHERE …) or a subquery to choose the rows, and pass everything else as arguments.",
+                ));
+            }
         }
     }
     match (function.within_group.is_empty(), found.order_by.is_empty(), found.distinct) {
@@ -99,7 +103,8 @@ impl Binder<'_> {
         filter: Option<Expr>,
     ) -> Result<Expr> {
         if function.over.is_some() {
-            return Err(errors::not_allowed(format!("OVER is not supported for ordered-set aggregate {name}")));
+            return Err(errors::not_allowed(format!("OVER is not supported for ordered-set aggregate {name}"))
+                .hint("Compute the aggregate with GROUP BY in a subquery, and join its result."));
         }
         let keys = self.sort_keys(&function.within_group)?;
         if matches!(name, "rank" | "dense_rank" | "percent_rank" | "cume_dist") {
@@ -195,7 +200,8 @@ impl Binder<'_> {
             return Err(error.hint("It takes as many values as there are keys in ORDER BY."));
         }
         if !self.columns_read(&values).is_empty() {
-            return Err(Error::unsupported(format!("{name} WITHIN GROUP of a column")));
+            return Err(Error::unsupported(format!("{name} WITHIN GROUP of a column"))
+                .hint("Count the rows that sort before the value with count(*) FILTER (WHERE …)."));
         }
         let counted = Expr::all(filter.into_iter().collect());
         let before = self.comes_first(&keys, &values, name == "cume_dist")?;
@@ -209,7 +215,10 @@ impl Binder<'_> {
                 let terms = vec![self.count(Some(&key.expr), before)?, self.call_by_name("least", vec![nulls, one()])?];
                 return self.operator("+", terms).and_then(|count| self.operator("+", vec![count, one()]));
             }
-            ("dense_rank", _) => return Err(Error::unsupported("dense_rank WITHIN GROUP by several keys")),
+            ("dense_rank", _) => {
+                return Err(Error::unsupported("dense_rank WITHIN GROUP by several keys")
+                    .hint("Count the distinct keys that sort before the value in a subquery, and add 1."));
+            }
             ("percent_rank", _) => {
                 let all = self.count(None, counted)?;
                 (self.count(None, before)?, self.call_by_name("greatest", vec![all, one()])?)

@@ -192,7 +192,7 @@ pub(super) fn array_of(element: PgType) -> Result<PgType> {
     }
     // Functions would take the vectors for a further dimension.
     if element.vector_element().is_some() {
-        return Err(Error::unsupported(format!("an array of {element}")));
+        return Err(Error::unsupported(format!("an array of {element}")).hint("Convert the elements to text or jsonb."));
     }
     Ok(PgType::Array(Box::new(element)))
 }

@@ -230,7 +230,7 @@ impl Binder<'_> {
         match bound.call.function.kind {
             _ if bound.ty == PgType::Record => {
                 let message = "function returning record called in context that cannot accept type record";
-                Err(errors::not_allowed(message))
+                Err(errors::not_allowed(message).hint("Call it in FROM: SELECT * FROM f() AS t (a integer, b text)."))
             }
             Kind::Scalar | Kind::Operator => Ok(Expr::new(bound.ty, ExprKind::Call(bound.call))),
             Kind::Aggregate | Kind::OrderedSet => self.aggregate_column(super::aggregates::plain(bound.call), bound.ty),
@@ -244,11 +244,13 @@ impl Binder<'_> {
         match self.level().clause {
             Clause::Select | Clause::GroupBy => {}
             Clause::Function => {
-                return Err(errors::not_allowed("set-returning functions must appear at top level of FROM"));
+                return Err(errors::not_allowed("set-returning functions must appear at top level of FROM")
+                    .hint("Move the set-returning function into a LATERAL item of FROM, and use its column."));
             }
             clause => {
                 let message = format!("set-returning functions are not allowed in {}", clause.name());
-                return Err(Error::new(proto::SqlState::FEATURE_NOT_SUPPORTED, message));
+                return Err(Error::new(proto::SqlState::FEATURE_NOT_SUPPORTED, message)
+                    .hint("Move the set-returning function into a LATERAL item of FROM, and use its column."));
             }
         }
         let after = |role| if let Role::Set(position) = role { position + 1 } else { 0 };

@@ -82,7 +82,9 @@ impl Binder<'_> {
             return Err(errors::syntax("unequal number of entries in row expressions"));
         }
         if left.is_empty() {
-            return Err(errors::not_allowed("cannot compare rows of zero length"));
+            return Err(
+                errors::not_allowed("cannot compare rows of zero length").hint("Give each row at least one field.")
+            );
         }
         let pairs = left.into_iter().zip(right);
         let strict = match op {

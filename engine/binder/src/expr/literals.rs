@@ -70,7 +70,8 @@ impl Binder<'_> {
     pub(super) fn interval(&mut self, written: &ast::Interval) -> Result<Expr> {
         let mut value = self.expression(&written.value)?;
         let (PgType::Unknown, ExprKind::Constant(tree::Constant::Text(text))) = (&value.ty, &mut value.kind) else {
-            return Err(Error::unsupported("an INTERVAL that is not a quoted literal"));
+            return Err(Error::unsupported("an INTERVAL that is not a quoted literal")
+                .hint("Multiply instead, as in n * INTERVAL '1 day'."));
         };
         if let Some(ty) = interval_type(written)? {
             return self.cast(value, &builtin_type(&ty)?);

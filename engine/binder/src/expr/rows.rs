@@ -123,7 +123,8 @@ impl Binder<'_> {
         if columns.is_empty() || !self.columns_read(parts).iter().any(|read| columns.contains(read)) {
             return Ok(());
         }
-        Err(errors::not_allowed(format!("set-returning functions are not allowed in {construct}")))
+        Err(errors::not_allowed(format!("set-returning functions are not allowed in {construct}"))
+            .hint("Move the set-returning function into a LATERAL item of FROM, and use its column."))
     }
 
     /// `(row).name`

@@ -171,7 +171,9 @@ impl Binder<'_> {
             Written::IsNormalized { .. } => {
                 Err(Error::unsupported("IS NORMALIZED").hint("Normalize text in the client."))
             }
-            Written::IsJson { .. } => Err(Error::unsupported("IS JSON")),
+            Written::IsJson { .. } => {
+                Err(Error::unsupported("IS JSON").hint("Write TRY_CAST(value AS jsonb) IS NOT NULL."))
+            }
             other => {
                 let text = other.to_string();
                 let word = text.split(['(', ' ']).find(|word| !word.is_empty()).unwrap_or_default();

@@ -73,7 +73,10 @@ impl Binder<'_> {
         check_width(&query, values.len())?;
         let op = match (comparison_of(symbol), all, values.len()) {
             (Some(op @ Comparison::Eq), false, _) | (Some(op @ Comparison::NotEq), true, _) | (Some(op), _, 1) => op,
-            _ => return Err(Error::unsupported(format!("{symbol} with ANY or ALL between rows"))),
+            _ => {
+                return Err(Error::unsupported(format!("{symbol} with ANY or ALL between rows"))
+                    .hint("Write the comparison in the WHERE of an EXISTS or NOT EXISTS subquery."));
+            }
         };
         let types =
             values.iter().zip(&query.columns).map(|(value, column)| compared_type(&value.ty, symbol, &column.ty));

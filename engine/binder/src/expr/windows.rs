@@ -67,10 +67,12 @@ impl Binder<'_> {
             return Err(windowing(format!("window functions are not allowed in {}", clause.name())));
         }
         if !call.order_by.is_empty() {
-            return Err(errors::not_allowed("aggregate ORDER BY is not implemented for window functions"));
+            return Err(errors::not_allowed("aggregate ORDER BY is not implemented for window functions")
+                .hint("Put the ORDER BY into the OVER clause."));
         }
         if call.filter.is_some() && call.function.kind == Kind::Window {
-            return Err(errors::not_allowed("FILTER is not implemented for non-aggregate window functions"));
+            return Err(errors::not_allowed("FILTER is not implemented for non-aggregate window functions")
+                .hint("Filter the rows in a subquery, or add the condition to PARTITION BY."));
         }
         let roles = self.roles_read(call.expressions(), self.depth());
         if roles.contains(&Role::Window) {
@@ -82,7 +84,8 @@ impl Binder<'_> {
             return Err(windowing("window functions are not allowed in window definitions"));
         }
         if roles.iter().any(|role| matches!(role, Role::Set(_))) {
-            return Err(errors::not_allowed("window function calls cannot contain set-returning function calls"));
+            return Err(errors::not_allowed("window function calls cannot contain set-returning function calls")
+                .hint("Move the set-returning function into a LATERAL item of FROM, and use its column."));
         }
         self.unrepeatable_count += 1;
         let is_stable = window.expressions().iter().all(|expr| expr.volatility() != Volatility::Volatile);
@@ -177,6 +180,7 @@ impl Binder<'_> {
             errors::not_allowed(format!(
                 "RANGE with offset PRECEDING/FOLLOWING is not supported for column type {types}"
             ))
+            .hint("Use ROWS or GROUPS, or order by a number with a numeric offset or by a time with an interval.")
         };
         let (ty, fits) = match (key.unlimited(), offset.ty.unlimited()) {
             (Int2 | Int4 | Int8, given) => (Int8, matches!(given, Int2 | Int4 | Int8)),

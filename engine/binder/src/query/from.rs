@@ -244,7 +244,8 @@ impl Binder<'_> {
             TableFactor::Function { name, args, alias, with_ordinality, .. } => self
                 .function_source(name, args, *with_ordinality, alias.as_ref())
                 .map_err(|error| errors::at_name(error, name)),
-            other => Err(Error::unsupported(format!("\"{other}\" in FROM"))),
+            other => Err(Error::unsupported(format!("\"{other}\" in FROM"))
+                .hint("Write it as a subquery: FROM (SELECT …) AS name.")),
         }
     }
 

@@ -78,7 +78,8 @@ impl Binder<'_> {
             let bound = match self.written_call(written, name, arguments)? {
                 Called::Function(bound) if matches!(bound.call.function.kind, Kind::Rows | Kind::Scalar) => bound,
                 _ if calls.len() > 1 => {
-                    let error = Error::unsupported(format!("{name} beside other functions in ROWS FROM"));
+                    let error = Error::unsupported(format!("{name} beside other functions in ROWS FROM"))
+                        .hint("Call each function WITH ORDINALITY, and join them on that number.");
                     return Err(error.hint("Write unnest(ARRAY[…]) around the call."));
                 }
                 other => {
@@ -117,7 +118,8 @@ impl Binder<'_> {
                 return Err(errors::syntax("a column definition list is required for functions returning \"record\""));
             }
             (false, false) if matches!(bound.ty, PgType::Composite(_)) && bound.call.function.name == "unnest" => {
-                let error = Error::unsupported("a column definition list for an array of rows");
+                let error = Error::unsupported("a column definition list for an array of rows")
+                    .hint("Leave the types out of the alias, and cast the columns in the select list.");
                 return Err(error.hint("Name the columns without their types."));
             }
             (false, false) => {

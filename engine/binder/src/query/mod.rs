@@ -92,9 +92,12 @@ impl Binder<'_> {
             SetExpr::Values(values) => {
                 self.in_level(Level { clause: Clause::Values, ..Level::default() }, |binder| binder.values(values))
             }
-            SetExpr::Table(_) => Err(Error::unsupported("TABLE in this place")),
+            SetExpr::Table(_) => {
+                Err(Error::unsupported("TABLE in this place").hint("Write SELECT * FROM instead of TABLE."))
+            }
             SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_) => {
-                Err(errors::not_allowed("WITH clause containing a data-modifying statement must be at the top level"))
+                Err(errors::not_allowed("WITH clause containing a data-modifying statement must be at the top level")
+                    .hint("Move the write into the WITH at the start of the statement."))
             }
         }
     }
@@ -135,7 +138,8 @@ impl Binder<'_> {
         query.limit = match (limit, &written.fetch) {
             (Some(_), Some(_)) => return Err(errors::syntax("multiple LIMIT clauses not allowed")),
             (None, Some(ast::Fetch { percent: true, .. })) => {
-                return Err(Error::unsupported("FETCH FIRST with PERCENT"));
+                return Err(Error::unsupported("FETCH FIRST with PERCENT")
+                    .hint("Compute the number of rows in a subquery: LIMIT (SELECT count(*) / 10 FROM …)."));
             }
             (None, Some(ast::Fetch { quantity: None, .. })) => Some(Expr::integer(PgType::Int8, 1)),
             (Some(limit), None) | (None, Some(ast::Fetch { quantity: Some(limit), .. })) => {

@@ -24,7 +24,10 @@ impl Binder<'_> {
         else {
             return Ok(None);
         };
-        let ty = null_type(base).ok_or_else(|| Error::unsupported(format!("{name} of anything but NULL::table")))?;
+        let ty = null_type(base).ok_or_else(|| {
+            Error::unsupported(format!("{name} of anything but NULL::table"))
+                .hint("Use jsonb_to_record or jsonb_to_recordset with a list of columns.")
+        })?;
         let (function, json) = (format!("{kind}_to_record{many}"), &arguments[1..]);
         if parts(ty) == ["record"] {
             return self.function_source(&vec![ast::Ident::new(function)].into(), json, ordinality, alias).map(Some);

@@ -70,12 +70,13 @@ impl Binder<'_> {
             return Err(errors::syntax("with a SEARCH or CYCLE clause, the right side of the UNION must be a SELECT"));
         };
         if select.grouping.is_some() {
-            return Err(Error::unsupported("GROUP BY in a recursive query with a SEARCH or CYCLE clause"));
+            return Err(Error::unsupported("GROUP BY in a recursive query with a SEARCH or CYCLE clause")
+                .hint("Group the rows in the query that reads the recursive one."));
         }
         let sources = select.from.iter().flat_map(FromItem::sources);
         let Some(read) = sources.into_iter().find(|it| it.rows == Rows::Cte(id)).map(|it| it.columns.clone()) else {
             let place = "must be at the top level of its right-hand SELECT";
-            return Err(errors::not_allowed(format!("with a SEARCH or CYCLE clause, the recursive reference {place}")));
+            return Err(errors::not_allowed(format!("with a SEARCH or CYCLE clause, the recursive reference {place}")).hint("Name the recursive query directly in the FROM after UNION, or keep the path in an array column yourself."));
         };
         for column in &read[read.len() - added.count()..] {
             let output = self.computed(&column.name, column.read());

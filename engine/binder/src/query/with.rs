@@ -210,7 +210,10 @@ fn in_order_of_use(with: &ast::With) -> Result<Vec<&ast::Cte>> {
         (with.cte_tables.iter().map(|cte| (cte, others_read(cte))).collect::<Vec<_>>(), Vec::new());
     while !waiting.is_empty() {
         let next = waiting.iter().position(|(_, read)| !read.iter().any(|name| unbound.contains(name)));
-        let next = next.ok_or_else(|| errors::not_allowed("mutual recursion between WITH items is not implemented"))?;
+        let next = next.ok_or_else(|| {
+            errors::not_allowed("mutual recursion between WITH items is not implemented")
+                .hint("Combine them into one recursive query, with a column that tells their rows apart.")
+        })?;
         let (cte, _) = waiting.remove(next);
         unbound.remove(&folded(&cte.alias.name));
         ordered.push(cte);
@@ -252,7 +255,8 @@ fn check_clauses(query: &ast::Query) -> Result<()> {
         None if !query.locks.is_empty() => "FOR UPDATE/SHARE",
         None => return Ok(()),
     };
-    Err(errors::not_allowed(format!("{clause} in a recursive query is not implemented")))
+    Err(errors::not_allowed(format!("{clause} in a recursive query is not implemented"))
+        .hint("Move the clause to the query that reads the recursive one."))
 }
 
 /// The columns under the names in `WITH name (a, b)`.

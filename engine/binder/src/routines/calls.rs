@@ -104,7 +104,8 @@ impl Binder<'_> {
                 return Err(error.hint("To call a procedure, use CALL."));
             }
             RoutineKind::Trigger => {
-                return Err(errors::not_allowed("trigger functions can only be called as triggers"));
+                return Err(errors::not_allowed("trigger functions can only be called as triggers")
+                    .hint("Move the code into an ordinary function, and call that from the trigger function too."));
             }
         }
         let args = self.passed_values(&routine, &passed, given)?;
@@ -169,7 +170,10 @@ impl Binder<'_> {
         self.reads_clock |= bound.reads_clock;
         self.reads_zone |= bound.reads_zone;
         let value = bound.as_expression().filter(|_| bound.parameters.is_empty());
-        value.cloned().ok_or_else(|| errors::not_allowed("cannot use subquery in DEFAULT expression"))
+        value.cloned().ok_or_else(|| {
+            errors::not_allowed("cannot use subquery in DEFAULT expression")
+                .hint("Put the subquery into a function, and call that.")
+        })
     }
 
     /// One value for each parameter: defaults are filled in, and variadic arguments are one array.

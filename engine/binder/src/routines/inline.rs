@@ -238,7 +238,8 @@ impl<'a> Inliner<'a> {
             return Ok(Rc::new(Template { routine, form: Form::Session, parts_count: 0 }));
         }
         let refusal =
-            Error::unsupported(format!("an array with other dimensions than function {} declares", routine.name));
+            Error::unsupported(format!("an array with other dimensions than function {} declares", routine.name))
+                .hint("Declare the argument with one [] for each dimension, or as anyarray.");
         if self.open.contains(&oid) || self.open.len() >= DEPTH_MAX {
             return Err(refusal);
         }

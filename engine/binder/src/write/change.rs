@@ -62,7 +62,9 @@ impl Binder<'_> {
         if let (Some(scanned), Some(_)) = (&scanned, clauses.set) {
             // The new version of a row has no address yet.
             if returning.iter().flat_map(|it| &it.carried).any(|column| column.id == scanned.ctid.column.id) {
-                return Err(proto::Error::unsupported("ctid in RETURNING of UPDATE"));
+                return Err(
+                    proto::Error::unsupported("ctid in RETURNING of UPDATE").hint("Return the key of the row instead.")
+                );
             }
             scanned.table_oid.compute_for(&mut returning);
         }

@@ -38,11 +38,13 @@ impl Binder<'_> {
                 return Err(errors::wrong_object("ON CONFLICT DO UPDATE not supported with exclusion constraints"));
             }
             OnConflictAction::DoUpdate(_) if keys.len() > 1 => {
-                return Err(Error::unsupported("ON CONFLICT DO UPDATE that means several partial unique indexes"));
+                return Err(Error::unsupported("ON CONFLICT DO UPDATE that means several partial unique indexes")
+                    .hint("Write a WHERE after ON CONFLICT (…) that matches only one of the indexes."));
             }
             // The row that it meets may be a hidden one.
             OnConflictAction::DoUpdate(_) if target.is_barrier => {
-                return Err(Error::unsupported("ON CONFLICT DO UPDATE for a view that is a security barrier"));
+                return Err(Error::unsupported("ON CONFLICT DO UPDATE for a view that is a security barrier")
+                    .hint("Write to the view's table instead."));
             }
             OnConflictAction::DoUpdate(update) => Some(self.conflict_update(update, target)?),
         };

@@ -25,7 +25,10 @@ pub fn bind_copy_condition(
     let mut refusal = None;
     condition.visit(&mut |part| match part.kind {
         ExprKind::Subquery(_) => {
-            refusal = Some(errors::not_allowed("cannot use subquery in COPY FROM WHERE condition"))
+            refusal = Some(
+                errors::not_allowed("cannot use subquery in COPY FROM WHERE condition")
+                    .hint("Copy into a temporary table, and filter the rows with INSERT … SELECT."),
+            )
         }
         ExprKind::Parameter(at) => {
             refusal = Some(Error::new(SqlState::UNDEFINED_PARAMETER, format!("there is no parameter ${}", at + 1)));

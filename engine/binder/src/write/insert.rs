@@ -138,14 +138,18 @@ impl<'a> Given<'a> {
 impl Binder<'_> {
     pub(super) fn insert(&mut self, written: &ast::Insert) -> Result<Write> {
         if written.overwrite || written.replace_into || written.ignore {
-            return Err(Error::unsupported("this form of INSERT"));
+            return Err(
+                Error::unsupported("INSERT with OVERWRITE, REPLACE or IGNORE").hint("Use INSERT … ON CONFLICT.")
+            );
         }
         let TableObject::TableName(name) = &written.table else {
-            return Err(Error::unsupported("INSERT into a function"));
+            return Err(Error::unsupported("INSERT into a function").hint("Insert into a table or a view."));
         };
         let mut target = self.target(name, written.table_alias.as_ref().map(|alias| &alias.alias), "INSERT")?;
         if target.table.columns.is_empty() {
-            return Err(Error::unsupported("INSERT into a table without columns"));
+            return Err(
+                Error::unsupported("INSERT into a table without columns").hint("Add a column to the table first.")
+            );
         }
         let (rows, positions) = self.inserted_rows(written, &target)?;
         target.note_written(Right::Insert, positions);

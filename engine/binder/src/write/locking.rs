@@ -109,7 +109,8 @@ impl Binder<'_> {
                     );
                 }
                 Rows::Relation(RelationName::WithCtid(_)) => {
-                    return Err(Error::unsupported("tableoid or ctid in a query that locks rows"));
+                    return Err(Error::unsupported("tableoid or ctid in a query that locks rows")
+                        .hint("Select the key instead, or change the rows through a cursor with WHERE CURRENT OF."));
                 }
                 Rows::Relation(name) if catalog.stored_relation(name).is_some() || catalog.is_chunk(name) => {
                     catalog.writable(name)?
@@ -143,7 +144,8 @@ impl Binder<'_> {
                 return Err(Error::unsupported(format!(
                     "locking rows of \"{}\" through several relations",
                     target.table.name
-                )));
+                ))
+                .hint("Name only one of them, as in FOR UPDATE OF name."));
             }
             addresses.extend_from_slice(&source.columns[source.columns.len() - target.bound.address.len()..]);
             targets.push((target, strength));
@@ -220,10 +222,12 @@ fn rows_count(expr: Option<&Expr>) -> Result<RowsCount> {
         Some(ExprKind::Cast(count, _)) if matches!(count.ty, PgType::Int2 | PgType::Int4 | PgType::Int8) => {
             rows_count(Some(count))
         }
-        Some(_) => Err(Error::unsupported("SKIP LOCKED with a computed LIMIT or OFFSET")),
+        Some(_) => Err(Error::unsupported("SKIP LOCKED with a computed LIMIT or OFFSET")
+            .hint("Compute the number first, and pass it as a constant or a parameter.")),
     }
 }
 
 fn refused(lock: &LockClause, with: &str) -> Error {
     errors::not_allowed(format!("FOR {} is not allowed with {with}", lock.lock_type))
+        .hint("Lock the rows with a plain SELECT first, and then run this query in the same transaction.")
 }

@@ -13,7 +13,8 @@ use tree::{Action, Expr, FromItem, JoinKind, Merge, MergeAction, MergeClause, Ri
 impl Binder<'_> {
     pub(super) fn merge_into(&mut self, written: &ast::Merge) -> Result<Write> {
         if written.output.is_some() {
-            return Err(Error::unsupported("RETURNING of a MERGE"));
+            return Err(Error::unsupported("RETURNING of a MERGE")
+                .hint("Use INSERT … ON CONFLICT or UPDATE, which have RETURNING."));
         }
         check_reachable(&written.clauses)?;
         let mut target = self.target_in(&written.table, "MERGE")?;
@@ -42,14 +43,16 @@ impl Binder<'_> {
 
     fn merge_clause(&mut self, written: &ast::MergeClause, target: &mut Target) -> Result<MergeClause> {
         if written.clause_kind == MergeClauseKind::NotMatchedBySource {
-            return Err(Error::unsupported("WHEN NOT MATCHED BY SOURCE"));
+            return Err(Error::unsupported("WHEN NOT MATCHED BY SOURCE")
+                .hint("Change those rows with a separate UPDATE or DELETE … WHERE NOT EXISTS (…)."));
         }
         let mut conditions = vec![target.bound.address[0].read().is(Test::Null, is_matched(written))];
         if let Some(predicate) = &written.predicate {
             let predicate = self.in_clause(Clause::MergeWhen, |binder| binder.condition("WHEN", predicate))?;
             // It is computed anew for each column.
             if predicate.volatility() == Volatility::Volatile {
-                return Err(Error::unsupported("a volatile function in the condition of a WHEN clause"));
+                return Err(Error::unsupported("a volatile function in the condition of a WHEN clause")
+                    .hint("Call the function in the query after USING, and test its column."));
             }
             target.note_read([&predicate]);
             conditions.push(predicate);

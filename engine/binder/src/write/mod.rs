@@ -134,7 +134,8 @@ impl Binder<'_> {
                 is_volatile |= cte.query.expressions().iter().any(|expr| expr.volatility() == Volatility::Volatile);
             }
             if is_volatile {
-                return Err(Error::unsupported("a sub-query in RETURNING that reads a volatile WITH query"));
+                return Err(Error::unsupported("a sub-query in RETURNING that reads a volatile WITH query")
+                    .hint("Store the rows of the WITH query in a temporary table first."));
             }
         }
         Ok(write)

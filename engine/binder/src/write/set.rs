@@ -131,7 +131,10 @@ impl Binder<'_> {
             (ast::Expr::Subquery(query), _) => self.each_column(query)?.into_iter().map(Given::Bound).collect(),
             _ => {
                 let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
-                return Err(self.located(errors::not_allowed(message), written));
+                return Err(self.located(
+                    errors::not_allowed(message).hint("Write SET (a, b) = ROW(x, y), or assign each column by itself."),
+                    written,
+                ));
             }
         };
         match values.len() == width {
@@ -162,10 +165,13 @@ pub(super) fn part_of(column: &TableColumn, subscripts: &[&ast::Expr]) -> Result
     match (&column.ty, subscripts, is_slice) {
         (PgType::Array(_), [_], true) if column.ty.innermost().1 > 1 => {
             unsupported("an assignment to a slice of an array with several dimensions")
+                .hint("Build the new array, and assign it as a whole.")
         }
         (_, [], _) | (PgType::Array(_), [_], true) | (PgType::Jsonb, _, false) => Ok(column.clone()),
         (PgType::Array(element), [_], false) => Ok(TableColumn { ty: (**element).clone(), ..column.clone() }),
-        (PgType::Array(_), ..) => unsupported("an assignment with several subscripts"),
+        (PgType::Array(_), ..) => {
+            unsupported("an assignment with several subscripts").hint("Build the new array, and assign it as a whole.")
+        }
         (PgType::Jsonb, ..) => Err(errors::mismatch("jsonb subscript does not support slices")),
         (ty, ..) => {
             let ty = type_name(ty);
@@ -176,6 +182,7 @@ pub(super) fn part_of(column: &TableColumn, subscripts: &[&ast::Expr]) -> Result
 
 pub(super) fn default_element() -> Error {
     errors::not_allowed("cannot set an array element to DEFAULT")
+        .hint("Write the value of the element, or set the whole column to DEFAULT.")
 }
 
 /// Breaks the ties among which a LIMIT or DISTINCT ON chooses. Only the value of a column itself may differ from run to run.
@@ -187,7 +194,8 @@ fn make_repeatable(query: &mut Query) -> Result<()> {
     };
     let shown_count = shown.iter().map(|output| &output.value).filter(is_volatile).count();
     if query.expressions().into_iter().filter(is_volatile).count() > shown_count {
-        return Err(Error::unsupported("a volatile function that chooses the row of a multiple-column UPDATE"));
+        return Err(Error::unsupported("a volatile function that chooses the row of a multiple-column UPDATE")
+            .hint("Move the subquery into the FROM of the UPDATE, and assign its columns."));
     }
     let picks = query.limit.is_some() || query.offset.is_some() || matches!(distinct, Distinct::On(_));
     if !picks || query.with_ties {

@@ -87,6 +87,7 @@ impl Target {
         found.1.ok_or_else(|| {
             let verb = if right == Right::Insert { "insert into" } else { "update" };
             errors::not_allowed(format!("cannot {verb} column \"{name}\" of view \"{}\"", self.name))
+                .hint("Write to the columns that it is computed from.")
                 .detail("View columns that are not columns of their base relation are not updatable.")
         })
     }
@@ -172,7 +173,7 @@ impl Binder<'_> {
         if self.environment.variables.table(schema.as_deref(), &name).is_some() {
             return Err(errors::not_allowed(format!(
                 "relation \"{name}\" cannot be the target of a modifying statement"
-            )));
+            )).hint("A transition table can only be read. Write to the trigger's table, and join the transition table by its key."));
         }
         let Some(found) = self.environment.catalog.writable(&RelationName::written(schema.as_deref(), &name))? else {
             let schema = schema.map(|schema| schema + ".").unwrap_or_default();

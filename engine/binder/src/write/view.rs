@@ -40,6 +40,7 @@ impl Binder<'_> {
     ) -> Result<Target> {
         if command == "MERGE" {
             return Err(errors::not_allowed(format!("cannot execute MERGE on relation \"{name}\""))
+                .hint("Write to the view's table instead.")
                 .detail("This operation is not supported for views."));
         }
         let (catalog, mut layers, mut is_cascaded) = (self.environment.catalog, Vec::new(), false);

@@ -91,7 +91,8 @@ impl Binder<'_> {
                         None if is_read => {
                             return Err(errors::not_allowed(format!(
                                 "WITH query \"{name}\" does not have a RETURNING clause"
-                            )));
+                            ))
+                            .hint("Add RETURNING to the statement that writes."));
                         }
                         None => Vec::new(),
                     };

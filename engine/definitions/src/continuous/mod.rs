@@ -130,13 +130,15 @@ pub fn times_of(column: &dyn Array) -> Result<Int64Array> {
             let uuids = cast(column, &DataType::Utf8).map_err(|error| Error::internal(error.to_string()))?;
             uuids.as_string::<i32>().iter().map(|uuid| uuid.map(time_of_uuid).transpose()).collect()
         }
-        other => Err(Error::unsupported(format!("a time column of type {other}"))),
+        other => Err(Error::unsupported(format!("a time column of type {other}"))
+            .hint("Use a timestamp, date, integer or UUIDv7 column.")),
     }
 }
 
 fn time_of_uuid(uuid: &str) -> Result<i64> {
     types::uuid_time::time_us(uuid).ok_or_else(|| {
         Error::new(proto::SqlState::FEATURE_NOT_SUPPORTED, format!("{uuid} is not a version 7 UUID"))
+            .hint("Generate the values with generate_uuidv7() or to_uuidv7().")
             .detail("A hypertable is partitioned by the time in its UUIDs, and only version 7 has one.")
     })
 }

@@ -41,7 +41,9 @@ use std::sync::Arc;
 /// When an operator or expression of the plan cannot travel.
 pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> proto::Result<Bytes> {
     if plan.exists(|node| Ok(has_only_empty_grouping_sets(node))).map_err(from_datafusion)? {
-        return Err(Error::unsupported("sending grouping sets without columns to a data node"));
+        return Err(Error::unsupported("sending grouping sets without columns to a data node").hint(
+            "Store the input rows in a temporary table with a simpler query, and compute the rest from that table.",
+        ));
     }
     let node = PhysicalPlanNode::try_from_physical_plan(Arc::clone(plan), &ScanCodec).map_err(from_datafusion)?;
     let mut bytes = Vec::new();
@@ -175,7 +177,9 @@ impl PhysicalExtensionCodec for ScanCodec {
             return write_leaf(&leaf, fields.collect(), nulls, buffer);
         }
         let Some(scan) = plan.downcast_ref::<ChunkScan>() else {
-            return Err(to_datafusion(Error::unsupported(format!("sending {} to a data node", plan.name()))));
+            return Err(to_datafusion(Error::unsupported(format!("sending {} to a data node", plan.name())).hint(
+                "Store the input rows in a temporary table with a simpler query, and compute the rest from that table.",
+            )));
         };
         let schema = scan.schema();
         let columns = scan.columns.iter().zip(schema.fields());
@@ -269,7 +273,11 @@ impl PhysicalExtensionCodec for ScanCodec {
         _: &PhysicalExprEncodeCtx<'_>,
     ) -> Result<()> {
         let slot = expr.downcast_ref::<Slot>();
-        let slot = slot.ok_or_else(|| to_datafusion(Error::unsupported(format!("sending {expr} to a data node"))))?;
+        let slot = slot.ok_or_else(|| {
+            to_datafusion(Error::unsupported(format!("sending {expr} to a data node")).hint(
+                "Store the input rows in a temporary table with a simpler query, and compute the rest from that table.",
+            ))
+        })?;
         buffer.extend_from_slice(&slot.encode()?);
         Ok(())
     }

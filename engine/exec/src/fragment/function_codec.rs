@@ -122,5 +122,9 @@ fn window(name: &str) -> Result<Arc<WindowUDF>> {
 }
 
 fn cannot_travel(name: &str) -> datafusion::error::DataFusionError {
-    to_datafusion(Error::unsupported(format!("sending the function {name} to a data node")))
+    to_datafusion(
+        Error::unsupported(format!("sending the function {name} to a data node")).hint(
+            "Store the input rows in a temporary table with a simpler query, and compute the rest from that table.",
+        ),
+    )
 }

@@ -21,6 +21,7 @@ pub fn to_error(error: DataFusionError) -> Error {
         DataFusionError::ResourcesExhausted(text) => out_of_memory(&text),
         DataFusionError::NotImplemented(text) if text.contains("OuterReferenceColumn") => {
             Error::unsupported("a sub-select that refers to columns around it in this way")
+                .hint("Move the subquery into FROM as a LATERAL join, and use its column.")
         }
         DataFusionError::NotImplemented(text) => {
             Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("{} (not supported yet)", first_line(&text)))

@@ -122,7 +122,10 @@ pub(super) fn accumulation(
     let finish = if name == "array_agg" && ty.innermost().1 > 1 { rectangular(finish, ty) } else { finish };
     let function = registered_aggregate(name)?;
     if call.ignore_nulls && !function.supports_null_handling_clause() {
-        return Err(raise(Error::unsupported(format_args!("{} with IGNORE NULLS", call.function.name))));
+        return Err(raise(
+            Error::unsupported(format_args!("{} with IGNORE NULLS", call.function.name))
+                .hint("Write FILTER (WHERE value IS NOT NULL) instead."),
+        ));
     }
     if matches!(name, "string_agg" | "nth_value") {
         require_constants(name, &args[1..])?;

@@ -15,7 +15,10 @@ struct NoRelations;
 
 impl Relations for NoRelations {
     fn plan(&self, _: &tree::RelationName) -> Result<LogicalPlan> {
-        Err(raise(Error::unsupported("a sub-query in this place")))
+        Err(raise(
+            Error::unsupported("a subquery in an expression that is computed without a query")
+                .hint("Put the subquery into a function, or compute its value in a statement of its own."),
+        ))
     }
 }
 

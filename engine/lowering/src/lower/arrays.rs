@@ -91,7 +91,12 @@ pub(super) fn quantified(
             return with_each(value, op, all, &elements, context);
         }
     }
-    let symbol = symbol.map_err(|op| raise(Error::unsupported(format_args!("{op} before ANY or ALL"))))?;
+    let symbol = symbol.map_err(|op| {
+        raise(
+            Error::unsupported(format_args!("{op} before ANY or ALL"))
+                .hint("Write EXISTS (SELECT FROM unnest(array) AS element WHERE …), or NOT EXISTS for ALL."),
+        )
+    })?;
     let ty = &value.ty;
     let (mut value, mut array) = (expression(value, context)?, expression(array, context)?);
     if innermost(array.data_type()).1 > 1 {

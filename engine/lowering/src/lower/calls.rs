@@ -117,7 +117,10 @@ fn text_literal(value: &Value) -> Option<&str> {
 /// `f(…, VARIADIC array)`.
 fn with_variadic_array(name: &str, mut args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
     if variadic::result_of(name).is_none() {
-        return Err(raise(Error::unsupported(format_args!("VARIADIC in a call of {name}"))));
+        return Err(raise(
+            Error::unsupported(format_args!("VARIADIC in a call of {name}"))
+                .hint("Pass the elements as separate arguments."),
+        ));
     }
     args.insert(0, Value::literal(name));
     registered(variadic::CALL, args, ty, context)
@@ -126,7 +129,10 @@ fn with_variadic_array(name: &str, mut args: Vec<Value>, ty: &PgType, context: &
 /// `extract` or `date_part` of a `timetz`.
 fn timetz_field(name: &str, unit: &Value, time: &Value, ty: &PgType, context: &Context) -> Result<Value> {
     let Some(field) = unit.as_literal() else {
-        return Err(raise(Error::unsupported(format_args!("{name} of a time with time zone and a computed unit"))));
+        return Err(raise(
+            Error::unsupported(format_args!("{name} of a time with time zone and a computed unit"))
+                .hint("Write the unit as a constant, and choose among the results with CASE."),
+        ));
     };
     let local = || registered(name, vec![unit.clone(), convert(time.clone(), &TIME, context)?], ty, context);
     let east_s = called("timetz_east", vec![time.clone()], context)?;

@@ -56,7 +56,10 @@ pub(super) fn cast(value: Value, from: &PgType, to: &PgType, coercion: Coercion,
         (PgType::Composite(_), PgType::Composite(_)) => return rows::cast(value, from, to, coercion, context),
         (PgType::Composite(_), PgType::Record) => return Ok(rows::as_record(value)),
         (_, PgType::Composite(_)) | (PgType::Text | PgType::Varchar(_) | PgType::Unknown, PgType::Record) => {
-            return Err(raise(Error::unsupported("input of anonymous composite types")));
+            return Err(raise(
+                Error::unsupported("input of anonymous composite types")
+                    .hint("Build the value with ROW(…), or pass it as jsonb."),
+            ));
         }
         (PgType::Composite(_), _) => cast(rows::as_record(value), &from.external(), to, coercion, context)?,
         _ if matches!(to, PgType::Array(_)) => to_array(value, from, to, coercion, context)?,
@@ -76,9 +79,10 @@ fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, conte
     let through_text = |text: Value| to_scalar(text, &PgType::Text, to, coercion, context);
     match (from, to) {
         (PgType::Char, PgType::Int2 | PgType::Int4 | PgType::Int8)
-        | (PgType::Int2 | PgType::Int4 | PgType::Int8, PgType::Char) => {
-            Err(raise(Error::unsupported("a cast between integer and \"char\"")))
-        }
+        | (PgType::Int2 | PgType::Int4 | PgType::Int8, PgType::Char) => Err(raise(
+            Error::unsupported("a cast between integer and \"char\"")
+                .hint("Convert through text with ascii() or chr()."),
+        )),
         (PgType::Money, PgType::Numeric(_)) => through_text(computed(money::DIGITS, vec![value], context)?),
         (PgType::Jsonb, _)
             if matches!(class(&wanted), Class::Bool | Class::Integer | Class::Numeric | Class::Float) =>
@@ -152,7 +156,10 @@ fn to_array(value: Value, from: &PgType, to: &PgType, coercion: Coercion, contex
     let is_list = class(value.data_type()) == Class::List;
     if is_list && has_own_cast(given, leaf) {
         let message = format!("a cast of an array from {given} to {leaf}");
-        return Err(raise(Error::unsupported(message)));
+        return Err(raise(
+            Error::unsupported(message)
+                .hint("Cast each element: ARRAY(SELECT element::type FROM unnest(array) AS element)."),
+        ));
     }
     // The text of the whole array shows its ranges as the session does.
     if from.has_time_ranges() && given != leaf {

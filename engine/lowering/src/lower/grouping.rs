@@ -51,7 +51,10 @@ pub(super) fn grouped(input: Input, grouping: &tree::Grouping, query: &tree::Que
     };
     let groups = match &grouping.sets {
         Some(_) if keys.len() > KEYS_OF_SETS_MAX => {
-            return Err(raise(Error::unsupported(format!("grouping sets with more than {KEYS_OF_SETS_MAX} keys"))));
+            return Err(raise(
+                Error::unsupported(format!("grouping sets with more than {KEYS_OF_SETS_MAX} keys"))
+                    .hint("Split the sets among several queries, and combine those with UNION ALL."),
+            ));
         }
         Some(sets) if !keys.is_empty() => {
             vec![Expr::GroupingSet(GroupingSet::GroupingSets(sets.iter().map(|set| exprs_of(set)).collect()))]

@@ -80,7 +80,10 @@ pub(super) fn by_row_numbers(
 fn count(count: Option<&tree::Expr>, negative: Refusal, context: &Context) -> Result<Option<Expr>> {
     let Some(count) = count else { return Ok(None) };
     if count.volatility() == Volatility::Volatile {
-        return Err(raise(Error::unsupported("a volatile function in LIMIT or OFFSET")));
+        return Err(raise(
+            Error::unsupported("a volatile function in LIMIT or OFFSET")
+                .hint("Compute the number first, and pass it as a constant or a parameter."),
+        ));
     }
     match scalar::constant_value(count, context)? {
         Some(ScalarValue::Int64(Some(..0))) => Err(raise(Error::new(SqlState::new(negative.0), negative.1))),

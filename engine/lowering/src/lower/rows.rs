@@ -48,7 +48,10 @@ pub(super) fn cast(value: Value, from: &PgType, to: &PgType, coercion: Coercion,
             });
             row(fields.collect::<Result<_>>()?, Some(value), to)
         }
-        _ => Err(raise(Error::unsupported("a cast between records of different fields"))),
+        _ => Err(raise(
+            Error::unsupported("a cast between records of different fields")
+                .hint("Build the new record from the fields with ROW(…)."),
+        )),
     }
 }
 

@@ -32,7 +32,12 @@ pub(super) fn value(subquery: &tree::Subquery, context: &Context) -> Result<Valu
 /// `array_agg` of the one column. The analyzer keeps the order that it sees (`semantics::rules::order`).
 fn collected(plan: LogicalPlan, column: &tree::Column, context: &Context) -> Result<LogicalPlan> {
     let resolved = resolve_function("array_agg", &[Argument { name: None, ty: &column.ty }], CallForm::default());
-    let resolved = resolved.map_err(|_| raise(Error::unsupported(format!("ARRAY(SELECT …) of type {}", column.ty))))?;
+    let resolved = resolved.map_err(|_| {
+        raise(
+            Error::unsupported(format!("ARRAY(SELECT …) of type {}", column.ty))
+                .hint("Collect the values with jsonb_agg, or cast them to text."),
+        )
+    })?;
     let aggregate = tree::Aggregate {
         function: resolved.function,
         args: vec![column.read()],

@@ -69,7 +69,10 @@ fn window_function(
 ) -> Result<Function> {
     let name = call.function.implementation;
     if call.filter.is_some() {
-        return Err(raise(Error::unsupported("FILTER for non-aggregate window functions")));
+        return Err(raise(
+            Error::unsupported("FILTER for non-aggregate window functions")
+                .hint("Filter the rows in a subquery, or add the condition to PARTITION BY."),
+        ));
     }
     let mut args = call.args.iter().map(|arg| expression(arg, context)).collect::<Result<Vec<_>>>()?;
     let varies = require_constants(name, args.get(usize::from(name != "ntile")..).unwrap_or_default());
@@ -86,7 +89,12 @@ fn window_function(
     let function = match (name, exclusion) {
         _ if shifts_by_row => registered_window(&shift_by_row::name(name))?,
         ("first_value" | "last_value", Some(exclusion)) => registered_window(&excluded::name(name, exclusion))?,
-        ("nth_value", Some(_)) => return Err(raise(Error::unsupported("nth_value over a frame with EXCLUDE"))),
+        ("nth_value", Some(_)) => {
+            return Err(raise(
+                Error::unsupported("nth_value over a frame with EXCLUDE")
+                    .hint("Compute the value in a correlated subquery whose WHERE leaves out the excluded rows."),
+            ));
+        }
         // The others do not look at their frame.
         _ => registered_window(name)?,
     };
@@ -100,7 +108,10 @@ fn aggregate(call: &tree::Aggregate, exclusion: Option<Exclusion>, ty: &PgType, 
         // `first` and `last` ignore a row without a key.
         let at = usize::from(matches!(function.name(), "first" | "last"));
         if at == 0 && !IGNORE_NULL.contains(&function.name()) {
-            return Err(raise(Error::unsupported(format_args!("{} with FILTER over a window", call.function.name))));
+            return Err(raise(
+                Error::unsupported(format_args!("{} with FILTER over a window", call.function.name))
+                    .hint("Compute the aggregate in a correlated subquery, with the condition in its WHERE."),
+            ));
         }
         let value = args.remove(at);
         let own_type = PgType::from_field(&value.field);
@@ -110,10 +121,10 @@ fn aggregate(call: &tree::Aggregate, exclusion: Option<Exclusion>, ty: &PgType, 
     let function = match exclusion {
         Some(_) if call.distinct || function.name() == "nth_value" => {
             let distinct = if call.distinct { "(DISTINCT …)" } else { "" };
-            return Err(raise(Error::unsupported(format_args!(
-                "{}{distinct} over a frame with EXCLUDE",
-                call.function.name
-            ))));
+            return Err(raise(
+                Error::unsupported(format_args!("{}{distinct} over a frame with EXCLUDE", call.function.name))
+                    .hint("Compute the value in a correlated subquery whose WHERE leaves out the excluded rows."),
+            ));
         }
         Some(exclusion) => registered_window(&excluded::name(function.name(), exclusion))?,
         None => WindowFunctionDefinition::AggregateUDF(function),

@@ -261,7 +261,8 @@ impl Parser {
             return Err(Error::new(SqlState::SYNTAX_ERROR, text).detail(detail));
         }
         if has('x') && !has('q') {
-            return Err(Error::unsupported("XQuery \"x\" flag (expanded regular expressions)"));
+            return Err(Error::unsupported("XQuery \"x\" flag (expanded regular expressions)")
+                .hint("Remove the blanks from the pattern, and leave the flag out."));
         }
         let options = Options {
             ignore_case: has('i'),
@@ -416,7 +417,10 @@ impl Parser {
             "floor" => Method::Floor,
             "abs" => Method::Abs,
             "keyvalue" => Method::KeyValue,
-            "datetime" => return Err(Error::unsupported("datetime() in a jsonpath")),
+            "datetime" => {
+                return Err(Error::unsupported("datetime() in a jsonpath")
+                    .hint("Extract the value as text, and cast it to a date or time type in SQL."));
+            }
             _ => return Err(syntax("(")),
         };
         self.expect(")")?;

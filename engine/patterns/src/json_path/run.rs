@@ -323,7 +323,9 @@ impl<'a> Run<'a> {
         let is_root = matches!(self.root, JsonValue::Object(root) if Rc::ptr_eq(root, members));
         if !is_root && !members.is_empty() {
             let text = "keyvalue() of an object within the document, in a jsonpath";
-            return Err(Stop::Hard(Error::unsupported(text)));
+            return Err(Stop::Hard(
+                Error::unsupported(text).hint("Select the object with jsonb_path_query, and pass it to jsonb_each."),
+            ));
         }
         let pair = |(name, value): &(Rc<str>, JsonValue)| {
             let id = JsonValue::Number(Numeric::ZERO);

@@ -165,7 +165,10 @@ pub fn parse(text: &str, mut options: Options) -> Result<Pattern, Error> {
         let (letters, after) = letters.split_once(')').ok_or_else(|| invalid("invalid embedded option"))?;
         for letter in letters.chars() {
             match letter {
-                'b' | 'e' => return Err(Error::unsupported("a regular expression in an older syntax")),
+                'b' | 'e' => {
+                    return Err(Error::unsupported("a regular expression in an older syntax")
+                        .hint("Write the pattern in the default syntax, without the options b and e."));
+                }
                 letter => options.set(letter).ok_or_else(|| invalid("invalid embedded option"))?,
             }
         }

@@ -307,7 +307,7 @@ pub(super) fn stored_type(expr: &Expr, schema: &DFSchema) -> Result<PgType> {
 }
 
 pub(super) fn invalid(detail: impl Into<String>) -> DataFusionError {
-    to_datafusion(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query").detail(detail))
+    to_datafusion(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query").hint("Group the hypertable by time_bucket() with plain aggregates, and compute the rest in a view on top of the aggregate.").detail(detail))
 }
 
 fn mutable() -> DataFusionError {

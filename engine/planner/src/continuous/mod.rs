@@ -130,11 +130,11 @@ struct Rewriter<'a> {
 
 impl<'a> Rewriter<'a> {
     fn new(state: &'a SessionState, scope: &'a Scope) -> Result<Rewriter<'a>> {
-        let aggregates = scope
-            .context
-            .relations
-            .aggregates()
-            .ok_or_else(|| to_datafusion(Error::unsupported("continuous aggregates here")))?;
+        let aggregates = scope.context.relations.aggregates().ok_or_else(|| {
+            to_datafusion(
+                Error::unsupported("continuous aggregates here").hint("Run the aggregate's query on its hypertable."),
+            )
+        })?;
         Ok(Rewriter {
             state,
             scope,

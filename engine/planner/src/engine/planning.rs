@@ -205,7 +205,8 @@ fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionSta
             reads_clock: planned.reads_clock,
             params: planned.reads_parameters.then_some(values),
         }),
-        false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")),
+        false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
+            .hint("Prepare the statement again.")),
     }
 }
 

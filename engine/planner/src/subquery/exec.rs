@@ -68,7 +68,10 @@ impl ApplyExec {
         let keys = apply.keys.iter().map(index).collect::<Result<Vec<_>>>()?;
         let (below, wanted) = (outer.schema(), apply.row.fields());
         if keys.iter().zip(wanted).any(|(key, field)| below.field(*key).data_type() != field.data_type()) {
-            return Err(raise(Error::unsupported("a sub-query beside columns whose type is found by that of others")));
+            return Err(raise(
+                Error::unsupported("a sub-query beside columns whose type is found by that of others")
+                    .hint("Cast the columns beside the subquery to their types."),
+            ));
         }
         let more = apply.schema().fields().iter().skip(below.fields().len()).cloned();
         let schema = Arc::new(Schema::new(below.fields().iter().cloned().chain(more).collect::<Vec<_>>()));

@@ -153,7 +153,12 @@ impl<'a> Lifter<'a> {
             Expr::SetComparison(SetComparison { expr, subquery, op, quantifier }) => {
                 let all = *quantifier == SetQuantifier::All;
                 let op = if all { op.negate() } else { Some(*op) };
-                let op = op.ok_or_else(|| raise(Error::unsupported("this operator with ALL")))?;
+                let op = op.ok_or_else(|| {
+                    raise(
+                        Error::unsupported("this operator with ALL")
+                            .hint("Write the comparison in the WHERE of an EXISTS or NOT EXISTS subquery."),
+                    )
+                })?;
                 let values = self.values_of(vec![expr.as_ref().clone()], place)?;
                 asked(Question::Any { values, op }, subquery, all)
             }

@@ -44,7 +44,10 @@ impl AnalyzerRule for Lift {
         match left {
             Some(column) => {
                 let message = format!("a sub-query that uses \"{column}\" of a query around it in this place");
-                Err(raise(Error::unsupported(message)))
+                Err(raise(
+                    Error::unsupported(message)
+                        .hint("Move the subquery into FROM as a LATERAL join, and use its column."),
+                ))
             }
             None => Ok(lifted),
         }
@@ -205,9 +208,10 @@ impl Lifter<'_> {
         let nested = join.filter.as_ref().is_some_and(has);
         match (lateral, nested, join.join_type) {
             (false, false, _) if as_of::is_marked(&join) => as_of::joined(&join),
-            _ if as_of::is_marked(&join) => {
-                Err(raise(Error::unsupported("LATERAL or a sub-query in the conditions of an ASOF JOIN")))
-            }
+            _ if as_of::is_marked(&join) => Err(raise(
+                Error::unsupported("LATERAL or a sub-query in the conditions of an ASOF JOIN")
+                    .hint("Use LEFT JOIN LATERAL (SELECT … ORDER BY time DESC LIMIT 1) ON true."),
+            )),
             (false, false, _) => Ok(LogicalPlan::Join(join)),
             (false, true, JoinType::Inner) => {
                 // What an inner join asks may be asked above it.
@@ -236,7 +240,10 @@ impl Lifter<'_> {
             }
             (_, _, kind) => {
                 let message = format!("a sub-query in the condition of a {kind} join");
-                Err(raise(Error::unsupported(message)))
+                Err(raise(
+                    Error::unsupported(message)
+                        .hint("Compute the subquery as a column of one side, and use that column in the condition."),
+                ))
             }
         }
     }

@@ -192,5 +192,8 @@ fn stored(ty: Option<PgType>, name: &str) -> Result<PgType> {
 }
 
 fn unstorable(name: &str) -> datafusion::error::DataFusionError {
-    to_datafusion(Error::unsupported(format!("storing the states of this call of {name}")))
+    to_datafusion(
+        Error::unsupported(format!("storing the states of this call of {name}"))
+            .hint("Store simpler aggregates such as sum and count, and compute the rest in a view on top."),
+    )
 }

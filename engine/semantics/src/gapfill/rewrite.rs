@@ -76,18 +76,22 @@ fn unsupported(message: impl Into<String>) -> Error {
 fn rewritten(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match node {
         LogicalPlan::Aggregate(aggregate) => grouped(aggregate),
-        LogicalPlan::Filter(filter) => match gap_fill(&filter.input) {
-            // HAVING: groups it drops are gaps.
-            Some(fill) => {
-                let having = Filter::try_new(filter.predicate, Arc::new(fill.input.clone()))?;
-                Ok(Transformed::yes(extension(fill.clone().over(LogicalPlan::Filter(having), Vec::new())?)))
+        LogicalPlan::Filter(filter) => {
+            match gap_fill(&filter.input) {
+                // HAVING: groups it drops are gaps.
+                Some(fill) => {
+                    let having = Filter::try_new(filter.predicate, Arc::new(fill.input.clone()))?;
+                    Ok(Transformed::yes(extension(fill.clone().over(LogicalPlan::Filter(having), Vec::new())?)))
+                }
+                None if over_gap_fill(&filter.input) => {
+                    let what = "a sub-query of HAVING that refers to the query around it, beside time_bucket_gapfill";
+                    Err(raise(unsupported(what).hint(
+                        "Fill the gaps in a subquery, and test the condition in the WHERE of the query around it.",
+                    )))
+                }
+                None => Ok(Transformed::no(LogicalPlan::Filter(filter))),
             }
-            None if over_gap_fill(&filter.input) => {
-                let what = "a sub-query of HAVING that refers to the query around it, beside time_bucket_gapfill";
-                Err(raise(unsupported(what)))
-            }
-            None => Ok(Transformed::no(LogicalPlan::Filter(filter))),
-        },
+        }
         // The same, where HAVING asks whether a sub-query has a row.
         LogicalPlan::Join(join) if matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti) => {
             match gap_fill(&join.left).cloned() {
@@ -138,17 +142,29 @@ fn grouped(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
         return Ok(Transformed::no(LogicalPlan::Aggregate(aggregate)));
     }
     if all > 1 {
-        return Err(raise(unsupported("multiple time_bucket_gapfill calls not allowed")));
+        return Err(raise(
+            unsupported("multiple time_bucket_gapfill calls not allowed")
+                .hint("Call it once, and refer to that output by its name or position."),
+        ));
     }
     if matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)]) {
-        return Err(raise(unsupported("time_bucket_gapfill with GROUPING SETS is not supported")));
+        return Err(raise(
+            unsupported("time_bucket_gapfill with GROUPING SETS is not supported")
+                .hint("Fill the gaps in one query for each set, and combine those with UNION ALL."),
+        ));
     }
     let position = aggregate.group_expr.iter().position(|expr| bucket_call(expr).is_some());
     let Some(time) = position else {
-        return Err(raise(unsupported("no top level time_bucket_gapfill in group by clause")));
+        return Err(raise(
+            unsupported("no top level time_bucket_gapfill in group by clause")
+                .hint("Group by the call itself, and compute with its result in a query around this one."),
+        ));
     };
     if let Some(marker) = aggregate.aggr_expr.iter().find_map(marker_of) {
-        return Err(raise(unsupported(format!("aggregate functions must be below {marker}"))));
+        return Err(raise(
+            unsupported(format!("aggregate functions must be below {marker}"))
+                .hint("Put the aggregate inside, as in locf(avg(value))."),
+        ));
     }
     let call_of_bucket = bucket_call(&aggregate.group_expr[time]).expect("found at this position").clone();
     let Aggregate { input, mut group_expr, aggr_expr, schema, .. } = aggregate;
@@ -194,9 +210,10 @@ fn marker_of(expr: &Expr) -> Option<String> {
 fn simple(expr: &Expr, what: &str) -> Result<()> {
     match is_simple(expr) {
         true => Ok(()),
-        false if is_bound(expr) => {
-            Err(raise(Error::unsupported(format!("a subquery in the {what} of time_bucket_gapfill"))))
-        }
+        false if is_bound(expr) => Err(raise(
+            Error::unsupported(format!("a subquery in the {what} of time_bucket_gapfill"))
+                .hint("Compute the value first, and pass it as a constant or a parameter."),
+        )),
         false => Err(raise(not_simple(what))),
     }
 }
@@ -265,12 +282,18 @@ fn column_for(call: &ScalarFunction, input: &LogicalPlan, wanted: &mut Vec<Wante
     let name = Expr::ScalarFunction(call.clone()).to_string();
     if call.args.iter().any(|arg| calls(arg, is_marker) > 0) {
         let message = "multiple interpolate/locf function calls per resultset column not supported";
-        return Err(raise(unsupported(message)));
+        return Err(raise(
+            unsupported(message)
+                .hint("Give each call a column of its own, and combine the columns in a query around this one."),
+        ));
     }
     let rows = innermost(input);
     let value = call.args[0].clone();
     if value.column_refs().iter().any(|column| !rows.schema().has_column(column)) {
-        return Err(raise(unsupported(format!("window functions must not be below {marker}"))));
+        return Err(raise(
+            unsupported(format!("window functions must not be below {marker}"))
+                .hint("Compute the window function in a query around this one."),
+        ));
     }
     let options = &call.args[1..];
     if marker == INTERPOLATE {

@@ -136,7 +136,7 @@ impl HostFunction {
             return Ok((new_empty_array(wanted), Vec::new()));
         }
         let host = config.extensions.get::<HostAccess>().and_then(|access| access.0.upgrade());
-        let host = host.ok_or_else(|| raise(Error::unsupported(format_args!("calling {} here", self.target.name))))?;
+        let host = host.ok_or_else(|| raise(Error::unsupported(format_args!("calling {} here", self.target.name)).hint("Call the function in the select list of a statement of its own, and pass the result on. Use INSERT instead of COPY.")))?;
         let typed = |(values, ty): (&ArrayRef, &PgType)| Ok((reshaped(values, &ty.arrow())?, ty.clone()));
         let arguments = arguments.iter().zip(&self.target.types).map(typed).collect::<Result<_>>()?;
         let call = HostCall { callee: self.target.callee, arguments, rows_count, columns: self.columns.clone() };

@@ -59,7 +59,7 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send
 /// must not block.
 pub fn wait<T>(ask: impl FnOnce(oneshot::Sender<Result<T>>) -> Result<()>) -> Result<T> {
     if std::thread::current().name() != Some(THREAD_NAME) {
-        return Err(Error::unsupported("a function that has effects or runs SQL in this place"));
+        return Err(Error::unsupported("a function that has effects or runs SQL in this place").hint("Call the function in the select list of a statement of its own, and pass the result on. Use INSERT instead of COPY."));
     }
     let _waiting = WAITING.try_acquire().map_err(|_| {
         let message = format!("{WAITING_MAX} function calls wait for their sessions already");

@@ -240,12 +240,18 @@ fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         Expr::AggregateFunction(aggregate)
             if aggregate.func.name() == "percentile_disc" && extreme("min", &aggregate.params.args) =>
         {
-            return Err(raise(Error::unsupported("percentile_disc of this type")));
+            return Err(raise(
+                Error::unsupported("percentile_disc of a type with an order of its own, such as jsonb,")
+                    .hint("Sort the values in a subquery, and take the row with OFFSET and LIMIT 1."),
+            ));
         }
         Expr::AggregateFunction(aggregate)
             if aggregate.func.name() == "mode" && aggregate.params.args.iter().any(is_numrange) =>
         {
-            return Err(raise(Error::unsupported("mode of numrange values")));
+            return Err(raise(
+                Error::unsupported("mode of numrange values")
+                    .hint("Use GROUP BY the value with ORDER BY count(*) DESC LIMIT 1."),
+            ));
         }
         Expr::AggregateFunction(aggregate)
             if aggregate.func.name() == "array_agg"
@@ -256,7 +262,8 @@ fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
                     .iter()
                     .any(|arg| equality_key_of(arg, schema).is_some_and(|key| key != NUMERIC_KEY)) =>
         {
-            let error = Error::unsupported("array_agg(DISTINCT …) of interval, jsonb or numrange values");
+            let error = Error::unsupported("array_agg(DISTINCT …) of interval, jsonb or numrange values")
+                .hint("Remove the duplicates in a subquery with SELECT DISTINCT.");
             return Err(raise(error.hint("Remove the duplicates with SELECT DISTINCT in a subquery.")));
         }
         // The first in the order of keys.

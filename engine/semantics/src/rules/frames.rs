@@ -98,6 +98,7 @@ fn invalid_size() -> Error {
 fn no_distance(types: &str) -> Error {
     let message = format!("RANGE with offset PRECEDING/FOLLOWING is not supported for {types}");
     Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+        .hint("Use ROWS or GROUPS, or order by a number with a numeric offset or by a time with an interval.")
 }
 
 /// A frame that has all rows of `frame` and the peers of the current row, however DataFusion rounds.

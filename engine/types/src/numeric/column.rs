@@ -157,7 +157,8 @@ pub fn to_decimals(array: &ArrayRef, ty: &DataType) -> Result<ArrayRef> {
         };
         let limited = match number {
             Numeric::NaN => {
-                return Err(Error::unsupported(format!("NaN in a column of type numeric({precision},{scale})")));
+                return Err(Error::unsupported(format!("NaN in a column of type numeric({precision},{scale})"))
+                    .hint("Use numeric without a precision, or store NULL instead."));
             }
             number => number.limited((*precision).into(), (*scale).into())?,
         };

@@ -330,7 +330,8 @@ impl Adapter {
                 for (name, value) in request.session_options {
                     let set = match value.text() {
                         Some(text) => server.set_option(caller, &name, text).await,
-                        None => Err(Error::unsupported("an option without a single value")),
+                        None => Err(Error::unsupported("an option without a single value")
+                            .hint("Give the option one string, number or boolean.")),
                     };
                     if let Err(error) = set {
                         let value = if error.code == SqlState::UNDEFINED_OBJECT { 1 } else { 2 };

@@ -186,7 +186,8 @@ impl Written {
                     CopyLegacyCsvOption::ForceNotNull(columns) => set(&mut self.force_not_null, names(columns)),
                 })
             }
-            other => Err(Error::unsupported(format_args!("COPY option {other}"))),
+            other => Err(Error::unsupported(format_args!("COPY option {other}"))
+                .hint("Use PostgreSQL's options, as in WITH (FORMAT csv, HEADER).")),
         }
     }
 
@@ -260,7 +261,8 @@ impl Written {
         if let Some(encoding) = self.encoding {
             let plain = encoding.to_ascii_lowercase().replace(['-', '_'], "");
             if !matches!(plain.as_str(), "utf8" | "unicode" | "sqlascii") {
-                return Err(Error::unsupported(format_args!("COPY in encoding \"{encoding}\"")));
+                return Err(Error::unsupported(format_args!("COPY in encoding \"{encoding}\""))
+                    .hint("Convert the file to or from UTF-8 in the client, for example with iconv."));
             }
         }
         Ok(CopyOptions {

@@ -18,7 +18,8 @@ impl CopyWriter {
     /// 42703 for a column that an option names and the result does not have, 0A000 for a header to match.
     pub fn new(options: CopyOptions, columns: Vec<(String, PgType)>, formatter: Formatter) -> Result<CopyWriter> {
         if options.header == HeaderLine::Match {
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot use \"match\" with HEADER in COPY TO"));
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot use \"match\" with HEADER in COPY TO")
+                .hint("Write HEADER true."));
         }
         let force_quote = match &options.force_quote {
             Forced::All => vec![true; columns.len()],

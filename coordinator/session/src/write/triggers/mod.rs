@@ -197,7 +197,10 @@ impl Triggers {
             if left.rows.num_rows() == 0 {
                 break;
             }
-            let scope = self.scope.as_ref().ok_or_else(|| Error::unsupported("this trigger here"))?;
+            let scope = self.scope.as_ref().ok_or_else(|| {
+                Error::unsupported("a BEFORE row trigger that runs SQL during a bulk load")
+                    .hint("Load the rows into a staging table, and move them with INSERT … SELECT.")
+            })?;
             let records = function.on_batch(scope, Changed { old: None, new: Some(&left.rows) })?;
             left.replace(records, &mut None, false)?;
         }

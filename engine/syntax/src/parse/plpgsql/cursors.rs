@@ -53,7 +53,8 @@ impl Parser<'_> {
         let (cursor, mut into) = (self.variable()?, Vec::new());
         if !moves {
             if matches!(direction, Direction::Forward(u64::MAX) | Direction::Backward(u64::MAX)) {
-                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "FETCH statement cannot return multiple rows"));
+                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "FETCH statement cannot return multiple rows")
+                    .hint("Fetch one row at a time in a loop."));
             }
             self.expect(&["INTO"])?;
             into = self.list(Self::variable)?;

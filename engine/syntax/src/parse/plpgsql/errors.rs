@@ -47,7 +47,10 @@ impl Parser<'_> {
                 "errcode" if text.is_some() => code = text,
                 "message" if format.is_none() => (format, args) = (Some("%".to_owned()), vec![value]),
                 "errcode" | "detail" | "hint" => options.push((option, value)),
-                _ => return Err(Error::unsupported(format!("the option {} of this RAISE", option.to_uppercase()))),
+                _ => {
+                    return Err(Error::unsupported(format!("the option {} of this RAISE", option.to_uppercase()))
+                        .hint("Give MESSAGE only once, and put further facts into DETAIL or HINT."));
+                }
             }
             has_option = self.words.take_token(&Token::Comma);
         }

@@ -119,7 +119,10 @@ impl Parser<'_> {
                 ("variable_conflict", "use_variable") => preferred = Some(Preferred::Variable),
                 ("variable_conflict", "use_column") => preferred = Some(Preferred::Column),
                 ("variable_conflict", "error") => preferred = None,
-                (option, value) => return Err(Error::unsupported(format!("the option #{option} {value} of PL/pgSQL"))),
+                (option, value) => {
+                    return Err(Error::unsupported(format!("the option #{option} {value} of PL/pgSQL"))
+                        .hint("Leave the line out. Only #variable_conflict has an effect."));
+                }
             }
         }
         Ok(preferred)
@@ -242,7 +245,8 @@ impl Parser<'_> {
                 let variable = self.variable()?;
                 self.take_assignment();
                 if self.is("PG_CONTEXT") {
-                    return Err(Error::unsupported("PG_CONTEXT in GET DIAGNOSTICS"));
+                    return Err(Error::unsupported("PG_CONTEXT in GET DIAGNOSTICS")
+                        .hint("Pass the caller's name as an argument."));
                 }
                 self.expect(&["ROW_COUNT"])?;
                 Some(Step::RowCount(variable))

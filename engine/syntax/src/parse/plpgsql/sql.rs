@@ -174,7 +174,8 @@ impl Parser<'_> {
         if !self.take_assignment() {
             self.words.next = start;
             self.skip(|_| false);
-            let value = Err(Error::unsupported("an assignment to a slice of an array or to a part of an element"));
+            let value = Err(Error::unsupported("an assignment to a slice of an array or to a part of an element")
+                .hint("Build the new array, and assign it as a whole."));
             return Ok(Step::Assign { variable, value });
         }
         let mut value = self.expression(&[])?;
