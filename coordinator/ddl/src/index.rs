@@ -75,14 +75,23 @@ pub async fn create(session: &mut dyn Context, create: &CreateIndex) -> Result<&
 
 fn check_unique(create: &CreateIndex) -> Result<()> {
     let unserved_parts = [
-        (!create.include.is_empty(), "INCLUDE in a UNIQUE index"),
-        (create.nulls_distinct == Some(false), "NULLS NOT DISTINCT"),
+        (
+            !create.include.is_empty(),
+            "INCLUDE in a UNIQUE index",
+            "Leave INCLUDE out. It does not change what is unique.",
+        ),
+        (
+            create.nulls_distinct == Some(false),
+            "NULLS NOT DISTINCT",
+            "Index coalesce(column, value), with a value that does not occur.",
+        ),
         (
             create.using.as_ref().is_some_and(|using| !using.to_string().eq_ignore_ascii_case("btree")),
-            "this index type",
+            "a UNIQUE index with a method other than btree",
+            "Leave USING out.",
         ),
     ];
-    unserved_parts.iter().find(|(given, _)| *given).map_or(Ok(()), |(_, what)| Err(unserved(what)))
+    unserved_parts.iter().find(|(given, ..)| *given).map_or(Ok(()), |(_, what, hint)| Err(unserved(what).hint(*hint)))
 }
 
 /// An index that is only a name may use functions, operators and types that do not exist here, such as `to_tsvector`. Such an

@@ -33,7 +33,7 @@ pub async fn alter(
     }
     if kind == RelationKind::Index {
         let RelationChange::Rename(new) = wanted else {
-            return Err(unserved(&format!("this {tag}"))
+            return Err(unserved("changing the owner or schema of an index")
                 .hint("An index has the owner and the schema of its table, so use ALTER TABLE."));
         };
         index::rename(session, name, if_exists, new).await?;

@@ -37,14 +37,17 @@ pub fn merge(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         old.push(own_chunk(host, name, "merge")?.1);
     }
     if old.iter().any(|chunk| chunk.table != table.id) {
-        return Err(refused("cannot merge chunks of different hypertables"));
+        return Err(refused(
+            "cannot merge chunks of different hypertables",
+            "Merge the chunks of each hypertable separately.",
+        ));
     }
     old.sort_by_key(|chunk| chunk.time);
     if old.windows(2).any(|pair| pair[0].id == pair[1].id) {
         return Err(invalid("cannot merge a chunk with itself"));
     }
     if old.windows(2).any(|pair| pair[0].time.end() != pair[1].time.start()) {
-        return Err(refused("cannot merge chunks that are not adjacent"));
+        return Err(refused("cannot merge chunks that are not adjacent", "Include the chunks between them."));
     }
     let new = TimeRange::new(old[0].time.start(), old[old.len() - 1].time.end()).into_iter().collect();
     host.afterwards.rechunkings.push(Rechunking { table, old, new });
@@ -67,10 +70,16 @@ fn own_chunk(host: &mut Host<'_>, name: &Value, verb: &str) -> Result<(Arc<Table
     let (table, hypertable, chunk) = host.chunk(name.as_int().and_then(|oid| u32::try_from(oid).ok()))?;
     host.check_owner(&table)?;
     if host.catalog().aggregate_in(table.id).is_some() {
-        return Err(refused(&format!("cannot {verb} chunks of a continuous aggregate")));
+        return Err(refused(
+            &format!("cannot {verb} chunks of a continuous aggregate"),
+            "Use set_chunk_time_interval to choose the length of new chunks.",
+        ));
     }
     if hypertable.space.is_some() {
-        return Err(refused(&format!("cannot {verb} chunks of a hypertable with a space dimension")));
+        return Err(refused(
+            &format!("cannot {verb} chunks of a hypertable with a space dimension"),
+            "Use set_chunk_time_interval to choose the length of new chunks.",
+        ));
     }
     Ok((table, chunk))
 }
@@ -118,6 +127,6 @@ fn invalid(message: &str) -> Error {
     Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
 }
 
-fn refused(message: &str) -> Error {
-    Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+fn refused(message: &str, hint: &str) -> Error {
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint(hint)
 }

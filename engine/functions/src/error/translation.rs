@@ -23,9 +23,7 @@ pub fn to_error(error: DataFusionError) -> Error {
             Error::unsupported("a sub-select that refers to columns around it in this way")
                 .hint("Move the subquery into FROM as a LATERAL join, and use its column.")
         }
-        DataFusionError::NotImplemented(text) => {
-            Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("{} (not supported yet)", first_line(&text)))
-        }
+        DataFusionError::NotImplemented(text) => not_implemented(format!("{} (not supported yet)", first_line(&text))),
         DataFusionError::Plan(text) | DataFusionError::Execution(text) => of_text(&text),
         DataFusionError::ExecutionJoin(inner) => Error::internal(inner.to_string()),
         other => of_text(&other.strip_backtrace()),
@@ -79,6 +77,11 @@ fn arrow(error: ArrowError) -> Error {
 }
 
 /// Division overflows only for the least number over -1, which tells the type.
+/// A limit of DataFusion that the binder does not know of. Most concern one type of an operation, or one place of a subquery.
+fn not_implemented(message: String) -> Error {
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Cast the operands to a basic type such as text or double precision, or compute that part into a temporary table first.")
+}
+
 fn overflow(text: &str) -> Error {
     let ty = [("-9223372036854775808", "bigint"), ("-2147483648", "integer"), ("-32768", "smallint")]
         .into_iter()
@@ -112,13 +115,7 @@ fn first_line(text: &str) -> String {
 }
 
 /// A part of what DataFusion says, and PostgreSQL's code and words for it.
-const SAID: [(&str, &str, &str); 8] = [
-    ("Uncomparable values", "0A000", "min and max of this type are not supported yet"),
-    (
-        "type for comparison operation List(",
-        "0A000",
-        "comparing arrays with different numbers of dimensions is not supported yet",
-    ),
+const SAID: [(&str, &str, &str); 6] = [
     ("field position must not be zero", "22023", "field position must not be zero"),
     ("factorial of a negative number is undefined", "22003", "factorial of a negative number is undefined"),
     ("NTILE requires a positive integer", "22014", "argument of ntile must be greater than zero"),
@@ -140,6 +137,14 @@ fn of_text(text: &str) -> Error {
         return full;
     }
     let new = |code: SqlState, message: String| Error::new(code, message);
+    if text.contains("Uncomparable values") {
+        return Error::new(SqlState::FEATURE_NOT_SUPPORTED, "min and max of this type are not supported yet")
+            .hint("Use ORDER BY with LIMIT 1, or DISTINCT ON for each group.");
+    }
+    if text.contains("type for comparison operation List(") {
+        return Error::unsupported("comparing arrays with different numbers of dimensions")
+            .hint("Cast both arrays to text.");
+    }
     if let Some((_, code, message)) = SAID.iter().find(|(said, ..)| text.contains(said)) {
         return new(SqlState::parse(code), (*message).to_owned());
     }
@@ -167,7 +172,7 @@ fn of_text(text: &str) -> Error {
         || text.contains("not supported")
     {
         let tail = text.rsplit_once("not implemented: ").map_or(text, |(_, tail)| tail);
-        return new(SqlState::FEATURE_NOT_SUPPORTED, first_line(tail));
+        return not_implemented(first_line(tail));
     }
     if text.contains("Resources exhausted") {
         return out_of_memory(text);

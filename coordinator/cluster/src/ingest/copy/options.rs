@@ -200,13 +200,19 @@ impl Written {
     }
 
     fn check_binary(&self) -> Result<()> {
-        let refused = |code, what| Err(Error::new(code, format!("cannot specify {what} in BINARY mode")));
+        let refused = |what| Err(Error::new(SqlState::SYNTAX_ERROR, format!("cannot specify {what} in BINARY mode")));
         match self {
-            _ if self.delimiter.is_some() => refused(SqlState::SYNTAX_ERROR, "DELIMITER"),
-            _ if self.null.is_some() => refused(SqlState::SYNTAX_ERROR, "NULL"),
-            _ if self.header.is_some() => refused(SqlState::FEATURE_NOT_SUPPORTED, "HEADER"),
-            _ if self.quote.is_some() => Err(unavailable("COPY quote available only in CSV mode")),
-            _ if self.escape.is_some() => Err(unavailable("COPY escape available only in CSV mode")),
+            _ if self.delimiter.is_some() => refused("DELIMITER"),
+            _ if self.null.is_some() => refused("NULL"),
+            _ if self.header.is_some() => {
+                Err(unavailable("cannot specify HEADER in BINARY mode", "Leave HEADER out, or use FORMAT csv."))
+            }
+            _ if self.quote.is_some() => {
+                Err(unavailable("COPY quote available only in CSV mode", "Add FORMAT csv, or leave the option out."))
+            }
+            _ if self.escape.is_some() => {
+                Err(unavailable("COPY escape available only in CSV mode", "Add FORMAT csv, or leave the option out."))
+            }
             _ => Ok(()),
         }
     }
@@ -228,14 +234,20 @@ impl Written {
             return Err(invalid(format!("COPY delimiter cannot be \"{}\"", char::from(delimiter))));
         }
         if !is_csv && self.quote.is_some() {
-            return Err(unavailable("COPY quote available only in CSV mode"));
+            return Err(unavailable(
+                "COPY quote available only in CSV mode",
+                "Add FORMAT csv, or leave the option out.",
+            ));
         }
         let quote = one_byte(self.quote, "quote")?.unwrap_or(defaults.quote);
         if is_csv && delimiter == quote {
             return Err(invalid("COPY delimiter and quote must be different"));
         }
         if !is_csv && self.escape.is_some() {
-            return Err(unavailable("COPY escape available only in CSV mode"));
+            return Err(unavailable(
+                "COPY escape available only in CSV mode",
+                "Add FORMAT csv, or leave the option out.",
+            ));
         }
         let escape = one_byte(self.escape, "escape")?.unwrap_or(quote);
         let forced = [
@@ -245,18 +257,30 @@ impl Written {
         ];
         for (given, name, only) in forced {
             if given && !is_csv {
-                return Err(unavailable(format!("COPY force {name} available only in CSV mode")));
+                return Err(unavailable(
+                    format!("COPY force {name} available only in CSV mode"),
+                    "Add FORMAT csv, or leave the option out.",
+                ));
             }
             if given && only != direction {
                 let word = if only == CopyDirection::To { "TO" } else { "FROM" };
-                return Err(unavailable(format!("COPY force {name} only available using COPY {word}")));
+                return Err(unavailable(
+                    format!("COPY force {name} only available using COPY {word}"),
+                    "Leave the option out. It means nothing in this direction.",
+                ));
             }
         }
         if null.as_bytes().contains(&delimiter) {
-            return Err(unavailable("COPY delimiter must not appear in the NULL specification"));
+            return Err(unavailable(
+                "COPY delimiter must not appear in the NULL specification",
+                "Choose a NULL string without that character.",
+            ));
         }
         if is_csv && null.as_bytes().contains(&quote) {
-            return Err(unavailable("CSV quote character must not appear in the NULL specification"));
+            return Err(unavailable(
+                "CSV quote character must not appear in the NULL specification",
+                "Choose a NULL string without that character.",
+            ));
         }
         if let Some(encoding) = self.encoding {
             let plain = encoding.to_ascii_lowercase().replace(['-', '_'], "");
@@ -306,7 +330,9 @@ fn character(name: &str, value: &SettingValue) -> Result<char> {
     let mut characters = text(name, value)?.chars();
     match (characters.next(), characters.next()) {
         (Some(character), None) => Ok(character),
-        _ => Err(unavailable(format!("COPY {name} must be a single one-byte character"))),
+        _ => {
+            Err(unavailable(format!("COPY {name} must be a single one-byte character"), "Choose one ASCII character."))
+        }
     }
 }
 
@@ -320,7 +346,7 @@ fn columns(name: &str, value: &SettingValue) -> Result<Vec<String>> {
 fn one_byte(character: Option<char>, what: &str) -> Result<Option<u8>> {
     match character {
         Some(character) if !character.is_ascii() => {
-            Err(unavailable(format!("COPY {what} must be a single one-byte character")))
+            Err(unavailable(format!("COPY {what} must be a single one-byte character"), "Choose one ASCII character."))
         }
         other => Ok(other.map(|character| character as u8)),
     }
@@ -330,6 +356,6 @@ fn invalid(message: impl Into<String>) -> Error {
     Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
 }
 
-fn unavailable(message: impl Into<String>) -> Error {
-    Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+fn unavailable(message: impl Into<String>, hint: &str) -> Error {
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint(hint)
 }
