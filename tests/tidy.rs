@@ -7,6 +7,8 @@
 
 #[path = "tidy/crates.rs"]
 mod crates;
+#[path = "tidy/refusals.rs"]
+mod refusals;
 #[path = "tidy/sources.rs"]
 mod sources;
 #[path = "tidy/words.rs"]
@@ -49,6 +51,11 @@ const RULES: &[Rule] = &[
         why: "a protocol or a clock that one place knows can be replaced or simulated; the whole cluster must run in one \
               test process on simulated disk, network and clock",
         check: tools_at_home,
+    },
+    Rule {
+        name: "refusals have hints",
+        why: "whoever meets a missing feature needs to know what to write instead",
+        check: refusals::refusals_have_hints,
     },
     Rule {
         name: "honest tests",
