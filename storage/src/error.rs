@@ -144,6 +144,7 @@ impl From<StorageError> for proto::Error {
                 "Try again, end a large transaction (see seriatim_information.transactions), or raise --memory or \
                  --write-memory-mib.",
             ),
+            StorageError::Unsupported(_) => text.hint("Store the values as text or jsonb."),
             StorageError::LockTimeout { holder, .. } => text.blocker(holder),
             StorageError::Locked { .. } => text.hint("Stop that process first."),
             StorageError::Poisoned(_) => text.hint("Check the disk and the log of that process, then restart it."),

@@ -65,7 +65,9 @@ async fn add_column(
         &column.options[..]
     else {
         let text = "ADD COLUMN on a continuous aggregate must use GENERATED ALWAYS AS (<aggregate>) STORED";
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint("The column can have no other constraints."));
+        return Err(
+            Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint("Declare the column without other constraints.")
+        );
     };
     let name = checked_name(fold(&column.name))?;
     if view.columns.iter().any(|other| other.name == name) {

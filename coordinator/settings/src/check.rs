@@ -110,7 +110,7 @@ fn choice(name: &str, value: &str, choices: &[&str]) -> Result<String> {
     match name {
         "password_encryption" if lower == "md5" => {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "password encryption \"md5\" is not supported")
-                .hint("Passwords are kept as SCRAM-SHA-256 verifiers only."));
+                .hint("Use scram-sha-256, the only form in which passwords are kept."));
         }
         _ => {}
     }

@@ -32,7 +32,7 @@ pub(super) fn check(name: &str, value: &str) -> Result<()> {
     let hint = match UNSERVED.iter().find(|(unserved, ..)| *unserved == name) {
         Some((_, harmless, hint)) if !harmless.iter().any(|harmless| harmless.eq_ignore_ascii_case(value)) => *hint,
         None if name.ends_with("_preload_libraries") && PROTECTIVE_LIBRARIES.iter().any(|one| value.contains(one)) => {
-            "Modules of PostgreSQL cannot be loaded."
+            "Modules of PostgreSQL cannot be loaded. Remove this one from the list, and enforce its rules outside of the database."
         }
         _ => return Ok(()),
     };

@@ -220,7 +220,9 @@ impl RowRules {
         if below.iter().chain([self]).any(|rules| rules.triggers.runs_before_rows()) {
             let text =
                 format!("COPY into \"{}\", whose triggers run statements before a row is stored", self.table.name);
-            return Err(Error::unsupported(text).hint("INSERT can do it."));
+            return Err(Error::unsupported(text).hint(
+                "Load the rows with INSERT, or copy them into a staging table and move them with INSERT … SELECT.",
+            ));
         }
         self.begin(session).await
     }

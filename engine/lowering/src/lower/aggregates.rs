@@ -162,7 +162,7 @@ pub(super) fn require_constants(function: &str, args: &[Value]) -> Result<()> {
     match args.iter().any(|arg| arg.expr.exists(varies).unwrap_or(true)) {
         true => Err(raise(
             Error::unsupported(format_args!("{function} with an argument that varies from row to row"))
-                .hint("Only the value itself may depend on the row."),
+                .hint("Pass constants or parameters for all arguments but the value."),
         )),
         false => Ok(()),
     }

@@ -27,7 +27,8 @@ const ANSWER_BYTES_MAX: usize = 128 << 20;
 pub async fn read(client: &mut Client, body: &[u8]) -> Result<Response> {
     let ReadRequest { queries, accepted_forms } = decoded(body)?;
     if !accepted_forms.is_empty() && !accepted_forms.contains(&0) {
-        return Err(Error::unsupported("remote read as streamed chunks").hint("Accept samples."));
+        return Err(Error::unsupported("remote read as streamed chunks")
+            .hint("Let the client accept the response type SAMPLES."));
     }
     if queries.iter().map(|query| query.matchers.len().max(1)).sum::<usize>() > MATCHERS_MAX {
         return Err(too_large(MATCHERS_MAX, "matchers"));
