@@ -13,6 +13,7 @@ use std::time::Duration;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args)]
+#[command(mut_arg("raft_addr", |flag| flag.hide(true)))]
 pub struct Recover {
     /// The directory of the surviving server, which must be stopped
     #[arg(long, env = "SERIATIM_DATA_DIR", value_name = "DIR")]
