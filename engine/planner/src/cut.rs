@@ -137,7 +137,6 @@ pub(crate) const TRAVELLING: &[&str] = &[
     "ProjectionExec",
     "RepartitionExec",
     "SortExec",
-    "SortMergeJoinExec",
     "SortPreservingMergeExec",
     "UnionExec",
     "UnnestExec",

@@ -24,7 +24,7 @@ use datafusion::physical_plan::coop::make_cooperative;
 use datafusion::physical_plan::execution_plan::{
     ChildrenPropertiesMode, ReplaceChildrenOptions, replace_children_if_necessary,
 };
-use datafusion::physical_plan::joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec, SortMergeJoinExec};
+use datafusion::physical_plan::joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
@@ -61,7 +61,7 @@ pub fn interruptible(plan: Plan) -> Result<Plan> {
             let children = vec![Arc::clone(join.left()), scheduling(join.right(), Place::Probing)];
             return Ok(Transformed::yes(scheduling(&replace_children_if_necessary(node, children)?, Place::Joined)));
         }
-        let joins = node.is::<HashJoinExec>() || node.is::<CrossJoinExec>() || node.is::<SortMergeJoinExec>();
+        let joins = node.is::<HashJoinExec>() || node.is::<CrossJoinExec>();
         Ok(if joins { Transformed::yes(scheduling(&node, Place::Joined)) } else { Transformed::no(node) })
     });
     Ok(joined?.data)

@@ -10,7 +10,7 @@
 //! Invariants
 //! - What was granted never exceeds `bytes_max`, but for what an operator takes without asking (`grow`), which is small, and
 //!   the little that others may have then.
-//! - Those that can spill leave a part to the others: a hash join that begins while sorts fill the memory, and the merge of
+//! - Those that can spill leave a part to the others: a nested-loop join that begins while sorts fill the memory, and the merge of
 //!   what was spilled, find something.
 
 use datafusion::common::Result;
@@ -26,7 +26,7 @@ use std::fmt;
 const RESERVED_PART: usize = 2;
 
 /// Who cannot spill and wants no more than one part in so many has it while others are no more than this part beyond the
-/// limit: a count's only state must not fail because a merge join took what it needs.
+/// limit: a count's only state must not fail because a join took the least that it needs.
 const LITTLE_PART: usize = 1024;
 const BEYOND_PART: usize = 8;
 
@@ -230,7 +230,7 @@ mod tests {
         assert_eq!(pool.reserved(), 0);
     }
 
-    /// The danger: a count fails for the key columns that a merge join keeps of batches it has spilled.
+    /// The danger: a count fails for the rows that a spilling join holds without asking.
     #[test]
     fn a_little_is_to_be_had_although_somebody_took_more_than_there_is() {
         let pool = pool(1 << 20);

@@ -83,7 +83,6 @@ pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
         "ScalarSubqueryExec" => "InitPlan",
         "SentRows" => "Broadcast Scan",
         "ShuffledRows" => "Shuffle Scan",
-        "SortMergeJoinExec" => "Merge Join",
         "SortPreservingMergeExec" => "Merge Append",
         "InterleaveExec" | "UnionExec" => "Append",
         "PlaceholderRowExec" | "EmptyExec" => "Result",

@@ -61,11 +61,10 @@ const STATEMENTS: &[&str] = &[
     "SELECT t FROM $m WHERE v > (SELECT min(v) FROM $m)",
 ];
 
-fn state(prefers_hash_join: bool) -> SessionState {
+fn state() -> SessionState {
     let mut state = session_state(&Settings::default(), QueryMemory::default());
     let options = state.config_mut().options_mut();
     options.execution.target_partitions = 2;
-    options.optimizer.prefer_hash_join = prefers_hash_join;
     options.optimizer.prefer_existing_union = true;
     options.optimizer.enable_dynamic_filter_pushdown = false;
     options.optimizer.enable_topk_dynamic_filter_pushdown = false;
@@ -132,15 +131,12 @@ async fn compare(plan: Plan, state: &SessionState, operators: &mut BTreeSet<Stri
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_operator_that_travels_is_the_same_when_it_is_decoded() {
     let mut operators = BTreeSet::new();
-    let (hashing, merging) = (state(true), state(false));
+    let state = state();
     for sql in STATEMENTS {
-        compare(planned(sql, &hashing).await, &hashing, &mut operators).await;
+        compare(planned(sql, &state).await, &state, &mut operators).await;
     }
-    for sql in STATEMENTS.iter().filter(|sql| sql.contains("JOIN") || sql.contains("INTERSECT")) {
-        compare(planned(sql, &merging).await, &merging, &mut operators).await;
-    }
-    for plan in built(&planned("SELECT * FROM $m", &hashing).await) {
-        compare(plan, &hashing, &mut operators).await;
+    for plan in built(&planned("SELECT * FROM $m", &state).await) {
+        compare(plan, &state, &mut operators).await;
     }
     let untried = TRAVELLING.iter().filter(|name| !operators.contains(**name)).collect::<Vec<_>>();
     assert!(untried.is_empty(), "no plan of this test has {untried:?}");
@@ -148,7 +144,7 @@ async fn each_operator_that_travels_is_the_same_when_it_is_decoded() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn grouping_sets_without_columns_do_not_travel() {
-    let rows = planned("SELECT * FROM $m", &state(true)).await;
+    let rows = planned("SELECT * FROM $m", &state()).await;
     let (sets, schema) = (PhysicalGroupBy::new(Vec::new(), Vec::new(), vec![Vec::new(); 2], true), rows.schema());
     let aggregate = AggregateExec::try_new(AggregateMode::Single, sets, Vec::new(), Vec::new(), rows, schema);
     let plan: Plan = Arc::new(aggregate.unwrap());
