@@ -79,6 +79,8 @@ mod serializable;
 mod shuffle;
 mod simulation;
 mod slt;
+mod snapshots;
+mod spilling;
 mod texts;
 mod tsbs;
 mod tutorial;
