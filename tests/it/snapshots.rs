@@ -13,8 +13,8 @@ async fn rows_of_the_past_come_back_after_a_restart_under_todays_privileges() {
     session.run("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c'); GRANT SELECT ON t, gone TO app").await;
     let time = session.value("SELECT now()").await;
     session.run("DELETE FROM t WHERE id > 1; DROP TABLE gone; REVOKE SELECT ON t FROM app").await;
-    cluster.terminate(Member::Coordinator);
-    cluster.restart(Member::Coordinator);
+    cluster.terminate(Member::Coordinator(0));
+    cluster.restart(Member::Coordinator(0));
 
     let (session, then) = (cluster.settled().await, format!("FOR SYSTEM_TIME AS OF '{time}'"));
     assert_eq!(session.lines(&format!("BEGIN AS OF SYSTEM TIME '{time}'; SELECT a FROM gone")).await, ["7"]);
@@ -87,7 +87,7 @@ async fn a_snapshot_keeps_only_the_dropped_chunks_of_its_own_database() {
         session.run("INSERT INTO t VALUES ('2024-01-01'); ALTER TABLE t SET (timescaledb.compress)").await;
         session.run("SELECT compress_chunk(c) FROM show_chunks('t') c").await;
     }
-    let dir = cluster.data_dir(Member::Coordinator);
+    let dir = cluster.data_dir(Member::Coordinator(0));
     assert_eq!(segments_count(&dir), 2);
     reader.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await;
     for session in [&own, &other] {
