@@ -161,9 +161,6 @@ fn is_at_false_operator(parser: &Parser<'_>) -> bool {
         Keyword::SIMILAR => !parser.sees_at(1, "TO"),
         Keyword::OPERATOR => !parser.sees_at(1, "("),
         _ if parser.sees_any(&["ISNULL", "NOTNULL"]) => false,
-        _ => {
-            matches!(parser.peek_nth_token_ref(1).token, Token::Comma | Token::RParen | Token::EOF)
-                || parser.sees_at(1, "FROM")
-        }
+        _ => read::sees_last_word(parser),
     }
 }

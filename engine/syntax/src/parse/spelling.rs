@@ -52,6 +52,16 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
             {
                 continue;
             }
+            // sqlparser expects a name after this keyword, even where it is a label.
+            Token::Word(word)
+                if keyword == Keyword::COLLATE
+                    && significant(&tokens[at + 1..]).next().is_none_or(crate::read::is_select_item_end) =>
+            {
+                spelled.push(TokenWithSpan::new(
+                    Token::Word(Word { keyword: Keyword::NoKeyword, ..word.clone() }),
+                    token.span,
+                ));
+            }
             // What has no files is dropped at once.
             _ if keyword == Keyword::CONCURRENTLY
                 && first == Keyword::DROP

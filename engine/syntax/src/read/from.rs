@@ -33,8 +33,8 @@ const JOINS: [(&str, JoinKind); 14] = [
 
 #[rustfmt::skip]
 const AFTER_RELATION: &[&str] = &[
-    "CROSS", "FULL", "INNER", "JOIN", "LEFT", "NATURAL", "OUTER", "RIGHT", "USING", "SET", "TABLESAMPLE", "SELECT",
-    "LATERAL", "END", "MATCH_CONDITION",
+    "CROSS", "FULL", "INNER", "JOIN", "LEFT", "NATURAL", "OUTER", "RIGHT", "USING", "TABLESAMPLE", "SELECT",
+    "LATERAL", "END", "WINDOW", "FOR", "ON",
 ];
 
 #[rustfmt::skip]
@@ -47,7 +47,8 @@ const FUNCTIONS_WITHOUT_PARENTHESES: &[&str] = &[
 pub(crate) fn is_table_alias(parser: &Parser<'_>) -> bool {
     let word = &parser.get_current_token().token;
     let begins_join = is_any(word, &["ASOF", "SEMI", "ANTI"]) && parser.sees("JOIN");
-    is_label(parser) && !begins_join && !is_any(word, AFTER_RELATION)
+    let begins_match = is_any(word, &["MATCH_CONDITION"]) && parser.sees("(");
+    is_label(parser) && !begins_match && !begins_join && !is_any(word, AFTER_RELATION)
 }
 
 /// A condition belongs to the last join that has none yet: `a JOIN b JOIN c ON x ON y` joins `b` and `c` first.
@@ -151,6 +152,15 @@ pub(super) fn table(parser: &mut Parser<'_>) -> Read<TableFactor> {
         *sample = parser.eat("TABLESAMPLE").then(|| table_sample(parser)).transpose()?;
     }
     Ok(table)
+}
+
+/// The table of an UPDATE. Only here is `set` no alias.
+pub(super) fn updated(parser: &mut Parser<'_>) -> Read<TableWithJoins> {
+    let mut relation = relation(parser)?;
+    if let (TableFactor::Table { alias, .. }, false) = (&mut relation, parser.sees("SET")) {
+        *alias = parser.maybe_parse_table_alias()?;
+    }
+    Ok(TableWithJoins { relation, joins: Vec::new() })
 }
 
 /// `ONLY t` leaves the partitions out, and is kept where MySQL lists them. `t *` includes them, as `t` does.

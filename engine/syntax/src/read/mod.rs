@@ -19,7 +19,7 @@ mod write;
 pub(crate) use cursor::{Cursor, Read, set_once};
 pub(crate) use expr::{infix, prefix};
 pub(crate) use from::is_table_alias;
-pub(crate) use query::is_label;
+pub(crate) use query::{is_label, is_select_item_end, sees_last_word};
 pub(crate) use table::{partition_bound, skip_storage, table_command};
 
 use sqlparser::ast::{ContextModifier, CopySource, Declare, DeclareType, Ident, ObjectName, Set, Statement};

@@ -10,6 +10,7 @@ use sqlparser::ast::{
     NamedWindowExpr, NonBlock, Query, Select, SelectFlavor, SelectInto, SelectItem, SetExpr, SetOperator, Statement,
     TableAlias, TableAliasColumnDef, TableFactor, TableWithJoins, With,
 };
+use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
@@ -22,14 +23,42 @@ fn is_clause(token: &Token) -> bool {
     is_any(token, CLAUSES) || is_any(token, CONTINUATIONS)
 }
 
-fn is_select_item_end(token: &Token) -> bool {
+pub(crate) fn is_select_item_end(token: &Token) -> bool {
     matches!(token, Token::EOF | Token::SemiColon | Token::Comma | Token::RParen) || is_clause(token)
 }
 
 /// Whether the word that was just read names a result column, although no AS stands before it.
 pub(crate) fn is_label(parser: &Parser<'_>) -> bool {
     let word = &parser.get_current_token().token;
+    // As an extension, these are labels where they cannot begin their clauses.
+    if is_any(word, &["WINDOW", "FOR", "ON"]) {
+        return parser.is_at_end() || parser.sees_any(&[",", ")", "FROM"]);
+    }
     !is_clause(word) && (!is(word, "QUALIFY") || is_select_item_end(&parser.peek_token_ref().token))
+}
+
+/// Whether the next word is the last of a select item, so that it is a label even if it could be an operator. As an extension, a word
+/// such as `offset` may also name a column, so what follows it decides.
+pub(crate) fn sees_last_word(parser: &Parser<'_>) -> bool {
+    let (next, after) = (&parser.peek_nth_token_ref(1).token, &parser.peek_nth_token_ref(2).token);
+    let Token::Word(word) = next else { return is_select_item_end(next) };
+    match word.keyword {
+        Keyword::GROUP | Keyword::ORDER => is(after, "BY"),
+        Keyword::LIMIT | Keyword::OFFSET => {
+            matches!(after, Token::Number(..) | Token::Placeholder(_)) || is_any(after, &["ALL", "NULL", "("])
+        }
+        Keyword::FETCH => is_any(after, &["FIRST", "NEXT"]),
+        Keyword::FOR => is_any(after, &["UPDATE", "NO", "SHARE", "KEY", "READ"]),
+        Keyword::WINDOW => parser.sees_at(3, "AS ("),
+        Keyword::ON => is(after, "CONFLICT"),
+        Keyword::WITH => is_any(after, &["DATA", "NO", "CHECK", "CASCADED", "LOCAL"]),
+        Keyword::UNION | Keyword::INTERSECT | Keyword::EXCEPT => {
+            is_any(after, &["ALL", "DISTINCT", "SELECT", "VALUES", "TABLE", "("])
+        }
+        keyword => {
+            matches!(keyword, Keyword::FROM | Keyword::INTO | Keyword::WHERE | Keyword::HAVING | Keyword::RETURNING)
+        }
+    }
 }
 
 /// Whether a query in parentheses comes next. `((SELECT 1) UNION …)` is one, and `((SELECT 1) + 1)` is not.

@@ -168,7 +168,7 @@ fn update(parser: &mut Parser<'_>, update_token: AttachedToken) -> Read<Statemen
     Ok(Statement::Update(Update {
         update_token,
         optimizer_hints: Vec::new(),
-        table: from::joins(parser)?,
+        table: from::updated(parser)?,
         assignments: assignments(parser)?,
         from: parser.eat("FROM").then(|| parser.list(from::joins)).transpose()?.map(UpdateTableFromKind::AfterSet),
         selection: chosen_rows(parser)?,
