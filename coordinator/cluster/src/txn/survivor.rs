@@ -135,6 +135,7 @@ impl Survivor {
         }
         machine.members =
             log.voters().iter().filter(|voter| **voter != log.member()).map(|voter| (*voter, VACANT)).collect();
+        machine.history = None;
         machine.recoveries += 1;
         machine.has_sole_voter = true;
         store.fence(machine.catalog.cluster(), term)?;
