@@ -9,6 +9,7 @@
 
 use super::acknowledged::Acknowledged;
 use super::health::NodeDisk;
+use super::options::Timeouts;
 use super::serializable::Reads;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -32,35 +33,6 @@ use tokio_util::sync::CancellationToken;
 const IMPORT_TIMEOUT: Duration = Duration::from_hours(24);
 /// A node whose disk works may take so many times its timeout for rows and votes, because it may have to write segments first.
 const STAGE_PATIENCE: u32 = 30;
-
-/// How long a node may take to answer before it counts as lost.
-#[derive(Debug, Clone)]
-pub struct Timeouts {
-    pub hello: Duration,
-    /// Long: a node whose memory is full waits before it answers.
-    pub stage: Duration,
-    /// Fsyncs at the node.
-    pub commit: Duration,
-    /// Sorting and writing whole chunks.
-    pub seal: Duration,
-    /// A disk that lags for so long is sick.
-    pub disk: Duration,
-    /// Everything else.
-    pub call: Duration,
-}
-
-impl Default for Timeouts {
-    fn default() -> Self {
-        Timeouts {
-            hello: Duration::from_secs(3),
-            stage: Duration::from_secs(60),
-            commit: Duration::from_secs(20),
-            seal: Duration::from_secs(600),
-            disk: Duration::from_millis(1500),
-            call: Duration::from_secs(30),
-        }
-    }
-}
 
 /// A handle; clones share the state.
 #[derive(Clone)]

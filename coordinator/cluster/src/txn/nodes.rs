@@ -1,6 +1,7 @@
 //! The links to all data nodes of the catalog, and how a connection to an address is made.
 
-use super::link::{Link, Timeouts};
+use super::link::Link;
+use super::options::Timeouts;
 use catalog::CatalogState;
 use definitions::{ChunkDef, Replica};
 use futures::future::join_all;

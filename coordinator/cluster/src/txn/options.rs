@@ -1,7 +1,6 @@
 //! The intervals, timeouts and sizes that a cluster runs with.
 
 use super::BackupDestination;
-use super::link::Timeouts;
 use super::replicas::ReplicaOptions;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +42,35 @@ impl Default for ClusterOptions {
             replicas: ReplicaOptions::default(),
             backups: None,
             history: Duration::ZERO,
+        }
+    }
+}
+
+/// How long a node may take to answer before it counts as lost.
+#[derive(Debug, Clone)]
+pub struct Timeouts {
+    pub hello: Duration,
+    /// Long: a node whose memory is full waits before it answers.
+    pub stage: Duration,
+    /// Fsyncs at the node.
+    pub commit: Duration,
+    /// Sorting and writing whole chunks.
+    pub seal: Duration,
+    /// A disk that lags for so long is sick.
+    pub disk: Duration,
+    /// Everything else.
+    pub call: Duration,
+}
+
+impl Default for Timeouts {
+    fn default() -> Self {
+        Timeouts {
+            hello: Duration::from_secs(3),
+            stage: Duration::from_secs(60),
+            commit: Duration::from_secs(20),
+            seal: Duration::from_secs(600),
+            disk: Duration::from_millis(1500),
+            call: Duration::from_secs(30),
         }
     }
 }
