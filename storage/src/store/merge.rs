@@ -34,7 +34,7 @@ const FILLING_SMALL_BYTES: u64 = 16 << 10;
 const FILLING_TIME: Duration = Duration::from_secs(60);
 /// A segment is rewritten when one in so many of its rows is removed for good.
 const REMOVED_PART: u64 = 5;
-/// A chunk with more segments is merged even if somebody may hold addresses of its rows.
+/// A chunk with more small segments is merged even if somebody may hold addresses of its rows.
 const PINNED_SEGMENTS_MAX: usize = 64;
 
 impl Store {
@@ -134,7 +134,7 @@ impl Core {
             };
             let horizon = state.horizon(now, self.options.snapshot_age_max);
             let small_bytes = if now < chunk.delta_since + FILLING_TIME { FILLING_SMALL_BYTES } else { SMALL_BYTES };
-            if is_held(&state, id, now)
+            if is_held(&state, id, now, &self.options)
                 || due(&chunk.segments, &chunk.deletes, horizon, small_bytes, &self.options).is_empty()
             {
                 return Ok(None);
@@ -180,7 +180,7 @@ impl Core {
     fn claim(&self, id: ReplicaId, merging: &Merging, merged: &Merged) -> Option<ChunkDeletes> {
         let mut state = self.state.lock();
         let claimed = claimed(&state, id);
-        let is_held = is_held(&state, id, self.clock.elapsed());
+        let is_held = is_held(&state, id, self.clock.elapsed(), &self.options);
         let chunk = state.chunks.get_mut(&id)?;
         let unchanged = merging.parts().zip(&merging.deletes).all(|(part, before)| {
             let same = match (chunk.deletes.get(&part), before) {
@@ -377,18 +377,27 @@ fn due(
     Vec::new()
 }
 
-/// Whether somebody may hold addresses of the chunk's rows. A long statement is waited for however many segments there are, as
+/// Whether compaction waits for those who hold addresses. A long statement is waited for however many segments there are, as
 /// it would have to start again.
-fn is_held(state: &State, id: ReplicaId, now: Duration) -> bool {
-    let has_long_writer = || state.txns.values().any(|txn| txn.is_unlogged() && !txn.removals(id).is_empty());
-    state.chunks.get(&id).is_some_and(|chunk| {
-        chunk.is_scanned_for_addresses()
-            || chunk.pinned_until > now && (chunk.segments.len() <= PINNED_SEGMENTS_MAX || has_long_writer())
-    })
+fn is_held(state: &State, id: ReplicaId, now: Duration, options: &super::StoreOptions) -> bool {
+    let Some(chunk) = state.chunks.get(&id) else { return false };
+    let small_bytes = (options.segment_bytes_max / options.merge_segments_min) as u64;
+    let small = chunk.segments.iter().filter(|segment| segment.record.raw_bytes < small_bytes);
+    chunk.is_addressed(now, state.horizon(now, options.snapshot_age_max))
+        && (small.count() <= PINNED_SEGMENTS_MAX
+            || chunk.is_scanned_for_addresses()
+            || state.txns.values().any(|txn| txn.is_unlogged() && !txn.removals(id).is_empty()))
 }
 
 impl Chunk {
-    pub(super) fn is_scanned_for_addresses(&self) -> bool {
+    /// Whether somebody may hold addresses of its rows. No snapshot in use is older than `horizon`.
+    pub(super) fn is_addressed(&self, now: Duration, horizon: CommitSeq) -> bool {
+        self.pinned_until > now
+            || self.is_scanned_for_addresses()
+            || self.address_scans.load(Ordering::Relaxed) > horizon.0
+    }
+
+    fn is_scanned_for_addresses(&self) -> bool {
         Arc::strong_count(&self.address_scans) > 1
     }
 }

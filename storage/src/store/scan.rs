@@ -18,11 +18,13 @@ use proto::{
 };
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Smaller pieces of a chunk are not worth a reader each.
 const PIECE_ROWS_MIN: usize = 8 * PAGE_ROWS;
+/// A statement that reads so many addresses may take long to use them.
+const MANY_ADDRESSES: usize = 2 * PAGE_ROWS;
 
 #[derive(Debug, Clone)]
 pub struct ScanRequest {
@@ -62,7 +64,8 @@ pub struct ChunkScan {
     delta: VecDeque<DeltaView>,
     small: Option<BatchCoalescer>,
     /// `Chunk::address_scans`, if it gives addresses.
-    pin: Option<Arc<()>>,
+    pin: Option<Arc<AtomicU64>>,
+    rows_returned: usize,
 }
 
 /// A segment to be read.
@@ -145,6 +148,7 @@ impl Store {
             last: None,
             delta,
             pin,
+            rows_returned: 0,
         })
     }
 }
@@ -220,7 +224,7 @@ struct Visible {
     delta: Vec<DeltaView>,
     hidden: Hidden,
     key: Option<KeyLookup>,
-    pin: Option<Arc<()>>,
+    pin: Option<Arc<AtomicU64>>,
 }
 
 /// What a reader must not show of segments.
@@ -362,6 +366,7 @@ impl ChunkScan {
             delta: VecDeque::new(),
             small: small(&self.projection, self.batch_rows),
             pin: self.pin.clone(),
+            rows_returned: 0,
         };
         let mut left = rows;
         while left > 0 {
@@ -469,7 +474,12 @@ impl Iterator for ChunkScan {
             let batch = self.next_segment_batch().or_else(|| self.next_delta_batch())?;
             match &batch {
                 Ok(rows) if rows.num_rows() == 0 => continue,
-                Ok(_) => {}
+                Ok(rows) => {
+                    self.rows_returned += rows.num_rows();
+                    if let Some(pin) = self.pin.as_ref().filter(|_| self.rows_returned >= MANY_ADDRESSES) {
+                        pin.fetch_max(self.snapshot.0.saturating_add(1), Ordering::Relaxed);
+                    }
+                }
                 Err(_) => {
                     self.segments.clear();
                     self.current = None;

@@ -201,7 +201,7 @@ impl Core {
         let bytes = chunk.delta_bytes();
         chunk.leave_delta(before, written.carried);
         chunk.delta_since = self.clock.elapsed();
-        let is_addressed = chunk.pinned_until > chunk.delta_since || chunk.is_scanned_for_addresses();
+        let is_addressed = state.chunks[&id].is_addressed(self.clock.elapsed(), state.oldest_snapshot);
         state.bytes = state.bytes + state.chunks[&id].delta_bytes() - bytes;
         for relocation in written.relocations {
             state.relocate(&relocation);

@@ -18,6 +18,7 @@ use proto::{ChunkLayout, CommitSeq, NodeIdentity, QueryId, ReplicaId, SubTxn, Tx
 use roaring::RoaringBitmap;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::path::PathBuf;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -80,8 +81,9 @@ pub(super) struct Chunk {
     pub(super) segments: Arc<Vec<Arc<Segment>>>,
     /// Those of `segments` that the manifest does not list yet.
     pub(super) adopted: Vec<Adopted>,
-    /// Each running scan for addresses holds a clone.
-    pub(super) address_scans: Arc<()>,
+    /// Each running scan for addresses holds a clone. The value is one above the newest snapshot of a scan that gave out many
+    /// addresses: its statement may use them long after the scan, but not after that snapshot has gone out of use.
+    pub(super) address_scans: Arc<AtomicU64>,
     /// Segments whose rows are on the way into others, and cannot be removed until they are there.
     pub(super) moving: BTreeSet<Part>,
     /// So are the rows of the delta that were committed before this position of the log.

@@ -176,7 +176,7 @@ fn removals_of_consecutive_rows_take_next_to_no_memory() {
 }
 
 #[test]
-fn compaction_waits_for_a_running_scan_of_addresses() {
+fn compaction_waits_for_a_scan_of_addresses_and_for_the_snapshot_of_a_large_one() {
     let store = try_open_with(
         &SimVfs::new(1),
         StoreOptions { address_pin: Duration::ZERO, merge_segments_min: 2, ..options() },
@@ -184,11 +184,14 @@ fn compaction_waits_for_a_running_scan_of_addresses() {
     .unwrap();
     store.attach(identity()).unwrap();
     for number in 1..=2 {
-        insert(&store, number, number, 1, &rows(0..5)).unwrap();
+        insert(&store, number, number, 1, &rows(0..9000)).unwrap();
         store.seal(ReplicaId(1)).unwrap();
     }
     let scan = store.scan(ScanRequest { columns: vec![wanted(ColumnId::ROW)], ..request(1, 2) }).unwrap();
     assert_eq!(store.merge_due().unwrap(), 0);
-    drop(scan);
+    scan.for_each(drop);
+    store.advance_horizon(CommitSeq(2)).unwrap();
+    assert_eq!(store.merge_due().unwrap(), 0);
+    store.advance_horizon(CommitSeq(3)).unwrap();
     assert_eq!(store.merge_due().unwrap(), 1);
 }
