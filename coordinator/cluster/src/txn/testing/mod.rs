@@ -68,6 +68,7 @@ impl World {
             log_bytes_max: self.log_bytes_max,
             raft_tick: Duration::from_millis(100),
             reserve_bytes: 0,
+            backups: None,
             history: Duration::ZERO,
             replicas: super::ReplicaOptions::default(),
         };
