@@ -6,12 +6,15 @@ use crate::log::{Log, Lsn};
 use crate::manifest::{ChunkRecord, Manifest};
 use crate::projection::{Projection, ScanColumn};
 use crate::segment::{OpenSegment, SEQ, SegmentRecord, SegmentScan, check_order, check_series, check_statistics};
+use crate::store::record::{Kind, decode};
 use crate::store::{LOG_DIR, SEGMENTS_DIR};
 use crate::vfs::Vfs;
 use arrow::array::{Array, ArrayRef};
 use arrow::compute::concat;
 use arrow::datatypes::{DataType, Field};
-use proto::{CommitSeq, ReplicaId};
+use bytes::Bytes;
+use proto::{ChunkLayout, CommitSeq, ReplicaId, TxnId};
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -30,7 +33,8 @@ pub fn verify(vfs: &dyn Vfs, dir: &Path) -> Vec<Problem> {
         problems.extend(found);
     };
     let log = dir.join(LOG_DIR);
-    let read_log = |durable_end| Log::verify(vfs, &log, durable_end, &mut |_, _| Ok(()));
+    let mut spilled = Spilled::default();
+    let mut read_log = |durable_end| Log::verify(vfs, &log, durable_end, &mut |lsn, bytes| spilled.read(lsn, &bytes));
     let manifest = match Manifest::load(vfs, dir) {
         Ok(Some(manifest)) => Ok(manifest),
         Ok(None) => Err(StorageError::damaged(dir, 0, "there is no manifest")),
@@ -43,10 +47,17 @@ pub fn verify(vfs: &dyn Vfs, dir: &Path) -> Vec<Problem> {
         }
         Ok(manifest) => {
             note(&log, read_log(manifest.log_end).and_then(|held| manifest.check_log(&log, held)));
+            for (commit_lsn, (id, layout, records)) in &spilled.committed {
+                let is_sealed = manifest.chunks.get(id).is_some_and(|chunk| *commit_lsn < chunk.sealed_before);
+                for record in records.iter().filter(|_| !is_sealed && !manifest.dropped.contains(*id)) {
+                    let path = dir.join(SEGMENTS_DIR).join(record.file_name(*id));
+                    note(&path, verify_segment(vfs, &path, *id, layout, record));
+                }
+            }
             for (id, chunk) in &manifest.chunks {
                 for record in &chunk.segments {
                     let path = dir.join(SEGMENTS_DIR).join(record.file_name(*id));
-                    note(&path, verify_segment(vfs, &path, *id, chunk, record));
+                    note(&path, verify_segment(vfs, &path, *id, &chunk.layout, record));
                 }
                 if let Some(record) = &chunk.deletes {
                     let segments = dir.join(SEGMENTS_DIR);
@@ -58,11 +69,36 @@ pub fn verify(vfs: &dyn Vfs, dir: &Path) -> Vec<Problem> {
     problems
 }
 
+type Segments = (ReplicaId, ChunkLayout, Vec<SegmentRecord>);
+
+/// The segments that the log names.
+#[derive(Default)]
+struct Spilled {
+    open: HashMap<TxnId, Vec<Segments>>,
+    /// With the position of the commit record.
+    committed: Vec<(Lsn, Segments)>,
+}
+
+impl Spilled {
+    fn read(&mut self, lsn: Lsn, bytes: &Bytes) -> Result<()> {
+        let record = decode(bytes).map_err(|reason| StorageError::Replay { lsn, reason: reason.to_owned() })?;
+        match record.kind {
+            Kind::Segments(id, layout, records) => self.open.entry(record.txn).or_default().push((id, layout, records)),
+            Kind::Reset => drop(self.open.remove(&record.txn)),
+            Kind::Commit(_) => self
+                .committed
+                .extend(self.open.remove(&record.txn).into_iter().flatten().map(|segments| (lsn, segments))),
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
 fn verify_segment(
     vfs: &dyn Vfs,
     path: &Path,
     id: ReplicaId,
-    chunk: &ChunkRecord,
+    layout: &ChunkLayout,
     record: &SegmentRecord,
 ) -> Result<()> {
     let segment = Arc::new(OpenSegment::open(vfs, path, record)?);
@@ -76,7 +112,7 @@ fn verify_segment(
     let sorted = columns.len();
     columns.push(ScanColumn { id: SEQ, field: Field::new("seq", DataType::Int64, false), missing: None });
     let projection = Projection::new(columns);
-    let time = chunk.layout.time.and_then(|time| record.sort.iter().position(|column| *column == time));
+    let time = layout.time.and_then(|time| record.sort.iter().position(|column| *column == time));
     let view = PartView::whole(id, Part::segment(record.number));
     let mut rows = 0;
     let starts = segment.group_starts().to_vec();

@@ -35,7 +35,7 @@ mod memory;
 mod merge;
 mod open;
 mod outcome;
-mod record;
+pub(crate) mod record;
 mod relocation;
 mod relog;
 mod reorder;

@@ -195,3 +195,18 @@ fn compaction_waits_for_a_scan_of_addresses_and_for_the_snapshot_of_a_large_one(
     store.advance_horizon(CommitSeq(3)).unwrap();
     assert_eq!(store.merge_due().unwrap(), 1);
 }
+
+#[test]
+fn a_missing_segment_that_only_the_log_names_is_damage() {
+    let vfs = SimVfs::new(1);
+    let store = small(&vfs);
+    store.stage(txn(1), SubTxn::FIRST, vec![write(1, &rows(0..5))]).unwrap();
+    spill(&store, 1).unwrap();
+    store.commit(txn(1), CommitSeq(1), CommitMode::OnePhase).unwrap();
+    drop(store);
+    vfs.remove(&Path::new(DIR).join(SEGMENTS_DIR).join(&files(&vfs)[0])).unwrap();
+    assert_eq!(crate::verify(&vfs, Path::new(DIR)).len(), 1);
+    let store = small(&vfs);
+    assert_eq!(store.status().damaged, [ReplicaId(1)]);
+    assert!(matches!(read(&store, 1, 1), Err(StorageError::Damaged { .. })));
+}
