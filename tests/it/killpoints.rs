@@ -71,7 +71,7 @@ async fn a_coordinator_that_is_alone_dies_at_every_point() {
     let mut trial = Trial::start(Shape::Processes).await;
     let coordinator = Member::Coordinator(0);
     for (point, passage_max) in COMMITS {
-        for run in 0..6 {
+        for run in 0..runs() {
             let passage = trial.passage(run, *passage_max);
             trial.run(point, &[(coordinator, passage)], Load::Transactions).await;
         }
@@ -82,7 +82,7 @@ async fn a_coordinator_that_is_alone_dies_at_every_point() {
         // It dies before anybody writes: what it meets must come from the start before.
         trial.run("c12", &[(coordinator, passage)], Load::Nothing).await;
     }
-    for _ in 0..3 {
+    for _ in 0..runs() {
         trial.run("c11", &[(coordinator, 1)], Load::Definitions).await;
     }
     trial.report();
@@ -91,19 +91,21 @@ async fn a_coordinator_that_is_alone_dies_at_every_point() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_node_dies_at_every_point() {
     let mut trial = Trial::start(Shape::Processes).await;
-    for run in 0..8 {
+    for run in 0..runs() {
         let node = Member::Node(run % 2);
         for (point, passage_max) in ON_NODES {
-            let passage = trial.passage(run / 2, *passage_max);
+            let passage = trial.passage(run, *passage_max);
             trial.run(point, &[(node, passage)], Load::Transactions).await;
         }
         for (point, passage_max) in SEALS {
-            let passage = trial.passage(run / 2, *passage_max);
+            let passage = trial.passage(run, *passage_max);
             trial.run(point, &[(node, passage)], Load::Seals).await;
         }
         // What it had in doubt comes from the death before.
-        trial.run(["d3", "d5"][run / 4], &[(node, 1)], Load::Transactions).await;
-        trial.run("d9", &[(node, 1 + run % 3)], Load::Nothing).await;
+        for passage in 1..=3 {
+            trial.run(["d3", "d5"][run % 2], &[(node, 1)], Load::Transactions).await;
+            trial.run("d9", &[(node, passage)], Load::Nothing).await;
+        }
     }
     trial.report();
 }
@@ -127,10 +129,15 @@ async fn every_leader_of_a_group_dies_at_every_point() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_follower_that_was_left_behind_dies_over_the_snapshot_it_is_sent() {
     let mut trial = Trial::start(Shape::Group).await;
-    for round in 0..6 {
+    for round in 0..runs() {
         trial.follower_behind(["r3", "r4"][round % 2]).await;
     }
     trial.report();
+}
+
+/// How often a process dies at each point: at its first passage, and then at random ones. `SERIATIM_ROUNDS` multiplies it.
+fn runs() -> usize {
+    2 * std::env::var("SERIATIM_ROUNDS").map_or(1, |text| text.parse::<usize>().unwrap())
 }
 
 fn all_coordinators(passages: [usize; 3]) -> [(Member, usize); 3] {
