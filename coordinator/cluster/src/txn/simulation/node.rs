@@ -37,7 +37,7 @@ pub(super) enum Reply {
     Done,
     /// It would have to wait before it can take the rows.
     Declined,
-    Status(NodeStatus),
+    Status(Box<NodeStatus>),
     Outcome(TxnOutcome),
     Rows(Vec<Row>),
 }
@@ -164,7 +164,7 @@ impl DataNode {
         match request {
             Request::Hello => {
                 let status = NodeStatus { build: "simulated".to_owned(), ..store.status() };
-                return Ok(Reply::Status(status));
+                return Ok(Reply::Status(Box::new(status)));
             }
             Request::Fence { epoch } if fences => store.fence(CLUSTER, epoch)?,
             Request::Fence { .. } => {}
