@@ -165,13 +165,10 @@ pub(super) fn part_of(column: &TableColumn, subscripts: &[&ast::Expr]) -> Result
     match (&column.ty, subscripts, is_slice) {
         (PgType::Array(_), [_], true) if column.ty.innermost().1 > 1 => {
             unsupported("an assignment to a slice of an array with several dimensions")
-                .hint("Build the new array, and assign it as a whole.")
         }
         (_, [], _) | (PgType::Array(_), [_], true) | (PgType::Jsonb, _, false) => Ok(column.clone()),
         (PgType::Array(element), [_], false) => Ok(TableColumn { ty: (**element).clone(), ..column.clone() }),
-        (PgType::Array(_), ..) => {
-            unsupported("an assignment with several subscripts").hint("Build the new array, and assign it as a whole.")
-        }
+        (PgType::Array(_), ..) => unsupported("an assignment with several subscripts"),
         (PgType::Jsonb, ..) => Err(errors::mismatch("jsonb subscript does not support slices")),
         (ty, ..) => {
             let ty = type_name(ty);
