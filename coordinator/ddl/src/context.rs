@@ -14,6 +14,9 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 use types::TimeContext;
 
+/// The columns of a query, and its rows if they were asked for.
+type Selected = (Arc<[OutputColumn]>, Option<RowStream>);
+
 /// The session, as DDL sees it. Queries and writes run in its transaction and fail as those of a client do.
 // The futures are boxed by hand. With the lifetime bounds that `async_trait` adds, the compiler proves anew for each method that
 // the whole session is `Send`, which takes over a minute.
@@ -59,11 +62,7 @@ pub trait Context: Send + 'static {
     fn rows(&mut self, query: Arc<dyn Bindable>) -> BoxFuture<'_, Result<RowStream>>;
 
     /// The columns of a query as it was written, and `with_data` its rows. It may write and return them.
-    fn select<'a>(
-        &'a mut self,
-        query: &'a Statement,
-        with_data: bool,
-    ) -> BoxFuture<'a, Result<(Arc<[OutputColumn]>, Option<RowStream>)>>;
+    fn select<'a>(&'a mut self, query: &'a Statement, with_data: bool) -> BoxFuture<'a, Result<Selected>>;
 
     /// Stores the rows, and returns their number. No trigger or policy applies.
     fn insert<'a>(&'a mut self, table: &'a TableDef, rows: RowStream) -> BoxFuture<'a, Result<u64>>;
