@@ -42,7 +42,7 @@ impl Session {
         let target = Target::of_system(Arc::clone(&table), &table.name);
         target.check_rights(self).await?;
         let plan = change::prepare(self, &bound, &update, target).await?;
-        change::run(self, &plan, &[], &mut Returned::default()).await?;
+        change::run(self, &plan, &[], &mut Returned::default(), &mut None).await?;
         super::run_deferred_checks(self, false).await
     }
 }
