@@ -224,3 +224,18 @@ CREATE VIEW opening_pairs WITH (security_invoker) AS WITH w (id) AS MATERIALIZED
 CREATE TYPE hours AS RANGE (SUBTYPE = time);
 CREATE TABLE opening_hours (open hours DEFAULT hours('6:00', '14:00', '[]'));
 INSERT INTO opening_hours DEFAULT VALUES;
+-- > SELECT proc_name, config FROM timescaledb_information.jobs WHERE proc_name = 'policy_backup'
+-- > SELECT rolconfig FROM pg_roles WHERE rolname = 'limited'
+-- > SELECT n, pg_get_function_arguments('first_of'::regproc) FROM first_above_zero
+-- > SELECT count(*), sum(id), sum(length(note)) FROM spilled
+SELECT seriatim.add_backup_policy('kept', '1 day', keep => 3, initial_start => '2999-01-01');
+CREATE ROLE limited;
+ALTER ROLE limited SET seriatim.query_memory_limit = '64MB';
+CREATE DOMAIN above_zero AS integer CHECK (VALUE > 0);
+CREATE FUNCTION first_of(a above_zero[]) RETURNS above_zero LANGUAGE plpgsql AS $$ BEGIN RETURN a[1]; END $$;
+CREATE VIEW first_above_zero AS SELECT first_of(ARRAY[3, 4]::above_zero[]) AS n;
+CREATE TABLE spilled (id int, note text);
+BEGIN;
+INSERT INTO spilled SELECT n, repeat('x', 1000) FROM generate_series(1, 12000) n;
+DELETE FROM spilled WHERE id % 3 = 0;
+COMMIT;

@@ -28,8 +28,8 @@ const MAGIC: &[u8; 8] = b"SERICAT\0";
 /// before 13 no row-level policies, one before 14 no `SECURITY DEFINER`, one before 15 no computed keys, one
 /// before 16 neither the known backups nor what nodes have acknowledged: it would lose them. One before 17 has
 /// definitions as SQL text, and cannot read bound ones. One before 18 has no partitions, range types, exclusion constraints
-/// and transition tables.
-pub const FORMAT: u32 = 18;
+/// and transition tables. One before 19 has no history, scheduled backups and domains in routines.
+pub const FORMAT: u32 = 19;
 /// What it says is read as it is.
 const OLDEST_FORMAT: u32 = 4;
 const CHECKED_FROM: usize = 16;
