@@ -71,7 +71,7 @@ async fn status_and_metrics_follow_a_cluster_from_health_to_the_loss_of_all_serv
     let output = client(&["backup", folder.to_str().unwrap(), "-h", &host, "-p", &port]);
     assert!(output.status.success(), "{output:?}");
     session.run(&format!("BEGIN; {insert}")).await;
-    let pid = session.number("SELECT pg_backend_pid()").await;
+    let pid = session.value("SELECT pg_backend_pid()").await;
     machines.until(leader, &format!("SELECT seriatim_status() #>> '{{oldest_transaction,pid}}' = '{pid}'")).await;
     let report = status(&machines);
     assert_eq!(problems(&report), [""; 0]);
@@ -84,7 +84,7 @@ async fn status_and_metrics_follow_a_cluster_from_health_to_the_loss_of_all_serv
     session.run("COMMIT").await;
 
     session.run("CREATE PROCEDURE fails(id int, config jsonb) LANGUAGE plpgsql AS 'BEGIN RAISE ''no''; END'").await;
-    let job = session.number("SELECT add_job('fails', '1 hour')").await;
+    let job = session.value("SELECT add_job('fails', '1 hour')").await;
     machines.take(first).kill();
     let noticed = format!(
         "SELECT s #>> '{{members,{first},up}}' = 'false' AND s #>> '{{nodes,{first},up}}' = 'false' \
