@@ -356,7 +356,16 @@ async fn record() {
         let (dir, secret) = (scratch_dir(), scratch_dir());
         let (path, secret_file) = (dir.path().to_owned(), secret.path().join("password"));
         std::fs::write(&secret_file, PASSWORD).unwrap();
-        let options = ["--superuser-password-file", secret_file.to_str().unwrap()];
+        let mut options = vec![
+            "--superuser-password-file",
+            secret_file.to_str().unwrap(),
+            "--backup-to",
+            secret.path().to_str().unwrap(),
+        ];
+        if matches!(shape, Shape::Embedded) {
+            // The last transaction spills.
+            options.extend(["--write-memory-mib", "16"]);
+        }
         let mut cluster = Cluster::adopt(shape, dir, ports, &options, PASSWORD).await;
         let session = cluster.connect().await;
         for (index, port) in (1..).zip(ports) {
