@@ -164,6 +164,10 @@ async fn a_statement_has_its_effect_when_its_rows_are_not_read() {
     }
     let hypertables = "SELECT count(*) FROM timescaledb_information.hypertables";
     assert_eq!(client.number(hypertables).await, 1);
+    let query = "INSERT INTO m SELECT now(), generate_series(1, 40000) RETURNING repeat('x', 100)".to_owned();
+    let info = client.info(CommandStatementQuery { query, transaction_id: None }).await.unwrap();
+    let returned = client.read(&info).await.unwrap();
+    assert_eq!(returned.iter().map(RecordBatch::num_rows).sum::<usize>(), 40_000, "most of them have waited on disk");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
