@@ -55,6 +55,9 @@ struct Others {
 }
 
 impl SegmentScan {
+    /// A scan of long rows puts fewer of them into a batch, so that it has about this many bytes.
+    pub(crate) const BATCH_BYTES: usize = 4 << 20;
+
     pub(crate) fn new(
         segment: Arc<OpenSegment>,
         view: PartView,
@@ -82,6 +85,9 @@ impl SegmentScan {
     ) -> Result<SegmentScan> {
         let snapshot = (segment.record.seq_max > snapshot.0).then_some(snapshot);
         assert!(snapshot.is_none() || !segment.record.is_spilled, "an older snapshot skips a spilled segment");
+        let is_fixed = projection.columns.iter().all(|column| column.field.data_type().is_primitive());
+        let row_bytes = if is_fixed { 0 } else { segment.record.raw_bytes / segment.record.rows.max(1) };
+        let batch_rows = batch_rows.min(SegmentScan::BATCH_BYTES.div_ceil(row_bytes.max(1) as usize));
         let roots = projection.columns.iter().map(|column| segment.root(column.id)).collect::<Vec<_>>();
         let mut read = roots.iter().flatten().copied().collect::<Vec<_>>();
         read.extend(snapshot.map(|_| segment.columns.len() - 1));

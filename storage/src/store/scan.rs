@@ -446,14 +446,19 @@ impl ChunkScan {
     /// Many small writes make few batches.
     fn next_delta_batch(&mut self) -> Option<Result<RecordBatch>> {
         let Some(mut small) = self.small.take() else { return self.next_delta_slice() };
+        let mut bytes = 0;
         let batch = loop {
             if let Some(batch) = small.next_completed_batch() {
                 break Some(Ok(batch));
             }
-            let pushed = match self.next_delta_slice() {
+            let has_room = bytes < SegmentScan::BATCH_BYTES || small.is_empty();
+            let pushed = match has_room.then(|| self.next_delta_slice()).flatten() {
                 None if small.is_empty() => break None,
                 None => small.finish_buffered_batch(),
-                Some(Ok(batch)) => small.push_batch(batch),
+                Some(Ok(batch)) => {
+                    bytes += proto::footprint::bytes_of(&batch);
+                    small.push_batch(batch)
+                }
                 Some(Err(error)) => break Some(Err(error)),
             };
             if let Err(error) = pushed {
