@@ -50,7 +50,8 @@ impl Core {
             epoch_max: state.epoch_max,
             commit_seq_max: state.commit_seq_max,
             segment_next: self.numbers.load(Ordering::SeqCst),
-            log_needed: state.log_needed(leaving).unwrap_or(log_end).min(log_end),
+            // Recovery brings back vacuumed rows of transactions whose first records have been cut off.
+            log_needed: state.log_needed(leaving).unwrap_or(log_end).min(log_end).max(manifest.log_needed),
             log_end,
             vacuumed: state.vacuumed,
             committed_kept,

@@ -404,3 +404,20 @@ fn a_query_never_sees_two_ctids_of_one_row() {
     assert_eq!(code(ctids(7)), SqlState::SERIALIZATION_FAILURE);
     assert_eq!(ctids(8).unwrap().len(), 10);
 }
+
+#[test]
+fn vacuumed_rows_that_recovery_brings_back_do_not_ask_for_log_that_is_gone() {
+    let vfs = SimVfs::new(1);
+    let store = open(&vfs);
+    // The first write fills a log file.
+    store.stage(txn(1), SubTxn::FIRST, vec![write(1, &[row(0, &"a".repeat(9000), 0.0, 0)])]).unwrap();
+    insert(&store, 1, 1, 1, &rows(1)).unwrap();
+    remove(&store, 2, 2, 1, |_| true).unwrap();
+    store.advance_horizon(CommitSeq(2)).unwrap();
+    drop(store);
+    for _ in 0..2 {
+        let store = open(&vfs);
+        assert!(store.core.log.start() > Lsn(0));
+        assert_eq!(read(&store, 1, 2).unwrap(), []);
+    }
+}
