@@ -3,6 +3,10 @@
 //!
 //! It runs nothing and reads no catalog. A site is bound when its caller asks, so a body may use a table that it creates.
 //! `session` runs bodies, and its scripts test them.
+//!
+//! Invariants
+//! - A body holds nothing of a session, and does not change once it is compiled.
+//! - A statement that cannot be compiled becomes a step that fails when it is reached.
 
 pub mod body;
 pub mod compile;

@@ -2,7 +2,8 @@
 //! file system and on [`SimVfs`], which loses, tears and damages what was written.
 //!
 //! Files only grow: bytes are appended, read back at an offset, and cut off at the end; nothing is overwritten in place.
-//! What the medium promises, and all that callers may rely on:
+//!
+//! Invariants of the medium, which are all that callers may rely on:
 //! - appended bytes survive a crash only after `VfsFile::sync`; before it any subset of their sectors may be lost,
 //! - a name (created, renamed, removed) survives only after `sync_dir` of its directory,
 //! - `rename` replaces the target at once or not at all,
