@@ -161,14 +161,14 @@ impl Binder<'_> {
 /// The column with the type of the part that the subscripts name.
 pub(super) fn part_of(column: &TableColumn, subscripts: &[&ast::Expr]) -> Result<TableColumn> {
     let is_slice = subscripts.iter().any(|subscript| arguments_of(subscript, SLICE).is_some());
-    let unsupported = |what: &str| Err(Error::unsupported(what).hint("Assign the whole array."));
+    let refused = |what: &str| Err(Error::unsupported(what).hint("Assign the whole array."));
     match (&column.ty, subscripts, is_slice) {
         (PgType::Array(_), [_], true) if column.ty.innermost().1 > 1 => {
-            unsupported("an assignment to a slice of an array with several dimensions")
+            refused("an assignment to a slice of an array with several dimensions")
         }
         (_, [], _) | (PgType::Array(_), [_], true) | (PgType::Jsonb, _, false) => Ok(column.clone()),
         (PgType::Array(element), [_], false) => Ok(TableColumn { ty: (**element).clone(), ..column.clone() }),
-        (PgType::Array(_), ..) => unsupported("an assignment with several subscripts"),
+        (PgType::Array(_), ..) => refused("an assignment with several subscripts"),
         (PgType::Jsonb, ..) => Err(errors::mismatch("jsonb subscript does not support slices")),
         (ty, ..) => {
             let ty = type_name(ty);
