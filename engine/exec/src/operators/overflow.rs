@@ -157,7 +157,8 @@ impl Table {
         let types = merge.schema.fields()[..merge.keys_count].iter().map(|key| key.data_type().clone());
         let groups = (merge.keys_count > 0).then(|| Groups::new(types.collect())).transpose()?;
         let mut accumulators = Vec::new();
-        for (function, _) in merge.functions.iter().cloned() {
+        for (function, _) in &merge.functions {
+            let function = Arc::clone(function);
             accumulators.push(match groups {
                 Some(_) => accumulator(&function)?,
                 // States are merged by the kind of accumulator that has made them.
