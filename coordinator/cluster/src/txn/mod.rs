@@ -71,6 +71,7 @@ mod serializable;
 mod simulation;
 pub mod status;
 mod survivor;
+mod tasks;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;

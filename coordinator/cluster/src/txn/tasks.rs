@@ -1,0 +1,86 @@
+//! The tasks of a cluster: work that outlives its caller, and that closing waits for.
+
+use super::cluster::Cluster;
+use futures::future::{BoxFuture, OptionFuture};
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// Work that comes to its end although this is dropped.
+pub(super) struct SeenThrough<T: Send + 'static> {
+    /// `None`: it has ended.
+    work: Option<BoxFuture<'static, T>>,
+    cluster: Arc<Cluster>,
+}
+
+impl<T: Send + 'static> Future for SeenThrough<T> {
+    type Output = T;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
+        let work = self.work.as_mut().expect("it is not polled behind its end");
+        let polled = work.as_mut().poll(context);
+        if polled.is_ready() {
+            self.work = None;
+        }
+        polled
+    }
+}
+
+impl<T: Send + 'static> Drop for SeenThrough<T> {
+    fn drop(&mut self) {
+        if let Some(work) = self.work.take()
+            && tokio::runtime::Handle::try_current().is_ok()
+        {
+            self.cluster.spawn(async move { drop(work.await) });
+        }
+    }
+}
+
+impl Cluster {
+    pub(super) async fn all_tasks(&self) {
+        while let Some(ended) = poll_fn(|context| self.tasks.lock().poll_join_next(context)).await {
+            if let Err(error) = ended {
+                tracing::error!(%error, "work of the cluster ended badly");
+            }
+        }
+    }
+
+    /// Runs `work` to its end even when the caller goes away; `close` waits for it.
+    pub(super) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let (give, given) = oneshot::channel();
+        let mut tasks = self.tasks.lock();
+        while tasks.try_join_next().is_some() {}
+        tasks.spawn(async move { OptionFuture::from(given.await.ok()).await.unwrap_or(()) });
+        drop(tasks);
+        // Not under the lock: a runtime that shuts down drops the work at once, and a dropped transaction spawns its abort.
+        drop(give.send(work));
+    }
+
+    /// Does `work` again and again with a pause before each time, until the cluster is closed or dropped.
+    pub(super) fn repeat<F: Future<Output = ()> + Send>(
+        self: &Arc<Self>,
+        pause: Duration,
+        mut work: impl FnMut(Arc<Cluster>) -> F + Send + 'static,
+    ) {
+        let (cluster, stop) = (Arc::downgrade(self), self.stop.clone());
+        let repeating = async move {
+            loop {
+                tokio::time::sleep(pause).await;
+                let Some(cluster) = cluster.upgrade().filter(|cluster| !cluster.ended.is_cancelled()) else { return };
+                work(cluster).await;
+            }
+        };
+        self.spawn(async move { stop.run_until_cancelled(repeating).await.unwrap_or(()) });
+    }
+
+    /// As `spawn`, for a caller who waits for the end and so may do the work himself: `spawn` takes over when he goes away.
+    pub(super) fn see_through<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> SeenThrough<T> {
+        SeenThrough { work: Some(Box::pin(work)), cluster: Arc::clone(self) }
+    }
+}
