@@ -39,6 +39,7 @@ mod exclusion;
 mod foreign_keys;
 mod former_views;
 mod function;
+mod function_signature;
 pub mod grant;
 mod identity;
 mod index;
