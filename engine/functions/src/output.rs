@@ -17,6 +17,8 @@ use std::sync::Arc;
 const VALUE_BYTES_MAX: usize = (1 << 30) - 1;
 /// Smaller columns are not counted: a query has few of them at a time.
 const UNCOUNTED_BYTES_MAX: usize = 1 << 20;
+/// Nor is a column up to this size whose values are each below that. It is an ordinary batch of long rows, as a scan gives them.
+const BATCH_BYTES_MAX: usize = 16 << 20;
 /// Room that is made at a time, beyond what is needed.
 const SPARE_BYTES_MAX: usize = 32 << 20;
 /// A large value is in memory so many times at its peak: here, as a constant or in a message between processes, and in the
@@ -84,8 +86,12 @@ impl Output {
             return Err(DataFusionError::ResourcesExhausted(text));
         }
         if needed > self.bytes.capacity() {
-            let room = needed + self.bytes.len().min(SPARE_BYTES_MAX);
-            self.memory.count(room)?;
+            let mut room = needed + self.bytes.len().min(SPARE_BYTES_MAX);
+            if needed <= BATCH_BYTES_MAX && needed - start <= UNCOUNTED_BYTES_MAX {
+                room = room.min(BATCH_BYTES_MAX);
+            } else {
+                self.memory.count(room)?;
+            }
             self.bytes.reserve_exact(room - self.bytes.len());
         }
         Ok(())
