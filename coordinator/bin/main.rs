@@ -8,6 +8,7 @@
 //! `http`, `health` and `safe_to_stop` what monitoring asks · `sql` a small client · `demo` the tutorial before your eyes · `inspect` files at
 //! rest · `recover` one surviving server. The commands `status`, `import`, `backup` and `restore` are in the crate `tools`.
 
+mod arg_sources;
 mod args;
 mod cluster;
 mod copy_dir;
@@ -51,7 +52,7 @@ use tracing_subscriber::{EnvFilter, Layer, fmt};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let args = match args::parse() {
+    let args = match arg_sources::parse() {
         Ok(args) => args,
         Err(error) => return fail(&error),
     };
