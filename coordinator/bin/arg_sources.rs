@@ -95,7 +95,6 @@ mod tests {
     use super::*;
     use crate::args::Command;
     use cluster::txn;
-    use std::time::Duration;
 
     fn words(line: &str) -> Vec<OsString> {
         line.split_whitespace().map(OsString::from).collect()

@@ -7,6 +7,7 @@ use crate::recover::Recover;
 use crate::replication::Replication;
 use crate::security::{CertCommand, MemberTls, SqlTls};
 use crate::sql::SqlClient;
+use anyhow::Context;
 use anyhow::bail;
 use clap::{Parser, Subcommand};
 use cluster::txn;
