@@ -25,7 +25,7 @@ use catalog::{Catalog, CatalogChange, CatalogState};
 use definitions::TableDef;
 use futures::future::join_all;
 use parking_lot::{Mutex, RwLock};
-use proto::{Clock, ClusterId, CommitSeq, Error, NodeName, Result, Rng};
+use proto::{Clock, ClusterId, CommitSeq, DataNode, Error, NodeName, Result, Rng};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
