@@ -1,4 +1,4 @@
-//! A temporary index of one unique key over segments of one chunk, for one transaction.
+//! A temporary index of one unique key, or of the identities of rows, over segments of one chunk, for one transaction.
 //!
 //! Statistics cannot narrow a search for keys in random order, so each block of a large load would read all earlier segments.
 //! A segment that has been read several times over is therefore indexed. The index is a log-structured merge tree: files of
@@ -12,6 +12,7 @@
 use super::Core;
 use super::spill::Garbage;
 use crate::error::{Result, StorageError};
+use crate::segment::SegmentRecord;
 use crate::vfs::VfsFile;
 use arrow::datatypes::DataType;
 use bytes::{Buf, BufMut};
@@ -29,11 +30,13 @@ const RUN_ENTRIES_MAX: usize = 32 << 20;
 const WRITE_BYTES: usize = 256 << 10;
 /// Indexing a segment costs about as much as searching it so many times.
 const READS_MAX: u64 = if cfg!(test) { 1 } else { 4 };
+/// For each so many bytes of a transaction's share of memory, one entry is sorted at a time.
+const SHARE_BYTES_PER_ENTRY: usize = 64;
 
 /// The hash of a row's key, its segment and its position.
 pub(super) type Entry = (u64, u64, u32);
 
-/// Hashes depend on the types of the key's columns.
+/// Hashes depend on the types of the key's columns. The index of identities has no columns.
 pub(super) type KeyIndexes = HashMap<(ReplicaId, Vec<ColumnId>, Vec<DataType>), KeyIndex>;
 
 #[derive(Default)]
@@ -57,15 +60,34 @@ struct Run {
 }
 
 impl KeyIndex {
-    /// Notes a search of a segment, and tells whether to index it. Nothing is indexed before `total_min` rows have been read.
-    pub(super) fn note_read(&mut self, segment: u64, segment_rows: u64, rows: u64, total_min: u64) -> bool {
-        let read = self.rows_read.entry(segment).or_default();
+    /// Notes a search of a segment, and tells whether to index it. A transaction that has read few rows indexes nothing.
+    pub(super) fn note_read(&mut self, core: &Core, segment: &SegmentRecord, rows: u64) -> bool {
+        let read = self.rows_read.entry(segment.number).or_default();
         *read += rows;
         self.rows_read_total += rows;
-        *read >= READS_MAX * segment_rows && self.rows_read_total >= total_min
+        *read >= READS_MAX * segment.rows && self.rows_read_total >= (core.share_bytes() / SHARE_BYTES_PER_ENTRY) as u64
     }
 
-    pub(super) fn add(&mut self, core: &Core, mut entries: Vec<Entry>) -> Result<()> {
+    /// Adds the entries of all rows of a segment.
+    pub(super) fn cover(
+        &mut self,
+        core: &Core,
+        segment: u64,
+        batches: impl Iterator<Item = Result<Vec<Entry>>>,
+    ) -> Result<()> {
+        let mut entries = Vec::<Entry>::new();
+        for batch in batches {
+            if entries.len() > core.share_bytes() / SHARE_BYTES_PER_ENTRY {
+                self.add(core, std::mem::take(&mut entries))?;
+            }
+            entries.extend(batch?);
+        }
+        self.add(core, entries)?;
+        self.covered.insert(segment);
+        Ok(())
+    }
+
+    fn add(&mut self, core: &Core, mut entries: Vec<Entry>) -> Result<()> {
         entries.sort_unstable();
         self.runs.push(Run::write(core, entries.into_iter().map(Ok))?);
         while let [.., older, newer] = &self.runs[..]

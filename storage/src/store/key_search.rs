@@ -3,7 +3,7 @@
 
 use super::Core;
 use super::conflicts::Staging;
-use super::key_index::{KeyIndex, KeyIndexes};
+use super::key_index::{Entry, KeyIndexes};
 use super::state::{StagedWrite, State};
 use crate::deletes::{ChunkDeletes, Part, PartView};
 use crate::delta::DeltaRows;
@@ -21,8 +21,6 @@ use std::sync::Arc;
 
 /// Smaller writes are compared with blocks under the state lock.
 const UNLOCKED_ROWS_MIN: usize = if cfg!(test) { 3 } else { 64 };
-/// For each so many bytes of a transaction's share of memory, one entry of a key index is sorted at a time.
-const SHARE_BYTES_PER_ENTRY: usize = 64;
 
 /// Pairs of a new row and an existing row with its key.
 type Matches = Vec<(u32, u32)>;
@@ -161,7 +159,7 @@ impl Core {
             false => HashMap::new(),
         };
         let (predicates, projection) = (probe.rows.predicates(&probe.key.columns)?, probe.projection(write));
-        let (tally, entries_max) = (Arc::<ScanTally>::default(), self.share_bytes() / SHARE_BYTES_PER_ENTRY);
+        let tally = Arc::<ScanTally>::default();
         for segment in segments {
             let (number, part) = (segment.record.number, Part::segment(segment.record.number));
             let is_covered = index.covered.contains(&number);
@@ -179,8 +177,7 @@ impl Core {
             // What is removed stays removed.
             let hidden = deletes.get(&part).map(|deletes| deletes.hidden(CommitSeq::MAX));
             let view = PartView { chunk: write.chunk, part, hidden };
-            if !is_covered && index.note_read(number, segment.record.rows, rows.rows_count() as u64, entries_max as u64)
-            {
+            if !is_covered && index.note_read(self, &segment.record, rows.rows_count() as u64) {
                 let all = SegmentScan::new(
                     Arc::clone(&open),
                     view.clone(),
@@ -189,7 +186,7 @@ impl Core {
                     CommitSeq::MAX,
                     READ_ROWS,
                 )?;
-                self.index_segment(index, number, all, entries_max)?;
+                index.cover(self, number, all.map(|batch| entries_of(number, &batch?)))?;
             }
             let (projection, tally, mut matches) = (projection.clone(), Arc::clone(&tally), Vec::new());
             for batch in SegmentScan::of(open, view, projection, &predicates, rows, CommitSeq::MAX, READ_ROWS, tally)? {
@@ -203,21 +200,11 @@ impl Core {
         }
         Ok(())
     }
+}
 
-    fn index_segment(&self, index: &mut KeyIndex, number: u64, all: SegmentScan, entries_max: usize) -> Result<()> {
-        let mut entries = Vec::new();
-        for batch in all {
-            if entries.len() > entries_max {
-                index.add(self, std::mem::take(&mut entries))?;
-            }
-            let (keys, positions) = keys_and_positions(&batch?)?;
-            entries
-                .extend(keys.hashes().iter().map(|(hash, row)| (*hash, number, positions.value(*row as usize) as u32)));
-        }
-        index.add(self, entries)?;
-        index.covered.insert(number);
-        Ok(())
-    }
+fn entries_of(segment: u64, batch: &RecordBatch) -> Result<Vec<Entry>> {
+    let (keys, positions) = keys_and_positions(batch)?;
+    Ok(keys.hashes().iter().map(|(hash, row)| (*hash, segment, positions.value(*row as usize) as u32)).collect())
 }
 
 /// Of a batch with the columns of `Probe::projection`.

@@ -177,10 +177,7 @@ impl Core {
         }
         let (id, groups) = (write.chunk, identity::decode(&write.body)?);
         self.pin(&mut self.state.lock(), id)?;
-        let history = self.history(id, Some(txn), |segment, _| {
-            groups.iter().any(|group| group.bounds.may_be_in(segment, write.layout.time))
-        })?;
-        let found = history.find(&groups).inspect_err(|error| self.note_damage(id, error))?;
+        let found = self.find_claimed(txn, &write, &groups).inspect_err(|error| self.note_damage(id, error))?;
         let mut counts = HashMap::<Identity, usize>::new();
         groups.iter().flat_map(|group| &group.rows).for_each(|row| *counts.entry(*row).or_default() += 1);
         let (mut addresses, mut claims) = (Vec::new(), None);

@@ -95,6 +95,13 @@ impl History {
 }
 
 impl Run {
+    pub(super) fn rows_count(&self) -> u32 {
+        match self {
+            Run::Segment(_, segment, _) => segment.record.rows as u32,
+            Run::Block(block) => block.len(),
+        }
+    }
+
     /// By position in the run.
     pub(super) fn deletes(&self) -> &PartDeletes {
         match self {
@@ -112,13 +119,11 @@ impl Run {
 
     /// Of the rows that lie here, among those at these addresses.
     pub(super) fn positions(&self, rows: &Removal) -> RoaringBitmap {
-        let (mut positions, count) = match self {
-            Run::Segment(_, segment, _) => {
-                (rows.of(Part::segment(segment.record.number)).cloned().unwrap_or_default(), segment.record.rows as u32)
-            }
-            Run::Block(block) => (block.positions(rows), block.len()),
+        let mut positions = match self {
+            Run::Segment(_, segment, _) => rows.of(Part::segment(segment.record.number)).cloned().unwrap_or_default(),
+            Run::Block(block) => block.positions(rows),
         };
-        positions.remove_range(count..);
+        positions.remove_range(self.rows_count()..);
         positions
     }
 

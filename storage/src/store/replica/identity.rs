@@ -10,9 +10,7 @@
 //! sent           "SERIROWS", then groups:  length u32, JSON of `Bounds`, count u32, hashes u128…
 //! ```
 
-use super::history::{History, Versions, overlaps};
-use crate::deletes::Part;
-use crate::delta::KeyLookup;
+use super::history::{Versions, overlaps};
 use crate::error::{Result, StorageError};
 use crate::keys::bounds;
 use crate::segment::SegmentRecord;
@@ -22,7 +20,6 @@ use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use bytes::{Buf, BufMut, Bytes};
 use proto::{ColumnId, ColumnPredicate, CommitSeq, PredicateKind, Scalar};
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -44,7 +41,7 @@ pub(super) struct Group {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Bounds {
     pub(super) seqs: RangeInclusive<CommitSeq>,
-    predicates: Vec<ColumnPredicate>,
+    pub(super) predicates: Vec<ColumnPredicate>,
 }
 
 impl Bounds {
@@ -104,33 +101,6 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Vec<Group>> {
         Some(groups)
     };
     read().ok_or_else(|| StorageError::BadWrite("these are no identities of rows".to_owned()))
-}
-
-impl History {
-    /// For each identity, the addresses of all rows that have it and that no commit has removed, in order.
-    pub(super) fn find(&self, groups: &[Group]) -> Result<HashMap<Identity, Vec<(Part, u32)>>> {
-        let all = groups.iter().flat_map(|group| &group.rows);
-        let mut found = all.map(|row| (*row, Vec::new())).collect::<HashMap<_, _>>();
-        for Bounds { seqs, predicates } in groups.iter().map(|group| &group.bounds) {
-            let mut key = KeyLookup::of(&self.keys, predicates);
-            for run in self.runs.iter().filter(|run| run.may_have(seqs)) {
-                for versions in run.with_key(key.as_mut())?.map_or_else(|| run.matching(predicates), Ok)? {
-                    let removed = run.deletes().all();
-                    let versions =
-                        versions?.filtered(|seq, position| seqs.contains(&seq) && !removed.contains(position))?;
-                    for (row, position) in identities(&versions)?.into_iter().zip(&versions.positions) {
-                        found.entry(row).and_modify(|addresses| addresses.push(run.address(*position)));
-                    }
-                }
-            }
-        }
-        // The bounds of groups may overlap.
-        for addresses in found.values_mut() {
-            addresses.sort_unstable();
-            addresses.dedup();
-        }
-        Ok(found)
-    }
 }
 
 pub(super) fn identities(versions: &Versions) -> Result<Vec<Identity>> {

@@ -2,9 +2,9 @@
 //! have in common are rows, each with the commit that added it and the one that removed it. The files are that history:
 //! there is no other log of it.
 //!
-//! `history` reads it from segments and delta alike · `identity` names a row on every replica · `claims` turns addresses into
-//! identities and back, for open transactions · `export` and `import` move a range of commits, as `frame`s · `scrub` checks
-//! files and sums rows up.
+//! `history` reads it from segments and delta alike · `identity` names a row on every replica, and `search` finds it ·
+//! `claims` turns addresses into identities and back, for open transactions · `export` and `import` move a range of commits, as
+//! `frame`s · `scrub` checks files and sums rows up.
 //!
 //! Who is to exchange what with whom, the coordinator knows.
 
@@ -15,6 +15,7 @@ mod history;
 mod identity;
 mod import;
 mod scrub;
+mod search;
 
 pub(super) use claims::names_identities;
 pub use export::Frames;

@@ -210,3 +210,33 @@ fn a_missing_segment_that_only_the_log_names_is_damage() {
     assert_eq!(store.status().damaged, [ReplicaId(1)]);
     assert!(matches!(read(&store, 1, 1), Err(StorageError::Damaged { .. })));
 }
+
+#[test]
+fn removals_by_identity_stop_reading_all_segments_of_an_unordered_table() {
+    let vfs = SimVfs::new(1);
+    let store = small(&vfs);
+    // No bounds tell these rows apart, and each is there twice.
+    let rows = |values: Range<i32>| values.map(|value| row(0, "a", f64::from(value / 2), 0)).collect::<Vec<_>>();
+    for start in (0..400).step_by(100) {
+        store.stage(txn(1), SubTxn::FIRST, vec![write(1, &rows(start..start + 100))]).unwrap();
+        spill(&store, 1).unwrap();
+    }
+    store.commit(txn(1), CommitSeq(1), CommitMode::OnePhase).unwrap();
+    let paths =
+        store.core.state.lock().all_segments(ReplicaId(1)).map(|segment| segment.path().to_owned()).collect::<Vec<_>>();
+    let contents = vfs.contents(&paths[3]).unwrap();
+    let mut found = addressed(&store, request(1, 1)).unwrap();
+    found.sort();
+    for (step, doomed) in found[..300].chunks(15).enumerate() {
+        if step == 5 {
+            // Reading the last segment fails from now on.
+            vfs.set_contents(&paths[3], &vec![0; contents.len()]);
+        }
+        let claim = removal(1, &doomed.iter().map(|(_, at)| *at).collect::<Vec<_>>());
+        let body = store.identify(txn(2), &claim).unwrap();
+        store.stage(txn(2), SubTxn::FIRST, vec![ChunkWrite { body, ..claim }]).unwrap();
+    }
+    vfs.set_contents(&paths[3], &contents);
+    store.commit(txn(2), CommitSeq(2), CommitMode::OnePhase).unwrap();
+    assert_eq!(read(&store, 1, 2).unwrap(), rows(300..400));
+}
