@@ -22,7 +22,9 @@ use std::sync::Arc;
 /// Of a file, in one frame.
 const PIECE_BYTES: usize = 1 << 20;
 /// An import keeps the identities of removed rows in memory and searches for each. Beyond this, files are cheaper.
-const REMOVALS_MAX: u64 = 1 << 20;
+const REMOVALS_MAX: usize = 1 << 20;
+/// An identity takes about 200 bytes there, so that all take a tenth of the memory budget.
+const BUDGET_BYTES_PER_REMOVAL: usize = 2048;
 
 pub type Frames = Box<dyn Iterator<Item = Result<Bytes>> + Send>;
 
@@ -43,7 +45,8 @@ impl Store {
         let removals =
             history.runs.iter().flat_map(|run| within(run.deletes(), &seqs)).map(|(_, rows)| rows.len()).sum::<u64>();
         let has_forgotten = history.horizon > after && !has_bug("horizon-ignored");
-        if after > CommitSeq::ZERO && (has_forgotten || removals > REMOVALS_MAX) {
+        let removals_max = proto::budget::share(BUDGET_BYTES_PER_REMOVAL, 0..=REMOVALS_MAX) as u64;
+        if after > CommitSeq::ZERO && (has_forgotten || removals > removals_max) {
             return self.export(id, CommitSeq::ZERO, until);
         }
         // What this node could still lose must not be found on another.

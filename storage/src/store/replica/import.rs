@@ -144,7 +144,7 @@ impl Import {
         let (batch, added, removed, bytes) = unpacked(packed, ids.len()).ok_or_else(|| bad("has no rows"))?;
         let shape =
             ids.iter().zip(batch.columns()).map(|(id, values)| (*id, values.data_type().clone())).collect::<Shape>();
-        let bytes_max = self.core.options.seal_bytes;
+        let bytes_max = self.core.options.seal_bytes.min(self.core.options.segment_bytes_max);
         if self.gathered.as_ref().is_some_and(|gathered| gathered.shape != shape || gathered.bytes > bytes_max) {
             self.write_gathered()?;
         }
