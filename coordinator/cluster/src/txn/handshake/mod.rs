@@ -142,13 +142,7 @@ impl Cluster {
         let before = self.running.lock().clone();
         let expected = self.expected_of(link);
         let node = self.nodes.connector.connect(name, &def.address())?;
-        let checked = async {
-            // A node that does not answer this fails its hello too, which gives the better reason.
-            match within(timeouts.hello, node.disk_health()).await {
-                Ok(Some(report)) => self.check_returning_disk(link, &report),
-                _ => Ok(()),
-            }
-        };
+        let checked = self.check_returning_disk(link, node.as_ref());
         let ((), hello) = try_join(checked, within(timeouts.hello, node.hello())).await?;
         link.note_report(&hello);
         // Commits that one node decides alone are recorded late, so only its server's log tells whether they are ours.
@@ -164,7 +158,11 @@ impl Cluster {
             within(timeouts.call, node.adopt_time_zones(ZoneFiles::encode().into())).await?;
         }
         // Whoever led before reaches nothing here from now on: what the node tells below stays true.
-        within(timeouts.call, node.fence(self.id, self.epoch)).await?;
+        tokio::select! {
+            biased;
+            fenced = within(timeouts.call, node.fence(self.id, self.epoch)) => fenced?,
+            error = self.until_disk_fails(link, node.as_ref()) => return Err(error),
+        }
         let status = within(timeouts.hello, node.hello()).await?;
         let incarnation = hello.incarnation;
         check_identity(&NodeDef { incarnation, ..def.clone() }, &status, self.leadership())?;

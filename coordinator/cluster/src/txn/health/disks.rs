@@ -53,12 +53,16 @@ impl Cluster {
     /// This has a task of its own, because the regular check of the nodes waits for their disks.
     pub(in crate::txn) fn watch_disks(self: &Arc<Self>) {
         let interval = (self.options.check_interval / 4).max(INTERVAL_MIN);
-        self.repeat(interval, |cluster| async move { cluster.check_disks().await });
+        self.repeat(interval, |cluster| async move {
+            // A silent node is asked without a pause, because only a call under way learns that its connection has broken.
+            while !cluster.check_disks().await && cluster.check().is_ok() {}
+        });
     }
 
-    pub(super) async fn check_disks(&self) {
+    /// Whether every call has ended in time.
+    pub(super) async fn check_disks(&self) -> bool {
         let links = self.nodes.all();
-        join_all(links.iter().map(ask)).await;
+        let in_time = join_all(links.iter().map(ask)).await;
         for link in &links {
             let Some(report) = link.disk_report() else { continue };
             self.judge(link, &report);
@@ -68,16 +72,37 @@ impl Cluster {
                 link.set_down(sick(&report));
             }
         }
+        !in_time.contains(&false)
     }
 
+    /// For a node that is down. One that does not answer passes, because its handshake gives the better reason.
+    ///
     /// # Errors
-    /// 08006 when a node that is down should stay down because of its disk.
-    pub(in crate::txn) fn check_returning_disk(&self, link: &Link, report: &DiskHealth) -> Result<()> {
+    /// 08006 when it should stay down because of its disk.
+    pub(in crate::txn) async fn check_returning_disk(&self, link: &Link, node: &dyn DataNode) -> Result<()> {
+        match tokio::time::timeout(self.options.timeouts.hello, node.disk_health()).await {
+            Ok(Ok(Some(report))) => self.admit_disk(link, &report),
+            _ => Ok(()),
+        }
+    }
+
+    /// Repeats that check until it fails. A handshake that waits for a disk would hold up the checks of all other nodes.
+    pub(in crate::txn) async fn until_disk_fails(&self, link: &Link, node: &dyn DataNode) -> Error {
+        loop {
+            tokio::time::sleep(INTERVAL_MIN).await;
+            if let Err(error) = self.check_returning_disk(link, node).await {
+                return error;
+            }
+        }
+    }
+
+    fn admit_disk(&self, link: &Link, report: &DiskHealth) -> Result<()> {
         self.judge(link, report);
         // A new leader calls all nodes at once, and does not know yet whether it needs this one.
         let is_too_early = report.lag >= self.options.timeouts.disk && !link.was_tried();
         let is_spare = link.is_avoided() && self.can_do_without(link.name(), |other| !other.is_avoided());
-        if report.is_hung() || is_too_early || is_spare { Err(sick(report)) } else { Ok(()) }
+        let hangs_alone = report.is_hung() && link.is_avoided();
+        if hangs_alone || is_too_early || is_spare { Err(sick(report)) } else { Ok(()) }
     }
 
     fn judge(&self, link: &Link, report: &DiskHealth) {
@@ -119,13 +144,15 @@ impl Cluster {
     }
 }
 
-async fn ask(link: &Link) {
+/// Whether the call has ended in time, well or not.
+async fn ask(link: &Link) -> bool {
     let answer = tokio::time::timeout(ANSWER_TIMEOUT, link.disk_health()).await;
     let mut disk = link.disk().lock();
     disk.is_silent = !matches!(answer, Ok(Ok(_)));
-    if let Ok(Ok(report)) = answer {
-        disk.report = report;
+    if let Ok(Ok(report)) = &answer {
+        disk.report.clone_from(report);
     }
+    answer.is_ok()
 }
 
 fn sick(report: &DiskHealth) -> Error {
