@@ -29,6 +29,8 @@ const RESERVED_PART: usize = 2;
 /// limit: a count's only state must not fail because a join took the least that it needs.
 const LITTLE_PART: usize = 1024;
 const BEYOND_PART: usize = 8;
+/// If that is all it holds, and no more than this, it always has it. Under a low limit a single batch of others is far beyond.
+const TINY_BYTES: usize = 16 << 10;
 
 /// How many of the largest an error names.
 const NAMED: usize = 5;
@@ -71,7 +73,8 @@ impl SharedMemory {
         let used = state.used.saturating_add(additional);
         if !consumer.can_spill() {
             let little = additional <= self.bytes_max / LITTLE_PART;
-            return used <= self.bytes_max + if little { self.bytes_max / BEYOND_PART } else { 0 };
+            let is_tiny = reservation.size().saturating_add(additional) <= TINY_BYTES.min(self.bytes_max / LITTLE_PART);
+            return is_tiny || used <= self.bytes_max + if little { self.bytes_max / BEYOND_PART } else { 0 };
         }
         if used > self.bytes_max {
             return false;
@@ -241,6 +244,7 @@ mod tests {
         assert!(count.try_grow(1 << 11).is_err());
         join.grow(1 << 17);
         assert!(count.try_grow(1).is_err());
+        MemoryConsumer::new("another count").register(&pool).try_grow(8).unwrap();
     }
 
     /// But for one that holds little: it merges what the others have spilled.

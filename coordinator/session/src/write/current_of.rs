@@ -79,7 +79,8 @@ pub(super) async fn tell_cursors(
     }
     if let Some(name) = used {
         let identity = successor.map(|row| values_at(&row, positions(table))).transpose()?;
-        session.cursors.follow(name, table, identity, generation, &session.server.engine)?;
+        let engine = session.engine();
+        session.cursors.follow(name, table, identity, generation, &engine)?;
     }
     let mut identity = positions(table).into_iter().map(|at| &table.columns[at]);
     if !set.is_empty()
