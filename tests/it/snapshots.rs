@@ -8,11 +8,14 @@ async fn rows_of_the_past_come_back_after_a_restart_under_todays_privileges() {
     let mut cluster = Cluster::start_with(Shape::Embedded, &["--history", "1h"]).await;
     let session = cluster.connect().await;
     session
-        .run("CREATE ROLE app; CREATE TABLE t (id int PRIMARY KEY, secret text); CREATE TABLE gone AS SELECT 7 AS a")
+        .run(
+            "CREATE ROLE app; CREATE TABLE t (id int PRIMARY KEY, secret text); CREATE TYPE digit AS ENUM ('7');
+            CREATE TABLE gone AS SELECT '7'::digit AS a",
+        )
         .await;
     session.run("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c'); GRANT SELECT ON t, gone TO app").await;
     let time = session.value("SELECT now()").await;
-    session.run("DELETE FROM t WHERE id > 1; DROP TABLE gone; REVOKE SELECT ON t FROM app").await;
+    session.run("DELETE FROM t WHERE id > 1; DROP TABLE gone; DROP TYPE digit; REVOKE SELECT ON t FROM app").await;
     cluster.terminate(Member::Coordinator(0));
     cluster.restart(Member::Coordinator(0));
 
@@ -20,7 +23,7 @@ async fn rows_of_the_past_come_back_after_a_restart_under_todays_privileges() {
     assert_eq!(session.lines(&format!("BEGIN AS OF SYSTEM TIME '{time}'; SELECT a FROM gone")).await, ["7"]);
     session.run("COMMIT").await;
     session.run(&format!("CREATE TABLE gone AS SELECT * FROM gone {then}; GRANT SELECT ON gone TO app")).await;
-    assert_eq!(session.lines("SELECT a FROM gone").await, ["7"]);
+    assert_eq!(session.lines("SELECT a, pg_typeof(a) FROM gone").await, ["7|text"]);
     session.run("BEGIN; INSERT INTO t VALUES (4, 'd')").await;
     assert_eq!(
         session.run(&format!("INSERT INTO t SELECT * FROM t {then} WHERE id NOT IN (SELECT id FROM t)")).await,

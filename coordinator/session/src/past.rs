@@ -13,6 +13,7 @@ use planner::{Relation, Restricted};
 use proto::{Error, Result, SqlState};
 use std::sync::{Arc, Weak};
 use tree::{Reader, RelationName};
+use types::PgType;
 
 /// The statement from which the past is read.
 pub(super) struct Present {
@@ -39,7 +40,11 @@ impl Present {
         };
         let def = match found {
             None => return Ok(None),
-            Some(Found::Table(def)) if !is_temporary(&def.schema) => Arc::clone(def),
+            Some(Found::Table(def)) if !is_temporary(&def.schema) => {
+                let mut def = TableDef::clone(def);
+                def.columns.iter_mut().for_each(|column| update_type(&mut column.ty, today));
+                Arc::new(def)
+            }
             Some(other) => {
                 let text = format!("\"{}\" is not a permanent table", other.name());
                 return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text)
@@ -54,6 +59,21 @@ impl Present {
         let mut chunks = Arc::new(then.chunks_in(def.id).cloned().collect::<Vec<_>>());
         relations.replicas.apply(None, &mut chunks);
         Ok(Some(Relation::Past { def, chunks, snapshot }))
+    }
+}
+
+/// A new table must not get a type that is gone. An enum that was dropped or has lost a label becomes text, as which it is stored.
+fn update_type(ty: &mut PgType, today: &CatalogState) {
+    match ty {
+        PgType::Enum(known) | PgType::UserRange(known) => match today.type_by_oid(known.oid) {
+            Some(own) if known.labels.iter().all(|label| own.ty.labels.contains(label)) => {
+                tree::replace_type(ty, &own.ty)
+            }
+            _ => *ty = known.range.map_or(PgType::Text, PgType::Range),
+        },
+        PgType::Array(element) => update_type(element, today),
+        PgType::Composite(fields) => fields.iter_mut().for_each(|(_, ty)| update_type(ty, today)),
+        _ => {}
     }
 }
 
