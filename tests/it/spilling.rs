@@ -11,8 +11,8 @@ const FILL: &str = "CREATE TABLE t (time timestamptz NOT NULL, device int, n int
 
 const QUERIES: [(&str, &str); 8] = [
     (
-        "SELECT count(DISTINCT pad), count(DISTINCT k), sum(DISTINCT k), count(gap) FROM t",
-        "30000|15001|112507500|29999",
+        "SELECT count(DISTINCT pad), count(DISTINCT k), sum(DISTINCT k), avg(DISTINCT k)::int, count(gap) FROM t",
+        "30000|15001|112507500|7500|29999",
     ),
     (
         "SELECT count(DISTINCT pad), sum(DISTINCT nullif(k, 0)) IS NULL, count(*) FROM t GROUP BY k = 0 ORDER BY k = 0",

@@ -14,13 +14,15 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::logical_expr::{Accumulator, EmitTo};
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
+use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::aggregates::{
     AggregateExec, AggregateInputMode, AggregateOutputMode, aggregate_expressions,
 };
 use datafusion::physical_plan::metrics::BaselineMetrics;
 use futures::{StreamExt, TryStreamExt, stream};
 use std::sync::Arc;
+use types::numeric::FREE as NUMERIC;
 
 /// A longer list leaves a partial aggregate in several rows.
 const LIST_BYTES_MAX: usize = 1 << 20;
@@ -33,10 +35,27 @@ pub(super) fn listed_value(function: &AggregateFunctionExpr) -> Option<FieldRef>
     let DataType::List(element) = state.data_type() else { return None };
     let is_plain = match function.fun().name() {
         "count" => true,
-        "sum" | "avg" => element.data_type().is_numeric() || element.data_type().is_string(),
+        "sum" | "avg" => element.data_type().is_numeric() || *element.data_type() == NUMERIC,
         _ => false,
     };
     (is_plain && function.order_bys().is_empty()).then(|| Arc::clone(element))
+}
+
+/// The same function without DISTINCT, and the single column that it reads. The function's own argument refers to `rows`.
+pub(super) fn without_distinct(
+    function: &AggregateFunctionExpr,
+    element: &FieldRef,
+    rows: &Schema,
+) -> Result<(Arc<AggregateFunctionExpr>, SchemaRef)> {
+    // Arrow can cast any other element back to the type of the argument.
+    let value = match *element.data_type() == NUMERIC {
+        true => Arc::clone(element),
+        false => function.expressions()[0].return_field(rows)?,
+    };
+    let plain =
+        AggregateExprBuilder::new(Arc::new(function.fun().clone()), vec![Arc::new(Column::new(value.name(), 0))]);
+    let schema = Arc::new(Schema::new(vec![value]));
+    Ok((Arc::new(plain.schema(Arc::clone(&schema)).alias(function.name()).build()?), schema))
 }
 
 pub(super) fn has_lists(aggregate: &AggregateExec) -> bool {

@@ -9,7 +9,7 @@ use super::buckets::{
     BUCKETS_COUNT, Batches, Bucket, DEPTH_MAX, HELD_BYTES_MIN, Workspace, by_hash, chained, deferred, keeping, taken,
     with_columns,
 };
-use super::distinct::{has_lists, listed_value, unnested};
+use super::distinct::{has_lists, listed_value, unnested, without_distinct};
 use super::groups::Groups;
 use super::substitute::Run;
 use arrow::array::RecordBatch;
@@ -19,7 +19,7 @@ use datafusion::common::Result;
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 use datafusion::physical_expr::GroupsAccumulatorAdapter;
-use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
+use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode, AggregateMode};
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -42,7 +42,6 @@ pub(super) fn merged(aggregate: &Arc<AggregateExec>, states: SendableRecordBatch
     let merge = Merge {
         keys_count: aggregate.group_expr().num_group_exprs(),
         functions: Vec::new(),
-        arguments: aggregate.input_schema(),
         schema: Arc::clone(&run.schema),
         workspace: Workspace::new(run),
     };
@@ -54,8 +53,6 @@ pub(super) fn merged(aggregate: &Arc<AggregateExec>, states: SendableRecordBatch
 struct Merge {
     keys_count: usize,
     functions: Vec<(Arc<AggregateFunctionExpr>, Source)>,
-    /// The rows that the arguments of the functions refer to.
-    arguments: SchemaRef,
     schema: SchemaRef,
     workspace: Workspace,
 }
@@ -64,8 +61,8 @@ struct Merge {
 enum Source {
     /// These columns of the first input.
     States(Range<usize>),
-    /// The last column of this input.
-    Values(usize),
+    /// The last column of this input, as the only column of this schema.
+    Values(usize, SchemaRef),
 }
 
 impl Merge {
@@ -82,9 +79,8 @@ impl Merge {
             let width = function.state_fields()?.len();
             if let (Some(all), Some(element)) = (&stored, listed_value(function)) {
                 inputs.push(self.without_duplicates(unnested(all.read(), self.keys_count, column, &element)));
-                let plain = AggregateExprBuilder::new(Arc::new(function.fun().clone()), function.expressions());
-                let plain = plain.schema(Arc::clone(&self.arguments)).alias(function.name()).build()?;
-                self.functions.push((Arc::new(plain), Source::Values(inputs.len())));
+                let (plain, value) = without_distinct(function, &element, &aggregate.input_schema())?;
+                self.functions.push((plain, Source::Values(inputs.len(), value)));
             } else {
                 self.functions.push((Arc::clone(function), Source::States(kept.len()..kept.len() + width)));
                 kept.extend(column..column + width);
@@ -181,8 +177,10 @@ impl Table {
     fn begin_input(&mut self, merge: &Merge, input: usize) -> Result<()> {
         let groups_count = self.groups_count();
         for (accumulator, (function, source)) in self.accumulators.iter_mut().zip(&merge.functions) {
-            if matches!(source, Source::Values(own) if *own == input) {
-                add_empty_groups(accumulator.as_mut(), function, &merge.arguments, groups_count)?;
+            if let Source::Values(own, value) = source
+                && *own == input
+            {
+                add_empty_groups(accumulator.as_mut(), function, value, groups_count)?;
             }
         }
         Ok(())
@@ -195,16 +193,16 @@ impl Table {
             None => found.resize(batch.num_rows(), 0),
         }
         let groups_count = self.groups_count();
-        for (accumulator, (function, source)) in self.accumulators.iter_mut().zip(&merge.functions) {
+        for (accumulator, (_, source)) in self.accumulators.iter_mut().zip(&merge.functions) {
             match source {
                 Source::States(columns) if input == 0 => {
                     accumulator.merge_batch(&batch.columns()[columns.clone()], &found, groups_count)?;
                 }
-                Source::Values(own) if *own == input => {
+                Source::Values(own, value) if *own == input => {
                     // A sum keeps its values in a wider type.
-                    let ty = function.expressions()[0].data_type(&merge.arguments)?;
                     let strict = CastOptions { safe: false, ..CastOptions::default() };
-                    let values = cast_with_options(batch.column(merge.keys_count), &ty, &strict)?;
+                    let values =
+                        cast_with_options(batch.column(merge.keys_count), value.field(0).data_type(), &strict)?;
                     accumulator.update_batch(&[values], &found, None, groups_count)?;
                 }
                 _ => {}
@@ -232,6 +230,7 @@ mod tests {
     use datafusion::datasource::memory::MemorySourceConfig;
     use datafusion::execution::TaskContext;
     use datafusion::functions_aggregate::sum::sum_udaf;
+    use datafusion::physical_expr::aggregate::AggregateExprBuilder;
     use datafusion::physical_expr::expressions::col;
     use datafusion::physical_plan::aggregates::PhysicalGroupBy;
     use datafusion::physical_plan::collect;
