@@ -8,6 +8,7 @@ mod functions;
 mod grouping;
 mod ordering;
 mod populated;
+mod quoted_label;
 mod returned;
 mod select;
 mod sets;

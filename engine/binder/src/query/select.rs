@@ -101,10 +101,10 @@ impl Binder<'_> {
                 SelectItem::UnnamedExpr(written) => match bare(written) {
                     ast::Expr::QualifiedWildcard(name, _) => (self.columns_of(name)?, None),
                     row if is_expanded(row) => (named_fields(self.value(row)?)?, None),
-                    _ => {
-                        let value = self.expression(written)?;
-                        (vec![(self.output_name(written, &value), value)], Some(written))
-                    }
+                    _ => match self.expression(written) {
+                        Ok(value) => (vec![(self.output_name(written, &value), value)], Some(written)),
+                        Err(error) => (vec![self.with_quoted_label(written, error)?], None),
+                    },
                 },
                 SelectItem::ExprWithAlias { expr, alias } => {
                     (vec![(folded(alias), self.expression(expr)?)], Some(expr))

@@ -56,6 +56,15 @@ pub(super) fn joins(parser: &mut Parser<'_>) -> Read<TableWithJoins> {
     let (relation, mut joins) = (factor(parser)?, Vec::<Join>::new());
     let (mut waiting, mut nestings) = (Vec::<(usize, JoinKind)>::new(), Vec::new());
     loop {
+        // ClickHouse's GLOBAL only chooses how a join is distributed.
+        if parser.sees("GLOBAL")
+            && is_any(
+                &parser.peek_nth_token_ref(1).token,
+                &["JOIN", "INNER", "LEFT", "RIGHT", "FULL", "CROSS", "NATURAL"],
+            )
+        {
+            parser.advance_token();
+        }
         let is_natural = parser.eat("NATURAL");
         let (right, join_operator) = if let Some(kind) = parser.choose(JOINS) {
             waiting.extend((!is_natural).then_some((joins.len(), kind)));
@@ -149,7 +158,8 @@ pub(super) fn table(parser: &mut Parser<'_>) -> Read<TableFactor> {
             *version = Some(TableVersion::ForSystemTimeAsOf(parser.parse_expr()?));
         }
         *alias = parser.maybe_parse_table_alias()?;
-        *sample = parser.eat("TABLESAMPLE").then(|| table_sample(parser)).transpose()?;
+        super::foreign::skip_table_hints(parser)?;
+        *sample = (parser.eat("TABLESAMPLE") || parser.eat("SAMPLE")).then(|| table_sample(parser)).transpose()?;
     }
     Ok(table)
 }
@@ -160,6 +170,7 @@ pub(super) fn updated(parser: &mut Parser<'_>) -> Read<TableWithJoins> {
     if let (TableFactor::Table { alias, .. }, false) = (&mut relation, parser.sees("SET")) {
         *alias = parser.maybe_parse_table_alias()?;
     }
+    super::foreign::skip_table_hints(parser)?;
     Ok(TableWithJoins { relation, joins: Vec::new() })
 }
 
@@ -187,11 +198,16 @@ pub(super) fn table_of(name: ObjectName, partitions: Vec<Ident>) -> TableFactor 
 }
 
 fn table_sample(parser: &mut Parser<'_>) -> Read<TableSampleKind> {
-    let name = parser.choose([("BERNOULLI", TableSampleMethod::Bernoulli), ("SYSTEM", TableSampleMethod::System)]);
-    parser.require("(")?;
-    let quantity = Some(TableSampleQuantity { parenthesized: true, value: parser.parse_expr()?, unit: None });
+    use TableSampleMethod::{Bernoulli, System};
+    let name = parser.choose([("BERNOULLI", Bernoulli), ("ROW", Bernoulli), ("SYSTEM", System), ("BLOCK", System)]);
+    let parenthesized = parser.eat("(");
+    let value =
+        if parenthesized { parser.parse_expr()? } else { sqlparser::ast::Expr::Value(parser.parse_number_value()?) };
+    let quantity = Some(TableSampleQuantity { parenthesized, value, unit: None });
     parser.eat("PERCENT");
-    parser.require(")")?;
+    if parenthesized {
+        parser.require(")")?;
+    }
     let modifier = TableSampleModifier::TableSample;
     let sample = TableSample { modifier, name, quantity, seed: None, bucket: None, offset: None };
     Ok(TableSampleKind::AfterTableAlias(Box::new(sample)))

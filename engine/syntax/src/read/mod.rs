@@ -4,12 +4,14 @@
 //!
 //! `query`, `from` and `write` read statements, and `expr` and `call` the expressions that have queries or clauses in them.
 //! `table` and `view` read definitions. `cursor` looks ahead, so that nothing is read twice.
+//! `foreign` skips clauses of other databases.
 //!
 //! An error only says where the reader stopped. `grammar` then decides whether the text is wrong or unsupported.
 
 mod call;
 mod cursor;
 mod expr;
+mod foreign;
 mod from;
 mod query;
 mod table;

@@ -186,7 +186,7 @@ fn set_operations(parser: &mut Parser<'_>, operators: &[&str]) -> Read<Box<SetEx
 fn simple_query(parser: &mut Parser<'_>) -> Read<Box<SetExpr>> {
     Ok(Box::new(if parser.sees("SELECT") {
         SetExpr::Select(select(parser)?)
-    } else if parser.eat("VALUES") {
+    } else if parser.eat("VALUES") || parser.eat("VALUE") {
         SetExpr::Values(parser.parse_values(false, false)?)
     } else if parser.eat("TABLE") {
         SetExpr::Select(select_all(from::relation(parser)?))
@@ -311,7 +311,7 @@ fn limits_and_locks(parser: &mut Parser<'_>, query: &mut Query) -> Read<()> {
             offset = Some(parser.parse_offset()?);
         } else if query.fetch.is_none() && parser.eat("FETCH") {
             query.fetch = Some(fetch(parser)?);
-        } else if parser.eat("FOR") {
+        } else if !parser.eat("FOR BROWSE") && parser.eat("FOR") {
             query.locks.extend(locks(parser)?);
         } else {
             break;

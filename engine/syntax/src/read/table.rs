@@ -1,18 +1,19 @@
 //! CREATE TABLE and CREATE INDEX. Clauses about PostgreSQL's files mean nothing here, and are skipped.
 
 use super::cursor::{Cursor, Read, set_once};
+use super::foreign::skip_table_options;
 use super::query::query;
 use crate::parse::{Command, LikeTable, TableOption, fold};
 use sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
 use sqlparser::ast::{
-    ColumnDef, ColumnOptionDef, CreateTable, CreateTableOptions, DataType, Expr, ForValues, Ident, OnCommit,
-    PartitionBoundValue, SqlOption, Statement, Value, WithData,
+    ColumnDef, ColumnOption, ColumnOptionDef, CreateTable, CreateTableOptions, DataType, Expr, ForValues, Ident,
+    OnCommit, PartitionBoundValue, SqlOption, Statement, Value, WithData,
 };
 use sqlparser::parser::Parser;
 
 pub(super) fn is_temporary(parser: &mut Parser<'_>) -> bool {
-    let spellings = ["TEMP", "TEMPORARY", "LOCAL TEMP", "LOCAL TEMPORARY", "GLOBAL TEMP", "GLOBAL TEMPORARY"];
-    spellings.iter().any(|spelling| parser.eat(spelling))
+    let _ = parser.eat("LOCAL") || parser.eat("GLOBAL");
+    parser.eat("TEMP") || parser.eat("TEMPORARY")
 }
 
 pub(super) fn create(parser: &mut Parser<'_>) -> Read<Statement> {
@@ -31,9 +32,10 @@ pub(crate) fn table_command(parser: &mut Parser<'_>) -> Read<Command> {
     let (if_not_exists, name) = (parser.eat("IF NOT EXISTS"), parser.parse_object_name(false)?);
     let mut table = CreateTable { temporary, unlogged, if_not_exists, ..CreateTableBuilder::new(name).build() };
     table.partition_of = parser.eat("PARTITION OF").then(|| parser.parse_object_name(false)).transpose()?;
+    parser.eat("ON CLUSTER").then(|| parser.parse_identifier()).transpose()?;
     // Only the columns of a query are named without types.
     let has_names = parser.sees("(") && (parser.sees_at(2, ",") || parser.sees_at(2, ")"));
-    let needs_query = table.partition_of.is_none() && (has_names || !parser.sees("("));
+    let needs_query = table.partition_of.is_none() && (has_names || !(parser.sees("(") || parser.is_at_end()));
     if has_names && needs_query {
         table.columns = parser.enclosed(untyped_column)?;
     } else if !parser.eat("( )") && parser.sees("(") {
@@ -44,22 +46,24 @@ pub(crate) fn table_command(parser: &mut Parser<'_>) -> Read<Command> {
     } else if parser.eat("INHERITS") {
         table.inherits = Some(parser.enclosed(|parser| parser.parse_object_name(false))?);
     }
+    skip_table_options(parser)?;
     table.partition_by = parser.expr_after("PARTITION BY")?.map(Box::new);
     let options = storage_clauses(parser)?;
     if !options.is_empty() {
         table.table_options = CreateTableOptions::With(options);
     }
+    skip_table_options(parser)?;
     table.on_commit = parser.choose([
         ("ON COMMIT DROP", OnCommit::Drop),
         ("ON COMMIT DELETE ROWS", OnCommit::DeleteRows),
         ("ON COMMIT PRESERVE ROWS", OnCommit::PreserveRows),
     ]);
-    if parser.eat("TABLESPACE") {
-        parser.parse_identifier()?;
-    }
+    // TABLESPACE is among them.
+    skip_table_options(parser)?;
     let mut executed = None;
     // As an extension, the list may repeat the names and types of the query's columns.
-    let is_plain = table.constraints.is_empty() && table.columns.iter().all(|column| column.options.is_empty());
+    let is_plain = table.constraints.is_empty()
+        && table.columns.iter().all(|column| column.options.iter().all(|own| own.option == ColumnOption::Null));
     if needs_query || (is_plain && table.partition_of.is_none() && parser.sees("AS")) {
         parser.require("AS")?;
         if parser.eat("EXECUTE") {
@@ -69,6 +73,7 @@ pub(crate) fn table_command(parser: &mut Parser<'_>) -> Read<Command> {
             table.query = Some(query(parser)?);
         }
         let data = parser.choose([("WITH DATA", true), ("WITH NO DATA", false)]);
+        let _ = parser.eat("AND STATISTICS") || parser.eat("AND NO STATISTICS");
         table.with_data = data.map(|data| WithData { data, statistics: None });
     }
     Ok(match executed {
@@ -136,7 +141,7 @@ pub(crate) fn partition_bound(parser: &mut Parser<'_>) -> Read<ForValues> {
 /// `[USING heap] [WITH (…) | WITHOUT OIDS]`
 pub(super) fn storage_clauses(parser: &mut Parser<'_>) -> Read<Vec<SqlOption>> {
     parser.eat("USING heap");
-    if parser.eat("WITHOUT OIDS") || !parser.eat("WITH") {
+    if parser.eat("WITHOUT OIDS") || parser.eat("WITH ( )") || !parser.eat("WITH") {
         return Ok(Vec::new());
     }
     Ok(TableOption::read_list(parser)?.into_iter().map(|TableOption { name, value }| option(name, value)).collect())

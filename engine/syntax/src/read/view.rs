@@ -18,8 +18,14 @@ pub(super) fn create(parser: &mut Parser<'_>) -> Read<Statement> {
     let is_recursive = !materialized && parser.eat("RECURSIVE");
     parser.require("VIEW")?;
     let (if_not_exists, name) = (parser.eat("IF NOT EXISTS"), parser.parse_object_name(false)?);
-    let columns = if parser.sees("(") { parser.enclosed(Parser::parse_identifier)? } else { Vec::new() };
+    // This place of IF NOT EXISTS, empty parentheses, COPY GRANTS and CLUSTER BY are extensions.
+    let if_not_exists = if_not_exists || parser.eat("IF NOT EXISTS");
+    parser.eat("COPY GRANTS");
+    let columns =
+        if !parser.eat("( )") && parser.sees("(") { parser.enclosed(Parser::parse_identifier)? } else { Vec::new() };
+    parser.eat("COPY GRANTS");
     let mut options = storage_clauses(parser)?;
+    parser.expr_after("CLUSTER BY")?;
     parser.eat("TABLESPACE pg_default");
     parser.require("AS")?;
     let mut query = query(parser)?;

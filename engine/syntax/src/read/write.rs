@@ -31,6 +31,7 @@ pub(super) fn write(parser: &mut Parser<'_>) -> Read<Statement> {
 }
 
 fn insert(parser: &mut Parser<'_>, insert_token: AttachedToken) -> Read<Statement> {
+    super::foreign::skip_conflict_resolution(parser);
     let into = parser.eat("INTO");
     let has_table_keyword = !parser.sees("TABLE (") && parser.eat("TABLE");
     let table = TableObject::TableName(parser.parse_object_name(false)?);
@@ -181,7 +182,7 @@ fn update(parser: &mut Parser<'_>, update_token: AttachedToken) -> Read<Statemen
 }
 
 fn delete(parser: &mut Parser<'_>, delete_token: AttachedToken) -> Read<Statement> {
-    Ok(Statement::Delete(Delete {
+    let delete = Delete {
         delete_token,
         optimizer_hints: Vec::new(),
         tables: Vec::new(),
@@ -192,7 +193,9 @@ fn delete(parser: &mut Parser<'_>, delete_token: AttachedToken) -> Read<Statemen
         output: None,
         order_by: Vec::new(),
         limit: None,
-    }))
+    };
+    parser.eat("LIMIT ALL");
+    Ok(Statement::Delete(delete))
 }
 
 fn merge(parser: &mut Parser<'_>, merge_token: AttachedToken) -> Read<Statement> {
@@ -247,6 +250,7 @@ fn merged_row(parser: &mut Parser<'_>) -> Read<MergeInsertExpr> {
     let insert_predicate = overriding(parser).map(Overriding::as_predicate);
     if !parser.eat("DEFAULT VALUES") {
         parser.require("VALUES")?;
+        parser.eat("ROW");
         content = parser.enclosed(Parser::parse_expr)?;
     }
     let rows = vec![Parens { opening_token: token(), content, closing_token: token() }];
