@@ -122,7 +122,11 @@ impl Binder<'_> {
             (Written::Array(array), PgType::Array(_)) => self.array(array, Some(ty.innermost().0))?,
             (value, _) => self.expression(value)?,
         };
-        let value = self.cast(value, &ty)?;
+        // The literal of an array of a domain is read by the domain's input function, which cuts no text.
+        let is_input = domain.is_some()
+            && value.ty == PgType::Unknown
+            && matches!(ty.innermost(), (PgType::Varchar(Some(_)) | PgType::Bpchar(Some(_)), 1..));
+        let value = if is_input { self.assign_through_text(value, &ty)? } else { self.cast(value, &ty)? };
         self.constrained(value, domain.as_ref())
     }
 
