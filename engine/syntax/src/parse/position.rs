@@ -5,6 +5,9 @@ use proto::{Error, SqlState};
 use sqlparser::parser::ParserError;
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
+/// The reader finds this mistake, although it is not one of syntax.
+pub(super) const DUPLICATE_BODY: &str = "duplicate function body specified";
+
 /// Where the literal stands that a message quotes: `invalid input syntax for type integer: "x"`. `None` when there are
 /// several, and when the value came from elsewhere.
 pub(super) fn quoted_literal(text: &str, message: &str) -> Option<u32> {
@@ -100,6 +103,9 @@ pub(super) fn end_of_input(sql: &str) -> Error {
 
 /// sqlparser says where it stopped only in words: `Expected: …, found: x at Line: 1, Column: 8`.
 pub(super) fn parser_error(sql: &str, tokens: &[TokenWithSpan], error: ParserError) -> Error {
+    if matches!(&error, ParserError::ParserError(text) if text == DUPLICATE_BODY) {
+        return Error::new(proto::SqlState::new("42P13"), DUPLICATE_BODY);
+    }
     let message = match error {
         ParserError::RecursionLimitExceeded => {
             return Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded");

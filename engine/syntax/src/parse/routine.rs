@@ -1,5 +1,6 @@
 //! CREATE, ALTER, DROP and COMMENT ON of functions and procedures, which share one grammar.
 
+use super::position::DUPLICATE_BODY;
 use super::position::byte_offset;
 use super::words::Words;
 use super::{Command, Commented};
@@ -116,6 +117,9 @@ fn create(parser: &mut Parser<'_>, sql: &str, or_replace: bool) -> Read<CreateFu
             parser.parse_expr()?;
             parser.prev_token();
             let written = sql.get(start..byte_offset(sql, parser.next_token().span.end)).unwrap_or_default();
+            if create.function_body.is_some() {
+                return Err(sqlparser::parser::ParserError::ParserError(DUPLICATE_BODY.to_owned()));
+            }
             set_body(&mut create, format!("SELECT {written}"))?;
             implied_language = Some(Ident::new("sql"));
         } else {
