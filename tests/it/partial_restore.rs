@@ -21,7 +21,10 @@ const DEFINITIONS: &str = "
     CREATE SCHEMA closed; CREATE TABLE closed.pay AS SELECT 1 AS n; GRANT SELECT ON closed.pay TO PUBLIC;
     CREATE TABLE p (n integer PRIMARY KEY) PARTITION BY RANGE (n);
     CREATE TABLE p_low PARTITION OF p FOR VALUES FROM (0) TO (10); CREATE TABLE rest PARTITION OF p DEFAULT;
-    INSERT INTO p VALUES (1), (20)";
+    INSERT INTO p VALUES (1), (20);
+    CREATE DOMAIN positive AS integer CHECK (VALUE > 0);
+    CREATE FUNCTION less(n positive) RETURNS positive LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN n - 1; END $$;
+    CREATE TABLE stock (n integer DEFAULT less(3))";
 
 const READINGS: &str = "
     CREATE TABLE t (time timestamptz NOT NULL, v integer);
@@ -72,6 +75,8 @@ async fn a_table_comes_back_with_what_it_needs_and_is_no_more_open() {
     assert_eq!(there.lines("INSERT INTO notes (note) VALUES ('c') RETURNING ticket > 2, note").await, ["t|c!"]);
     assert_eq!(there.lines(&read("notes")).await, [""; 0]);
     assert_eq!(there.value("SELECT tableowner FROM pg_tables WHERE tablename = 'notes'").await, "keeper");
+    run(&other, &[], &["restore", place, "--table", "stock"]).unwrap();
+    assert_eq!(there.code("SELECT less(1)").await, "23514");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -100,6 +105,7 @@ async fn a_database_comes_back_beside_its_original() {
     saved.run("CALL refresh_continuous_aggregate('daily', NULL, NULL)").await;
     assert_eq!(saved.lines("SELECT sum FROM daily ORDER BY 1").await, ["1", "2", "8"]);
     assert_eq!(saved.lines("SELECT * FROM cheerful ORDER BY 1").await, ["b!", "c!"]);
+    assert_eq!(saved.code("SELECT less(1)").await, "23514");
     assert_eq!(saved.code("DELETE FROM sites").await, "23503");
     assert_eq!(saved.lines("SELECT scheduled FROM timescaledb_information.jobs").await, ["f"]);
 }

@@ -240,6 +240,7 @@ impl Extraction<'_> {
 
     fn domain(&mut self, former: &DomainDef) -> Result<DomainDef> {
         self.roles.insert(former.owner.clone());
+        self.schemas.insert(former.schema.clone());
         let (new, database) = (&self.new, self.selection.new_database.clone());
         let mut domain = DomainDef { oid: new.oid(former.oid), database, ..former.clone() };
         new.ty(&mut domain.ty);
@@ -255,7 +256,9 @@ impl Extraction<'_> {
         let row_of = former.row_of.map(|id| new.relation(id));
         let mut def = FunctionDef { oid: new.oid(former.oid), database, grants, row_of, ..former.clone() };
         def.columns.iter_mut().for_each(|(_, ty)| new.ty(ty));
+        def.column_domains.iter_mut().flatten().for_each(|domain| domain.oid = new.oid(domain.oid));
         for argument in &mut def.arguments {
+            argument.domain.iter_mut().for_each(|domain| domain.oid = new.oid(domain.oid));
             new.ty(&mut argument.ty);
             argument.row_of = argument.row_of.map(|id| new.relation(id));
             argument.default.iter_mut().try_for_each(|default| new.stored(default))?;

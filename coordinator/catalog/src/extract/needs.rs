@@ -137,6 +137,24 @@ impl<'a> Extraction<'a> {
         Ok(())
     }
 
+    fn need_domain(&mut self, oid: u32) -> Result<()> {
+        let Some(then) = self.backup.domains.get(&oid).filter(|_| !self.is_settled(oid)) else { return Ok(()) };
+        let (schema, name) = (&then.schema, &then.name);
+        let Some(now) = self.target.find_domain(&self.selection.new_database, schema, name) else {
+            self.taken.extend(then.checks.iter().map(|check| check.oid).chain([oid]));
+            self.notes.push(format!("domain {schema}.{name} is restored too"));
+            return then.expressions().try_for_each(|stored| self.need(stored.dependencies()));
+        };
+        if now.owner != then.owner {
+            return Err(unfit("domain", schema, name, "another owner"));
+        }
+        if !self.new_type(&then.ty).same_as(&now.ty) {
+            return Err(unfit("domain", schema, name, "another base type"));
+        }
+        self.new.oids.insert(oid, now.oid);
+        Ok(())
+    }
+
     fn need_function(&mut self, oid: u32) -> Result<()> {
         let Some(then) = self.backup.function(oid).filter(|_| !self.is_settled(oid)) else { return Ok(()) };
         let (schema, signature) = (&then.schema, then.signature());
@@ -147,6 +165,7 @@ impl<'a> Extraction<'a> {
         let Some(now) = self.namesake(then) else {
             self.taken.insert(oid);
             self.notes.push(format!("function {schema}.{signature} is restored too"));
+            then.domains().flatten().try_for_each(|domain| self.need_domain(domain.oid))?;
             then.row_types().try_for_each(|id| self.need_relation(id, &BTreeSet::new()))?;
             let mut defaults = then.arguments.iter().filter_map(|argument| argument.default.as_ref());
             return defaults.try_for_each(|default| self.need(default.dependencies()));
