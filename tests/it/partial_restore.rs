@@ -22,6 +22,8 @@ const DEFINITIONS: &str = "
     CREATE TABLE p (n integer PRIMARY KEY) PARTITION BY RANGE (n);
     CREATE TABLE p_low PARTITION OF p FOR VALUES FROM (0) TO (10); CREATE TABLE rest PARTITION OF p DEFAULT;
     INSERT INTO p VALUES (1), (20);
+    CREATE VIEW open_sites AS SELECT id FROM sites WHERE id > 1;
+    CREATE TABLE plans (site integer); CREATE POLICY shown ON plans USING (site IN (SELECT id FROM open_sites));
     CREATE DOMAIN positive AS integer CHECK (VALUE > 0);
     CREATE FUNCTION less(n positive) RETURNS positive LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN n - 1; END $$;
     CREATE TABLE stock (n integer DEFAULT less(3))";
@@ -56,6 +58,10 @@ async fn a_table_comes_back_with_what_it_needs_and_is_no_more_open() {
     session.run("CREATE OR REPLACE FUNCTION is_shown(m mood) RETURNS boolean LANGUAGE sql AS 'SELECT true'").await;
     assert!(restore("notes", "hidden").unwrap().contains("without its policies"));
     assert_eq!(session.lines(&read("hidden")).await, [""; 0]);
+    assert!(!restore("plans", "same").unwrap().contains("without its policies"));
+    session.run("CREATE OR REPLACE VIEW open_sites AS SELECT id FROM sites; ALTER SEQUENCE tickets RESTART").await;
+    assert!(restore("plans", "wider").unwrap().contains("without its policies"));
+    assert!(restore("notes", "repeating").unwrap().contains("sequence public.tickets may repeat numbers"));
     session.run("ALTER FUNCTION stamp() OWNER TO reader").await;
     assert!(restore("notes", "refused").unwrap_err().contains("another owner"));
     restore("closed.pay", "public.\"Pay\"").unwrap();

@@ -209,7 +209,7 @@ impl Extraction<'_> {
     }
 
     /// A text that could not be bound names relations by their former oids, so it must never be bound here.
-    fn query(&self, query: &ViewQuery) -> Result<ViewQuery> {
+    pub(super) fn query(&self, query: &ViewQuery) -> Result<ViewQuery> {
         Ok(match query.unbound() {
             Some(text) => {
                 ViewQuery::of_text(UnboundQuery { bound: String::new(), reads: BTreeMap::new(), ..text.clone() })

@@ -71,10 +71,10 @@ impl<'a> Extraction<'a> {
     fn need_for_policies(&mut self, table: &mut TableDef) {
         let before = (self.taken.clone(), self.notes.len());
         let conditions = table.security.policies.iter().flat_map(|policy| policy.conditions());
-        let needed = conditions.collect::<Vec<_>>().into_iter().try_for_each(|condition| {
-            self.need(condition.dependencies())?;
-            condition.dependencies().routines.iter().try_for_each(|oid| self.check_unchanged(*oid))
-        });
+        let needed = conditions
+            .collect::<Vec<_>>()
+            .into_iter()
+            .try_for_each(|condition| self.need_unchanged(condition.dependencies(), &mut BTreeSet::new()));
         if let Err(error) = needed {
             self.taken = before.0;
             self.notes.truncate(before.1);
@@ -84,6 +84,22 @@ impl<'a> Extraction<'a> {
             ));
             table.security.policies.clear();
         }
+    }
+
+    /// As `need`, and the functions and views must have their former definitions. `seen` has the views that are checked already.
+    fn need_unchanged(&mut self, named: &Dependencies, seen: &mut BTreeSet<TableId>) -> Result<()> {
+        self.need(named)?;
+        named.routines.iter().try_for_each(|oid| self.check_unchanged(*oid))?;
+        let (backup, target) = (self.backup, self.target);
+        for id in named.relations.keys() {
+            let views = backup.views.get(id).zip(target.views.get(&self.new.relation(*id)));
+            let Some((then, now)) = views.filter(|_| seen.insert(*id)) else { continue };
+            self.need_unchanged(then.query.dependencies(), seen)?;
+            if self.query(&then.query)? != now.query || then.is_invoker != now.is_invoker {
+                return Err(unfit("view", &then.schema, &then.name, "another definition"));
+            }
+        }
+        Ok(())
     }
 
     fn check_unchanged(&self, oid: u32) -> Result<()> {
@@ -222,7 +238,15 @@ impl<'a> Extraction<'a> {
         if now.kind() != kind || !(kind == "sequence" || columns.iter().all(is_alike)) {
             return Err(unfit(kind, schema, name, "another definition"));
         }
-        self.new.oids.insert(id.0, now.id().0);
+        if self.new.oids.insert(id.0, now.id().0).is_none()
+            && let (Relation::Sequence(then), Relation::Sequence(now)) = (then, now)
+            && then.position.last.cmp(&now.position.last) == then.increment.cmp(&0)
+        {
+            self.notes.push(format!(
+                "sequence {schema}.{name} may repeat numbers of the restored rows; advance it to {} with setval",
+                then.position.last
+            ));
+        }
         Ok(())
     }
 }
