@@ -1,7 +1,7 @@
 //! The things a catalog holds besides tables and chunks, which are the engine's words.
 
 use super::rights::{DATABASE_OWNER, DefaultGrant, Right, Rights, everybody};
-use proto::{ColumnId, NodeName, TableId};
+use proto::{ColumnId, CommitSeq, NodeName, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -145,6 +145,9 @@ pub struct NodeDef {
     pub database: String,
     /// What the node said of its directory when it was added; another one means that it lost its disk.
     pub incarnation: u64,
+    /// The commit that last gave it an empty directory.
+    #[serde(default)]
+    pub renewed: Option<CommitSeq>,
     /// `alter_data_node(available => …)`.
     pub available: bool,
     /// It gets no new replicas, and those that it has move away.

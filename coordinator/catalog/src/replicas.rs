@@ -118,8 +118,16 @@ impl CatalogState {
         {
             return Err(errors::changed_meanwhile(&format!("data node \"{name}\"")));
         }
-        self.edit_node(name)?.incarnation = incarnation;
+        let seq = self.seq;
+        let node = self.edit_node(name)?;
+        (node.incarnation, node.renewed) = (incarnation, Some(seq));
         Ok(())
+    }
+
+    /// Whether the replica is garbage that went with a former directory of its node. Garbage is not copied to the new one.
+    pub fn is_lost_garbage(&self, replica: &Replica) -> bool {
+        let dropped = self.garbage.get(&replica.node).and_then(|of_node| of_node.get(&replica.id));
+        dropped.is_some_and(|dropped| self.node(&replica.node).is_ok_and(|node| Some(*dropped) <= node.renewed))
     }
 
     pub(super) fn change_replica(&mut self, key: ChunkKey, id: ReplicaId, change: &ReplicaChange) -> Result<()> {

@@ -18,6 +18,7 @@ fn node(name: &str) -> NodeDef {
         incarnation: 1,
         available: true,
         draining: false,
+        renewed: None,
         usage: BTreeSet::new(),
     }
 }

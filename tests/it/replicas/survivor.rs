@@ -96,3 +96,17 @@ async fn an_empty_node_that_is_kept_out_names_the_chunk_and_can_be_let_in() {
     until_whole(&session).await;
     assert_eq!(session.lines("SELECT v FROM t UNION ALL SELECT v FROM u").await, ["1"]);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_past_of_a_dropped_table_outlives_the_directory_of_one_node() {
+    let (mut cluster, session) = replicated(2, &["--history", "1h"]).await;
+    readings(&session, 100).await;
+    let time = session.value("SELECT now()").await;
+    session.run("DROP TABLE t").await;
+    cluster.kill(Member::Node(0));
+    session.run("CREATE TABLE later AS SELECT 1 AS n").await;
+    std::fs::remove_dir_all(cluster.data_dir(Member::Node(0))).unwrap();
+    cluster.restart(Member::Node(0));
+    until_whole(&session).await;
+    assert_eq!(session.number(&format!("{COUNT} FOR SYSTEM_TIME AS OF '{time}'")).await, 100);
+}

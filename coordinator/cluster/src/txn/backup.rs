@@ -108,7 +108,8 @@ impl Cluster {
         self.nodes.probe().await;
         let catalog = self.catalog();
         let listed = catalog.chunk(ChunkKey::of(&chunk)).unwrap_or(&chunk);
-        let has_replica = listed.in_sync().any(|replica| self.nodes.is_sound(replica));
+        let has_replica =
+            listed.in_sync().any(|replica| self.nodes.is_sound(replica) && !catalog.is_lost_garbage(replica));
         Error {
             code: if has_replica { SqlState::SERIALIZATION_FAILURE } else { SqlState::CONNECTION_FAILURE },
             ..error

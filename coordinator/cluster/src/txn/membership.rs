@@ -45,6 +45,7 @@ impl Cluster {
             incarnation: 0,
             available: true,
             draining: false,
+            renewed: None,
             usage: BTreeSet::new(),
         };
         check_free(&self.catalog(), &def)?;

@@ -49,6 +49,7 @@ pub(super) fn node_def(name: &NodeName, oid: u32, incarnation: u64) -> NodeDef {
         incarnation,
         available: true,
         draining: false,
+        renewed: None,
         usage: BTreeSet::new(),
     }
 }
