@@ -74,6 +74,15 @@ async fn an_imported_snapshot_shows_what_its_exporter_saw() {
     assert_eq!(exporter.code(&format!("{begin}; {import}")).await, "22023");
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_worker_of_pg_restore_can_load_a_new_hypertable() {
+    let server = Server::start().await;
+    let session = server.connect().await;
+    session.run("CREATE TABLE t (time timestamptz NOT NULL); SELECT create_hypertable('t', 'time')").await;
+    session.run("BEGIN; TRUNCATE TABLE ONLY t; INSERT INTO t VALUES ('2024-01-01'); COMMIT").await;
+    assert_eq!(session.number("SELECT count(*) FROM t").await, 1);
+}
+
 fn segments_count(dir: &Path) -> usize {
     let paths = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     paths.map(|path| usize::from(path.extension().is_some_and(|it| it == "parquet")) + segments_count(&path)).sum()

@@ -304,7 +304,9 @@ pub async fn truncate(session: &mut dyn Context, truncate: &Truncate) -> Result<
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", view.name)));
         }
         let Some(table) = table else { continue };
-        if target.only && (table.is_partitioned() || table.hypertable.is_some()) {
+        // `pg_restore --jobs` runs TRUNCATE ONLY on each new table before it loads the rows.
+        let has_chunks = table.hypertable.is_some() && !catalog.chunks(table.id).is_empty();
+        if target.only && (table.is_partitioned() || has_chunks) {
             let kind = if table.is_partitioned() { "partitioned table" } else { "hypertable" };
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot truncate only a {kind}")));
         }
