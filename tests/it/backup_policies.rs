@@ -1,7 +1,7 @@
 //! Backups on a schedule, with a key, and while nodes fail.
 
 use crate::backup::{flip_a_bit, layers, manifests, run};
-use crate::cluster::{Cluster, Member, Shape, scratch_dir};
+use crate::cluster::{Cluster, Member, Shape, connect, scratch_dir};
 use crate::replicas::until;
 
 const KEY: &str = "8f3a1c5e7b9d0f2468ace13579bdf02468ace13579bdf0246b1d3f5a7c9e0a2c";
@@ -58,6 +58,13 @@ async fn a_policy_writes_only_changes_and_outlives_its_leader() {
     assert_eq!(session.code(&format!("SET ROLE visitor; {}", add("often"))).await, "42501");
     let job = session.value(&add("often")).await;
     assert_eq!(session.code(&add("often")).await, "42710");
+    session.run("CREATE DATABASE other").await;
+    let other = connect(&cluster.config("other")).await.unwrap();
+    other.run(&add("second")).await;
+    assert_eq!(session.code("DROP DATABASE other WITH (FORCE)").await, "2BP01");
+    let other = connect(&cluster.config("other")).await.unwrap();
+    other.run("SELECT delete_job(job_id) FROM timescaledb_information.jobs").await;
+    session.run("DROP DATABASE other WITH (FORCE)").await;
 
     session.run(&format!("CALL run_job({job})")).await;
     let first = layers(&place).remove(0);

@@ -27,6 +27,7 @@ use types::{ColumnBuilder, PgType, TimeContext};
 /// Of one transaction: far less than the smallest node keeps in memory.
 const BATCH_BYTES: u64 = 8 << 20;
 const BATCH_ROWS_MAX: u64 = 128 << 10;
+const POLICY_HINT: &str = "; for those of a backup policy, append the policy's name to the path";
 const SKIP_HINT: &str = "--skip-damaged restores the other chunks";
 
 pub async fn run(args: Restore) -> anyhow::Result<()> {
@@ -40,7 +41,7 @@ pub async fn run(args: Restore) -> anyhow::Result<()> {
     let named = entries.iter().rfind(|entry| entry.time_us == at_us);
     let Some(entry) = named.or_else(|| entries.iter().rfind(|entry| entry.time_us <= at_us)) else {
         let oldest = entries.first().map(|oldest| format!(" that old: the first is {oldest}"));
-        bail!("{} has no backup{}", args.repository, oldest.unwrap_or_default());
+        bail!("{} has no backup{}", args.repository, oldest.as_deref().unwrap_or(POLICY_HINT));
     };
     if let Some(later) = later_by_time(&entries, entry, at_us) {
         writeln!(
