@@ -49,6 +49,9 @@ const BATCH_BYTES_MAX: usize = 256 << 10;
 /// More of it makes merges wider, and is missing where many sort a few rows at the same time.
 const MERGE_PART: usize = 512;
 const MERGE_BYTES_MAX: usize = 1 << 20;
+/// A merge must hold several batches, so with little memory they have fewer rows: one for so many bytes of the limit.
+const BYTES_PER_BATCH_ROW: usize = 8 << 10;
+const BATCH_ROWS_MIN: usize = 1024;
 /// Spilled files that one merge reads at a time. It would take all memory there is for buffers, and leave nothing to what is
 /// above it; so there is one for each part of memory of this size.
 const FAN_IN_MAX: usize = 16;
@@ -259,11 +262,13 @@ fn decoding(settings: &Settings, runtime: &Arc<RuntimeEnv>) -> TaskContext {
 /// What operators ask for while they run. Finished plans hold their functions: none is looked up by its name any more.
 pub fn task(mut config: SessionConfig, runtime: &Arc<RuntimeEnv>, scheduling: Scheduling) -> Arc<TaskContext> {
     config.set_extension(Arc::new(scheduling));
-    let execution = &mut config.options_mut().execution;
     if let MemoryLimit::Finite(bytes) = runtime.memory_pool.memory_limit() {
-        execution.sort_spill_reservation_bytes = (bytes / MERGE_PART).min(MERGE_BYTES_MAX);
+        let batch_rows = config.batch_size().min((bytes / BYTES_PER_BATCH_ROW).max(BATCH_ROWS_MIN));
+        config = config.with_batch_size(batch_rows);
+        config.options_mut().execution.sort_spill_reservation_bytes = (bytes / MERGE_PART).min(MERGE_BYTES_MAX);
     }
-    execution.max_spill_file_size_bytes = ConfigNonZeroUsize::try_new(SPILL_FILE_BYTES).expect("it is not zero");
+    config.options_mut().execution.max_spill_file_size_bytes =
+        ConfigNonZeroUsize::try_new(SPILL_FILE_BYTES).expect("it is not zero");
     let (scalar, higher) = (HashMap::new(), HashMap::new());
     let (aggregate, window) = (HashMap::new(), HashMap::new());
     Arc::new(TaskContext::new(None, String::new(), config, scalar, higher, aggregate, window, Arc::clone(runtime)))

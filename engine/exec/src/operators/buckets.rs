@@ -52,7 +52,31 @@ pub(super) struct Block {
     pub batches: Vec<RecordBatch>,
     pub memory: MemoryReservation,
     /// `None` if all rows have fitted.
-    pub rest: Option<Batches>,
+    pub rest: Option<Input>,
+}
+
+/// A stream that blocks are read from.
+pub(super) struct Input {
+    /// Batches that were put back. The last one comes first.
+    ahead: Vec<RecordBatch>,
+    rows: SendableRecordBatchStream,
+}
+
+impl Input {
+    pub fn new(rows: SendableRecordBatchStream) -> Input {
+        Input { ahead: Vec::new(), rows }
+    }
+
+    pub fn batches(self) -> Batches {
+        stream::iter(self.ahead.into_iter().rev()).map(Ok).chain(self.rows).boxed()
+    }
+
+    async fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
+        match self.ahead.pop() {
+            Some(batch) => Ok(Some(batch)),
+            None => self.rows.try_next().await,
+        }
+    }
 }
 
 impl Workspace {
@@ -131,21 +155,30 @@ async fn coalesced(mut rows: Batches) -> Result<Option<(RecordBatch, Batches)>> 
 }
 
 impl Block {
-    /// Reads rows for as long as there is memory for them, and at least one batch.
+    /// Reads rows for as long as there is memory for them, and at least one row.
     ///
     /// # Errors
     /// Also the lack of memory, in a process that cannot spill.
-    pub async fn read(mut rows: Batches, context: &TaskContext) -> Result<Block> {
+    pub async fn read(mut rows: Input, context: &TaskContext) -> Result<Block> {
         let can_spill = context.runtime_env().disk_manager.tmp_files_enabled();
         let memory = MemoryConsumer::new("HashJoin").with_can_spill(can_spill).register(context.memory_pool());
         let mut batches = Vec::new();
-        while let Some(batch) = rows.try_next().await? {
+        while let Some(batch) = rows.next_batch().await? {
             let bytes = bytes_of(&batch) + BATCH_BYTES + batch.num_rows() * ROW_BYTES;
             match memory.try_grow(bytes) {
                 Ok(()) => {}
                 Err(refusal) if !can_spill => return Err(refusal),
-                Err(_) if memory.size() < HELD_BYTES_MIN => memory.grow(bytes),
-                Err(_) => return Ok(Block { batches, memory, rest: Some(listed(vec![batch]).chain(rows).boxed()) }),
+                Err(_) if memory.size() + bytes <= HELD_BYTES_MIN => memory.grow(bytes),
+                Err(_) if batches.is_empty() && batch.num_rows() <= 1 => memory.grow(bytes),
+                Err(_) if batches.is_empty() => {
+                    let half = batch.num_rows() / 2;
+                    rows.ahead.extend([batch.slice(half, batch.num_rows() - half), batch.slice(0, half)]);
+                    continue;
+                }
+                Err(_) => {
+                    rows.ahead.push(batch);
+                    return Ok(Block { batches, memory, rest: Some(rows) });
+                }
             }
             batches.push(batch);
         }

@@ -3,13 +3,13 @@
 
 use super::unmetered;
 use crate::operators::buckets::{
-    BUCKETS_COUNT, Batches, Block, Bucket, DEPTH_MAX, Workspace, by_hash, chained, deferred, keeping, listed, taken,
-    with_columns,
+    BUCKETS_COUNT, Batches, Block, Bucket, DEPTH_MAX, Input, Workspace, by_hash, chained, deferred, keeping, listed,
+    taken, with_columns,
 };
 use crate::operators::feed::Feed;
 use arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions};
-use arrow::compute::partition;
 use arrow::datatypes::SchemaRef;
+use arrow::row::{RowConverter, SortField};
 use datafusion::common::{JoinType, NullEquality, Result};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_expr::PhysicalExpr;
@@ -18,6 +18,7 @@ use datafusion::physical_plan::joins::utils::JoinFilter;
 use datafusion::physical_plan::joins::{HashJoinExec, HashJoinExecBuilder, PartitionMode};
 use futures::{StreamExt, TryStreamExt, stream};
 use resources::cooperative::interruptible;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 type Keys = Vec<Arc<dyn PhysicalExpr>>;
@@ -132,7 +133,7 @@ impl Grace {
         if left.rows_count + right.rows_count == 0 {
             return Ok(listed(Vec::new()));
         }
-        let Block { batches, memory, rest } = Block::read(left.read().boxed(), &self.workspace.context).await?;
+        let Block { batches, memory, rest } = Block::read(Input::new(left.read()), &self.workspace.context).await?;
         if rest.is_none() {
             return Ok(keeping(self.in_memory(with_columns(left.schema(), listed(batches)), right.read())?, memory));
         }
@@ -172,7 +173,7 @@ impl Grace {
 
     /// Reads all of `right` for each block of `left`.
     fn by_blocks(self, left: Bucket, right: Bucket) -> Batches {
-        let (schema, all) = (left.schema(), Some(left.read().boxed()));
+        let (schema, all) = (left.schema(), Some(Input::new(left.read())));
         let next = move |rest| self.clone().next_block(rest, Arc::clone(&schema), right.clone());
         stream::try_unfold(all, next).try_flatten().boxed()
     }
@@ -180,10 +181,10 @@ impl Grace {
     /// The result for the first block of `left`, and the rest of `left`.
     async fn next_block(
         self,
-        left: Option<Batches>,
+        left: Option<Input>,
         schema: SchemaRef,
         right: Bucket,
-    ) -> Result<Option<(Batches, Option<Batches>)>> {
+    ) -> Result<Option<(Batches, Option<Input>)>> {
         let Some(left) = left else { return Ok(None) };
         let Block { batches, memory, rest } = Block::read(left, &self.workspace.context).await?;
         Ok(Some((keeping(self.in_memory(with_columns(schema, listed(batches)), right.read())?, memory), rest)))
@@ -214,12 +215,15 @@ fn values(keys: &Keys, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
     keys.iter().map(|key| key.evaluate(batch)?.into_array(batch.num_rows())).collect()
 }
 
-/// Keeps the first row of each run of equal keys. Where one match is enough, a frequent key would else cost the product of its rows.
+/// Keeps one row for each key of a batch. Where one match is enough, a frequent key would else cost the product of its rows.
 fn without_repeats(rows: SendableRecordBatchStream, keys: Keys) -> SendableRecordBatchStream {
     let firsts = move |batch: Result<RecordBatch>| -> Result<RecordBatch> {
         let batch = batch?;
-        let runs = partition(&values(&keys, &batch)?)?.ranges();
-        taken(&batch, runs.iter().map(|run| run.start as u32).collect())
+        let keys = values(&keys, &batch)?;
+        let fields = keys.iter().map(|key| SortField::new(key.data_type().clone())).collect();
+        let keys = RowConverter::new(fields)?.convert_columns(&keys)?;
+        let mut seen = HashSet::with_capacity(batch.num_rows());
+        taken(&batch, (0..batch.num_rows() as u32).filter(|row| seen.insert(keys.row(*row as usize))).collect())
     };
     with_columns(rows.schema(), rows.map(firsts))
 }

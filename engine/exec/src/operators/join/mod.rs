@@ -8,7 +8,7 @@ mod grace;
 mod order;
 
 use super::Plan;
-use super::buckets::{Batches, Block, Workspace, deferred, keeping, listed, with_columns};
+use super::buckets::{Batches, Block, Input, Workspace, deferred, keeping, listed, with_columns};
 use super::feed::Feed;
 use super::substitute::Run;
 use crate::executor::with_pool;
@@ -111,12 +111,12 @@ impl Join {
         context: Arc<TaskContext>,
     ) -> Result<Build> {
         let schema = self.planned.left.schema();
-        let Block { batches, memory, rest } = Block::read(rows.boxed(), &context).await?;
+        let Block { batches, memory, rest } = Block::read(Input::new(rows), &context).await?;
         let Some(rest) = rest else {
             self.left.put(partition, with_columns(schema, listed(batches)));
             return Ok(Build::InMemory { _memory: memory });
         };
-        let rows = with_columns(schema, keeping(listed(batches), memory).chain(rest));
+        let rows = with_columns(schema, keeping(listed(batches), memory).chain(rest.batches()));
         let run = Run::new(&self.planned, &self.metrics, partition, context);
         let grace = Grace::new(&self.planned, Workspace::new(&run));
         Ok(Build::Spilled(grace.scatter_left(rows, 0).await?))

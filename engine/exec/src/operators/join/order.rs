@@ -3,7 +3,7 @@
 
 use super::grace::{Grace, Side};
 use crate::operators::buckets::{
-    BUCKETS_COUNT, Batches, Block, Bucket, Workspace, chained, deferred, keeping, listed, with_columns,
+    BUCKETS_COUNT, Batches, Block, Bucket, Input, Workspace, chained, deferred, keeping, listed, with_columns,
 };
 use crate::operators::feed::Feed;
 use arrow::array::{AsArray, RecordBatch, UInt64Array};
@@ -80,7 +80,7 @@ fn sorted(rows: SendableRecordBatchStream, range: Range<u64>, workspace: Workspa
 }
 
 async fn sorted_bucket(bucket: Bucket, range: Range<u64>, workspace: Workspace) -> Result<Batches> {
-    let Block { batches, memory, rest } = Block::read(bucket.read().boxed(), &workspace.context).await?;
+    let Block { batches, memory, rest } = Block::read(Input::new(bucket.read()), &workspace.context).await?;
     if rest.is_some() {
         return Ok(sorted(bucket.read(), range, workspace));
     }
