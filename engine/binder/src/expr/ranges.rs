@@ -1,10 +1,10 @@
-//! The constructors of user-defined range types. They are no objects of the catalog: the name of the type stands for them.
+//! The constructors of user-defined range types and domains. They are no objects of the catalog: the name of the type stands for them.
 
 use super::{Called, Given, is_special};
 use crate::Binder;
 use crate::names::parts;
 use proto::Result;
-use sqlparser::ast::ObjectName;
+use sqlparser::ast::{DataType, ObjectName};
 use tree::Expr;
 use tree::signatures::{Coercion, cast_context};
 use types::PgType;
@@ -17,6 +17,15 @@ impl Binder<'_> {
         name: &str,
         given: Vec<Given>,
     ) -> Result<Called> {
+        // The name of a domain is a cast to it.
+        if let [Given { name: None, value, .. }] = &given[..]
+            && tree::signatures::functions(name).is_empty()
+            && !is_special(name, &given)
+            && let Ok(Some(domain)) = self.domain(&DataType::Custom(written.clone(), Vec::new()))
+        {
+            let value = self.cast(value.clone(), &domain.base_type())?;
+            return self.constrained(value, Some(&domain)).map(Called::Value);
+        }
         let Some((ty, parameters)) = self.constructor(written, name, &given)? else { return self.call(name, given) };
         let converted = given.into_iter().zip(parameters).map(|(given, ty)| self.convert(given.value, ty));
         let mut args = converted.collect::<Result<Vec<_>>>()?;
