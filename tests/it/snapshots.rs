@@ -83,6 +83,24 @@ async fn a_worker_of_pg_restore_can_load_a_new_hypertable() {
     assert_eq!(session.number("SELECT count(*) FROM t").await, 1);
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_namesake_of_a_deleted_node_does_not_show_the_past_as_empty() {
+    let mut cluster = Cluster::start_with(Shape::Processes, &["--history", "1h"]).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE t (time timestamptz NOT NULL)").await;
+    session.run("SELECT create_distributed_hypertable('t', 'time', data_nodes => '{dn2}')").await;
+    session.run("INSERT INTO t VALUES ('2024-01-01')").await;
+    let time = session.value("SELECT now()").await;
+    session.run("DROP TABLE t").await;
+    session.run("SELECT delete_data_node('dn2')").await;
+    cluster.kill(Member::Node(1));
+    std::fs::remove_dir_all(cluster.data_dir(Member::Node(1))).unwrap();
+    cluster.restart(Member::Node(1));
+    let port = cluster.bare_nodes()[1].port();
+    session.run(&format!("SELECT add_data_node('dn2', host => '127.0.0.1', port => {port})")).await;
+    assert_eq!(session.code(&format!("SELECT * FROM t FOR SYSTEM_TIME AS OF '{time}'")).await, "72000");
+}
+
 fn segments_count(dir: &Path) -> usize {
     let paths = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     paths.map(|path| usize::from(path.extension().is_some_and(|it| it == "parquet")) + segments_count(&path)).sum()

@@ -10,7 +10,7 @@ use super::cluster::Cluster;
 use super::record::{Machine, Record};
 use super::recorded_history::thinned;
 use super::sequence::{Sequence, Snapshot};
-use catalog::CatalogState;
+use catalog::{CatalogState, ChunkKey};
 use proto::{CommitSeq, Error, Result, SqlState};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -159,6 +159,19 @@ impl Cluster {
             }
         };
         let catalog = Arc::clone(&history.catalogs[history.catalog_at(snapshot.seq())]);
+        check_nodes(&catalog, &self.catalog())?;
         Ok(Moment { time_us: time_us.unwrap_or(now_us), snapshot, catalog })
     }
+}
+
+/// A node that has taken the name of a deleted one has never heard of that one's dropped chunks, and would show them as empty.
+fn check_nodes(then: &CatalogState, today: &CatalogState) -> Result<()> {
+    for node in then.nodes().filter(|node| today.node(&node.name).is_ok_and(|now| now.oid != node.oid)) {
+        let mut dropped = then.all_chunks().filter(|chunk| today.chunk(ChunkKey::of(chunk)).is_none());
+        if dropped.any(|chunk| chunk.replica_on(&node.name).is_some()) {
+            return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
+                .detail(format!("Data node \"{}\" had chunks of that time, and has been deleted since.", node.name)));
+        }
+    }
+    Ok(())
 }
