@@ -47,6 +47,11 @@ async fn rows_of_the_past_come_back_after_a_restart_under_todays_privileges() {
     }
     session.run("ALTER TABLE t ADD shown bool; ALTER POLICY p ON t USING (shown)").await;
     assert_eq!(app.code(&ids).await, "42501");
+
+    session.run("CREATE SCHEMA closed; CREATE TABLE closed.own (a int); ALTER TABLE closed.own OWNER TO app").await;
+    let own = format!("SELECT * FROM closed.own FOR SYSTEM_TIME AS OF '{}'", session.value("SELECT now()").await);
+    session.run("DROP TABLE closed.own").await;
+    assert_eq!(app.code(&own).await, "42501");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

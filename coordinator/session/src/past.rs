@@ -87,6 +87,7 @@ fn visible_part(
     let (today, role, object) =
         (&relations.catalog, relations.host.system.current_user(), Securable::Relation(table.id));
     let Some(current) = today.table_by_id(table.id) else {
+        today.check_usage(&role, &table.database, &table.schema)?;
         let owner = |catalog: &CatalogState| catalog.role(&table.owner).ok().map(|owner| owner.oid);
         let is_owner = owner(then) == owner(today) && today.acts_as(&role, &table.owner);
         return match today.is_superuser(&role) || (is_owner && !today.is_under_policies(&role, table)) {
