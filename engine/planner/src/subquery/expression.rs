@@ -1,18 +1,18 @@
 //! Sub-queries inside an expression: each is replaced by a column, or by a sub-query that runs once.
 
 use super::answer::Question;
-use super::extended;
 use super::guard::{Tried, asked, both};
 use super::node::{Apply, Kind, Parts};
 use super::outer::{bound, from_inside, once, used};
 use super::unnest::{self, Numbers, is_repeatable};
+use super::{extended, filtered};
 use crate::state::coerced;
 use arrow::datatypes::{Field, Schema};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, DFSchema, ExprSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::{Case, InSubquery, SetComparison, SetQuantifier, in_subquery_tuple_values};
-use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Subquery};
+use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Subquery, when};
 use functions::raise;
 use proto::Error;
 use std::sync::Arc;
@@ -178,14 +178,47 @@ impl<'a> Lifter<'a> {
     pub fn answered(&self, asked: Asked, place: &mut Place<'_>) -> Result<Expr> {
         let Asked { question, inner, negated } = asked;
         let turned = |answer: Expr| if negated { !answer } else { answer };
-        if self.unnest
-            && !question.is_asked_once(&inner, place.input.schema())?
-            && let Some((input, mark)) =
+        if self.unnest && !question.is_asked_once(&inner, place.input.schema())? {
+            if let Some((input, mark)) =
                 unnest::mark(place.input, &question, &inner, place.truth && !negated, &self.numbers)?
-        {
-            *place.input = input;
-            return Ok(turned(mark));
+            {
+                *place.input = input;
+                return Ok(turned(mark));
+            }
+            if let Some(answer) = self.marked_unless_null(&question, &inner, place)? {
+                return Ok(turned(answer));
+            }
         }
+        self.by_runs(question, inner, place).map(turned)
+    }
+
+    /// IN over several columns, or over rows that depend on the outer one. A mark join has the answer, except for a row
+    /// without a match where either side has a NULL. Only for those rows is the inner plan run.
+    fn marked_unless_null(
+        &self,
+        question: &Question,
+        inner: &LogicalPlan,
+        place: &mut Place<'_>,
+    ) -> Result<Option<Expr>> {
+        let Question::Any { values, op: Operator::Eq } = question else { return Ok(None) };
+        if !is_repeatable(inner, true)? {
+            return Ok(None);
+        }
+        let Some((input, mark)) = unnest::mark(place.input, question, inner, true, &self.numbers)? else {
+            return Ok(None);
+        };
+        *place.input = input;
+        let outputs =
+            inner.schema().columns().into_iter().take(values.len()).map(|column| Expr::Column(column).is_null());
+        let with_null = filtered(inner.clone(), Vec::from_iter(outputs.reduce(Expr::or)))?;
+        let has_null = self.answered(Asked { question: Question::Exists, inner: with_null, negated: false }, place)?;
+        let is_open = (!mark.clone()).and(values.iter().cloned().map(Expr::is_null).fold(has_null, Expr::or));
+        let is_open = self.column(is_open, place)?;
+        let answer = self.by_runs(question.clone(), inner.clone(), &mut place.guarded(Some(is_open.clone())))?;
+        when(is_open, answer).otherwise(mark).map(Some)
+    }
+
+    fn by_runs(&self, question: Question, inner: LogicalPlan, place: &mut Place<'_>) -> Result<Expr> {
         let question = match question {
             Question::Exists => Question::Exists,
             Question::Any { values, op } => {
@@ -200,7 +233,7 @@ impl<'a> Lifter<'a> {
                 Question::Any { values, op }
             }
         };
-        self.value(question.answered(inner)?, place).map(turned)
+        self.value(question.answered(inner)?, place)
     }
 
     /// `expr` as a column of the input.

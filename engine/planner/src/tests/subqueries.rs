@@ -25,6 +25,8 @@ async fn joins_answer_as_runs_do() {
         "SELECT count(*) FROM conditions WHERE device NOT IN (SELECT device FROM metrics WHERE temp > 95 AND device > 0)
          OR temp > 99"
             .to_owned(),
+        format!("SELECT device, (device, device % 3) IN (SELECT device, 1 FROM metrics WHERE temp > 90) FROM {devices}"),
+        format!("SELECT device, 0 NOT IN (SELECT nullif(m.device % 3, 1) FROM metrics m WHERE m.device = d.device) FROM {devices}"),
         format!("SELECT device, device IN (SELECT device FROM metrics WHERE temp > 98) FROM {devices}"),
         format!("SELECT device, (SELECT max(temp) FROM metrics m WHERE m.device = d.device) FROM {devices}"),
         format!("SELECT device, (SELECT count(*) FROM metrics m WHERE m.device = d.device AND temp > 99) FROM {devices}"),
@@ -58,4 +60,13 @@ async fn an_inner_plan_is_run_once_for_equal_values() {
     assert!(shown.contains("Runs: 31\n"), "{shown}");
     assert!(shown.contains("Known without a run: 2969\n"), "{shown}");
     assert!(shown.contains("Not a join: "), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn not_in_over_two_columns_is_run_only_for_rows_with_a_null() {
+    let cluster = Cluster::new(&["dn1", "dn2"]);
+    let sql = "SELECT count(*) FROM conditions WHERE (device, device + 1) NOT IN (SELECT device, 3 FROM metrics WHERE device > 0)";
+    let options = ExplainOptions::new(true, false);
+    let shown = cluster.explained(sql, true, &options).await.lines(&options).join("\n");
+    assert!(shown.contains("Runs: 1\n"), "{shown}");
 }
