@@ -6,6 +6,7 @@ use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, RecordBatch
 use arrow::compute::take;
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// A column may keep this many bytes of other rows alive, beyond as many as it has itself.
@@ -43,7 +44,30 @@ pub fn array_bytes(array: &dyn Array) -> usize {
 /// # Errors
 /// Never for the types of SQL.
 pub fn detached(batch: &RecordBatch) -> Result<RecordBatch> {
-    let columns = batch.columns().iter().map(detached_array).collect::<Result<Vec<_>, ArrowError>>();
+    detached_where(batch, |_| true)
+}
+
+/// As [`detached`], for the columns that have views. Arrow IPC writes their buffers whole, however few rows refer to them.
+pub(crate) fn with_own_views(batch: &RecordBatch) -> Result<Cow<'_, RecordBatch>> {
+    match batch.columns().iter().any(|column| has_views(column.data_type())) {
+        true => detached_where(batch, has_views).map(Cow::Owned),
+        false => Ok(Cow::Borrowed(batch)),
+    }
+}
+
+fn has_views(ty: &DataType) -> bool {
+    match ty {
+        DataType::BinaryView | DataType::Utf8View => true,
+        DataType::List(item) => has_views(item.data_type()),
+        DataType::Struct(fields) => fields.iter().any(|field| has_views(field.data_type())),
+        _ => false,
+    }
+}
+
+fn detached_where(batch: &RecordBatch, is_wanted: fn(&DataType) -> bool) -> Result<RecordBatch> {
+    let own =
+        |column: &ArrayRef| if is_wanted(column.data_type()) { detached_array(column) } else { Ok(Arc::clone(column)) };
+    let columns = batch.columns().iter().map(own).collect::<Result<Vec<_>, ArrowError>>();
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
     let own = columns.and_then(|columns| RecordBatch::try_new_with_options(batch.schema(), columns, &options));
     own.map_err(|error| Error::internal(error.to_string()))
@@ -106,6 +130,7 @@ mod tests {
             let own = detached(&slice).unwrap();
             assert_eq!(own, slice);
             assert!(own.get_array_memory_size() < 4000);
+            assert!(crate::ipc::encode_body(&slice).unwrap().len() < 4000);
         }
     }
 }

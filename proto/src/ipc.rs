@@ -2,6 +2,7 @@
 //!
 //! A body begins with its schema, which takes longer to write and to read than a few rows. Threads remember the last ones.
 
+use crate::footprint::with_own_views;
 use crate::{Error, SqlState};
 use arrow::array::RecordBatch;
 use arrow::buffer::Buffer;
@@ -60,7 +61,7 @@ pub fn encode_body(batch: &RecordBatch) -> Result<Bytes, Error> {
         }
     };
     writer.encoder.writer.get_mut().extend_from_slice(&writer.head);
-    writer.encoder.writer.write(batch).map_err(|e| Error::internal(e.to_string()))?;
+    writer.encoder.writer.write(with_own_views(batch)?.as_ref()).map_err(|e| Error::internal(e.to_string()))?;
     let mut bytes = std::mem::take(writer.encoder.writer.get_mut());
     bytes.extend_from_slice(&END);
     // Values that are sent once and meant later would be missing in the next body.
@@ -140,7 +141,7 @@ impl BatchEncoder {
     }
 
     pub fn encode(&mut self, batch: &RecordBatch) -> Result<Bytes, Error> {
-        self.writer.write(batch).map_err(|e| Error::internal(e.to_string()))?;
+        self.writer.write(with_own_views(batch)?.as_ref()).map_err(|e| Error::internal(e.to_string()))?;
         Ok(std::mem::take(self.writer.get_mut()).into())
     }
 

@@ -75,8 +75,7 @@ pub(crate) fn write(
     let seqs = rows.batches.iter().flat_map(|(seqs, _)| min(seqs).into_iter().chain(max(seqs)));
     let (seq_min, seq_max) = seqs.fold((u64::MAX, 0), |(min, max), seq| (min.min(seq as u64), max.max(seq as u64)));
     let columns = rows.batches.iter().flat_map(|(_, batch)| batch.columns());
-    let raw_bytes =
-        columns.map(|column| column.to_data().get_slice_memory_size().map_or(0, |bytes| bytes as u64)).sum();
+    let raw_bytes = columns.map(|column| proto::footprint::array_bytes(column.as_ref()) as u64).sum();
     let positions =
         layout.sort.iter().map(|id| rows.ids.iter().position(|other| other == id)).collect::<Option<Vec<_>>>();
     // A chunk whose batch lacks a sort column (it was added later) is not sorted: every row counts as NULL there.

@@ -1,8 +1,9 @@
 //! Routed rows as what a node takes: bodies of bounded size, several chunks of one node together.
 
-use arrow::array::{Array, RecordBatch};
+use arrow::array::RecordBatch;
 use bytes::Bytes;
 use definitions::ChunkDef;
+use proto::footprint::slices;
 use proto::ipc::encode_body;
 use proto::{ChunkLayout, ChunkWrite, Error, MESSAGE_BYTES_MAX, NodeName, Result, SqlState, WriteKind};
 use std::collections::BTreeMap;
@@ -55,7 +56,7 @@ impl Blocks {
         ranked: bool,
     ) -> Result<()> {
         for (chunk, rows) in routed {
-            for piece in pieces(&rows) {
+            for piece in slices(rows, block_bytes()) {
                 let body = checked_body(encode_body(&piece)?)?;
                 for (rank, replica) in chunk.replicas.iter().enumerate() {
                     let write = ChunkWrite {
@@ -94,21 +95,4 @@ pub(super) fn checked_body(body: Bytes) -> Result<Bytes> {
         }
         false => Ok(body),
     }
-}
-
-/// The rows cut so that each piece is about a block at most, or a single row.
-fn pieces(rows: &RecordBatch) -> Vec<RecordBatch> {
-    let bytes = slice_bytes(rows);
-    if bytes <= block_bytes() || rows.num_rows() < 2 {
-        return vec![rows.clone()];
-    }
-    let (first, second) = (rows.num_rows() / 2, rows.num_rows() - rows.num_rows() / 2);
-    let mut halves = pieces(&rows.slice(0, first));
-    halves.extend(pieces(&rows.slice(first, second)));
-    halves
-}
-
-fn slice_bytes(rows: &RecordBatch) -> usize {
-    let of_column = |column: &Arc<dyn Array>| column.to_data().get_slice_memory_size();
-    rows.columns().iter().map(|column| of_column(column).unwrap_or_else(|_| column.get_array_memory_size())).sum()
 }

@@ -177,7 +177,7 @@ impl Spool {
                 self.spilled.push(Extent::create(&self.runtime.disk_manager)?);
             }
             let parts = self.held.iter().flat_map(|rows| slices(rows.clone(), bytes_max));
-            let mut parts = parts.map(|rows| detached(&rows)).peekable();
+            let mut parts = parts.map(Ok::<RecordBatch, Error>).peekable();
             let extent = self.spilled.last_mut().expect("it has an extent to append to");
             extent.append(std::iter::from_fn(|| joined(&mut parts, bytes_max).transpose()))
         })?;
