@@ -201,7 +201,8 @@ impl<'a> Lifter<'a> {
         place: &mut Place<'_>,
     ) -> Result<Option<Expr>> {
         let Question::Any { values, op: Operator::Eq } = question else { return Ok(None) };
-        if !is_repeatable(inner, true)? {
+        // A join would compute what a CASE guards for all rows.
+        if place.guard.is_some() || !is_repeatable(inner, true)? {
             return Ok(None);
         }
         let Some((input, mark)) = unnest::mark(place.input, question, inner, true, &self.numbers)? else {
