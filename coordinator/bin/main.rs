@@ -2,12 +2,14 @@
 //! and coordinator together.
 //!
 //! `args` what can be said on the command line · `memory`, `group` and `replication` more of its flags · `log_filter` what is
-//! logged · `machine` what the machine has · `zones` its time zone rules · `serve` a data node, and what all processes share ·
+//! logged · `machine` what the machine has · `allocator` what memory is kept ·
+//! `zones` its time zone rules · `serve` a data node, and what all processes share ·
 //! `cluster` processes with SQL, `local_nodes` the data nodes in them, `server` one on each of several machines · `relay` clients
 //! on their way to the leader · `copy_dir` the files of COPY · `security` certificates and files that say who may come in ·
 //! `http`, `health` and `safe_to_stop` what monitoring asks · `sql` a small client · `demo` the tutorial before your eyes · `inspect` files at
 //! rest · `recover` one surviving server. The commands `status`, `import`, `backup` and `restore` are in the crate `tools`.
 
+mod allocator;
 mod arg_sources;
 mod args;
 mod cluster;
@@ -46,10 +48,6 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, fmt};
-
-/// Statements allocate and free all the time, mostly on another thread than the one before.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     let args = match arg_sources::parse() {
@@ -114,11 +112,11 @@ fn run(args: Args) -> anyhow::Result<()> {
         Command::Verify(verify) => return inspect::verify(verify),
         Command::DumpSegment(dump) => return inspect::dump_segment(dump),
         Command::Cert(cert) => return security::certificates(cert),
-        Command::Demo(demo) => demo.budget.apply(),
-        Command::Embedded(embedded) => embedded.sql.budget.apply(),
-        Command::Server(server) => server.sql.budget.apply(),
-        Command::Coordinator(coordinator) => coordinator.sql.budget.apply(),
-        Command::Node(node) => node.budget.apply(),
+        Command::Demo(demo) => demo.budget.apply(args.config.as_deref()),
+        Command::Embedded(embedded) => embedded.sql.budget.apply(args.config.as_deref()),
+        Command::Server(server) => server.sql.budget.apply(args.config.as_deref()),
+        Command::Coordinator(coordinator) => coordinator.sql.budget.apply(args.config.as_deref()),
+        Command::Node(node) => node.budget.apply(args.config.as_deref()),
         _ => {}
     }
     if !matches!(

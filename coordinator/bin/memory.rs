@@ -1,9 +1,10 @@
 //! How much memory a process may take, and how much of the disk when that is used up: the budget, and the flags that take their
 //! defaults from it. Caches and buffers ask `proto::budget` for their shares.
 
-use crate::machine;
+use crate::{allocator, machine};
 use anyhow::{Context, bail, ensure};
 use proto::budget;
+use std::path::Path;
 use storage::StoreOptions;
 
 pub const SPILL_MIB: u64 = 8192;
@@ -24,8 +25,9 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// It comes before everything that takes a share.
-    pub fn apply(&self) {
+    /// It comes before everything that takes a share, and may start the program again. `config` is the file of `--config`.
+    pub fn apply(&self, config: Option<&Path>) {
+        allocator::fit_to(self.bytes(), config);
         budget::set(self.bytes());
     }
 
@@ -93,6 +95,8 @@ pub fn store_options(write_bytes: usize, stores_count: usize) -> StoreOptions {
         delta_bytes_max: write_bytes / stores_count,
         // A seal or a compaction holds up to three times the segment that it writes.
         segment_bytes_max: share(largest.segment_bytes_max),
+        // Memory is freed only when a seal ends, so it should not have many segments to write.
+        seal_bytes: largest.seal_bytes.min(2 * share(largest.segment_bytes_max)),
         open_bytes_max: share(largest.open_bytes_max as usize) as u64,
         // A start reads one file of the log at a time.
         log_segment_bytes_max: share(largest.log_segment_bytes_max as usize) as u64,

@@ -43,3 +43,15 @@ async fn a_transaction_larger_than_write_memory_keeps_its_keys_savepoints_and_re
     // Both replicas must find each row.
     assert_eq!(session.run("DELETE FROM t").await, 4000);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_load_larger_than_the_budget_stays_within_it() {
+    let cluster = Cluster::start_with(Shape::Embedded, &["--memory", "512MiB"]).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE wide (n bigint, body text)").await;
+    for _ in 0..50 {
+        session.run("INSERT INTO wide SELECT n, n || repeat('x', 12000) FROM generate_series(1, 1000) n").await;
+    }
+    assert_eq!(session.value("SELECT count(*) FROM wide").await, "50000");
+    assert!(cluster.peak_memory_mib() <= 640, "{} MiB", cluster.peak_memory_mib());
+}
