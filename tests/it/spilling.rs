@@ -58,7 +58,7 @@ async fn a_role_spills_at_a_limit_that_it_cannot_lift() {
     let app = connect(&config).await.unwrap();
     // The nodes compute this, and have the plan from the superuser's run.
     let large = "SELECT max(length(repeat(pad, 100000))) FROM t WHERE n = 1";
-    assert_eq!(admin.number(large).await, 10_000_000);
+    assert_eq!(admin.value(large).await, "10000000");
     assert_eq!(app.code(large).await, "53200");
 
     assert_eq!(app.run("DELETE FROM t WHERE gap NOT IN (SELECT n + 10::float8 FROM t)").await, 9);

@@ -13,10 +13,10 @@ use arrow::array::RecordBatch;
 use bytes::Bytes;
 use datafusion::common::Result;
 use datafusion::config::ConfigNonZeroUsize;
-use datafusion::execution::TaskContext;
-use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
+use datafusion::execution::disk_manager::{DiskManager, DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
+use datafusion::execution::{SpillFile, TaskContext, TempFileFactory};
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::SessionConfig;
 use definitions::Settings;
@@ -90,7 +90,7 @@ pub fn runtime(options: &EngineOptions) -> Arc<RuntimeEnv> {
         let disk = DiskManagerBuilder::default()
             .with_mode(DiskManagerMode::Directories(vec![spill.dir().to_owned()]))
             .with_max_temp_directory_size(spill.bytes_max())
-            .with_max_spill_merge_fan_in((options.memory_bytes / FAN_IN_BYTES).clamp(2, FAN_IN_MAX));
+            .with_max_spill_merge_fan_in(fan_in(options.memory_bytes));
         let built = build(disk);
         built.inspect_err(|error| tracing::error!(%error, "queries cannot spill")).ok()
     });
@@ -99,7 +99,30 @@ pub fn runtime(options: &EngineOptions) -> Arc<RuntimeEnv> {
 
 /// The same spill files with other memory.
 pub fn with_pool(runtime: &RuntimeEnv, memory_pool: Arc<dyn MemoryPool>) -> Arc<RuntimeEnv> {
-    Arc::new(RuntimeEnv { memory_pool, ..RuntimeEnv::clone(runtime) })
+    let disk_manager = match memory_pool.memory_limit() {
+        // The width of a merge must suit the memory, and DataFusion asks the disk manager for it.
+        MemoryLimit::Finite(bytes) if runtime.disk_manager.tmp_files_enabled() => {
+            let files = Arc::new(ProcessFiles(Arc::clone(&runtime.disk_manager)));
+            let disk =
+                DiskManagerBuilder::default().with_temp_file_factory(files).with_max_spill_merge_fan_in(fan_in(bytes));
+            Arc::new(disk.build().expect("it makes no directory"))
+        }
+        _ => Arc::clone(&runtime.disk_manager),
+    };
+    Arc::new(RuntimeEnv { memory_pool, disk_manager, ..RuntimeEnv::clone(runtime) })
+}
+
+fn fan_in(memory_bytes: usize) -> usize {
+    (memory_bytes / FAN_IN_BYTES).clamp(2, FAN_IN_MAX)
+}
+
+/// Spill files that count against the limit of the process.
+struct ProcessFiles(Arc<DiskManager>);
+
+impl TempFileFactory for ProcessFiles {
+    fn create_temp_file(&self, description: &str) -> Result<Arc<dyn SpillFile>> {
+        self.0.create_tmp_file(description)
+    }
 }
 
 /// A node's query engine.
