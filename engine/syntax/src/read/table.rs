@@ -169,6 +169,10 @@ pub(crate) fn skip_storage(parser: &mut Parser<'_>) -> Read<()> {
 
 pub(super) fn create_index(parser: &mut Parser<'_>) -> Read<Statement> {
     parser.require("CREATE")?;
+    // An index lasts as long as its table, whatever is written here.
+    for word in ["LOCAL", "GLOBAL", "TEMP", "TEMPORARY"] {
+        parser.eat(word);
+    }
     let is_unique = parser.eat("UNIQUE");
     parser.require("INDEX")?;
     let mut index = parser.parse_create_index(is_unique)?;
