@@ -27,12 +27,16 @@ async fn a_transaction_larger_than_write_memory_keeps_its_keys_savepoints_and_re
     session.run("SELECT seriatim.set_default_replication_factor(2)").await;
     session.run("CREATE TABLE t (id int PRIMARY KEY, n int, note text)").await;
     session.run("BEGIN ISOLATION LEVEL REPEATABLE READ").await;
-    session.run(&insert(1, 4000)).await;
+    session.run(&insert(1, 3)).await;
+    session.run("DECLARE early CURSOR FOR SELECT id FROM t ORDER BY id FOR UPDATE").await;
+    session.run(&insert(4, 4000)).await;
     session.run("SAVEPOINT loaded").await;
     session.run(&insert(4001, 5000)).await;
     assert_eq!(session.code(&insert(7, 7)).await, "23505");
     session.run("ROLLBACK TO loaded").await;
     assert_eq!(session.run("UPDATE t SET n = 1 WHERE id % 2 = 0").await, 2000);
+    // The cursor skips the updated row, although its rows have moved to disk since it locked them.
+    assert_eq!(session.lines("FETCH ALL early").await, ["1", "3"]);
     session.run("COMMIT").await;
     for member in cluster.members() {
         cluster.kill(member);

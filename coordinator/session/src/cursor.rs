@@ -4,13 +4,9 @@
 //! PL/pgSQL keeps its cursors here too, so a routine and its client can pass them to each other.
 
 use super::Session;
-use super::block::State;
-use super::cursor_sources::{Identity, Opened, Sources, invalid_state};
-use super::dispatch::done;
-use super::query::{self, QueryPlan};
+use super::cursor_sources::{Address, Identity, Opened, Sources, invalid_state};
 use super::scroll::{Scroll, Trail};
 use arrow::array::RecordBatch;
-use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use functions::error::to_error;
 use futures::StreamExt;
@@ -20,9 +16,7 @@ use proto::{Error, Result, SqlState, TableId};
 use service::{Outcome, OutputColumn, RowStream, Tag};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use syntax::ast::{CloseCursor, Declare, DeclareType, Query, Statement};
-use syntax::parse::{Direction, fold};
-use types::PgType;
+use syntax::parse::Direction;
 
 /// Open cursors of one session.
 const CURSORS_COUNT_MAX: usize = 1000;
@@ -80,6 +74,16 @@ struct Cursor {
     failed: bool,
     /// Its transaction has ended, and its rows are in memory.
     held: bool,
+}
+
+impl Session {
+    /// Gives the warning that is due before the cursor `name` is read.
+    pub(crate) fn cursors_to_read(&mut self, name: &str) -> &mut Cursors {
+        if let Some(warning) = self.cursors.open.get_mut(name).and_then(|cursor| cursor.sources.take_warning(name)) {
+            self.notice(warning);
+        }
+        &mut self.cursors
+    }
 }
 
 impl Cursors {
@@ -206,6 +210,12 @@ impl Cursors {
         cursor.sources.identity(name, table, cursor.current_row())
     }
 
+    /// Where the cursor has locked that row.
+    pub fn address(&self, name: &str, table: TableId) -> Option<Address> {
+        let cursor = self.open.get(name)?;
+        cursor.sources.address(table, &cursor.current_row()?.1)
+    }
+
     /// WHERE CURRENT OF has left the row with this identity.
     pub fn follow(
         &mut self,
@@ -314,7 +324,7 @@ impl Cursor {
     async fn reach(&mut self, direction: Direction) -> Result<Vec<RecordBatch>> {
         if let Some(scroll) = &mut self.scroll {
             let rows = scroll.go(direction).await.inspect_err(|_| self.failed = true)?;
-            return if rows.is_empty() { Ok(rows) } else { self.sources.check_volatile_reads().map(|()| rows) };
+            return self.sources.check_unchanged(&rows).await.map(|()| rows).inspect_err(|_| self.failed = true);
         }
         match direction {
             Direction::Forward(0) | Direction::Relative(0) => Ok(self.current.iter().cloned().collect()),
@@ -343,7 +353,7 @@ impl Cursor {
                 let stream = futures::stream::iter(passed).map(Ok).chain(self.all()).boxed();
                 let scroll = self.scroll.insert(Scroll::new(stream, memory));
                 scroll.go(Direction::Forward(place)).await?;
-                scroll.go(direction).await
+                Box::pin(self.reach(direction)).await
             }
         }
     }
@@ -372,8 +382,7 @@ impl Cursor {
             };
             let mut taken = batch.num_rows().min(usize::try_from(left).unwrap_or(usize::MAX));
             if taken > 0 && self.sources.is_affected() {
-                self.sources.check_volatile_reads().inspect_err(|_| self.failed = true)?;
-                if self.sources.is_superseded(&batch) {
+                if self.sources.skips_first(&batch).await.inspect_err(|_| self.failed = true)? {
                     // The trail would bring the row back.
                     (self.rest, self.trail) = (Some(batch.slice(1, batch.num_rows() - 1)), None);
                     continue;
@@ -403,92 +412,4 @@ impl Cursor {
 
 fn no_cursor(name: &str) -> Error {
     Error::new(SqlState::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
-}
-
-/// The plan of the query that a cursor is declared for.
-///
-/// # Errors
-/// `0A000` for a binary cursor; the query's own.
-pub(super) async fn prepare(
-    session: &mut Session,
-    declarations: &[Declare],
-    declared: &[Option<PgType>],
-) -> Result<QueryPlan> {
-    let [declare] = declarations else {
-        return Err(Error::unsupported("several cursors in one DECLARE").hint("Use one DECLARE for each cursor."));
-    };
-    let (Some(DeclareType::Cursor), Some(query)) = (&declare.declare_type, &declare.for_query) else {
-        return Err(Error::unsupported("DECLARE of anything but a cursor").hint("Declare variables within a DO block."));
-    };
-    if declare.binary == Some(true) {
-        return Err(Error::unsupported("a BINARY cursor").hint("Ask for binary results when you bind the FETCH."));
-    }
-    query::prepare(session, &Statement::Query(query.clone()), declared).await
-}
-
-/// # Errors
-/// `25P01` outside of a block; of starting the query.
-pub(super) async fn declare(
-    session: &mut Session,
-    declarations: &[Declare],
-    plan: &QueryPlan,
-    params: &[ScalarValue],
-    text: &Arc<str>,
-) -> Result<Outcome> {
-    let [Declare { names, hold, scroll, for_query: Some(query), .. }] = declarations else {
-        return Err(Error::internal("not one DECLARE"));
-    };
-    let [name] = &names[..] else {
-        return Err(Error::unsupported("several names in one DECLARE").hint("Use one DECLARE for each cursor."));
-    };
-    let holdable = *hold == Some(true);
-    if session.block.state != State::Open && !holdable {
-        let message = "DECLARE CURSOR can only be used in transaction blocks";
-        return Err(Error::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
-    }
-    session.functions.begin_opening();
-    let opened = start(session, query, plan, params).await;
-    let (volatile_reads, mut opened) = (session.functions.end_opening(), opened?);
-    opened.sources.watch_volatile_reads(session, volatile_reads).await;
-    let made_us = session.server.clock.now_us();
-    let (generation, scrollable) = (session.block.savepoint_generation(), *scroll);
-    let declared = Declared {
-        name: fold(name),
-        text: text.clone(),
-        made_us,
-        columns: Arc::clone(&opened.columns),
-        generation,
-        holdable,
-        scrollable,
-        opener: Opener::Declare,
-    };
-    let engine = &session.engine();
-    session.cursors.declare(declared, opened, || engine.memory("rows of a cursor"))?;
-    done("DECLARE CURSOR")
-}
-
-async fn start(session: &mut Session, query: &Query, plan: &QueryPlan, params: &[ScalarValue]) -> Result<Opened> {
-    if let Some(locked) = Box::pin(super::locking::open(session, query, plan.params(), &Arc::default(), params)).await?
-    {
-        return Ok(locked);
-    }
-    let (columns, stream) = query::rows(session, plan, params).await?;
-    let sources = Sources::of_unlocked(&*session.catalog().await, query, &columns);
-    Ok(Opened { columns, stream, sources })
-}
-
-/// FETCH, and MOVE, which only says how many rows it passed.
-pub(super) async fn fetch(cursors: &mut Cursors, name: &str, direction: Direction, moves: bool) -> Result<Outcome> {
-    match moves {
-        false => cursors.fetch(name, direction).await,
-        true => done(format!("MOVE {}", cursors.pass(name, direction).await?)),
-    }
-}
-
-pub(super) fn close(cursors: &mut Cursors, cursor: &CloseCursor) -> Result<Outcome> {
-    match cursor {
-        CloseCursor::All => cursors.close_all(),
-        CloseCursor::Specific { name } => cursors.close(&fold(name))?,
-    }
-    done(if *cursor == CloseCursor::All { "CLOSE CURSOR ALL" } else { "CLOSE CURSOR" })
 }

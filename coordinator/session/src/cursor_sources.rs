@@ -15,13 +15,16 @@ use functions::error::to_error;
 use planner::{Engine, Memory};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use resources::Spool;
-use service::{OutputColumn, RowStream};
+use service::{Notice, OutputColumn, RowStream};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use syntax::ast::{GroupByExpr, Query, SetExpr, TableFactor};
 
 /// The values of an identity; `None` for a row that is gone.
 pub type Identity = Option<Vec<ScalarValue>>;
+
+/// The replica, the part and the number of a row.
+pub type Address = (i64, i64, i64);
 
 /// A query that has been started for a cursor.
 pub struct Opened {
@@ -35,6 +38,8 @@ pub struct Sources {
     scans: Vec<Scan>,
     /// Of the rows that the cursor has locked.
     locked: Option<Arc<Watch>>,
+    /// It has a LIMIT or an OFFSET, so another row would take the place of one that is skipped.
+    is_limited: bool,
     /// Of the tables that its volatile functions have read.
     volatile_reads: Option<Arc<Watch>>,
     /// The identities that WHERE CURRENT OF has given to rows, by table and position in the cursor. The last is the newest.
@@ -73,28 +78,29 @@ pub fn invalid_state(cursor: &str, state: &str) -> Error {
 
 impl Scan {
     /// `None` also for a row that an outer join has made up.
-    fn address(&self, rows: &RecordBatch, row: usize) -> Option<Watched> {
+    fn address(&self, rows: &RecordBatch, row: usize) -> Option<Address> {
         let part = |at: usize| {
             let values = rows.column(self.address? + at).as_primitive_opt::<Int64Type>()?;
             values.is_valid(row).then(|| values.value(row))
         };
-        Some(Watched::Row((part(0)?, part(1)?, part(2)?)))
+        Some((part(0)?, part(1)?, part(2)?))
     }
 }
 
 impl Sources {
-    pub async fn of_locked(session: &mut Session, scans: Vec<Scan>, locked: &Spool) -> Result<Sources> {
+    pub async fn of_locked(session: &mut Session, query: &Query, scans: Vec<Scan>, locked: &Spool) -> Result<Sources> {
         let memory = session.engine().memory("rows of a cursor");
         // The watch has each in a map, and may have it in its list of changes.
         memory.grow(3 * size_of::<Watched>() * scans.len() * locked.rows_count())?;
         let (mut addresses, mut batches) = (Vec::new(), locked.batches());
         while let Some(rows) = batches.next().await? {
-            scans
-                .iter()
-                .for_each(|scan| addresses.extend((0..rows.num_rows()).filter_map(|row| scan.address(&rows, row))));
+            scans.iter().for_each(|scan| {
+                addresses.extend((0..rows.num_rows()).filter_map(|row| scan.address(&rows, row)).map(Watched::Row))
+            });
         }
         let locked = Some(session.transaction().lock().await.watch(addresses));
-        Ok(Sources { scans, locked, memory: Some(memory), ..Sources::default() })
+        let is_limited = query.limit_clause.is_some() || query.fetch.is_some();
+        Ok(Sources { scans, locked, is_limited, memory: Some(memory), ..Sources::default() })
     }
 
     /// Of a query that locks nothing, and has these columns.
@@ -126,25 +132,54 @@ impl Sources {
 
     /// Whether later writes may concern the rows that have not been fetched.
     pub fn is_affected(&self) -> bool {
-        self.locked.iter().chain(&self.volatile_reads).any(|watch| watch.has_changes())
+        self.locked.iter().any(|watch| watch.has_changes())
     }
 
-    /// Whether the first of the rows is to be skipped, because the transaction has updated or deleted it.
-    pub fn is_superseded(&self, rows: &RecordBatch) -> bool {
-        let Some(watch) = &self.locked else { return false };
-        self.scans.iter().filter_map(|scan| scan.address(rows, 0)).any(|address| watch.is_changed(address))
+    /// Whether the transaction has updated or deleted the row.
+    async fn is_superseded(&self, rows: &RecordBatch, row: usize) -> Result<bool> {
+        for scan in &self.scans {
+            if let (Some(watch), Some(address)) = (&self.locked, scan.address(rows, row))
+                && watch.is_removed(address).await?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
-    /// PostgreSQL would call the functions only now, so they would see the writes.
-    ///
-    /// # Errors
-    /// `0A000` if a further row might therefore be another there.
-    pub fn check_volatile_reads(&self) -> Result<()> {
-        if !self.volatile_reads.as_ref().is_some_and(|watch| watch.has_changes()) {
+    /// Whether the first of the rows is to be skipped, because it is superseded.
+    pub async fn skips_first(&self, rows: &RecordBatch) -> Result<bool> {
+        let is_superseded = self.is_superseded(rows, 0).await?;
+        if is_superseded && self.is_limited { Err(cannot_skip("has LIMIT or OFFSET")) } else { Ok(is_superseded) }
+    }
+
+    /// A cursor that scrolls has numbered its rows, so it can skip none.
+    pub async fn check_unchanged(&self, batches: &[RecordBatch]) -> Result<()> {
+        if !self.is_affected() {
             return Ok(());
         }
-        Err(Error::unsupported("reading a cursor after a write to a table that its VOLATILE function reads")
-            .hint("Declare the function STABLE to see the rows as they were when the cursor was opened, or call it after FETCH."))
+        for rows in batches {
+            for row in 0..rows.num_rows() {
+                if self.is_superseded(rows, row).await? {
+                    return Err(cannot_skip("scrolls"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// PostgreSQL would call volatile functions only now, so they would see later writes. It is no error, because a loop that
+    /// updates the rows that it has fetched usually gets the same results either way.
+    pub fn take_warning(&mut self, name: &str) -> Option<Notice> {
+        self.volatile_reads.take_if(|watch| watch.has_changes())?;
+        let message = format!("the VOLATILE functions of cursor \"{name}\" do not see writes made since it was opened");
+        let hint = "Call the function after FETCH if it must see them. Otherwise declare it STABLE.";
+        Some(Notice::warning(SqlState::new("01000"), message).hint(hint))
+    }
+
+    /// Of the table's row within a row of the cursor, if it is locked.
+    pub fn address(&self, table: TableId, row: &RecordBatch) -> Option<Address> {
+        self.scans.iter().find(|scan| scan.table == table)?.address(row, 0)
     }
 
     /// Of the table's row on which the cursor `name` stands. `current` is its position and its row.
@@ -219,6 +254,11 @@ impl Sources {
             .iter_mut()
             .for_each(|scan| scan.updated_in = scan.updated_in.filter(|generation| is_alive(*generation)));
     }
+}
+
+fn cannot_skip(reason: &str) -> Error {
+    Error::unsupported(format!("fetching a row that the transaction has changed from a locking cursor that {reason}"))
+        .hint("Fetch the row before you change it, or declare the cursor without FOR UPDATE.")
 }
 
 fn is_simple_scan(query: &Query) -> bool {

@@ -5,8 +5,8 @@ use super::locking::LockingPlan;
 use super::query::QueryPlan;
 use super::statement_cache::{Shape, SharedPlan};
 use super::{
-    Session, backup, control, copy, cursor, explain, locking, notifications, prepared, procedure, query, routines,
-    savepoint, setting_statements, table_locks, write,
+    Session, backup, control, copy, cursor_statements, explain, locking, notifications, prepared, procedure, query,
+    routines, savepoint, setting_statements, table_locks, write,
 };
 use binder::Variables;
 use datafusion::scalar::ScalarValue;
@@ -136,7 +136,7 @@ pub(super) async fn prepare(
             Typed { params: plan.params(), columns: Some(plan.columns()), plan: Plan::Explain(Arc::new(plan)) }
         }
         Statement::Declare { stmts } => {
-            let plan = cursor::prepare(session, stmts, declared).await?;
+            let plan = cursor_statements::prepare(session, stmts, declared).await?;
             Typed { params: plan.params(), columns: None, plan: Plan::Cursor(Arc::new(plan)) }
         }
         Statement::Call(call) => Box::pin(routines::prepare_call(session, call, variables, declared)).await?,
@@ -182,7 +182,7 @@ pub(super) async fn execute(
             Box::pin(explain::run(session, statement, plan, &params)).await
         }
         (Command::Sql(Statement::Declare { stmts }), Some(Plan::Cursor(plan))) => {
-            Box::pin(cursor::declare(session, stmts, plan, &params, &prepared.statement.text)).await
+            Box::pin(cursor_statements::declare(session, stmts, plan, &params, &prepared.statement.text)).await
         }
         (Command::Sql(Statement::Call(call)), _) => {
             Box::pin(routines::call(session, call, variables, &prepared.params, &params)).await
@@ -203,7 +203,7 @@ pub(super) async fn execute(
             Box::pin(copy::run(session, statement, settings, condition.as_ref())).await
         }
         (Command::Fetch { cursor, direction, moves }, _) => {
-            Box::pin(cursor::fetch(&mut session.cursors, cursor, *direction, *moves)).await
+            Box::pin(cursor_statements::fetch(session, cursor, *direction, *moves)).await
         }
         (Command::Grant(granting), _) => Box::pin(ddl::grant::run(session, granting)).await,
         (Command::Members(granting), _) => Box::pin(ddl::grant::run(session, granting)).await.and(done("ALTER ROLE")),
@@ -320,7 +320,7 @@ async fn execute_sql(session: &mut Session, parsed: &Parsed, statement: &Stateme
         Statement::Discard { object_type } => setting_statements::discard(session, object_type).await,
         Statement::Execute { .. } => Box::pin(prepared::execute(session, statement)).await,
         Statement::Deallocate { name, .. } => prepared::deallocate(&mut session.statements, name),
-        Statement::Close { cursor } => cursor::close(&mut session.cursors, cursor),
+        Statement::Close { cursor } => cursor_statements::close(&mut session.cursors, cursor),
         Statement::Explain { .. } => {
             let plan = explain::prepare(session, statement, &[]).await?;
             explain::run(session, statement, &plan, &[]).await

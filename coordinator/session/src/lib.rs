@@ -31,6 +31,7 @@ mod copy;
 mod copy_file;
 mod cursor;
 mod cursor_sources;
+mod cursor_statements;
 mod ddl_context;
 mod dispatch;
 mod ending;

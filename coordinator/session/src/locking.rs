@@ -174,7 +174,7 @@ pub(super) async fn open(
             updated_in: None,
         });
     }
-    let sources = Sources::of_locked(session, scans, &rows).await?;
+    let sources = Sources::of_locked(session, query, scans, &rows).await?;
     Ok(Some(Opened { columns: plan.columns().into(), stream: rows.batches().into_stream(), sources }))
 }
 

@@ -275,7 +275,7 @@ impl SqlSession for Session {
             }
             self.block.check_usable()?;
             let direction = parse::Direction::Forward(rows_max.unwrap_or(u64::MAX));
-            self.cursors.fetch(name, direction).await.map(Some)
+            self.cursors_to_read(name).fetch(name, direction).await.map(Some)
         })
     }
 

@@ -33,6 +33,11 @@ impl Addresses {
         Ok(Addresses { keeps_keys: false, chunks: column(0)?, parts: column(1)?, rows: column(2)?, times: None })
     }
 
+    pub(crate) fn one((chunk, part, row): (i64, i64, i64)) -> Addresses {
+        let [chunks, parts, rows] = [chunk, part, row].map(|value| Int64Array::from(vec![value]));
+        Addresses { keeps_keys: false, chunks, parts, rows, times: None }
+    }
+
     /// With the time column of their rows, so that continuous aggregates need not take the whole chunk for changed.
     pub fn at_times(self, times: &dyn Array) -> Result<Addresses> {
         Ok(Addresses { times: Some(definitions::continuous::times_of(times)?), ..self })

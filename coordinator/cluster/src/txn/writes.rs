@@ -144,6 +144,9 @@ impl Transaction {
         if kind == WriteKind::Delete {
             let removed = (0..rows.len()).map(|row| Watched::Row(rows.get(row)));
             self.watches.note(self.staging.sub(), removed.chain([Watched::Table(table.id)]));
+            if !self.watches.is_empty() {
+                Box::pin(self.note_moved(table, rows)).await?;
+            }
         }
         let mut to_identify = BTreeMap::<NodeName, (Vec<Arc<ChunkDef>>, Vec<ChunkWrite>)>::new();
         let times = if self.has_aggregates(table) { rows.times_by_replica() } else { BTreeMap::new() };
@@ -185,7 +188,11 @@ impl Transaction {
 
     /// The chunk that each write's replica belongs to, or did when the statement began, and the replica's node. The writes are
     /// sorted by replica.
-    fn chunks_of(&self, table: &TableDef, writes: &[ChunkWrite]) -> BTreeMap<ReplicaId, (Arc<ChunkDef>, NodeName)> {
+    pub(super) fn chunks_of(
+        &self,
+        table: &TableDef,
+        writes: &[ChunkWrite],
+    ) -> BTreeMap<ReplicaId, (Arc<ChunkDef>, NodeName)> {
         let mut found = BTreeMap::new();
         for chunk in [&self.view, &self.followed].into_iter().flat_map(|catalog| catalog.chunks_in(table.id)) {
             for replica in &chunk.replicas {

@@ -67,9 +67,9 @@ impl Run<'_> {
             _ => direction,
         };
         let rows_count = match row {
-            None => session.cursors.pass(&name, direction).await? as i64,
+            None => session.cursors_to_read(&name).pass(&name, direction).await? as i64,
             Some(slot) => {
-                let (columns, row) = session.cursors.row(&name, direction).await?;
+                let (columns, row) = session.cursors_to_read(&name).row(&name, direction).await?;
                 self.store_first(slot, &columns, row.as_ref())?;
                 i64::from(row.is_some())
             }

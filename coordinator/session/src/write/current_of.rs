@@ -24,6 +24,9 @@ fn positions(table: &TableDef) -> Vec<usize> {
 pub(super) fn narrow(query: &mut BoundQuery, table: &TableDef, row: &[Column]) {
     let columns = positions(table).into_iter().map(|at| (&row[at], table.columns[at].nullable)).collect::<Vec<_>>();
     query.select_one_row(&columns, table.primary_key().is_some());
+    if table.primary_key().is_none() {
+        query.prefer_address();
+    }
 }
 
 fn name<'a>(cursor: &'a CursorName, params: &'a [ScalarValue]) -> Result<&'a str> {
@@ -56,6 +59,10 @@ pub(super) fn parameters<'a>(
                 .map_err(to_error)?,
             None => null(&ty),
         });
+    }
+    if table.primary_key().is_none() {
+        let (_, part, row) = session.cursors.address(name(cursor, params)?, table.id).unwrap_or_default();
+        all.extend([part, row].map(ScalarValue::from));
     }
     Ok(Cow::Owned(all))
 }

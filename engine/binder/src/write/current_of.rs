@@ -1,12 +1,12 @@
 //! WHERE CURRENT OF. An address is good for one statement only, so the row of a cursor is found by its values: those of the primary
-//! key, or else all. Rows that are equal in all columns cannot be told apart, and any one of them is changed.
+//! key, or else all. The address only chooses among rows that are equal in all columns.
 
 use super::target::Target;
 use crate::names::folded;
 use crate::{Binder, BoundQuery, errors};
 use proto::Result;
 use sqlparser::ast;
-use tree::{Body, Builder, Coercion, Column, Comparison, Computed, CursorName, Expr, ExprKind};
+use tree::{Body, Builder, Coercion, Column, Comparison, Computed, CursorName, Expr, ExprKind, SortKey};
 use types::PgType;
 
 impl Binder<'_> {
@@ -42,6 +42,22 @@ impl BoundQuery {
         conditions.extend(select.filter.take());
         select.filter = Some(Expr::all(conditions));
         self.query.limit = Some(Expr::integer(PgType::Int8, 1));
+    }
+
+    /// Sorts a SELECT whose outputs begin with an address. The row with the part and number in two further parameters comes first.
+    /// The newest writes follow, since they have that row's successor. So a duplicate that the cursor has yet to fetch is left alone.
+    pub fn prefer_address(&mut self) {
+        let Body::Select(select) = &mut self.query.body else { unreachable!("the rows of a write are a SELECT") };
+        let matches = [1, 2].map(|at: usize| {
+            self.parameters.push(PgType::Int8);
+            let left = Box::new(select.outputs[at].value.clone());
+            let right = Box::new(Expr::new(PgType::Int8, ExprKind::Parameter(self.parameters.len() - 1)));
+            Expr::condition(ExprKind::Compare { left, op: Comparison::Eq, right })
+        });
+        let column = Builder::after(&self.query.columns).column("is_current", PgType::Bool);
+        let key = |column: &Column, descending| SortKey { expr: column.read(), descending, nulls_first: false };
+        self.query.order_by = vec![key(&column, true), key(&self.query.columns[1], false)];
+        select.outputs.push(Computed { column, value: Expr::all(Vec::from(matches)) });
     }
 
     /// Adds outputs to a query that locks rows. Its last column is the newest of the statement.

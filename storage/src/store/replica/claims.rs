@@ -25,6 +25,14 @@ pub(in crate::store) fn names_identities(write: &ChunkWrite) -> bool {
 }
 
 impl Store {
+    /// The identities in a body that [`Store::identify`] has made.
+    ///
+    /// # Errors
+    /// `BadWrite` for any other bytes.
+    pub fn identities_in(body: &[u8]) -> Result<Vec<u128>, StorageError> {
+        Ok(identity::decode(body)?.into_iter().flat_map(|group| group.rows).collect())
+    }
+
     /// A body that names on every replica the rows whose addresses the write has.
     ///
     /// # Errors

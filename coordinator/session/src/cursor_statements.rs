@@ -1,0 +1,104 @@
+//! The statements DECLARE, FETCH, MOVE and CLOSE.
+
+use super::Session;
+use super::block::State;
+use super::cursor::{Cursors, Declared, Opener};
+use super::cursor_sources::{Opened, Sources};
+use super::dispatch::done;
+use super::query::{self, QueryPlan};
+use datafusion::scalar::ScalarValue;
+use proto::{Error, Result, SqlState};
+use service::Outcome;
+use std::sync::Arc;
+use syntax::ast::{CloseCursor, Declare, DeclareType, Query, Statement};
+use syntax::parse::{Direction, fold};
+use types::PgType;
+
+/// The plan of the query that a cursor is declared for.
+///
+/// # Errors
+/// `0A000` for a binary cursor; the query's own.
+pub(super) async fn prepare(
+    session: &mut Session,
+    declarations: &[Declare],
+    declared: &[Option<PgType>],
+) -> Result<QueryPlan> {
+    let [declare] = declarations else {
+        return Err(Error::unsupported("several cursors in one DECLARE").hint("Use one DECLARE for each cursor."));
+    };
+    let (Some(DeclareType::Cursor), Some(query)) = (&declare.declare_type, &declare.for_query) else {
+        return Err(Error::unsupported("DECLARE of anything but a cursor").hint("Declare variables within a DO block."));
+    };
+    if declare.binary == Some(true) {
+        return Err(Error::unsupported("a BINARY cursor").hint("Ask for binary results when you bind the FETCH."));
+    }
+    query::prepare(session, &Statement::Query(query.clone()), declared).await
+}
+
+/// # Errors
+/// `25P01` outside of a block; of starting the query.
+pub(super) async fn declare(
+    session: &mut Session,
+    declarations: &[Declare],
+    plan: &QueryPlan,
+    params: &[ScalarValue],
+    text: &Arc<str>,
+) -> Result<Outcome> {
+    let [Declare { names, hold, scroll, for_query: Some(query), .. }] = declarations else {
+        return Err(Error::internal("not one DECLARE"));
+    };
+    let [name] = &names[..] else {
+        return Err(Error::unsupported("several names in one DECLARE").hint("Use one DECLARE for each cursor."));
+    };
+    let holdable = *hold == Some(true);
+    if session.block.state != State::Open && !holdable {
+        let message = "DECLARE CURSOR can only be used in transaction blocks";
+        return Err(Error::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
+    }
+    session.functions.begin_opening();
+    let opened = start(session, query, plan, params).await;
+    let (volatile_reads, mut opened) = (session.functions.end_opening(), opened?);
+    opened.sources.watch_volatile_reads(session, volatile_reads).await;
+    let made_us = session.server.clock.now_us();
+    let (generation, scrollable) = (session.block.savepoint_generation(), *scroll);
+    let declared = Declared {
+        name: fold(name),
+        text: text.clone(),
+        made_us,
+        columns: Arc::clone(&opened.columns),
+        generation,
+        holdable,
+        scrollable,
+        opener: Opener::Declare,
+    };
+    let engine = &session.engine();
+    session.cursors.declare(declared, opened, || engine.memory("rows of a cursor"))?;
+    done("DECLARE CURSOR")
+}
+
+async fn start(session: &mut Session, query: &Query, plan: &QueryPlan, params: &[ScalarValue]) -> Result<Opened> {
+    if let Some(locked) = Box::pin(super::locking::open(session, query, plan.params(), &Arc::default(), params)).await?
+    {
+        return Ok(locked);
+    }
+    let (columns, stream) = query::rows(session, plan, params).await?;
+    let sources = Sources::of_unlocked(&*session.catalog().await, query, &columns);
+    Ok(Opened { columns, stream, sources })
+}
+
+/// FETCH, and MOVE, which only says how many rows it passed.
+pub(super) async fn fetch(session: &mut Session, name: &str, direction: Direction, moves: bool) -> Result<Outcome> {
+    let cursors = session.cursors_to_read(name);
+    match moves {
+        false => cursors.fetch(name, direction).await,
+        true => done(format!("MOVE {}", cursors.pass(name, direction).await?)),
+    }
+}
+
+pub(super) fn close(cursors: &mut Cursors, cursor: &CloseCursor) -> Result<Outcome> {
+    match cursor {
+        CloseCursor::All => cursors.close_all(),
+        CloseCursor::Specific { name } => cursors.close(&fold(name))?,
+    }
+    done(if *cursor == CloseCursor::All { "CLOSE CURSOR ALL" } else { "CLOSE CURSOR" })
+}
