@@ -44,7 +44,7 @@ fn transact(store: &Store, number: u64) -> Result<()> {
         writes.push(removal(1, &before.collect::<Vec<_>>()));
     }
     store.stage(txn(number), SubTxn::FIRST, writes)?;
-    if number == 2 || number == 9 {
+    if number == 9 || number == 10 {
         spill(store, number)?;
     }
     if number % 4 != 2 {
