@@ -46,6 +46,24 @@ const FUNCTIONS_WITHOUT_PARENTHESES: &[&str] = &[
 /// Whether the word that was just read names the relation before it, although no AS stands between them.
 pub(crate) fn is_table_alias(parser: &Parser<'_>) -> bool {
     let word = &parser.get_current_token().token;
+    // No condition of a QUALIFY clause begins with one of these.
+    const AFTER_ALIAS: &[&str] = &[
+        "ON",
+        "USING",
+        "JOIN",
+        "INNER",
+        "CROSS",
+        "NATURAL",
+        "FULL",
+        "LEFT JOIN",
+        "RIGHT JOIN",
+        "LEFT OUTER",
+        "RIGHT OUTER",
+        "SET",
+    ];
+    if is_any(word, &["QUALIFY"]) && AFTER_ALIAS.iter().any(|phrase| parser.sees(phrase)) {
+        return true;
+    }
     let begins_join = is_any(word, &["ASOF", "SEMI", "ANTI"]) && parser.sees("JOIN");
     let begins_match = is_any(word, &["MATCH_CONDITION"]) && parser.sees("(");
     is_label(parser) && !begins_match && !begins_join && !is_any(word, AFTER_RELATION)
