@@ -1,4 +1,4 @@
-//! Two analyzer rules for plans that call the session. They leave all other plans as they are.
+//! Two analyzer rules for plans that call the session or use sequences. They leave all other plans as they are.
 
 use super::function::{HostFunction, calls, calls_session};
 use crate::rules::order::in_order;
@@ -14,6 +14,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::AnalyzerRule;
 use functions::scalar::{Function, Overload};
+use functions::sequences::is_of_sequences;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -31,7 +32,7 @@ impl AnalyzerRule for PlaceCalls {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        if !has_call(&plan, HostFunction::needs_session)? {
+        if !has_call(&plan, |expr| calls(expr, HostFunction::needs_session))? {
             return Ok(plan);
         }
         let placed = plan.transform_up_with_subqueries(|node| match node {
@@ -51,11 +52,12 @@ impl AnalyzerRule for KeepEffects {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        if !has_call(&plan, changes_session)? {
+        if !has_call(&plan, must_be_computed)? {
             return Ok(plan);
         }
+        let needs_order = has_call(&plan, |expr| calls(expr, changes_session))?;
         let ordered = plan.transform_up_with_subqueries(|node| match node {
-            LogicalPlan::Projection(projection) => in_turn(projection).map(Transformed::yes),
+            LogicalPlan::Projection(projection) if needs_order => in_turn(projection).map(Transformed::yes),
             node => Ok(Transformed::no(node)),
         });
         // Only the columns of a query in FROM can go unread.
@@ -73,10 +75,16 @@ fn changes_session(function: &HostFunction) -> bool {
     function.needs_session() && function.has_effects()
 }
 
-fn has_call(plan: &LogicalPlan, is_one: fn(&HostFunction) -> bool) -> Result<bool> {
+fn must_be_computed(expr: &Expr) -> bool {
+    let uses_sequence =
+        expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(call) if is_of_sequences(call.name()))));
+    uses_sequence.unwrap_or(false) || calls(expr, changes_session)
+}
+
+fn has_call(plan: &LogicalPlan, is_one: fn(&Expr) -> bool) -> Result<bool> {
     let walk = plan.apply_with_subqueries(|node| {
         node.apply_expressions(|expr| {
-            Ok(if calls(expr, is_one) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+            Ok(if is_one(expr) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
         })
     });
     Ok(walk? == TreeNodeRecursion::Stop)
@@ -157,7 +165,7 @@ fn in_turn(projection: Projection) -> Result<LogicalPlan> {
 fn kept(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Projection(projection) = &node else { return Ok(Transformed::no(node)) };
     let columns = projection.expr.iter().zip(projection.schema.columns());
-    let columns: Vec<Column> = columns.filter(|(expr, _)| calls(expr, changes_session)).map(|(_, it)| it).collect();
+    let columns: Vec<Column> = columns.filter(|(expr, _)| must_be_computed(expr)).map(|(_, it)| it).collect();
     if columns.is_empty() {
         return Ok(Transformed::no(node));
     }
