@@ -135,7 +135,11 @@ impl CatalogState {
             C::SetIntegerNow { table, function } => {
                 self.edit_hypertable(*table).map(|own| own.integer_now = Some(function.clone()))
             }
-            C::EndRun { job, run, runs } => self.end_run(*job, run, runs),
+            C::EndRun { job, run, runs } => {
+                self.end_run(*job, run, runs)?;
+                self.rewritten = self.seq;
+                Ok(())
+            }
             C::AddJob(job) => self.add_job(job),
             C::AlterJob(job) => self.alter_job(job),
             C::DropJob(id) => self.drop_job(*id),
