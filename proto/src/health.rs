@@ -77,8 +77,8 @@ pub struct MemberHealth {
 pub struct Backlog {
     /// They have missed commits.
     pub behind: u64,
-    /// They need a whole copy.
-    pub empty: u64,
+    /// They need a whole copy, or no node with their rows is up.
+    pub waiting: u64,
 }
 
 /// The process that somebody wants to stop.

@@ -25,7 +25,7 @@ pub(super) fn disk_from(disk: v1::DiskHealth) -> DiskHealth {
 }
 
 pub(super) fn member_to(health: MemberHealth) -> v1::MemberHealth {
-    let backlog = |(member, Backlog { behind, empty }): (u64, Backlog)| v1::Backlog { member, behind, empty };
+    let backlog = |(member, Backlog { behind, waiting }): (u64, Backlog)| v1::Backlog { member, behind, waiting };
     v1::MemberHealth {
         disk: Some(disk_to(health.disk)),
         leader: health.leader,
@@ -38,7 +38,7 @@ pub(super) fn member_to(health: MemberHealth) -> v1::MemberHealth {
 }
 
 pub(super) fn member_from(health: v1::MemberHealth) -> MemberHealth {
-    let backlog = |v1::Backlog { member, behind, empty }: v1::Backlog| (member, Backlog { behind, empty });
+    let backlog = |v1::Backlog { member, behind, waiting }: v1::Backlog| (member, Backlog { behind, waiting });
     MemberHealth {
         disk: health.disk.map(disk_from).unwrap_or_default(),
         leader: health.leader,

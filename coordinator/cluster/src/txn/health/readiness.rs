@@ -24,7 +24,7 @@ pub(super) struct Backlogs {
 }
 
 impl Backlogs {
-    /// Leaves out moves, and replicas that have nothing to be copied from: their server does what it can.
+    /// Leaves out moves.
     pub(super) fn of_servers(&mut self, cluster: &Cluster, members: &[u64]) -> BTreeMap<u64, Backlog> {
         let catalog = cluster.catalog();
         if std::mem::replace(&mut self.seq, catalog.seq()) != catalog.seq() {
@@ -41,8 +41,12 @@ impl Backlogs {
                 else {
                     continue;
                 };
-                let count = if own.state == ReplicaState::EMPTY { &mut backlog.empty } else { &mut backlog.behind };
-                *count += u64::from(chunk.in_sync().any(|source| cluster.nodes.is_sound(source)));
+                let has_source = chunk.in_sync().any(|source| cluster.nodes.is_sound(source));
+                if has_source && own.state != ReplicaState::EMPTY {
+                    backlog.behind += 1;
+                } else {
+                    backlog.waiting += 1;
+                }
             }
             Some(backlog)
         };
@@ -78,8 +82,8 @@ impl Coordinator {
         let Some(backlog) = report.and_then(|report| report.backlogs.get(&me)) else {
             return Err(format!("the leader, member {leader}, does not use this server's data node"));
         };
-        // A server that is given further replicas, as all are after the loss of another, stays ready.
-        let count = backlog.behind + if state.was_ready { 0 } else { backlog.empty };
+        // After the loss of a server, all others may have replicas that wait. Those that were ready stay so.
+        let count = backlog.behind + if state.was_ready { 0 } else { backlog.waiting };
         if count > 0 {
             return Err(format!("replicas are catching up ({count} left)"));
         }
