@@ -15,10 +15,11 @@ pub struct Standing {
 
 impl Condition for Standing {
     fn check_ready(&self) -> Result<(), String> {
+        self.coordinator.check_ready()?;
         if !self.leads() && self.coordinator.leader() == Some(self.coordinator.introduce().member) {
             return Err("it was elected, and does not serve clients yet".to_owned());
         }
-        self.coordinator.check_ready()
+        Ok(())
     }
 
     fn leads(&self) -> bool {

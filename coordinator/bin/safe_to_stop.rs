@@ -59,7 +59,7 @@ impl StopCheck {
 
     async fn ask_leader(&self, target: StopTarget) -> proto::Result<()> {
         let _permit = self.questions.acquire().await;
-        match self.coordinator.leader().and_then(|leader| self.peers.get(&leader)) {
+        match self.coordinator.reported_leader().and_then(|leader| self.peers.get(&leader)) {
             Some(address) => proto::wire::check_stop_at(address, &self.encryption, target).await,
             None => self.coordinator.check_stop(target).await,
         }

@@ -46,17 +46,19 @@ async fn writes_go_on_without_a_hung_disk_of_a_follower_or_the_leader() {
     machines.preload = Some(library);
     let machines = started(machines).await;
 
-    for role in [1, 0] {
+    for (role, is_whole_disk) in [(1, false), (0, false), (0, true)] {
         let roles = roles(&machines).await;
         let (victim, witness) = (roles[role], roles[2]);
-        // Only under the data node, where the replicated log does not notice.
-        let marker = machines.data_dir(victim).join(format!("dn{}/HANG", victim + 1));
+        // The replicated log does not notice a disk that hangs only under the data node.
+        let marker = if is_whole_disk { "HANG".to_owned() } else { format!("dn{}/HANG", victim + 1) };
+        let marker = machines.data_dir(victim).join(marker);
         std::fs::write(&marker, "").unwrap();
         machines.until(witness, WRITE).await;
         machines.until_http(victim, "/leader", "not leader").await;
         machines.until_http(victim, "/readyz", "not ready: the disk").await;
         assert!(machines.log(victim).contains("the disk has been hung or very slow"));
         assert_eq!(safe_to_stop(&machines, witness, &[]).0, 1);
+        assert_eq!(safe_to_stop(&machines, victim, &["--wait", "1min"]).0, 0);
         std::fs::remove_file(marker).unwrap();
         machines.until_http(victim, "/readyz", "ready").await;
     }

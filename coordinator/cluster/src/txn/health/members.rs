@@ -97,6 +97,14 @@ impl Coordinator {
         state.own.may_lead = false;
     }
 
+    /// The leader that a majority reports, or else the one that this member knows of. A member whose log waits for its disk
+    /// learns of an election only from the reports.
+    pub fn reported_leader(&self) -> Option<u64> {
+        let (reports, voters) = (self.recent_reports(), self.driver.voters());
+        let followers_count = |member: u64| reports.values().filter(|report| report.leader == Some(member)).count();
+        voters.iter().copied().find(|member| 2 * followers_count(*member) > voters.len()).or(self.leader())
+    }
+
     /// The other members that have not answered within the last second.
     pub(super) fn missing_members(&self) -> Vec<u64> {
         let (heard, me) = (self.recent_reports(), self.driver.member());
