@@ -6,6 +6,7 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+const DISK_REMEDY: &str = "Check the disk, its free space and the kernel's log.";
 const DISK_WARNING_PERCENT: u64 = 10;
 const DISK_CRITICAL_PERCENT: u64 = 2;
 const CLOCK_OFFSET_SECONDS_MAX: f64 = 2.0;
@@ -51,6 +52,9 @@ impl Problems {
                 let reason = member.error.as_deref().unwrap_or("it has not answered yet");
                 self.warn(format!("member {number} is down: {reason}"), "Start it, or check its log and the network.");
             }
+            if let Some(problem) = &member.disk_problem {
+                self.warn(format!("member {number}: {problem}"), DISK_REMEDY);
+            }
             if let Some(offset) = member.clock_offset_seconds.filter(|offset| offset.abs() > CLOCK_OFFSET_SECONDS_MAX) {
                 let message = format!("the clock of member {number} is {} off the leader's", age(offset.abs()));
                 self.warn(message, "Run NTP on all machines.");
@@ -73,10 +77,7 @@ impl Problems {
                 self.warn(format!("data node {name} is down: {reason}"), "Start it, or check its log and its disk.");
             }
             if let Some(problem) = &node.disk_problem {
-                self.warn(
-                    format!("data node {name}: {problem}"),
-                    "Check the disk, its free space and the kernel's log.",
-                );
+                self.warn(format!("data node {name}: {problem}"), DISK_REMEDY);
             }
             let Some((free, size)) = node.disk_free_bytes.zip(node.disk_bytes) else { continue };
             if free < size / 100 * DISK_WARNING_PERCENT {

@@ -89,8 +89,9 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
 fn unsafe_to_stop(status: &ClusterStatus) -> Option<String> {
     let needed = status.nodes.iter().filter(|node| node.has_only_replicas);
     let mut names = needed.map(|node| node.name.as_str()).collect::<Vec<_>>();
-    if status.members.iter().filter(|member| member.up).count() <= status.members.len() / 2 + 1 {
-        names.push("any running member");
+    let healthy = status.members.iter().filter(|member| member.up && member.disk_problem.is_none());
+    if healthy.count() <= status.members.len() / 2 + 1 {
+        names.push("any healthy member");
     }
     (!names.is_empty()).then(|| names.join(", "))
 }

@@ -116,6 +116,7 @@ impl Coordinator {
     }
 
     fn assess(&self, fitness: &mut Fitness, backlogs: &mut Backlogs, disk: DiskHealth) {
+        self.note_disks(&disk);
         let (cluster, leader) = (self.health.cluster(), self.leader());
         let reaches_nodes = self.health.state.lock().reaches_nodes;
         let lacks = |counts: fn(&Link) -> bool| cluster.as_ref().is_some_and(|cluster| cluster.lacks_majority(counts));
@@ -159,6 +160,19 @@ impl Coordinator {
             tracing::warn!(hint, "this coordinator gives up the lead, because {reason}");
             self.resign(reason);
         }
+    }
+
+    fn note_disks(&self, own: &DiskHealth) {
+        let (reports, me) = (self.recent_reports(), self.driver.member());
+        for member in self.driver.voters().iter().copied() {
+            let disk = if member == me { Some(own) } else { reports.get(&member).map(|report| &report.disk) };
+            self.roster().note_disk(member, disk.and_then(|disk| self.problem_of_disk(disk)));
+        }
+    }
+
+    /// Why the log cannot count on a member's disk.
+    pub(super) fn problem_of_disk(&self, disk: &DiskHealth) -> Option<String> {
+        if disk.lag >= self.options.timeouts.disk { Some(disk.describe_lag()) } else { disk.failure() }
     }
 
     fn should_try_nodes(&self) -> bool {

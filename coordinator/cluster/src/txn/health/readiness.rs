@@ -145,11 +145,9 @@ impl Coordinator {
         match report {
             None => Some("it does not answer".to_owned()),
             Some(report) if report.is_stopping => Some("it is stopping".to_owned()),
-            Some(report) if report.disk.lag >= self.options.timeouts.disk => Some(report.disk.describe_lag()),
-            Some(report) if report.leader != Some(self.driver.member()) => {
-                Some("it does not follow the leader".to_owned())
-            }
-            Some(report) => report.disk.failure(),
+            Some(report) => self.problem_of_disk(&report.disk).or_else(|| {
+                (report.leader != Some(self.driver.member())).then(|| "it does not follow the leader".to_owned())
+            }),
         }
     }
 }

@@ -16,6 +16,8 @@ pub struct MemberReport {
     pub up: bool,
     /// Why there is no connection to it.
     pub error: Option<String>,
+    /// Why the replicated log cannot count on its disk.
+    pub disk_problem: Option<String>,
     pub version: Option<String>,
     /// By how much its clock is certainly ahead of this coordinator's, or behind it if negative.
     pub clock_offset_seconds: Option<f64>,
@@ -79,6 +81,10 @@ impl Roster {
 
     pub(in crate::txn) fn note_version(&self, member: u64, version: &str) {
         self.change(member, |report| report.version = Some(version.to_owned()));
+    }
+
+    pub(in crate::txn) fn note_disk(&self, member: u64, problem: Option<String>) {
+        self.change(member, |report| report.disk_problem = problem);
     }
 
     /// The member has answered, or the connection to it has ended with this error.
