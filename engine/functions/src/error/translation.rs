@@ -96,7 +96,7 @@ fn overflow(text: &str) -> Error {
 fn out_of_memory(text: &str) -> Error {
     Error::new(SqlState::OUT_OF_MEMORY, "out of memory")
         .detail(first_line(text))
-        .hint("The process that runs out has --query-memory-mib for all its queries together.")
+        .hint("Narrow the query, or raise the limit: the role's if the detail names one, or else --query-memory-mib.")
 }
 
 /// Of the files that hold what does not fit into memory.
