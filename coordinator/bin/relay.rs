@@ -33,7 +33,7 @@ impl Relay for LeaderRelay {
         let found = async {
             while !self.gate.is_open() {
                 if let Some((leader, address)) =
-                    self.coordinator.leader().and_then(|leader| self.peers.get_key_value(&leader))
+                    self.coordinator.reported_leader().and_then(|leader| self.peers.get_key_value(&leader))
                 {
                     tokio::select! {
                         opened = Tunnel::open(address, &self.encryption, origin, protocol) => match opened {

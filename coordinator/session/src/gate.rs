@@ -47,7 +47,7 @@ impl Gate {
     /// Clients that know several coordinators try the next one on 57P03.
     fn refusal(&self) -> Error {
         let me = self.coordinator.introduce().member;
-        let text = match self.coordinator.leader() {
+        let text = match self.coordinator.reported_leader() {
             Some(leader) if leader != me => {
                 format!("this is coordinator {me}: connect to coordinator {leader}, which leads")
             }

@@ -60,7 +60,7 @@ async fn writes_go_on_without_a_hung_disk_of_a_follower_or_the_leader() {
         assert_eq!(safe_to_stop(&machines, witness, &[]).0, 1);
         assert_eq!(safe_to_stop(&machines, victim, &["--wait", "1min"]).0, 0);
         let is_named = format!("SELECT seriatim_status() #>> '{{members,{victim},disk_problem}}' IS NOT NULL");
-        machines.until(witness, &is_named).await;
+        machines.until(victim, &is_named).await;
         std::fs::remove_file(marker).unwrap();
         machines.until_http(victim, "/readyz", "ready").await;
     }

@@ -215,7 +215,7 @@ impl Coordinator {
     /// Waits until another member than this one is known to lead.
     pub async fn succeeded(&self, leader: u64) {
         let mut standing = self.driver.standing();
-        while self.leader().is_none_or(|now| now == leader) && standing.changed().await.is_ok() {}
+        while self.reported_leader().is_none_or(|now| now == leader) && standing.changed().await.is_ok() {}
     }
 
     /// This one answers at its member's address.

@@ -1,9 +1,9 @@
 //! Each coordinator's watch over itself and its group. Members read each other's [`MemberHealth`] four times a second, outside
 //! the replicated log, whose thread may be waiting for a disk.
 
-use super::ANSWER_TIMEOUT;
 use super::fitness::{Fitness, Handicap, Observation};
 use super::readiness::Backlogs;
+use super::{ANSWER_TIMEOUT, RECOVERED_AFTER};
 use crate::txn::clocks::Verdict;
 use crate::txn::{Cluster, Coordinator, Link};
 use catalog::NodeDef;
@@ -97,12 +97,20 @@ impl Coordinator {
         state.own.may_lead = false;
     }
 
-    /// The leader that a majority reports, or else the one that this member knows of. A member whose log waits for its disk
-    /// learns of an election only from the reports.
+    /// Where to send clients and questions. A log that waits for its disk misses elections, so a member with a slow disk
+    /// believes another that says it leads, if a majority agrees.
     pub fn reported_leader(&self) -> Option<u64> {
+        if !self.health.own().disk.was_slow_within(RECOVERED_AFTER) {
+            return self.leader();
+        }
         let (reports, voters) = (self.recent_reports(), self.driver.voters());
         let followers_count = |member: u64| reports.values().filter(|report| report.leader == Some(member)).count();
-        voters.iter().copied().find(|member| 2 * followers_count(*member) > voters.len()).or(self.leader())
+        let claims = |member: u64| reports.get(&member).is_some_and(|report| report.leader == Some(member));
+        voters
+            .iter()
+            .copied()
+            .find(|member| claims(*member) && 2 * followers_count(*member) > voters.len())
+            .or(self.leader())
     }
 
     /// The other members that have not answered within the last second.
