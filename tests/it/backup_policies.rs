@@ -61,10 +61,12 @@ async fn a_policy_writes_only_changes_and_outlives_its_leader() {
     session.run("CREATE DATABASE other").await;
     let other = connect(&cluster.config("other")).await.unwrap();
     other.run(&add("second")).await;
-    assert_eq!(session.code("DROP DATABASE other WITH (FORCE)").await, "2BP01");
+    drop(other);
+    assert_eq!(session.code("DROP DATABASE other").await, "2BP01");
     let other = connect(&cluster.config("other")).await.unwrap();
     other.run("SELECT delete_job(job_id) FROM timescaledb_information.jobs").await;
-    session.run("DROP DATABASE other WITH (FORCE)").await;
+    drop(other);
+    session.run("DROP DATABASE other").await;
 
     session.run(&format!("CALL run_job({job})")).await;
     let first = layers(&place).remove(0);
