@@ -299,16 +299,16 @@ async fn aggregations_by_one_set_of_keys_are_ours() {
 /// States go out early then; each group may have several.
 #[tokio::test]
 async fn partial_groups_that_do_not_fit_into_memory_go_out_early() {
-    let cluster = cluster(3000, Order::Series, 1);
-    let sql = "SELECT time_bucket('12 hours', time), host, count(*) FROM conditions GROUP BY 1, 2";
+    // The groups take more than an operator may always hold.
+    let cluster = cluster(120_000, Order::Series, 1);
+    let sql = "SELECT n, temp, count(*) FROM conditions GROUP BY 1, 2";
     let mut groups = Vec::new();
-    // Too little for any group at all is an error.
-    for memory_bytes in [1 << 30, 40_000, 32_000, 25_000, 20_000, 16_000, 12_000] {
+    for memory_bytes in [1 << 30, 300_000, 12_000] {
         let operator = on_first_node(&cluster, sql).await.unwrap();
         let task =
             TaskContext::from(&crate::state::session_state(&definitions::Settings::default(), Default::default()));
         let task = Arc::new(task.with_runtime(runtime(&EngineOptions { memory_bytes, spill: None })));
-        let Ok(batches) = collect(operator, task).await else { break };
+        let batches = collect(operator, task).await.unwrap();
         let counts = batches.iter().flat_map(|batch| batch.column(2).as_primitive::<Int64Type>().values().to_vec());
         let counts = counts.collect::<Vec<_>>();
         groups.push((counts.len(), counts.iter().sum::<i64>()));
