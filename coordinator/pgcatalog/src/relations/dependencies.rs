@@ -15,13 +15,14 @@ use proto::TableId;
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
         "pg_depend" => |fill, catalog| {
-            let kinds: [Maker; 7] = [
+            let kinds: [Maker; 8] = [
                 super::partitions::dependencies,
                 sequences::dependencies,
                 of_defaults,
                 of_views,
                 of_policies,
                 of_routines,
+                of_domains,
                 members,
             ];
             kinds.iter().flat_map(|rows| rows(fill, catalog)).collect()
@@ -80,6 +81,21 @@ fn of_routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 fill.set(&mut row, "refclassid", relation_oid("pg_proc"));
                 row
             }));
+        }
+    }
+    rows
+}
+
+/// A domain needs the enum or range type that it is based on.
+fn of_domains(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for domain in catalog.domains() {
+        let mut named = tree::Dependencies::default();
+        named.note_type(&domain.ty);
+        for base in &named.types {
+            let mut row = needs(fill, ("pg_type", int(domain.oid)), TableId(*base), "n");
+            fill.set(&mut row, "refclassid", relation_oid("pg_type"));
+            rows.push(row);
         }
     }
     rows
