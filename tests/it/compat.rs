@@ -27,6 +27,7 @@
 //! | `dcef10c` | known backups, what nodes acknowledged, the zone of materialized views, the bucket rule of partials |
 //! | `ade5db7` | definitions as bound trees, overloaded functions |
 //! | `6e92f1e` | partitions, range types, exclusion constraints, transition tables, `uuid` hypertables |
+//! | `ad2b6ba` | spilled segments, edits of the manifest, backup policies, domains in routines |
 //!
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
@@ -47,9 +48,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
 
-const RELEASES: [&str; 16] = [
+const RELEASES: [&str; 17] = [
     "81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502", "84afa75", "92bcf52",
-    "828fa8b", "9065d92", "240a223", "dcef10c", "ade5db7", "6e92f1e",
+    "828fa8b", "9065d92", "240a223", "dcef10c", "ade5db7", "6e92f1e", "ad2b6ba",
 ];
 
 const FIRST_WITH_BACKUP: usize = 8;
