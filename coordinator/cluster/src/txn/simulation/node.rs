@@ -62,6 +62,8 @@ pub(super) struct DataNode {
     /// What came while it was paused.
     pub(super) waiting: VecDeque<Letter>,
     pub(super) clock: Arc<NodeClock>,
+    /// The latest epoch whose fence this process has acknowledged.
+    fenced: u64,
     bugs: InjectedBugs,
 }
 
@@ -114,6 +116,7 @@ impl DataNode {
             paused: false,
             waiting: VecDeque::new(),
             clock: Arc::default(),
+            fenced: 0,
             bugs,
         };
         node.start().expect("the disk is new");
@@ -126,6 +129,7 @@ impl DataNode {
     /// Those of a disk that fails in the middle of it.
     pub(super) fn start(&mut self) -> Result<(), StorageError> {
         self.starts_count += 1;
+        self.fenced = 0;
         let options = StoreOptions {
             background: false,
             reserve_bytes: 0,
@@ -158,7 +162,28 @@ impl DataNode {
         self.waiting.clear();
     }
 
+    /// Checks the promise of a fence here, because a client seldom sees the consequences of a broken one.
     pub(super) fn serve(&mut self, request: Request) -> Result<Reply> {
+        let is_fence = matches!(request, Request::Fence { .. });
+        let epoch = match &request {
+            Request::Fence { epoch } => Some(*epoch),
+            Request::Scan { snapshot, .. } => Some(snapshot.epoch()),
+            Request::Stage { txn, .. } | Request::StageAndPrepare { txn, .. } | Request::Prepare(txn) => {
+                Some(txn.epoch)
+            }
+            _ => None,
+        };
+        let reply = self.answer(request)?;
+        if let Some(epoch) = epoch {
+            assert!(epoch >= self.fenced, "{} served epoch {epoch} after the fence of {}", self.name, self.fenced);
+            if is_fence {
+                self.fenced = epoch;
+            }
+        }
+        Ok(reply)
+    }
+
+    fn answer(&self, request: Request) -> Result<Reply> {
         let store = self.store.as_ref().expect("it runs");
         let fences = !self.bugs.has(InjectedBug::InSimulation(InSimulation::SkipFence));
         match request {
