@@ -105,7 +105,7 @@ impl Core {
 
     /// Memory runs short because of what could be sealed: rows are moved even if somebody may hold their addresses. What
     /// open transactions have staged only leaves less room; no seal frees it.
-    fn pressed(&self, state: &State) -> bool {
+    pub(super) fn pressed(&self, state: &State) -> bool {
         let max = self.options.delta_bytes_max;
         if state.bytes <= max / PRESSED_PART_MIN {
             return false;

@@ -15,6 +15,8 @@ use proto::TxnId;
 const SHARE_PART: usize = 4;
 const RESERVED_PART: usize = 8;
 const SMALL_PART: usize = 64;
+/// A write waits so many times as long for memory that seals will free. On a busy machine they are slow, but they end.
+const SEAL_PATIENCE: u32 = 12;
 
 #[derive(Default)]
 pub(super) struct Memory {
@@ -65,7 +67,7 @@ impl Core {
     /// Counts `bytes` more as used, once there is room.
     ///
     /// # Errors
-    /// `DeltaFull` after `stage_wait_max`; those of `spill`.
+    /// `DeltaFull` when the wait is over; those of `spill`.
     pub(super) fn reserve(&self, txn: TxnId, bytes: usize) -> Result<()> {
         let is_far_over = |entry: &Txn| entry.spillable_bytes() > 2 * self.share_bytes();
         let own = |state: &State| state.txns.get(&txn).is_some_and(is_far_over).then_some(txn);
@@ -88,9 +90,13 @@ impl Core {
     }
 
     fn wait_for_room(&self, state: &mut MutexGuard<'_, State>, txn: TxnId, txn_bytes: usize) -> Result<()> {
-        let deadline = self.clock.elapsed() + self.options.stage_wait_max;
+        let (since, mut patience) = (self.clock.elapsed(), 1);
         let mut timed_out = false;
         while !self.has_room(state, Some(txn), txn_bytes) {
+            if self.pressed(state) {
+                patience = SEAL_PATIENCE;
+            }
+            let deadline = since + self.options.stage_wait_max * patience;
             let left = deadline.checked_sub(self.clock.elapsed()).filter(|_| !timed_out);
             let Some(left) = left else { return Err(self.full(state)) };
             self.wake.try_send(()).ok();

@@ -79,7 +79,7 @@ pub struct StoreOptions {
     pub delta_bytes_max: usize,
     /// A transaction with more rows in memory spills them, as does one with a quarter of `delta_bytes_max`.
     pub spill_bytes: usize,
-    /// How long `stage` waits for sealing to catch up before it fails.
+    /// How long `stage` waits for memory that open transactions hold. It waits longer for seals (`memory`).
     pub stage_wait_max: Duration,
     /// How long `stage` waits for rows on their way into a segment.
     pub lock_wait_max: Duration,

@@ -73,8 +73,8 @@ impl Store {
     }
 
     /// Adds changes to a transaction, which starts with its first `stage`, under the number of a sub-transaction
-    /// (`discard`). Not durable on return; visible to scans of the same transaction only. Waits for memory up
-    /// to `stage_wait_max`, and up to `holder_wait_max` for other transactions that remove the same rows or add the same
+    /// (`discard`). Not durable on return; visible to scans of the same transaction only. Waits for memory
+    /// (see `stage_wait_max`), and up to `holder_wait_max` for other transactions that remove the same rows or add the same
     /// keys: refused with `LockTimeout` for one of them, it can be repeated.
     ///
     /// # Errors

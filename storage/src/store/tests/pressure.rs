@@ -78,20 +78,42 @@ fn an_idle_transaction_gives_up_its_memory() {
     assert_eq!(read(&store, 9, 3).unwrap(), rows(10_000));
 }
 
-#[test]
-fn commits_of_others_do_not_prolong_a_wait_for_memory() {
+/// Fills the memory with one transaction, and lets a write wait for so many times `stage_wait_max` before rows are sealed.
+fn write_that_waits(is_holder_committed: bool, times: u64) -> Result<(), StorageError> {
     let clock = Arc::new(TestClock(AtomicU64::new(0)));
     let options = StoreOptions { delta_bytes_max: 256 << 10, stage_wait_max: Duration::from_secs(3600), ..options() };
     let store = open_at(&SimVfs::new(1), options, &clock).unwrap();
     store.attach(identity()).unwrap();
-    insert(&store, 1, 1, 1, &rows(10_000)).unwrap();
+    store.stage(txn(1), SubTxn::FIRST, vec![write(1, &rows(10_000))]).unwrap();
+    store.prepare(txn(1)).unwrap();
+    if is_holder_committed {
+        store.commit(txn(1), CommitSeq(1), CommitMode::Prepared).unwrap();
+    }
     std::thread::scope(|scope| {
         let waiter = scope.spawn(|| insert(&store, 2, 9, 1, &rows(1000)));
-        while store.core.state.lock().memory.waiters.is_empty() && !waiter.is_finished() {
-            std::thread::yield_now();
-        }
-        clock.0.store(3601, Ordering::SeqCst);
+        let wake = || {
+            while !waiter.is_finished() && store.core.changed.notify_all() == 0 {
+                std::thread::yield_now();
+            }
+        };
+        wake();
+        clock.0.store(3600 * times + 1, Ordering::SeqCst);
         insert(&store, 3, 3, 1, &rows(1)).unwrap();
-        assert!(matches!(waiter.join().unwrap(), Err(StorageError::DeltaFull { .. })));
-    });
+        // If it can be woken twice, it has read the clock and waited again.
+        wake();
+        wake();
+        store.seal_due().unwrap();
+        waiter.join().unwrap()
+    })
+}
+
+#[test]
+fn commits_of_others_do_not_prolong_a_wait_for_memory() {
+    assert!(matches!(write_that_waits(false, 1), Err(StorageError::DeltaFull { .. })));
+}
+
+#[test]
+fn a_write_waits_longer_for_a_seal_but_not_for_ever() {
+    write_that_waits(true, 1).unwrap();
+    assert!(matches!(write_that_waits(true, 12), Err(StorageError::DeltaFull { .. })));
 }
