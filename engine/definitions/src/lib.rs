@@ -1,7 +1,7 @@
 //! What the catalog keeps of a relation, and what a statement inherits from its session.
 //!
 //! `table` has columns, keys and partitioning, and `computed_key` the unique indexes that are partial or over expressions.
-//! `partition` has declarative partitioning.
+//! `partition` has declarative partitioning, and `trigger` has triggers.
 //! `chunk` has chunks and their replicas, and `placement` says which hash slot a row belongs to. `view`, `policy` and
 //! `continuous` describe views, row-level policies and continuous aggregates. `settings` are those of a statement.
 //!
@@ -21,6 +21,7 @@ pub mod placement;
 pub mod policy;
 mod settings;
 pub mod table;
+mod trigger;
 pub mod view;
 
 pub use chunk::{ChunkDef, Replica, ReplicaState};
@@ -28,6 +29,7 @@ pub use date_parsing::DateParsingContext;
 pub use exclusion::ExclusionOperator;
 pub use settings::{AggregateUse, Settings, Shuffling};
 pub use table::{
-    CheckDef, ColumnDef, ColumnSource, Compression, Dimension, Firing, ForeignKeyDef, Hypertable, IndexDef, IndexItem,
-    KeyDef, KeyKind, Ordering, Partitioning, ReferenceAction, SpaceDimension, TableDef, TriggerDef,
+    CheckDef, ColumnDef, ColumnSource, Compression, Dimension, ForeignKeyDef, Hypertable, IndexDef, IndexItem, KeyDef,
+    KeyKind, Ordering, Partitioning, ReferenceAction, SpaceDimension, TableDef,
 };
+pub use trigger::{Firing, TriggerDef};
