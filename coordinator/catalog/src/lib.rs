@@ -37,6 +37,7 @@ mod renumber;
 mod replicas;
 mod restore;
 mod rights;
+pub mod row_security;
 pub mod search_path;
 mod sequences;
 mod state;

@@ -22,6 +22,7 @@ pub mod extensions;
 mod functions;
 mod label;
 mod names;
+pub mod privileges;
 mod relations;
 mod schema;
 mod system;

@@ -1,8 +1,8 @@
 //! The transaction block as a client sees it: whether one is open or failed, its savepoints, what `SET` is to go back to,
 //! and the statements that move between these states. No I/O: the session acts on what this says.
 
-use super::privileges::HiddenKeys;
 use cluster::txn;
+use pgcatalog::privileges::HiddenKeys;
 use proto::{Error, Result, SqlState};
 use settings::Variables;
 use std::collections::BTreeMap;

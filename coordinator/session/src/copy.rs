@@ -3,7 +3,6 @@
 use super::Session;
 use super::copy_file::CopyFile;
 use super::dispatch::rows_of_any;
-use super::privileges::HiddenKeys;
 use super::query;
 use super::relations::LocalRelations;
 use super::write::{self, Event, RowCoercion, RowExpressions, RowRules, fitted, for_binder, target_columns};
@@ -19,6 +18,7 @@ use cluster::txn::locks::Mode;
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use futures::StreamExt;
 use futures::future::BoxFuture;
+use pgcatalog::privileges::HiddenKeys;
 use planner::{Bindable, ForClient};
 use proto::{Error, Result, SqlState};
 use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, RowStream};

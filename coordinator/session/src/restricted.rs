@@ -1,9 +1,9 @@
 //! Relations of which a role sees only some rows or some columns: those that a statement reads, and the one that it changes.
 
 use super::Session;
-use super::policies::{Policies, check_not_circular};
 use super::relations::{LocalRelations, StatementRelations};
 use super::write::Target;
+use catalog::row_security::{Policies, check_not_circular};
 use catalog::{Privilege, Relation as Found, Securable};
 use definitions::TableDef;
 use definitions::policy::PolicyCommand;

@@ -1,9 +1,9 @@
 //! The session and its cluster as catalog queries see them: one statement's version of the catalog, and sizes asked from
 //! the nodes when a query wants them.
 
+use super::Session;
 use super::cursor::Declared;
 use super::server::Shared;
-use super::{Session, privileges};
 use catalog::temporary::with_own;
 use catalog::{
     CatalogState, DomainDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition, TypeDef,
@@ -15,6 +15,7 @@ use ddl::timescale::{Statistics, bytes_of};
 use definitions::{ChunkDef, Replica, TableDef};
 use jobs::History;
 use parking_lot::Mutex;
+use pgcatalog::privileges;
 use pgcatalog::{
     Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor,
     PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View, deparse,

@@ -3,9 +3,9 @@
 
 use super::expressions::{RowExpressions, row_of};
 use super::target::Target;
-use crate::policies::Clause;
 use crate::{Session, query};
 use arrow::array::{AsArray, RecordBatch};
+use catalog::row_security::Clause;
 use definitions::policy::PolicyCommand;
 use proto::{Error, Result, SqlState};
 use tree::{Builder, StoredColumn};

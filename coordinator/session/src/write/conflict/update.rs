@@ -3,7 +3,6 @@
 use super::repeats::{ByNumber, Repeats};
 use super::{Upsert, needs_old, taken};
 use crate::Session;
-use crate::policies::Clause;
 use crate::write::assign::RowCoercion;
 use crate::write::change_buffer::{ChangeBuffer, Effects};
 use crate::write::computed::{RowRules, begin, refer};
@@ -15,6 +14,7 @@ use crate::write::row_checks::RowChecks;
 use arrow::array::{Array, AsArray, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, take};
 use arrow::datatypes::Int64Type;
+use catalog::row_security::Clause;
 use cluster::ingest::{Addresses, RowSet};
 use definitions::KeyDef;
 use definitions::policy::PolicyCommand;

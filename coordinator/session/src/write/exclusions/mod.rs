@@ -12,13 +12,13 @@ mod lookup;
 pub(crate) use lookup::ExclusionPlans;
 
 use crate::Session;
-use crate::privileges::may_see_values;
 use arrow::array::RecordBatch;
 use cluster::txn::locks::KeyRange;
 use definitions::{IndexDef, TableDef};
 use entries::{Entries, Exclusion};
 use futures::TryStreamExt;
 use lookup::{Nearby, Visibility};
+use pgcatalog::privileges::may_see_values;
 use proto::{Error, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;

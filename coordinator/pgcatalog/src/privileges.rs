@@ -1,13 +1,13 @@
 //! Who may do what, as clients ask for it and as the catalogs show it.
 
+use crate::acl;
 use catalog::{CatalogState, Database, Grantee, Grants, Privilege, Right, Rights, Securable};
 use definitions::TableDef;
-use pgcatalog::acl;
 use proto::{ColumnId, Error, NodeName, SqlState, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Of the catalogs; everybody reads the others.
-pub(super) const SUPERUSERS_ONLY: [&str; 13] = [
+pub const SUPERUSERS_ONLY: [&str; 13] = [
     "pg_authid",
     "pg_backend_memory_contexts",
     "pg_config",
@@ -25,7 +25,7 @@ pub(super) const SUPERUSERS_ONLY: [&str; 13] = [
 
 /// Whether an error may show the role values of these columns. It could not select them if a column is not granted or
 /// policies hide rows.
-pub(super) fn may_see_values(catalog: &CatalogState, role: &str, table: &TableDef, columns: &[ColumnId]) -> bool {
+pub fn may_see_values(catalog: &CatalogState, role: &str, table: &TableDef, columns: &[ColumnId]) -> bool {
     !catalog.is_under_policies(role, table) && catalog.may_with_columns(role, table.id, Privilege::Select, columns)
 }
 
@@ -40,7 +40,7 @@ pub struct HiddenKeys {
 
 impl HiddenKeys {
     /// The role is about to write to the table.
-    pub(super) fn note(&mut self, catalog: &CatalogState, role: &str, table: &TableDef) {
+    pub fn note(&mut self, catalog: &CatalogState, role: &str, table: &TableDef) {
         let columns = || table.columns.iter().map(|column| column.id).collect::<Vec<_>>();
         if table.is_partitioned() && !may_see_values(catalog, role, table, &columns()) {
             self.has_partition_keys = true;
@@ -55,7 +55,7 @@ impl HiddenKeys {
     }
 
     /// Removes the values from a violation of one of these keys.
-    pub(super) fn conceal(&self, mut error: Error) -> Error {
+    pub fn conceal(&self, mut error: Error) -> Error {
         if self.has_partition_keys && error.code == SqlState::CHECK_VIOLATION && error.violates().is_none() {
             error.detail = None;
         }
@@ -68,7 +68,7 @@ impl HiddenKeys {
 
 /// Whether a role holds a privilege, or may give it to others. `object` is a kind and a name, which is an oid for relations and
 /// functions of users. A `column` is the relation's oid and its place, with a dot between them.
-pub(super) fn has(
+pub fn has(
     catalog: &CatalogState,
     database: &str,
     role: &str,
@@ -154,7 +154,7 @@ fn column_at(catalog: &CatalogState, object: Securable, place: usize) -> Option<
 }
 
 /// As `relacl` and `proacl` show it, or with a place `attacl`; `None` where nothing was granted or revoked.
-pub(super) fn granted_acl(catalog: &CatalogState, oid: u32, place: Option<usize>) -> Option<Vec<String>> {
+pub fn granted_acl(catalog: &CatalogState, oid: u32, place: Option<usize>) -> Option<Vec<String>> {
     let object = securable(catalog, oid)?;
     let (owner, grants) = (catalog.owner_of(object)?, catalog.grants(object));
     let (all, usual) = match object {
@@ -193,7 +193,7 @@ pub(super) fn granted_acl(catalog: &CatalogState, oid: u32, place: Option<usize>
     Some(items)
 }
 
-pub(super) fn name_of(grantee: &Grantee) -> &str {
+pub fn name_of(grantee: &Grantee) -> &str {
     match grantee {
         Grantee::Public => "",
         Grantee::Role(name) => name,
@@ -201,7 +201,7 @@ pub(super) fn name_of(grantee: &Grantee) -> &str {
 }
 
 /// Role, schema, kind of object, and what is granted on those that it makes.
-pub(super) fn default_acls(database: &Database) -> Vec<(String, Option<String>, char, Vec<String>)> {
+pub fn default_acls(database: &Database) -> Vec<(String, Option<String>, char, Vec<String>)> {
     let mut groups =
         database.private_makers.iter().map(|maker| ((maker, &None, 'f'), Vec::new())).collect::<BTreeMap<_, _>>();
     for grant in &database.default_grants {
@@ -226,7 +226,7 @@ pub(super) fn default_acls(database: &Database) -> Vec<(String, Option<String>, 
 }
 
 /// Who may do what, as `nspacl` and `datacl` show it.
-pub(super) fn rights_acl(owner: &str, rights: &Rights, letters: &[(Right, char)]) -> Vec<String> {
+pub fn rights_acl(owner: &str, rights: &Rights, letters: &[(Right, char)]) -> Vec<String> {
     let granted = rights.iter().filter_map(|(grantee, right)| {
         let (_, letter) = letters.iter().find(|(known, _)| known == right)?;
         Some((grantee, *letter))
@@ -236,7 +236,7 @@ pub(super) fn rights_acl(owner: &str, rights: &Rights, letters: &[(Right, char)]
 }
 
 /// The owner has all letters, others those that were granted.
-pub(super) fn listed<'a>(owner: &str, all: &str, granted: impl Iterator<Item = (&'a Grantee, char)>) -> Vec<String> {
+pub fn listed<'a>(owner: &str, all: &str, granted: impl Iterator<Item = (&'a Grantee, char)>) -> Vec<String> {
     let mut held = BTreeMap::<&Grantee, String>::new();
     granted.for_each(|(grantee, letter)| held.entry(grantee).or_default().push(letter));
     let others = held.into_iter().map(|(grantee, letters)| {

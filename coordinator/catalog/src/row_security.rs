@@ -1,26 +1,25 @@
 //! Row-level security: which of a table's policies apply to a role's statement.
 //!
-//! Rows that are read go through a `Restricted` relation (`restricted`), and new rows through `write::row_checks`. Foreign keys
-//! and definitions see all rows.
+//! Sessions apply them to the rows that are read and to new rows. Foreign keys and definitions see all rows.
 
-use catalog::{CatalogState, Relation};
+use crate::{CatalogState, Relation};
 use definitions::TableDef;
 use definitions::policy::{PolicyCommand, PolicyDef};
 use proto::{Error, Result, SqlState, TableId};
 use tree::Stored;
 
 /// Those of one table for one role.
-pub(super) struct Policies<'a>(Vec<&'a PolicyDef>);
+pub struct Policies<'a>(Vec<&'a PolicyDef>);
 
 /// Which of a policy's conditions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Clause {
+pub enum Clause {
     Using,
     Check,
 }
 
 /// A row must pass one of `any`. It has a name if it is one restrictive policy's.
-pub(super) struct Condition<'a> {
+pub struct Condition<'a> {
     pub policy: Option<&'a str>,
     pub any: Vec<Stored>,
 }
@@ -81,7 +80,7 @@ impl<'a> Policies<'a> {
 
 /// # Errors
 /// `42P17` when what the role sees of the relation depends on itself. `user` is the current role.
-pub(super) fn check_not_circular(catalog: &CatalogState, relation: TableId, role: &str, user: &str) -> Result<()> {
+pub fn check_not_circular(catalog: &CatalogState, relation: TableId, role: &str, user: &str) -> Result<()> {
     let (mut waiting, mut seen) = (vec![(relation, role)], Vec::new());
     while let Some((id, reader)) = waiting.pop() {
         if seen.contains(&(id, reader)) {
