@@ -118,6 +118,7 @@ pub const CRATES: &[Crate] = &[
             "pgcatalog",
         ],
     },
+    Crate { name: "copy", folder: "coordinator/copy", edges: &["proto", "types", "syntax"] },
     Crate {
         name: "plpgsql",
         folder: "coordinator/plpgsql",
@@ -148,6 +149,7 @@ pub const CRATES: &[Crate] = &[
             "pgcatalog",
             "ddl",
             "plpgsql",
+            "copy",
         ],
     },
     Crate {
@@ -238,6 +240,7 @@ const WITHOUT_DATAFUSION: &[&str] = &[
     "catalog",
     "cluster",
     "plpgsql",
+    "copy",
     "tools",
 ];
 

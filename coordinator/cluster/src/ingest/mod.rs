@@ -1,4 +1,4 @@
-//! Rows on their way in: COPY text to columns, columns to chunks, chunks to nodes.
+//! Rows on their way in: columns to chunks, chunks to nodes.
 //!
 //! It decides nothing about commits (`txn` does) and never looks at a row as an object: batches are checked, routed and
 //! sent as columns.
@@ -12,7 +12,6 @@
 mod blocks;
 mod check;
 mod computed_keys;
-pub mod copy;
 mod new_chunks;
 mod partitions;
 mod removal;

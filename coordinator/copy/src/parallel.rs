@@ -122,7 +122,7 @@ impl ParallelParser {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ingest::copy::CopyParser;
+    use crate::CopyParser;
     use arrow::compute::concat_batches;
 
     fn columns() -> Vec<(String, PgType)> {

@@ -6,7 +6,7 @@ use proto::{Error, Result, SqlState};
 use std::ops::Range;
 use types::utf8;
 
-pub(super) struct Fields<'a> {
+pub(crate) struct Fields<'a> {
     text: &'a str,
     options: &'a CopyOptions,
     /// Third byte to stop at, besides delimiter and line end.
@@ -18,48 +18,48 @@ pub(super) struct Fields<'a> {
 }
 
 /// One field; its bytes are behind `Fields::value`.
-pub(super) struct Field {
+pub(crate) struct Field {
     /// As written, without delimiter and line end.
     raw: Range<usize>,
     is_decoded: bool,
-    pub(super) is_quoted: bool,
-    pub(super) ends_record: bool,
+    pub(crate) is_quoted: bool,
+    pub(crate) ends_record: bool,
 }
 
 impl<'a> Fields<'a> {
     /// `text` is the block's, known to be UTF-8.
-    pub(super) fn new(text: &'a str, block: &Block, options: &'a CopyOptions) -> Fields<'a> {
+    pub(crate) fn new(text: &'a str, block: &Block, options: &'a CopyOptions) -> Fields<'a> {
         let special = if options.format == CopyFormat::Csv { options.quote } else { b'\\' };
         let has_cr = memchr::memchr(b'\r', text.as_bytes()).is_some();
         Fields { text, options, special, crlf: block.crlf, has_cr, at: 0, decoded: String::new() }
     }
 
     /// True when every record has been read.
-    pub(super) fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.at >= self.text.len()
     }
 
     /// Where the next field begins.
-    pub(super) fn position(&self) -> usize {
+    pub(crate) fn position(&self) -> usize {
         self.at
     }
 
-    pub(super) fn raw(&self, field: &Field) -> &str {
+    pub(crate) fn raw(&self, field: &Field) -> &str {
         &self.text[field.raw.clone()]
     }
 
-    pub(super) fn value(&self, field: &Field) -> &str {
+    pub(crate) fn value(&self, field: &Field) -> &str {
         match field.is_decoded {
             true => &self.decoded,
             false => &self.text[field.raw.clone()],
         }
     }
 
-    pub(super) fn null(&self) -> &str {
+    pub(crate) fn null(&self) -> &str {
         &self.options.null
     }
 
-    pub(super) fn is_null(&self, field: &Field) -> bool {
+    pub(crate) fn is_null(&self, field: &Field) -> bool {
         !field.is_quoted && self.raw(field) == self.options.null
     }
 
@@ -67,7 +67,7 @@ impl<'a> Fields<'a> {
     ///
     /// # Errors
     /// 22P04 for stray line ends and quotes without their end, 22021 for escapes that give no text.
-    pub(super) fn next(&mut self) -> Result<Field> {
+    pub(crate) fn next(&mut self) -> Result<Field> {
         let bytes = self.text.as_bytes();
         let start = self.at;
         let found = memchr::memchr3(self.options.delimiter, b'\n', self.special, &bytes[start..]);

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "all of this is test code")]
 
-use cluster::ingest::copy::{CopyOptions, CopyParser};
+use copy::{CopyOptions, CopyParser};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use std::fmt::Write;
 use std::hint::black_box;
