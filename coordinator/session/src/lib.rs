@@ -7,8 +7,8 @@
 //! The life of a statement: `server` lets the client in. `sql_session` has the text parsed, or finds its plan in the
 //! `statement_cache`. `dispatch` routes it, `block` tracks its transaction, and `ending` commits that.
 //!
-//! - Queries: `query`, `explain`, `cursor` and `locking`. `relations`, `past` and `lookups` resolve their names, `policies` and
-//!   `restricted` limit what a role sees, and `host` answers the calls of their plans.
+//! - Queries: `query`, `explain`, `cursor` and `locking`. `relations`, `past` and `lookups` resolve their names, `restricted`
+//!   limits what a role sees, and `host` answers the calls of their plans.
 //! - Writes: `write/` and `copy`. Routines: `routines/` calls them, and `procedure/` runs PL/pgSQL.
 //! - The session's own state: `control`, `savepoint`, `snapshots`,
 //!   `setting_statements`, `prepared`, `notifications`, `sequences` and `temporary`.
