@@ -9,4 +9,5 @@
 //! - Only `txn` changes the catalog, and only `txn` tells nodes how a transaction ended. It lists more invariants.
 
 pub mod ingest;
+pub mod runtime;
 pub mod txn;
