@@ -38,6 +38,9 @@ mod survivor;
 pub use self::core::{Core, ELECTION_TICKS, Options};
 pub use disk::{Disk, Durable, FORMAT, Genesis, SNAPSHOT_FILE, read_only};
 pub use divergence::DIVERGENCE_REMEDY;
+#[cfg(feature = "testing")]
+#[doc(hidden)]
+pub use driver::stepped;
 pub use driver::{Driver, DriverOptions, Leadership, Outbox, Standing, StateMachine, with_hint};
 pub use entries::Entries;
 pub use step::{After, Apply, Decided, Input, Persist, Proposal, Refusal, Role, Step};

@@ -11,7 +11,7 @@
 //! Not covered: who restarts has forgotten whom it heard, and may vote at once; a clock that stands still while a machine
 //! is suspended.
 
-use super::{PATIENCE, Shared, Standing, leadership};
+use super::{PATIENCE, Shared, Standing, Waiting, leadership};
 use crate::core::ELECTION_TICKS;
 use bytes::Bytes;
 use proto::Clock;
@@ -68,18 +68,30 @@ pub(super) fn watch<M>(shared: &Shared, standing: &watch::Sender<Standing<M>>, c
     let mut waiting = shared.waiting.lock();
     while !waiting.ended {
         shared.ended.wait_for(&mut waiting, tick);
-        let silence = tick * SILENCE_TICKS * if waiting.is_patient { PATIENCE } else { 1 };
-        let lapsed = |leadership: &leadership::LeadershipEnd| {
-            clock.elapsed() > leadership.progress.borrow().assured_until + silence
-        };
-        if waiting.leadership.as_ref().is_some_and(lapsed) {
-            tracing::warn!("this coordinator led and was not heard for too long: its leadership ends");
-            waiting.step_down(&leadership::leadership_lost());
-            // Under the lock, so that it cannot hide a later leadership.
-            standing.send_replace(Standing::Following { leader: None });
+        if end_lapsed(&mut waiting, standing, clock, tick) {
             shared.arrived.notify_one();
         }
     }
+}
+
+/// Returns whether there was a leadership to end.
+pub(super) fn end_lapsed<M>(
+    waiting: &mut Waiting,
+    standing: &watch::Sender<Standing<M>>,
+    clock: &dyn Clock,
+    tick: Duration,
+) -> bool {
+    let silence = tick * SILENCE_TICKS * if waiting.is_patient { PATIENCE } else { 1 };
+    let lapsed =
+        |leadership: &leadership::LeadershipEnd| clock.elapsed() > leadership.progress.borrow().assured_until + silence;
+    let has_lapsed = waiting.leadership.as_ref().is_some_and(lapsed);
+    if has_lapsed {
+        tracing::warn!("this coordinator led and was not heard for too long: its leadership ends");
+        waiting.step_down(&leadership::leadership_lost());
+        // Under the lock, so that it cannot hide a later leadership.
+        standing.send_replace(Standing::Following { leader: None });
+    }
+    has_lapsed
 }
 
 #[cfg(test)]

@@ -21,6 +21,8 @@ mod group_tests;
 mod leadership;
 mod lease;
 mod rounds;
+#[cfg(feature = "testing")]
+pub mod stepped;
 #[cfg(test)]
 mod stuck;
 #[cfg(test)]
@@ -205,9 +207,14 @@ impl<M: StateMachine> Driver<M> {
         rounds.ticks = (!alone).then(|| rounds::Ticks::new(Arc::clone(&clock), options.tick));
         rounds.run(if alone || is_sole_voter { vec![Input::Campaign] } else { Vec::new() })?;
         assert!(!alone || matches!(rounds.role(), Role::Leader { .. }), "who is alone is elected at once");
-        let thread = Some(spawn("raft", move || rounds.run_all())?);
         let mut driver =
-            Driver { shared, machine, standing: seen, member, incarnation, voters, thread, watchdog: None };
+            Driver { shared, machine, standing: seen, member, incarnation, voters, thread: None, watchdog: None };
+        #[cfg(feature = "testing")]
+        if stepped::is_wanted() {
+            stepped::hand_over(rounds);
+            return Ok(driver);
+        }
+        driver.thread = Some(spawn("raft", move || rounds.run_all())?);
         if !alone {
             let (shared, tick) = (Arc::clone(&driver.shared), options.tick);
             let watch = move || lease::watch(&shared, &standing, clock.as_ref(), tick);
@@ -298,6 +305,12 @@ impl<M: StateMachine> Driver<M> {
 }
 
 impl Waiting {
+    /// Whether a round is needed before the next tick.
+    fn has_work(&self) -> bool {
+        let proposed = self.hurried && !self.proposals.is_empty();
+        self.stopped || proposed || !self.messages.is_empty() || self.step_down.is_some()
+    }
+
     /// Nothing more is taken; who waits for something is told why.
     fn end_leadership(&mut self, end: &Error) {
         let Some(leadership) = self.leadership.take() else { return };
@@ -319,7 +332,8 @@ impl<M> Drop for Driver<M> {
         waiting.stopped = true;
         self.shared.arrived.notify_one();
         let has_ended = |waiting: &mut Waiting| !waiting.ended;
-        if self.shared.ended.wait_while_for(&mut waiting, has_ended, STOP_TIMEOUT).timed_out() {
+        if self.thread.is_some() && self.shared.ended.wait_while_for(&mut waiting, has_ended, STOP_TIMEOUT).timed_out()
+        {
             tracing::error!("a write of the coordinator's log does not end: it is left behind");
             waiting.end_leadership(&shutting_down());
             waiting.ended = true;

@@ -117,23 +117,27 @@ impl<M: StateMachine> Rounds<M> {
     }
 
     pub(super) fn run_all(mut self) {
-        while let Some(inputs) = self.next() {
-            if let Err(error) = self.run(inputs) {
+        while self.run_next() {}
+    }
+
+    /// Waits for work and does it. `false`: the member has ended.
+    fn run_next(&mut self) -> bool {
+        let end = match self.next().map(|inputs| self.run(inputs)) {
+            Some(Ok(())) => return true,
+            Some(Err(error)) => {
                 tracing::error!(%error, "the coordinator's log has stopped");
-                return self.end(error);
+                error
             }
-        }
-        self.end(shutting_down());
+            None => shutting_down(),
+        };
+        self.end(end);
+        false
     }
 
     /// Waits for something to do. `None`: nothing will come any more.
     fn next(&mut self) -> Option<Vec<Input>> {
         let mut waiting = self.shared.waiting.lock();
-        loop {
-            let proposed = waiting.hurried && !waiting.proposals.is_empty();
-            if waiting.stopped || proposed || !waiting.messages.is_empty() || waiting.step_down.is_some() {
-                break;
-            }
+        while !waiting.has_work() {
             if waiting.disk_full && self.reserve.as_mut().is_some_and(Reserve::restore) {
                 tracing::info!("there is room again on the disk of the coordinator's log");
                 waiting.disk_full = false;
@@ -403,6 +407,23 @@ impl<M> Rounds<M> {
         self.standing.send_replace(Standing::Ended(error));
         self.shared.waiting.lock().ended = true;
         self.shared.ended.notify_all();
+    }
+}
+
+#[cfg(feature = "testing")]
+impl<M: StateMachine> super::stepped::Steps for Rounds<M> {
+    fn is_due(&self) -> bool {
+        self.shared.waiting.lock().has_work() || self.ticks.as_ref().is_some_and(|ticks| ticks.until_next().is_zero())
+    }
+
+    fn round(&mut self) -> bool {
+        !self.is_due() || self.run_next()
+    }
+
+    fn watch(&self) {
+        if let Some(ticks) = &self.ticks {
+            lease::end_lapsed(&mut self.shared.waiting.lock(), &self.standing, ticks.clock.as_ref(), ticks.interval);
+        }
     }
 }
 
