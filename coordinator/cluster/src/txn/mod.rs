@@ -67,8 +67,6 @@ mod savepoint;
 mod sequence;
 mod sequence_cache;
 mod serializable;
-#[cfg(test)]
-mod simulation;
 pub mod status;
 mod survivor;
 mod tasks;
