@@ -46,7 +46,7 @@ pub struct NodeStatus {
 }
 
 /// What a node uses of its disk and memory. It is only shown to operators, and decides nothing.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeUsage {
     /// The size of the file system that holds the data directory; 0 if that is unknown.
     pub disk_bytes: u64,
@@ -77,7 +77,7 @@ pub struct UniqueKey {
     pub columns: Vec<ColumnId>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WriteKind {
     /// The body has the rows. Each Arrow field carries its `ColumnId` as the metadata `PARQUET:field_id`.
     Insert,
@@ -91,12 +91,13 @@ pub enum WriteKind {
 }
 
 /// A change of one chunk.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ChunkWrite {
     pub chunk: ReplicaId,
     pub layout: ChunkLayout,
     pub kind: WriteKind,
     /// See `ipc::encode_body`. Appended to the node's log as it came.
+    #[serde(with = "crate::raw_bytes")]
     pub body: Bytes,
 }
 
@@ -105,7 +106,7 @@ pub const FIELD_ID: &str = "PARQUET:field_id";
 /// What a field of a key is called in the error about a duplicate, if not by its name. Empty: it is left out.
 pub const KEY_LABEL: &str = "seriatim:key_label";
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CommitMode {
     /// The node is the only participant: vote and commit at once, durable on return.
     OnePhase,
@@ -133,7 +134,7 @@ pub struct Round {
     pub step: TxnStep,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnOutcome {
     /// Never staged here, aborted, or lost in a crash before it was prepared: it can never commit here.
     Unknown,
@@ -217,7 +218,7 @@ pub struct Traffic {
 /// Dropping it cancels the fragment.
 pub type FragmentStream = BoxStream<'static, Result<FragmentMessage>>;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChunkStats {
     pub chunk: ReplicaId,
     pub rows: u64,
@@ -231,7 +232,7 @@ pub struct ChunkStats {
 }
 
 /// The rows of a replica at one snapshot, whatever their order and their files: equal on all replicas of a chunk.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Digest {
     pub rows: u64,
     /// The sum of their hashes.

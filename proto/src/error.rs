@@ -2,12 +2,13 @@
 //! at their edge.
 
 use crate::TxnId;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// A five-character SQLSTATE, as PostgreSQL's appendix A lists them.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SqlState([u8; 5]);
 
 impl SqlState {
@@ -128,7 +129,7 @@ impl fmt::Debug for SqlState {
 }
 
 /// What the receiver is to do about an error.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reaction {
     /// The caller's input was wrong: report it, the transaction fails.
     Report,
@@ -143,7 +144,7 @@ pub enum Reaction {
 }
 
 /// What stands in the way of a write.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Obstacle {
     /// An open one: when it has ended, the same call may succeed.
     Transaction(TxnId),
@@ -152,14 +153,14 @@ pub enum Obstacle {
 }
 
 /// The table, and the column, whose rule a row breaks.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
     pub schema: String,
     pub table: String,
     pub column: Option<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Error {
     pub code: SqlState,
     pub message: String,
@@ -171,6 +172,7 @@ pub struct Error {
     pub position: Option<u32>,
     /// Line and column, from 1, in the text that a syntax tree was read from. Whoever has that text turns it into `position`.
     /// It is not sent to other processes.
+    #[serde(skip)]
     pub location: Option<(u32, u32)>,
     pub reaction: Reaction,
     pub obstacle: Option<Box<Obstacle>>,

@@ -1,6 +1,7 @@
 //! What processes tell each other about their health. A process answers from memory, so it answers while its disk hangs.
 
 use crate::NodeName;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use std::time::Duration;
 const HUNG_AFTER: Duration = Duration::from_secs(4);
 
 /// How the disk under a data directory takes writes. The default is a disk without any trouble.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskHealth {
     /// For how long every fsync has been slower than the amount of data explains.
     pub lag: Duration,
@@ -73,7 +74,7 @@ pub struct MemberHealth {
 }
 
 /// How many replicas of a data node are about to be brought in sync.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backlog {
     /// They have missed commits.
     pub behind: u64,
@@ -82,7 +83,7 @@ pub struct Backlog {
 }
 
 /// The process that somebody wants to stop.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StopTarget {
     /// A coordinator, with its data node if it is a server.
     Member(u64),
