@@ -54,6 +54,8 @@ impl Default for NodeOptions {
 /// Must not be dropped without `close` when its log is to be marked clean; nothing is lost either way.
 pub struct Node {
     store: Arc<Store>,
+    /// See `DataNode::process`.
+    process: u64,
     queries: Queries,
     offers: Offers,
     flight_addr: OnceLock<String>,
@@ -75,7 +77,8 @@ impl Node {
         publishers: Arc<dyn Publishers>,
         options: NodeOptions,
     ) -> Result<Node> {
-        let store = Arc::new(Store::open(vfs, Arc::clone(&clock), rng, dir, options.store)?);
+        let store = Arc::new(Store::open(vfs, Arc::clone(&clock), Arc::clone(&rng), dir, options.store)?);
+        let process = rng.next_u64();
         let mut engine = options.engine;
         if options.spill_bytes_max > 0 {
             engine.spill = Some(Spill::open(&dir.join("spill"), options.spill_bytes_max)?);
@@ -85,7 +88,7 @@ impl Node {
         let offers = Offers::new(Arc::clone(&clock));
         let queries = Queries::new(executor, options.query_threads, options.reader_threads, clock)
             .map_err(|error| Error::new(SqlState::INTERNAL_ERROR, format!("could not start query threads: {error}")))?;
-        Ok(Node { store, queries, offers, flight_addr: OnceLock::new(), disk: None, commits_inline: true })
+        Ok(Node { store, process, queries, offers, flight_addr: OnceLock::new(), disk: None, commits_inline: true })
     }
 
     /// `disk` is the file system that the node was opened with.
@@ -202,6 +205,10 @@ impl DataNode for Node {
         let flight_addr = self.flight_addr.get().cloned().unwrap_or_default();
         let build = env!("CARGO_PKG_VERSION").to_owned();
         Ok(NodeStatus { build, time_zones: TimeZone::digest(), flight_addr, ..status })
+    }
+
+    fn process(&self) -> Option<u64> {
+        Some(self.process)
     }
 
     async fn disk_health(&self) -> Result<Option<DiskHealth>> {

@@ -244,6 +244,13 @@ pub type FrameStream = BoxStream<'static, Result<Bytes>>;
 
 pub type WriteStream = BoxStream<'static, Result<ChunkWrite>>;
 
+pub(crate) fn check_process(known: Option<u64>, wanted: u64) -> Result<()> {
+    if known.is_some_and(|known| known != wanted) {
+        return Err(Error::new(crate::SqlState::CONNECTION_FAILURE, "the data node has been restarted"));
+    }
+    Ok(())
+}
+
 fn no_replicas<T>() -> Result<T> {
     Err(Error::unsupported("replicas on this data node").hint("Run the same version of Seriatim on all data nodes."))
 }
@@ -254,6 +261,19 @@ fn no_replicas<T>() -> Result<T> {
 #[async_trait]
 pub trait DataNode: Send + Sync + 'static {
     async fn hello(&self) -> Result<NodeStatus>;
+
+    /// Tells this run of the node from those before and after a restart. A client knows it after its first `hello`.
+    fn process(&self) -> Option<u64> {
+        None
+    }
+
+    /// Makes a new handle reach only this `process`. A gateway may use only the run of a node that the leader has checked.
+    ///
+    /// # Errors
+    /// `CONNECTION_FAILURE` when the handle belongs to another.
+    fn bind_to(&self, process: u64) -> Result<()> {
+        check_process(self.process(), process)
+    }
 
     /// Never waits for the disk or for a lock of the store. `None`: the node does not watch its disk.
     async fn disk_health(&self) -> Result<Option<DiskHealth>> {

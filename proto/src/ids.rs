@@ -87,6 +87,21 @@ impl ChunkId {
 /// A trillion commits per epoch, sixteen million epochs.
 const EPOCH_SHIFT: u32 = 40;
 
+impl QueryId {
+    /// The bits above these hold the number of the gateway's lease.
+    const COUNTER_BITS: u32 = 40;
+
+    /// No other gateway has the same id in this epoch.
+    pub fn new(lease: u64, counter: u64) -> QueryId {
+        QueryId((lease << Self::COUNTER_BITS) | (counter & ((1 << Self::COUNTER_BITS) - 1)))
+    }
+
+    /// A number for a shuffle of this query. No other gateway has the same one in this epoch.
+    pub fn exchange(self, counter: u64) -> u64 {
+        QueryId::new(self.0 >> Self::COUNTER_BITS, counter).0
+    }
+}
+
 impl CommitSeq {
     pub const ZERO: CommitSeq = CommitSeq(0);
 

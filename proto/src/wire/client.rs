@@ -165,6 +165,15 @@ impl DataNode for GrpcNode {
         convert::status_from(response.into_inner())
     }
 
+    fn process(&self) -> Option<u64> {
+        self.process.get()
+    }
+
+    fn bind_to(&self, process: u64) -> Result<()> {
+        self.process.assume(process);
+        crate::data_node::check_process(self.process.get(), process)
+    }
+
     async fn disk_health(&self) -> Result<Option<DiskHealth>> {
         let reply = self.client().read_disk_health(v1::Empty {}).await.map_err(retry)?;
         Ok(reply.into_inner().disk.map(health::disk_from))

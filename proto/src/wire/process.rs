@@ -3,6 +3,7 @@
 //! A gRPC channel reconnects by itself, so a node could be restarted from other files, older ones even, without its
 //! coordinator noticing. To prevent that, the answer to `Hello` names the process, the client repeats the first name
 //! that it heard in every later call, and any other process refuses the call as if the connection was lost.
+//! A gateway gets the name from the leader instead.
 
 use super::v1::data_node_client::DataNodeClient;
 use crate::{Rng, SystemRng};
@@ -22,8 +23,9 @@ pub(super) type NodeClient = DataNodeClient<InterceptedService<Channel, KnownPro
 pub(super) struct ProcessId(AsciiMetadataValue);
 
 impl ProcessId {
-    pub(super) fn random() -> ProcessId {
-        ProcessId(AsciiMetadataValue::from(SystemRng.next_u64()))
+    /// `own` is the name that the node has given itself, if any.
+    pub(super) fn new(own: Option<u64>) -> ProcessId {
+        ProcessId(AsciiMetadataValue::from(own.unwrap_or_else(|| SystemRng.next_u64())))
     }
 
     pub(super) fn add_to<T>(&self, mut response: Response<T>) -> Response<T> {
@@ -46,6 +48,15 @@ impl Interceptor for ProcessId {
 pub(super) struct KnownProcess(Arc<OnceLock<AsciiMetadataValue>>);
 
 impl KnownProcess {
+    pub(super) fn get(&self) -> Option<u64> {
+        self.0.get()?.to_str().ok()?.parse().ok()
+    }
+
+    /// Does nothing if a process is known already.
+    pub(super) fn assume(&self, process: u64) {
+        self.0.get_or_init(|| AsciiMetadataValue::from(process));
+    }
+
     pub(super) fn learn<T>(&self, response: &Response<T>) {
         if let Some(id) = response.metadata().get(HEADER) {
             self.0.get_or_init(|| id.clone());

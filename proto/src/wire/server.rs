@@ -44,7 +44,7 @@ pub async fn serve_node<N: DataNode + Publisher>(
     shutdown: impl Future<Output = ()> + Send,
 ) -> io::Result<()> {
     let (serving, stopping) = watch::channel(());
-    let process = ProcessId::random();
+    let process = ProcessId::new(node.process());
     let adapter =
         Adapter { node: node.clone() as Arc<dyn DataNode>, stopping: stopping.clone(), process: process.clone() };
     let service = DataNodeServer::new(adapter)

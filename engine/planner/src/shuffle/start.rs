@@ -15,7 +15,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Numbers the exchanges of this process; those of others have another epoch.
+/// Counts the exchanges of this process.
 static EXCHANGES: AtomicU64 = AtomicU64::new(1);
 
 /// What a fragment reads of others.
@@ -97,7 +97,7 @@ pub(crate) async fn start(input: &ExchangeInput, settled: Arc<Settled>, scope: &
     let sources = scope.context.nodes.addresses(&names);
     let sources =
         sources.ok_or_else(|| to_datafusion(Error::internal("nodes that do not find each other were to shuffle")))?;
-    let exchange = EXCHANGES.fetch_add(1, Ordering::Relaxed);
+    let exchange = scope.context.query.exchange(EXCHANGES.fetch_add(1, Ordering::Relaxed));
     let publishing = parts.iter().enumerate().map(|(at, part)| async move {
         let failed = |error: Error| to_datafusion(error.on_node(&part.node));
         let inputs = inputs.iter().map(|input| input.for_node(&part.node)).collect();
