@@ -8,7 +8,6 @@ use crate::health::Standing;
 use crate::http;
 use crate::local_nodes::LocalNodes;
 use crate::options::ClusterOptions;
-use crate::relay::LeaderRelay;
 use crate::safe_to_stop;
 use crate::security::{self, TlsFiles};
 use crate::serve::{Stop, World, announce, bind, guard_address, notify};
@@ -17,14 +16,14 @@ use anyhow::{Context, bail};
 use cluster::txn;
 use cluster::txn::{Coordinator, Peers, Seat};
 use exec::EngineOptions;
-use frontend::Relay;
 use frontend::flight::Flight;
 use frontend::http::{Http, HttpOptions};
 use frontend::pg;
 use frontend::pg::ServeOptions;
 use planner::Engine;
 use proto::SqlState;
-use proto::wire::{FlightConnection, Tunneled, serve_flight, serve_peer};
+use proto::frames::Applicant;
+use proto::wire::{FlightConnection, serve_flight, serve_peer};
 use resources::{Spill, Workers};
 use service::{Cancels, CopyFiles};
 use session::{Gate, SqlServer, SqlServerOptions};
@@ -46,7 +45,7 @@ const SPILL_READERS: usize = 16;
 /// Between attempts to open the door of a new leadership.
 const OPEN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Connections that wait to be taken by the Flight server, or out of a tunnel.
+/// Connections that wait to be taken by the Flight server, and gateways that wait for a lease.
 const BACKLOG: usize = 64;
 
 /// How long Flight clients may go on reading after a stop.
@@ -84,9 +83,9 @@ impl Cluster {
         let listener = bind(options.sql_addr, "--sql-addr").await?;
         let sql_addr = listener.local_addr()?;
         let local = Arc::new(LocalNodes::open(&world, &options).await?);
-        let (tunnels, tunneled) = mpsc::channel(BACKLOG);
+        let (applicants, _) = mpsc::channel(BACKLOG);
         let disk = world.disks.watch(world.vfs.clone(), &options.data_dir.join("coordinator"));
-        let (coordinator, group) = open_coordinator(&world, disk.clone(), &options, local.clone(), tunnels).await?;
+        let (coordinator, group) = open_coordinator(&world, disk.clone(), &options, local.clone(), applicants).await?;
         disk.start_probes()?;
         let nodes = Arc::clone(&local);
         let worst_disk = move || disk.health().worst(nodes.disk_health());
@@ -110,16 +109,6 @@ impl Cluster {
         }
         options.tls.iter().for_each(|files| files.watch(&stop));
         let gate = Arc::new(Gate::new(Arc::clone(&coordinator)));
-        serve_options.relay = options.servers().map(|group| -> Arc<dyn Relay> {
-            Arc::new(LeaderRelay {
-                coordinator: Arc::clone(&coordinator),
-                gate: Arc::clone(&gate),
-                peers: group.others(),
-                encryption: options.encryption(),
-                arriving: tunneled.into(),
-                loopback_only: options.trust,
-            })
-        });
         let (opened, first_open) = oneshot::channel();
         let alone = options.group.is_none();
         let leader_loop = LeaderLoop {
@@ -159,16 +148,9 @@ impl Cluster {
             member: (member.member, member.voters.len()),
             loopback_only: sql_addr.ip().is_loopback(),
         });
-        serve_options.http = Some(endpoints.routes(None));
-        let http = http::serve(
-            http_addr,
-            insecure,
-            tls,
-            condition,
-            endpoints.routes(serve_options.relay.as_ref()).merge(stop_routes),
-            stop.clone(),
-        )
-        .await?;
+        let http =
+            http::serve(http_addr, insecure, tls, condition, endpoints.routes().merge(stop_routes), stop.clone())
+                .await?;
         let (connections, arriving) = mpsc::channel(BACKLOG);
         serve_options.flight = Some(connections);
         let (cancels, rng) = (serve_options.cancels.clone(), serve_options.rng.clone());
@@ -355,7 +337,7 @@ async fn open_coordinator(
     vfs: Arc<dyn Vfs>,
     options: &ClusterOptions,
     local: Arc<LocalNodes>,
-    tunnels: mpsc::Sender<Tunneled>,
+    applicants: mpsc::Sender<Applicant>,
 ) -> anyhow::Result<(Arc<Coordinator>, Option<(JoinHandle<()>, Stop)>)> {
     let dir = options.data_dir.join("coordinator");
     let encryption = options.encryption();
@@ -386,7 +368,7 @@ async fn open_coordinator(
     let stop = lines.clone();
     let group = tokio::spawn(async move {
         let speaking = peers.run(Arc::clone(&ours), stop.0.clone());
-        let hearing = serve_peer(ours, tunnels, listener, encryption, stop.requested());
+        let hearing = serve_peer(ours, applicants, listener, encryption, stop.requested());
         if let ((), Err(error)) = tokio::join!(speaking, hearing) {
             warn!(%error, "this coordinator does not hear the others any more");
         }

@@ -25,7 +25,6 @@ mod machine;
 mod memory;
 mod options;
 mod recover;
-mod relay;
 mod replication;
 mod safe_to_stop;
 mod security;

@@ -23,6 +23,7 @@ pub mod env;
 pub mod error;
 pub mod flight;
 pub mod footprint;
+pub mod frames;
 pub mod health;
 pub mod ids;
 pub mod ipc;

@@ -139,6 +139,10 @@ pub struct Metrics {
     pub segment_bytes: Counter,
     pub replica_bytes: Counter,
     pub replica_barriers: Durations,
+    pub leases: Counter,
+    pub lease_frames: Counter,
+    pub lease_heartbeats: Counter,
+    pub lease_bytes: Counter,
 }
 
 impl Metrics {
@@ -159,6 +163,10 @@ impl Metrics {
             segment_bytes: Counter::new(),
             replica_bytes: Counter::new(),
             replica_barriers: Durations::new(),
+            leases: Counter::new(),
+            lease_frames: Counter::new(),
+            lease_heartbeats: Counter::new(),
+            lease_bytes: Counter::new(),
         }
     }
 
@@ -219,6 +227,18 @@ impl Metrics {
             ("seriatim_log_bytes_total", &self.log_bytes, "Bytes appended to the log."),
             ("seriatim_segment_bytes_total", &self.segment_bytes, "Bytes of new segments."),
             ("seriatim_replica_bytes_total", &self.replica_bytes, "Bytes copied to replicas that were behind."),
+            (
+                "seriatim_leases_total",
+                &self.leases,
+                "Leases that this process has got from a leader in another process.",
+            ),
+            (
+                "seriatim_lease_frames_total",
+                &self.lease_frames,
+                "Frames with requests that this process received from gateways while it led.",
+            ),
+            ("seriatim_lease_heartbeats_total", &self.lease_heartbeats, "Frames that it received from idle gateways."),
+            ("seriatim_lease_bytes_total", &self.lease_bytes, "Bytes of all frames that it exchanged with gateways."),
         ] {
             head(&mut out, name, "counter", help);
             let _ = writeln!(out, "{name} {}", counter.value());

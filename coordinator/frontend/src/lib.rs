@@ -1,5 +1,4 @@
-//! The protocols that clients speak: [`pg`], [`flight`] and [`http`]. They share the `worker` that runs a call's statements,
-//! and the [`Relay`] to the leader.
+//! The protocols that clients speak: [`pg`], [`flight`] and [`http`]. They share the `worker` that runs a call's statements.
 //!
 //! It does not know what a statement means, and knows neither the catalog nor the cluster.
 //!
@@ -10,10 +9,7 @@
 pub mod flight;
 pub mod http;
 pub mod pg;
-mod relay;
 mod worker;
-
-pub use relay::Relay;
 
 /// An SQL name that means exactly this.
 fn quoted(name: &str) -> String {

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 use tokio_rustls::rustls::{CommonState, ProtocolVersion};
@@ -16,8 +16,6 @@ pub enum Socket {
     Plain(TcpStream),
     /// With what passwords can be bound to.
     Tls(Box<TlsStream<TcpStream>>, Option<Binding>),
-    /// Of a client that came to another coordinator.
-    Tunnel(DuplexStream, Origin),
 }
 
 /// Where a client comes from, and what protects its connection.
@@ -51,7 +49,7 @@ impl fmt::Debug for Protection {
 impl Socket {
     fn session(&self) -> Option<&CommonState> {
         match self {
-            Socket::Plain(_) | Socket::Tunnel(..) => None,
+            Socket::Plain(_) => None,
             Socket::Tls(stream, _) => Some(stream.get_ref().1),
         }
     }
@@ -60,7 +58,6 @@ impl Socket {
         let (tcp, binding) = match self {
             Socket::Tls(stream, binding) => (stream.get_ref().0, binding.clone()),
             Socket::Plain(socket) => (socket, None),
-            Socket::Tunnel(_, origin) => return origin.clone(),
         };
         let tls = self.session().map(|session| {
             let name = session.negotiated_cipher_suite().and_then(|suite| suite.suite().as_str()).unwrap_or_default();
@@ -102,7 +99,6 @@ macro_rules! on_either {
         match &mut *$self {
             Socket::Plain($socket) => $call,
             Socket::Tls($socket, _) => $call,
-            Socket::Tunnel($socket, _) => $call,
         }
     };
 }
@@ -130,7 +126,6 @@ impl AsyncWrite for Socket {
         match self {
             Socket::Plain(socket) => socket.is_write_vectored(),
             Socket::Tls(socket, _) => socket.is_write_vectored(),
-            Socket::Tunnel(socket, _) => socket.is_write_vectored(),
         }
     }
 

@@ -9,20 +9,19 @@ mod error;
 mod flight;
 mod group_commit;
 mod health;
+mod lease;
 mod members;
 mod multiplex;
 mod peers;
 mod process;
 pub mod prometheus;
 mod server;
-mod tunnel;
 
 pub use client::{GrpcNode, GrpcPublisher};
 pub use flight::{FlightConnection, serve_flight, serve_tickets};
+pub use lease::open_lease;
 pub use peers::{check_stop_at, serve_peer, share};
 pub use server::serve_node;
-pub use tunnel::{Tunnel, Tunneled};
-pub use v1::ClientProtocol;
 
 /// What `build.rs` made of `seriatim.proto`.
 #[allow(clippy::unwrap_used, clippy::doc_markdown)]

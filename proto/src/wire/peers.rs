@@ -2,10 +2,10 @@
 //! connections that others opened. Both sides introduce themselves first, and either may refuse the other.
 
 use super::members::{Connector, members, only};
-use super::tunnel::{self, Tunneled};
 use super::v1::coordinator_client::CoordinatorClient;
 use super::v1::coordinator_server::{Coordinator as Service, CoordinatorServer};
-use super::{convert, error, health, v1};
+use super::{convert, error, health, lease, v1};
+use crate::frames::Applicant;
 use crate::health::StopTarget;
 use crate::peer::ClockReading;
 use crate::tls::{Encryption, Member};
@@ -42,15 +42,15 @@ const CLOCK_INTERVAL: Duration = Duration::from_millis(500);
 /// Between two readings of its health.
 const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Hears what other coordinators say on `listener`, until `shutdown` completes. Clients that they pass on go to `clients`.
+/// Hears what other coordinators say on `listener`, until `shutdown` completes. Gateways go to `applicants`.
 pub async fn serve_peer(
     peer: Arc<dyn Peer>,
-    clients: mpsc::Sender<Tunneled>,
+    applicants: mpsc::Sender<Applicant>,
     listener: TcpListener,
     encryption: Encryption,
     shutdown: impl Future<Output = ()> + Send,
 ) -> io::Result<()> {
-    let service = CoordinatorServer::new(Ear { peer, clients }).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let service = CoordinatorServer::new(Ear { peer, applicants }).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let serving = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
@@ -66,19 +66,19 @@ pub async fn serve_peer(
 }
 
 struct Ear {
-    clients: mpsc::Sender<Tunneled>,
+    applicants: mpsc::Sender<Applicant>,
     peer: Arc<dyn Peer>,
 }
 
 #[tonic::async_trait]
 impl Service for Ear {
-    type TunnelStream = BoxStream<'static, Result<v1::TunnelMessage, Status>>;
+    type LeaseStream = BoxStream<'static, Result<v1::LeaseMessage, Status>>;
 
-    async fn tunnel(
+    async fn lease(
         &self,
-        request: Request<Streaming<v1::TunnelMessage>>,
-    ) -> Result<Response<Self::TunnelStream>, Status> {
-        tunnel::accept(request.into_inner(), &self.clients).await.map(Response::new)
+        request: Request<Streaming<v1::LeaseMessage>>,
+    ) -> Result<Response<Self::LeaseStream>, Status> {
+        lease::accept(request.into_inner(), &self.applicants).await.map(Response::new)
     }
 
     async fn read_clock(&self, _: Request<v1::Empty>) -> Result<Response<v1::WallTime>, Status> {

@@ -1,6 +1,6 @@
 //! HTTP over `service`: what agents write, what Prometheus reads back, and the console.
 //!
-//! `server` connections, and their way to the leader · `request` credentials, parameters and bodies · `client` a request's
+//! `server` connections · `request` credentials, parameters and bodies · `client` a request's
 //! session · `answer` errors as statuses. The endpoints: `influx`, `prometheus` and `console`; `points` stores what the first two bring.
 //!
 //! Invariants
@@ -17,17 +17,14 @@ mod prometheus;
 mod request;
 mod server;
 
-pub(super) use server::converse;
 pub use server::serve;
 
-use super::Relay;
 use super::worker::Worker;
 use axum::Router;
 use axum::response::Response;
 use axum::routing::{any, get, post};
 use client::Client;
 use proto::tls::Origin;
-use proto::wire::ClientProtocol;
 use proto::{Clock, Error, Result, SqlState};
 use request::{BODY_BYTES_MAX, Request};
 use service::login::Logins;
@@ -74,13 +71,12 @@ impl Http {
         Arc::new(Http { options, logins: Logins::default(), seats, room })
     }
 
-    /// With a `relay`, requests go to the leader while this is another coordinator.
-    pub fn routes(self: &Arc<Self>, relay: Option<&Arc<dyn Relay>>) -> Router {
+    pub fn routes(self: &Arc<Self>) -> Router {
         let to = |endpoint| {
-            let (http, relay) = (Arc::clone(self), relay.cloned());
+            let http = Arc::clone(self);
             post(async move |request: axum::extract::Request| {
                 let is_browser = matches!(endpoint, Endpoint::Sql) || request.headers().contains_key("origin");
-                let answered = http.handle(endpoint, request, relay).await;
+                let answered = http.handle(endpoint, request).await;
                 answer::with_challenge(answered.unwrap_or_else(|error| answer::failure(&error)), is_browser)
             })
         };
@@ -97,12 +93,7 @@ impl Http {
             .route("/api/v1/read", to(Endpoint::RemoteRead))
     }
 
-    async fn handle(
-        self: Arc<Self>,
-        endpoint: Endpoint,
-        request: axum::extract::Request,
-        relay: Option<Arc<dyn Relay>>,
-    ) -> Result<Response> {
+    async fn handle(self: Arc<Self>, endpoint: Endpoint, request: axum::extract::Request) -> Result<Response> {
         let origin = request.extensions().get::<Origin>().filter(|origin| origin.peer.is_some()).cloned();
         let origin = origin.ok_or_else(|| Error::new(SqlState::CONNECTION_FAILURE, "the client has gone"))?;
         if self.options.loopback_only && origin.peer.is_some_and(|peer| !peer.ip().to_canonical().is_loopback()) {
@@ -110,11 +101,6 @@ impl Http {
                 SqlState::INSUFFICIENT_PRIVILEGE,
                 "only clients of this machine are served: --sql-addr is a loopback address",
             ));
-        }
-        if let Some(relay) = relay
-            && let Some((tunnel, leader)) = relay.tunnel(&origin, ClientProtocol::Http).await
-        {
-            return server::pass_on(request, tunnel, async move { relay.succeeded(leader).await }).await;
         }
         // A task of its own: a commit runs to its end when the sender has gone.
         let gone = CancellationToken::new();

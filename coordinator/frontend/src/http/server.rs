@@ -1,16 +1,12 @@
 //! Connections: taken within limits, encrypted when they begin so, and ended on shutdown.
 
 use axum::Router;
-use axum::body::Body;
 use axum::extract::Request;
-use axum::response::Response;
 use hyper::body::Incoming;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use proto::tls::{Origin, Socket, Tls};
-use proto::wire::Tunnel;
-use proto::{Error, Result, SqlState};
+use proto::tls::{Socket, Tls};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::pin::pin;
@@ -76,7 +72,7 @@ async fn opened(socket: TcpStream, tls: Option<Arc<Tls>>) -> std::io::Result<Soc
 }
 
 /// One connection, to its end. Its errors are its client's.
-pub(crate) async fn converse(mut socket: Socket, routes: Router, shutdown: CancellationToken) {
+async fn converse(mut socket: Socket, routes: Router, shutdown: CancellationToken) {
     let (origin, routes) = (socket.origin(), TowerToHyperService::new(routes));
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(origin.clone());
@@ -94,27 +90,4 @@ pub(crate) async fn converse(mut socket: Socket, routes: Router, shutdown: Cance
     // A client that is still sending would get a reset in place of its answer.
     let drained = async { (socket.shutdown().await, tokio::io::copy(&mut socket, &mut tokio::io::sink()).await) };
     shutdown.run_until_cancelled(timeout(FINISH_TIMEOUT, drained)).await;
-}
-
-/// The leader's answer, unless it is `deposed` before.
-///
-/// # Errors
-/// `08006` then, and when it is lost.
-pub(super) async fn pass_on(
-    request: Request,
-    tunnel: Tunnel,
-    deposed: impl Future<Output = ()> + Send + 'static,
-) -> Result<Response> {
-    let lost = |_| Error::new(SqlState::CONNECTION_FAILURE, "the connection to the leader was lost");
-    let (ours, theirs) = tokio::io::duplex(BUFFER_BYTES);
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(ours)).await.map_err(lost)?;
-    let carried = async move {
-        tokio::select! {
-            () = tunnel.carry(Socket::Tunnel(theirs, Origin::default()), &[]) => {}
-            () = deposed => {}
-        }
-    };
-    // Each ends with the other, and the connection when the answer is dropped.
-    tokio::spawn(futures::future::join(connection, carried));
-    Ok(sender.send_request(request).await.map_err(lost)?.map(Body::new))
 }

@@ -8,8 +8,7 @@
 //!
 //! A query, seen from here: [`serve()`] accepts, `negotiation` agrees on TLS, `startup` greets and authenticates → `connection` reads a message
 //! through `wire` and `decoder` → `SqlSession` runs it → `rows` (values by `encode`) or `copy` send what comes
-//! → `SqlSession::sync` → ReadyForQuery. `interrupts` ends any of it when the client cancels or leaves. On a server that does not lead, `relay`
-//! passes the connection on.
+//! → `SqlSession::sync` → ReadyForQuery. `interrupts` ends any of it when the client cancels or leaves.
 //!
 //! Invariants
 //! - Results are never collected: the stream is polled when the client has taken what was written.

@@ -26,16 +26,6 @@ pub(super) enum Met {
     Http2(Socket),
 }
 
-impl Met {
-    /// `read`: of its start-up packet; `None` for HTTP/2.
-    pub(super) fn new(socket: Socket, read: Option<BytesMut>) -> Met {
-        match read {
-            Some(read) => Met::Postgres(socket, Ok(read)),
-            None => Met::Http2(socket),
-        }
-    }
-}
-
 /// `None`: there is nobody to talk to.
 pub(super) async fn meet(mut socket: TcpStream, first: Option<u8>, tls: Option<&Tls>) -> Option<Met> {
     match (first?, tls) {

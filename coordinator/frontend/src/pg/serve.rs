@@ -8,10 +8,9 @@ use super::report::{Gravity, error_response};
 use super::startup::{self, Greeting, Opening};
 use super::tcp::Tcp;
 use super::wire::{Inlet, Outlet};
-use crate::Relay;
 use bytes::BytesMut;
 use proto::tls::{Arrivals, Origin, Socket, Tls};
-use proto::wire::{ClientProtocol, FlightConnection, Tunneled};
+use proto::wire::FlightConnection;
 use proto::{Error, Rng, SqlState};
 use service::cancel::{Cancels, Registration};
 use service::{Connector, SqlSession};
@@ -47,12 +46,8 @@ pub struct ServeOptions {
     pub rng: Arc<dyn Rng>,
     /// Takes the connections of clients that speak Arrow Flight. `None`: they are not served.
     pub flight: Option<mpsc::Sender<FlightConnection>>,
-    /// Serves the HTTP requests that other coordinators pass on.
-    pub http: Option<axum::Router>,
     /// `None`: connections are not encrypted.
     pub tls: Option<Arc<Tls>>,
-    /// `None`: a coordinator that does not lead turns clients away.
-    pub relay: Option<Arc<dyn Relay>>,
 }
 
 impl ServeOptions {
@@ -65,9 +60,7 @@ impl ServeOptions {
             cancels: Cancels::new(Arc::clone(&rng)),
             rng,
             flight: None,
-            http: None,
             tls: None,
-            relay: None,
         }
     }
 }
@@ -92,9 +85,6 @@ pub async fn serve(
             biased;
             () = shutdown.cancelled() => break,
             Some(ended) = clients.join_next() => report_panic(ended),
-            Some(client) = async { server.options.relay.as_ref()?.next_client().await } => {
-                clients.spawn(Arc::clone(&server).tunneled(client, shutdown.child_token()));
-            }
             accepted = listener.accept() => match accepted {
                 Ok((socket, peer)) => {
                     clients.spawn(Arc::clone(&server).client(socket, peer, shutdown.child_token()));
@@ -145,48 +135,10 @@ impl Server {
         }
         let tcp = Tcp::of(&socket).inspect_err(|error| tracing::warn!(%peer, %error, "cannot set TCP options")).ok();
         let Some(met) = self.meet(socket, &shutdown).await else { return };
-        let (relay, socket, read) = match (&self.options.relay, met) {
-            (Some(relay), Met::Postgres(socket, Ok(read))) => (relay, socket, Some(read)),
-            (Some(relay), Met::Http2(socket)) => (relay, socket, None),
-            (_, met) => return self.answer(met, tcp, admission, shutdown).await,
-        };
-        let protocol = if read.is_some() { ClientProtocol::Postgres } else { ClientProtocol::Flight };
-        let tunnel = shutdown.run_until_cancelled(relay.tunnel(&socket.origin(), protocol)).await;
-        let Some((tunnel, leader)) = tunnel.flatten() else {
-            return self.answer(Met::new(socket, read), tcp, admission, shutdown).await;
-        };
-        // The leader's limits hold for it from here on.
-        drop((admission, tcp));
-        tokio::select! {
-            () = tunnel.carry(socket, read.as_deref().unwrap_or_default()) => {}
-            () = relay.succeeded(leader) => {}
-            () = shutdown.cancelled() => {}
-        }
+        self.answer(met, tcp, admission, shutdown).await;
     }
 
-    async fn tunneled(self: Arc<Self>, client: Tunneled, shutdown: CancellationToken) {
-        let Some((relay, peer)) = self.options.relay.as_ref().zip(client.socket.origin().peer) else { return };
-        if relay.loopback_only() && !peer.ip().is_loopback() {
-            return tracing::warn!(%peer, "a client of another machine is turned away: this server has --trust");
-        }
-        let Some(admission) = self.arrivals.enter(peer.ip()) else {
-            return tracing::warn!(%peer, "too many clients are connecting: one is turned away");
-        };
-        shutdown.run_until_cancelled(relay.wait_until_open()).await;
-        match (client.protocol, &self.options.http) {
-            (ClientProtocol::Http, None) => {}
-            (ClientProtocol::Http, Some(routes)) => {
-                drop(admission);
-                crate::http::converse(client.socket, routes.clone(), shutdown).await;
-            }
-            (protocol, _) => {
-                let read = (protocol == ClientProtocol::Postgres).then(BytesMut::new);
-                self.answer(Met::new(client.socket, read), None, admission, shutdown).await;
-            }
-        }
-    }
-
-    /// Serves a client here, to its end. Its `admission` is given back when it has logged in.
+    /// Serves a client to its end. Its `admission` is given back when it has logged in.
     async fn answer(&self, met: Met, tcp: Option<Tcp>, admission: impl Send, shutdown: CancellationToken) {
         let (socket, opened) = match met {
             Met::Postgres(socket, opened) => (socket, opened),
