@@ -54,6 +54,8 @@ pub struct Log {
     options: LogOptions,
     state: Mutex<State>,
     sync_ended: Condvar,
+    /// Held by the one thread that removes files. It is taken before `state`.
+    truncating: Mutex<()>,
     /// The last answer of `bytes`.
     known_bytes: AtomicU64,
 }
@@ -167,16 +169,19 @@ impl Log {
         Lsn(*self.state.lock().files.front().expect("a log has a file"))
     }
 
-    /// Removes the files that hold only records before `lsn`; never the last file.
+    /// Removes the files that hold only records before `lsn`; never the last file. Appends and syncs go on meanwhile, because
+    /// removing a large file can take tens of milliseconds.
     pub fn truncate_before(&self, lsn: Lsn) -> Result<(), StorageError> {
+        let _one_at_a_time = self.truncating.lock();
         let mut state = self.state.lock();
         state.check()?;
         while state.files.len() > 1 && state.files[1] <= lsn.0 {
             let path = self.dir.join(file_name(state.files[0]));
-            self.vfs.remove(&path).map_err(StorageError::io("remove", &path))?;
+            MutexGuard::unlocked(&mut state, || self.vfs.remove(&path)).map_err(StorageError::io("remove", &path))?;
             state.files.pop_front();
-            // One at a time, so that a crash cannot bring back an older file without a younger one.
-            self.vfs.sync_dir(&self.dir).map_err(|source| self.poison(&mut state, SYNC, source))?;
+            // After each file, so that a crash cannot bring back an older file without a younger one.
+            let synced = MutexGuard::unlocked(&mut state, || self.vfs.sync_dir(&self.dir));
+            synced.map_err(|source| self.poison(&mut state, SYNC, source))?;
         }
         Ok(())
     }

@@ -64,6 +64,7 @@ pub(super) fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: LogOptions, visit: Vi
         dir: dir.to_owned(),
         options,
         state: Mutex::new(state),
+        truncating: Mutex::new(()),
         sync_ended: Condvar::new(),
         known_bytes: 0.into(),
     })
