@@ -49,6 +49,9 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, fmt};
 
 fn main() -> ExitCode {
+    if cfg!(feature = "failpoints") && std::env::var_os("SERIATIM_NEXT_RELEASE").is_some() {
+        proto::version::pose_as_next_release();
+    }
     let args = match arg_sources::parse() {
         Ok(args) => args,
         Err(error) => return fail(&error),

@@ -223,6 +223,10 @@ impl DataNode for Node {
         self.stored(move |store| store.fence(cluster, epoch)).await
     }
 
+    async fn adopt_version(&self, cluster_version: u32) -> Result<()> {
+        self.stored(move |store| store.adopt_version(cluster_version)).await
+    }
+
     async fn adopt_time_zones(&self, rules: Bytes) -> Result<()> {
         let files = ZoneFiles::decode(&rules)?;
         tracing::info!(version = files.version, "computing with the coordinator's time zone rules");

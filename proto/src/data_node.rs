@@ -299,6 +299,11 @@ pub trait DataNode: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Moves the node's files to the format of this cluster version. Durable on return; the format never goes back.
+    async fn adopt_version(&self, _cluster_version: u32) -> Result<()> {
+        Ok(())
+    }
+
     /// Adds changes to a transaction, which starts with its first `stage`. Not durable, not visible to others. The first
     /// one says `continues: false` and is waited for; later ones, of which several may be under way, say `true`: a node
     /// that lost the transaction in a restart must refuse them, or the rest would commit without the beginning. A first one

@@ -19,6 +19,8 @@ pub struct DiskHealth {
     pub since_slow: Option<Duration>,
     /// Why writes fail, as in "the disk is full".
     pub fault: Option<String>,
+    /// Its data node is about to stop, so new work should go to other replicas.
+    pub is_stopping: bool,
 }
 
 impl DiskHealth {
@@ -51,6 +53,7 @@ impl DiskHealth {
             stall: self.stall.max(other.stall),
             since_slow: self.since_slow.into_iter().chain(other.since_slow).min(),
             fault: self.fault.or(other.fault),
+            is_stopping: self.is_stopping || other.is_stopping,
         }
     }
 }

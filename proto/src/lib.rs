@@ -39,6 +39,7 @@ pub mod tally;
 pub mod time;
 pub mod time_ranges;
 pub mod tls;
+pub mod version;
 pub mod wire;
 
 pub use data_node::{
@@ -59,8 +60,8 @@ pub use tally::{ScanTally, ScanTotals};
 pub use time::{TimeRange, TimeSlicing};
 pub use time_ranges::TimeRanges;
 
-/// Version of the wire between coordinator and node. Both sides must be equal.
-pub const PROTOCOL: u32 = 21;
+/// The wire version of this release. Processes introduce themselves with `version::protocol`.
+pub const PROTOCOL: u32 = version::WIRE.current;
 
 /// Largest gRPC message either side accepts. Writers cut their blocks well below it.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;

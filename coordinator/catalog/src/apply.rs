@@ -114,6 +114,7 @@ impl CatalogState {
             C::ChangeReplica { chunk, replica, change } => self.change_replica(*chunk, *replica, change),
             C::SetReplicationFactor { table, factor } => self.set_replication_factor(*table, *factor),
             C::RenewNode { name, incarnation } => self.renew_node(name, *incarnation),
+            C::RaiseClusterVersion(version) => self.raise_cluster_version(*version),
             C::NoteBackup(id) => {
                 self.note_backup(*id);
                 Ok(())

@@ -330,6 +330,8 @@ pub enum CatalogChange {
         name: NodeName,
         incarnation: u64,
     },
+    /// Finalizes an upgrade.
+    RaiseClusterVersion(u32),
     /// The snapshot of this backup is older than this commit.
     NoteBackup(BackupId),
     /// No later backup needs to build on this one.

@@ -99,6 +99,7 @@ impl CatalogState {
         }
         // Who might use every node there may use every node here.
         let usage = backup.nodes().map(|node| node.usage.clone()).reduce(|all, more| &all & &more).unwrap_or_default();
+        backup.cluster_version = self.cluster_version;
         backup.nodes = Arc::clone(&self.nodes);
         Arc::make_mut(&mut backup.nodes).values_mut().for_each(|node| Arc::make_mut(node).usage.extend(usage.clone()));
         for id in backup.tables.keys().copied().collect::<Vec<_>>() {

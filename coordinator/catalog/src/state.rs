@@ -26,6 +26,8 @@ pub const KEY_CONSTRAINT_BITS: u32 = 0x5000_0000;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CatalogState {
     pub(super) cluster: ClusterId,
+    #[serde(default)]
+    pub(super) cluster_version: u32,
     pub(super) seq: CommitSeq,
     pub(super) next_oid: u32,
     pub(super) next_hypertable: u32,
@@ -169,6 +171,7 @@ impl CatalogState {
             Role { login: true, superuser: true, create_db: true, create_role: true, ..Role::new(10, "postgres") };
         CatalogState {
             cluster,
+            cluster_version: 0,
             seq: CommitSeq::ZERO,
             next_oid: FIRST_USER_OID,
             next_hypertable: 1,
@@ -207,6 +210,22 @@ impl CatalogState {
     /// Gives a cluster that has none its identity.
     pub fn found(&mut self, cluster: ClusterId) {
         self.cluster = cluster;
+    }
+
+    /// The wire version that all processes use, which also decides the formats of their files. A cluster that is older than
+    /// what this build can write was upgraded in a full stop.
+    pub fn cluster_version(&self) -> u32 {
+        self.cluster_version.max(proto::version::WIRE.oldest())
+    }
+
+    /// # Errors
+    /// 55000 if this build is too old for the version.
+    pub fn raise_cluster_version(&mut self, version: u32) -> Result<()> {
+        if version > self.cluster_version() {
+            proto::version::check("this server", proto::version::protocol(), Some(version))?;
+        }
+        self.cluster_version = self.cluster_version.max(version);
+        Ok(())
     }
 
     pub fn cluster(&self) -> ClusterId {

@@ -88,7 +88,7 @@ impl Timings {
             true => Some(Duration::ZERO),
             false => history.last_slow.map(|then| now.saturating_sub(then)),
         };
-        DiskHealth { lag, stall, since_slow, fault: None }
+        DiskHealth { lag, stall, since_slow, ..DiskHealth::default() }
     }
 }
 

@@ -16,8 +16,8 @@ use crate::ipc::{BatchDecoder, decode_body};
 use crate::tls::{Encryption, Member};
 use crate::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitSeq, DataNode, Error, FetchRequest, FragmentRequest,
-    MESSAGE_BYTES_MAX, NodeIdentity, NodeStatus, Offer, PROTOCOL, Publisher, Reaction, ReplicaId, Result, Round,
-    SqlState, SubTxn, TxnId, TxnOutcome, TxnStep,
+    MESSAGE_BYTES_MAX, NodeIdentity, NodeStatus, Offer, Publisher, Reaction, ReplicaId, Result, Round, SqlState,
+    SubTxn, TxnId, TxnOutcome, TxnStep,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -159,7 +159,8 @@ fn retry(status: Status) -> Error {
 #[async_trait]
 impl DataNode for GrpcNode {
     async fn hello(&self) -> Result<NodeStatus> {
-        let request = v1::HelloRequest { protocol: PROTOCOL, build: env!("CARGO_PKG_VERSION").to_owned() };
+        let request =
+            v1::HelloRequest { protocol: crate::version::protocol(), build: env!("CARGO_PKG_VERSION").to_owned() };
         let response = self.client().hello(request).await.map_err(retry)?;
         self.process.learn(&response);
         convert::status_from(response.into_inner())
@@ -187,6 +188,11 @@ impl DataNode for GrpcNode {
     async fn fence(&self, cluster: ClusterId, epoch: u64) -> Result<()> {
         let request = v1::FenceRequest { cluster: cluster.0.to_vec().into(), epoch };
         self.client().fence(request).await.map_err(retry)?;
+        Ok(())
+    }
+
+    async fn adopt_version(&self, version: u32) -> Result<()> {
+        self.client().adopt_version(v1::ClusterVersion { version }).await.map_err(retry)?;
         Ok(())
     }
 

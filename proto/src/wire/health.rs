@@ -11,6 +11,7 @@ pub(super) fn disk_to(disk: DiskHealth) -> v1::DiskHealth {
         lag_ms: millis(disk.lag),
         stall_ms: millis(disk.stall),
         since_slow_ms: disk.since_slow.map(millis),
+        is_stopping: disk.is_stopping,
         fault: disk.fault,
     }
 }
@@ -20,6 +21,7 @@ pub(super) fn disk_from(disk: v1::DiskHealth) -> DiskHealth {
         lag: Duration::from_millis(disk.lag_ms),
         stall: Duration::from_millis(disk.stall_ms),
         since_slow: disk.since_slow_ms.map(Duration::from_millis),
+        is_stopping: disk.is_stopping,
         fault: disk.fault,
     }
 }

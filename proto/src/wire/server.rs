@@ -9,7 +9,7 @@ use super::{convert, error, health, multiplex, v1};
 use crate::data_node::{DataNode, FragmentMessage, FragmentStream};
 use crate::ipc::BatchEncoder;
 use crate::tls::{Encryption, Member};
-use crate::{BATCH_BYTES_MAX, CommitSeq, Error, MESSAGE_BYTES_MAX, PROTOCOL, Publisher, Reaction, ReplicaId, SqlState};
+use crate::{BATCH_BYTES_MAX, CommitSeq, Error, MESSAGE_BYTES_MAX, Publisher, Reaction, ReplicaId, SqlState};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt};
@@ -82,9 +82,9 @@ fn empty(result: Result<(), Error>) -> Reply<v1::Empty> {
 impl Service for Adapter<dyn DataNode> {
     async fn hello(&self, request: Request<v1::HelloRequest>) -> Reply<v1::NodeStatus> {
         let request = request.into_inner();
-        if request.protocol != PROTOCOL {
-            let message = format!("coordinator speaks protocol {}, this node {PROTOCOL}", request.protocol);
-            return Err(error::to_status(Error::new(SqlState::DATA_NODE_INVALID_CONFIG, message)));
+        if let Err(mut refusal) = crate::version::check("the coordinator", request.protocol, None) {
+            refusal.code = SqlState::DATA_NODE_INVALID_CONFIG;
+            return Err(error::to_status(refusal));
         }
         let status = self.node.hello().await.map_err(error::to_status)?;
         Ok(self.process.add_to(Response::new(convert::status_to(status))))
@@ -104,6 +104,10 @@ impl Service for Adapter<dyn DataNode> {
         let request = request.into_inner();
         let cluster = convert::cluster_from(&request.cluster).map_err(error::to_status)?;
         empty(self.node.fence(cluster, request.epoch).await)
+    }
+
+    async fn adopt_version(&self, request: Request<v1::ClusterVersion>) -> Reply<v1::Empty> {
+        empty(self.node.adopt_version(request.into_inner().version).await)
     }
 
     async fn adopt_time_zones(&self, request: Request<v1::TimeZones>) -> Reply<v1::Empty> {

@@ -28,6 +28,7 @@ mod chunks;
 mod commit;
 mod conflicts;
 mod discard;
+mod format;
 mod key_index;
 mod key_search;
 mod listing;
@@ -198,7 +199,7 @@ impl Store {
         crate::failpoint::pass("d9");
         let state = self.core.state.lock();
         NodeStatus {
-            protocol: proto::PROTOCOL,
+            protocol: proto::version::protocol(),
             build: String::new(),
             identity: state.identity.clone(),
             incarnation: state.incarnation,

@@ -1,20 +1,20 @@
 //! Opening: lock, format, manifest, log, unlisted files. In this order, so that each rests on what came before. Damage to
 //! one of these is an error; damage to a file of one chunk closes that chunk (`Damage`), and the others serve.
 
-use super::background;
 use super::record::{Kind, decode};
 use super::spill::PrivateSegment;
 use super::state::{Chunk, Damage, Ended, Phase, StagedRemoval, StagedWrite, State, Txn};
 use super::{Core, LOG_DIR, SEGMENTS_DIR, Store, StoreOptions};
+use super::{background, format};
 use crate::deletes::{self, Part, Removal, RowSet};
 use crate::delta::DeltaRows;
-use crate::error::{Result, SYNC, StorageError};
+use crate::error::{Result, StorageError};
 use crate::failpoint;
 use crate::log::{Log, LogOptions, Lsn};
-use crate::manifest::{FORMAT_VERSION, FORMAT_VERSION_MIN, Manifest, ManifestFile, Stored};
+use crate::manifest::{Manifest, ManifestFile, Stored};
 use crate::reserve::Reserve;
 use crate::segment::{OpenFiles, Segment};
-use crate::vfs::{DirLock, Vfs, read_all};
+use crate::vfs::{DirLock, Vfs};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind};
@@ -25,9 +25,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 
 const LOCK_FILE: &str = "LOCK";
-const FORMAT_FILE: &str = "FORMAT";
-const NEW_FORMAT_FILE: &str = "FORMAT.new";
-const FORMAT_PREFIX: &str = "seriatim storage ";
 
 pub(super) fn open(
     vfs: Arc<dyn Vfs>,
@@ -104,25 +101,8 @@ fn lock(vfs: &dyn Vfs, dir: &Path) -> Result<Box<dyn DirLock>> {
 
 /// A directory without a manifest is new, unless it has a log: that is made only after the manifest.
 fn load_or_make(vfs: &dyn Vfs, rng: &dyn Rng, dir: &Path) -> Result<Stored> {
-    let format = dir.join(FORMAT_FILE);
     if let Some(stored) = Stored::read(vfs, dir)? {
-        let file = vfs.open(&format).map_err(StorageError::io("open", &format))?;
-        let bytes = read_all(file.as_ref()).map_err(StorageError::io("read", &format))?;
-        let text = String::from_utf8_lossy(&bytes);
-        if text != format_text(FORMAT_VERSION) {
-            if !(FORMAT_VERSION_MIN..FORMAT_VERSION).any(|version| text == format_text(version)) {
-                let found = text.trim_end().strip_prefix(FORMAT_PREFIX).unwrap_or(&text).to_owned();
-                return Err(StorageError::Format { path: format, found, expected: FORMAT_VERSION });
-            }
-            // From the first new record on, older builds must keep away.
-            let new = dir.join(NEW_FORMAT_FILE);
-            if vfs.exists(&new).map_err(StorageError::io("look for", &new))? {
-                vfs.remove(&new).map_err(StorageError::io("remove", &new))?;
-            }
-            write_format(vfs, &new)?;
-            vfs.rename(&new, &format).map_err(StorageError::io("rename", &new))?;
-            vfs.sync_dir(dir).map_err(StorageError::io(SYNC, dir))?;
-        }
+        format::open(vfs, dir)?;
         return Ok(stored);
     }
     let (log, segments) = (dir.join(LOG_DIR), dir.join(SEGMENTS_DIR));
@@ -133,21 +113,8 @@ fn load_or_make(vfs: &dyn Vfs, rng: &dyn Rng, dir: &Path) -> Result<Stored> {
             return Err(StorageError::damaged(&inner.join(name), 0, "the manifest of this data directory is missing"));
         }
     }
-    if vfs.exists(&format).map_err(StorageError::io("look for", &format))? {
-        vfs.remove(&format).map_err(StorageError::io("remove", &format))?;
-    }
-    write_format(vfs, &format)?;
+    format::create(vfs, dir)?;
     Manifest::new(rng.next_u64()).save(vfs, dir)
-}
-
-fn write_format(vfs: &dyn Vfs, path: &Path) -> Result<()> {
-    let file = vfs.create(path).map_err(StorageError::io("create", path))?;
-    file.append(&[format_text(FORMAT_VERSION).as_bytes()]).map_err(StorageError::io("write", path))?;
-    file.sync().map_err(StorageError::io(SYNC, path))
-}
-
-fn format_text(version: u32) -> String {
-    format!("{FORMAT_PREFIX}{version}\n")
 }
 
 /// Closes the chunks that lack the file of a segment that the log has added to them.

@@ -1,0 +1,72 @@
+//! The file `FORMAT`, which keeps a build away from a directory that it would misread.
+
+use super::Store;
+use crate::error::{Result, SYNC, StorageError};
+use crate::manifest::FORMAT_VERSION_MIN;
+use crate::vfs::{Vfs, read_all};
+use proto::version::Window;
+use std::path::Path;
+
+/// Covers the manifest, the log and the segments. Up to 5 the versions are those of the manifest.
+const FORMAT: Window = Window { previous: 5, current: 5 };
+const FILE: &str = "FORMAT";
+const NEW_FILE: &str = "FORMAT.new";
+const PREFIX: &str = "seriatim storage ";
+
+impl Store {
+    /// Raises the directory's format to that of the cluster version. Durable on return.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn adopt_version(&self, cluster_version: u32) -> Result<()> {
+        let format = FORMAT.at(cluster_version);
+        if format == FORMAT.oldest() {
+            return Ok(());
+        }
+        self.core.check()?;
+        let _only_writer = self.core.durable.lock();
+        raise(self.core.vfs.as_ref(), &self.core.dir, format)
+    }
+}
+
+pub(super) fn create(vfs: &dyn Vfs, dir: &Path) -> Result<()> {
+    write(vfs, &dir.join(FILE), FORMAT.oldest())
+}
+
+/// Refuses a format that this build cannot read, and raises one that it cannot write.
+pub(super) fn open(vfs: &dyn Vfs, dir: &Path) -> Result<()> {
+    raise(vfs, dir, FORMAT.oldest())
+}
+
+fn raise(vfs: &dyn Vfs, dir: &Path, format: u32) -> Result<()> {
+    let (path, new) = (dir.join(FILE), dir.join(NEW_FILE));
+    if read(vfs, &path)? >= format {
+        return Ok(());
+    }
+    write(vfs, &new, format)?;
+    vfs.rename(&new, &path).map_err(StorageError::io("rename", &new))?;
+    vfs.sync_dir(dir).map_err(StorageError::io(SYNC, dir))
+}
+
+fn read(vfs: &dyn Vfs, path: &Path) -> Result<u32> {
+    let file = vfs.open(path).map_err(StorageError::io("open", path))?;
+    let bytes = read_all(file.as_ref()).map_err(StorageError::io("read", path))?;
+    let text = String::from_utf8_lossy(&bytes);
+    (FORMAT_VERSION_MIN..=FORMAT.newest()).find(|format| text == text_of(*format)).ok_or_else(|| {
+        let found = text.trim_end().strip_prefix(PREFIX).unwrap_or(&text).to_owned();
+        StorageError::Format { path: path.to_owned(), found, expected: FORMAT.newest() }
+    })
+}
+
+fn write(vfs: &dyn Vfs, path: &Path, format: u32) -> Result<()> {
+    if vfs.exists(path).map_err(StorageError::io("look for", path))? {
+        vfs.remove(path).map_err(StorageError::io("remove", path))?;
+    }
+    let file = vfs.create(path).map_err(StorageError::io("create", path))?;
+    file.append(&[text_of(format).as_bytes()]).map_err(StorageError::io("write", path))?;
+    file.sync().map_err(StorageError::io(SYNC, path))
+}
+
+fn text_of(format: u32) -> String {
+    format!("{PREFIX}{format}\n")
+}
