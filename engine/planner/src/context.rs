@@ -28,6 +28,11 @@ pub trait Nodes: Send + Sync {
         0
     }
 
+    /// Whether a node runs another release than this process, which is why push-down is off.
+    fn have_other_release(&self) -> bool {
+        false
+    }
+
     /// Where these nodes find each other, in this order; `None` when they cannot.
     fn addresses(&self, names: &[NodeName]) -> Option<Vec<NodeAddress>> {
         _ = names;

@@ -53,7 +53,11 @@ type Plan = Arc<dyn ExecutionPlan>;
 /// When not even the scans can be sent, or DataFusion refuses the cut plan.
 pub(crate) fn fragment(plan: Plan, scope: &Scope, options: &ConfigOptions) -> Result<Plan> {
     if !scope.context.settings.push_down {
-        return cut(plan, Some("enable_partitionwise_aggregate is off".to_owned()), scope, options);
+        let why = match scope.context.nodes.have_other_release() {
+            true => "a data node runs another release",
+            false => "enable_partitionwise_aggregate is off",
+        };
+        return cut(plan, Some(why.to_owned()), scope, options);
     }
     // A plan that cannot be encoded in part is run with bare scans; both ways give the same rows.
     cut(plan.clone(), None, scope, options).or_else(|error| {

@@ -1,6 +1,14 @@
 //! A fragment's plan as bytes. DataFusion encodes its own operators; this file adds our leaves, `GapFillExec` and `AsOfMergeExec`, told
 //! apart by how many inputs they have, and `Slot`. `function_codec` says how functions travel.
 //!
+//! ```text
+//! "PLAN"  wire version, u32 little-endian  DataFusion's encoding     only for a node of that version
+//! "SCAN"  a leaf                                                     a bare scan
+//! "SCN1"  a leaf                                                     a bare scan whose partitions are merged
+//! ```
+//! A bare scan names no operator and no function, so the previous and the next release read it too. Its header may only gain
+//! fields that they can ignore.
+//!
 //! A leaf on the wire: `u32` length (little-endian) of a JSON header, the header, then an Arrow IPC body with one
 //! row, whose fields are the leaf's (made nullable) and whose values are the columns' `missing` values for `ChunkScan`, NULL
 //! for `ShuffledRows`.
@@ -25,32 +33,52 @@ use datafusion::physical_expr_common::physical_expr::{
 };
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion_proto::physical_plan::{
     AsExecutionPlan, DefaultPhysicalProtoConverter, PhysicalExtensionCodec, PhysicalPlanDecodeContext,
     PhysicalPlanNodeExt, PhysicalProtoConverterExtension,
 };
 use datafusion_proto::protobuf::{PhysicalExprNode, PhysicalPlanNode};
 use functions::error::{from_datafusion, to_datafusion};
-use proto::{ColumnId, Error, LastPoint, ipc};
+use proto::{ColumnId, Error, LastPoint, SqlState, ipc, version};
 use semantics::as_of::AsOfMergeExec;
 use semantics::gapfill::GapFillExec;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
+const PLAN: [u8; 4] = *b"PLAN";
+const SCAN: [u8; 4] = *b"SCAN";
+const MERGED_SCAN: [u8; 4] = *b"SCN1";
+
 /// # Errors
 /// When an operator or expression of the plan cannot travel.
 pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> proto::Result<Bytes> {
+    if let Some((kind, scan)) = bare_scan(plan) {
+        let mut bytes = kind.to_vec();
+        ScanCodec.try_encode(Arc::clone(scan), &mut bytes, &NamedTypes).map_err(from_datafusion)?;
+        return Ok(bytes.into());
+    }
     if plan.exists(|node| Ok(has_only_empty_grouping_sets(node))).map_err(from_datafusion)? {
         return Err(Error::unsupported("sending grouping sets without columns to a data node").hint(
             "Store the input rows in a temporary table with a simpler query, and compute the rest from that table.",
         ));
     }
     let node = PhysicalPlanNode::try_from_physical_plan(Arc::clone(plan), &ScanCodec).map_err(from_datafusion)?;
-    let mut bytes = Vec::new();
+    let mut bytes = [PLAN, version::protocol().to_le_bytes()].concat();
+    let start = bytes.len();
     node.try_encode(&mut bytes).map_err(from_datafusion)?;
     // Protobuf decoders limit nesting; better to learn it here than on every node.
-    PhysicalPlanNode::try_decode(&bytes).map_err(from_datafusion)?;
+    PhysicalPlanNode::try_decode(&bytes[start..]).map_err(from_datafusion)?;
     Ok(bytes.into())
+}
+
+fn bare_scan(plan: &Arc<dyn ExecutionPlan>) -> Option<([u8; 4], &Arc<dyn ExecutionPlan>)> {
+    let (kind, leaf) = match plan.downcast_ref::<CoalescePartitionsExec>() {
+        Some(merge) if plan.fetch().is_none() => (MERGED_SCAN, merge.input()),
+        _ => (SCAN, plan),
+    };
+    let scan = leaf.downcast_ref::<ChunkScan>()?;
+    (scan.last_point.is_none() && scan.time_limit.is_none()).then_some((kind, leaf))
 }
 
 /// DataFusion encodes a flag for each column of each grouping set. Without columns, the number of sets is lost.
@@ -60,8 +88,22 @@ fn has_only_empty_grouping_sets(node: &Arc<dyn ExecutionPlan>) -> bool {
 }
 
 /// # Errors
-/// `PROTOCOL_VIOLATION`-like internal errors for bytes that another build wrote.
+/// 40001 for a plan of another release, which was made before its coordinator knew this node's version.
 pub fn decode(bytes: &[u8], context: &TaskContext) -> proto::Result<Arc<dyn ExecutionPlan>> {
+    let scan = |leaf: &[u8]| ScanCodec.try_decode(leaf, &[], context, &NamedTypes).map_err(from_datafusion);
+    match bytes.split_first_chunk::<4>() {
+        Some((&SCAN, leaf)) => scan(leaf),
+        Some((&MERGED_SCAN, leaf)) => Ok(Arc::new(CoalescePartitionsExec::new(scan(leaf)?))),
+        Some((&PLAN, plan)) => decode_plan(plan, context),
+        _ => Err(from_datafusion(damaged("it is neither a plan nor a scan"))),
+    }
+}
+
+fn decode_plan(bytes: &[u8], context: &TaskContext) -> proto::Result<Arc<dyn ExecutionPlan>> {
+    let Some(bytes) = bytes.strip_prefix(version::protocol().to_le_bytes().as_slice()) else {
+        let text = "the statement was planned for another release of the data node";
+        return Err(Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("Run the transaction again."));
+    };
     let node = PhysicalPlanNode::try_decode(bytes).map_err(from_datafusion)?;
     node.try_into_physical_plan_with_converter(context, &ScanCodec, &NamedTypes).map_err(from_datafusion)
 }
