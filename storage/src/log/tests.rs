@@ -291,3 +291,64 @@ fn no_record_is_acknowledged_when_the_disk_tells_another_thread_of_the_error() {
         assert!(failed.join().unwrap().is_err());
     });
 }
+
+/// A disk that runs a function before each removal.
+struct BeforeRemoval<F>(SimVfs, F);
+
+impl<F: Fn() + Send + Sync + 'static> Vfs for BeforeRemoval<F> {
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        (self.1)();
+        self.0.remove(path)
+    }
+
+    fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
+        self.0.create(path)
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
+        self.0.open(path)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.0.rename(from, to)
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.0.list(dir)
+    }
+
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        self.0.exists(path)
+    }
+
+    fn create_dir(&self, dir: &Path) -> io::Result<()> {
+        self.0.create_dir(dir)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.0.sync_dir(dir)
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn crate::vfs::DirLock>> {
+        self.0.lock(path)
+    }
+}
+
+#[test]
+fn records_become_durable_while_old_files_are_removed() {
+    let vfs = SimVfs::new(10);
+    let (mut log, _) = open(&vfs, 1000).unwrap();
+    let lsns = [1, 2, 3].map(|byte| log.append(&[&[byte; 600]]).unwrap());
+    let log = Arc::new_cyclic(|itself: &std::sync::Weak<Log>| {
+        let itself = itself.clone();
+        log.vfs = Arc::new(BeforeRemoval(vfs.clone(), move || {
+            let log = itself.upgrade().unwrap();
+            assert!(!log.state.is_locked(), "a writer would wait for the removal");
+            log.sync(log.append(&[&[4; 600]]).unwrap()).unwrap();
+        }));
+        log
+    });
+    log.truncate_before(lsns[2]).unwrap();
+    vfs.restart();
+    assert_eq!(open(&vfs, 1000).unwrap().1, [[3; 600], [4; 600], [4; 600]]);
+}
