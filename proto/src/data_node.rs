@@ -31,6 +31,8 @@ pub struct NodeStatus {
     pub incarnation: u64,
     /// Prepared, and waiting for a decision.
     pub in_doubt: Vec<TxnId>,
+    /// Open, and not asked to vote yet.
+    pub staged: Vec<TxnId>,
     /// Highest commit sequence the node has applied.
     pub commit_seq_max: CommitSeq,
     /// Highest coordinator epoch the node has seen.

@@ -415,9 +415,9 @@ impl State {
         old.map(|(_, seq)| *seq).last().unwrap_or(CommitSeq::ZERO).max(self.oldest_snapshot)
     }
 
-    pub(super) fn in_doubt(&self) -> Vec<TxnId> {
-        let prepared = self.txns.iter().filter(|(_, txn)| txn.phase == Phase::Prepared);
-        let mut txns = prepared.map(|(id, _)| *id).collect::<Vec<_>>();
+    pub(super) fn txns_in(&self, phase: Phase) -> Vec<TxnId> {
+        let found = self.txns.iter().filter(|(_, txn)| txn.phase == phase);
+        let mut txns = found.map(|(id, _)| *id).collect::<Vec<_>>();
         txns.sort();
         txns
     }
