@@ -3,11 +3,12 @@
 
 use crate::health::{MemberHealth, StopTarget};
 use crate::{Clock, ClusterId, Result};
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use std::time::Duration;
 
 /// How a coordinator introduces itself when it opens a connection, and when it accepts one.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PeerIdentity {
     pub protocol: u32,
     /// The version of its binary.
@@ -18,10 +19,8 @@ pub struct PeerIdentity {
     pub member: u64,
     /// Drawn when its directory was made: tells one that lost its disk from one that restarted.
     pub incarnation: u64,
-    /// All numbers of the group.
+    /// Who votes, according to its copy of the log.
     pub voters: Vec<u64>,
-    /// Where the data node in its process listens, on the same host; `None` when it has none.
-    pub node_port: Option<u16>,
     pub log: LogState,
     /// How often its cluster has gone on from one surviving server. A member that knows of fewer was given up.
     pub recoveries: u64,
@@ -68,6 +67,12 @@ pub trait Peer: Send + Sync + 'static {
 
     /// A message of a coordinator that was admitted. May be lost; never waits.
     fn receive(&self, message: &[u8]);
+
+    /// Answers a server that says where it is, or that asks to join.
+    ///
+    /// # Errors
+    /// Why it does not belong to this cluster.
+    fn hear(&self, peer: PeerIdentity, announcement: Bytes) -> BoxFuture<'_, Result<Bytes>>;
 
     fn clock(&self) -> &dyn Clock;
 

@@ -201,7 +201,6 @@ pub(super) fn peer_to(peer: PeerIdentity) -> v1::PeerIdentity {
         last: entry(peer.log.last),
         protocol: peer.protocol,
         build: peer.build,
-        node_port: peer.node_port.map(u32::from),
         cluster: peer.cluster.map(|cluster| cluster.0.to_vec().into()).unwrap_or_default(),
         member: peer.member,
         incarnation: peer.incarnation,
@@ -227,7 +226,6 @@ pub(super) fn peer_from(peer: v1::PeerIdentity) -> Result<PeerIdentity> {
         member: peer.member,
         incarnation: peer.incarnation,
         build: peer.build,
-        node_port: peer.node_port.and_then(|port| port.try_into().ok()),
         voters: peer.voters,
     })
 }

@@ -20,7 +20,7 @@ mod server;
 pub use client::{GrpcNode, GrpcPublisher};
 pub use flight::{FlightConnection, serve_flight, serve_tickets};
 pub use lease::open_lease;
-pub use peers::{check_stop_at, serve_peer, share};
+pub use peers::{PeerClient, check_stop_at, serve_peer, share};
 pub use server::serve_node;
 
 /// What `build.rs` made of `seriatim.proto`.

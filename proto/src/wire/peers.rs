@@ -94,6 +94,14 @@ impl Service for Ear {
         Ok(Response::new(v1::Empty {}))
     }
 
+    async fn announce(&self, request: Request<v1::Announcement>) -> Result<Response<v1::AnnouncementReply>, Status> {
+        let v1::Announcement { identity, body } = request.into_inner();
+        let caller = identity.ok_or_else(|| Status::invalid_argument("a server introduces itself first"))?;
+        let caller = convert::peer_from(caller).map_err(error::to_status)?;
+        let body = self.peer.hear(caller, body).await.map_err(error::to_status)?;
+        Ok(Response::new(v1::AnnouncementReply { body }))
+    }
+
     type ShareStream = BoxStream<'static, Result<v1::PeerIdentity, Status>>;
 
     async fn share(&self, request: Request<Streaming<v1::PeerMessage>>) -> Result<Response<Self::ShareStream>, Status> {
@@ -185,6 +193,26 @@ pub async fn check_stop_at(address: &str, encryption: &Encryption, target: StopT
     let mut client = connect(address, encryption).await?;
     let answer = client.check_stop(health::target_to(target)).await;
     answer.map(drop).map_err(|status| error::from_status(status, Reaction::Retry))
+}
+
+/// A connection to another server, for announcements.
+pub struct PeerClient(CoordinatorClient<Channel>);
+
+impl PeerClient {
+    /// # Errors
+    /// 08001 when no member answers at `address`.
+    pub async fn connect(address: &str, encryption: &Encryption) -> Result<PeerClient> {
+        connect(address, encryption).await.map(PeerClient)
+    }
+
+    /// Calls `Peer::hear`.
+    ///
+    /// # Errors
+    /// Its answer, or why it gave none.
+    pub async fn announce(&mut self, me: PeerIdentity, body: Bytes) -> Result<Bytes> {
+        let answer = self.0.announce(v1::Announcement { identity: Some(convert::peer_to(me)), body }).await;
+        answer.map(|reply| reply.into_inner().body).map_err(|status| error::from_status(status, Reaction::Retry))
+    }
 }
 
 /// A connection of its own.
