@@ -57,6 +57,6 @@ pub use keys::comparable;
 pub use log::{Log, LogOptions, Lsn};
 pub use projection::ScanColumn;
 pub use reserve::{RESERVE_BYTES, Reserve};
-pub use store::{ChunkScan, ExportHead, Frames, Import, ScanRequest, Store, StoreOptions};
+pub use store::{ChunkScan, ExportHead, Frames, HintChunks, HintReplay, Import, ScanRequest, Store, StoreOptions};
 pub use verify::{Problem, verify};
 pub use vfs::{self, Fault, RealVfs, SimVfs, Vfs};

@@ -53,7 +53,7 @@ mod usage;
 mod vacuum;
 mod write;
 
-pub use replica::{ExportHead, Frames, Import};
+pub use replica::{ExportHead, Frames, HintChunks, HintReplay, Import};
 pub use scan::{ChunkScan, ScanRequest};
 
 use crate::error::{Result, StorageError};

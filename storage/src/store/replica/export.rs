@@ -2,6 +2,7 @@
 //! is; of other segments and of the delta go the rows within it; of older rows, which were removed.
 
 use super::frame::{self, ExportHead, Head};
+use super::hints::{HINTED_REMOVALS, holds_hints, removal_frames};
 use super::history::{Run, Versions, overlaps};
 use super::identity::{self, Group};
 use crate::deletes::PartDeletes;
@@ -44,15 +45,16 @@ impl Store {
         history.check_snapshot(until)?;
         let removals =
             history.runs.iter().flat_map(|run| within(run.deletes(), &seqs)).map(|(_, rows)| rows.len()).sum::<u64>();
-        let has_forgotten = history.horizon > after && !has_bug("horizon-ignored");
-        let removals_max = proto::budget::share(BUDGET_BYTES_PER_REMOVAL, 0..=REMOVALS_MAX) as u64;
-        if after > CommitSeq::ZERO && (has_forgotten || removals > removals_max) {
+        let table = history.layout.as_ref().map(|layout| layout.table);
+        let has_forgotten = history.horizon > after && !table.is_some_and(holds_hints) && !has_bug("horizon-ignored");
+        if after > CommitSeq::ZERO && (has_forgotten || removals > removals_max() as u64) {
             return self.export(id, CommitSeq::ZERO, until);
         }
         // What this node could still lose must not be found on another.
         self.core.sync_committed()?;
         let begin = Head::Begin(ExportHead { after, until, horizon: history.horizon, layout: history.layout });
-        let runs = history.runs.into_iter().flat_map(move |run| or_error(frames_of(&run, seqs.clone())));
+        let frames = if table == Some(HINTED_REMOVALS) { removal_frames } else { frames_of };
+        let runs = history.runs.into_iter().flat_map(move |run| or_error(frames(&run, seqs.clone())));
         let core = Arc::downgrade(&self.core);
         let runs = runs.inspect(move |frame| {
             if let (Err(error), Some(core)) = (frame, core.upgrade()) {
@@ -63,11 +65,15 @@ impl Store {
     }
 }
 
+pub(super) fn removals_max() -> usize {
+    proto::budget::share(BUDGET_BYTES_PER_REMOVAL, 0..=REMOVALS_MAX)
+}
+
 fn within<'a>(deletes: &'a PartDeletes, seqs: &'a Seqs) -> impl Iterator<Item = (CommitSeq, &'a RoaringBitmap)> {
     deletes.by_seq().filter(|(seq, _)| seqs.contains(seq))
 }
 
-fn or_error(frames: Result<Frames>) -> Frames {
+pub(super) fn or_error(frames: Result<Frames>) -> Frames {
     frames.unwrap_or_else(|error| Box::new(once(Err(error))))
 }
 

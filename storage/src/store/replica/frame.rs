@@ -53,7 +53,7 @@ pub(super) enum Head {
     Rows {
         ids: Vec<ColumnId>,
     },
-    /// Payload: identities of rows from before the export, which these commits removed.
+    /// Payload: identities of rows that these commits removed. Only hints name rows of the same export in this way.
     Removals {
         by: Vec<CommitSeq>,
     },

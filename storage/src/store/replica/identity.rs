@@ -38,7 +38,7 @@ pub(super) struct Group {
     pub(super) rows: Vec<Identity>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Bounds {
     pub(super) seqs: RangeInclusive<CommitSeq>,
     pub(super) predicates: Vec<ColumnPredicate>,

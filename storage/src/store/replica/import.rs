@@ -6,7 +6,8 @@
 //! - No transaction that was judged against the rows from before commits afterwards.
 
 use super::frame::{self, ExportHead, Head, bad};
-use super::identity::{self, Group};
+use super::history::{Run, overlaps};
+use super::removals::{Removals, SpilledRemovals};
 use crate::deletes::{self, ChunkDeletes, Part, PartDeletes};
 use crate::delta::bounds;
 use crate::error::{Result, SYNC, StorageError};
@@ -36,9 +37,9 @@ pub struct Import {
     /// The last of them, while its bytes are coming.
     file: Option<Arc<dyn VfsFile>>,
     gathered: Option<Gathered>,
-    /// Rows that the replica had before, and the commit that removed each.
-    removed: Vec<Group>,
-    removed_by: Vec<CommitSeq>,
+    /// Those that came by identity.
+    removals: Removals,
+    spilled: Option<SpilledRemovals>,
     /// Files that nobody lists.
     unlisted: Vec<PathBuf>,
     is_complete: bool,
@@ -68,8 +69,8 @@ impl Store {
             deletes: ChunkDeletes::new(),
             file: None,
             gathered: None,
-            removed: Vec::new(),
-            removed_by: Vec::new(),
+            removals: Removals::default(),
+            spilled: None,
             unlisted: Vec::new(),
             is_complete: false,
         })
@@ -91,10 +92,8 @@ impl Import {
             Head::FileBytes => self.append(&payload)?,
             Head::SegmentDeletes => self.add_deletes(&payload).ok_or_else(|| bad("has no positions of rows"))?,
             Head::Rows { ids } => self.gather(ids, &payload)?,
-            Head::Removals { by } => {
-                self.removed.extend(identity::decode(&payload)?);
-                self.removed_by.extend(by);
-            }
+            Head::Removals { .. } if self.removals.is_full() => self.spill(frame)?,
+            Head::Removals { by } => self.removals.add(by, &payload)?,
             Head::End => {
                 self.write_gathered()?;
                 self.is_complete = true;
@@ -107,15 +106,30 @@ impl Import {
         self.core.segments_dir().join(segment::file_name(self.id, number))
     }
 
-    fn begin_file(&mut self, record: SegmentRecord) -> Result<()> {
+    /// Gives its number, too.
+    fn create_file(&mut self) -> Result<(u64, Arc<dyn VfsFile>)> {
         let number = self.core.next_number();
         let (vfs, path) = (&self.core.vfs, self.path(number));
         // A crash may have left one of this number.
         if vfs.exists(&path).map_err(StorageError::io("look for", &path))? {
             vfs.remove(&path).map_err(StorageError::io("remove", &path))?;
         }
-        self.file = Some(vfs.create(&path).map_err(StorageError::io("create", &path))?);
+        let file = vfs.create(&path).map_err(StorageError::io("create", &path))?;
         self.unlisted.push(path);
+        Ok((number, file))
+    }
+
+    fn spill(&mut self, frame: &[u8]) -> Result<()> {
+        if self.spilled.is_none() {
+            let (number, file) = self.create_file()?;
+            self.spilled = Some(SpilledRemovals::new(self.path(number), file));
+        }
+        self.spilled.as_mut().expect("it was just made").append(frame)
+    }
+
+    fn begin_file(&mut self, record: SegmentRecord) -> Result<()> {
+        let (number, file) = self.create_file()?;
+        self.file = Some(file);
         self.segments.push(SegmentRecord { number, ..record });
         Ok(())
     }
@@ -191,7 +205,7 @@ impl Import {
         {
             let mut state = core.state.lock();
             self.check(&state)?;
-            if !self.is_whole() && self.segments.is_empty() && self.removed.is_empty() {
+            if !self.is_whole() && self.segments.is_empty() && self.removals.by.is_empty() {
                 state.chunks.entry(self.id).and_modify(|chunk| chunk.caught_up = self.head.until);
                 return Ok(());
             }
@@ -252,17 +266,32 @@ impl Import {
                 self.deletes.extend(ChunkDeletes::clone(&chunk.deletes));
             }
         }
-        self.remove_older_rows()?;
+        while !self.removals.by.is_empty() {
+            let removals = std::mem::take(&mut self.removals);
+            self.remove_rows(removals)?;
+            if let Some(spilled) = &mut self.spilled {
+                spilled.fill(&mut self.removals)?;
+            }
+        }
         self.list(kept)
     }
 
-    fn remove_older_rows(&mut self) -> Result<()> {
-        if self.removed.is_empty() {
-            return Ok(());
+    fn remove_rows(&mut self, Removals { groups, by }: Removals) -> Result<()> {
+        let mut history = self.core.history(self.id, None, |_, _| true)?;
+        for record in &self.segments {
+            if groups.iter().any(|group| overlaps(record, &group.bounds.seqs)) {
+                let open = OpenSegment::open(self.core.vfs.as_ref(), &self.path(record.number), record)?;
+                history.runs.push(Run::Segment(self.id, Arc::new(open), Arc::default()));
+            }
         }
-        let found = self.core.history(self.id, None, |_, _| true)?.find(&self.removed);
-        let mut found = found.inspect_err(|error| self.core.note_damage(self.id, error))?;
-        for (row, seq) in self.removed.iter().flat_map(|group| &group.rows).zip(&self.removed_by) {
+        // Of two equal rows, an earlier search may have removed one.
+        for run in &mut history.runs {
+            if let Run::Segment(_, segment, deletes) = run {
+                *deletes = self.deletes.get(&Part::segment(segment.record.number)).cloned().unwrap_or_default();
+            }
+        }
+        let mut found = history.find(&groups).inspect_err(|error| self.core.note_damage(self.id, error))?;
+        for (row, seq) in groups.iter().flat_map(|group| &group.rows).zip(&by) {
             let Some((part, position)) = found.get_mut(row).and_then(Vec::pop) else {
                 tracing::error!(replica = %self.id, "a replica lacks a row that another has removed; it needs a whole copy");
                 self.core.state.lock().damaged.insert(self.id);
@@ -304,6 +333,7 @@ impl Import {
             return Err(error);
         }
         self.unlisted = former.iter().map(|name| dir.join(name)).collect();
+        self.unlisted.extend(self.spilled.take().map(|spilled| spilled.path));
         let chunk = Chunk {
             segments: Arc::new(kept),
             deletes: Arc::new(std::mem::take(&mut self.deletes)),

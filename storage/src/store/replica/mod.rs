@@ -4,20 +4,24 @@
 //!
 //! `history` reads it from segments and delta alike · `identity` names a row on every replica, and `search` finds it ·
 //! `claims` turns addresses into identities and back, for open transactions · `export` and `import` move a range of commits, as
-//! `frame`s · `scrub` checks files and sums rows up.
+//! `frame`s, and `removals` wait for the end of an import · `hints` are commits kept for a replica elsewhere ·
+//! `scrub` checks files and sums rows up.
 //!
 //! Who is to exchange what with whom, the coordinator knows.
 
 mod claims;
 mod export;
 mod frame;
+mod hints;
 mod history;
 mod identity;
 mod import;
+mod removals;
 mod scrub;
 mod search;
 
 pub(super) use claims::names_identities;
 pub use export::Frames;
 pub use frame::ExportHead;
+pub use hints::{HintChunks, HintReplay};
 pub use import::Import;
