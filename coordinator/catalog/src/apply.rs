@@ -19,6 +19,7 @@ impl CatalogState {
         let mut next = self.clone();
         next.seq = next.seq.max(seq);
         changes.iter().try_for_each(|change| next.apply(change))?;
+        next.end_useless_hints();
         *self = next;
         Ok(())
     }
@@ -440,6 +441,7 @@ impl CatalogState {
             let hypertable = self.edit_table(id)?.hypertable.as_mut();
             hypertable.expect("found above").data_nodes.retain(|node| node != name);
         }
+        self.end_hints(|_, hints| hints.place.node == *name);
         Arc::make_mut(&mut self.nodes).remove(name);
         Arc::make_mut(&mut self.garbage).remove(name);
         Ok(())

@@ -48,6 +48,8 @@ impl CatalogState {
     /// `held` are the replicas that `node` has files of.
     pub fn follow_lost_log(&mut self, node: &NodeName, held: &[ReplicaId]) {
         let listed = self.all_chunks().filter_map(|chunk| Some(chunk.replica_on(node)?.id)).collect::<BTreeSet<_>>();
+        // A lost commit may have ended them.
+        self.end_hints(|_, _| true);
         self.next_replica = self.next_replica();
         for id in held.iter().filter(|id| !listed.contains(*id)) {
             let next = if *id < ReplicaId::FURTHER { &mut self.next_chunk } else { &mut self.next_replica };

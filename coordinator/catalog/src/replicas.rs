@@ -12,6 +12,7 @@
 use super::change::CatalogChange;
 use super::chunks::ChunkKey;
 use super::errors;
+use super::hints::HintPlace;
 use super::state::CatalogState;
 use definitions::{ChunkDef, Replica, ReplicaState, TableDef};
 use proto::{CommitSeq, Error, NodeName, ReplicaId, Result, SqlState, TableId};
@@ -40,6 +41,11 @@ pub enum ReplicaChange {
     Remove,
     /// It counts as in sync although it lacks commits, and the others go: what it lacks is lost.
     Rewind,
+    /// It takes the place of this replica, and no longer of the one that it was added for.
+    InsteadOf(ReplicaId),
+    /// These two are about the chunk's hints, which go by the number of their rows.
+    BeginHints(HintPlace),
+    EndHints,
 }
 
 impl ReplicaChange {
@@ -118,6 +124,7 @@ impl CatalogState {
         {
             return Err(errors::changed_meanwhile(&format!("data node \"{name}\"")));
         }
+        self.end_hints(|_, hints| hints.place.node == *name && !has_bug("hints-kept-on-new-disk"));
         let seq = self.seq;
         let node = self.edit_node(name)?;
         (node.incarnation, node.renewed) = (incarnation, Some(seq));
@@ -131,6 +138,14 @@ impl CatalogState {
     }
 
     pub(super) fn change_replica(&mut self, key: ChunkKey, id: ReplicaId, change: &ReplicaChange) -> Result<()> {
+        match change {
+            ReplicaChange::BeginHints(place) => return self.begin_hints(key, place),
+            ReplicaChange::EndHints => {
+                self.end_hints(|_, hints| hints.place.chunks.rows == id);
+                return Ok(());
+            }
+            _ => {}
+        }
         let changed = || errors::changed_meanwhile(&format!("chunk {}", key.id));
         let chunk = Arc::clone(self.chunk(key).ok_or_else(changed)?);
         let position = |id: ReplicaId| chunk.replicas.iter().position(|replica| replica.id == id);
@@ -154,6 +169,9 @@ impl CatalogState {
             (ReplicaChange::Damaged, Some(at)) => replicas[at].state = ReplicaState::EMPTY,
             (ReplicaChange::InSync { from }, Some(at)) if replicas[at].state == *from => {
                 replicas[at].state = ReplicaState::InSync { since: self.seq };
+            }
+            (ReplicaChange::InsteadOf(old), Some(at)) if position(*old).is_some() => {
+                replicas[at].instead_of = Some(*old)
             }
             (ReplicaChange::Renew(new), Some(at)) => {
                 gone.push(replicas[at].clone());

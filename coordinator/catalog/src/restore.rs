@@ -169,6 +169,8 @@ impl CatalogState {
         (self.garbage, self.next_replica) = (Arc::clone(&former.garbage), former.next_replica);
         self.rewritten = former.seq;
         self.garbage_databases = Arc::default();
+        self.hints = Arc::clone(&former.hints);
+        self.end_hints(|_, _| true);
         self.forget_refresh_points();
         self.next_oid = self.next_oid.max(former.next_oid);
         self.next_chunk = self.next_chunk.max(former.next_chunk);

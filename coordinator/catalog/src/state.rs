@@ -67,6 +67,8 @@ pub struct CatalogState {
     #[serde(default)]
     pub(super) garbage_databases: Arc<BTreeMap<ReplicaId, u32>>,
     #[serde(default)]
+    pub(super) hints: Arc<BTreeMap<proto::ChunkId, super::Hints>>,
+    #[serde(default)]
     pub(super) sequences: Arc<BTreeMap<TableId, Arc<SequenceDef>>>,
     #[serde(default)]
     pub(super) enums: Arc<BTreeMap<u32, Arc<TypeDef>>>,
@@ -193,6 +195,7 @@ impl CatalogState {
             chunks: Arc::default(),
             garbage: Arc::default(),
             garbage_databases: Arc::default(),
+            hints: Arc::default(),
             sequences: Arc::default(),
             enums: Arc::default(),
             domains: Arc::default(),
