@@ -20,6 +20,8 @@ pub enum Command {
     Events(EventsArgs),
     /// One of them with more and more rows: how cost grows.
     Scale(ScaleArgs),
+    /// Processor time of each server in seven workloads, and what follows for more machines.
+    ScaleOut(ScaleOutArgs),
     /// Commits per second and their latency, with one coordinator and with three.
     Commits(CommitsArgs),
     /// Writers that meet, under PostgreSQL's pgbench: readings with their devices, counters, a queue, transfers.
@@ -36,6 +38,27 @@ pub enum Command {
     ForeignKeys(ForeignKeysArgs),
     /// One COPY and one UPDATE that are far larger than memory, beside a writer of single rows.
     Large(LargeArgs),
+}
+
+#[derive(Parser)]
+pub struct ScaleOutArgs {
+    /// Another seriatim, whose three servers are measured in the same run.
+    #[arg(long)]
+    pub baseline: Option<PathBuf>,
+    /// Sizes of the clusters whose leader has neither rows nor clients.
+    #[arg(long, value_delimiter = ',', default_value = "3,6,12", value_parser = clap::value_parser!(u32).range(3..=32))]
+    pub servers: Vec<u32>,
+    /// Requests that are under way at the same time.
+    #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..))]
+    pub clients: u32,
+    /// Seconds for each workload and cluster.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+    pub seconds: u64,
+    /// Only the workloads with this in their name.
+    #[arg(long)]
+    pub only: Option<String>,
+    #[command(flatten)]
+    pub place: PlaceArgs,
 }
 
 #[derive(Parser)]

@@ -136,16 +136,7 @@ impl Cluster {
     /// # Errors
     /// When a process has ended.
     pub fn processor_time(&self) -> Result<Duration> {
-        let mut ticks = 0;
-        for (_, id) in self.processes() {
-            let stat = std::fs::read_to_string(format!("/proc/{id}/stat"))?;
-            let (_, after_name) = stat.rsplit_once(')').context("a process has a name")?;
-            // `utime` and `stime`.
-            for field in after_name.split_whitespace().skip(11).take(2) {
-                ticks += field.parse::<u64>()?;
-            }
-        }
-        Ok(Duration::from_millis(ticks * 10))
+        self.processes().map(|(_, id)| processor_time(id)).sum()
     }
 
     /// The most memory each process has had resident so far, in MiB.
@@ -317,6 +308,14 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+/// The user and system time of a process so far, in steps of 10 ms.
+pub fn processor_time(id: u32) -> Result<Duration> {
+    let stat = std::fs::read_to_string(format!("/proc/{id}/stat"))?;
+    let (_, after_name) = stat.rsplit_once(')').context("a process has a name")?;
+    let ticks = after_name.split_whitespace().skip(11).take(2).map(str::parse::<u64>).sum::<Result<u64, _>>()?;
+    Ok(Duration::from_millis(ticks * 10))
 }
 
 fn coordinator_name(coordinator: usize) -> String {

@@ -54,7 +54,7 @@ fn line(number: usize, fields: usize) -> String {
     )
 }
 
-async fn send(addr: SocketAddr, bodies: impl Iterator<Item = &String>) -> Result<()> {
+pub async fn send(addr: SocketAddr, bodies: impl Iterator<Item = &String>) -> Result<()> {
     for body in bodies {
         let (mut socket, mut answer) = (TcpStream::connect(addr).await?, String::new());
         socket

@@ -3,6 +3,7 @@
 //! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs,
 //! `pgbench` what writers that meet do, `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
 //! joins, `lines` ingest by line protocol, `foreign-keys` what such a key costs a row, `large` jobs larger than memory.
+//! `scale-out` shows how the work divides among servers.
 //!
 //! It is not a test and depends on none of our crates: it speaks what clients speak.
 //!
@@ -24,6 +25,7 @@ mod pgbench;
 mod profile;
 mod replicas;
 mod report;
+mod scale_out;
 mod timing;
 mod workload;
 
@@ -47,6 +49,7 @@ fn main() -> Result<()> {
         Command::ForeignKeys(args) => runtime.block_on(foreign_keys::run(&args)),
         Command::Large(args) => runtime.block_on(large::run(&args)),
         Command::Scale(args) => runtime.block_on(scale(args)),
+        Command::ScaleOut(args) => runtime.block_on(scale_out::run(&args)),
         Command::Commits(args) => runtime.block_on(commits(args)),
         Command::Pgbench(args) => runtime.block_on(pgbench::run(&args)),
         Command::Replicas(args) => runtime.block_on(replicas::run(&args)),

@@ -1,0 +1,126 @@
+//! Processes of `seriatim server` on loopback, and their processor time. They are killed when dropped.
+
+use crate::cluster::processor_time;
+use crate::load::{connect, value};
+use anyhow::{Context, Result, bail, ensure};
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+pub const VOTERS: usize = 3;
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub struct Server {
+    process: Child,
+    pub url: String,
+    pub http_addr: SocketAddr,
+}
+
+pub struct Servers {
+    pub all: Vec<Server>,
+    dir: TempDir,
+}
+
+impl Servers {
+    /// The first three found the cluster, and the others join it.
+    pub async fn start(binary: &Path, scratch: &Path, count: usize) -> Result<Servers> {
+        let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(scratch)?;
+        let mut servers = Servers { all: Vec::new(), dir };
+        let peers = (0..count).map(|_| Ok(free_addr()?.to_string())).collect::<Result<Vec<_>>>()?;
+        for number in 1..=VOTERS {
+            servers.spawn(binary, &["--peers", &peers[..VOTERS].join(","), "--member", &number.to_string()])?;
+        }
+        servers.until_ready().await?;
+        for own in &peers[VOTERS..] {
+            servers.spawn(binary, &["--join", &peers[0], "--advertise", own])?;
+            // One at a time, so that their numbers follow this order.
+            servers.until_ready().await?;
+        }
+        Ok(servers)
+    }
+
+    fn spawn(&mut self, binary: &Path, flags: &[&str]) -> Result<()> {
+        let (sql_addr, http_addr) = (free_addr()?, free_addr()?);
+        let mut command = Command::new(binary);
+        // A machine that is merely busy must not cause an election.
+        command.args(["server", "--trust", "--log", "error", "--election-timeout", "2s"]).args(flags);
+        command.arg("--data-dir").arg(self.dir.path().join(format!("server{}", self.all.len() + 1)));
+        for (flag, addr) in [("--sql-addr", sql_addr), ("--http-addr", http_addr), ("--node-addr", free_addr()?)] {
+            command.arg(flag).arg(addr.to_string());
+        }
+        let process = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn();
+        let url = format!("host={} port={} user=postgres dbname=postgres", sql_addr.ip(), sql_addr.port());
+        self.all.push(Server { process: process.with_context(|| binary.display().to_string())?, url, http_addr });
+        Ok(())
+    }
+
+    /// Waits until every server reaches every data node.
+    async fn until_ready(&mut self) -> Result<()> {
+        let pings = (1..=self.all.len()).map(|number| format!("ping_data_node('dn{number}')")).collect::<Vec<_>>();
+        let (query, started) = (format!("SELECT {}", pings.join(" AND ")), Instant::now());
+        for server in &mut self.all {
+            loop {
+                let answer = async { value(&connect(&server.url).await?, &query).await }.await;
+                if answer.as_ref().is_ok_and(|answer| answer == "t") {
+                    break;
+                }
+                ensure!(server.process.try_wait()?.is_none(), "a server ended before it was ready");
+                ensure!(started.elapsed() < START_TIMEOUT, "the cluster did not start: {answer:?}");
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// The leader's index in `all`.
+    pub async fn leader(&self) -> Result<usize> {
+        for (index, server) in self.all.iter().enumerate() {
+            let (mut socket, mut status) = (TcpStream::connect(server.http_addr).await?, [0; 12]);
+            socket.write_all(b"GET /leader HTTP/1.0\r\n\r\n").await?;
+            socket.read_exact(&mut status).await?;
+            if status.ends_with(b"200") {
+                return Ok(index);
+            }
+        }
+        bail!("no server leads")
+    }
+
+    /// The processor time of each server so far.
+    pub fn seconds(&self) -> Result<Vec<f64>> {
+        self.all.iter().map(|server| Ok(processor_time(server.process.id())?.as_secs_f64())).collect()
+    }
+}
+
+impl Server {
+    /// The processor time of the thread that writes the coordinator's log.
+    pub fn raft_seconds(&self) -> Result<f64> {
+        for thread in std::fs::read_dir(format!("/proc/{}/task", self.process.id()))? {
+            let thread = thread?.path();
+            if std::fs::read_to_string(thread.join("comm")).is_ok_and(|name| name.trim() == "raft") {
+                let times = std::fs::read_to_string(thread.join("schedstat"))?;
+                return Ok(times.split(' ').next().unwrap_or_default().parse::<f64>()? / 1e9);
+            }
+        }
+        bail!("the server has no raft thread")
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        // Both fail only when it has ended already.
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// The port lies below those that the system gives to connections, so none of them takes it before the server listens.
+fn free_addr() -> Result<SocketAddr> {
+    static NEXT: AtomicU16 = AtomicU16::new(16_000);
+    let mut addrs = (0..1000).map(|_| SocketAddr::from(([127, 0, 0, 1], NEXT.fetch_add(1, Ordering::Relaxed))));
+    addrs.find(|addr| TcpListener::bind(addr).is_ok()).context("no port is free")
+}
