@@ -3,6 +3,8 @@
 //! `SERIATIM_FAILPOINT=d3:2` means at the second passage of `d3` since the process started. Only builds with the feature
 //! `failpoints` know of it; in all others the functions are empty and the points leave nothing behind.
 //!
+//! With `SERIATIM_FAILPOINT_PAUSES` set, the process gets SIGSTOP there instead, and goes on after SIGCONT.
+//!
 //! `has_bug` marks places at which such a build can be told to be wrong instead.
 //!
 //! It is not for errors: those come from `SimVfs`. The points are named after the list that `tests/it/killpoints.rs`
@@ -82,17 +84,17 @@ mod armed {
 
     pub(super) fn pass(name: &str) {
         if due(name).is_some() {
-            die(name);
+            strike(name);
         }
     }
 
     pub(super) fn soon(name: &str) {
         let Some(armed) = due(name) else { return };
-        armed.dying.store(true, Ordering::SeqCst);
+        armed.dying.store(!pauses(), Ordering::SeqCst);
         let name = name.to_owned();
         std::thread::spawn(move || {
             std::thread::sleep(LAST_WORDS);
-            die(&name);
+            strike(&name);
         });
     }
 
@@ -109,7 +111,16 @@ mod armed {
         (armed.passages_left.fetch_sub(1, Ordering::SeqCst) == 1).then_some(armed)
     }
 
-    fn die(name: &str) -> ! {
+    fn pauses() -> bool {
+        std::env::var_os("SERIATIM_FAILPOINT_PAUSES").is_some()
+    }
+
+    fn strike(name: &str) {
+        if pauses() {
+            let stopped = std::process::Command::new("kill").args(["-STOP", &std::process::id().to_string()]).status();
+            assert!(stopped.is_ok_and(|status| status.success()), "could not pause at failpoint {name}");
+            return;
+        }
         tracing::error!("dying at failpoint {name}");
         std::process::abort()
     }
