@@ -1,6 +1,6 @@
 //! The bank's clients: sessions that write until they are stopped, whoever dies under them, and sessions that read.
 
-use super::{Bank, Fate, Kind, Number, View};
+use super::{Bank, Fate, Kind, Number, View, claimed_key};
 use crate::cluster::{Session, connect};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::task::JoinHandle;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{Config, Error};
 
 const ACCOUNTS: i64 = 20;
@@ -24,7 +25,7 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// `configs`: one for each coordinator. Every writer is a session of its own in the bank.
+    /// `configs`: one for each coordinator, over which the clients spread. Every writer is a session of its own in the bank.
     pub fn start(bank: &Arc<Bank>, configs: &[Config], writers: usize, readers: usize, rng: &mut StdRng) -> Clients {
         static SESSIONS: AtomicUsize = AtomicUsize::new(0);
         let stopped = Arc::new(AtomicBool::new(false));
@@ -86,7 +87,7 @@ impl Client {
         let mut ticks = tokio::time::interval(RECONNECT_INTERVAL);
         while !self.is_stopped() {
             ticks.tick().await;
-            for config in &self.configs {
+            for config in self.configs.iter().cycle().skip(self.number).take(self.configs.len()) {
                 if let Ok(Ok(session)) = tokio::time::timeout(CONNECT_TIMEOUT, connect(config)).await {
                     return Some(session);
                 }
@@ -120,12 +121,13 @@ impl Client {
     }
 
     fn draw(&mut self, removable: &mut Vec<Number>) -> Kind {
-        match self.rng.random_range(0..10) {
+        match self.rng.random_range(0..12) {
             0..3 => Kind::Bare,
             3..6 => Kind::Transfer,
             6..8 => Kind::Append,
             8 => removable.pop().map_or(Kind::Append, Kind::Remove),
-            _ => Kind::Increment,
+            9 => Kind::Increment,
+            _ => Kind::Claim,
         }
     }
 
@@ -145,6 +147,7 @@ impl Client {
             Kind::Append => return self.ended(session.try_rows(&witness).await),
             Kind::Transfer => transfer,
             Kind::Remove(of) => format!("DELETE FROM ledger WHERE transfer = {of}"),
+            Kind::Claim => format!("INSERT INTO counters VALUES ({}, 1)", claimed_key(number)),
             Kind::Increment if number % 2 == 0 => {
                 format!(
                     "INSERT INTO counters VALUES ({}, 1) ON CONFLICT (id) DO UPDATE SET n = counters.n + 1",
@@ -161,7 +164,9 @@ impl Client {
             Ok(()) => self.ended(session.try_rows("COMMIT").await),
             // COMMIT was not said.
             Err(error) => {
-                self.bank.errors.lock().unwrap().push(format!("{work}: {error:?}"));
+                if kind != Kind::Claim || error.code() != Some(&SqlState::UNIQUE_VIOLATION) {
+                    self.bank.errors.lock().unwrap().push(format!("{work}: {error:?}"));
+                }
                 let _ = session.try_rows("ROLLBACK").await;
                 Fate::Refused
             }

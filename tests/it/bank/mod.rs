@@ -7,6 +7,7 @@
 //! Of a snapshot this must hold, whoever has died:
 //! - transfers have both rows or none, and all of them add up to zero;
 //! - what a transaction did is there exactly if its witness is: its transfer, its removal of another, its increment;
+//! - of the transactions that claim the same key, at most one is there;
 //! - what was acknowledged before the snapshot is in it, what was refused or given up is not;
 //! - of a session's transactions the snapshot has a beginning;
 //! - of any two snapshots one has all that the other has, and a session's next one never has less.
@@ -38,6 +39,13 @@ pub enum Kind {
     /// Removes the transfer of another transaction.
     Remove(Number),
     Increment,
+    /// Inserts a counter of 1 under a key that other transactions want too.
+    Claim,
+}
+
+/// Transactions that begin at about the same time claim the same key.
+fn claimed_key(number: Number) -> i64 {
+    -1 - number / 16
 }
 
 /// What is known of how a transaction ended.
@@ -132,7 +140,7 @@ impl Bank {
         assert!(lost.is_empty(), "acknowledged and not shown: {lost:?}: {when}");
 
         let (mut transfers, mut removed, mut increments) = (BTreeSet::new(), BTreeSet::new(), 0);
-        let mut last_shown = BTreeMap::new();
+        let (mut last_shown, mut claimed) = (BTreeMap::new(), BTreeSet::new());
         for number in &shown {
             let entry = entries.get(number).unwrap_or_else(|| panic!("nobody wrote {number}: {when}"));
             assert_ne!(entry.fate, Fate::Refused, "{number} ({:?}) was refused and is shown: {when}", entry.kind);
@@ -145,6 +153,10 @@ impl Bank {
                     removed.insert(of);
                 }
                 Kind::Increment => increments += 1,
+                Kind::Claim => {
+                    assert!(claimed.insert(claimed_key(*number)), "{number} got a key that was taken: {when}");
+                    increments += 1;
+                }
                 Kind::Append => {}
             }
         }

@@ -85,6 +85,11 @@ impl Host {
         assert!(self.ip(&["link", "set", &format!("far{}", self.id), "up"]));
     }
 
+    /// Whether packets to the other host are lost. Clients on this machine still reach both.
+    pub fn set_cut_from(&self, other: &Host, is_cut: bool) {
+        assert!(self.ip(&["route", if is_cut { "add" } else { "delete" }, "blackhole", &other.there]));
+    }
+
     fn ip(&self, args: &[&str]) -> bool {
         ip(&[&["-n", &self.namespace], args].concat())
     }

@@ -1,5 +1,5 @@
 //! Three processes of `seriatim server`: each on a host of its own with the usual ports where a test may make hosts, else on
-//! loopback.
+//! loopback. Two more machines can join them.
 
 use super::{
     ASK_INTERVAL, ASKS_MAX, Host, Network, Process, Session, binary, connect, free_addrs, scratch_dir, started,
@@ -10,7 +10,9 @@ use std::path::PathBuf;
 use tempfile::TempDir;
 use tokio_postgres::Config;
 
-const COUNT: usize = 3;
+/// The first machines, which are named in `--peers`.
+const FOUNDERS: usize = 3;
+const COUNT: usize = 5;
 
 pub struct Machines {
     processes: [Option<Process>; COUNT],
@@ -63,10 +65,12 @@ impl Machines {
 
     /// The value of `--peers`.
     pub fn peers(&self) -> String {
-        let peer = |addrs: &Vec<SocketAddr>| {
-            if self.network.is_some() { addrs[1].ip().to_string() } else { addrs[1].to_string() }
-        };
-        self.addrs.iter().map(peer).collect::<Vec<_>>().join(",")
+        (0..FOUNDERS).map(|machine| self.peer(machine)).collect::<Vec<_>>().join(",")
+    }
+
+    fn peer(&self, machine: usize) -> String {
+        let addr = self.addrs[machine][1];
+        if self.network.is_some() { addr.ip().to_string() } else { addr.to_string() }
     }
 
     pub fn log(&self, machine: usize) -> String {
@@ -74,12 +78,21 @@ impl Machines {
     }
 
     pub fn start(&mut self, machine: usize) {
+        self.start_with(machine, &[]);
+    }
+
+    pub fn start_with(&mut self, machine: usize, environment: &[(&str, &str)]) {
         let (member, own) = ((machine + 1).to_string(), |at: usize| self.addrs[machine][at].to_string());
         let host = self.host(machine);
         let mut command = host.map_or_else(binary, |host| host.command(&super::binary_path()));
         command.envs(self.preload.iter().map(|library| ("LD_PRELOAD", library)));
         command.current_dir(self.dir.path()).env("SERIATIM_SUPERUSER_PASSWORD", Machines::PASSWORD);
-        command.args(["server", "--member", &member, "--peers", &self.peers()]);
+        command.envs(environment.iter().copied());
+        if machine < FOUNDERS {
+            command.args(["server", "--member", &member, "--peers", &self.peers()]);
+        } else {
+            command.args(["server", "--join", &self.peers(), "--advertise", &self.peer(machine)]);
+        }
         command.args(["--sql-addr", &own(0), "--http-addr", &own(3), "--data-dir"]).arg(self.data_dir(machine));
         command.args(self.flags.iter().map(|flag| flag.replace("{}", &member)));
         if host.is_none() {

@@ -76,12 +76,16 @@ impl Process {
     /// a busy machine some run on until the thread that was sent it has had its turn.
     pub fn pause(&self) {
         self.signal("-STOP");
-        let threads = format!("/proc/{}/task", self.child.id());
         let deadline = Instant::now() + Duration::from_secs(10);
-        while std::fs::read_dir(&threads).is_ok_and(|mut threads| threads.any(|t| runs(&t.unwrap().path()))) {
+        while !self.is_paused() {
             assert!(Instant::now() < deadline, "process {} does not stop", self.child.id());
             std::thread::yield_now();
         }
+    }
+
+    pub fn is_paused(&self) -> bool {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id()));
+        !threads.is_ok_and(|mut threads| threads.any(|thread| runs(&thread.unwrap().path())))
     }
 
     pub fn resume(&self) {

@@ -1,9 +1,10 @@
-//! `seriatim server` on three machines.
+//! `seriatim server` on three machines, and on five.
 
 use super::*;
 use crate::cluster::{Machines, binary, connect};
 use crate::security::ran;
 use rand::Rng;
+use rand::seq::SliceRandom;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
@@ -19,12 +20,34 @@ enum Fault {
     Lost,
     Killed,
     CutOff,
+    /// Its clients reach it, but no other server does.
+    Isolated,
+    /// Only the line to one other server is cut.
+    HalfCut,
     Paused,
     /// SIGTERM.
     Stopped,
 }
 
-const FAULTS: [Fault; 5] = [Fault::Lost, Fault::Killed, Fault::CutOff, Fault::Paused, Fault::Stopped];
+const FAULTS: [Fault; 7] =
+    [Fault::Lost, Fault::Killed, Fault::CutOff, Fault::Isolated, Fault::HalfCut, Fault::Paused, Fault::Stopped];
+const CUTS: [Fault; 3] = [Fault::CutOff, Fault::Isolated, Fault::HalfCut];
+
+/// These kinds in turn, without cuts on loopback. `SERIATIM_FAULTS` overrides the count, and `SERIATIM_FAULT` picks one kind.
+fn faults(machines: &Machines, kinds: &[Fault], count: usize) -> Vec<Fault> {
+    let count = std::env::var("SERIATIM_FAULTS").map_or(count, |count| count.parse().unwrap());
+    let only = std::env::var("SERIATIM_FAULT").ok();
+    let faults = kinds.iter().copied().filter(|fault| !CUTS.contains(fault) || machines.host(0).is_some());
+    let faults = faults.filter(|fault| only.as_ref().is_none_or(|only| *only == format!("{fault:?}")));
+    faults.cycle().take(count).collect()
+}
+
+fn set_cuts(machines: &Machines, victim: usize, fault: Fault, is_cut: bool) {
+    let is_hit = |other: &usize| if fault == Fault::HalfCut { *other == (victim + 2) % 3 } else { *other != victim };
+    for other in (0..5).filter(is_hit) {
+        machines.host(victim).unwrap().set_cut_from(machines.host(other).unwrap(), is_cut);
+    }
+}
 
 /// A session at a machine that has just come back, once everything is on two machines again.
 pub(super) async fn whole(machines: &Machines, machine: usize) -> Session {
@@ -42,6 +65,7 @@ async fn outage(machines: &mut Machines, victim: usize, fault: Fault) -> Duratio
         Fault::Stopped => machines.take(victim).terminate(),
         Fault::Paused => machines.process(victim).pause(),
         Fault::CutOff => machines.host(victim).unwrap().cut_off(),
+        Fault::Isolated | Fault::HalfCut => set_cuts(machines, victim, fault, true),
     }
     machines.until((victim + 1) % 3, "UPDATE t SET v = v + 1; SELECT count(*) = 10 FROM t").await;
     began.elapsed()
@@ -55,17 +79,14 @@ fn mend(machines: &mut Machines, victim: usize, fault: Fault) {
         Fault::Lost | Fault::Killed | Fault::Stopped => machines.start(victim),
         Fault::Paused => machines.process(victim).resume(),
         Fault::CutOff => machines.host(victim).unwrap().reconnect(),
+        Fault::Isolated | Fault::HalfCut => set_cuts(machines, victim, fault, false),
     }
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn any_one_of_three_machines_may_die() {
     let (mut rng, mut machines) = (seeded(), Machines::on_hosts(&["--insecure"]));
-    let count = std::env::var("SERIATIM_FAULTS").map_or(FAULTS.len(), |count| count.parse().unwrap());
-    let faults = FAULTS.into_iter().filter(|fault| *fault != Fault::CutOff || machines.host(0).is_some());
-    let only = std::env::var("SERIATIM_FAULT").ok();
-    let faults = faults.filter(|fault| only.as_ref().is_none_or(|only| *only == format!("{fault:?}")));
-    let faults = faults.cycle().take(count).collect::<Vec<_>>();
+    let faults = faults(&machines, &FAULTS, FAULTS.len());
     (0..3).for_each(|machine| machines.start(machine));
     readings(&machines.until(0, THREE_UP).await, 10).await;
     let (mut outages, mut commits) = (BTreeMap::<_, Vec<_>>::new(), 0);
@@ -73,10 +94,12 @@ async fn any_one_of_three_machines_may_die() {
         let session = machines.until(0, "DROP TABLE IF EXISTS ledger, lists, counters; SELECT true").await;
         let bank = Arc::new(Bank::open(&session).await);
         for fault in faults.iter().copied() {
-            // Clients of the machine itself would wait for it, with their locks, until it is back.
             let victim = rng.random_range(0..3);
-            let configs = [1, 2].map(|next| machines.config((victim + next) % 3));
-            let clients = Clients::start(&bank, &configs, 3, 1, &mut rng);
+            // One writer at each server, and readers at the one that fails and at another.
+            let configs = [0, 1, 2].map(|machine| machines.config(machine));
+            let clients = Clients::start(&bank, &configs, 3, 0, &mut rng);
+            let readers =
+                Clients::start(&bank, &[0, 1].map(|next| machines.config((victim + next) % 3)), 0, 2, &mut rng);
             work(&bank, &clients, rng.random_range(5..30)).await;
             let role = if machines.leads(victim) { "leader" } else { "follower" };
             outages.entry((fault, role)).or_default().push(outage(&mut machines, victim, fault).await);
@@ -84,13 +107,14 @@ async fn any_one_of_three_machines_may_die() {
             mend(&mut machines, victim, fault);
             whole(&machines, victim).await;
             clients.stop().await;
+            readers.stop().await;
             bank.settle(&whole(&machines, victim).await, &format!("after {fault:?} of a {role}")).await;
         }
         bank.check_order();
         verify_all(&whole(&machines, 0).await).await;
         commits += bank.count(Fate::Committed);
     }
-    println!("{count} faults, {commits} commits, none lost");
+    println!("{} faults, {commits} commits, none lost", faults.len());
     for ((fault, role), mut times) in outages {
         times.sort();
         println!(
@@ -100,6 +124,54 @@ async fn any_one_of_three_machines_may_die() {
             times[times.len() - 1]
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_bank_stays_whole_from_three_servers_to_five_and_back() {
+    let (mut rng, mut machines) = (seeded(), Machines::on_hosts(&["--insecure", BRISK[0], BRISK[1]]));
+    (0..3).for_each(|machine| machines.start(machine));
+    let session = machines.until(0, THREE_UP).await;
+    readings(&session, 10).await;
+    let bank = Arc::new(Bank::open(&session).await);
+    let configs = [0, 1, 2, 3, 4].map(|machine| machines.config(machine));
+    let clients = Clients::start(&bank, &configs[..3], 3, 1, &mut rng);
+    for machine in 3..5 {
+        work(&bank, &clients, 5).await;
+        machines.start(machine);
+        machines.until(machine, &format!("SELECT ping_data_node('dn{}')", machine + 1)).await;
+    }
+    clients.stop().await;
+
+    let clients = Clients::start(&bank, &configs, 5, 1, &mut rng);
+    machines.until(3, "SELECT seriatim.set_voters(ARRAY[1, 2, 3, 4, 5]); SELECT true").await;
+    let mut kinds = FAULTS.into_iter().filter(|fault| *fault != Fault::Lost).collect::<Vec<_>>();
+    kinds.shuffle(&mut rng);
+    for fault in faults(&machines, &kinds, 1) {
+        let victim = rng.random_range(0..5);
+        println!("{fault:?} of server {}", victim + 1);
+        outage(&mut machines, victim, fault).await;
+        work(&bank, &clients, 5).await;
+        mend(&mut machines, victim, fault);
+        whole(&machines, victim).await;
+    }
+
+    // Two of the first three leave, so that rows must move to the new ones. The leader is among them if it can be.
+    let first = (0..3).find(|machine| machines.leads(*machine)).unwrap_or(0);
+    for machine in [first, (first + 1) % 3] {
+        let listed = format!("FROM seriatim_information.servers WHERE server = {}", machine + 1);
+        machines
+            .until(4, &format!("SELECT seriatim.remove_server(server::integer) {listed}; SELECT count(*) = 0 {listed}"))
+            .await;
+        assert!(machines.take(machine).wait().success());
+        work(&bank, &clients, 5).await;
+    }
+    clients.stop().await;
+    let session =
+        machines.until(3, "SELECT count(*) = 3 FROM seriatim_information.servers WHERE role <> 'non-voter'").await;
+    until_whole(&session).await;
+    bank.settle(&session, "on the three servers that are left").await;
+    bank.check_order();
+    verify_all(&session).await;
 }
 
 /// The README's start, on loopback.
