@@ -99,7 +99,6 @@ impl CatalogState {
         }
         // Who might use every node there may use every node here.
         let usage = backup.nodes().map(|node| node.usage.clone()).reduce(|all, more| &all & &more).unwrap_or_default();
-        backup.cluster_version = self.cluster_version;
         backup.nodes = Arc::clone(&self.nodes);
         Arc::make_mut(&mut backup.nodes).values_mut().for_each(|node| Arc::make_mut(node).usage.extend(usage.clone()));
         for id in backup.tables.keys().copied().collect::<Vec<_>>() {
@@ -167,6 +166,7 @@ impl CatalogState {
         let former = std::mem::replace(self, backup.clone());
         (self.cluster, self.seq, self.rewound, self.restoring) = (former.cluster, former.seq, former.seq, true);
         (self.garbage, self.next_replica) = (Arc::clone(&former.garbage), former.next_replica);
+        self.cluster_version = former.cluster_version;
         self.rewritten = former.seq;
         self.garbage_databases = Arc::default();
         self.hints = Arc::clone(&former.hints);

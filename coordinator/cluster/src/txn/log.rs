@@ -119,6 +119,10 @@ impl StateMachine for Machine {
         Machine::apply(self, &record).map_err(|error| error.to_string())
     }
 
+    fn format(&self) -> u32 {
+        consensus::FORMAT.at(self.catalog.cluster_version())
+    }
+
     fn has_sole_voter(&self) -> bool {
         self.has_sole_voter
     }

@@ -58,6 +58,7 @@ pub struct Disk {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     log: Log,
+    format: u32,
     member: u64,
     incarnation: u64,
     /// The last entry's index and the position of each record that has entries, oldest first.
@@ -102,9 +103,9 @@ impl Disk {
             }
             let Genesis { member, incarnation, voters, state } = genesis();
             let entries = Entries::new(voters, 1, 1, state);
-            snapshot::write(vfs.as_ref(), dir, (member, incarnation), Lsn(0), &entries)?;
+            snapshot::write(vfs.as_ref(), dir, FORMAT.oldest(), (member, incarnation), Lsn(0), &entries)?;
         }
-        let SnapshotFile { member, incarnation, position, mut entries } = snapshot::read(vfs.as_ref(), &path)?;
+        let SnapshotFile { format, member, incarnation, position, mut entries } = snapshot::read(vfs.as_ref(), &path)?;
         entries.bugs = bugs;
         let mut records = VecDeque::new();
         let options = LogOptions { durable_end: position, ..options };
@@ -117,7 +118,20 @@ impl Disk {
         check_commit(&entries, &records_dir)?;
         check_start(&records_dir, log.start(), position)?;
         let dir = dir.to_owned();
-        Ok((Disk { vfs, dir, log, member, incarnation, records, position, bugs, _lock: lock }, entries))
+        let mut disk = Disk { vfs, dir, log, format, member, incarnation, records, position, bugs, _lock: lock };
+        disk.raise_format(FORMAT.oldest())?;
+        Ok((disk, entries))
+    }
+
+    /// From now on, builds that do not know this format refuse the directory. Durable on return. Blocks.
+    pub(super) fn raise_format(&mut self, format: u32) -> Result<(), StorageError> {
+        if format > self.format {
+            let (vfs, me) = (self.vfs.as_ref(), (self.member, self.incarnation));
+            let stored = snapshot::read(vfs, &self.dir.join(SNAPSHOT_FILE))?;
+            snapshot::write(vfs, &self.dir, format, me, stored.position, &stored.entries)?;
+            self.format = format;
+        }
+        Ok(())
     }
 
     pub fn member(&self) -> u64 {
@@ -194,7 +208,7 @@ impl Disk {
             position = self.log.end();
         }
         let me = (self.member, self.incarnation);
-        snapshot::write(self.vfs.as_ref(), &self.dir, me, position, entries)?;
+        snapshot::write(self.vfs.as_ref(), &self.dir, self.format, me, position, entries)?;
         failpoint::pass(if covered == u64::MAX { "r4" } else { "c11" });
         self.position = position;
         self.records.drain(..superfluous);

@@ -16,6 +16,7 @@
 
 use crate::entries::Entries;
 use bytes::Bytes;
+use proto::version::Window;
 use raft::prelude::HardState;
 use std::path::Path;
 use storage::vfs::read_all;
@@ -29,13 +30,15 @@ const MAGIC: &[u8; 8] = b"SERICAT\0";
 /// before 16 neither the known backups nor what nodes have acknowledged: it would lose them. One before 17 has
 /// definitions as SQL text, and cannot read bound ones. One before 18 has no partitions, range types, exclusion constraints
 /// and transition tables. One before 19 has no history, scheduled backups and domains in routines.
-pub const FORMAT: u32 = 19;
+/// One before 20 has no binary log entries, cluster version, joined servers and hints.
+pub const FORMAT: Window = Window { previous: 20, current: 20 };
 /// What it says is read as it is.
 const OLDEST_FORMAT: u32 = 4;
 const CHECKED_FROM: usize = 16;
 const VOTERS_AT: usize = 84;
 
 pub(super) struct SnapshotFile {
+    pub(super) format: u32,
     pub(super) member: u64,
     pub(super) incarnation: u64,
     pub(super) position: Lsn,
@@ -47,6 +50,7 @@ pub(super) struct SnapshotFile {
 pub(super) fn write(
     vfs: &dyn Vfs,
     dir: &Path,
+    format: u32,
     (member, incarnation): (u64, u64),
     position: Lsn,
     entries: &Entries,
@@ -60,14 +64,14 @@ pub(super) fn write(
     head.extend_from_slice(&(entries.voters().len() as u32).to_le_bytes());
     entries.voters().iter().for_each(|voter| head.extend_from_slice(&voter.to_le_bytes()));
     let body = entries.snapshot_state();
-    let crc = crc32c::crc32c_append(crc32c::crc32c_append(crc32c::crc32c(&FORMAT.to_le_bytes()), &head), body);
+    let crc = crc32c::crc32c_append(crc32c::crc32c_append(crc32c::crc32c(&format.to_le_bytes()), &head), body);
     let (path, scratch) = (dir.join(SNAPSHOT_FILE), dir.join("CATALOG.new"));
     if vfs.exists(&scratch).map_err(StorageError::io("open", &scratch))? {
         vfs.remove(&scratch).map_err(StorageError::io("remove", &scratch))?;
     }
     let written = vfs.create(&scratch).map_err(StorageError::io("create", &scratch))?;
     written
-        .append(&[MAGIC, &FORMAT.to_le_bytes(), &crc.to_le_bytes(), &head, body])
+        .append(&[MAGIC, &format.to_le_bytes(), &crc.to_le_bytes(), &head, body])
         .map_err(StorageError::io("write", &scratch))?;
     written.sync().map_err(StorageError::io(SYNC, &scratch))?;
     vfs.rename(&scratch, &path).map_err(StorageError::io("rename", &path))?;
@@ -87,8 +91,12 @@ pub(super) fn read(vfs: &dyn Vfs, path: &Path) -> Result<SnapshotFile, StorageEr
     if !bytes.starts_with(MAGIC) {
         return Err(damaged(0, "not a catalog file"));
     }
-    if !(OLDEST_FORMAT..=FORMAT).contains(&version) {
-        return Err(StorageError::Format { path: path.to_owned(), found: version.to_string(), expected: FORMAT });
+    if !(OLDEST_FORMAT..=FORMAT.newest()).contains(&version) {
+        return Err(StorageError::Format {
+            path: path.to_owned(),
+            found: version.to_string(),
+            expected: FORMAT.newest(),
+        });
     }
     let of_version = if version == OLDEST_FORMAT { 0 } else { crc32c::crc32c(&version.to_le_bytes()) };
     if crc32c::crc32c_append(of_version, &bytes[CHECKED_FROM..]) != crc {
@@ -105,5 +113,5 @@ pub(super) fn read(vfs: &dyn Vfs, path: &Path) -> Result<SnapshotFile, StorageEr
     entries.state = HardState { term: word(4)?, vote: word(5)?, ..HardState::default() };
     // Entries that were committed then are committed now, but the log must be read first to have them.
     entries.state.commit = word(6)?;
-    Ok(SnapshotFile { member: word(0)?, incarnation: word(7)?, position: Lsn(word(1)?), entries })
+    Ok(SnapshotFile { format: version, member: word(0)?, incarnation: word(7)?, position: Lsn(word(1)?), entries })
 }

@@ -68,6 +68,11 @@ pub trait StateMachine: Clone + Send + Sync + Sized + 'static {
     /// Entries pass here before they are proposed, so that a refusal means damage.
     fn apply(&mut self, entry: &[u8]) -> Result<(), String>;
 
+    /// The format in which this state and the entries after it are written.
+    fn format(&self) -> u32 {
+        crate::FORMAT.oldest()
+    }
+
     /// Whether the member that has this state commits without the rest of its group. Only `SurvivingLog::replace` begins that.
     fn has_sole_voter(&self) -> bool {
         false
@@ -361,7 +366,7 @@ fn shutting_down() -> Error {
 pub fn with_hint(error: StorageError) -> Error {
     let hint = match &error {
         StorageError::Format { .. } => {
-            "Coordinator directories of another version are not migrated: make a new cluster and load the data again."
+            "Run the release that last used this directory, or a newer one. A finalized upgrade cannot be undone."
         }
         _ => return error.into(),
     };

@@ -222,6 +222,7 @@ impl<M: StateMachine> Rounds<M> {
             self.publish();
             self.send(send)?;
             apply.into_iter().try_for_each(|apply| self.apply(apply))?;
+            self.follow_format()?;
             self.answer(&decided);
             if role.is_some() {
                 self.follow();
@@ -328,6 +329,15 @@ impl<M: StateMachine> Rounds<M> {
             }
         }
         Ok(())
+    }
+
+    /// On a full disk it is tried again after the next round.
+    fn follow_format(&mut self) -> Result<()> {
+        let format = self.machine.read().format();
+        match self.disk.raise_format(format) {
+            Err(error) if !error.is_disk_full() => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 
     fn answer(&mut self, decided: &[(u64, Decided)]) {
