@@ -11,7 +11,7 @@
 
 use super::disk::Durable;
 use super::divergence::Divergence;
-use super::elections::{Candidacy, Reports};
+use super::elections::{Candidacy, Reports, step_down};
 use super::entries::Entries;
 use super::injected::{InjectedBug, InjectedBugs};
 use super::step::{After, Apply, Decided, Input, Persist, Proposal, Refusal, Role, Step};
@@ -281,12 +281,8 @@ impl Core {
             Input::Report(member, log) => self.take_report(member, log),
             Input::StandBack(stands_back) => self.candidacy.stands_back = stands_back,
             Input::Campaign => drop(self.node.campaign()),
-            Input::StepDown(term) => {
-                let raft = &mut self.node.raft;
-                if raft.state == StateRole::Leader && raft.term == term {
-                    raft.become_follower(term, INVALID_ID);
-                }
-            }
+            Input::StepDown(term) => step_down(&mut self.node.raft, term, &[]),
+            Input::HandOver(term, successors) => step_down(&mut self.node.raft, term, &successors),
         }
         self.hold_timeout();
     }
@@ -323,7 +319,7 @@ impl Core {
         }
     }
 
-    /// From a voter to us, of a kind members send: no proposals, no transfer of leadership, nothing local.
+    /// From a voter to us, of a kind members send: no proposals, no request for the leadership, nothing local.
     fn accepts(&self, message: &Message) -> bool {
         use MessageType::*;
         let known = matches!(
@@ -337,6 +333,7 @@ impl Core {
                 | MsgSnapshot
                 | MsgHeartbeat
                 | MsgHeartbeatResponse
+                | MsgTimeoutNow
         );
         let member = self.options.member;
         known && message.to == member && message.from != member && self.entries().voters().contains(&message.from)

@@ -16,7 +16,9 @@
 //! A member may also be told to stand back, as one with a wrong clock is.
 
 use super::core::ELECTION_TICKS;
+use super::entries::Entries;
 use proto::peer::{EntryId, LogState};
+use raft::{INVALID_ID, Raft, StateRole};
 use std::collections::BTreeMap;
 
 /// How long a member waits for the reports of the others.
@@ -77,6 +79,20 @@ impl Candidacy {
     pub(super) fn is_willing(&self) -> bool {
         !self.stands_back || self.leaderless_ticks >= LEADERLESS_TICKS_MAX
     }
+}
+
+/// Ends the leadership of `term`. The successor with the longest log campaigns at once, and the others vote although they have
+/// just heard a leader. That is safe for leases, because this member never leads in that term again.
+pub(super) fn step_down(raft: &mut Raft<Entries>, term: u64, successors: &[u64]) {
+    if raft.state != StateRole::Leader || raft.term != term {
+        return;
+    }
+    let others = successors.iter().copied().filter(|member| *member != raft.id);
+    let best = others.filter_map(|member| Some((raft.prs().get(member)?.matched, member))).max();
+    if let Some((_, successor)) = best {
+        raft.send_timeout_now(successor);
+    }
+    raft.become_follower(term, INVALID_ID);
 }
 
 #[cfg(test)]

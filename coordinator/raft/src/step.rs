@@ -14,6 +14,8 @@ pub enum Input {
     Campaign,
     /// Stop leading, if in this term: who was out of step for long enough was replaced.
     StepDown(u64),
+    /// As `StepDown`, and one of these members is asked to campaign at once.
+    HandOver(u64, Vec<u64>),
     /// This member has connected, and says how far its log has come.
     Report(u64, LogState),
     /// Whether to leave the lead to the others from now on, as long as one of them can take it.

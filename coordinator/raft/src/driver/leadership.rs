@@ -126,9 +126,15 @@ impl Leadership {
 
     /// Gives the leadership up, so that another begins: one that has lost track of what it did.
     pub fn resign(&self, reason: &Error) {
+        self.hand_over(reason, Vec::new());
+    }
+
+    /// As `resign`, but one of the `successors` is elected without waiting for an election timeout.
+    pub fn hand_over(&self, reason: &Error, successors: Vec<u64>) {
         let mut waiting = self.shared.waiting.lock();
         if waiting.leadership.as_ref().is_some_and(|leadership| leadership.term == self.term) {
             waiting.step_down(reason);
+            waiting.successors = successors;
             // There is nobody else: the member ends, to be started again.
             waiting.stopped |= self.clock.is_none();
             self.shared.arrived.notify_one();

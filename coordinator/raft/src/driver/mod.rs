@@ -153,6 +153,8 @@ struct Waiting {
     leadership: Option<leadership::LeadershipEnd>,
     /// The term in which the member must not lead any more.
     step_down: Option<u64>,
+    /// Who may lead after it.
+    successors: Vec<u64>,
     proposals: Vec<Proposal>,
     /// Given to the last proposal.
     last_id: u64,

@@ -157,7 +157,8 @@ impl<M: StateMachine> Rounds<M> {
         waiting.message_bytes = 0;
         let messages = std::mem::take(&mut waiting.messages);
         let proposals = std::mem::take(&mut waiting.proposals);
-        let step_down = waiting.step_down.take().map(Input::StepDown);
+        let step_down =
+            waiting.step_down.take().map(|term| Input::HandOver(term, std::mem::take(&mut waiting.successors)));
         let stand_back = waiting.stand_back.take().map(Input::StandBack);
         let reports = std::mem::take(&mut waiting.reports).into_iter().map(|(member, log)| Input::Report(member, log));
         let is_patient = waiting.is_patient;
