@@ -1,6 +1,6 @@
 //! Where decisions become durable: entries of a raft log (`consensus`), whose state machine is `Machine`.
 //!
-//! The directory is `raft::Disk`'s; the state in its snapshot is a `Machine` as JSON, an entry a `Record` as JSON.
+//! The directory is `raft::Disk`'s; the state in its snapshot is a `Machine` as JSON, and an entry has the `Record`s of one round.
 
 use super::health::node_of_member;
 use super::record::{Machine, Record};
@@ -106,6 +106,8 @@ impl DecisionLog for RaftLog {
 }
 
 impl StateMachine for Machine {
+    const JOINS_ENTRIES: bool = true;
+
     fn decode(state: &[u8]) -> Result<Machine, String> {
         serde_json::from_slice(state).map_err(|e| e.to_string())
     }
@@ -114,9 +116,11 @@ impl StateMachine for Machine {
         serde_json::to_vec(self).map_err(|e| Error::internal(format!("the catalog cannot be written: {e}")))
     }
 
-    fn apply(&mut self, entry: &[u8]) -> Result<(), String> {
-        let record = Record::decode(entry)?;
-        Machine::apply(self, &record).map_err(|error| error.to_string())
+    fn apply(&mut self, mut entry: &[u8]) -> Result<(), String> {
+        while !entry.is_empty() {
+            Machine::apply(self, &Record::decode(&mut entry)?).map_err(|error| error.to_string())?;
+        }
+        Ok(())
     }
 
     fn format(&self) -> u32 {

@@ -1,15 +1,21 @@
 //! The records of the two-phase log, and the state they add up to. No I/O: the same records give the same state on every
 //! coordinator, and a record applied twice counts once.
 
+mod entry;
+mod recent;
+
+pub use recent::Logged;
+
 use super::recorded_history::RecordedHistory;
 use super::repeats::Repeats;
 use catalog::{CatalogChange, CatalogState, VACANT};
-use proto::{ClusterId, CommitSeq, Error, NodeName, Result, TxnId};
+use proto::{ClusterId, CommitSeq, NodeName, Result, TxnId};
+use recent::RecentCommits;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Stored as JSON: a variant may be added, never changed.
+/// Stored as `entry` says: a variant may be added, never changed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Record {
     /// The first coordinator that led gave the cluster its identity.
@@ -26,26 +32,18 @@ pub enum Record {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         key: Option<String>,
     },
-    /// All participants have acknowledged the commit.
+    /// All participants have acknowledged these commits.
+    Finished { txns: Vec<TxnId> },
+    /// The same for one commit, in logs before format 20.
     Done { txn: TxnId },
     /// The member has lost its data directory, and has this one from now on.
     Replace { member: u64, incarnation: u64 },
-    /// The data node has made the commit with this sequence durable. `Done` says the same of its participants.
+    /// The data node has made the commit with this sequence durable. `Finished` says the same of its participants.
     Acknowledged { node: NodeName, seq: CommitSeq },
     /// The data node has lost commits, and the catalog no longer counts on any that it took part in up to `until`.
     Forget { node: NodeName, until: CommitSeq },
     /// These snapshots became the newest at these times. Those before `oldest` may no longer be read, and with `None` no past is kept.
     History { moments: Vec<(i64, CommitSeq)>, oldest: Option<CommitSeq> },
-}
-
-impl Record {
-    pub fn encode(&self) -> Result<Vec<u8>> {
-        serde_json::to_vec(self).map_err(|e| Error::internal(format!("a log record cannot be written: {e}")))
-    }
-
-    pub fn decode(bytes: &[u8]) -> Result<Record, String> {
-        serde_json::from_slice(bytes).map_err(|e| format!("not a record of the two-phase log: {e}"))
-    }
 }
 
 /// A commit that participants may still have to be told of.
@@ -63,7 +61,7 @@ pub struct Machine {
     /// The incarnation of each coordinator that was met.
     pub members: BTreeMap<u64, u64>,
     pub repeats: Repeats,
-    /// Without `Done` yet.
+    /// Without `Finished` yet.
     #[serde(with = "pairs")]
     pub undone: BTreeMap<TxnId, Decision>,
     /// For each data node, the highest commit that it is known to have made durable.
@@ -77,6 +75,8 @@ pub struct Machine {
     /// Too few servers for a majority have joined since the last time.
     #[serde(default)]
     pub has_sole_voter: bool,
+    #[serde(skip)]
+    pub recent: RecentCommits,
 }
 
 impl Machine {
@@ -91,6 +91,7 @@ impl Machine {
             history: None,
             recoveries: 0,
             has_sole_voter: false,
+            recent: RecentCommits::default(),
         }
     }
 
@@ -125,7 +126,9 @@ impl Machine {
     }
 
     fn take(&mut self, record: &Record, catalog: Option<Arc<CatalogState>>) {
-        self.catalog = catalog.unwrap_or_else(|| Arc::clone(&self.catalog));
+        if let Some(catalog) = catalog {
+            self.catalog = catalog;
+        }
         match record {
             Record::Found { cluster } => {
                 if self.catalog.cluster() == ClusterId::NONE {
@@ -159,13 +162,11 @@ impl Machine {
                 if let Some(history) = &mut self.history {
                     history.note_commit(*seq, changes);
                 }
+                self.recent.add(self.seq, *seq, txn);
                 self.seq = *seq;
             }
-            Record::Done { txn } => {
-                if let Some(Decision { seq, participants }) = self.undone.remove(txn) {
-                    participants.iter().for_each(|node| self.acknowledge(node, seq));
-                }
-            }
+            Record::Finished { txns } => txns.iter().for_each(|txn| self.finish(txn)),
+            Record::Done { txn } => self.finish(txn),
             Record::Acknowledged { node, seq } => self.acknowledge(node, *seq),
             Record::History { moments, oldest } => {
                 let history = self.history.take().unwrap_or_else(|| RecordedHistory::new(&self.catalog));
@@ -179,8 +180,16 @@ impl Machine {
         self.acknowledged.get(node).copied().unwrap_or_default()
     }
 
+    fn finish(&mut self, txn: &TxnId) {
+        if let Some(Decision { seq, participants }) = self.undone.remove(txn) {
+            participants.iter().for_each(|node| self.acknowledge(node, seq));
+        }
+    }
+
     fn acknowledge(&mut self, node: &NodeName, seq: CommitSeq) {
-        if seq > self.acknowledged_by(node) && self.catalog.node(node).is_ok() {
+        if let Some(acknowledged) = self.acknowledged.get_mut(node) {
+            *acknowledged = seq.max(*acknowledged);
+        } else if seq > CommitSeq::ZERO && self.catalog.node(node).is_ok() {
             self.acknowledged.insert(node.clone(), seq);
         }
     }
@@ -211,9 +220,9 @@ mod pairs {
 mod tests {
     use super::*;
     use crate::txn::KEYS_MAX;
-    use proto::SqlState;
+    use proto::{Error, SqlState};
 
-    fn commit(number: u64) -> Record {
+    pub(super) fn commit(number: u64) -> Record {
         let txn = TxnId { cluster: ClusterId::NONE, epoch: 1, number };
         let key = Some(format!("key {number}"));
         Record::Commit { txn, seq: CommitSeq(number), participants: Vec::new(), changes: Vec::new(), key }

@@ -102,6 +102,11 @@ impl Leadership {
         }
     }
 
+    /// All proposals up to this one are committed.
+    pub fn last_committed(&self) -> u64 {
+        self.progress.borrow().committed
+    }
+
     /// Waits until it is certain that no other member leads, as it is most of the time: whatever was acknowledged by
     /// anybody until this was called is in this leadership's state.
     ///

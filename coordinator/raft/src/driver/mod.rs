@@ -18,6 +18,7 @@
 
 #[cfg(test)]
 mod group_tests;
+mod joined;
 mod leadership;
 mod lease;
 mod rounds;
@@ -58,6 +59,9 @@ const PATIENCE: u32 = 8;
 
 /// What entries add up to. The same entries give the same state on every member.
 pub trait StateMachine: Clone + Send + Sync + Sized + 'static {
+    /// Whether applying the concatenation of entries is the same as applying each. A round then makes only one.
+    const JOINS_ENTRIES: bool = false;
+
     /// # Errors
     /// The bytes are not what `encode` wrote.
     fn decode(state: &[u8]) -> Result<Self, String>;

@@ -1,5 +1,6 @@
 //! The thread's work: what has come in, one round of the core after the other, what they say of proposals and leaderships.
 
+use super::joined::joined;
 use super::leadership::{Leadership, LeadershipEnd, Progress, leadership_lost};
 use super::lease::{self, Heard};
 use super::{Handover, Outbox, PATIENCE, Shared, Standing, StateMachine, shutting_down};
@@ -163,6 +164,7 @@ impl<M: StateMachine> Rounds<M> {
         let reports = std::mem::take(&mut waiting.reports).into_iter().map(|(member, log)| Input::Report(member, log));
         let is_patient = waiting.is_patient;
         drop(waiting);
+        let proposals = if M::JOINS_ENTRIES { joined(proposals) } else { proposals };
         self.undecided.extend(proposals.iter().map(|proposal| (proposal.id, proposal.data.len())));
         let mut ticks = self.ticks.as_mut().map_or(0, Ticks::take);
         // A patient leader keeps its pace, for the heartbeats. The watchdog ends its leadership if nobody answers.

@@ -47,7 +47,7 @@ fn open_with(vfs: &SimVfs, log_bytes_max: u64) -> Result<(RaftLog, Machine)> {
 
 /// Compacts every ten commits or so.
 fn open(vfs: &SimVfs) -> Result<(RaftLog, Machine)> {
-    open_with(vfs, 2000)
+    open_with(vfs, 1200)
 }
 
 fn files(vfs: &SimVfs) -> Vec<PathBuf> {
