@@ -21,6 +21,7 @@ use resources::Spill;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use storage::{StorageError, Store, StoreOptions, Vfs};
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -62,6 +63,7 @@ pub struct Node {
     disk: Option<Arc<WatchedDisk>>,
     /// A commit of one round waits for its fsync on the caller's thread.
     commits_inline: bool,
+    is_stopping: AtomicBool,
 }
 
 impl Node {
@@ -88,7 +90,16 @@ impl Node {
         let offers = Offers::new(Arc::clone(&clock));
         let queries = Queries::new(executor, options.query_threads, options.reader_threads, clock)
             .map_err(|error| Error::new(SqlState::INTERNAL_ERROR, format!("could not start query threads: {error}")))?;
-        Ok(Node { store, process, queries, offers, flight_addr: OnceLock::new(), disk: None, commits_inline: true })
+        Ok(Node {
+            store,
+            process,
+            queries,
+            offers,
+            flight_addr: OnceLock::new(),
+            disk: None,
+            commits_inline: true,
+            is_stopping: AtomicBool::new(false),
+        })
     }
 
     /// `disk` is the file system that the node was opened with.
@@ -107,7 +118,19 @@ impl Node {
         if self.store.poisoned().is_some() {
             health.fault = Some("the store has stopped after a failure, until the process is restarted".to_owned());
         }
+        health.is_stopping = self.is_stopping.load(Ordering::Relaxed);
         Some(health)
+    }
+
+    /// Asks the coordinators to prefer other replicas from now on. The node still does whatever it is asked.
+    pub fn announce_stop(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether no query reads here, and no open transaction has written here.
+    pub async fn is_idle(&self) -> bool {
+        let status = self.stored(|store| Ok(store.status())).await.ok();
+        self.queries.is_idle() && status.is_none_or(|status| status.staged.is_empty() && status.in_doubt.is_empty())
     }
 
     /// Clients can fetch rows there from now on: see `NodeStatus::flight_addr`.

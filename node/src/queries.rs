@@ -32,6 +32,8 @@ pub(crate) struct Queries {
     executor: Arc<Executor>,
     admission_control: Arc<AdmissionControl>,
     workers: Workers,
+    /// Each answer holds a clone.
+    answers: Arc<()>,
 }
 
 impl Queries {
@@ -43,7 +45,12 @@ impl Queries {
         clock: Arc<dyn Clock>,
     ) -> io::Result<Queries> {
         let admission_control = Arc::new(AdmissionControl::new(threads.max(SLOTS_MIN), WAITING_MAX, clock));
-        Ok(Queries { executor: Arc::new(executor), admission_control, workers: Workers::new(threads, readers)? })
+        Ok(Queries {
+            executor: Arc::new(executor),
+            admission_control,
+            answers: Arc::default(),
+            workers: Workers::new(threads, readers)?,
+        })
     }
 
     pub(crate) fn start(&self, request: FragmentRequest) -> FragmentStream {
@@ -93,8 +100,20 @@ impl Queries {
                 messages.send((vec![Err(error)], 0)).await.ok();
             }
         });
-        let start = Answer { received, unread, ready: VecDeque::new(), task, ended: false };
+        let start = Answer {
+            received,
+            unread,
+            ready: VecDeque::new(),
+            task,
+            ended: false,
+            _counted: Arc::clone(&self.answers),
+        };
         stream::unfold(start, |mut answer| async move { Some((answer.next().await?, answer)) }).boxed()
+    }
+
+    /// Whether nobody waits for the rows of a fragment.
+    pub(crate) fn is_idle(&self) -> bool {
+        Arc::strong_count(&self.answers) == 1
     }
 
     /// Cuts running fragments off. Does not wait for threads that read from the disk.
@@ -151,6 +170,7 @@ struct Answer {
     unread: Arc<Unread>,
     ready: VecDeque<Message>,
     task: Task,
+    _counted: Arc<()>,
     /// The last message was given out.
     ended: bool,
 }
