@@ -99,6 +99,7 @@ impl CatalogState {
             C::AddNode(node) => self.add_node(node),
             C::AlterNode { name, alteration } => self.alter_node(name, alteration),
             C::DropNode(name) => self.drop_node(name),
+            C::Server(change) => self.change_servers(change),
             C::GrantNode { name, grantee } => {
                 self.check_grantee(grantee)?;
                 self.edit_node(name)?.usage.insert(grantee.clone());
@@ -444,6 +445,7 @@ impl CatalogState {
         self.end_hints(|_, hints| hints.place.node == *name);
         Arc::make_mut(&mut self.nodes).remove(name);
         Arc::make_mut(&mut self.garbage).remove(name);
+        self.forget_second_node(name);
         Ok(())
     }
 

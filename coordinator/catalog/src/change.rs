@@ -412,6 +412,7 @@ pub enum CatalogChange {
         query: ViewQuery,
     },
     Partition(TableId, super::PartitionChange),
+    Server(super::ServerChange),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

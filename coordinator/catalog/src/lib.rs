@@ -41,6 +41,7 @@ mod rights;
 pub mod row_security;
 pub mod search_path;
 mod sequences;
+mod servers;
 mod state;
 pub mod temporary;
 #[cfg(any(test, feature = "testing"))]
@@ -69,6 +70,7 @@ pub use replicas::{Placement, ReplicaChange};
 pub use restore::{BackupId, Restorer};
 pub use rights::{DATABASE_OWNER, DefaultGrant, Right, Rights, everybody, predefined};
 pub use sequences::{SequenceDef, SequencePosition, sequence_of};
+pub use servers::{ServerChange, ServerDef, Servers, node_of_member};
 pub use state::{CatalogState, FIRST_USER_OID, KEY_CONSTRAINT_BITS, Relation};
 pub use user_types::TypeDef;
 pub use view::ViewDef;

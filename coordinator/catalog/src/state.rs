@@ -93,6 +93,8 @@ pub struct CatalogState {
     pub(super) aggregates: Arc<BTreeMap<TableId, Arc<definitions::continuous::ContinuousDef>>>,
     #[serde(default)]
     pub(super) rewritten: CommitSeq,
+    #[serde(default)]
+    pub(super) servers: Arc<super::Servers>,
 }
 
 /// What a relation's name stands for.
@@ -207,6 +209,7 @@ impl CatalogState {
             job_logs: Arc::default(),
             aggregates: Arc::default(),
             rewritten: CommitSeq::ZERO,
+            servers: Arc::default(),
         }
     }
 
