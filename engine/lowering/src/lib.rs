@@ -14,6 +14,8 @@ mod evaluator;
 mod key_plan;
 pub mod lower;
 pub mod routine;
+mod stored_form;
 
 pub use evaluator::{Evaluator, Surroundings};
 pub use key_plan::KeyPlan;
+pub use stored_form::fitted_array;

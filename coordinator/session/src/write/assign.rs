@@ -1,13 +1,12 @@
-//! The form in which columns keep their values. The binder has given the values their types; a plan may hold them otherwise.
+//! Whole rows in the form in which a table keeps them.
 
-use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch};
-use arrow::compute::{CastOptions, cast_with_options};
-use arrow::datatypes::DataType;
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{Schema, SchemaRef};
 use definitions::{ColumnDef, TableDef};
-use proto::{Error, Result, SqlState};
+use lowering::fitted_array;
+use proto::{Error, Result};
 use std::sync::Arc;
-use types::{ColumnBuilder, PgType, TimeContext, limited_column, numeric};
+use types::TimeContext;
 
 /// # Errors
 /// `42703` for a column the table does not have, `42701` for one named twice.
@@ -78,61 +77,4 @@ pub(super) fn table_rows(schema: SchemaRef, columns: Vec<ArrayRef>) -> Result<Re
 
 fn fitted_column(column: &ColumnDef, array: &ArrayRef, context: TimeContext) -> Result<ArrayRef> {
     fitted_array(&column.name, &column.ty, array, context)
-}
-
-/// As [`RowCoercion::fit`], for the values of one type. `name` is their column's, for errors.
-///
-/// # Errors
-/// `22001`, `22P02`, … where a value does not fit.
-pub fn fitted_array(name: &str, ty: &PgType, array: &ArrayRef, context: TimeContext) -> Result<ArrayRef> {
-    let (wanted, dimensions) = (ty.arrow(), |ty| functions::arrays::innermost(ty).1);
-    let array = match array.data_type() == &wanted {
-        true => array.clone(),
-        // Arrow would make each element a row of its own.
-        false
-            if let Some(lists) = array.as_list_opt::<i32>()
-                && dimensions(lists.data_type()) != dimensions(&wanted)
-                && wanted.is_nested() =>
-        {
-            if lists.iter().flatten().any(|list| !list.is_empty()) {
-                return Err(types::other_dimensions(dimensions(lists.data_type()), dimensions(&wanted)));
-            }
-            let mut builder = ColumnBuilder::new(ty, context, array.len());
-            for list in lists.iter() {
-                match list {
-                    Some(_) => builder.append_str("{}")?,
-                    None => builder.append_null(),
-                }
-            }
-            builder.finish()
-        }
-        false
-            if let (Some(lists), PgType::Array(element), DataType::List(item)) =
-                (array.as_list_opt::<i32>(), ty, &wanted)
-                && matches!(ty.innermost().0, PgType::Numeric(_)) =>
-        {
-            let (offsets, elements) = (lists.offsets().clone(), fitted_array(name, element, lists.values(), context)?);
-            std::sync::Arc::new(ListArray::new(item.clone(), offsets, elements, lists.nulls().cloned()))
-        }
-        false if *array.data_type() == numeric::FREE => numeric::to_decimals(array, &wanted)?,
-        false if wanted == numeric::FREE => numeric::to_free(array)?,
-        // By default Arrow turns a value that it cannot convert into NULL.
-        false => cast_with_options(array, &wanted, &CastOptions { safe: false, ..CastOptions::default() }).map_err(
-            |error| Error::new(SqlState::DATATYPE_MISMATCH, format!("column \"{name}\" is of type {ty}: {error}")),
-        )?,
-    };
-    match ty {
-        ty if matches!(ty, PgType::Varchar(Some(_)) | PgType::Bpchar(_)) || ty.has_own_text() => {
-            let mut builder = ColumnBuilder::new(ty, context, array.len());
-            for text in array.as_string::<i32>() {
-                match text {
-                    Some(text) => builder.append_str(text)?,
-                    None => builder.append_null(),
-                }
-            }
-            Ok(builder.finish())
-        }
-        ty if ty.without_limits().is_some() => limited_column(&array, ty),
-        _ => Ok(array),
-    }
 }

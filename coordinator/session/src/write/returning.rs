@@ -1,7 +1,6 @@
 //! RETURNING: a query over the rows that were changed, as they are now stored (or were, for DELETE), beside the columns that it
 //! reads of FROM and USING.
 
-use super::assign::fitted_array;
 use super::expressions::{internal, schema_of};
 use crate::Session;
 use crate::query::{self, QueryPlan};
@@ -14,6 +13,7 @@ use catalog::CatalogState;
 use cluster::txn::Cluster;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
+use lowering::fitted_array;
 use planner::{Bindable, ForClient, Relation};
 use proto::{Error, Result};
 use resources::Spool;

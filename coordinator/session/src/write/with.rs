@@ -1,8 +1,8 @@
 //! `WITH gone AS (DELETE … RETURNING *) INSERT …`. The binder splits such a statement into parts. They run one after another, each
 //! with the rows of those before it. All read the data as it was when the statement began.
 
-use super::assign::fitted_array;
 use super::expressions::{internal, schema_of};
+use lowering::fitted_array;
 
 use super::{Basis, WritePlan};
 use crate::query::{self, QueryPlan};

@@ -4,12 +4,12 @@
 //! the constraint's oid u32 | the values of the items with `=`, in Arrow's row format | a bound of the item with `&&`
 //! ```
 
-use crate::write::assign::fitted_array;
 use crate::write::expressions::{internal, row_of};
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::row::{RowConverter, SortField};
 use cluster::txn::locks::KeyRange;
 use definitions::{ExclusionOperator, IndexDef, IndexItem, Settings, TableDef};
+use lowering::fitted_array;
 use lowering::{Evaluator, Surroundings};
 use proto::{ColumnId, Result};
 use std::sync::Arc;
