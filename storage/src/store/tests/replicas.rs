@@ -50,7 +50,7 @@ impl Replica {
 }
 
 /// Adds and removes rows, equal ones and its own among them. `other` gets each write, or reads all back at the end.
-fn transaction(dice: &mut Dice, seq: u64, one: &Replica, other: Option<&Replica>, rows: &mut Vec<Row>) {
+fn stage_some(dice: &mut Dice, seq: u64, one: &Replica, other: Option<&Replica>, rows: &mut Vec<Row>) {
     let at_once = other.filter(|_| dice.below(3) > 0);
     for step in 0..1 + dice.below(4) {
         if step == 0 || dice.below(2) == 0 {
@@ -80,10 +80,60 @@ fn transaction(dice: &mut Dice, seq: u64, one: &Replica, other: Option<&Replica>
         let staged = one.store().staged(txn(seq), ReplicaId(one.id)).unwrap();
         staged.for_each(|write| other.stage(seq, write.unwrap()).unwrap());
     }
+    rows.sort();
+}
+
+fn transaction(dice: &mut Dice, seq: u64, one: &Replica, other: Option<&Replica>, rows: &mut Vec<Row>) {
+    stage_some(dice, seq, one, other, rows);
     for replica in [one].into_iter().chain(other) {
         replica.store().commit(txn(seq), CommitSeq(seq), CommitMode::OnePhase).unwrap();
     }
-    rows.sort();
+}
+
+#[test]
+fn a_replica_and_its_hints_show_the_rows_of_every_snapshot() {
+    let chunks = crate::HintChunks { rows: ReplicaId(3), removals: ReplicaId(4) };
+    for seed in 0..12 * rounds() {
+        println!("seed {seed}");
+        let (mut dice, mut rows, mut snapshots) = (Dice(seed), Vec::new(), BTreeMap::new());
+        let [one, mut away, mut third] = [1, 2, 3].map(|id| Replica::new(seed, id));
+        let first = CommitSeq::before(1).0 + 1;
+        let (left, last) = (first + 2, first + 14);
+        (first..=left).for_each(|seq| transaction(&mut dice, seq, &one, Some(&away), &mut rows));
+        for seq in left + 1..=last {
+            stage_some(&mut dice, seq, &one, None, &mut rows);
+            snapshots.insert(seq, rows.clone());
+            one.store().prepare(txn(seq)).unwrap();
+            let staged = one.store().staged(txn(seq), ReplicaId(one.id)).unwrap();
+            let hints = staged.filter_map(|write| chunks.hint_for(write.unwrap()).unwrap()).collect();
+            third.store().stage(txn(seq), SubTxn::FIRST, hints).unwrap();
+            if dice.below(3) == 0 {
+                while spill(third.store(), seq).unwrap() {}
+            }
+            third.store().prepare(txn(seq)).unwrap();
+            for replica in [&one, &third] {
+                replica.store().commit(txn(seq), CommitSeq(seq), CommitMode::Prepared).unwrap();
+            }
+            third.store().advance_horizon(CommitSeq(seq)).unwrap();
+            match dice.below(6) {
+                0 | 1 => third.store().chunks().into_iter().for_each(|id| drop(third.store().seal(id).unwrap())),
+                2 => drop(third.store().merge_due().unwrap()),
+                3 => third.restart(),
+                _ => drop(one.store().seal(ReplicaId(one.id)).unwrap()),
+            }
+        }
+        let middle = left + 1 + dice.below(last - left - 1);
+        for [after, until] in [[left, middle], [middle, last]].map(|range| range.map(CommitSeq)) {
+            let mut replay = crate::HintReplay::new(after, until, layout());
+            let frames = chunks.ids().into_iter().flat_map(|id| third.store().export(id, after, until).unwrap());
+            let frames = frames.filter_map(|frame| replay.translate(frame.unwrap()).unwrap()).collect::<Vec<_>>();
+            away.import(&frames).unwrap();
+            away.restart();
+        }
+        for (snapshot, rows) in snapshots {
+            assert_eq!(read(away.store(), away.id, snapshot).unwrap(), rows);
+        }
+    }
 }
 
 #[test]
