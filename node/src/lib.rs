@@ -22,6 +22,7 @@ mod flight_tickets;
 mod node;
 mod peers;
 mod queries;
+mod writes;
 
 #[cfg(test)]
 mod tests;

@@ -4,16 +4,19 @@ use crate::chunks::Chunks;
 use crate::disks::WatchedDisk;
 use crate::flight_tickets::Offers;
 use crate::queries::Queries;
+use crate::writes::{change, stage, step_all};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use bytes::Bytes;
+use exec::change::Resolver;
 use exec::{EngineOptions, Executor};
 use futures::stream::{BoxStream, try_unfold};
 use futures::{StreamExt, TryStreamExt};
 use proto::flight::{BatchStream, TicketServer};
 use proto::health::DiskHealth;
+use proto::metrics::METRICS;
 use proto::{
-    ChunkLayout, ChunkStats, ChunkWrite, Clock, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error,
+    Changed, ChunkLayout, ChunkStats, ChunkWrite, Clock, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error,
     FetchRequest, FragmentRequest, FragmentStream, FrameStream, NodeIdentity, NodeStatus, Offer, Publisher, Publishers,
     ReplicaId, Result, Rng, Round, SqlState, SubTxn, TxnId, TxnOutcome, TxnStep, WriteStream,
 };
@@ -58,6 +61,7 @@ pub struct Node {
     /// See `DataNode::process`.
     process: u64,
     queries: Queries,
+    resolver: Arc<Resolver>,
     offers: Offers,
     flight_addr: OnceLock<String>,
     disk: Option<Arc<WatchedDisk>>,
@@ -87,6 +91,7 @@ impl Node {
         }
         let executor = Executor::new(Arc::new(Chunks(Arc::clone(&store))), Arc::clone(&clock), &engine);
         let executor = executor.with_publishers(publishers);
+        let resolver = Arc::new(Resolver::new(Arc::new(Chunks(Arc::clone(&store)))));
         let offers = Offers::new(Arc::clone(&clock));
         let queries = Queries::new(executor, options.query_threads, options.reader_threads, clock)
             .map_err(|error| Error::new(SqlState::INTERNAL_ERROR, format!("could not start query threads: {error}")))?;
@@ -94,6 +99,7 @@ impl Node {
             store,
             process,
             queries,
+            resolver,
             offers,
             flight_addr: OnceLock::new(),
             disk: None,
@@ -153,6 +159,12 @@ impl Node {
         self.stored(|store| store.close()).await
     }
 
+    async fn stage_rows(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()> {
+        let (here, resolver) = (!self.store.may_wait(&writes), Arc::clone(&self.resolver));
+        let stage = move |store: &Store| stage(store, &resolver, txn, sub, continues, writes);
+        if here { self.stored_here(stage).await } else { self.stored(stage).await }
+    }
+
     /// Runs a call of the store on a thread that may block. A caller that goes away does not stop it.
     async fn stored<T: Send + 'static>(
         &self,
@@ -186,39 +198,6 @@ fn streamed<T: Send + 'static>(
     items: impl Iterator<Item = Result<T, StorageError>> + Send + 'static,
 ) -> BoxStream<'static, Result<T>> {
     try_unfold(items, |mut items| blocking(move || Ok(items.next().transpose()?.map(|item| (item, items))))).boxed()
-}
-
-fn stage(store: &Store, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<(), StorageError> {
-    match continues {
-        true if store.outcome(txn)? == TxnOutcome::Unknown => Err(StorageError::TxnLost(txn)),
-        false if store.holds_rows_of(txn) => {
-            Err(StorageError::Txn { txn, reason: "its first rows came twice".to_owned() })
-        }
-        _ => store.stage(txn, sub, writes),
-    }
-}
-
-/// Adds the rows of each transaction, then takes those that have theirs a step further.
-fn step_all(store: &Store, rounds: Vec<Round>) -> Vec<Result<bool, StorageError>> {
-    let mut steps = Vec::with_capacity(rounds.len());
-    let staged = rounds.into_iter().map(|Round { txn, stage: rows, step }| {
-        if let Some((sub, writes)) = rows {
-            // Whatever is committed later waits for the sequence that this one has.
-            if store.may_wait(&writes) {
-                return Ok(false);
-            }
-            stage(store, txn, sub, false, writes)?;
-        }
-        steps.push((txn, step));
-        Ok(true)
-    });
-    let staged = staged.collect::<Vec<_>>();
-    let mut stepped = store.step_all(&steps).into_iter();
-    let outcome = |staged| match staged {
-        Ok(true) => stepped.next().expect("each step has an outcome").map(|()| true),
-        otherwise => otherwise,
-    };
-    staged.into_iter().map(outcome).collect()
 }
 
 #[async_trait]
@@ -258,9 +237,21 @@ impl DataNode for Node {
     }
 
     async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()> {
-        let here = !self.store.may_wait(&writes);
-        let stage = move |store: &Store| stage(store, txn, sub, continues, writes);
-        if here { self.stored_here(stage).await } else { self.stored(stage).await }
+        METRICS.node_calls.add(1);
+        self.stage_rows(txn, sub, continues, writes).await
+    }
+
+    async fn change(&self, txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Result<Option<Changed>> {
+        METRICS.node_calls.add(1);
+        let (is_quick, resolver) = (!self.store.may_wait(std::slice::from_ref(&write)), Arc::clone(&self.resolver));
+        let change = move |store: &Store| change(store, &resolver, txn, sub, continues, &write);
+        let changed = if is_quick { self.stored_here(change).await } else { self.stored(change).await };
+        Ok(changed?.map(|changed| Changed { is_quick, ..changed }))
+    }
+
+    async fn stage_and_prepare(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
+        self.stage_rows(txn, sub, false, writes).await?;
+        self.prepare(txn).await
     }
 
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
@@ -289,13 +280,15 @@ impl DataNode for Node {
         mode: CommitMode,
     ) -> Result<bool> {
         let round = Round { txn, stage: Some((sub, writes)), step: TxnStep::Commit(seq, mode) };
-        let step = move |store: &Store| step_all(store, vec![round]).pop().expect("each round has an outcome");
+        let resolver = Arc::clone(&self.resolver);
+        let step =
+            move |store: &Store| step_all(store, &resolver, vec![round]).pop().expect("each round has an outcome");
         if self.commits_inline { self.stored_here(step).await } else { self.stored(step).await }
     }
 
     async fn step_all(&self, rounds: Vec<Round>) -> Vec<Result<bool>> {
-        let count = rounds.len();
-        let outcomes = self.stored_here(move |store| Ok(step_all(store, rounds))).await;
+        let (count, resolver) = (rounds.len(), Arc::clone(&self.resolver));
+        let outcomes = self.stored_here(move |store| Ok(step_all(store, &resolver, rounds))).await;
         match outcomes {
             Ok(outcomes) => outcomes.into_iter().map(|outcome| outcome.map_err(Error::from)).collect(),
             Err(error) => vec![Err(error); count],
@@ -311,6 +304,7 @@ impl DataNode for Node {
     }
 
     async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
+        METRICS.node_calls.add(1);
         self.store.check_epoch(fragment.snapshot.epoch())?;
         match fragment.shuffle.publishes {
             None => Ok(self.queries.start(fragment)),
@@ -344,6 +338,7 @@ impl DataNode for Node {
     }
 
     async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
+        METRICS.node_calls.add(1);
         self.stored_here(move |store| claims.iter().map(|claim| store.identify(txn, claim)).collect()).await
     }
 

@@ -90,6 +90,20 @@ pub enum WriteKind {
     Lock,
     /// The same, but others may lock them so too.
     Share,
+    /// The body names one row by a unique key and says what becomes of it, in the engine's encoding: see [`DataNode::change`].
+    /// Any other call takes it only as its sole write, and answers `SERIALIZATION_FAILURE` unless it changes a row.
+    Change,
+}
+
+/// What [`DataNode::change`] has done.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Changed {
+    /// The removal and the new row, as far as they were staged. The removal has the replica identity if that was asked for.
+    pub writes: Vec<ChunkWrite>,
+    /// The row that got no successor, if that was asked for; otherwise empty.
+    pub deleted: Bytes,
+    /// The node could have done it within `stage_and_commit`.
+    pub is_quick: bool,
 }
 
 /// A change of one chunk.
@@ -318,6 +332,16 @@ pub trait DataNode: Send + Sync + 'static {
     /// `UNIQUE_VIOLATION` names the key and the values; `SERIALIZATION_FAILURE` says that a row to be removed was
     /// changed, or moved by sealing, since it was read.
     async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()>;
+
+    /// Looks up the row of a small [`WriteKind::Change`], and stages its removal and its successor. `None`: the node declines,
+    /// for example because an expression or a constraint fails. The caller then runs a query instead, which gives the error.
+    /// A call that stages nothing does not start the transaction.
+    ///
+    /// # Errors
+    /// As `stage`.
+    async fn change(&self, _txn: TxnId, _sub: SubTxn, _continues: bool, _write: ChunkWrite) -> Result<Option<Changed>> {
+        Ok(None)
+    }
 
     /// Takes back what the transaction staged under these numbers, as if it had never been: its rows, its removals, its
     /// keys. The transaction goes on with higher numbers, also when one of these had failed. Idempotent. Not to be called

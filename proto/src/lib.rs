@@ -43,7 +43,7 @@ pub mod version;
 pub mod wire;
 
 pub use data_node::{
-    ChunkLayout, ChunkStats, ChunkWrite, CommitMode, DataNode, Digest, FragmentMessage, FragmentRequest,
+    Changed, ChunkLayout, ChunkStats, ChunkWrite, CommitMode, DataNode, Digest, FragmentMessage, FragmentRequest,
     FragmentStream, FrameStream, MemoryQuota, NodeIdentity, NodeStatus, NodeUsage, Offer, Round, ScanChunks, Traffic,
     TxnOutcome, TxnStep, UniqueKey, WriteKind, WriteStream,
 };

@@ -132,6 +132,7 @@ pub struct Metrics {
     /// Of transactions that changed something.
     pub commits: Durations,
     pub fragments: Durations,
+    pub node_calls: Counter,
     pub log_bytes: Counter,
     pub log_syncs: Counter,
     pub seals: Durations,
@@ -156,6 +157,7 @@ impl Metrics {
             sessions: Gauge::new(),
             commits: Durations::new(),
             fragments: Durations::new(),
+            node_calls: Counter::new(),
             log_bytes: Counter::new(),
             log_syncs: Counter::new(),
             seals: Durations::new(),
@@ -223,6 +225,11 @@ impl Metrics {
             ("seriatim_result_rows_total", &self.rows_sent, "Rows of results."),
             ("seriatim_result_bytes_total", &self.bytes_sent, "Their size as columns."),
             ("seriatim_written_rows_total", &self.rows_written, "Rows inserted, copied and updated."),
+            (
+                "seriatim_node_calls_total",
+                &self.node_calls,
+                "Calls of statements that this process got as a data node.",
+            ),
             ("seriatim_log_syncs_total", &self.log_syncs, "Times the log was made durable."),
             ("seriatim_log_bytes_total", &self.log_bytes, "Bytes appended to the log."),
             ("seriatim_segment_bytes_total", &self.segment_bytes, "Bytes of new segments."),

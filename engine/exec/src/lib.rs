@@ -3,6 +3,7 @@
 //! `fragment` has what the planner and a node both know of one. [`Executor::start`] decodes it, and `bind` puts the store's chunks
 //! under its scans, which `cursor` reads. `operators` know how rows are stored and take the place of DataFusion's. `shuffle` holds
 //! rows for other nodes and fetches theirs. Batches stream back, and `metrics` at the end. `client` converts them for Arrow clients.
+//! `change` finds and changes one row by its key, without a fragment.
 //!
 //! It knows no catalog and opens no socket. Chunks are read through [`ChunkStore`].
 //!
@@ -10,6 +11,7 @@
 //! - No scan ever declares hash partitioning: DataFusion would take it for its own hash and join wrongly.
 
 pub mod bind;
+pub mod change;
 pub mod client;
 mod cursor;
 mod decoded;

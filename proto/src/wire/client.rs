@@ -10,7 +10,9 @@ use super::v1::call_reply::Answer;
 use super::v1::data_node_client::DataNodeClient;
 use super::v1::publisher_client::PublisherClient;
 use super::{convert, error, health, v1};
-use crate::data_node::{CommitMode, Digest, FragmentMessage, FragmentStream, FrameStream, Traffic, WriteStream};
+use crate::data_node::{
+    Changed, CommitMode, Digest, FragmentMessage, FragmentStream, FrameStream, Traffic, WriteStream,
+};
 use crate::health::DiskHealth;
 use crate::ipc::{BatchDecoder, decode_body};
 use crate::tls::{Encryption, Member};
@@ -48,6 +50,8 @@ const STREAM_WINDOW_BYTES: u32 = 512 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 /// The same between nodes, where many streams wait, for their reader is busy with others.
 const PUBLISHED_WINDOW_BYTES: u32 = 256 << 10;
+/// So few addresses are identified by a small call.
+const FEW_ADDRESSES_BYTES: usize = 1 << 10;
 
 /// Three connections: rows of queries, which may be read slowly, and copies of replicas never hold up what keeps a cluster alive.
 pub struct GrpcNode {
@@ -211,6 +215,16 @@ impl DataNode for GrpcNode {
         Ok(())
     }
 
+    async fn change(&self, txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Result<Option<Changed>> {
+        let request = checked(convert::stage_to(txn, sub, continues, vec![write]))?;
+        let answer = self.small_calls.call(Request::Change(request)).await;
+        let Some(Answer::Changed(changed)) = answer.map_err(|failed| failed.into_error(Reaction::Abort))? else {
+            return Ok(None);
+        };
+        let writes = changed.writes.into_iter().map(convert::write_from).collect::<Result<_>>()?;
+        Ok(Some(Changed { writes, deleted: changed.deleted, is_quick: changed.is_quick }))
+    }
+
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
         let (from, until) = (subs.start.0, subs.end.0);
         let request = v1::DiscardRequest { txn: Some(convert::txn_to(txn)), from, until };
@@ -317,6 +331,13 @@ impl DataNode for GrpcNode {
     async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
         let claims = claims.into_iter().map(convert::write_to).collect();
         let request = checked(v1::IdentifyRequest { txn: Some(convert::txn_to(txn)), claims })?;
+        if request.encoded_len() <= FEW_ADDRESSES_BYTES {
+            let answer = self.small_calls.call(Request::Identify(request)).await;
+            return match answer.map_err(|failed| failed.into_error(Reaction::Retry))? {
+                Some(Answer::Identified(reply)) => Ok(reply.bodies),
+                _ => Err(Error::internal("a data node answered without the identities of rows")),
+            };
+        }
         Ok(self.client().identify(request).await.map_err(retry)?.into_inner().bodies)
     }
 

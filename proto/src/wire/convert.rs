@@ -104,7 +104,8 @@ pub(super) fn attach_from(request: v1::AttachRequest) -> Result<NodeIdentity> {
     Ok(NodeIdentity { cluster: cluster_from(&request.cluster)?, name: NodeName(request.name) })
 }
 
-const KINDS: [WriteKind; 4] = [WriteKind::Insert, WriteKind::Delete, WriteKind::Lock, WriteKind::Share];
+const KINDS: [WriteKind; 5] =
+    [WriteKind::Insert, WriteKind::Delete, WriteKind::Lock, WriteKind::Share, WriteKind::Change];
 
 /// What `DataNode::stage` is told.
 pub(super) struct Stage {

@@ -8,7 +8,7 @@
 use super::process::NodeClient;
 use super::v1::{Call, CallReply, call, call_reply};
 use super::{convert, error, server, v1};
-use crate::data_node::{DataNode, FragmentMessage};
+use crate::data_node::{Changed, DataNode, FragmentMessage};
 use crate::{Error, Reaction, SubTxn, ipc};
 use futures::future::{BoxFuture, join_all};
 use futures::{FutureExt, Stream, StreamExt, stream};
@@ -191,8 +191,10 @@ pub(super) fn serve(
 fn started(node: &Arc<dyn DataNode>, calls: Vec<Call>) -> impl Stream<Item = BoxFuture<'static, CallReply>> + use<> {
     let (mut replies, mut stages) = (Vec::with_capacity(calls.len()), Vec::new());
     for Call { id, request } in calls {
-        let (is_query, is_stage) =
-            (matches!(request, Some(call::Request::Execute(_))), matches!(request, Some(call::Request::Stage(_))));
+        let (is_query, is_stage) = (
+            matches!(request, Some(call::Request::Execute(_))),
+            matches!(request, Some(call::Request::Stage(_) | call::Request::Change(_))),
+        );
         let mut answer = answer(Arc::clone(node), request).map(|answer| answer.unwrap_or_else(failure)).boxed();
         if !is_query {
             let (done, outcome) = oneshot::channel();
@@ -226,6 +228,19 @@ async fn answer(node: Arc<dyn DataNode>, request: Option<call::Request>) -> crat
         call::Request::Stage(request) => {
             let convert::Stage { txn, sub, continues, writes } = convert::stage_from(request)?;
             node.stage(txn, sub, continues, writes).await.map(|()| None)
+        }
+        call::Request::Change(request) => {
+            let convert::Stage { txn, sub, continues, mut writes } = convert::stage_from(request)?;
+            let write = writes.pop().ok_or_else(|| Error::internal("a change without a write"))?;
+            Ok(node.change(txn, sub, continues, write).await?.map(|Changed { writes, deleted, is_quick }| {
+                let writes = writes.into_iter().map(convert::write_to).collect();
+                call_reply::Answer::Changed(v1::Changed { writes, deleted, is_quick })
+            }))
+        }
+        call::Request::Identify(v1::IdentifyRequest { txn, claims }) => {
+            let claims = claims.into_iter().map(convert::write_from).collect::<crate::Result<_>>()?;
+            let bodies = node.identify(convert::txn_from(txn)?, claims).await?;
+            Ok(Some(call_reply::Answer::Identified(v1::IdentifyReply { bodies })))
         }
         call::Request::Discard(request) => {
             let subs = SubTxn(request.from)..SubTxn(request.until);

@@ -218,6 +218,7 @@ calls! {
     Retry attach(identity: NodeIdentity) -> ();
     Retry fence(cluster: ClusterId, epoch: u64) -> ();
     Abort stage(txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> ();
+    Abort change(txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Option<proto::Changed>;
     Abort discard(txn: TxnId, subs: Range<SubTxn>) -> ();
     Abort prepare(txn: TxnId) -> ();
     Abort stage_and_prepare(txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> ();

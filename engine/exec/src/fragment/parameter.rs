@@ -188,7 +188,7 @@ pub fn scalar(value: &ScalarValue) -> Option<Scalar> {
 }
 
 /// The other way.
-fn value(scalar: &Scalar, ty: &DataType) -> Option<ScalarValue> {
+pub(crate) fn value(scalar: &Scalar, ty: &DataType) -> Option<ScalarValue> {
     Some(match (scalar, ty) {
         (Scalar::Int(v), DataType::Boolean) => ScalarValue::Boolean(Some(*v != 0)),
         (Scalar::Int(v), DataType::Int16) => ScalarValue::Int16(Some((*v).try_into().ok()?)),

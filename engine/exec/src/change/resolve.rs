@@ -1,0 +1,223 @@
+//! The node's part: from a write by key to a removal and a new row.
+
+use super::{BYTES_MAX, Program, Request};
+use crate::fragment::parameter;
+use crate::store::{ChunkRequest, ChunkStore, ScanColumn};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
+use arrow::compute::kernels::cmp::eq;
+use arrow::compute::{and, filter_record_batch};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use bytes::Bytes;
+use definitions::{ColumnDef, Settings};
+use lowering::{Evaluator, Surroundings, fitted_array};
+use lru::LruCache;
+use parking_lot::Mutex;
+use proto::data_node::FIELD_ID;
+use proto::footprint::bytes_of;
+use proto::ipc::encode_body;
+use proto::{
+    ChunkWrite, ColumnId, ColumnPredicate, OwnChanges, PredicateKind, QueryId, ReplicaId, Scalar, TxnId, WriteKind,
+};
+use std::cell::LazyCell;
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+use tree::{Column, Expr};
+use types::{Styles, TimeZone};
+
+/// Programs that are kept as they were compiled.
+const COMPILED_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
+/// A lookup by key returns few rows, and a scan allocates room for a whole batch.
+const BATCH_ROWS: usize = 256;
+
+/// A program's text, and the zone and styles that it was compiled for.
+type ProgramKey = (String, String, u32);
+
+pub struct Resolver {
+    store: Arc<dyn ChunkStore>,
+    compiled: Mutex<LruCache<ProgramKey, Arc<Compiled>>>,
+}
+
+/// What a write by key comes to.
+#[derive(Default)]
+pub struct Resolved {
+    /// A removal by address, a new row, both or neither.
+    pub writes: Vec<ChunkWrite>,
+    /// As `proto::Changed::deleted`.
+    pub deleted: Bytes,
+    pub wants_identity: bool,
+}
+
+struct Compiled {
+    program: Program,
+    schema: SchemaRef,
+    /// The table's columns, then part and row.
+    scanned: Vec<ScanColumn>,
+    /// The parts of expressions that read no row. A planner computes them, and so fails even if no row is found.
+    constants: Option<Evaluator>,
+    condition: Option<Evaluator>,
+    set: Option<Evaluator>,
+    checks: Option<Evaluator>,
+}
+
+impl Resolver {
+    pub fn new(store: Arc<dyn ChunkStore>) -> Resolver {
+        Resolver { store, compiled: Mutex::new(LruCache::new(COMPILED_MAX)) }
+    }
+
+    /// Reads the chunk, so it may block. `None`: the change is declined.
+    pub fn resolve(&self, txn: TxnId, change: &ChunkWrite) -> Option<Resolved> {
+        let request = postcard::from_bytes::<Request<'_>>(&change.body).ok()?;
+        (request.time_zones == TimeZone::digest()).then_some(())?;
+        let (time_zone, styles) = (request.time_zone.to_owned(), Styles::from_code(request.styles));
+        let settings = Settings { time_zone, styles, now_us: request.now_us, ..Settings::default() };
+        let compiled = self.compiled(&request, &settings)?;
+        let (program, width) = (&compiled.program, compiled.program.columns.len());
+        let values = request.values.iter().zip(&program.inputs[width..]);
+        let values = values.map(|(value, input)| array(value.as_ref(), input)).collect::<Option<Vec<_>>>()?;
+        let around = LazyCell::new(|| Surroundings::alone(&settings));
+        let evaluate = |evaluator: &Option<Evaluator>, row: &[ArrayRef]| {
+            let Some(evaluator) = evaluator else { return Some(Vec::new()) };
+            let input = |at: usize| Ok(Arc::clone(if at < width { &row[at] } else { &values[at - width] }));
+            evaluator.ready(&around).ok()?.evaluate(input, 1).ok()
+        };
+        let write = |kind, body| ChunkWrite { chunk: change.chunk, layout: change.layout.clone(), kind, body };
+
+        evaluate(&compiled.constants, &[])?;
+        let mut resolved = Resolved { wants_identity: request.wants_identity, ..Resolved::default() };
+        let Some(found) = self.find(&compiled, &request, txn, change.chunk)? else {
+            if program.inserts {
+                resolved.writes.push(write(WriteKind::Insert, compiled.body(&values[..width])?));
+            }
+            return Some(resolved);
+        };
+        let old = &found.columns()[..width];
+        if evaluate(&compiled.condition, old)?.iter().any(|outcome| truth(outcome) != Some(true)) {
+            return Some(resolved);
+        }
+        resolved.writes.push(write(WriteKind::Delete, encode_body(&found.project(&[width, width + 1]).ok()?).ok()?));
+        let Some(set) = &program.set else {
+            let deleted = if request.wants_deleted { compiled.body(old)? } else { Bytes::new() };
+            return Some(Resolved { deleted, ..resolved });
+        };
+        let (mut new, context) = (old.to_vec(), settings.time_context().ok()?);
+        for ((at, _), value) in set.iter().zip(evaluate(&compiled.set, old)?) {
+            new[*at] = fitted_array(&program.columns[*at].name, &program.columns[*at].ty, &value, context).ok()?;
+        }
+        if evaluate(&compiled.checks, &new)?.iter().any(|outcome| truth(outcome) == Some(false)) {
+            return None;
+        }
+        resolved.writes.push(write(WriteKind::Insert, compiled.body(&new)?));
+        Some(resolved)
+    }
+
+    fn compiled(&self, request: &Request<'_>, settings: &Settings) -> Option<Arc<Compiled>> {
+        let key = (request.program.to_owned(), settings.time_zone.clone(), request.styles);
+        if let Some(compiled) = self.compiled.lock().get(&key) {
+            return Some(Arc::clone(compiled));
+        }
+        let compiled = Arc::new(Compiled::new(serde_json::from_str(request.program).ok()?, settings).ok()?);
+        self.compiled.lock().put(key, Arc::clone(&compiled));
+        Some(compiled)
+    }
+
+    /// The row of the key with its address, if there is one. The outer `None` declines.
+    fn find(
+        &self,
+        compiled: &Compiled,
+        request: &Request<'_>,
+        txn: TxnId,
+        chunk: ReplicaId,
+    ) -> Option<Option<RecordBatch>> {
+        let (program, mut key, mut predicates) = (&compiled.program, Vec::new(), Vec::new());
+        for (at, value) in program.key.iter().zip(&request.key) {
+            key.push((*at, arrow::array::Scalar::new(array(Some(value), &program.inputs[*at])?)));
+            let kind = PredicateKind::OneOf(vec![value.clone()]);
+            predicates.push(ColumnPredicate { column: program.columns[*at].id, kind });
+        }
+        let scan = ChunkRequest {
+            chunk,
+            query: QueryId(0),
+            snapshot: request.snapshot,
+            txn: request.own_until.map(|until| OwnChanges { txn, until }),
+            columns: compiled.scanned.clone(),
+            table_oids: Arc::default(),
+            predicates,
+            last_point: None,
+            bound: None,
+            batch_rows: BATCH_ROWS,
+            tally: Arc::default(),
+        };
+        let mut found = None;
+        for batch in self.store.scan(scan, 1).ok()?.into_iter().flatten() {
+            let batch = batch.ok()?;
+            // Predicates are only hints.
+            let mut matches = BooleanArray::from(vec![true; batch.num_rows()]);
+            for (at, value) in &key {
+                matches = and(&matches, &eq(batch.column(*at), value).ok()?).ok()?;
+            }
+            match matches.true_count() {
+                0 => {}
+                1 if found.is_none() => found = Some(filter_record_batch(&batch, &matches).ok()?),
+                _ => return None,
+            }
+        }
+        found.as_ref().is_none_or(|row| bytes_of(row) <= BYTES_MAX).then_some(found)
+    }
+}
+
+impl Compiled {
+    fn new(program: Program, settings: &Settings) -> proto::Result<Compiled> {
+        let mut scanned = Vec::new();
+        for column in &program.columns {
+            scanned.push(ScanColumn { id: column.id, field: column.field(), missing: column.missing_value()? });
+        }
+        for (name, id) in [("part", ColumnId::PART), ("row", ColumnId::ROW)] {
+            let field = Field::new(name, DataType::Int64, false).with_metadata([(FIELD_ID.to_owned(), id.to_string())]);
+            scanned.push(ScanColumn { id, field, missing: None });
+        }
+        let set = program.set.iter().flatten().map(|(_, value)| value.clone()).collect::<Vec<_>>();
+        let rows = &program.inputs[..program.columns.len() * (1 + usize::from(program.inserts))];
+        let mut constants = Vec::new();
+        set.iter().chain(&program.condition).for_each(|expr| constant_parts(expr, rows, &mut constants));
+        let evaluator =
+            |exprs: &[Expr]| (!exprs.is_empty()).then(|| Evaluator::new(exprs, &program.inputs, settings)).transpose();
+        Ok(Compiled {
+            schema: Arc::new(Schema::new(program.columns.iter().map(ColumnDef::field).collect::<Vec<_>>())),
+            scanned,
+            constants: evaluator(&constants)?,
+            condition: evaluator(program.condition.as_slice())?,
+            set: evaluator(&set)?,
+            checks: evaluator(&program.checks)?,
+            program,
+        })
+    }
+
+    /// `None` for a NULL where none may be, and for a large row.
+    fn body(&self, row: &[ArrayRef]) -> Option<Bytes> {
+        let row = RecordBatch::try_new(Arc::clone(&self.schema), row.to_vec()).ok()?;
+        (bytes_of(&row) <= BYTES_MAX).then(|| encode_body(&row).ok())?
+    }
+}
+
+/// Collects the largest parts that read no column of the `rows`, other than bare values.
+fn constant_parts(expr: &Expr, rows: &[Column], found: &mut Vec<Expr>) {
+    let mut reads_row = false;
+    expr.visit(&mut |part| reads_row |= part.as_column().is_some_and(|id| rows.iter().any(|column| column.id == id)));
+    if reads_row {
+        expr.children().into_iter().for_each(|child| constant_parts(child, rows, found));
+    } else if !expr.children().is_empty() {
+        found.push(expr.clone());
+    }
+}
+
+/// One value of the column's type.
+fn array(value: Option<&Scalar>, column: &Column) -> Option<ArrayRef> {
+    match value {
+        Some(value) => parameter::value(value, &column.ty.arrow())?.to_array().ok(),
+        None => Some(new_null_array(&column.ty.arrow(), 1)),
+    }
+}
+
+fn truth(outcome: &ArrayRef) -> Option<bool> {
+    outcome.is_valid(0).then(|| outcome.as_boolean().value(0))
+}

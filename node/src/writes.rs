@@ -1,0 +1,77 @@
+//! The calls that stage rows, as they run on a thread that may block.
+
+use exec::change::{Resolved, Resolver};
+use proto::{Changed, ChunkWrite, Round, SubTxn, TxnId, TxnOutcome, WriteKind};
+use storage::{StorageError, Store};
+
+pub(crate) fn stage(
+    store: &Store,
+    resolver: &Resolver,
+    txn: TxnId,
+    sub: SubTxn,
+    continues: bool,
+    mut writes: Vec<ChunkWrite>,
+) -> Result<(), StorageError> {
+    if let [change @ ChunkWrite { kind: WriteKind::Change, .. }] = &writes[..] {
+        // Its statement has counted on one row, and must run again otherwise.
+        let resolved = resolver.resolve(txn, change).filter(|resolved| !resolved.writes.is_empty());
+        writes = resolved.ok_or(StorageError::Conflict(change.chunk))?.writes;
+    }
+    match continues {
+        true if store.outcome(txn)? == TxnOutcome::Unknown => Err(StorageError::TxnLost(txn)),
+        false if store.holds_rows_of(txn) => {
+            Err(StorageError::Txn { txn, reason: "its first rows came twice".to_owned() })
+        }
+        _ => store.stage(txn, sub, writes),
+    }
+}
+
+/// Adds the rows of each transaction, then takes those that have theirs a step further.
+pub(crate) fn step_all(store: &Store, resolver: &Resolver, rounds: Vec<Round>) -> Vec<Result<bool, StorageError>> {
+    let mut steps = Vec::with_capacity(rounds.len());
+    let staged = rounds.into_iter().map(|Round { txn, stage: rows, step }| {
+        if let Some((sub, writes)) = rows {
+            // Whatever is committed later waits for the sequence that this one has.
+            if store.may_wait(&writes) {
+                return Ok(false);
+            }
+            stage(store, resolver, txn, sub, false, writes)?;
+        }
+        steps.push((txn, step));
+        Ok(true)
+    });
+    let staged = staged.collect::<Vec<_>>();
+    let mut stepped = store.step_all(&steps).into_iter();
+    let outcome = |staged| match staged {
+        Ok(true) => stepped.next().expect("each step has an outcome").map(|()| true),
+        otherwise => otherwise,
+    };
+    staged.into_iter().map(outcome).collect()
+}
+
+/// As `DataNode::change`.
+pub(crate) fn change(
+    store: &Store,
+    resolver: &Resolver,
+    txn: TxnId,
+    sub: SubTxn,
+    continues: bool,
+    write: &ChunkWrite,
+) -> Result<Option<Changed>, StorageError> {
+    // Without the transaction's earlier rows, "no such row" could be wrong.
+    if continues && store.outcome(txn)? == TxnOutcome::Unknown {
+        return Err(StorageError::TxnLost(txn));
+    }
+    let resolved = store.check_epoch(txn.epoch).ok().and_then(|()| resolver.resolve(txn, write));
+    let Some(Resolved { writes, deleted, wants_identity }) = resolved else { return Ok(None) };
+    let mut changed = Changed { writes: writes.clone(), deleted, is_quick: false };
+    if let Some(removal) = changed.writes.first_mut().filter(|write| wants_identity && write.kind == WriteKind::Delete)
+    {
+        let Ok(identity) = store.identify(txn, removal) else { return Ok(None) };
+        removal.body = identity;
+    }
+    if !writes.is_empty() {
+        stage(store, resolver, txn, sub, continues, writes)?;
+    }
+    Ok(Some(changed))
+}
