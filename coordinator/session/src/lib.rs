@@ -244,9 +244,16 @@ impl Session {
     fn variables_now(&self) -> Variables {
         let mut now = self.variables.clone();
         let block::Characteristics { isolation, read_only, deferrable } = self.block.characteristics;
-        now.set_base("transaction_isolation", isolation.name());
-        now.set_base("transaction_read_only", if read_only { "on" } else { "off" });
-        now.set_base("transaction_deferrable", if deferrable { "on" } else { "off" });
+        for (name, value) in [
+            ("transaction_isolation", isolation.name()),
+            ("transaction_read_only", if read_only { "on" } else { "off" }),
+            ("transaction_deferrable", if deferrable { "on" } else { "off" }),
+        ] {
+            // A change copies all settings.
+            if now.raw(name) != value {
+                now.set_base(name, value);
+            }
+        }
         now
     }
 

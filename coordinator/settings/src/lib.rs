@@ -161,7 +161,9 @@ impl Variables {
 
     /// What the server itself knows better than any default.
     pub fn set_base(&mut self, name: &str, value: &str) {
-        self.change().base.insert(key(name), value.to_owned());
+        if self.0.base.get(name).is_none_or(|known| known != value) {
+            self.change().base.insert(key(name), value.to_owned());
+        }
     }
 
     /// What the session itself has set; `None` when it has not.
