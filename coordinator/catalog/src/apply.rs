@@ -129,6 +129,10 @@ impl CatalogState {
                 self.last_backup_us = Some(*time_us);
                 Ok(())
             }
+            C::SetMockSecret(secret) => {
+                self.mock_secret = Some(*secret);
+                Ok(())
+            }
             C::BeginRestore(backup) => self.begin_restore(backup),
             C::ContinueRestore(restorer) => self.check_restorer(*restorer),
             C::EndRestore => self.check_restoring().map(|()| self.restoring = false),

@@ -338,6 +338,7 @@ pub enum CatalogChange {
     ForgetBackup(BackupId),
     /// A backup with all chunks was completed at this time.
     SetLastBackup(i64),
+    SetMockSecret([u8; 32]),
     /// All definitions become those of a backup, as `CatalogState::fitted` made them.
     BeginRestore(Box<CatalogState>),
     /// Changes nothing, but is refused unless this session's restore is under way. It is part of each later commit of a restore.

@@ -168,6 +168,7 @@ impl CatalogState {
         (self.garbage, self.next_replica) = (Arc::clone(&former.garbage), former.next_replica);
         self.cluster_version = former.cluster_version;
         self.rewritten = former.seq;
+        self.mock_secret = self.mock_secret.or(former.mock_secret);
         self.servers = Arc::clone(&former.servers);
         self.garbage_databases = Arc::default();
         self.hints = Arc::clone(&former.hints);

@@ -49,6 +49,9 @@ pub struct CatalogState {
     /// When the last backup with all chunks was completed.
     #[serde(default)]
     pub(super) last_backup_us: Option<i64>,
+    /// From it, all servers derive the same salt for a role that does not exist.
+    #[serde(default)]
+    pub(super) mock_secret: Option<[u8; 32]>,
     /// When a chunk last lost commits, by `ReplicaChange::Rewind`.
     #[serde(default)]
     pub(super) rewound: CommitSeq,
@@ -186,6 +189,7 @@ impl CatalogState {
             restorer: None,
             backups: Arc::default(),
             last_backup_us: None,
+            mock_secret: None,
             rewound: CommitSeq::ZERO,
             settings: Arc::default(),
             databases: Arc::new(databases.into_iter().map(|database| (database.name.clone(), database)).collect()),
@@ -211,6 +215,11 @@ impl CatalogState {
             rewritten: CommitSeq::ZERO,
             servers: Arc::default(),
         }
+    }
+
+    /// `None` until a leader has chosen one.
+    pub fn mock_secret(&self) -> Option<[u8; 32]> {
+        self.mock_secret
     }
 
     /// Gives a cluster that has none its identity.
