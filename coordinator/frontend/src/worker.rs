@@ -74,6 +74,7 @@ impl Worker {
         let work = async {
             let statement = sql_session.parse(sql)?.pop().ok_or_else(|| Error::internal("an empty command"))?;
             let prepared = sql_session.prepare(&statement, &[]).await?;
+            sql_session.announce_pipelined();
             match sql_session.execute(&prepared, Vec::new()).await? {
                 Outcome::Done { tag } => Ok(tag),
                 _ => Err(Error::internal("a command with rows")),
@@ -105,7 +106,7 @@ impl Watch {
         tokio::select! {
             biased;
             () = self.ended.cancelled() => {
-                Err(Error::new(SqlState::ADMIN_SHUTDOWN, "this coordinator does not lead any more"))
+                Err(Error::new(SqlState::ADMIN_SHUTDOWN, "the session has lost its advisory locks with the leader"))
             }
             () = self.terminated.cancelled() => {
                 Err(Error::new(SqlState::ADMIN_SHUTDOWN, "terminating connection due to administrator command"))

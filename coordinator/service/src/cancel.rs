@@ -13,6 +13,16 @@ use subtle::ConstantTimeEq;
 use tokio::time::Sleep;
 use tokio_util::sync::CancellationToken;
 
+/// The low bits of a pid are a counter. The ten above them are the server's number, less one.
+const COUNTER_BITS: u32 = 21;
+const COUNTER_MAX: i32 = (1 << COUNTER_BITS) - 1;
+const SERVERS_MAX: u64 = 1 << 10;
+
+/// The number of the server that has given out a pid.
+pub fn server_of(pid: i32) -> u64 {
+    u64::from(pid as u32 >> COUNTER_BITS) + 1
+}
+
 /// The open connections of a server.
 pub struct Cancels {
     rng: Arc<dyn Rng>,
@@ -25,7 +35,8 @@ pub type CloseResting = Arc<dyn Fn(&str) -> BoxFuture<'static, ()> + Send + Sync
 
 #[derive(Default)]
 struct Open {
-    last_pid: i32,
+    server_bits: i32,
+    counter: i32,
     by_pid: HashMap<i32, Entry>,
 }
 
@@ -38,6 +49,12 @@ struct Entry {
 impl Cancels {
     pub fn new(rng: Arc<dyn Rng>) -> Arc<Cancels> {
         Arc::new(Cancels { rng, open: Mutex::default(), resting: Mutex::default() })
+    }
+
+    /// Makes later pids unique in the cluster. Servers are numbered from 1 to 1024.
+    pub fn set_server(&self, server: u64) {
+        assert!((1..=SERVERS_MAX).contains(&server), "a pid has no room for server number {server}");
+        self.open.lock().server_bits = (server as i32 - 1) << COUNTER_BITS;
     }
 
     /// Says how [`Cancels::close_resting`] is done.
@@ -82,9 +99,10 @@ impl Cancels {
         let running = Arc::new(Running::default());
         let mut open = self.open.lock();
         let pid = loop {
-            open.last_pid = open.last_pid.checked_add(1).unwrap_or(1);
-            if !open.by_pid.contains_key(&open.last_pid) {
-                break open.last_pid;
+            open.counter = open.counter % COUNTER_MAX + 1;
+            let pid = open.server_bits | open.counter;
+            if !open.by_pid.contains_key(&pid) {
+                break pid;
             }
         };
         let entry = Entry { secret: secret.clone(), running: Arc::clone(&running), terminate };
@@ -190,6 +208,19 @@ mod tests {
         assert!(!statement.is_cancelled());
         cancels.request(one.pid, &one.secret.clone());
         assert!(statement.is_cancelled());
+    }
+
+    #[test]
+    fn a_pid_names_its_server_also_after_the_counter_has_wrapped() {
+        for server in [1, 2, SERVERS_MAX] {
+            let cancels = Cancels::new(Arc::new(SystemRng));
+            cancels.set_server(server);
+            let first = cancels.register(4, CancellationToken::new());
+            cancels.open.lock().counter = COUNTER_MAX - 1;
+            let pids = [(); 2].map(|()| cancels.register(4, CancellationToken::new()).pid);
+            assert_eq!(pids, [first.pid + (COUNTER_MAX - 1), first.pid + 1]);
+            assert_eq!(pids.map(server_of), [server; 2]);
+        }
     }
 
     #[test]

@@ -121,6 +121,10 @@ impl SqlSession for Checked {
         self.0.sync()
     }
 
+    fn announce_pipelined(&mut self) {
+        self.0.announce_pipelined();
+    }
+
     fn announce_sync(&mut self) {
         self.0.announce_sync();
     }

@@ -37,6 +37,7 @@ impl Logins {
         database: &str,
         origin: &Origin,
     ) -> Result<Login> {
+        front.refresh().await?;
         let (verifier, known) = match front.authentication(user, database, origin) {
             Authentication::Trust => return Ok(Login { user: user.to_owned(), verifier: None }),
             Authentication::Refuse(error) => {
@@ -85,7 +86,7 @@ impl Login {
         self.verifier.is_some()
     }
 
-    /// Checks that what was proved at the login admits a call from `origin` now.
+    /// Checks that what was proved at the login admits a call from `origin`, as of the last [`Connector::refresh`].
     ///
     /// # Errors
     /// `28000` if the rules refuse the call, or ask for a password that was not given or has changed; `57P03` where nobody is

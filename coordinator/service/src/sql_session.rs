@@ -47,6 +47,21 @@ pub const REPORTED_PARAMETERS: [&str; 13] = [
 
 /// One per server: lets clients in.
 pub trait Connector: Send + Sync + 'static {
+    /// Must be awaited before `authentication`, which then knows of every change that any server had committed to a role.
+    ///
+    /// # Errors
+    /// `57P03` when no leader is found in time.
+    fn refresh(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Passes a CancelRequest on, if its pid is that of another server's session.
+    fn forward_cancel<'a>(&'a self, pid: i32, secret: &'a [u8]) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let _ = (pid, secret);
+        })
+    }
+
     /// How this client proves who it is. Asked before anything about the role may be told: for an unknown role return
     /// `Scram { verifier: Verifier::mock(..), known: false }`.
     fn authentication(&self, user: &str, database: &str, origin: &Origin) -> Authentication;
@@ -85,7 +100,7 @@ pub struct Startup {
     /// Every other parameter, `application_name` and those of `options=-c name=value` included; names as sent.
     pub options: BTreeMap<String, String>,
     pub origin: Origin,
-    /// The process number the client was given; unique among open connections.
+    /// The process number the client was given; unique among the open connections of all servers.
     pub pid: i32,
 }
 
@@ -106,6 +121,10 @@ pub trait SqlSession: Send {
 
     /// Finds the types of parameters and result. `param_types` are OIDs; 0, and those beyond its end, are to be inferred.
     fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>>;
+
+    /// The client had asked for the next `execute` before the last `prepare` began. If no statement has run in between, the
+    /// session need not ask the leader for news again.
+    fn announce_pipelined(&mut self) {}
 
     /// Runs a statement inside the transaction block, or inside an implicit transaction that `sync` ends.
     /// `params` has one value per `prepared.params`, of that type.
@@ -172,8 +191,8 @@ pub trait SqlSession: Send {
     /// travel with their commit.
     fn announce_sync(&mut self) {}
 
-    /// `sync`, for a statement that was announced. `false`: it lost a race against another transaction and has had no
-    /// effect; execute it again, not announced.
+    /// `sync`, for a statement whose client has been told nothing yet. `false`: it has lost its leader, or was announced and
+    /// has lost a race. It has had no effect; execute it again, not announced.
     ///
     /// # Errors
     /// As `sync`.
@@ -195,7 +214,7 @@ pub trait SqlSession: Send {
         TcpSettings::default()
     }
 
-    /// Fires when there is nothing left that the session could serve: this coordinator does not lead any more.
+    /// Fires when the session cannot go on: its advisory locks or notifications were lost with a leader.
     fn ended(&self) -> CancellationToken {
         CancellationToken::new()
     }

@@ -161,6 +161,7 @@ impl Flight {
 
     /// The session of a call.
     async fn session(&self, caller: &Caller) -> Result<Arc<Session>> {
+        self.front.refresh().await?;
         let (key, now) = (SessionKey::of(caller), self.clock.elapsed());
         let known = self.sessions.lock().get(&key).cloned();
         let session = match (known, &key) {

@@ -190,6 +190,7 @@ async fn execute(sql_session: &mut dyn SqlSession, sql: &str, bound: &[RecordBat
         return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
     }
     let (mut ran, last) = (nothing, runs.len().saturating_sub(1));
+    sql_session.announce_pipelined();
     for (number, values) in runs.into_iter().enumerate() {
         match sql_session.execute(&prepared, values).await? {
             Outcome::Done { tag } => {
@@ -235,7 +236,15 @@ async fn ran(
 ) -> Result<(Place, Watch, Ran)> {
     let worker: &mut Worker = place.worker();
     let mut watch = worker.watch(gone);
-    match watch.guard(execute(worker.sql_session(), sql, bound)).await {
+    let work = async {
+        let ran = watch.guard(execute(worker.sql_session(), sql, bound)).await?;
+        if !ran.columns.is_empty() || ran.rest.is_some() || worker.sql_session().sync_alone().await? {
+            return Ok(ran);
+        }
+        watch.guard(execute(worker.sql_session(), sql, bound)).await
+    };
+    let done: Result<Ran> = work.await;
+    match done {
         Ok(ran) => Ok((place, watch, ran)),
         Err(error) => {
             session.failed(place).await;
@@ -328,8 +337,18 @@ pub(super) async fn update(
     let (sql, transaction, bound) = asked(&session, query)?;
     let mut place = session.place(transaction.as_ref()).await?;
     let mut watch = place.worker().watch(&gone);
-    let changed = watch.guard(changed(place.worker().sql_session(), &sql, bound, rows)).await;
-    match changed {
+    let sql_session = place.worker().sql_session();
+    let work = async {
+        // Parameters that come as a stream cannot be read again.
+        let is_streamed = rows.is_some();
+        let first = watch.guard(changed(sql_session, &sql, bound.clone(), rows)).await?;
+        if is_streamed || sql_session.sync_alone().await? {
+            return Ok(first);
+        }
+        watch.guard(changed(sql_session, &sql, bound, None)).await
+    };
+    let done: Result<(u64, String)> = work.await;
+    match done {
         Ok((rows_count, tag)) => {
             session.done(place, true, tag_of(&tag)).await?;
             Ok(rows_count)

@@ -62,6 +62,7 @@ impl Client {
                     "the statement has parameters: write values in their places",
                 ));
             }
+            sql_session.announce_pipelined();
             match sql_session.execute(&prepared, parameters).await? {
                 Outcome::Done { tag } => Ok((tag, [].into())),
                 Outcome::Rows { columns, mut stream, tag } => {

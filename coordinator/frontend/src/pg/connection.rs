@@ -242,6 +242,7 @@ impl Connection {
         if !prepared.params.is_empty() {
             return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1").into());
         }
+        self.sql_session.announce_pipelined();
         match self.run(&prepared, Vec::new(), &mut interrupts, alone).await? {
             Outcome::Rows { columns, stream, tag } => {
                 self.outlet.feed(&row_description(&columns, |_| Format::Text.code()))?;

@@ -106,6 +106,7 @@ impl Connection {
             true => Prepared::empty(),
             false => {
                 let mut interrupts = self.interrupts();
+                self.inlet.is_pipelined = true;
                 let preparation = self.sql_session.prepare(&statement, param_types);
                 interrupts.watch(&mut self.inlet, preparation).await??
             }
@@ -226,6 +227,9 @@ impl Connection {
             return Ok(Then::Continue);
         }
         let mut interrupts = self.interrupts();
+        if self.inlet.is_pipelined && matches!(state, State::Bound(_)) {
+            self.sql_session.announce_pipelined();
+        }
         let status_before = self.sql_session.transaction_status();
         let outcome = match state {
             State::Bound(params) => match self.run(&prepared, params, &mut interrupts, alone).await? {

@@ -237,6 +237,7 @@ impl Server {
             Opening::Session(greeting) => greeting,
             Opening::Cancel { pid, secret } => {
                 self.options.cancels.request(pid, &secret);
+                self.front.forward_cancel(pid, &secret).await;
                 return Ok(None);
             }
         };

@@ -160,6 +160,7 @@ pub(super) async fn authenticate(
     origin: &Origin,
     rng: &dyn Rng,
 ) -> Result<(), End> {
+    front.refresh().await?;
     match front.authentication(&greeting.user, &greeting.database, origin) {
         Authentication::Trust => {}
         Authentication::Refuse(error) => {

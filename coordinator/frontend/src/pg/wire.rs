@@ -31,6 +31,8 @@ pub(super) struct Inlet {
     input: BytesMut,
     /// Bytes of the current CopyData message not yet passed on.
     copy_left_bytes: usize,
+    /// Whether nothing was read from the socket since the last Parse began.
+    pub(super) is_pipelined: bool,
     /// `None` for a client whose connection another server passes on.
     pub(super) tcp: Option<Tcp>,
 }
@@ -38,7 +40,7 @@ pub(super) struct Inlet {
 impl Inlet {
     /// Behind bytes that were read already.
     pub(super) fn new(socket: impl AsyncRead + Send + Unpin + 'static, input: BytesMut) -> Inlet {
-        Inlet { socket: Box::new(socket), input, copy_left_bytes: 0, tcp: None }
+        Inlet { socket: Box::new(socket), input, copy_left_bytes: 0, is_pipelined: false, tcp: None }
     }
 
     /// Whether a message of this kind has come behind the last one.
@@ -52,7 +54,10 @@ impl Inlet {
         let mut room = (&mut self.input).limit(READ_BYTES);
         match self.socket.read_buf(&mut room).await {
             Ok(0) | Err(_) => Err(End::Gone),
-            Ok(_) => Ok(()),
+            Ok(_) => {
+                self.is_pipelined = false;
+                Ok(())
+            }
         }
     }
 
