@@ -9,6 +9,7 @@
 //!                 persist → Disk::write → Durable → persisted → send, apply, decided
 //! ```
 
+use super::configuration::{Configuration, Followers};
 use super::disk::Durable;
 use super::divergence::Divergence;
 use super::elections::{Candidacy, Reports, step_down};
@@ -17,7 +18,7 @@ use super::injected::{InjectedBug, InjectedBugs};
 use super::step::{After, Apply, Decided, Input, Persist, Proposal, Refusal, Role, Step};
 use bytes::Bytes;
 use proto::peer::{EntryId, LogState};
-use raft::prelude::{ConfChange, ConfChangeType, Config, Entry, EntryType, Message, MessageType, RawNode, Ready};
+use raft::prelude::{Config, Entry, Message, MessageType, RawNode, Ready};
 use raft::{INVALID_ID, ProgressState, SnapshotStatus, StateRole};
 use std::collections::BTreeMap;
 
@@ -90,7 +91,7 @@ pub struct Core {
     candidacy: Candidacy,
     divergence: Divergence,
     checks_quorum: bool,
-    is_sole_voter: bool,
+    followers: Followers,
     bugs: InjectedBugs,
 }
 
@@ -99,7 +100,7 @@ impl Core {
     pub fn new(options: Options, mut entries: Entries) -> Core {
         let bugs = entries.bugs;
         if bugs.has(InjectedBug::QuorumOfOne) {
-            entries.voters = vec![options.member];
+            entries.configuration = vec![options.member].into();
         }
         let config = Config {
             id: options.member,
@@ -116,7 +117,8 @@ impl Core {
             batch_append: bugs.has(InjectedBug::BatchAppend),
             ..Config::default()
         };
-        let reports = options.has_reports.then(|| Reports::new(entries.voters().len(), entries.log_state()));
+        let others = entries.voters().iter().copied().filter(|voter| *voter != options.member).collect();
+        let reports = options.has_reports.then(|| Reports::new(others, entries.log_state()));
         let silent = slog::Logger::root(slog::Discard, slog::o!());
         let node = RawNode::new(&config, entries, &silent).expect("the configuration is constant, the entries checked");
         let mut core = Core {
@@ -132,7 +134,7 @@ impl Core {
             candidacy: Candidacy::default(),
             divergence: Divergence::default(),
             checks_quorum: true,
-            is_sole_voter: false,
+            followers: Followers::default(),
             bugs,
         };
         core.hold_timeout();
@@ -157,21 +159,8 @@ impl Core {
         self.checks_quorum = checks_quorum;
     }
 
-    /// Whether its own vote is a majority although the group has others. See `survivor`.
     pub(super) fn is_sole_voter(&self) -> bool {
-        self.is_sole_voter
-    }
-
-    /// Not persisted. A leader steps down.
-    pub(super) fn set_sole_voter(&mut self, is_sole_voter: bool) {
-        self.take_in(Input::StepDown(self.node.raft.term));
-        self.is_sole_voter = is_sole_voter;
-        let others = self.entries().voters().iter().copied().filter(|voter| *voter != self.options.member);
-        for node_id in others.collect::<Vec<_>>() {
-            let mut change = ConfChange { node_id, ..ConfChange::default() };
-            change.set_change_type(if is_sole_voter { ConfChangeType::RemoveNode } else { ConfChangeType::AddNode });
-            self.node.apply_conf_change(&change).expect("one voter comes or goes, and this member stays");
-        }
+        self.entries().voters() == [self.options.member]
     }
 
     /// Whether a step without inputs would yield something.
@@ -262,7 +251,9 @@ impl Core {
     fn take_in(&mut self, input: Input) {
         match input {
             Input::Propose(_) => unreachable!("proposals are taken in together"),
+            Input::Configure(change) => self.followers.propose(&mut self.node, change),
             Input::Tick => {
+                self.followers.tick();
                 self.reports.iter_mut().for_each(Reports::tick);
                 self.candidacy.tick(self.node.raft.leader_id != INVALID_ID);
                 if !self.checks_quorum && self.node.raft.state == StateRole::Leader {
@@ -271,10 +262,11 @@ impl Core {
                 self.node.tick();
                 self.give_up_snapshots();
             }
-            Input::Message(message) if self.is_sole_voter || self.divergence.has_diverged(message.from) => {}
+            Input::Message(message) if self.divergence.has_diverged(message.from) => {}
             // The algorithm answers a message it cannot use with an error and forgets it.
             Input::Message(mut message) if self.accepts(&message) && self.allows_election(&message) => {
                 self.limit_commit(&mut message);
+                self.followers.note(&message);
                 drop(self.node.step(message));
             }
             Input::Message(_) => {}
@@ -319,7 +311,8 @@ impl Core {
         }
     }
 
-    /// From a voter to us, of a kind members send: no proposals, no request for the leadership, nothing local.
+    /// To us, and of a kind members send: no proposals, no request for the leadership, nothing local. The sender may have joined
+    /// by an entry that has not arrived here.
     fn accepts(&self, message: &Message) -> bool {
         use MessageType::*;
         let known = matches!(
@@ -336,7 +329,7 @@ impl Core {
                 | MsgTimeoutNow
         );
         let member = self.options.member;
-        known && message.to == member && message.from != member && self.entries().voters().contains(&message.from)
+        known && message.to == member && message.from != member
     }
 
     /// Whether the message does not help to elect a member that must not lead. A member campaigns in vain if it ignores
@@ -401,8 +394,11 @@ impl Core {
 
     /// Committed entries, and what they say of proposals.
     fn hand_out(&mut self, committed: Vec<Entry>, after: &mut After) {
-        for entry in committed {
-            assert_eq!(entry.get_entry_type(), EntryType::EntryNormal, "the membership never changes");
+        for mut entry in committed {
+            if let Some(configuration) = Configuration::of_entry(&entry) {
+                configuration.apply(&mut self.node);
+                entry.data.clear();
+            }
             if let Some((term, id)) = self.undecided.remove(&entry.index) {
                 let decided = match term == entry.term {
                     true => Decided::Committed { index: entry.index },

@@ -31,7 +31,8 @@ const WHOLE_LOG_TICKS: u32 = 4 * ELECTION_TICKS;
 const LEADERLESS_TICKS_MAX: u32 = 5 * ELECTION_TICKS;
 
 pub(super) struct Reports {
-    others_count: usize,
+    /// The other voters at its start.
+    others: Vec<u64>,
     wait_ticks: u32,
     /// Since this member started.
     ticks: u32,
@@ -41,10 +42,10 @@ pub(super) struct Reports {
 
 impl Reports {
     /// `own` is the member's log at its start.
-    pub(super) fn new(voters_count: usize, own: LogState) -> Reports {
+    pub(super) fn new(others: Vec<u64>, own: LogState) -> Reports {
         // Every group begins with a snapshot at index 1.
         let wait_ticks = if own.last.index == 1 { FOUNDING_WAIT_TICKS } else { WAIT_TICKS };
-        Reports { others_count: voters_count - 1, wait_ticks, ticks: 0, logs: BTreeMap::new() }
+        Reports { others, wait_ticks, ticks: 0, logs: BTreeMap::new() }
     }
 
     pub(super) fn tick(&mut self) {
@@ -58,7 +59,7 @@ impl Reports {
 
     /// Whether a member whose log ends with this entry may be elected. That goes for this member too.
     pub(super) fn may_elect(&self, last: EntryId) -> bool {
-        let has_waited = self.logs.len() >= self.others_count || self.ticks >= self.wait_ticks;
+        let has_waited = self.others.iter().all(|other| self.logs.contains_key(other)) || self.ticks >= self.wait_ticks;
         let needed = |log: &LogState| if self.ticks < WHOLE_LOG_TICKS { log.last } else { log.committed };
         has_waited && self.logs.values().all(|log| last >= needed(log))
     }
@@ -87,7 +88,8 @@ pub(super) fn step_down(raft: &mut Raft<Entries>, term: u64, successors: &[u64])
     if raft.state != StateRole::Leader || raft.term != term {
         return;
     }
-    let others = successors.iter().copied().filter(|member| *member != raft.id);
+    let others =
+        successors.iter().copied().filter(|member| *member != raft.id && raft.store().voters().contains(member));
     let best = others.filter_map(|member| Some((raft.prs().get(member)?.matched, member))).max();
     if let Some((_, successor)) = best {
         raft.send_timeout_now(successor);
@@ -110,7 +112,7 @@ mod tests {
     #[test]
     fn a_member_waits_for_the_others_but_not_for_ever() {
         for (own, wait_ticks) in [(log(5, 5), WAIT_TICKS), (log(1, 1), FOUNDING_WAIT_TICKS)] {
-            let mut reports = Reports::new(3, own);
+            let mut reports = Reports::new(vec![2, 3], own);
             reports.note(2, own);
             for _ in 0..wait_ticks {
                 assert!(!reports.may_elect(own.last));
@@ -122,7 +124,7 @@ mod tests {
 
     #[test]
     fn committed_entries_count_until_their_member_reports_otherwise() {
-        let mut reports = Reports::new(3, log(3, 3));
+        let mut reports = Reports::new(vec![2, 3], log(3, 3));
         assert!(reports.note(2, log(3, 3)) && reports.note(3, log(7, 9)));
         assert!(!reports.may_elect(entry(8)) && reports.may_elect(entry(9)));
         (0..WHOLE_LOG_TICKS).for_each(|_| reports.tick());

@@ -9,10 +9,11 @@
 //!
 //! Memory: all entries since the last snapshot, `ENTRIES_KEPT` before it, and the snapshot itself.
 
+use super::configuration::Configuration;
 use super::injected::InjectedBugs;
 use bytes::Bytes;
 use proto::peer::{EntryId, LogState};
-use raft::prelude::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
+use raft::prelude::{Entry, EntryType, HardState, Snapshot, SnapshotMetadata};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
 use std::collections::VecDeque;
 
@@ -25,7 +26,8 @@ const CHECKSUM_BYTES_MAX: usize = 1024;
 
 pub struct Entries {
     pub(super) state: HardState,
-    pub(super) voters: Vec<u64>,
+    /// As of the last entry that was applied.
+    pub(super) configuration: Configuration,
     snapshot: Snapshot,
     /// Index and term of the entry before the first.
     truncated: (u64, u64),
@@ -35,13 +37,14 @@ pub struct Entries {
 
 impl Entries {
     /// What a snapshot alone says. `index` at least 1: an index of 0 means "no snapshot" to the algorithm.
-    pub(super) fn new(voters: Vec<u64>, index: u64, term: u64, state: Bytes) -> Entries {
+    pub(super) fn new(members: impl Into<Configuration>, index: u64, term: u64, state: Bytes) -> Entries {
         assert!(index > 0 && term > 0, "a group begins with a snapshot");
-        let snapshot = snapshot(&voters, index, term, state);
+        let configuration = members.into();
+        let snapshot = snapshot(&configuration, index, term, state);
         let state = HardState { term, commit: index, ..HardState::default() };
         Entries {
             state,
-            voters,
+            configuration,
             snapshot,
             truncated: (index, term),
             entries: VecDeque::new(),
@@ -50,7 +53,18 @@ impl Entries {
     }
 
     pub fn voters(&self) -> &[u64] {
-        &self.voters
+        &self.configuration.voters
+    }
+
+    /// Whether the configuration has changed since the snapshot.
+    pub(super) fn needs_snapshot(&self) -> bool {
+        let stored = self.meta().get_conf_state();
+        stored.voters != self.configuration.voters || stored.learners != self.configuration.learners
+    }
+
+    /// As of the last entry, committed or not.
+    pub(super) fn last_configuration(&self) -> Configuration {
+        self.entries.iter().rev().find_map(Configuration::of_entry).unwrap_or_else(|| self.configuration.clone())
     }
 
     /// Everything up to here is in the snapshot's state.
@@ -66,13 +80,15 @@ impl Entries {
     /// What a start may apply to the snapshot's state: index and data. Of a member that is alone that is all there is,
     /// else what is known to be committed. Entries of new leaders are left out, they have no data.
     pub fn since_snapshot(&self) -> impl Iterator<Item = (u64, &Bytes)> {
-        self.since_snapshot_until(if self.voters.len() == 1 { self.last() } else { self.state.commit })
+        self.since_snapshot_until(if self.voters().len() == 1 { self.last() } else { self.state.commit })
     }
 
     pub(super) fn since_snapshot_until(&self, until: u64) -> impl Iterator<Item = (u64, &Bytes)> {
         let since =
             self.entries.iter().filter(move |entry| entry.index > self.snapshot_index() && entry.index <= until);
-        since.filter(|entry| !entry.data.is_empty()).map(|entry| (entry.index, &entry.data))
+        since
+            .filter(|entry| entry.get_entry_type() == EntryType::EntryNormal && !entry.data.is_empty())
+            .map(|entry| (entry.index, &entry.data))
     }
 
     pub fn last(&self) -> u64 {
@@ -124,7 +140,7 @@ impl Entries {
     pub(super) fn install(&mut self, snapshot: Snapshot) {
         let meta = snapshot.get_metadata();
         assert!(meta.index >= self.meta().index, "a snapshot never goes back");
-        self.voters = meta.get_conf_state().voters.clone();
+        self.configuration = Configuration::of_state(meta.get_conf_state());
         self.truncated = (meta.index, meta.term);
         self.state.commit = self.state.commit.max(meta.index);
         self.entries.clear();
@@ -135,8 +151,9 @@ impl Entries {
     pub(super) fn compact(&mut self, index: u64, state: Bytes) {
         assert!(index >= self.meta().index && index <= self.state.commit, "a snapshot is of what is committed");
         let term = self.term_of(index).expect("an index between the snapshot and the last entry");
-        self.snapshot = snapshot(&self.voters, index, term, state);
-        let until = index.saturating_sub(ENTRIES_KEPT);
+        // Only founders may replay the log from its beginning. A newcomer's first state may be that of another release.
+        let until = index.saturating_sub(ENTRIES_KEPT).max(if self.needs_snapshot() { 2 } else { 0 });
+        self.snapshot = snapshot(&self.configuration, index, term, state);
         while self.truncated.0 < until {
             let entry = self.entries.pop_front().expect("entries reach up to the last");
             self.truncated = (entry.index, entry.term);
@@ -148,18 +165,17 @@ impl Entries {
     }
 }
 
-fn snapshot(voters: &[u64], index: u64, term: u64, state: Bytes) -> Snapshot {
+fn snapshot(configuration: &Configuration, index: u64, term: u64, state: Bytes) -> Snapshot {
     let mut snapshot = Snapshot { data: state, ..Snapshot::default() };
     let meta = snapshot.mut_metadata();
     (meta.index, meta.term) = (index, term);
-    meta.mut_conf_state().voters = voters.to_vec();
+    meta.set_conf_state(configuration.to_state());
     snapshot
 }
 
 impl Storage for Entries {
     fn initial_state(&self) -> raft::Result<RaftState> {
-        let conf = ConfState { voters: self.voters.clone(), ..ConfState::default() };
-        Ok(RaftState::new(self.state.clone(), conf))
+        Ok(RaftState::new(self.state.clone(), self.configuration.to_state()))
     }
 
     fn entries(

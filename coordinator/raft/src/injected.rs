@@ -28,6 +28,8 @@ pub enum InjectedBug {
     BatchAppend,
     /// Each member takes itself for the whole group.
     QuorumOfOne,
+    /// One entry takes the vote from all followers.
+    ChangeManyVoters,
 }
 
 #[derive(Debug, Clone, Copy, Default)]

@@ -1,13 +1,12 @@
 //! One log on one coordinator or on three: raft, cut so that its rules can be tested without a disk, a network or a clock.
 //!
-//! It is not the consensus algorithm itself (the `raft` crate is), knows nothing of what entries mean, and does not
-//! change its membership: voters are those the directory was made with. Only a `survivor` votes alone for a while.
+//! It is not the consensus algorithm itself (the `raft` crate is), and knows nothing of what entries mean.
+//! `configuration` changes its members one at a time, and a `survivor` gives up all the others at once.
 //!
 //! `core` decides: messages, ticks and proposals in; what to persist, to send and to apply out, in that order (`step`) →
 //! `disk` persists: one record of `storage::Log` per step (`record`), a snapshot now and then, all of it read back at
 //! start into `entries`, the log as the algorithm sees it. `driver` owns both in a thread, and gives who leads a `Leadership`,
-//! the right to propose. `simulation/` (for tests, also those of `cluster`) runs three of them in one thread, on a disk, a network and a clock that
-//! fail; what they replicate there is an app's: proposals of its own, or the transactions of `cluster::txn`.
+//! the right to propose. `simulation/` runs a group in one thread, on a disk, a network and a clock that fail.
 //! `elections` has the rules that keep a member with an old or empty directory from electing a leader that lacks
 //! entries. `divergence` refuses a member whose committed entries contradict the own ones.
 //!
@@ -18,6 +17,7 @@
 //! - A member that was told of a failed fsync stops; nothing is retried but a write the full disk refused whole.
 //! - Entries are proposed by the leader only, never forwarded, so that an entry's place is known to who proposed it.
 
+mod configuration;
 mod core;
 mod disk;
 mod divergence;
@@ -36,6 +36,7 @@ mod step;
 mod survivor;
 
 pub use self::core::{Core, ELECTION_TICKS, Options};
+pub use configuration::{Configuration, MemberChange};
 pub use disk::{Disk, Durable, FORMAT, Genesis, SNAPSHOT_FILE, read_only};
 pub use divergence::DIVERGENCE_REMEDY;
 #[cfg(feature = "testing")]

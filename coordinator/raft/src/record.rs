@@ -7,7 +7,7 @@
 //!        24  entry*
 //! entry   0  index u64
 //!         8  term u64
-//!        16  length u32
+//!        16  length u32    its highest bit marks a change of the configuration
 //!        20  data
 //! ```
 //! An entry replaces those at its index and behind. The frame around a record, and its checksum, are `storage::Log`'s.
@@ -16,6 +16,7 @@ use bytes::{Buf, Bytes};
 use raft::prelude::{Entry, EntryType, HardState};
 
 const ENTRY_HEADER_BYTES: usize = 20;
+const CONFIGURATION_BIT: u32 = 1 << 31;
 
 pub(super) fn encode(state: &HardState, entries: &[Entry]) -> Vec<u8> {
     let data_bytes = entries.iter().map(|entry| ENTRY_HEADER_BYTES + entry.data.len()).sum::<usize>();
@@ -25,13 +26,14 @@ pub(super) fn encode(state: &HardState, entries: &[Entry]) -> Vec<u8> {
     }
     for entry in entries {
         assert!(
-            entry.get_entry_type() == EntryType::EntryNormal && entry.context.is_empty(),
+            entry.get_entry_type() != EntryType::EntryConfChangeV2 && entry.context.is_empty(),
             "entries of another kind are never proposed"
         );
         bytes.extend_from_slice(&entry.index.to_le_bytes());
         bytes.extend_from_slice(&entry.term.to_le_bytes());
         let length = u32::try_from(entry.data.len()).expect("the log refuses records of that size");
-        bytes.extend_from_slice(&length.to_le_bytes());
+        let mark = if entry.get_entry_type() == EntryType::EntryConfChange { CONFIGURATION_BIT } else { 0 };
+        bytes.extend_from_slice(&(length | mark).to_le_bytes());
         bytes.extend_from_slice(&entry.data);
     }
     bytes
@@ -48,13 +50,18 @@ pub(super) fn decode(mut bytes: Bytes) -> Result<(HardState, Vec<Entry>), String
     while bytes.has_remaining() {
         let index = bytes.try_get_u64_le().map_err(cut_off)?;
         let term = bytes.try_get_u64_le().map_err(cut_off)?;
-        let length = bytes.try_get_u32_le().map_err(cut_off)? as usize;
+        let marked = bytes.try_get_u32_le().map_err(cut_off)?;
+        let length = (marked & !CONFIGURATION_BIT) as usize;
         if length > bytes.len() {
             return Err("an entry of the raft log is cut off".to_owned());
         }
         // A copy, so that a small entry does not keep a whole log file in memory.
         let data = Bytes::copy_from_slice(&bytes.split_to(length));
-        entries.push(Entry { index, term, data, ..Entry::default() });
+        let mut entry = Entry { index, term, data, ..Entry::default() };
+        if marked & CONFIGURATION_BIT != 0 {
+            entry.set_entry_type(EntryType::EntryConfChange);
+        }
+        entries.push(entry);
     }
     Ok((HardState { term, vote, commit, ..HardState::default() }, entries))
 }

@@ -1,5 +1,6 @@
 //! What goes into one round of `Core`, and what comes out of it.
 
+use super::configuration::MemberChange;
 use bytes::Bytes;
 use proto::peer::LogState;
 use raft::prelude::{Entry, HardState, Message, Snapshot};
@@ -10,6 +11,7 @@ pub enum Input {
     /// From another member.
     Message(Message),
     Propose(Proposal),
+    Configure(MemberChange),
     /// Ask for an election now: who is alone need not wait for silence.
     Campaign,
     /// Stop leading, if in this term: who was out of step for long enough was replaced.
@@ -75,7 +77,7 @@ pub struct After {
 pub enum Apply {
     /// The state machine as it is at `index`, whatever it was before.
     Restore { index: u64, state: Bytes },
-    /// Empty when it is a new leader's own.
+    /// Empty when it is a new leader's own, or has changed the configuration.
     Entry { index: u64, term: u64, data: Bytes },
 }
 

@@ -1,9 +1,8 @@
 //! The directory of a member whose group has lost its majority for good, opened in order to give it a new beginning.
 //!
-//! The new state says that the member is the sole voter (`StateMachine::has_sole_voter`), and it then commits by itself. When
-//! an entry ends that, the member takes a snapshot before it exchanges any message. So it never acts alone again, even after a
-//! crash, and a new member gets all that was committed alone in one piece.
+//! The member becomes the only voter, and its log one snapshot. Others are then added as to any group.
 
+use super::configuration::Configuration;
 use super::disk::{Disk, SNAPSHOT_FILE};
 use super::driver::{StateMachine, with_hint};
 use super::entries::Entries;
@@ -37,8 +36,8 @@ impl SurvivingLog {
         self.disk.member()
     }
 
-    pub fn voters(&self) -> &[u64] {
-        self.entries.voters()
+    pub fn configuration(&self) -> Configuration {
+        self.entries.last_configuration()
     }
 
     pub fn term(&self) -> u64 {
@@ -65,7 +64,7 @@ impl SurvivingLog {
     /// The disk's.
     pub fn replace<M: StateMachine>(mut self, term: u64, state: &M) -> Result<()> {
         assert!(term > self.term(), "terms never go back");
-        let entries = Entries::new(self.voters().to_vec(), self.entries.last() + 1, term, state.encode()?.into());
+        let entries = Entries::new(vec![self.member()], self.entries.last() + 1, term, state.encode()?.into());
         Ok(self.disk.replace_snapshot(&entries, u64::MAX)?)
     }
 }

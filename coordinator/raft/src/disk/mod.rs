@@ -16,6 +16,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
+use super::configuration::Configuration;
 use super::entries::Entries;
 use super::injected::{InjectedBug, InjectedBugs};
 use super::record;
@@ -37,6 +38,7 @@ pub struct Genesis {
     pub member: u64,
     /// Drawn for this directory; another one of the same member has another.
     pub incarnation: u64,
+    /// A member that is not among them waits until a leader sends it the log.
     pub voters: Vec<u64>,
     pub state: Bytes,
 }
@@ -162,8 +164,8 @@ impl Disk {
         if let Some(snapshot) = persist.snapshot.as_ref().filter(|_| !self.bugs.has(InjectedBug::SnapshotInMemoryOnly))
         {
             let meta = snapshot.get_metadata();
-            let voters = meta.get_conf_state().voters.clone();
-            let mut entries = Entries::new(voters, meta.index, meta.term, snapshot.data.clone());
+            let members = Configuration::of_state(meta.get_conf_state());
+            let mut entries = Entries::new(members, meta.index, meta.term, snapshot.data.clone());
             // Entries behind the snapshot are in the record below: until then none is known to be committed.
             entries.state = HardState { commit: meta.index, ..state.clone() };
             failpoint::pass("r3");
@@ -187,7 +189,7 @@ impl Disk {
     /// A full disk changes nothing. Any other error: the member must stop.
     pub fn compact(&mut self, entries: &Entries, index: u64, state: Bytes) -> Result<(), StorageError> {
         let term = entries.term_of(index).expect("what was applied is in the log");
-        let mut snapshot = Entries::new(entries.voters().to_vec(), index, term, state);
+        let mut snapshot = Entries::new(entries.configuration.clone(), index, term, state);
         snapshot.state = entries.state.clone();
         self.replace_snapshot(&snapshot, index)
     }

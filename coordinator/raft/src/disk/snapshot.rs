@@ -10,10 +10,11 @@
 //!   40..48   its term, u64
 //!   48..72   term, vote and commit index when it was written, 3 × u64
 //!   72..80   incarnation, u64
-//!   80..84   number of voters, u32
-//!   84..     voters, u64 each, then the state to the end
+//!   80..84   number of members, u32
+//!   84..     members, u64 each with the highest bit set for a learner, then the state to the end
 //! ```
 
+use crate::configuration::Configuration;
 use crate::entries::Entries;
 use bytes::Bytes;
 use proto::version::Window;
@@ -61,8 +62,8 @@ pub(super) fn write(
     for word in [member, position.0, index, term, state.term, state.vote, state.commit, incarnation] {
         head.extend_from_slice(&word.to_le_bytes());
     }
-    head.extend_from_slice(&(entries.voters().len() as u32).to_le_bytes());
-    entries.voters().iter().for_each(|voter| head.extend_from_slice(&voter.to_le_bytes()));
+    head.extend_from_slice(&(entries.configuration.members().count() as u32).to_le_bytes());
+    head.extend(entries.configuration.encode());
     let body = entries.snapshot_state();
     let crc = crc32c::crc32c_append(crc32c::crc32c_append(crc32c::crc32c(&format.to_le_bytes()), &head), body);
     let (path, scratch) = (dir.join(SNAPSHOT_FILE), dir.join("CATALOG.new"));
@@ -108,8 +109,8 @@ pub(super) fn read(vfs: &dyn Vfs, path: &Path) -> Result<SnapshotFile, StorageEr
     if state_at > bytes.len() || voters_count == 0 || word(2)? == 0 || word(3)? == 0 {
         return Err(damaged(CHECKED_FROM, "the snapshot makes no sense"));
     }
-    let voters = (0..voters_count).filter_map(|number| u64_at(VOTERS_AT + 8 * number)).collect();
-    let mut entries = Entries::new(voters, word(2)?, word(3)?, bytes.slice(state_at..));
+    let mut entries =
+        Entries::new(Configuration::decode(&bytes[VOTERS_AT..state_at]), word(2)?, word(3)?, bytes.slice(state_at..));
     entries.state = HardState { term: word(4)?, vote: word(5)?, ..HardState::default() };
     // Entries that were committed then are committed now, but the log must be read first to have them.
     entries.state.commit = word(6)?;

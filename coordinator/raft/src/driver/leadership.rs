@@ -1,6 +1,7 @@
 //! A member's right to propose, while it leads in one term.
 
 use super::Shared;
+use crate::configuration::MemberChange;
 use crate::core::PROPOSAL_BYTES_MAX;
 use crate::step::Proposal;
 use bytes::Bytes;
@@ -21,8 +22,7 @@ pub struct Leadership {
     pub(super) term: u64,
     pub(super) shared: Arc<Shared>,
     pub(super) progress: Arc<watch::Sender<Progress>>,
-    /// `None` for who is alone.
-    pub(super) clock: Option<Arc<dyn Clock>>,
+    pub(super) clock: Arc<dyn Clock>,
 }
 
 /// A leadership as those see it who may end it.
@@ -113,10 +113,7 @@ impl Leadership {
     /// # Errors
     /// What ended the leadership. It ends soon if that cannot be had.
     pub async fn wait_for_lease(&self) -> Result<()> {
-        let is_assured = |progress: &Progress| {
-            let in_time = |clock: &Arc<dyn Clock>| clock.elapsed() < progress.assured_until;
-            progress.end.is_some() || self.clock.as_ref().is_none_or(in_time)
-        };
+        let is_assured = |progress: &Progress| progress.end.is_some() || self.clock.elapsed() < progress.assured_until;
         let known = |progress: &Progress| progress.end.clone().map_or(Ok(()), Err);
         {
             let progress = self.progress.borrow();
@@ -141,7 +138,17 @@ impl Leadership {
             waiting.step_down(reason);
             waiting.successors = successors;
             // There is nobody else: the member ends, to be started again.
-            waiting.stopped |= self.clock.is_none();
+            let is_alone = waiting.configuration.members().count() == 1;
+            waiting.stopped |= is_alone;
+            self.shared.arrived.notify_one();
+        }
+    }
+
+    /// Asks for the change, which may be ignored. `Driver::configuration` shows when it has been made.
+    pub fn configure(&self, change: MemberChange) {
+        let mut waiting = self.shared.waiting.lock();
+        if waiting.leadership.as_ref().is_some_and(|leadership| leadership.term == self.term) {
+            waiting.change = Some(change);
             self.shared.arrived.notify_one();
         }
     }

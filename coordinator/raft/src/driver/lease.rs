@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Less than an election timeout: a member's first tick may come at once, and its clock may be the faster one.
-const LEASE_TICKS: u32 = ELECTION_TICKS - 2;
+pub(super) const LEASE_TICKS: u32 = ELECTION_TICKS - 2;
 /// Behind the end of a lease, until the leadership ends: by then the others have elected another, if they can.
 const SILENCE_TICKS: u32 = 2 * ELECTION_TICKS - LEASE_TICKS;
 
@@ -36,6 +36,10 @@ impl Heard {
         let Ok(sent) = sent else { return };
         let last = self.0.entry(answer.from).or_default();
         *last = sent.max(*last);
+    }
+
+    pub(super) fn keep_only(&mut self, voters: &[u64]) {
+        self.0.retain(|member, _| voters.contains(member));
     }
 
     /// Until when nobody else leads.

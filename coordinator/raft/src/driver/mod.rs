@@ -29,6 +29,7 @@ mod stuck;
 #[cfg(test)]
 mod tests;
 
+use super::configuration::{Configuration, MemberChange};
 use super::core::{Core, Options};
 use super::disk::{Disk, Genesis};
 use super::step::{Input, Proposal, Role};
@@ -75,11 +76,6 @@ pub trait StateMachine: Clone + Send + Sync + Sized + 'static {
     /// The format in which this state and the entries after it are written.
     fn format(&self) -> u32 {
         crate::FORMAT.oldest()
-    }
-
-    /// Whether the member that has this state commits without the rest of its group. Only `SurvivingLog::replace` begins that.
-    fn has_sole_voter(&self) -> bool {
-        false
     }
 }
 
@@ -138,9 +134,7 @@ pub struct Driver<M> {
     standing: watch::Receiver<Standing<M>>,
     member: u64,
     incarnation: u64,
-    voters: Vec<u64>,
     thread: Option<JoinHandle<()>>,
-    /// `None` for who is alone.
     watchdog: Option<JoinHandle<()>>,
 }
 
@@ -160,6 +154,9 @@ struct Waiting {
     /// Who may lead after it.
     successors: Vec<u64>,
     proposals: Vec<Proposal>,
+    change: Option<MemberChange>,
+    /// After the last round.
+    configuration: Configuration,
     /// Given to the last proposal.
     last_id: u64,
     undecided_bytes: usize,
@@ -196,41 +193,31 @@ impl<M: StateMachine> Driver<M> {
     ) -> Result<Driver<M>> {
         let log_options = LogOptions { segment_bytes_max: options.segment_bytes_max, ..LogOptions::default() };
         let (disk, entries) = Disk::open(Arc::clone(&vfs), dir, log_options, genesis).map_err(with_hint)?;
-        let (member, incarnation, voters) = (disk.member(), disk.incarnation(), entries.voters().to_vec());
+        let (member, incarnation) = (disk.member(), disk.incarnation());
         let corrupt = |reason| Error::new(SqlState::DATA_CORRUPTED, format!("the catalog cannot be read: {reason}"));
         let machine = Arc::new(RwLock::new(M::decode(entries.snapshot_state()).map_err(corrupt)?));
         let (arrived, ended) = (Condvar::new(), Condvar::new());
         let shared = Arc::new(Shared { waiting: Mutex::default(), arrived, ended });
         let (standing, seen) = watch::channel(Standing::Following { leader: None });
-        let alone = voters == [member];
         let applied = entries.snapshot_index();
-        let mut core = Core::new(Options { has_reports: !alone, ..Options::new(member, incarnation) }, entries);
-        let is_sole_voter = machine.read().has_sole_voter();
-        if is_sole_voter {
-            core.set_sole_voter(true);
-        }
+        let core = Core::new(Options { has_reports: true, ..Options::new(member, incarnation) }, entries);
         let parts = (Arc::clone(&machine), Arc::clone(&shared), standing.clone());
-        let mut rounds = Rounds::new(core, disk, applied, parts);
+        let mut rounds = Rounds::new(core, disk, applied, rounds::Ticks::new(Arc::clone(&clock), options.tick), parts);
         rounds.log_bytes_max = options.log_bytes_max;
         rounds.outbox = Some(outbox);
-        rounds.reserve = alone.then(|| Reserve::new(vfs, dir, options.reserve_bytes));
+        rounds.reserve = rounds.is_alone().then(|| Reserve::new(vfs, dir, options.reserve_bytes));
         shared.waiting.lock().disk_full = rounds.reserve.as_mut().is_some_and(|reserve| !reserve.restore());
-        rounds.ticks = (!alone).then(|| rounds::Ticks::new(Arc::clone(&clock), options.tick));
-        rounds.run(if alone || is_sole_voter { vec![Input::Campaign] } else { Vec::new() })?;
-        assert!(!alone || matches!(rounds.role(), Role::Leader { .. }), "who is alone is elected at once");
-        let mut driver =
-            Driver { shared, machine, standing: seen, member, incarnation, voters, thread: None, watchdog: None };
+        rounds.begin()?;
+        let mut driver = Driver { shared, machine, standing: seen, member, incarnation, thread: None, watchdog: None };
         #[cfg(feature = "testing")]
         if stepped::is_wanted() {
             stepped::hand_over(rounds);
             return Ok(driver);
         }
         driver.thread = Some(spawn("raft", move || rounds.run_all())?);
-        if !alone {
-            let (shared, tick) = (Arc::clone(&driver.shared), options.tick);
-            let watch = move || lease::watch(&shared, &standing, clock.as_ref(), tick);
-            driver.watchdog = Some(spawn("raft watchdog", watch)?);
-        }
+        let (shared, tick) = (Arc::clone(&driver.shared), options.tick);
+        let watch = move || lease::watch(&shared, &standing, clock.as_ref(), tick);
+        driver.watchdog = Some(spawn("raft watchdog", watch)?);
         Ok(driver)
     }
 
@@ -244,8 +231,13 @@ impl<M: StateMachine> Driver<M> {
         self.incarnation
     }
 
-    pub fn voters(&self) -> &[u64] {
-        &self.voters
+    pub fn voters(&self) -> Vec<u64> {
+        self.shared.waiting.lock().configuration.voters.clone()
+    }
+
+    /// As of the last entry that was applied. It is out of date on a member that does not get the log.
+    pub fn configuration(&self) -> Configuration {
+        self.shared.waiting.lock().configuration.clone()
     }
 
     /// What this member is, and what it becomes.
@@ -319,7 +311,7 @@ impl Waiting {
     /// Whether a round is needed before the next tick.
     fn has_work(&self) -> bool {
         let proposed = self.hurried && !self.proposals.is_empty();
-        self.stopped || proposed || !self.messages.is_empty() || self.step_down.is_some()
+        self.stopped || proposed || !self.messages.is_empty() || self.step_down.is_some() || self.change.is_some()
     }
 
     /// Nothing more is taken; who waits for something is told why.

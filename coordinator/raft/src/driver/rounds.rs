@@ -23,7 +23,7 @@ const FULL_DISK_INTERVAL: Duration = Duration::from_millis(100);
 /// Ticks that are made up for after a pause: enough that a leader nobody answered in the meantime steps down.
 const TICKS_MAX: usize = 25;
 /// Nobody can replace a sole voter, so its lease need not end while its disk is slow.
-const SOLE_LEASE: Duration = Duration::from_hours(24);
+const SOLE_LEASE_END: Duration = Duration::from_secs(u64::MAX / 2);
 
 pub(super) struct Rounds<M> {
     core: Core,
@@ -41,8 +41,7 @@ pub(super) struct Rounds<M> {
     /// In our leadership.
     heard: Heard,
     pub(super) outbox: Option<Arc<dyn Outbox>>,
-    /// `None` for who is alone.
-    pub(super) ticks: Option<Ticks>,
+    ticks: Ticks,
     /// Of who is alone.
     pub(super) reserve: Option<Reserve>,
 }
@@ -94,6 +93,7 @@ impl<M: StateMachine> Rounds<M> {
         core: Core,
         disk: Disk,
         applied: u64,
+        ticks: Ticks,
         (machine, shared, standing): (Arc<RwLock<M>>, Arc<Shared>, watch::Sender<Standing<M>>),
     ) -> Rounds<M> {
         Rounds {
@@ -108,13 +108,25 @@ impl<M: StateMachine> Rounds<M> {
             undecided: VecDeque::new(),
             heard: Heard::default(),
             outbox: None,
-            ticks: None,
+            ticks,
             reserve: None,
         }
     }
 
-    pub(super) fn role(&self) -> Role {
-        self.core.role()
+    /// Whether the group has no other member.
+    pub(super) fn is_alone(&self) -> bool {
+        self.core.is_sole_voter() && self.core.entries().configuration.learners.is_empty()
+    }
+
+    /// Applies what is committed, which may change the voters. A sole voter need not wait for an election timeout.
+    pub(super) fn begin(&mut self) -> Result<()> {
+        self.run(Vec::new())?;
+        if self.core.is_sole_voter() { self.run(vec![Input::Campaign]) } else { Ok(()) }
+    }
+
+    /// `None`: a leader that is alone needs no ticks.
+    fn until_tick(&self) -> Option<Duration> {
+        (!self.is_alone() || self.leadership.is_none()).then(|| self.ticks.until_next())
     }
 
     pub(super) fn run_all(mut self) {
@@ -143,14 +155,14 @@ impl<M: StateMachine> Rounds<M> {
                 tracing::info!("there is room again on the disk of the coordinator's log");
                 waiting.disk_full = false;
             }
-            match self.ticks.as_ref().map(Ticks::until_next) {
+            match self.until_tick() {
                 None if waiting.disk_full => drop(self.shared.arrived.wait_for(&mut waiting, FULL_DISK_INTERVAL)),
                 None => self.shared.arrived.wait(&mut waiting),
                 Some(Duration::ZERO) => break,
                 Some(left) => drop(self.shared.arrived.wait_for(&mut waiting, left)),
             }
         }
-        let alone = self.ticks.is_none();
+        let alone = self.is_alone();
         if waiting.stopped && (waiting.proposals.is_empty() || !alone) {
             return None;
         }
@@ -160,19 +172,18 @@ impl<M: StateMachine> Rounds<M> {
         let proposals = std::mem::take(&mut waiting.proposals);
         let step_down =
             waiting.step_down.take().map(|term| Input::HandOver(term, std::mem::take(&mut waiting.successors)));
+        let change = waiting.change.take().map(Input::Configure);
         let stand_back = waiting.stand_back.take().map(Input::StandBack);
         let reports = std::mem::take(&mut waiting.reports).into_iter().map(|(member, log)| Input::Report(member, log));
         let is_patient = waiting.is_patient;
         drop(waiting);
         let proposals = if M::JOINS_ENTRIES { joined(proposals) } else { proposals };
         self.undecided.extend(proposals.iter().map(|proposal| (proposal.id, proposal.data.len())));
-        let mut ticks = self.ticks.as_mut().map_or(0, Ticks::take);
+        let mut ticks = self.ticks.take();
         // A patient leader keeps its pace, for the heartbeats. The watchdog ends its leadership if nobody answers.
         self.core.check_quorum_as_leader(!is_patient);
-        if let Some(clock) =
-            self.ticks.as_mut().filter(|_| is_patient && !matches!(self.core.role(), Role::Leader { .. }))
-        {
-            ticks = clock.stretch(ticks);
+        if is_patient && !matches!(self.core.role(), Role::Leader { .. }) {
+            ticks = self.ticks.stretch(ticks);
         }
         if messages.iter().any(lease::is_leaders) && !matches!(self.core.role(), Role::Leader { .. }) {
             // They were due before the leader's word is heard, and must not count as silence behind it: see `lease`.
@@ -191,13 +202,14 @@ impl<M: StateMachine> Rounds<M> {
                 .chain(messages)
                 .chain(ticks)
                 .chain(proposals)
+                .chain(change)
                 .collect(),
         )
     }
 
     /// The leadership's lease, by the answers to heartbeats.
     fn renew(&mut self, messages: &[Message]) {
-        let (Some(leadership), Some(ticks)) = (&self.leadership, &self.ticks) else { return };
+        let Some(leadership) = &self.leadership else { return };
         let voters = self.core.entries().voters();
         let is_answer = |message: &&Message| {
             message.get_msg_type() == MessageType::MsgHeartbeatResponse
@@ -205,8 +217,7 @@ impl<M: StateMachine> Rounds<M> {
                 && voters.contains(&message.from)
         };
         messages.iter().filter(is_answer).for_each(|answer| self.heard.note(answer));
-        let sole_end = self.core.is_sole_voter().then(|| ticks.clock.elapsed() + SOLE_LEASE);
-        let Some(end) = sole_end.or_else(|| self.heard.lease_end(voters.len(), ticks.interval)) else { return };
+        let Some(end) = self.heard.lease_end(voters.len(), self.ticks.interval) else { return };
         leadership.progress.send_if_modified(|progress| {
             let longer = end > progress.assured_until;
             progress.assured_until = end.max(progress.assured_until);
@@ -222,6 +233,7 @@ impl<M: StateMachine> Rounds<M> {
             self.send(step.send)?;
             let durable = self.write(&step.persist)?;
             let After { send, apply, decided, role } = self.core.persisted(durable);
+            self.follow_configuration();
             self.publish();
             self.send(send)?;
             apply.into_iter().try_for_each(|apply| self.apply(apply))?;
@@ -235,22 +247,36 @@ impl<M: StateMachine> Rounds<M> {
             }
             self.crown();
         }
-        if self.core.is_sole_voter() && !self.machine.read().has_sole_voter() {
-            return self.rejoin_group();
-        }
         let news = self.applied.0 > self.core.entries().snapshot_index();
-        if news && self.disk.bytes() > self.log_bytes_max { self.take_snapshot() } else { Ok(()) }
+        let is_due = self.disk.bytes() > self.log_bytes_max || self.core.entries().needs_snapshot();
+        if news && is_due { self.take_snapshot() } else { Ok(()) }
     }
 
-    /// Ends the time as the sole voter; see `survivor`. On a full disk it is tried again after the next round.
-    fn rejoin_group(&mut self) -> Result<()> {
-        self.take_snapshot()?;
-        if self.core.entries().snapshot_index() < self.applied.0 {
-            return Ok(());
+    fn follow_configuration(&mut self) {
+        let configuration = &self.core.entries().configuration;
+        {
+            let mut waiting = self.shared.waiting.lock();
+            if waiting.configuration == *configuration {
+                return;
+            }
+            waiting.configuration = configuration.clone();
         }
-        tracing::info!("this coordinator has served alone, and needs a majority of its group again");
-        self.core.set_sole_voter(false);
-        self.run(Vec::new())
+        self.heard.keep_only(&configuration.voters);
+        if let Some(leadership) = &self.leadership {
+            tracing::info!(voters = ?configuration.voters, learners = ?configuration.learners, "the group has changed");
+            // A former sole voter may keep one ordinary lease, because the second voter cannot be elected without it.
+            let longest = self.ticks.clock.elapsed() + self.ticks.interval * lease::LEASE_TICKS;
+            let is_sole_voter = self.core.is_sole_voter();
+            leadership.progress.send_modify(|progress| {
+                progress.assured_until =
+                    if is_sole_voter { SOLE_LEASE_END } else { progress.assured_until.min(longest) };
+            });
+        }
+        if !self.is_alone()
+            && let Some(mut reserve) = self.reserve.take()
+        {
+            reserve.give_up();
+        }
     }
 
     /// Lets other threads see how far the log has come, and which members contradict it.
@@ -265,9 +291,7 @@ impl<M: StateMachine> Rounds<M> {
 
     fn send(&self, messages: Vec<Message>) -> Result<()> {
         for mut message in messages {
-            if let Some(ticks) = &self.ticks {
-                lease::stamp(&mut message, ticks.clock.elapsed());
-            }
+            lease::stamp(&mut message, self.ticks.clock.elapsed());
             let bytes = message.write_to_bytes();
             let bytes = bytes.map_err(|e| Error::internal(format!("a message cannot be written: {e}")))?;
             let outbox = self.outbox.as_ref().expect("who is alone has nobody to send to");
@@ -376,9 +400,9 @@ impl<M: StateMachine> Rounds<M> {
         if self.leadership.is_some() || self.applied.1 != term {
             return;
         }
-        let clock = self.ticks.as_ref().map(|ticks| Arc::clone(&ticks.clock));
+        let clock = Arc::clone(&self.ticks.clock);
         // Not assured yet: it begins with the first answer.
-        let assured_until = clock.as_ref().map(|clock| clock.elapsed()).unwrap_or_default();
+        let assured_until = if self.core.is_sole_voter() { SOLE_LEASE_END } else { clock.elapsed() };
         let progress = Arc::new(watch::Sender::new(Progress { assured_until, ..Progress::default() }));
         self.heard = Heard::default();
         let machine = Handover::new(self.machine.read().clone());
@@ -426,7 +450,7 @@ impl<M> Rounds<M> {
 #[cfg(feature = "testing")]
 impl<M: StateMachine> super::stepped::Steps for Rounds<M> {
     fn is_due(&self) -> bool {
-        self.shared.waiting.lock().has_work() || self.ticks.as_ref().is_some_and(|ticks| ticks.until_next().is_zero())
+        self.shared.waiting.lock().has_work() || self.until_tick() == Some(Duration::ZERO)
     }
 
     fn round(&mut self) -> bool {
@@ -434,9 +458,8 @@ impl<M: StateMachine> super::stepped::Steps for Rounds<M> {
     }
 
     fn watch(&self) {
-        if let Some(ticks) = &self.ticks {
-            lease::end_lapsed(&mut self.shared.waiting.lock(), &self.standing, ticks.clock.as_ref(), ticks.interval);
-        }
+        let Ticks { clock, interval, .. } = &self.ticks;
+        lease::end_lapsed(&mut self.shared.waiting.lock(), &self.standing, clock.as_ref(), *interval);
     }
 }
 
