@@ -1,7 +1,6 @@
 //! One member: its disk, which outlives it, and the process that runs on it now and then.
 
 use super::app::App;
-use super::network::MEMBERS;
 use crate::core::{Core, Options};
 use crate::disk::{Disk, Durable, Genesis};
 use crate::entries::Entries;
@@ -21,6 +20,7 @@ pub struct Member<A: App> {
     /// How often it was started; what was meant for an earlier process does not reach a later one.
     pub starts_count: u64,
     pub paused: bool,
+    founders_count: u64,
     pub tick_ms: u64,
     /// See `Options::has_reports`.
     pub has_reports: bool,
@@ -52,12 +52,13 @@ pub enum Work {
 }
 
 impl<A: App> Member<A> {
-    pub fn new(seed: u64) -> Member<A> {
+    pub fn new(seed: u64, founders_count: u64) -> Member<A> {
         Member {
             vfs: SimVfs::new(seed),
             process: None,
             starts_count: 0,
             paused: false,
+            founders_count,
             tick_ms: 100,
             has_reports: false,
             persisted: None,
@@ -68,7 +69,7 @@ impl<A: App> Member<A> {
     /// Those of a disk that fails in the middle of it.
     pub fn start(&mut self, member: usize, seed: u64, bugs: InjectedBugs, genesis: Bytes) -> Result<(), StorageError> {
         self.starts_count += 1;
-        let voters = (1..=MEMBERS as u64).collect();
+        let voters = (1..=self.founders_count).collect();
         let genesis = || Genesis { member: member as u64 + 1, incarnation: seed, voters, state: genesis };
         let options = LogOptions { segment_bytes_max: A::SEGMENT_BYTES_MAX, ..LogOptions::default() };
         let vfs = Arc::new(self.vfs.clone());

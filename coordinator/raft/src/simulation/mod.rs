@@ -1,8 +1,8 @@
-//! Three members in one thread, on a disk, a network and a clock that fail as one seed says. The code under test is the
+//! A group in one thread, on a disk, a network and a clock that fail as one seed says. The code under test is the
 //! real `Core` and `Disk`; only what is around them is made up.
 //!
 //! `world` has the members, time and misfortune (`trouble`), `network` what is between them; what is replicated, and who
-//! asks for it, is an `App`: here `proposer`, and the transactions of `cluster::txn` in theirs.
+//! asks for it, is an `App`: `proposer`, which in some lives also keeps changing who of five members votes.
 //!
 //! Each seed lives through 45 simulated seconds of `trouble`, then everything is mended. Checked all the while
 //! (`oracle`): members never apply different entries at an index, states are equal at equal indexes, a term has one

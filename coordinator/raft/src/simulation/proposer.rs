@@ -6,8 +6,10 @@ use super::network::MEMBERS;
 use super::oracle::{Ledger, Oracle, proposal};
 use super::tally::Event as Counted;
 use super::world::World;
+use crate::configuration::MemberChange;
 use crate::step::{Decided, Input, Proposal, Refusal, Role};
 use bytes::Bytes;
+use std::collections::BTreeSet;
 
 #[derive(Default)]
 pub(super) struct Proposer {
@@ -17,6 +19,16 @@ pub(super) struct Proposer {
     healed_from: Option<u64>,
     /// One of them was acknowledged.
     recovered: bool,
+    /// `Some`: there are five members, of which so many vote at first.
+    founders_count: Option<usize>,
+    /// Each set of voters that a member has applied.
+    pub(super) electorates: BTreeSet<Vec<u64>>,
+}
+
+impl Proposer {
+    pub(super) fn changing_members(founders_count: usize) -> Proposer {
+        Proposer { founders_count: Some(founders_count), ..Proposer::default() }
+    }
 }
 
 /// Somebody proposes.
@@ -26,10 +38,13 @@ impl App for Proposer {
     type State = Ledger;
     type Happening = Client;
 
-    const SITES: usize = MEMBERS;
     const LOG_BYTES_MAX: u64 = 6_000;
     /// Small, so that files are closed and removed all the time.
     const SEGMENT_BYTES_MAX: u64 = 4 << 10;
+
+    fn size(&self) -> (usize, usize) {
+        self.founders_count.map_or((MEMBERS, MEMBERS), |founders_count| (5, founders_count))
+    }
 
     fn genesis(&self) -> Bytes {
         Ledger::new().encode()
@@ -53,9 +68,10 @@ impl App for Proposer {
             let process = member.process.as_ref();
             process.is_some_and(|process| matches!(process.core.role(), Role::Leader { .. }))
         };
-        let leaders = (0..MEMBERS).filter(|member| leads(&world.members[*member])).collect::<Vec<_>>();
+        let size = world.members.len();
+        let leaders = (0..size).filter(|member| leads(&world.members[*member])).collect::<Vec<_>>();
         let anybody = leaders.is_empty() || world.dice.percent(10);
-        let to = if anybody { world.dice.between(0, MEMBERS as u64) as usize } else { world.dice.one_of(&leaders) };
+        let to = if anybody { world.dice.between(0, size as u64) as usize } else { world.dice.one_of(&leaders) };
         let count = match world.dice.between(0, 100) {
             0..80 => 1,
             80..97 => world.dice.between(2, 12),
@@ -67,12 +83,22 @@ impl App for Proposer {
             let padding = world.dice.between(0, 120) as usize;
             world.members[to].receive(Input::Propose(Proposal { id, data: proposal(id, padding) }));
         }
+        if world.app.founders_count.is_some() && !world.healed {
+            use MemberChange::{Dismiss, Learn, Promote};
+            let member = world.dice.between(1, size as u64 + 1);
+            let change = world.dice.one_of(&[Learn(member), Promote(member), Promote(member), Dismiss(member)]);
+            world.members[to].receive(Input::Configure(change));
+        }
         world.work(to);
         let delay_ms = world.dice.between(1, 2 * world.rates.proposal_ms);
         world.after_app(delay_ms, Client);
     }
 
     fn apply(world: &mut World<Proposer>, member: usize, index: u64, term: u64, data: Bytes) {
+        if data.is_empty() {
+            let voters = world.process(member).core.entries().voters().to_vec();
+            world.app.electorates.insert(voters);
+        }
         let ledger = &mut world.process(member).state;
         ledger.apply(index, term, &data);
         let ledger = *ledger;
@@ -118,7 +144,10 @@ impl App for Proposer {
     }
 
     fn conclude(world: &mut World<Proposer>) {
-        let ledgers = world.members.iter().map(|member| member.process.as_ref().expect("all were started").state);
+        let processes = world.members.iter().map(|member| member.process.as_ref().expect("all were started"));
+        let processes = processes.collect::<Vec<_>>();
+        let newest = processes.iter().max_by_key(|process| process.applied).expect("there are members");
+        let ledgers = newest.core.entries().configuration.members().map(|member| processes[member as usize - 1].state);
         world.app.oracle.conclude(&ledgers.collect::<Vec<_>>());
     }
 }

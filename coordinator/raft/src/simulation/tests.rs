@@ -9,15 +9,22 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 const SEEDS: u64 = 400;
 /// Within so many seeds each injected bug must show.
 const SEEDS_PER_BUG: u64 = 400;
+/// From this seed on, members come and go.
+const CHANGING_FROM: u64 = 1_000_000;
+const CHANGING_SEEDS: u64 = 90;
 
 fn from_environment(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|number| number.parse().expect("a number"))
 }
 
+fn proposer(seed: u64) -> Proposer {
+    if seed < CHANGING_FROM { Proposer::default() } else { Proposer::changing_members([1, 3, 5][seed as usize % 3]) }
+}
+
 /// # Errors
 /// Which promise was broken.
 fn run(seed: u64, bugs: InjectedBugs, traced: bool) -> Result<World<Proposer>, String> {
-    let mut world = World::new(seed, bugs, Proposer::default(), traced);
+    let mut world = World::new(seed, bugs, proposer(seed), traced);
     let ended = catch_unwind(AssertUnwindSafe(|| world.live()));
     ended.map_err(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
@@ -42,6 +49,24 @@ fn promises_hold_whatever_fails() {
     }
     let never = EVENTS.into_iter().filter(|event| tally.of(*event) == 0).collect::<Vec<_>>();
     assert!(never.is_empty(), "never happened: {never:?}");
+}
+
+#[test]
+fn promises_hold_while_members_come_and_go() {
+    let first = CHANGING_FROM + from_environment("SERIATIM_RAFT_FIRST_SEED").unwrap_or(0);
+    let mut electorates = std::collections::BTreeSet::new();
+    for seed in first..first + CHANGING_SEEDS {
+        let world = run(seed, InjectedBugs::default(), false).unwrap_or_else(|broken| panic!("{broken}"));
+        electorates.extend(world.app.electorates);
+    }
+    assert_eq!(electorates.len(), 31, "every subset of the five has voted at some time");
+}
+
+#[test]
+fn a_change_of_many_voters_at_once_is_found() {
+    let bugs = InjectedBugs(Some(InjectedBug::ChangeManyVoters));
+    let broken = (CHANGING_FROM..CHANGING_FROM + SEEDS_PER_BUG).find_map(|seed| run(seed, bugs, false).err());
+    println!("{}", broken.expect("the bug shows"));
 }
 
 #[test]
@@ -88,7 +113,7 @@ fn every_injected_bug_is_found() {
 #[test]
 fn one_seed() {
     let Some(seed) = from_environment("SERIATIM_RAFT_SEED") else { return };
-    let mut world = World::new(seed, InjectedBugs::default(), Proposer::default(), true);
+    let mut world = World::new(seed, InjectedBugs::default(), proposer(seed), true);
     let ended = catch_unwind(AssertUnwindSafe(|| world.live()));
     print!("{}", world.trace());
     ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic));

@@ -2,7 +2,6 @@
 
 use super::app::App;
 use super::dice::Dice;
-use super::network::MEMBERS;
 use super::tally::Event as Counted;
 use super::world::{Happening, World};
 use storage::vfs::{Fault, SimVfs};
@@ -92,15 +91,13 @@ impl<A: App> World<A> {
             return;
         }
         let kind = self.dice.one_of(&self.rates.kinds);
-        let site = self.dice.between(0, A::SITES as u64) as usize;
-        let other = (site + self.dice.between(1, A::SITES as u64) as usize) % A::SITES;
+        let count = self.members.len();
+        let site = self.dice.between(0, count as u64) as usize;
+        let other = (site + self.dice.between(1, count as u64) as usize) % count;
         let lasts_ms = self.dice.one_of(&[50, 500, 3_000, 8_000]);
         let lasts_ms = self.dice.between(1, lasts_ms);
         self.note(format_args!("{kind:?} of {site}, {other} for {lasts_ms}"));
-        let runs = match self.members.get(site) {
-            Some(member) => member.process.is_some(),
-            None => A::runs(self, site),
-        };
+        let runs = self.members[site].process.is_some();
         let lasting = match kind {
             Kind::Kill if runs => return self.crash(site, false),
             Kind::PowerLoss if runs => return self.crash(site, true),
@@ -155,10 +152,7 @@ impl<A: App> World<A> {
             Trouble::Paused(site) => self.pause(site, false),
             Trouble::FullDisk(site) => {
                 self.vfs(site).heal();
-                match site < MEMBERS {
-                    true => self.work(site),
-                    false => A::relieved(self, site),
-                }
+                self.work(site);
             }
             Trouble::SkewedClock(site) => self.skew(site, false),
             Trouble::Isolated(site) => self.network.isolate(site, false),
@@ -168,25 +162,18 @@ impl<A: App> World<A> {
     }
 
     fn vfs(&self, site: usize) -> SimVfs {
-        self.members.get(site).map_or_else(|| A::vfs(self, site), |member| member.vfs.clone())
+        self.members[site].vfs.clone()
     }
 
     fn pause(&mut self, site: usize, paused: bool) {
-        if site >= MEMBERS {
-            return A::pause(self, site, paused);
-        }
         self.members[site].paused = paused;
         if paused {
             return self.tally.count(Counted::MemberPaused);
         }
-        A::resumed(self, site);
         self.work(site);
     }
 
     fn skew(&mut self, site: usize, skewed: bool) {
-        if site >= MEMBERS {
-            return A::skew(self, site, skewed);
-        }
         if skewed {
             self.tally.count(Counted::ClockSkewed);
         }
@@ -194,9 +181,6 @@ impl<A: App> World<A> {
     }
 
     fn crash(&mut self, site: usize, power: bool) {
-        if site >= MEMBERS {
-            return A::crash(self, site, power);
-        }
         let before = self.log_bytes(site);
         self.members[site].remember();
         self.tally.count(if power { Counted::PowerLost } else { Counted::ProcessKilled });

@@ -1,9 +1,9 @@
-//! Three members, the network between them, an app on them, and misfortune, on one clock from one seed.
+//! The members, the network between them, an app on them, and misfortune, on one clock from one seed.
 
 use super::app::App;
 use super::dice::Dice;
 use super::member::{Member, Process, Work};
-use super::network::{MEMBERS, Network};
+use super::network::Network;
 use super::tally::{Event as Counted, Tally};
 use super::trouble::{Rates, Trouble};
 use crate::disk::Durable;
@@ -66,9 +66,10 @@ pub struct World<A: App> {
 impl<A: App> World<A> {
     pub fn new(seed: u64, bugs: InjectedBugs, app: A, traced: bool) -> World<A> {
         let mut dice = Dice::new(seed);
-        let network = Network::new(&mut dice, A::SITES);
+        let (count, founders_count) = app.size();
+        let network = Network::new(&mut dice, count);
         let rates = Rates::new(&mut dice);
-        let members = (0..MEMBERS).map(|_| Member::new(dice.roll())).collect();
+        let members = (0..count).map(|_| Member::new(dice.roll(), founders_count as u64)).collect();
         World {
             now_ms: 0,
             dice,
@@ -87,7 +88,7 @@ impl<A: App> World<A> {
 
     /// Trouble, recovery, end. Panics when a promise is broken.
     pub fn live(&mut self) {
-        (0..MEMBERS).for_each(|member| self.start(member, 0));
+        (0..self.members.len()).for_each(|member| self.start(member, 0));
         A::begin(self);
         self.after(1, Happening::Trouble);
         self.run_until(TROUBLE_MS, |_| false);
@@ -190,7 +191,7 @@ impl<A: App> World<A> {
         if !self.members[member].has_reports {
             return;
         }
-        for other in (0..MEMBERS).filter(|other| *other != member) {
+        for other in (0..self.members.len()).filter(|other| *other != member) {
             for (from, to) in [(member, other), (other, member)] {
                 let Some(process) = &self.members[from].process else { continue };
                 let report = Input::Report(from as u64 + 1, process.core.entries().log_state());
@@ -216,7 +217,6 @@ impl<A: App> World<A> {
         }
         let delay_ms = if self.healed { 1 } else { self.dice.between(1, self.rates.down_ms_max) };
         self.after(delay_ms, Happening::Start { member, attempt: 1 });
-        A::stopped(self, member);
     }
 
     fn tick(&mut self, member: usize, start: u64) {
@@ -371,7 +371,7 @@ impl<A: App> World<A> {
     fn take_snapshot(&mut self, member: usize) -> bool {
         let early = self.dice.percent(2);
         let process = self.members[member].process.as_mut().expect("it runs");
-        let due = early || process.disk.bytes() > A::LOG_BYTES_MAX;
+        let due = early || process.core.entries().needs_snapshot() || process.disk.bytes() > A::LOG_BYTES_MAX;
         if !due || process.applied == process.core.entries().snapshot_index() {
             return true;
         }
@@ -418,11 +418,10 @@ impl<A: App> World<A> {
         self.network.heal();
         self.rates = Rates::calm();
         A::heal(self);
-        for member in 0..MEMBERS {
+        for member in 0..self.members.len() {
             self.members[member].paused = false;
             self.members[member].tick_ms = 100;
             self.members[member].vfs.heal();
-            A::resumed(self, member);
             match self.members[member].process {
                 Some(_) => self.work(member),
                 None => self.start(member, 0),
