@@ -143,6 +143,7 @@ macro_rules! contract {
 }
 
 mod changes;
+mod keyed;
 
 contract! {
     a_new_node_belongs_to_nobody,
