@@ -78,6 +78,7 @@ pub const CRATES: &[Crate] = &[
         edges: &["proto", "types", "functions", "exec", "service"],
     },
     Crate { name: "settings", folder: "coordinator/settings", edges: &["proto", "types", "service"] },
+    Crate { name: "gateway", folder: "coordinator/gateway", edges: &["proto", "syntax", "cluster", "service"] },
     Crate { name: "jobs", folder: "coordinator/jobs", edges: &["proto", "types", "definitions", "catalog", "cluster"] },
     Crate {
         name: "pgcatalog",
@@ -93,6 +94,7 @@ pub const CRATES: &[Crate] = &[
             "catalog",
             "cluster",
             "service",
+            "gateway",
             "jobs",
         ],
     },
@@ -145,6 +147,7 @@ pub const CRATES: &[Crate] = &[
             "cluster",
             "service",
             "settings",
+            "gateway",
             "jobs",
             "pgcatalog",
             "ddl",

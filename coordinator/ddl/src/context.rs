@@ -26,7 +26,7 @@ pub trait Context: Send + 'static {
     fn server(&self) -> Server<'_>;
 
     /// How many sessions are connected to the database.
-    fn sessions_count(&self, database: &str) -> usize;
+    fn sessions_count<'a>(&'a mut self, database: &'a str) -> BoxFuture<'a, Result<usize>>;
 
     fn notice(&mut self, notice: Notice);
 

@@ -130,7 +130,7 @@ pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Res
     session.caller().check_no_block("DROP DATABASE")?;
     session.check_writable("DROP DATABASE")?;
     for _ in 0..EXIT_POLLS_MAX {
-        if name == session.database() || session.sessions_count(name) == 0 {
+        if name == session.database() || session.sessions_count(name).await? == 0 {
             break;
         }
         tokio::time::sleep(EXIT_POLL_INTERVAL).await;
@@ -144,7 +144,7 @@ pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Res
     if name == session.database() {
         return Err(Error::new(SqlState::new("55006"), "cannot drop the currently open database"));
     }
-    let others = session.sessions_count(name);
+    let others = session.sessions_count(name).await?;
     if others > 0 {
         let message = format!("database \"{name}\" is being accessed by other users");
         let detail = format!("There {} using the database.", plural(others));

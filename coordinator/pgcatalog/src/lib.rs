@@ -36,13 +36,14 @@ pub use arrow::{column, values};
 pub use catalogs::Catalogs;
 pub use extensions::extension_comment;
 pub use functions::{answers, call, call_rows};
+pub use gateway::{Activity, ActivityDetails};
 pub use label::{AggregateLabel, CompressionLabel, HypertableLabel};
 pub use relations::oids::{chunk as chunk_oid, constraint as constraint_of_key};
 pub use relations::sequence_rows;
 pub use schema::is_system_schema;
 pub use system::{
-    Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedArgument, ListedFunction, ListedLock, OpenCursor,
-    PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View,
+    Bytes, DataNodeServer, Database, ListedArgument, ListedFunction, ListedLock, OpenCursor, PreparedStatement, Role,
+    Schema, Setting, SlowQuery, SystemCatalog, View,
 };
 pub use table::relation;
 pub use tree::print::quote_ident;

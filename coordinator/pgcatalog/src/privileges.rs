@@ -259,3 +259,36 @@ fn letter(privilege: Privilege) -> char {
         Privilege::Execute => 'X',
     }
 }
+
+/// All roles, the predefined ones among them.
+pub fn listed_roles(catalog: &CatalogState) -> Vec<crate::Role> {
+    let roles = catalog.roles().chain(catalog::predefined());
+    roles
+        .map(|role| crate::Role {
+            oid: role.oid,
+            name: role.name.clone(),
+            superuser: role.superuser,
+            inherit: role.inherit,
+            create_role: role.create_role,
+            create_db: role.create_db,
+            login: role.login,
+            connection_limit: role.connection_limit,
+            valid_until_us: role.valid_until_us,
+            settings: {
+                let of_databases =
+                    catalog.databases().filter_map(|of| Some((of.oid, role.database_settings.get(&of.name)?)));
+                let all =
+                    [(0, &role.settings)].into_iter().chain(of_databases).filter(|(_, settings)| !settings.is_empty());
+                all.map(|(oid, settings)| {
+                    (oid, settings.iter().map(|(name, value)| format!("{name}={value}")).collect())
+                })
+                .collect()
+            },
+            member_of: role.member_of.iter().cloned().collect(),
+            admin_of: role.admin_of.iter().cloned().collect(),
+            // The first role owns what a fresh cluster has, and may do everything.
+            bypass_rls: role.bypass_rls || role.oid == 10,
+            replication: role.replication || role.oid == 10,
+        })
+        .collect()
+}

@@ -1,15 +1,15 @@
 //! What the catalogs are made from: the objects that exist, and the session that asks. It is synchronous, and blocks where it
-//! has to ask the data nodes.
+//! has to ask the data nodes or the leader.
 
 use catalog::{DomainDef, FunctionDef, Job, SequenceDef, SequencePosition, TypeDef};
 use cluster::txn::locks::Wanted;
 use cluster::txn::{Cluster, ListedReplica};
 use definitions::{ChunkDef, Replica, TableDef};
+use gateway::Activity;
 use jobs::History;
-use proto::tls::Protection;
-use proto::{ChunkStats, TableId};
+use proto::{ChunkStats, Result, TableId};
 use service::access::Line;
-use service::statistics::{StatementStatistics, WaitEvent};
+use service::statistics::StatementStatistics;
 use std::sync::Arc;
 use tree::Stored;
 use types::PgType;
@@ -103,33 +103,6 @@ pub struct Setting {
     pub choices: &'static [&'static str],
     pub default: String,
     pub reset: String,
-}
-
-/// One backend, for `pg_stat_activity`.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Activity {
-    pub pid: i32,
-    pub user: String,
-    pub database: String,
-    pub application: String,
-    /// `None`: the one who asks has no right to know more.
-    pub details: Option<ActivityDetails>,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct ActivityDetails {
-    pub tls: Option<Arc<Protection>>,
-    pub client_addr: Option<String>,
-    pub client_port: Option<i32>,
-    pub backend_start_us: i64,
-    pub xact_start_us: Option<i64>,
-    pub query_start_us: Option<i64>,
-    /// `active`, `idle`, `idle in transaction`.
-    pub state: String,
-    pub state_change_us: i64,
-    /// What an active session waits for outside the cluster.
-    pub wait: Option<WaitEvent>,
-    pub query: String,
 }
 
 /// A statement that this session has prepared, for `pg_prepared_statements`.
@@ -232,7 +205,17 @@ pub trait SystemCatalog: Send + Sync {
     fn table_bytes(&self, table: TableId) -> Bytes;
     fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes;
     fn database_bytes(&self, name: &str) -> u64;
+    /// The sessions of all servers.
     fn activity(&self) -> Vec<Activity>;
+    /// Where the session's own client is.
+    fn client_address(&self) -> Option<std::net::SocketAddr> {
+        None
+    }
+    /// # Errors
+    /// When a request to the leader has failed, so that earlier answers may be incomplete.
+    fn check_complete(&self) -> Result<()> {
+        Ok(())
+    }
     /// Of a relation, of its column at a place, or of a function; `None` when nothing was granted.
     fn acl(&self, oid: u32, column: Option<usize>) -> Option<Vec<String>> {
         let _ = (oid, column);
@@ -260,19 +243,22 @@ pub trait SystemCatalog: Send + Sync {
     fn locks(&self) -> Vec<ListedLock> {
         Vec::new()
     }
-    /// With the last number that was given.
-    fn sequences(&self) -> Vec<(Arc<SequenceDef>, SequencePosition)> {
+    fn sequences(&self) -> Vec<Arc<SequenceDef>> {
         Vec::new()
     }
+    /// The last number that each has given.
+    fn positions(&self, sequences: &[Arc<SequenceDef>]) -> Vec<SequencePosition> {
+        sequences.iter().map(|sequence| sequence.position).collect()
+    }
     /// How it is, and what its node says of it.
-    fn replica(&self, _chunk: &ChunkDef, _replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
+    fn replica(&self, _replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
         (ListedReplica::default(), None)
     }
     /// Those that the user may see.
     fn slow_queries(&self) -> Vec<SlowQuery> {
         Vec::new()
     }
-    /// For its transactions, waits and status.
+    /// For its transactions, locks and status.
     fn cluster(&self) -> Option<&Cluster> {
         None
     }

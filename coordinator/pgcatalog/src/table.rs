@@ -56,7 +56,9 @@ impl CatalogTable for Table {
             let options = RecordBatchOptions::new().with_row_count(Some(part.rows.len()));
             RecordBatch::try_new_with_options(Arc::clone(&schema), arrays, &options).map_err(misfit)
         };
-        self.catalogs.parts(self.def, keys.collect()).filter(|part| !part.rows.is_empty()).map(batch).collect()
+        let parts = self.catalogs.parts(self.def, keys.collect()).collect::<Vec<_>>();
+        self.catalogs.system().check_complete()?;
+        parts.into_iter().filter(|part| !part.rows.is_empty()).map(batch).collect()
     }
 }
 

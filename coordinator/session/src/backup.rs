@@ -8,7 +8,7 @@ use super::upgrade::{bind_backup, bind_former_definitions};
 use super::{Session, SharedTransaction, control, temporary};
 use bytes::{Bytes, BytesMut};
 use catalog::{CatalogChange, Restorer};
-use cluster::txn::{CatalogBackup, PartialRestore};
+use cluster::txn::{CatalogBackup, Cluster, PartialRestore};
 use datafusion::scalar::ScalarValue;
 use functions::scalar_value::parse_scalar;
 use futures::future::BoxFuture;
@@ -30,7 +30,9 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
         ));
     }
     let (transaction, restorer) = (session.transaction(), cluster.restorer(session.presence.pid()));
-    let sink = |target| Ok(Outcome::CopyIn(Box::new(Sink { target, bytes: BytesMut::new() })));
+    session.failover.is_repeatable = false;
+    let sink =
+        |target| Ok(Outcome::CopyIn(Box::new(Sink { cluster: Arc::clone(&cluster), target, bytes: BytesMut::new() })));
     if matches!(command, BackupCommand::BeginRestore | BackupCommand::Rows(_) | BackupCommand::EndRestore) {
         session.check_not_read_only("RESTORE")?;
     }
@@ -63,9 +65,9 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
         }
         BackupCommand::EndRestore => {
             cluster.catalog().check_restorer(restorer)?;
-            temporary::sweep(&cluster).await?;
+            temporary::sweep(&cluster, |_| true).await?;
             cluster.change(vec![CatalogChange::ContinueRestore(restorer), CatalogChange::EndRestore]).await?;
-            bind_former_definitions(&session.server).await?;
+            bind_former_definitions(&session.server, &cluster).await?;
             done("RESTORE")
         }
     }
@@ -115,6 +117,7 @@ fn copy_out(frames: FrameStream) -> Outcome {
 }
 
 struct Sink {
+    cluster: Arc<Cluster>,
     target: Target,
     bytes: BytesMut,
 }
@@ -152,13 +155,13 @@ impl CopySink for Sink {
         Box::pin(async move {
             match self.target {
                 Target::Catalog(server, restorer) => {
-                    server.cluster.begin_restore(CatalogBackup::decode(&self.bytes)?, restorer).await?;
-                    bind_former_definitions(&server).await.map(|()| 0)
+                    self.cluster.begin_restore(CatalogBackup::decode(&self.bytes)?, restorer).await?;
+                    bind_former_definitions(&server, &self.cluster).await.map(|()| 0)
                 }
                 Target::Part(server, transaction, database) => {
                     let PartialRestore { selection, catalog } = PartialRestore::decode(&self.bytes)?;
                     let backup = CatalogBackup::decode(catalog.as_bytes())?.catalog;
-                    let backup = bind_backup(&server, &database, backup, &selection.database).await?;
+                    let backup = bind_backup(&server, &self.cluster, &database, backup, &selection.database).await?;
                     transaction.lock().await.begin_partial_restore(&backup, &selection).map(|()| 0)
                 }
                 Target::Rows(transaction, table) => {

@@ -79,6 +79,8 @@ struct Cursor {
 impl Session {
     /// Gives the warning that is due before the cursor `name` is read.
     pub(crate) fn cursors_to_read(&mut self, name: &str) -> &mut Cursors {
+        // A rollback does not take a held cursor back to its position.
+        self.failover.is_repeatable &= !self.cursors.open.get(name).is_some_and(|cursor| cursor.held);
         if let Some(warning) = self.cursors.open.get_mut(name).and_then(|cursor| cursor.sources.take_warning(name)) {
             self.notice(warning);
         }

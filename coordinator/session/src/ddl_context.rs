@@ -10,7 +10,7 @@ use ddl::{Caller, Commits, Context, Server, Upkeep};
 use definitions::{IndexDef, TableDef};
 use futures::future::BoxFuture;
 use planner::{Bindable, ExplainOptions, QueryContext};
-use proto::{ColumnId, Result, TableId};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, OutputColumn, RowStream};
 use std::sync::Arc;
 use syntax::ast::{OnCommit, Statement};
@@ -36,11 +36,16 @@ impl Context for Session {
     }
 
     fn server(&self) -> Server<'_> {
-        Server { cluster: &self.server.cluster, engine: &self.server.engine, rng: &*self.server.rng }
+        Server { cluster: &self.cluster, engine: &self.server.engine, rng: &*self.server.rng }
     }
 
-    fn sessions_count(&self, database: &str) -> usize {
-        self.server.activity.lock().values().filter(|other| other.database == database).count()
+    fn sessions_count<'a>(&'a mut self, database: &'a str) -> BoxFuture<'a, Result<usize>> {
+        Box::pin(async move {
+            let counted = self.server.gateway.sessions_count(&self.cluster, database).await?;
+            let Some(server) = counted.silent.first() else { return Ok(counted.value) };
+            let text = format!("database \"{database}\" may be in use on server {server}, which does not answer");
+            Err(Error::new(SqlState::new("55006"), text).hint("Try again in a few seconds."))
+        })
     }
 
     fn notice(&mut self, notice: Notice) {
@@ -67,7 +72,7 @@ impl Context for Session {
     fn lock_views(&mut self, mut views: Vec<TableId>) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let (term, owner, limit) = (self.transaction_term().await, self.lock_owner(), self.lock_timeout());
-            let locks = self.server.cluster.locks().clone();
+            let locks = self.cluster.locks().clone();
             // In one order, so that two drops do not deadlock.
             views.sort_unstable();
             for view in views {

@@ -158,6 +158,7 @@ pub(super) async fn execute(
 ) -> Result<Outcome> {
     if let Some(action) = changes_session(&parsed.command) {
         session.check_unrestricted(action)?;
+        session.failover.is_repeatable = false;
     }
     if let Some(other) = parsed.databases.iter().find(|name| **name != session.database) {
         let text = format!("cross-database references are not implemented: \"{other}\" is not the current database");

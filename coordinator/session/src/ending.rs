@@ -1,8 +1,10 @@
 //! How a session's transaction ends: what must be settled before, the commit, the way back.
 
-use super::block::Ending;
+use super::block::{Ending, State};
 use super::{Session, temporary, write};
 use cluster::txn::Transaction;
+use cluster::txn::admin::Notifications;
+use gateway::failover::{explained, lease_lost, unless_ended};
 use proto::metrics::METRICS;
 use proto::{Error, Result};
 use settings::IDEMPOTENCY_KEY;
@@ -15,16 +17,21 @@ impl Session {
         let role = self.current_user().to_owned();
         let ended = self.end_with(ending).await;
         if self.current_user() != role {
-            let catalog = self.server.cluster.catalog();
+            let catalog = self.cluster.catalog();
             self.note_superuser(&catalog);
         }
-        ended
+        match ended {
+            Err(error) => Err(explained(&self.cluster, error).await),
+            Ok(()) => Ok(()),
+        }
     }
 
     async fn end_with(&mut self, ending: Ending) -> Result<()> {
+        self.failover.is_repeatable = false;
+        let cluster = Arc::clone(&self.cluster);
         let settled = match ending {
-            Ending::Commit => self.before_commit().await,
-            Ending::Rollback => Ok(()),
+            Ending::Commit => unless_ended(&cluster, self.before_commit()).await,
+            Ending::Rollback => Ok(None),
         };
         self.pending_keys.lock().clear();
         self.fired.lock().clear();
@@ -33,31 +40,42 @@ impl Session {
         self.cursors.close_unheld();
         let wrote = self.wrote.swap(false, Ordering::Relaxed);
         let ended = match (ending, settled) {
-            (Ending::Commit, Ok(())) => self.commit(wrote).await,
+            (Ending::Commit, Ok(notifications)) => self.commit(wrote, notifications).await,
             (_, settled) => {
                 self.abandon().await;
-                settled.map(|()| Ending::Rollback)
+                settled.map(|_| Ending::Rollback)
             }
         };
         match ended {
-            Ok(Ending::Commit) => self.subscription.commit(),
+            Ok(Ending::Commit) if self.subscription.has_changes() => {
+                Box::pin(self.subscription.commit(&cluster)).await;
+                self.update_pin();
+            }
             _ => self.subscription.forget(),
         }
         self.block.end(*ended.as_ref().unwrap_or(&Ending::Rollback), &mut self.variables);
         ended.map(|_| ())
     }
 
-    /// What must be done, or can still fail, before the rows are committed.
-    async fn before_commit(&mut self) -> Result<()> {
+    /// What must be done, or can still fail, before the rows are committed. Returns what is to be sent with them.
+    async fn before_commit(&mut self) -> Result<Option<Notifications>> {
+        // Even if it has only read, its client may have relied on its locks.
+        if self.block.state == State::Open && self.transaction.is_some() && self.cluster.has_ended() {
+            return Err(lease_lost());
+        }
         temporary::run_on_commit(self).await?;
         Box::pin(write::run_deferred_checks(self, true)).await?;
         write::check_exclusions(self, 0).await?;
-        self.subscription.check_room()?;
+        let notifications = match self.subscription.has_changes() {
+            true => Box::pin(self.subscription.prepare(&self.cluster)).await?,
+            false => None,
+        };
         let engine = &self.engine();
-        self.cursors.hold(|cursor| cursor.holdable, || engine.memory("rows of a cursor")).await
+        self.cursors.hold(|cursor| cursor.holdable, || engine.memory("rows of a cursor")).await?;
+        Ok(notifications)
     }
 
-    async fn commit(&mut self, wrote: bool) -> Result<Ending> {
+    async fn commit(&mut self, wrote: bool, mut notifications: Option<Notifications>) -> Result<Ending> {
         match self.transaction.take().map(Arc::into_inner) {
             Some(Some(transaction)) => {
                 let mut transaction = transaction.into_inner();
@@ -67,10 +85,16 @@ impl Session {
                 if wrote {
                     transaction.set_client_write();
                 }
+                if let Some(notifications) = notifications.take_if(|_| transaction.has_changes()) {
+                    transaction.set_notifications(notifications);
+                }
                 self.commit_rows(transaction, wrote).await?;
             }
             Some(None) => return Err(Error::internal("a COPY still writes to the transaction that is to commit")),
             None => {}
+        }
+        if let Some(notifications) = notifications {
+            Box::pin(self.cluster.notify(notifications)).await?;
         }
         Ok(Ending::Commit)
     }
@@ -80,7 +104,7 @@ impl Session {
     async fn commit_rows(&mut self, mut transaction: Transaction, wrote: bool) -> Result<()> {
         if !wrote || !self.variables.has_idempotency_key() {
             let started = transaction.has_changes().then(|| self.server.clock.elapsed());
-            transaction.commit().await?;
+            self.commit_transaction(transaction).await?;
             if let Some(started) = started {
                 METRICS.commits.add(self.server.clock.elapsed().saturating_sub(started));
             }
@@ -93,7 +117,7 @@ impl Session {
             transaction.abort().await;
             return Err(error);
         }
-        transaction.commit().await?;
+        self.commit_transaction(transaction).await?;
         self.variables.set(IDEMPOTENCY_KEY, "")
     }
 

@@ -3,6 +3,7 @@
 use super::{Session, setting_statements};
 use cluster::txn::locks::{AdvisoryKey, Mode, Object, Term, Wanted};
 use ddl::timescale::{Arguments, interval_us, void};
+use gateway::Signal;
 use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState};
 use service::Notice;
@@ -28,8 +29,8 @@ pub(super) async fn call(session: &mut Session, args: &Arguments) -> Result<Opti
             session.presence.wait.set(None);
             void()
         }
-        "pg_cancel_backend" => vec![Value::Bool(session.cancels().cancel_backend(target(session, args)?))],
-        "pg_terminate_backend" => vec![Value::Bool(session.cancels().terminate_backend(target(session, args)?))],
+        "pg_cancel_backend" => signal(session, args, Signal::Cancel).await?,
+        "pg_terminate_backend" => signal(session, args, Signal::Terminate).await?,
         "pg_export_snapshot" => vec![Value::text(super::snapshots::export(session).await?)],
         "pg_notify" => {
             session.notify(args.text("channel").unwrap_or_default(), args.text("payload").unwrap_or_default())?;
@@ -76,21 +77,35 @@ async fn reset_statistics(session: &mut Session, args: &Arguments) -> Result<Row
     Ok(void())
 }
 
-/// The process that the call names, if the session's role may stop it.
-fn target(session: &Session, args: &Arguments) -> Result<i32> {
+/// Stops the session that the call names, on whichever server it is.
+async fn signal(session: &mut Session, args: &Arguments, signal: Signal) -> Result<Row> {
     let pid = i32::try_from(args.int("pid")?.unwrap_or_default()).unwrap_or_default();
-    let message = "must be a member of the role whose process is being terminated";
-    if session.may_stop(pid) { Ok(pid) } else { Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message)) }
+    let (gateway, cluster) = (session.server.gateway.clone(), session.cluster.clone());
+    let catalog = cluster.catalog();
+    if !catalog.is_superuser(session.current_user()) {
+        let held = catalog.inherited(session.current_user());
+        let signals_all = held.iter().any(|role| role == "pg_signal_backend");
+        let owner = gateway.owner_of(&cluster, pid).await?;
+        if !owner.is_some_and(|owner| held.contains(&owner) || (signals_all && !catalog.is_superuser(&owner))) {
+            let message = "must be a member of the role whose process is being terminated";
+            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
+        }
+    }
+    session.failover.is_repeatable = false;
+    let found = gateway.signal(&cluster, pid, signal).await?;
+    found.warnings().into_iter().for_each(|warning| session.notice(warning));
+    Ok(vec![Value::Bool(found.value)])
 }
 
 /// `pg_advisory_lock` and its family. Their names say what each does.
 async fn advisory_lock(session: &mut Session, args: &Arguments) -> Result<Row> {
     let (name, owner, locks) = (args.function.name, session.lock_owner(), session.cluster().locks().clone());
+    session.failover.is_repeatable &= !name.starts_with("pg_advisory_unlock");
     let key = match args.given.iter().filter_map(|key| key.value.as_int()).collect::<Vec<_>>()[..] {
         [whole] => AdvisoryKey::Whole(whole),
         [first, second] => AdvisoryKey::Pair(first as i32, second as i32),
         _ => {
-            locks.release_session(owner);
+            session.release_advisory_locks();
             return Ok(void());
         }
     };
@@ -103,12 +118,19 @@ async fn advisory_lock(session: &mut Session, args: &Arguments) -> Result<Row> {
             let text = format!("you don't own a lock of type {}", mode.name());
             session.notice(Notice::warning(SqlState::new("01000"), text));
         }
+        session.failover.advisory_locks_count = session.failover.advisory_locks_count.saturating_sub(was_held.into());
+        session.update_pin();
         return Ok(vec![Value::Bool(was_held)]);
     }
     let wanted = Wanted { owner, object, mode, term };
-    if name.starts_with("pg_try") {
-        return Ok(vec![Value::Bool(locks.try_acquire(&wanted)?)]);
+    let tries = name.starts_with("pg_try");
+    let is_held = match tries {
+        true => locks.try_acquire(&wanted)?,
+        false => locks.acquire(wanted, session.lock_timeout()).await.map(|()| true)?,
+    };
+    if is_held && term == Term::Session {
+        session.failover.advisory_locks_count += 1;
+        session.update_pin();
     }
-    locks.acquire(wanted, session.lock_timeout()).await?;
-    Ok(void())
+    Ok(if tries { vec![Value::Bool(is_held)] } else { void() })
 }

@@ -1,83 +1,41 @@
-//! The door while leadership comes and goes: open when this coordinator leads, else it says who does. All front ends
-//! come in here, so this is where their sessions get the checks of `service::input`.
+//! Where all front ends come in, so that their sessions get the checks of `service::input`.
 
-use super::server::{Load, SqlServer};
-use cluster::txn::Coordinator;
+use super::server::SqlServer;
 use futures::future::BoxFuture;
-use parking_lot::RwLock;
 use proto::tls::Origin;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result};
 use service::{Authentication, Connector, SqlSession, Startup, input};
 use std::sync::Arc;
 
-pub struct Gate {
-    coordinator: Arc<Coordinator>,
-    server: RwLock<Option<Arc<SqlServer>>>,
-}
+pub struct Gate(Arc<SqlServer>);
 
 impl Gate {
-    /// Closed.
-    pub fn new(coordinator: Arc<Coordinator>) -> Gate {
-        Gate { coordinator, server: RwLock::new(None) }
-    }
-
-    /// Clients come in through `server` from now on.
-    pub fn open(&self, server: Arc<SqlServer>) {
-        *self.server.write() = Some(server);
-    }
-
-    /// Turns clients away from now on; those inside are the front's.
-    pub fn close(&self) {
-        *self.server.write() = None;
-    }
-
-    pub fn is_open(&self) -> bool {
-        self.server.read().is_some()
-    }
-
-    /// `None` while clients are turned away.
-    pub fn load(&self) -> Option<Load> {
-        self.server.read().as_ref().map(|server| server.load())
-    }
-
-    fn front(&self) -> Result<Arc<SqlServer>> {
-        self.server.read().clone().ok_or_else(|| self.refusal())
-    }
-
-    /// Clients that know several coordinators try the next one on 57P03.
-    fn refusal(&self) -> Error {
-        let me = self.coordinator.introduce().member;
-        let text = match self.coordinator.reported_leader() {
-            Some(leader) if leader != me => {
-                format!("this is coordinator {me}: connect to coordinator {leader}, which leads")
-            }
-            Some(_) => "the database system is starting up".to_owned(),
-            None => return self.coordinator.roster().no_leader(),
-        };
-        Error::new(SqlState::CANNOT_CONNECT_NOW, text)
+    /// `refusal` says why the server has no lease. Clients that know several servers try the next one on its `57P03`.
+    pub fn new(server: Arc<SqlServer>, refusal: impl Fn() -> Error + Send + Sync + 'static) -> Gate {
+        server.shared.gateway.refuse_with(refusal);
+        Gate(server)
     }
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a default method would hide the server's own")]
 impl Connector for Gate {
+    fn refresh(&self) -> BoxFuture<'_, Result<()>> {
+        self.0.refresh()
+    }
+
+    fn forward_cancel<'a>(&'a self, pid: i32, secret: &'a [u8]) -> BoxFuture<'a, ()> {
+        self.0.forward_cancel(pid, secret)
+    }
+
     fn note_password<'a>(&'a self, user: &'a str, origin: &'a Origin, right: bool) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
-            if let Ok(server) = self.front() {
-                server.note_password(user, origin, right).await;
-            }
-        })
+        self.0.note_password(user, origin, right)
     }
 
     fn authentication(&self, user: &str, database: &str, origin: &Origin) -> Authentication {
-        match self.front() {
-            Ok(server) => server.authentication(user, database, origin),
-            Err(refusal) => Authentication::Refuse(refusal),
-        }
+        self.0.authentication(user, database, origin)
     }
 
     fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn SqlSession>>> {
-        Box::pin(async move {
-            let server = self.front()?;
-            input::connect(&*server, startup).await
-        })
+        Box::pin(input::connect(&*self.0, startup))
     }
 }

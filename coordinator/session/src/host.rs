@@ -91,7 +91,10 @@ impl StatementHost {
 impl Host for StatementHost {
     fn call(&self, call: HostCall) -> Result<Answer> {
         match call.callee {
-            Callee::Builtin(function) if function.place != Place::Session => self.answer(function, &call),
+            Callee::Builtin(function) if function.place != Place::Session => {
+                let answer = self.answer(function, &call);
+                self.system.check_complete().and(answer)
+            }
             _ => wait(|reply| {
                 let sent = self.requests.lock().as_ref().is_some_and(|session| session.try_send((call, reply)).is_ok());
                 if sent {
@@ -175,7 +178,11 @@ fn answer<'a>(
             let arguments = Arguments { function, given };
             results.push(match functions::call(session, &arguments).await? {
                 Some(rows) => rows,
-                None => timescale::call(session, &host.system.statistics, afterwards, &arguments)?,
+                None => {
+                    // Some of them commit by themselves.
+                    session.failover.is_repeatable &= function.volatility != Volatility::Volatile;
+                    timescale::call(session, &host.system.statistics, afterwards, &arguments)?
+                }
             });
         }
         if function.volatility == Volatility::Volatile {

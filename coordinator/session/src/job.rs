@@ -5,6 +5,7 @@ use super::server::{Shared, SqlServer};
 
 use super::Session;
 use catalog::{Action, Age, CatalogChange, Job};
+use cluster::txn::Cluster;
 use cluster::txn::locks::{Locks, Mode, Object, Term, Wanted};
 use datafusion::common::ScalarValue;
 use ddl::{Commits, Refresh};
@@ -17,14 +18,18 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use types::PgType;
 
-pub(super) struct JobSessions(pub Arc<Shared>);
+pub(super) struct JobSessions {
+    pub server: Arc<Shared>,
+    /// The leader's own. A job never moves to another lease.
+    pub cluster: Arc<Cluster>,
+}
 
 impl JobRunner for JobSessions {
     fn run<'a>(&'a self, job: &'a Job, success: Success<'a>) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let (terminated, catalog) = (CancellationToken::new(), self.0.cluster.catalog());
+            let (terminated, catalog) = (CancellationToken::new(), self.cluster.catalog());
             let Some((database, owner)) = catalog.job_owner(job) else { return Ok(()) };
-            let registration = self.0.cancels.register(4, terminated.clone());
+            let registration = self.server.cancels.register(4, terminated.clone());
             let startup = Startup {
                 user: owner.clone(),
                 database: database.clone(),
@@ -32,7 +37,7 @@ impl JobRunner for JobSessions {
                 origin: Default::default(),
                 pid: registration.pid,
             };
-            let mut session = SqlServer::sharing(&self.0).open(startup)?;
+            let mut session = SqlServer::sharing(&self.server).open(&self.cluster, startup)?;
             session.refresh().await?;
             session.enter();
             session.note_activity(&format!("CALL run_job({})", job.id));

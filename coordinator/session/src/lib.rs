@@ -13,12 +13,13 @@
 //! - The session's own state: `control`, `savepoint`, `snapshots`,
 //!   `setting_statements`, `prepared`, `notifications`, `sequences` and `temporary`.
 //! - For the crates below: `ddl_context` answers `ddl`, `system` answers `pgcatalog`, and `job` runs jobs.
+//! - Changes of the leader: `leases` prepares the server for each, and `failover` takes a session across.
 //! - Maintenance: `continuous/` refreshes aggregates, `backup` reads the past and restores, and `upgrade` binds old definitions.
 //!
 //! Invariants
 //! - Every statement runs inside a transaction, the block's or an implicit one that `sync` ends.
 //! - No text of a statement that others may see has a password.
-//! - A session is in the list of open ones as long as its `Presence` lives.
+//! - A statement sees all that any server had committed when it arrived.
 
 mod audited;
 mod backup;
@@ -37,11 +38,13 @@ mod dispatch;
 mod ending;
 mod endpoints;
 mod explain;
+mod failover;
 mod functions;
 mod gate;
 mod host;
 mod job;
 mod key_values;
+mod leases;
 mod locking;
 mod lookups;
 mod measure;
@@ -74,7 +77,7 @@ mod upgrade;
 mod write;
 
 pub use gate::Gate;
-pub use server::{Load, SqlServer, SqlServerOptions};
+pub use server::{SqlServer, SqlServerOptions};
 
 use block::{Block, Isolation};
 use catalog::{CatalogChange, CatalogState, Relation};
@@ -84,7 +87,7 @@ use cursor::Cursors;
 use definitions::{AggregateUse, Settings, Shuffling};
 use proto::{Error, MemoryQuota, OwnChanges, Result, SqlState};
 use routines::Reading;
-use service::{Cancels, Configuration, Notice, Statements};
+use service::{Configuration, Notice, Statements};
 use settings::Variables;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -98,7 +101,10 @@ pub(crate) type SharedTransaction = Arc<Mutex<Transaction>>;
 
 pub struct Session {
     server: Arc<server::Shared>,
-    presence: server::Presence,
+    /// That of the lease under which it ran its last statement.
+    cluster: Arc<Cluster>,
+    failover: failover::Failover,
+    presence: gateway::Presence,
     /// Who logged in.
     login_user: String,
     database: String,
@@ -118,7 +124,9 @@ pub struct Session {
     /// Of the last SELECT, until its transaction ends.
     source: Option<endpoints::Source>,
     notices: Vec<Notice>,
-    subscription: notifications::Subscription,
+    /// From plans, which cannot reach the session.
+    late_notices: Arc<parking_lot::Mutex<Vec<Notice>>>,
+    subscription: gateway::Subscription,
     /// What it got of sequences.
     given: Arc<parking_lot::Mutex<sequences::Given>>,
     /// Keys that foreign keys are still to be looked after for.
@@ -167,7 +175,7 @@ impl Session {
 
     /// The open transaction, begun now if there is none.
     pub(crate) fn transaction(&mut self) -> SharedTransaction {
-        let (cluster, owner) = (&self.server.cluster, self.lock_owner());
+        let (cluster, owner) = (&self.cluster, self.lock_owner());
         self.transaction
             .get_or_insert_with(|| Arc::new(Mutex::new(cluster.begin_for(owner).confined_to(&self.database))))
             .clone()
@@ -225,15 +233,11 @@ impl Session {
     }
 
     pub(crate) fn cluster(&self) -> &Arc<Cluster> {
-        &self.server.cluster
+        &self.cluster
     }
 
     pub(crate) fn configuration(&self) -> &Configuration {
         &self.server.options.configuration
-    }
-
-    pub(crate) fn cancels(&self) -> &Cancels {
-        &self.server.cancels
     }
 
     pub(crate) fn shown(&self, name: &str) -> Result<String> {
@@ -265,20 +269,7 @@ impl Session {
 
     /// A new object's oid.
     pub(crate) fn new_oid(&self) -> u32 {
-        self.server.cluster.new_oid()
-    }
-
-    /// Whether the session's role may stop the session with this process number.
-    pub(crate) fn may_stop(&self, pid: i32) -> bool {
-        let catalog = self.server.cluster.catalog();
-        let user = self.current_user();
-        let owner = self.server.activity.lock().get(&pid).map(|other| other.user.clone());
-        catalog.role(user).is_ok_and(|role| role.superuser)
-            || owner.is_some_and(|owner| {
-                let held = catalog.inherited(user);
-                let is_superuser = catalog.role(&owner).is_ok_and(|role| role.superuser);
-                held.contains(&owner) || (!is_superuser && held.iter().any(|role| role == "pg_signal_backend"))
-            })
+        self.cluster.new_oid()
     }
 
     /// The table or view that a name means in this session.
@@ -351,7 +342,7 @@ impl Session {
     /// `25006` in a read-only transaction; `55000` during a restore, because running it again would undo the write.
     pub(crate) fn check_writable(&self, what: &str) -> Result<()> {
         self.check_not_read_only(what)?;
-        self.server.cluster.catalog().check_not_restoring()?;
+        self.cluster.catalog().check_not_restoring()?;
         self.wrote.store(true, Ordering::Relaxed);
         Ok(())
     }

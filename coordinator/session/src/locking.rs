@@ -234,7 +234,7 @@ async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Re
 async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValue]) -> Result<Spool> {
     let own = relations(session, &plan.targets).await?;
     // These may be changed by the time they are tried, and would make the statement begin again.
-    let held = if plan.skips_by_turns() { session.server.cluster.locks().row_queues.taken() } else { HashSet::new() };
+    let held = if plan.skips_by_turns() { session.cluster.locks().row_queues.taken() } else { HashSet::new() };
     let (_, stream) = query::rows_with(session, &plan.query, params, &own).await?;
     let rows = session.spool().filled(stream).await?;
     match plan.waiting {
@@ -336,7 +336,7 @@ async fn candidates(
     if !plan.skips_by_turns() || addresses.len() != batch.num_rows() {
         return Ok(rows.take(count).map(|row| (row as u32, None)).collect());
     }
-    let (queues, transaction) = (Arc::clone(&session.server.cluster.locks().row_queues), session.transaction());
+    let (queues, transaction) = (Arc::clone(&session.cluster.locks().row_queues), session.transaction());
     let transaction = transaction.lock().await;
     // A join may show one row several times.
     let mut own = HashSet::new();

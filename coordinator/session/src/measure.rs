@@ -1,5 +1,6 @@
 //! What a statement took and gave, for monitoring.
 
+use super::block::State;
 use super::server::Shared;
 use super::{Session, prepared};
 use futures::{Stream, StreamExt};
@@ -35,9 +36,32 @@ impl Session {
 
     /// `None` for a role that is not committed yet, or has been dropped.
     pub(super) fn start_execution(&self, text: &Arc<str>) -> Option<Execution> {
-        let catalog = self.server.cluster.catalog();
+        let catalog = self.cluster.catalog();
         let (role, database) = (catalog.role(self.current_user()).ok()?, catalog.database(&self.database).ok()?);
         Some(self.server.statistics.start(role.oid, database.oid, Arc::clone(text), self.presence.wait.clone()))
+    }
+
+    pub(super) fn note_activity(&self, text: &str) {
+        self.server.gateway.with_session(self.presence.pid(), |activity| {
+            text.clone_into(&mut activity.query);
+            activity.query_started_us = self.server.clock.now_us();
+            activity.transaction_started_us = Some(self.block.now_us);
+            activity.state = "active";
+            activity.state_changed_us = activity.query_started_us;
+            activity.wait.set(None);
+        });
+    }
+
+    pub(super) fn rest(&self) {
+        self.server.gateway.with_session(self.presence.pid(), |activity| {
+            activity.transaction_started_us = (self.block.state == State::Open).then_some(self.block.now_us);
+            activity.state_changed_us = self.server.clock.now_us();
+            activity.state = match self.block.state {
+                State::Idle | State::Implicit => "idle",
+                State::Open => "idle in transaction",
+                State::Failed => "idle in transaction (aborted)",
+            };
+        });
     }
 }
 
@@ -77,9 +101,8 @@ impl Measure {
 impl Drop for Measure {
     fn drop(&mut self) {
         let duration = self.elapsed();
-        let who = || {
-            self.server.activity.lock().get(&self.pid).map(|session| (session.user.clone(), session.database.clone()))
-        };
+        let who =
+            || self.server.gateway.with_session(self.pid, |session| (session.user.clone(), session.database.clone()));
         let Some((user, database)) = (duration >= SLOW_FROM).then(who).flatten() else { return };
         let (text, mut slow) =
             (self.text[..self.text.floor_char_boundary(TEXT_BYTES_MAX)].into(), self.server.slow_queries.lock());

@@ -1,6 +1,6 @@
 //! The data nodes as a query reaches them, and its failover to other replicas.
 
-use super::server::Shared;
+use super::Session;
 use cluster::ingest::is_node_failure;
 use cluster::txn::{Cluster, Reads};
 use datafusion::scalar::ScalarValue;
@@ -46,12 +46,13 @@ impl Nodes for ClusterNodes {
 /// replicas. Later it is too late: rows have gone out.
 pub(super) fn with_failover(
     mut rows: RowStream,
-    server: &Arc<Shared>,
+    session: &Session,
     prepared: &Prepared,
     params: &[ScalarValue],
     mut context: QueryContext,
 ) -> RowStream {
-    let (server, prepared, params) = (Arc::clone(server), prepared.clone(), params.to_vec());
+    let (server, cluster) = (Arc::clone(&session.server), Arc::clone(&session.cluster));
+    let (prepared, params) = (prepared.clone(), params.to_vec());
     let begun = async move {
         for _ in 0..FAILOVERS_MAX {
             match rows.next().await {
@@ -60,8 +61,8 @@ pub(super) fn with_failover(
                 Some(first) => return Ok(stream::iter([first]).chain(rows).boxed()),
             }
             drop(rows);
-            server.cluster.nodes().probe().await;
-            context.query = server.next_query();
+            cluster.nodes().probe().await;
+            context.query = cluster.next_query();
             rows = Box::pin(server.engine.run(&prepared, &params, &context)).await?.stream;
         }
         Ok::<_, Error>(rows)

@@ -172,9 +172,9 @@ async fn context_noting(
         settings,
         relations: relations.clone(),
         snapshot: snapshot.seq(),
-        nodes: Arc::new(ClusterNodes { cluster: session.server.cluster.clone(), reads }),
+        nodes: Arc::new(ClusterNodes { cluster: session.cluster.clone(), reads }),
         txn,
-        query: session.server.next_query(),
+        query: session.cluster.next_query(),
     };
     Ok((context, relations))
 }
@@ -228,7 +228,7 @@ pub(super) async fn rows_at(
     let context = QueryContext { snapshot: snapshot.seq(), txn, ..context };
     let mut stream = session.server.engine.run(&plan.prepared, params, &context).await?.stream;
     if relations.replicas.has_alternatives() {
-        stream = with_failover(stream, &session.server, &plan.prepared, params, context);
+        stream = with_failover(stream, session, &plan.prepared, params, context);
     }
     let stream = stream.inspect(move |_| {
         let _kept = &snapshot;
@@ -262,7 +262,7 @@ async fn start(
     }
     let source = result.direct.map(|direct| Source { direct, snapshot: Arc::clone(&snapshot) });
     let mut stream = match relations.replicas.has_alternatives() {
-        true => with_failover(result.stream, &session.server, &plan.prepared, params, context),
+        true => with_failover(result.stream, session, &plan.prepared, params, context),
         false => result.stream,
     };
     if result.calls_session {

@@ -100,6 +100,7 @@ impl StatementRelations {
     /// # Errors
     /// `42501` for the first named relation that the role, or the owner of the view around it, may not read.
     pub fn check_readable(&self, role: &str) -> Result<()> {
+        pgcatalog::SystemCatalog::check_complete(&*self.host.system)?;
         let named = self.named.lock();
         if !named.is_empty() {
             self.catalog.check_not_restoring()?;

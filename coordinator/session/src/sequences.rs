@@ -4,15 +4,14 @@ use super::{Session, read_only};
 use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation, SequenceDef, SequencePosition};
 use cluster::txn::Cluster;
+use cluster::txn::leader::wait;
 use functions::sequences::Sequences;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState, TableId};
 use std::collections::HashMap;
 use std::fmt;
-use std::future::Future;
 use std::sync::Arc;
 use syntax::parse::qualified_name;
-use tokio::runtime::Handle;
 
 /// The last number a session got of each sequence, and of which it got one last.
 #[derive(Debug, Default)]
@@ -38,16 +37,10 @@ impl fmt::Debug for SessionSequences {
     }
 }
 
-/// Waits for the log on a thread that computes; others take its place meanwhile.
-fn wait<T>(work: impl Future<Output = T>) -> T {
-    let runtime = Handle::current();
-    tokio::task::block_in_place(|| runtime.block_on(work))
-}
-
 impl Session {
     pub(super) fn sequences(&self, catalog: &Arc<CatalogState>) -> Arc<dyn Sequences> {
         Arc::new(SessionSequences {
-            cluster: self.server.cluster.clone(),
+            cluster: self.cluster.clone(),
             catalog: Arc::clone(catalog),
             database: self.database.clone(),
             search_path: self.caller().usable_path(catalog),
@@ -109,10 +102,7 @@ impl Sequences for SessionSequences {
         let sequence = self.found(sequence, &[Privilege::Usage, Privilege::Update])?;
         self.check_writable(&sequence, "nextval()")?;
         let before = self.given.lock().numbers.get(&sequence.id).copied();
-        let numbers = match self.cluster.reserved_numbers(&sequence, count) {
-            Some(numbers) => numbers,
-            None => wait(self.cluster.next_numbers(&sequence, count))?,
-        };
+        let numbers = wait(self.cluster.next_numbers(&sequence, count))?;
         if let Some(last) = numbers.last() {
             let mut given = self.given.lock();
             // Another thread of the statement may have drawn later numbers, and have been here first.

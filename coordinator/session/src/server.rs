@@ -2,26 +2,21 @@
 
 use super::block::Block;
 use super::cursor::Cursors;
-use super::job::JobSessions;
-use super::notifications::{Channels, Subscription};
 use super::setting_statements::check_role;
 use super::statement_cache::StatementCache;
-use super::temporary::{self, Temporary};
+use super::temporary::Temporary;
 use super::{Session, write};
-use crate::key_values::KeyValues;
-use catalog::{CatalogChange, CatalogState, Database, Right, Role, RoleAlteration};
+use catalog::{CatalogState, Database, Right, Role};
 use cluster::txn::Cluster;
-use cluster::txn::locks::Owner;
-use cluster::txn::status::ClusterStatus;
 use futures::future::BoxFuture;
-use jobs::Scheduler;
+use gateway::{Gateway, OpenSession, Signal, Subscription};
 use parking_lot::Mutex;
 use pgcatalog::SlowQuery;
 use planner::Engine;
-use proto::metrics::{Entered, METRICS};
 use proto::tls::Origin;
-use proto::{Clock, Error, QueryId, Result, Rng, SqlState};
+use proto::{Clock, Error, Result, Rng, SqlState};
 use service::access::Claim;
+use service::cancel::server_of;
 use service::scram::Verifier;
 use service::statistics::{SessionWait, StatementStatistics};
 use service::{
@@ -30,14 +25,16 @@ use service::{
 use settings::{Variables, check_settable, is_on};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::AtomicBool;
 
-/// Exists from the start.
-const SUPERUSER: &str = "postgres";
+/// The longest cancel key that a client is given.
+const SECRET_BYTES_MAX: usize = 32;
 const ISOLATION: &str = "default_transaction_isolation";
 
 #[derive(Debug, Clone)]
 pub struct SqlServerOptions {
+    /// This server's number in the cluster, from 1 to 1024.
+    pub server: u64,
     /// Let every known role in without a password.
     pub trust: bool,
     /// The SQL port, for `SHOW port`.
@@ -54,7 +51,7 @@ pub struct SqlServerOptions {
 
 /// What all sessions of a server share.
 pub(crate) struct Shared {
-    pub(super) cluster: Arc<Cluster>,
+    pub(super) gateway: Arc<Gateway>,
     pub(super) engine: Engine,
     pub(super) shapes: StatementCache,
     pub(super) clock: Arc<dyn Clock>,
@@ -62,78 +59,19 @@ pub(crate) struct Shared {
     pub(super) options: SqlServerOptions,
     pub(super) partitions: usize,
     pub(super) cancels: Arc<Cancels>,
-    pub(super) channels: Arc<Channels>,
     pub(super) started_us: i64,
-    next_query: AtomicU64,
-    /// Open sessions by process number, for `pg_stat_activity`.
-    pub(super) activity: Mutex<BTreeMap<i32, Activity>>,
     pub(super) statistics: Arc<StatementStatistics>,
     /// The newest first.
     pub(super) slow_queries: Mutex<VecDeque<SlowQuery>>,
-    /// Makes the salt of a role that does not exist look like one that does.
-    mock_secret: [u8; 32],
 }
 
-#[derive(Debug, Clone)]
-pub struct Activity {
-    pub user: String,
-    pub database: String,
-    pub application_name: String,
-    pub origin: Origin,
-    pub started_us: i64,
-    pub query: String,
-    pub query_started_us: i64,
-    /// `None` between transactions, and in one that has failed.
-    pub transaction_started_us: Option<i64>,
-    /// `active`, `idle`, …, as `pg_stat_activity` says it.
-    pub state: &'static str,
-    pub state_changed_us: i64,
-    pub wait: SessionWait,
-}
-
-impl Activity {
-    /// Whether it is a client's session, and not a job's.
-    fn is_client(&self) -> bool {
-        self.origin.peer.is_some()
-    }
-}
-
-/// A session's place among the open ones. It ends with the session, whatever ends that.
-pub(super) struct Presence {
-    server: Arc<Shared>,
-    _counted: Entered,
-    pub(super) wait: SessionWait,
-    pid: i32,
-}
-
-impl Presence {
-    /// `admits` sees the other sessions, under the lock under which this one joins them.
-    fn of(
-        server: &Arc<Shared>,
-        pid: i32,
-        activity: Activity,
-        admits: impl FnOnce(&BTreeMap<i32, Activity>) -> Result<()>,
-    ) -> Result<Presence> {
-        let mut open = server.activity.lock();
-        admits(&open)?;
-        let wait = activity.wait.clone();
-        open.insert(pid, activity);
-        Ok(Presence { server: server.clone(), _counted: METRICS.sessions.enter(), wait, pid })
-    }
-
-    /// The process number that the client was given.
-    pub(super) fn pid(&self) -> i32 {
-        self.pid
-    }
-}
-
-impl Drop for Presence {
+impl Drop for Session {
     fn drop(&mut self) {
-        let ended = self.server.activity.lock().remove(&self.pid);
-        if let Some(ended) = ended.filter(Activity::is_client) {
+        let ended = self.server.gateway.with_session(self.presence.pid(), |session| session.clone());
+        if let Some(ended) = ended.filter(OpenSession::is_client) {
             audit::left(&ended.user, &ended.database, &ended.origin, self.server.is_on("log_disconnections"));
         }
-        self.server.cluster.locks().release_session(Owner::session(self.pid));
+        self.cluster.locks().release_session(self.lock_owner());
     }
 }
 
@@ -142,42 +80,25 @@ impl Shared {
     pub(super) fn is_on(&self, setting: &str) -> bool {
         self.options.configuration.setting(setting).is_some_and(|value| is_on(&value) == Some(true))
     }
-
-    pub(super) fn next_query(&self) -> QueryId {
-        QueryId(self.next_query.fetch_add(1, Ordering::Relaxed))
-    }
 }
 
-/// A serving coordinator at this moment, for monitoring.
-#[derive(Debug, Clone)]
-pub struct Load {
-    pub cluster: ClusterStatus,
-    pub query_memory_bytes: usize,
-}
-
+/// It lives as long as the process, and serves clients while it has a lease.
 pub struct SqlServer {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
 }
 
 impl SqlServer {
     pub fn new(
-        cluster: Arc<Cluster>,
         engine: Engine,
         clock: Arc<dyn Clock>,
         rng: Arc<dyn Rng>,
         cancels: Arc<Cancels>,
         options: SqlServerOptions,
     ) -> SqlServer {
-        cluster.compute_keys_with(KeyValues::default());
-        let mut mock_secret = [0; 32];
-        rng.fill(&mut mock_secret);
-        let partitions = options.partitions;
-        let activity = Mutex::default();
-        let started_us = clock.now_us();
-        let next_query = AtomicU64::new(1);
+        let (partitions, started_us) = (options.partitions, clock.now_us());
         SqlServer {
             shared: Arc::new(Shared {
-                cluster,
+                gateway: Gateway::new(options.server, Arc::clone(&cancels)),
                 engine,
                 shapes: StatementCache::default(),
                 statistics: Arc::new(StatementStatistics::new(Arc::clone(&clock))),
@@ -186,12 +107,8 @@ impl SqlServer {
                 options,
                 partitions,
                 cancels,
-                channels: Arc::default(),
                 started_us,
-                next_query,
-                activity,
                 slow_queries: Mutex::default(),
-                mock_secret,
             }),
         }
     }
@@ -200,77 +117,45 @@ impl SqlServer {
         SqlServer { shared: Arc::clone(shared) }
     }
 
-    /// To be run beside the sessions, which see what it did.
-    pub fn scheduler(&self) -> Scheduler {
-        let Shared { cluster, clock, .. } = &*self.shared;
-        let procedures = Arc::new(JobSessions(Arc::clone(&self.shared)));
-        Scheduler::new(cluster.clone(), clock.clone(), procedures)
+    /// Whether it has a living lease.
+    pub fn is_serving(&self) -> bool {
+        self.shared.gateway.has_lease()
     }
 
-    pub(super) fn load(&self) -> Load {
-        Load { cluster: self.shared.cluster.status(None), query_memory_bytes: self.shared.engine.memory_bytes_used() }
-    }
-
-    /// Takes away what sessions left behind that ended with their coordinator.
-    pub async fn sweep(&self) {
-        if let Err(error) = temporary::sweep(&self.shared.cluster).await {
-            tracing::warn!(%error, "temporary tables of lost sessions stay until a coordinator leads anew");
-        }
-    }
-
-    /// Binds the definitions that an earlier release has stored as text.
-    pub async fn upgrade(&self) {
-        if let Err(error) = super::upgrade::bind_former_definitions(&self.shared).await {
-            tracing::warn!(%error, "definitions of an earlier release stay unusable until a coordinator leads anew");
-        }
-    }
-
-    /// Whether anybody could log in as role `postgres`.
-    pub fn has_superuser_password(&self) -> bool {
-        self.shared.cluster.catalog().role(SUPERUSER).is_ok_and(|role| role.verifier.is_some())
-    }
-
-    /// Gives role `postgres` this password, durably. With `None` nothing changes.
-    ///
-    /// # Errors
-    /// Without `trust`, when role `postgres` would be left without any password: nobody could ever log in.
-    pub async fn set_superuser_password(&self, password: Option<&str>) -> Result<()> {
-        let cluster = &self.shared.cluster;
-        let catalog = cluster.catalog();
-        let superuser = catalog.role(SUPERUSER)?;
-        let Some(password) = password else {
-            return match superuser.verifier.is_some() || self.shared.options.trust {
-                true => Ok(()),
-                false => Err(Error::new(
-                    SqlState::INVALID_PASSWORD,
-                    "role postgres has no password yet: give --superuser-password-file FILE or set \
-                     SERIATIM_SUPERUSER_PASSWORD (on a loopback address, --trust does without)",
-                )),
-            };
-        };
-        let known = superuser.verifier.as_deref().and_then(Verifier::parse);
-        if known.is_some_and(|verifier| verifier.matches(password)) {
-            return Ok(());
-        }
-        let verifier = Some(Some(Verifier::from_password(password, &*self.shared.rng).to_string()));
-        let alteration = RoleAlteration { verifier, ..RoleAlteration::default() };
-        let mut transaction = cluster.begin();
-        transaction.change(CatalogChange::AlterRole { name: SUPERUSER.to_owned(), alteration })?;
-        transaction.commit().await?;
-        Ok(())
+    pub fn query_memory_bytes(&self) -> usize {
+        self.shared.engine.memory_bytes_used()
     }
 }
 
 impl Connector for SqlServer {
+    fn refresh(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.shared.gateway.synced().await.map(drop) })
+    }
+
+    fn forward_cancel<'a>(&'a self, pid: i32, secret: &'a [u8]) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let Ok(cluster) = self.shared.gateway.latest() else { return };
+            if server_of(pid) != self.shared.options.server && secret.len() <= SECRET_BYTES_MAX {
+                // The wire has no answer to a CancelRequest.
+                let _ =
+                    self.shared.gateway.signal(&cluster, pid, Signal::CancelRequest { secret: secret.to_vec() }).await;
+            }
+        })
+    }
+
     fn authentication(&self, user: &str, database: &str, origin: &Origin) -> Authentication {
-        let catalog = self.shared.cluster.catalog();
+        let catalog = match self.shared.gateway.latest() {
+            Ok(cluster) => cluster.catalog(),
+            Err(refusal) => return Authentication::Refuse(refusal),
+        };
         let now_us = self.shared.clock.now_us();
         let usable = catalog.role(user).ok().filter(|role| role.valid_until_us.is_none_or(|until| now_us < until));
         let verifier = usable.and_then(|role| Verifier::parse(role.verifier.as_deref()?));
         let memberships = if catalog.role(user).is_ok() { catalog.memberships(user) } else { Vec::new() };
         let claim = Claim { user, database, origin, memberships: &memberships, verifier };
         let access = &self.shared.options.configuration.access;
-        access.authentication(claim, || Verifier::mock(&self.shared.mock_secret, user))
+        // A leader sets the secret before any server has a lease.
+        access.authentication(claim, || Verifier::mock(&catalog.mock_secret().unwrap_or_default(), user))
     }
 
     fn note_password<'a>(&'a self, user: &'a str, origin: &'a Origin, right: bool) -> BoxFuture<'a, ()> {
@@ -286,17 +171,14 @@ impl Connector for SqlServer {
     fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn SqlSession>>> {
         Box::pin(async move {
             let (user, database, origin) = (startup.user.clone(), startup.database.clone(), startup.origin.clone());
-            let session = match self.open(startup.clone()) {
-                Err(error) if error.code == SqlState::TOO_MANY_CONNECTIONS => None,
-                opened => Some(opened?),
-            };
-            let session = match session {
-                Some(session) => session,
-                None => {
-                    self.shared.cancels.close_resting(&user).await;
-                    self.open(startup)?
-                }
-            };
+            let cluster = self.shared.gateway.latest()?;
+            let cluster = if cluster.has_ended() { self.shared.gateway.synced().await? } else { cluster };
+            let mut admitted = self.admit(&cluster, startup.clone()).await;
+            if admitted.as_ref().is_err_and(|error| error.code == SqlState::TOO_MANY_CONNECTIONS) {
+                self.shared.gateway.close_resting(&cluster, &user).await?;
+                admitted = self.admit(&cluster, startup).await;
+            }
+            let session = admitted?;
             let application = session.variables.raw("application_name");
             audit::came_in(&user, &database, application, &origin, self.shared.is_on("log_connections"));
             Ok(Box::new(session) as Box<dyn SqlSession>)
@@ -305,9 +187,23 @@ impl Connector for SqlServer {
 }
 
 impl SqlServer {
+    /// As `open`, with the role's clients on all servers counted. The session is listed first, so two logins at the same moment may
+    /// both be refused, but never both let in.
+    async fn admit(&self, cluster: &Arc<Cluster>, startup: Startup) -> Result<Session> {
+        let (catalog, session) = (cluster.catalog(), self.open(cluster, startup)?);
+        if let Ok(role) = catalog.role(&session.login_user)
+            && role.connection_limit >= 0
+            && !role.superuser
+        {
+            let clients_count = self.shared.gateway.clients_count(cluster, &role.name).await?;
+            check_role_limit(role, clients_count.saturating_sub(1))?;
+        }
+        Ok(session)
+    }
+
     /// The session of an authenticated client.
-    pub(super) fn open(&self, startup: Startup) -> Result<Session> {
-        let catalog = self.shared.cluster.catalog();
+    pub(super) fn open(&self, cluster: &Arc<Cluster>, startup: Startup) -> Result<Session> {
+        let catalog = cluster.catalog();
         let role =
             catalog.role(&startup.user).map_err(|error| Error::new(SqlState::INVALID_AUTHORIZATION, error.message))?;
         if !role.login {
@@ -327,7 +223,7 @@ impl SqlServer {
         }
         let (variables, notices) = self.first_variables(&catalog, role, database, &startup)?;
         let now_us = self.shared.clock.now_us();
-        let activity = Activity {
+        let activity = OpenSession {
             user: startup.user.clone(),
             database: startup.database.clone(),
             application_name: variables.raw("application_name").to_owned(),
@@ -341,14 +237,16 @@ impl SqlServer {
             wait: SessionWait::default(),
         };
         let is_limited = activity.is_client() && !role.superuser;
-        let presence = Presence::of(&self.shared, startup.pid, activity, |open| match is_limited {
+        let presence = self.shared.gateway.enter(startup.pid, activity, |open| match is_limited {
             true => self.check_room(open, role, &variables),
             false => Ok(()),
         })?;
-        let subscription = Subscription::new(self.shared.channels.clone(), startup.database.clone(), startup.pid);
+        let subscription = Subscription::new(self.shared.gateway.clone(), startup.database.clone(), startup.pid);
         Ok(Session {
             subscription,
             server: self.shared.clone(),
+            cluster: Arc::clone(cluster),
+            failover: Default::default(),
             presence,
             login_user: startup.user,
             database: startup.database,
@@ -364,6 +262,7 @@ impl SqlServer {
             autocommit: Default::default(),
             source: None,
             notices,
+            late_notices: Arc::default(),
             given: Arc::default(),
             pending_keys: Arc::default(),
             fired: Arc::default(),
@@ -381,19 +280,13 @@ impl SqlServer {
     ///
     /// # Errors
     /// `53300` at the role's `CONNECTION LIMIT`, and when only the connections reserved for superusers are left.
-    fn check_room(&self, open: &BTreeMap<i32, Activity>, role: &Role, variables: &Variables) -> Result<()> {
+    fn check_room(&self, open: &BTreeMap<i32, OpenSession>, role: &Role, variables: &Variables) -> Result<()> {
         let clients = || open.values().filter(|other| other.is_client());
-        let refused = |message: String| Err(Error::new(SqlState::TOO_MANY_CONNECTIONS, message));
-        if let Ok(limit) = usize::try_from(role.connection_limit)
-            && clients().filter(|other| other.user == role.name).count() >= limit
-        {
-            return refused(format!("too many connections for role \"{}\"", role.name));
-        }
+        check_role_limit(role, clients().filter(|other| other.user == role.name).count())?;
         let reserved = variables.raw("superuser_reserved_connections").parse::<usize>().unwrap_or(0);
         if reserved > 0 && clients().count() + reserved >= self.shared.options.connections_max {
-            return refused(
-                "remaining connection slots are reserved for non-replication superuser connections".to_owned(),
-            );
+            let message = "remaining connection slots are reserved for non-replication superuser connections";
+            return Err(Error::new(SqlState::TOO_MANY_CONNECTIONS, message));
         }
         Ok(())
     }
@@ -459,4 +352,12 @@ impl SqlServer {
         variables.set_base("is_superuser", if effective { "on" } else { "off" });
         Ok((variables, notices))
     }
+}
+
+fn check_role_limit(role: &Role, others_count: usize) -> Result<()> {
+    if usize::try_from(role.connection_limit).is_ok_and(|limit| others_count >= limit) {
+        let message = format!("too many connections for role \"{}\"", role.name);
+        return Err(Error::new(SqlState::TOO_MANY_CONNECTIONS, message));
+    }
+    Ok(())
 }

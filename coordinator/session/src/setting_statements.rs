@@ -258,7 +258,7 @@ pub(super) async fn discard(session: &mut Session, object: &DiscardObject) -> Re
         session.cursors.close_all();
         session.statements.clear();
         session.subscription.unlisten_all();
-        session.cluster().locks().release_session(session.lock_owner());
+        session.release_advisory_locks();
         assign(session, "session_authorization", None, false).await?;
         session.variables.reset_all();
     }

@@ -2,6 +2,7 @@
 
 use super::block::{Ending, State};
 use super::dispatch::{self, Plan, Typed};
+use super::failover::Freshness;
 use super::measure::Measure;
 use super::parse_memory::{BLOCKING_BYTES_MIN, parse_counted, reserve};
 use super::setting_statements::check_carried;
@@ -10,6 +11,7 @@ use super::{Session, copy, temporary, write};
 use datafusion::scalar::ScalarValue;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
+use gateway::failover::{explained, guarded_batches, is_lease_lost, unless_ended};
 use planner::Memory;
 use proto::{Error, Result, SqlState};
 use resources::interrupt;
@@ -27,7 +29,7 @@ use types::{PgType, TimeContext};
 
 impl SqlSession for Session {
     fn ended(&self) -> CancellationToken {
-        self.cluster().ended_token()
+        self.presence.ended.clone()
     }
 
     fn parse(&mut self, sql: &str) -> Result<Vec<Statement>> {
@@ -55,104 +57,18 @@ impl SqlSession for Session {
     }
 
     fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>> {
-        boxed_for(self.reserve_for(statement), async move {
-            let Some(parsed) = parsed_of(statement) else { return Ok(Prepared::empty()) };
-            if !dispatch::leaves_failed_block(&parsed.command) {
-                self.block.check_usable()?;
-                self.refresh().await?;
-            }
-            let started_here = self.block.state == State::Idle;
-            self.enter();
-            let declared = param_types
-                .iter()
-                .map(|oid| PgType::from_oid(*oid).filter(|ty| !ty.is_polymorphic()))
-                .collect::<Vec<_>>();
-            // What may write has not written yet.
-            let wrote = self.wrote.load(Ordering::Relaxed);
-            let prepared = match self.shared(statement, &parsed, &declared).await {
-                Some(shared) => Ok(shared),
-                None => {
-                    let parsed = parsed_anew(statement, &parsed)?;
-                    let prepared = Box::pin(dispatch::prepare(self, &parsed, &Arc::default(), &declared)).await;
-                    prepared.map_err(|error| parsed.locate_bound(error))
-                }
-            };
-            self.wrote.store(wrote, Ordering::Relaxed);
-            if started_here && prepared.is_ok() {
-                // Preparing reads the catalog and changes nothing: the transaction it needed ends with it.
-                self.end(Ending::Commit).await?;
-            }
-            let prepared = prepared?;
-            Ok(Prepared {
-                statement: statement.clone(),
-                params: prepared.params.into(),
-                columns: prepared.columns.map(Into::into),
-                made_us: self.server.clock.now_us(),
-                body: Some(Arc::new(prepared.plan)),
-            })
-        })
+        self.failover.freshness = Freshness::Stale;
+        boxed_for(self.reserve_for(statement), self.prepare_with_failover(statement, param_types))
+    }
+
+    fn announce_pipelined(&mut self) {
+        if self.failover.freshness == Freshness::Prepared {
+            self.failover.freshness = Freshness::Fresh;
+        }
     }
 
     fn execute<'a>(&'a mut self, prepared: &'a Prepared, params: Vec<ScalarValue>) -> BoxFuture<'a, Result<Outcome>> {
-        boxed_for(self.reserve_for(&prepared.statement), async move {
-            let Some(parsed) = parsed_of(&prepared.statement) else {
-                return Err(Error::internal("an empty statement cannot be executed"));
-            };
-            if !dispatch::leaves_failed_block(&parsed.command) {
-                self.block.check_usable()?;
-                self.cluster().wait_for_lease().await?;
-                self.refresh().await?;
-            }
-            self.enter();
-            if !dispatch::leaves_failed_block(&parsed.command) {
-                // The rows of a COPY are still unchecked.
-                write::check_exclusions(self, 0).await?;
-            }
-            if !dispatch::leaves_failed_block(&parsed.command) && !self.fired.lock().is_empty() {
-                // Of a COPY, which the session had no part in.
-                Box::pin(write::run_deferred_checks(self, false)).await?;
-            }
-            self.source = None;
-            self.block.queried |= dispatch::reads(&parsed.command);
-            self.note_activity(&prepared.statement.text);
-            self.audit(&parsed.command, &prepared.statement.text);
-            assert!(self.group.is_none(), "what was gathered is written before anything else");
-            let mut plan = prepared.body.as_ref().and_then(|body| body.downcast_ref::<Plan>());
-            let (mut own, mut own_plan) = (parsed, None);
-            if let Some(Plan::Shared(shape, _)) = plan
-                && !shape.still_holds(self).await
-            {
-                // Its constants may have other types now.
-                own = parsed_anew(&prepared.statement, &own)?;
-                let typed = Box::pin(dispatch::prepare(self, &own, &Arc::default(), &[]))
-                    .await
-                    .map_err(|error| own.locate_bound(error))?;
-                let told = prepared.columns.as_deref().unwrap_or_default();
-                if !OutputColumn::are_alike(told, typed.columns.as_deref().unwrap_or_default()) {
-                    return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
-                        .hint("Prepare the statement again."));
-                }
-                plan = Some(own_plan.insert(typed.plan));
-            } else if let Some(Plan::Write(_)) = plan
-                && cache_key_of(&prepared.statement).is_some_and(|cache_key| !cache_key.is_parameterised())
-            {
-                // It was planned by itself, for its shape was not valid any more: then its values are its own, too.
-                own = parsed_anew(&prepared.statement, &own)?;
-            }
-            let execution = self.start_command(&own.command, &prepared.statement.text);
-            let measure = Measure::start(&self.server, self.presence.pid(), &prepared.statement.text);
-            let outcome = dispatch::execute(self, &own, binder::Variables::NONE, plan, prepared, params).await;
-            let outcome = outcome.map_err(|error| located(&prepared.statement, &own, self.placed(error)));
-            let outcome = match outcome {
-                Ok(Outcome::Rows { columns, stream, tag }) => {
-                    let statement = prepared.statement.clone();
-                    let stream = stream.map_err(move |error| located(&statement, &own, error)).boxed();
-                    Ok(Outcome::Rows { columns, stream, tag })
-                }
-                other => other,
-            };
-            measure.of(outcome).map(|outcome| self.count(execution, outcome))
-        })
+        boxed_for(self.reserve_for(&prepared.statement), self.execute_with_failover(prepared, params))
     }
 
     fn publish_endpoints(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
@@ -167,13 +83,14 @@ impl SqlSession for Session {
     ) -> BoxFuture<'a, Result<Box<dyn BatchSink>>> {
         Box::pin(async move {
             self.block.check_usable()?;
-            self.cluster().wait_for_lease().await?;
+            self.catch_up().await?;
             self.refresh().await?;
             self.enter();
             let text = Arc::<str>::from(format!("COPY {} FROM STDIN (columns)", pgcatalog::quote_ident(table)));
             self.note_activity(&text);
             let execution = self.start_execution(&text);
-            let sink = copy::columns_in(self, &(schema.map(str::to_owned), table.to_owned()), columns).await?;
+            let (cluster, name) = (Arc::clone(&self.cluster), (schema.map(str::to_owned), table.to_owned()));
+            let sink = guarded_batches(&cluster, unless_ended(&cluster, copy::columns_in(self, &name, columns)).await?);
             Ok(match execution {
                 Some(execution) => execution.follow_batches(sink),
                 None => sink,
@@ -186,11 +103,20 @@ impl SqlSession for Session {
         prepared: &'a Prepared,
         params: &'a [ScalarValue],
     ) -> BoxFuture<'a, Result<Option<Gathered>>> {
-        Box::pin(async move { write::insert_batching::gather(self, prepared, params).await })
+        Box::pin(async move {
+            match write::insert_batching::gather(self, prepared, params).await {
+                // Without a transaction, it has found no lease.
+                Err(error) if self.transaction.is_some() => Err(explained(&self.cluster, error).await),
+                gathered => gathered,
+            }
+        })
     }
 
     fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move { write::insert_batching::write(self).await.map_err(|error| self.placed(error)) })
+        Box::pin(async move {
+            let cluster = Arc::clone(&self.cluster);
+            unless_ended(&cluster, write::insert_batching::write(self)).await.map_err(|error| self.placed(error))
+        })
     }
 
     fn announce_sync(&mut self) {
@@ -199,11 +125,15 @@ impl SqlSession for Session {
 
     fn sync_alone(&mut self) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
+            let is_repeatable = self.failover.is_repeatable;
             let committed = match self.block.state {
                 State::Implicit => self.end(Ending::Commit).await,
                 State::Idle | State::Open | State::Failed => Ok(()),
             };
-            self.end_alone(committed)
+            match self.end_alone(committed) {
+                Err(error) if is_repeatable && is_lease_lost(&error) => Ok(false),
+                ended => ended,
+            }
         })
     }
 
@@ -225,6 +155,7 @@ impl SqlSession for Session {
             self.forget_alone();
             self.source = None;
             self.group = None;
+            self.failover.freshness = Freshness::Stale;
             match self.block.state {
                 State::Implicit => {
                     // Rolling back asks nothing of anyone: what is left behind on nodes is aborted in the background.
@@ -285,7 +216,7 @@ impl SqlSession for Session {
 
     fn replace_own_settings(&mut self, settings: &OwnSettings) -> Result<()> {
         if self.variables.all_own() != settings {
-            let catalog = self.cluster().catalog();
+            let catalog = self.server.gateway.latest()?.catalog();
             check_carried(&catalog, &self.login_user, settings)?;
             self.variables.set_all_own(settings.clone());
             self.note_superuser(&catalog);
@@ -307,6 +238,8 @@ impl SqlSession for Session {
     }
 
     fn take_notices(&mut self) -> Vec<Notice> {
+        let late = std::mem::take(&mut *self.late_notices.lock());
+        late.into_iter().for_each(|notice| self.notice(notice));
         std::mem::take(&mut self.notices)
     }
 
@@ -405,6 +338,99 @@ fn parsed_anew(statement: &Statement, parsed: &Arc<Parsed>) -> Result<Arc<Parsed
 }
 
 impl Session {
+    /// The session has caught up.
+    pub(super) async fn prepare_once(
+        &mut self,
+        statement: &Statement,
+        parsed: &Arc<Parsed>,
+        param_types: &[u32],
+    ) -> Result<Prepared> {
+        let started_here = self.block.state == State::Idle;
+        self.enter();
+        let declared =
+            param_types.iter().map(|oid| PgType::from_oid(*oid).filter(|ty| !ty.is_polymorphic())).collect::<Vec<_>>();
+        // What may write has not written yet.
+        let wrote = self.wrote.load(Ordering::Relaxed);
+        let prepared = match self.shared(statement, parsed, &declared).await {
+            Some(shared) => Ok(shared),
+            None => {
+                let parsed = parsed_anew(statement, parsed)?;
+                let prepared = Box::pin(dispatch::prepare(self, &parsed, &Arc::default(), &declared)).await;
+                prepared.map_err(|error| parsed.locate_bound(error))
+            }
+        };
+        self.wrote.store(wrote, Ordering::Relaxed);
+        if started_here && prepared.is_ok() {
+            // Preparing reads the catalog and changes nothing: the transaction it needed ends with it.
+            self.end(Ending::Commit).await?;
+        }
+        let prepared = prepared?;
+        Ok(Prepared {
+            statement: statement.clone(),
+            params: prepared.params.into(),
+            columns: prepared.columns.map(Into::into),
+            made_us: self.server.clock.now_us(),
+            body: Some(Arc::new(prepared.plan)),
+        })
+    }
+
+    /// The session has caught up, and has entered the transaction.
+    pub(super) async fn execute_once(
+        &mut self,
+        prepared: &Prepared,
+        parsed: Arc<Parsed>,
+        params: Vec<ScalarValue>,
+    ) -> Result<Outcome> {
+        if !dispatch::leaves_failed_block(&parsed.command) {
+            // The rows of a COPY are still unchecked.
+            write::check_exclusions(self, 0).await?;
+        }
+        if !dispatch::leaves_failed_block(&parsed.command) && !self.fired.lock().is_empty() {
+            // Of a COPY, which the session had no part in.
+            Box::pin(write::run_deferred_checks(self, false)).await?;
+        }
+        self.source = None;
+        self.block.queried |= dispatch::reads(&parsed.command);
+        self.note_activity(&prepared.statement.text);
+        self.audit(&parsed.command, &prepared.statement.text);
+        assert!(self.group.is_none(), "what was gathered is written before anything else");
+        let mut plan = prepared.body.as_ref().and_then(|body| body.downcast_ref::<Plan>());
+        let (mut own, mut own_plan) = (parsed, None);
+        if let Some(Plan::Shared(shape, _)) = plan
+            && !shape.still_holds(self).await
+        {
+            // Its constants may have other types now.
+            own = parsed_anew(&prepared.statement, &own)?;
+            let typed = Box::pin(dispatch::prepare(self, &own, &Arc::default(), &[]))
+                .await
+                .map_err(|error| own.locate_bound(error))?;
+            let told = prepared.columns.as_deref().unwrap_or_default();
+            if !OutputColumn::are_alike(told, typed.columns.as_deref().unwrap_or_default()) {
+                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
+                    .hint("Prepare the statement again."));
+            }
+            plan = Some(own_plan.insert(typed.plan));
+        } else if let Some(Plan::Write(_)) = plan
+            && cache_key_of(&prepared.statement).is_some_and(|cache_key| !cache_key.is_parameterised())
+        {
+            // It was planned by itself, for its shape was not valid any more: then its values are its own, too.
+            own = parsed_anew(&prepared.statement, &own)?;
+        }
+        let execution = self.start_command(&own.command, &prepared.statement.text);
+        let measure = Measure::start(&self.server, self.presence.pid(), &prepared.statement.text);
+        let outcome = dispatch::execute(self, &own, binder::Variables::NONE, plan, prepared, params).await;
+        let outcome = outcome.map_err(|error| located(&prepared.statement, &own, self.placed(error)));
+        let outcome = match outcome {
+            Ok(Outcome::Rows { columns, stream, tag }) => {
+                let statement = prepared.statement.clone();
+                let stream = stream.map_err(move |error| located(&statement, &own, error)).boxed();
+                Ok(Outcome::Rows { columns, stream, tag })
+            }
+            other => other,
+        };
+        measure.of(outcome).map(|outcome| self.count(execution, outcome))
+    }
+
     fn reserve_for(&self, statement: &Statement) -> Result<Option<Memory>> {
         parsed_of(statement).map_or(Ok(None), |parsed| reserve(&parsed, &self.server.engine))
     }
@@ -447,7 +473,7 @@ impl Session {
     fn placed(&self, error: Error) -> Error {
         let error = self.block.hidden_keys.conceal(error);
         let Some(name) = error.violates().filter(|_| error.place.is_none()).map(str::to_owned) else { return error };
-        let catalog = self.server.cluster.catalog();
+        let catalog = self.cluster.catalog();
         let mut having = catalog.tables().filter(|table| table.database == self.database && table.key(&name).is_some());
         match (having.next(), having.next()) {
             (Some(table), None) => error.of_table(&table.schema, &table.name, None),
@@ -462,29 +488,7 @@ impl Session {
         self.functions.begin();
         self.cursors.end_loops();
         self.unstored.clear();
+        self.failover.is_repeatable = false;
         self.block.enter(&self.variables, self.server.clock.now_us());
-    }
-
-    pub(super) fn note_activity(&self, text: &str) {
-        if let Some(activity) = self.server.activity.lock().get_mut(&self.presence.pid()) {
-            text.clone_into(&mut activity.query);
-            activity.query_started_us = self.server.clock.now_us();
-            activity.transaction_started_us = Some(self.block.now_us);
-            activity.state = "active";
-            activity.state_changed_us = activity.query_started_us;
-            activity.wait.set(None);
-        }
-    }
-
-    fn rest(&self) {
-        if let Some(activity) = self.server.activity.lock().get_mut(&self.presence.pid()) {
-            activity.transaction_started_us = (self.block.state == State::Open).then_some(self.block.now_us);
-            activity.state_changed_us = self.server.clock.now_us();
-            activity.state = match self.block.state {
-                State::Idle | State::Implicit => "idle",
-                State::Open => "idle in transaction",
-                State::Failed => "idle in transaction (aborted)",
-            };
-        }
     }
 }

@@ -7,8 +7,9 @@ use super::server::Shared;
 use catalog::temporary::with_own;
 use catalog::{
     CatalogState, DomainDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition, TypeDef,
-    everybody, predefined,
+    everybody,
 };
+use cluster::txn::leader::wait;
 use cluster::txn::locks::Object;
 use cluster::txn::{Cluster, ListedReplica};
 use ddl::timescale::{Statistics, bytes_of};
@@ -17,20 +18,26 @@ use jobs::History;
 use parking_lot::Mutex;
 use pgcatalog::privileges;
 use pgcatalog::{
-    Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor,
-    PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View, deparse,
+    Activity, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor, PreparedStatement, Role, Schema,
+    Setting, SlowQuery, SystemCatalog, View, deparse,
 };
-use proto::{ChunkStats, TableId};
-use service::Statements;
+use proto::{ChunkStats, ReplicaId, TableId};
 use service::access::Line;
 use service::statistics::StatementStatistics;
+use service::{Notice, Statements};
 use settings::{SERVER_VERSION, Variables};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 use tree::Stored;
 
 pub(crate) struct System {
     catalog: Arc<CatalogState>,
     server: Arc<Shared>,
+    cluster: Arc<Cluster>,
+    notices: Arc<Mutex<Vec<Notice>>>,
+    /// Of the first request to the leader that has failed.
+    failure: OnceLock<proto::Error>,
+    replicas: OnceLock<BTreeMap<ReplicaId, ListedReplica>>,
     /// At the start of the statement. Its privileges decide what the catalogs show.
     current_user: String,
     database: String,
@@ -50,6 +57,10 @@ impl System {
             statistics: Statistics::new(session.cluster().clone(), catalog.clone(), session.database.clone()),
             catalog,
             server: session.server.clone(),
+            cluster: session.cluster.clone(),
+            notices: session.late_notices.clone(),
+            failure: OnceLock::new(),
+            replicas: OnceLock::new(),
             current_user: session.current_user().to_owned(),
             database: session.database.clone(),
             variables: Mutex::new(session.variables_now()),
@@ -59,6 +70,11 @@ impl System {
             statements: session.statements.clone(),
             cursors: session.cursors.iter().cloned().collect(),
         }
+    }
+
+    /// A failure is reported by `check_complete`.
+    fn asked<T: Default>(&self, request: impl Future<Output = proto::Result<T>>) -> T {
+        wait(request).map_err(|error| self.failure.get_or_init(|| error)).unwrap_or_default()
     }
 
     pub(crate) fn session_times(&self) -> proto::Result<types::TimeContext> {
@@ -133,9 +149,13 @@ impl SystemCatalog for System {
         .collect()
     }
 
-    fn sequences(&self) -> Vec<(Arc<SequenceDef>, SequencePosition)> {
-        let own = self.catalog.sequences().filter(|sequence| sequence.database == self.database);
-        own.map(|sequence| (Arc::clone(sequence), self.server.cluster.number_position(sequence))).collect()
+    fn sequences(&self) -> Vec<Arc<SequenceDef>> {
+        self.catalog.sequences().filter(|sequence| sequence.database == self.database).cloned().collect()
+    }
+
+    fn positions(&self, sequences: &[Arc<SequenceDef>]) -> Vec<SequencePosition> {
+        let known = self.cluster.number_positions(sequences.iter().map(|sequence| sequence.id).collect());
+        sequences.iter().zip(known).map(|(sequence, known)| known.unwrap_or(sequence.position)).collect()
     }
 
     fn functions(&self) -> Vec<ListedFunction> {
@@ -170,37 +190,7 @@ impl SystemCatalog for System {
     }
 
     fn roles(&self) -> Vec<Role> {
-        let roles = self.catalog.roles().chain(predefined());
-        roles
-            .map(|role| Role {
-                oid: role.oid,
-                name: role.name.clone(),
-                superuser: role.superuser,
-                inherit: role.inherit,
-                create_role: role.create_role,
-                create_db: role.create_db,
-                login: role.login,
-                connection_limit: role.connection_limit,
-                valid_until_us: role.valid_until_us,
-                settings: {
-                    let of_databases =
-                        self.catalog.databases().filter_map(|of| Some((of.oid, role.database_settings.get(&of.name)?)));
-                    let all = [(0, &role.settings)]
-                        .into_iter()
-                        .chain(of_databases)
-                        .filter(|(_, settings)| !settings.is_empty());
-                    all.map(|(oid, settings)| {
-                        (oid, settings.iter().map(|(name, value)| format!("{name}={value}")).collect())
-                    })
-                    .collect()
-                },
-                member_of: role.member_of.iter().cloned().collect(),
-                admin_of: role.admin_of.iter().cloned().collect(),
-                // The first role owns what a fresh cluster has, and may do everything.
-                bypass_rls: role.bypass_rls || role.oid == 10,
-                replication: role.replication || role.oid == 10,
-            })
-            .collect()
+        privileges::listed_roles(&self.catalog)
     }
 
     fn databases(&self) -> Vec<Database> {
@@ -234,7 +224,7 @@ impl SystemCatalog for System {
                 port: node.port,
                 dbname: node.database.clone(),
                 available: node.available,
-                up: self.server.cluster.node_up(&node.name),
+                up: self.cluster.node_up(&node.name),
                 acl: (!node.usage.is_empty()).then(|| {
                     let granted =
                         node.usage.iter().map(|grantee| format!("{}=U/{}", privileges::name_of(grantee), node.owner));
@@ -378,7 +368,7 @@ impl SystemCatalog for System {
     }
 
     fn locks(&self) -> Vec<ListedLock> {
-        let listed = self.server.cluster.locks().everything().into_iter().map(|(wanted, granted)| {
+        let listed = self.cluster.locks().everything().into_iter().map(|(wanted, granted)| {
             let database = match &wanted.object {
                 Object::Transaction(_) | Object::Row(_) => None,
                 Object::Table(table) => self.catalog.table_by_id(*table).map(|table| table.database.clone()),
@@ -390,12 +380,18 @@ impl SystemCatalog for System {
         listed.collect()
     }
 
-    fn replica(&self, chunk: &ChunkDef, replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
-        (self.server.cluster.replica_status(chunk, replica), self.statistics.stats().get(&replica.id).copied())
+    fn replica(&self, replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
+        let committed = self.replicas.get_or_init(|| self.asked(self.cluster.replicas(&self.database)));
+        let listed = committed.get(&replica.id).cloned().unwrap_or_else(|| ListedReplica {
+            state: if replica.is_in_sync() { "in sync" } else { "behind" }.to_owned(),
+            node_up: self.cluster.node_up(&replica.node),
+            ..ListedReplica::default()
+        });
+        (listed, self.statistics.stats().get(&replica.id).copied())
     }
 
     fn cluster(&self) -> Option<&Cluster> {
-        Some(&*self.server.cluster)
+        Some(&*self.cluster)
     }
 
     fn statement_statistics(&self) -> Option<&StatementStatistics> {
@@ -429,26 +425,20 @@ impl SystemCatalog for System {
     }
 
     fn activity(&self) -> Vec<Activity> {
-        let (sees, activity) = (sees_statements(&self.catalog, &self.current_user), self.server.activity.lock());
-        let rows = activity.iter().map(|(pid, session)| Activity {
-            pid: *pid,
-            user: session.user.clone(),
-            database: session.database.clone(),
-            application: session.application_name.clone(),
-            details: sees(&session.user).then(|| ActivityDetails {
-                tls: session.origin.tls.clone(),
-                client_addr: session.origin.peer.map(|peer| peer.ip().to_string()),
-                client_port: session.origin.peer.map(|peer| i32::from(peer.port())),
-                backend_start_us: session.started_us,
-                xact_start_us: session.transaction_started_us,
-                query_start_us: Some(session.query_started_us),
-                state: session.state.to_owned(),
-                state_change_us: session.state_changed_us,
-                wait: session.wait.get(),
-                query: session.query.clone(),
-            }),
-        });
-        rows.collect()
+        let mut all = self.asked(self.server.gateway.activity(&self.cluster));
+        self.notices.lock().extend(all.warnings());
+        let sees = sees_statements(&self.catalog, &self.current_user);
+        all.value.iter_mut().filter(|session| !sees(&session.user)).for_each(|session| session.details = None);
+        all.value
+    }
+
+    fn client_address(&self) -> Option<std::net::SocketAddr> {
+        self.server.gateway.with_session(self.pid, |session| session.origin.peer)?
+    }
+
+    fn check_complete(&self) -> proto::Result<()> {
+        let lost = self.cluster.has_ended().then(gateway::failover::lease_lost);
+        lost.or_else(|| self.failure.get().cloned()).map_or(Ok(()), Err)
     }
 
     fn prepared_statements(&self) -> Vec<PreparedStatement> {

@@ -25,7 +25,7 @@ impl Session {
         let mut locked = None;
         loop {
             // The table may have been attached or detached during the wait.
-            let root = self.server.cluster.catalog().root_of(table.id);
+            let root = self.cluster.catalog().root_of(table.id);
             if locked.replace(root) == Some(root) {
                 return Ok(());
             }
@@ -35,7 +35,7 @@ impl Session {
 
     async fn lock_root(&mut self, root: TableId, table: &TableDef, mode: Mode, waits: bool) -> Result<()> {
         let term = self.transaction_term().await;
-        let (locks, limit) = (self.server.cluster.locks().clone(), self.lock_timeout());
+        let (locks, limit) = (self.cluster.locks().clone(), self.lock_timeout());
         let object = Object::Table(root);
         let wanted = Wanted { owner: self.lock_owner(), object, mode, term };
         if waits {
@@ -52,7 +52,7 @@ impl Session {
 
     /// As `lock_table`, for a table that is no partition. At first, others queue behind it for at most `patience`.
     pub(crate) async fn lock_with_backoff(&mut self, table: TableId, mode: Mode, patience: Duration) -> Result<()> {
-        let (term, locks) = (self.transaction_term().await, self.server.cluster.locks().clone());
+        let (term, locks) = (self.transaction_term().await, self.cluster.locks().clone());
         let wanted = Wanted { owner: self.lock_owner(), object: Object::Table(table), mode, term };
         let limit = self.lock_timeout();
         locks.acquire_with_backoff(wanted, patience, limit).await

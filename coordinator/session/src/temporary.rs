@@ -1,8 +1,8 @@
 //! Temporary tables, views and sequences. They lie in a schema of the session's own, `pg_temp_<process number>`, which comes first in its
-//! search path and goes with the session; what a coordinator left behind that was lost goes when one leads again.
+//! search path and goes with the session. Each server drops what its lost sessions have left when it gets a lease.
 
 use super::Session;
-use catalog::temporary::{PREFIX, is_temporary};
+use catalog::temporary::PREFIX;
 use catalog::{CatalogChange, CatalogState, Object, Relation, Right, Schema};
 use cluster::txn::{Cluster, Transaction};
 use proto::{Error, Result, SqlState, TableId};
@@ -91,30 +91,31 @@ pub(super) async fn discard(session: &mut Session) -> Result<()> {
     drop_schema(&mut *session.transaction().lock().await, &database, &schema)
 }
 
-/// When the session ends. What cannot go now goes when a coordinator leads again.
+/// When the session ends. What cannot go now goes with the server's next lease.
 pub(super) async fn end(session: &mut Session) {
     let Some(schema) = session.temporary.schema.take() else { return };
-    let mut transaction = session.server.cluster.begin();
-    let dropped = match drop_schema(&mut transaction, &session.database, &schema) {
-        Ok(()) => transaction.commit().await.map(drop),
-        Err(error) => Err(error),
+    let (gateway, database) = (&session.server.gateway, &session.database);
+    let dropped = async {
+        let mut transaction = gateway.synced().await?.begin();
+        drop_schema(&mut transaction, database, &schema)?;
+        transaction.commit().await
     };
-    if let Err(error) = dropped {
-        tracing::warn!(schema, %error, "temporary tables stay until a coordinator leads anew");
+    if let Err(error) = dropped.await {
+        tracing::warn!(schema, %error, "temporary tables stay until this server's next lease");
     }
 }
 
-/// Before the first session: what sessions left behind that ended with their coordinator.
+/// Drops the schemas of the sessions that `is_lost` names by their pids.
 ///
 /// # Errors
 /// Of the commit.
-pub(super) async fn sweep(cluster: &Arc<Cluster>) -> Result<()> {
-    let catalog = cluster.catalog();
-    let left = catalog.databases().flat_map(|database| {
-        let schemas = database.schemas.keys().filter(|schema| is_temporary(schema));
-        schemas.map(|schema| (database.name.clone(), schema.clone()))
-    });
-    let left = left.collect::<Vec<_>>();
+pub(super) async fn sweep(cluster: &Arc<Cluster>, is_lost: impl Fn(i32) -> bool) -> Result<()> {
+    let mut left = Vec::new();
+    for database in cluster.catalog().databases() {
+        let pid = |schema: &str| schema.strip_prefix(PREFIX)?.parse::<i32>().ok();
+        let lost = database.schemas.keys().filter(|schema| pid(schema).is_some_and(&is_lost));
+        left.extend(lost.map(|schema| (database.name.clone(), schema.clone())));
+    }
     if left.is_empty() {
         return Ok(());
     }

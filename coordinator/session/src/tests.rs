@@ -23,6 +23,7 @@ async fn front() -> (World, SqlServer) {
     let (clock, rng) = (Arc::new(SystemClock::new()), Arc::new(SystemRng));
     let engine = Engine::new(&EngineOptions::default(), clock.clone());
     let options = SqlServerOptions {
+        server: 1,
         trust: true,
         port: 0,
         partitions: 1,
@@ -32,7 +33,9 @@ async fn front() -> (World, SqlServer) {
         configuration: Arc::new(service::Configuration::trusting()),
     };
     let cancels = Cancels::new(rng.clone());
-    (world, SqlServer::new(cluster, engine, clock, rng, cancels, options))
+    let server = SqlServer::new(engine, clock, rng, cancels, options);
+    server.attach(cluster).await.unwrap();
+    (world, server)
 }
 
 /// A client of a coordinator over two nodes that only count.
@@ -56,11 +59,11 @@ async fn a_session_that_is_gone_is_not_listed() {
     let (_world, server) = front().await;
     let (user, database) = ("postgres".to_owned(), "postgres".to_owned());
     let startup = Startup { user, database, options: BTreeMap::new(), origin: Default::default(), pid: 7 };
-    let session = server.open(startup).unwrap();
-    let shared = Arc::clone(&session.server);
-    assert_eq!(shared.activity.lock().len(), 1);
+    let gateway = &server.shared.gateway;
+    let session = server.open(&gateway.latest().unwrap(), startup).unwrap();
+    assert!(gateway.with_session(7, |_| ()).is_some());
     drop(session);
-    assert!(shared.activity.lock().is_empty());
+    assert!(gateway.with_session(7, |_| ()).is_none());
 }
 
 fn parse(name: &str, sql: &str, types: &[u32]) -> Vec<u8> {

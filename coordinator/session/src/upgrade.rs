@@ -2,6 +2,7 @@
 
 use super::server::{Shared, SqlServer};
 use catalog::CatalogState;
+use cluster::txn::Cluster;
 use ddl::upgrade::{Pass, bind_schema, places};
 use proto::{Error, Result};
 use service::{SqlSession, Startup};
@@ -12,16 +13,16 @@ use tokio_util::sync::CancellationToken;
 ///
 /// # Errors
 /// When the changes cannot be committed.
-pub async fn bind_former_definitions(server: &Arc<Shared>) -> Result<()> {
+pub async fn bind_former_definitions(server: &Arc<Shared>, cluster: &Arc<Cluster>) -> Result<()> {
     for pass in [Pass::Expressions, Pass::Views, Pass::LastExpressions] {
-        let catalog = server.cluster.catalog();
+        let catalog = cluster.catalog();
         if catalog.is_restoring() && pass != Pass::Expressions {
             break;
         }
         for (database, schema) in places(&catalog, pass) {
             let registration = server.cancels.register(4, CancellationToken::new());
             let mut session =
-                SqlServer::sharing(server).open(startup(&catalog, database, schema, registration.pid)?)?;
+                SqlServer::sharing(server).open(cluster, startup(&catalog, database, schema, registration.pid)?)?;
             session.enter();
             let done = match Box::pin(bind_schema(&mut session, schema, pass)).await {
                 Ok(()) => session.sync().await,
@@ -41,6 +42,7 @@ pub async fn bind_former_definitions(server: &Arc<Shared>) -> Result<()> {
 /// the cluster's database `connected`, and then see only the backup.
 pub async fn bind_backup(
     server: &Arc<Shared>,
+    cluster: &Arc<Cluster>,
     connected: &str,
     mut backup: Arc<CatalogState>,
     database: &str,
@@ -52,8 +54,8 @@ pub async fn bind_backup(
         for (_, schema) in unbound {
             let registration = server.cancels.register(4, CancellationToken::new());
             let Startup { user, options, pid, .. } = startup(&catalog, database, schema, registration.pid)?;
-            let here = Startup { options, ..startup(&server.cluster.catalog(), connected, schema, pid)? };
-            let mut session = SqlServer::sharing(server).open(here)?;
+            let here = Startup { options, ..startup(&cluster.catalog(), connected, schema, pid)? };
+            let mut session = SqlServer::sharing(server).open(cluster, here)?;
             database.clone_into(&mut session.database);
             session.variables.set_base("session_authorization", &user);
             session.enter();

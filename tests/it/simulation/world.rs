@@ -72,6 +72,7 @@ async fn lead(network: &Network, disk: SimVfs) -> Leader {
     let (port, stop) = (listener.local_addr().unwrap().port(), CancellationToken::new());
     let configuration = Arc::new(Configuration::trusting());
     let options = SqlServerOptions {
+        server: 1,
         trust: true,
         port,
         partitions: 1,
@@ -81,7 +82,8 @@ async fn lead(network: &Network, disk: SimVfs) -> Leader {
         configuration,
     };
     let engine = Engine::new(&EngineOptions::default(), clock.clone());
-    let front = SqlServer::new(Arc::clone(&cluster), engine, clock, rng.clone(), Cancels::new(rng.clone()), options);
+    let front = SqlServer::new(engine, clock, rng.clone(), Cancels::new(rng.clone()), options);
+    front.attach(Arc::clone(&cluster)).await.unwrap();
     tokio::spawn(serve(listener, Arc::new(front), ServeOptions::new(rng), stop.clone()));
     Leader { cluster, port, generation, disk, stop }
 }

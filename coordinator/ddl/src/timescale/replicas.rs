@@ -144,8 +144,9 @@ pub fn copy(host: &mut Host<'_>, args: &Arguments, source: Source) -> Result<Vec
 
 /// Where the statement can be cancelled, and without holding on to its snapshot: it may take hours.
 pub(super) async fn wait_for(session: &mut dyn Context, goals: Vec<ReplicaGoal>) -> Result<()> {
+    let cluster = Arc::clone(session.cluster());
     for goal in goals {
-        while !session.cluster().has_reached(&goal)? {
+        while !cluster.has_reached(&goal).await? {
             session.transaction().lock().await.refresh()?;
             tokio::time::sleep(WAIT_INTERVAL).await;
         }
@@ -207,7 +208,7 @@ pub fn verify(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
             (None, Some(partition)) if table.is_partitioned() => Value::text(partition.name.as_str()),
             (None, _) => Value::Null,
         };
-        let verified = host.wait(host.session.cluster().verify(ChunkKey::of(chunk)));
+        let verified = host.wait(host.session.cluster().verify(ChunkKey::of(chunk)))?;
         for (node, digest) in verified.digests {
             let (count, problem) = match digest {
                 Ok(digest) if verified.differ => {

@@ -367,7 +367,7 @@ impl Connection {
             Some(Ok(())) => return Ok(()),
             Some(Err(error)) => format!("the system refuses a value of tcp_keepalives_* or tcp_user_timeout: {error}"),
             None if settings == TcpSettings::default() => return Ok(()),
-            None => "TCP settings do not apply to a connection that another server passes on".to_owned(),
+            None => "TCP settings cannot be applied to this connection".to_owned(),
         };
         self.outlet.feed(&notice_response(&Notice::warning(SqlState::FEATURE_NOT_SUPPORTED, message)))
     }

@@ -33,7 +33,7 @@ pub(super) struct Inlet {
     copy_left_bytes: usize,
     /// Whether nothing was read from the socket since the last Parse began.
     pub(super) is_pipelined: bool,
-    /// `None` for a client whose connection another server passes on.
+    /// `None` if the system has refused access to the options of the socket.
     pub(super) tcp: Option<Tcp>,
 }
 

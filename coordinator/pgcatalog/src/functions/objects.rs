@@ -40,12 +40,13 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     }),
     ("pg_sequence_last_value", |catalogs, args| {
         let sequences = catalogs.system().sequences();
-        let found = sequences.iter().find(|(sequence, _)| Some(i64::from(sequence.id.0)) == args[0].as_int());
-        if let Some((denied, _)) = found.filter(|(own, _)| !Viewer::of(catalogs.system()).may_read_sequence(own.id.0)) {
+        let found = sequences.iter().find(|sequence| Some(i64::from(sequence.id.0)) == args[0].as_int());
+        if let Some(denied) = found.filter(|own| !Viewer::of(catalogs.system()).may_read_sequence(own.id.0)) {
             let message = format!("permission denied for sequence {}", denied.name);
             return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
         }
-        let last = found.filter(|(_, position)| position.is_called).map(|(_, position)| position.last);
+        let position = found.and_then(|sequence| catalogs.system().positions(std::slice::from_ref(sequence)).pop());
+        let last = position.filter(|position| position.is_called).map(|position| position.last);
         Ok(last.map_or(Value::Null, Value::Int))
     }),
     ("pg_get_replica_identity_index", |_, _| Ok(Value::Null)),

@@ -3,6 +3,7 @@
 use super::Eval;
 use crate::Catalogs;
 use crate::value::Value;
+use cluster::txn::leader::wait;
 use proto::{Error, Result, SqlState};
 
 pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
@@ -28,14 +29,10 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         Ok(catalogs.system().setting("port").and_then(|port| port.parse().ok()).map_or(Value::Null, Value::Int))
     }),
     ("inet_client_addr", |catalogs, _| {
-        let pid = catalogs.system().backend_pid();
-        let own = catalogs.system().activity().into_iter().find(|backend| backend.pid == pid);
-        Ok(Value::opt_text(own.and_then(|backend| backend.details?.client_addr)))
+        Ok(Value::opt_text(catalogs.system().client_address().map(|address| address.ip().to_string())))
     }),
     ("inet_client_port", |catalogs, _| {
-        let pid = catalogs.system().backend_pid();
-        let own = catalogs.system().activity().into_iter().find(|backend| backend.pid == pid);
-        Ok(own.and_then(|backend| backend.details?.client_port).map_or(Value::Null, |port| Value::Int(port as i64)))
+        Ok(catalogs.system().client_address().map_or(Value::Null, |address| Value::Int(address.port().into())))
     }),
     ("pg_is_in_recovery", |catalogs, _| Ok(Value::Bool(catalogs.system().in_recovery()))),
     ("pg_is_wal_replay_paused", |_, _| Ok(Value::Bool(false))),
@@ -78,7 +75,7 @@ fn status(catalogs: &Catalogs) -> Result<Value> {
         return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied for function seriatim_status")
             .hint("Use a superuser or a member of pg_monitor."));
     }
-    let status = system.cluster().map(|cluster| cluster.status(Some(system.backend_pid())));
+    let status = system.cluster().map(|cluster| wait(cluster.status(Some(system.backend_pid())))).transpose()?;
     serde_json::to_string(&status).map(Value::text).map_err(|error| Error::internal(error.to_string()))
 }
 

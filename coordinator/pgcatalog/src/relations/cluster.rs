@@ -9,7 +9,7 @@ use crate::schema::Filler;
 use crate::system::{ListedLock, SystemCatalog};
 use crate::value::{Row, Value};
 use cluster::txn::locks::{AdvisoryKey, Object};
-use service::statistics::{SessionWait, query_id};
+use service::statistics::query_id;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
@@ -387,7 +387,6 @@ fn access_rules(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn activity(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let (databases, roles) = (catalog.databases(), Names::roles(catalog));
-    let waits = catalog.cluster().map(|cluster| cluster.waits()).unwrap_or_default();
     let rows = catalog.activity().into_iter().map(|backend| {
         let database = databases.iter().find(|database| database.name == backend.database);
         let mut row = fill.row([
@@ -402,8 +401,7 @@ fn activity(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         let Some(details) = backend.details else {
             return row;
         };
-        let own_wait = if details.state.starts_with("idle") { Some(SessionWait::CLIENT_READ) } else { details.wait };
-        let (wait_type, wait_event) = waits.get(&backend.pid).copied().or(own_wait).unzip();
+        let (wait_type, wait_event) = details.wait.unzip();
         let known = [
             ("client_addr", Value::opt_text(details.client_addr)),
             ("client_port", details.client_port.map_or(Value::Null, int)),

@@ -187,7 +187,7 @@ pub(super) fn classes(catalog: &dyn SystemCatalog) -> Vec<Class> {
             }
         }
     }
-    for (sequence, _) in catalog.sequences() {
+    for sequence in catalog.sequences() {
         classes.push(Class {
             oid: sequence.id.0,
             schema: sequence.schema.clone(),

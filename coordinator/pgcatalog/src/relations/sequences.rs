@@ -17,15 +17,17 @@ use types::PgType;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
-        "pg_sequence" => |fill, catalog| catalog.sequences().iter().map(|(own, _)| definition(fill, own)).collect(),
+        "pg_sequence" => |fill, catalog| catalog.sequences().iter().map(|own| definition(fill, own)).collect(),
         "pg_sequences" => |fill, catalog| {
             let viewer = Viewer::of(catalog);
-            catalog.sequences().iter().map(|(own, position)| listed(fill, &viewer, own, *position)).collect()
+            let sequences = catalog.sequences();
+            let positioned = sequences.iter().zip(catalog.positions(&sequences));
+            positioned.map(|(own, position)| listed(fill, &viewer, own, position)).collect()
         },
         "sequences" => |fill, catalog| {
             let is_held = |oid: u32| Viewer::of(catalog).has_any("sequence", oid, &["SELECT", "UPDATE", "USAGE"]);
-            let shown = catalog.sequences().into_iter().filter(|(own, _)| !own.is_identity && is_held(own.id.0));
-            shown.map(|(own, _)| standard(fill, catalog, &own)).collect()
+            let shown = catalog.sequences().into_iter().filter(|own| !own.is_identity && is_held(own.id.0));
+            shown.map(|own| standard(fill, catalog, &own)).collect()
         },
         _ => return None,
     })
@@ -63,7 +65,7 @@ fn listed(fill: &Filler, viewer: &Viewer, sequence: &SequenceDef, position: Sequ
 
 /// That they go with their columns.
 pub(super) fn dependencies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    catalog.sequences().iter().filter_map(|(sequence, _)| dependency(fill, catalog, sequence)).collect()
+    catalog.sequences().iter().filter_map(|sequence| dependency(fill, catalog, sequence)).collect()
 }
 
 fn dependency(fill: &Filler, catalog: &dyn SystemCatalog, sequence: &SequenceDef) -> Option<Row> {
@@ -117,7 +119,7 @@ pub(crate) fn serial_sequence(catalog: &dyn SystemCatalog, table: TableId, colum
     let table = catalog.tables().into_iter().find(|other| other.id == table)?;
     let owner = (table.id, table.column(column)?.id);
     let sequences = catalog.sequences();
-    let (sequence, _) = sequences.iter().find(|(sequence, _)| sequence.owned_by == Some(owner))?;
+    let sequence = sequences.iter().find(|sequence| sequence.owned_by == Some(owner))?;
     Some(format!("{}.{}", quote_ident(&sequence.schema), quote_ident(&sequence.name)))
 }
 
@@ -128,9 +130,9 @@ pub fn sequence_rows(catalog: &dyn SystemCatalog, id: TableId) -> Relation {
         PgType::Int8.field("log_cnt", false),
         PgType::Bool.field("is_called", false),
     ];
-    let sequences = catalog.sequences();
-    let found = sequences.iter().filter(|(sequence, _)| sequence.id == id).map(|(_, position)| *position);
-    let found = found.collect::<Vec<_>>();
+    let mut sequences = catalog.sequences();
+    sequences.retain(|sequence| sequence.id == id);
+    let found = catalog.positions(&sequences);
     let last = Int64Array::from_iter_values(found.iter().map(|position| position.last));
     let rest = Int64Array::from_value(0, found.len());
     let called = found.iter().map(|position| Some(position.is_called)).collect::<BooleanArray>();

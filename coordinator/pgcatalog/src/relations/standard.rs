@@ -139,8 +139,8 @@ struct Column {
 fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let (mut rows, sequences, viewer) = (Vec::new(), catalog.sequences(), Viewer::of(catalog));
     let sequence_of = |table: TableId, column: ColumnId| {
-        let found = sequences.iter().find(|(own, _)| own.is_identity && own.owned_by == Some((table, column)));
-        found.map(|(sequence, _)| Arc::clone(sequence))
+        let found = sequences.iter().find(|own| own.is_identity && own.owned_by == Some((table, column)));
+        found.map(Arc::clone)
     };
     for class in tabular(catalog).filter(|class| fill.wants_name("table_name", &class.name)) {
         let columns: Vec<Column> = match &class.what {

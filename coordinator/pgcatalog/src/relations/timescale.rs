@@ -366,7 +366,7 @@ fn replicas(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         for chunk in catalog.chunks(table.id) {
             let name = table.hypertable.as_ref().map_or(Value::Null, |hypertable| Value::text(chunk.name(hypertable)));
             rows.extend(chunk.replicas.iter().map(|replica| {
-                let (listed, stats) = catalog.replica(&chunk, replica);
+                let (listed, stats) = catalog.replica(replica);
                 let replaced = replica.instead_of.and_then(|old| chunk.replica(old));
                 fill.row([
                     ("table_schema", Value::text(&table.schema)),

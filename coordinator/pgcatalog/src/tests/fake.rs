@@ -322,6 +322,10 @@ impl SystemCatalog for Tutorial {
         1 << 20
     }
 
+    fn client_address(&self) -> Option<std::net::SocketAddr> {
+        Some(([127, 0, 0, 1], 50000).into())
+    }
+
     fn activity(&self) -> Vec<Activity> {
         vec![Activity {
             pid: 42,

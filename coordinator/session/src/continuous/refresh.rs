@@ -46,7 +46,7 @@ impl Session {
     /// Commits rows and definitions, and goes on in a new transaction.
     pub(crate) async fn commit_so_far(&mut self) -> Result<()> {
         match self.transaction.take().map(Arc::try_unwrap) {
-            Some(Ok(transaction)) => drop(transaction.into_inner().commit().await?),
+            Some(Ok(transaction)) => self.commit_transaction(transaction.into_inner()).await?,
             shared => self.transaction = shared.and_then(Result::err),
         }
         Ok(())

@@ -65,7 +65,7 @@ impl Session {
         // unless such a row is likely.
         if source == table && !views.is_empty() {
             let mut start = None;
-            if !ids.iter().any(|id| self.server.cluster.is_being_written(*id)) {
+            if !ids.iter().any(|id| self.cluster.is_being_written(*id)) {
                 start = Some(self.transaction().lock().await.savepoint().await?);
                 self.archive_and_drop(table, &views, &ids, end).await?;
             }

@@ -2,6 +2,7 @@
 
 use super::run::Run;
 use crate::{Session, savepoint};
+use gateway::failover::{explained, is_lease_lost};
 use plpgsql::body::{Guard, Operation};
 use proto::{Error, Result, SqlState};
 
@@ -12,6 +13,11 @@ impl Run<'_> {
     /// The error itself if no handler names it.
     pub async fn catch(&mut self, session: &mut Session, mut error: Error) -> Result<()> {
         self.sites.forget_session();
+        // No handler can go on in a transaction that has lost its lease.
+        error = explained(&session.cluster, error).await;
+        if is_lease_lost(&error) {
+            return Err(error);
+        }
         let body = self.body;
         while let Some((number, place, loops_count)) = self.guards.pop() {
             self.end_loops(session, loops_count);

@@ -75,7 +75,7 @@ impl Session {
     pub(crate) fn enter_function(&mut self, def: &FunctionDef) -> Result<Caller> {
         if !def.settings.is_empty() {
             let runs_as = if def.is_definer { def.owner.as_str() } else { self.current_user() };
-            let is_superuser = self.server.cluster.catalog().is_superuser(runs_as);
+            let is_superuser = self.cluster.catalog().is_superuser(runs_as);
             def.settings.iter().try_for_each(|(name, _)| check_settable(name, is_superuser))?;
         }
         self.functions.descend()?;

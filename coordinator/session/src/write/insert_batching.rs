@@ -70,6 +70,9 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
         return Ok(None);
     }
     session.block.check_usable()?;
+    if session.group.is_none() {
+        session.catch_up().await?;
+    }
     session.refresh().await?;
     session.enter();
     session.block.queried = true;

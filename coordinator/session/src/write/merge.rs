@@ -185,7 +185,7 @@ async fn note_moves(
         return Ok(());
     }
     let catalog = session.catalog().await;
-    let router = session.server.cluster.router(&catalog, table)?;
+    let router = session.cluster.router(&catalog, table)?;
     let (from, to) = (router.leaves(old)?, router.leaves(new)?);
     for (writing, rules) in rules {
         let is_own = |row: &u32| (from[*row as usize] == to[*row as usize]) == (*writing == Writing::Update);

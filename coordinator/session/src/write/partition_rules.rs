@@ -74,7 +74,7 @@ impl PartitionRules {
     /// `None` if the table's own rules are enough.
     pub async fn of(session: &mut Session, table: &Arc<TableDef>, event: Option<&Event>) -> Option<PartitionRules> {
         let event = event.filter(|_| table.partition.has_rules_below())?.clone();
-        let (catalog, cluster) = (session.catalog().await, Arc::clone(&session.server.cluster));
+        let (catalog, cluster) = (session.catalog().await, Arc::clone(&session.cluster));
         Some(PartitionRules { table: Arc::clone(table), event, catalog, cluster, leaves: Mutex::default() })
     }
 

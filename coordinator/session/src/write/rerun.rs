@@ -67,6 +67,9 @@ impl Start {
     /// # Errors
     /// The statement's own; of a node that was lost.
     pub async fn again(&mut self, session: &mut Session, error: Error, upserts: bool) -> Result<()> {
+        if session.cluster.has_ended() {
+            return Err(error);
+        }
         let may_look_anew = session.may_look_anew();
         let lost = match error.code {
             SqlState::SERIALIZATION_FAILURE => may_look_anew && self.races < RACES_MAX,

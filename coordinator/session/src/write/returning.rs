@@ -116,7 +116,7 @@ struct Kept {
 impl Returned {
     pub async fn of(session: &mut Session, returning: Option<&Returning>) -> Result<Returned> {
         let Some(returning) = returning else { return Ok(Returned(None)) };
-        let (catalog, cluster) = (session.catalog().await, Arc::clone(&session.server.cluster));
+        let (catalog, cluster) = (session.catalog().await, Arc::clone(&session.cluster));
         let (layout, context, rows) = (Arc::clone(&returning.layout), session.times()?, session.spool());
         Ok(Returned(Some(Box::new(Kept { layout, context, catalog, cluster, rows }))))
     }

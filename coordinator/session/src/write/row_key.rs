@@ -66,7 +66,7 @@ impl RowKey {
         if transaction.lock().await.has_turn(row) {
             return Ok(None);
         }
-        let turn = session.server.cluster.locks().row_queues.enter(row).await;
+        let turn = session.cluster.locks().row_queues.enter(row).await;
         transaction.lock().await.refresh()?;
         Ok(turn)
     }

@@ -46,6 +46,7 @@ async fn session() -> (World, Session) {
     let clock = Arc::new(StoppedClock);
     let engine = Engine::new(&EngineOptions::default(), clock.clone());
     let options = SqlServerOptions {
+        server: 1,
         trust: true,
         port: 0,
         partitions: 1,
@@ -55,7 +56,8 @@ async fn session() -> (World, Session) {
         configuration: Arc::new(service::Configuration::trusting()),
     };
     let cancels = Cancels::new(Arc::new(NoRng));
-    let server = SqlServer::new(cluster, engine, clock, Arc::new(NoRng), cancels, options);
+    let server = SqlServer::new(engine, clock, Arc::new(NoRng), cancels, options);
+    server.attach(Arc::clone(&cluster)).await.unwrap();
     let startup = Startup {
         user: "postgres".to_owned(),
         database: "postgres".to_owned(),
@@ -63,7 +65,7 @@ async fn session() -> (World, Session) {
         origin: Default::default(),
         pid: 1,
     };
-    let mut session = server.open(startup).unwrap();
+    let mut session = server.open(&cluster, startup).unwrap();
     run(
         &mut session,
         "CREATE TABLE t (b bool, i2 int2, i4 int4, i8 int8, f4 float4, f8 float8, n numeric, n52 numeric(5,2), s text,

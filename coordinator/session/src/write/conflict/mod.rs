@@ -152,7 +152,7 @@ impl Conflict {
         rows: RecordBatch,
         incoming: &mut Spool,
     ) -> Result<()> {
-        let keyed = session.server.cluster.with_computed_keys(table, ingest::check(table, rows)?).await?;
+        let keyed = session.cluster.with_computed_keys(table, ingest::check(table, rows)?).await?;
         let columns = numbered(&keyed, incoming.rows_count() as i64)?.columns().to_vec();
         incoming.push(&RecordBatch::try_new(Arc::clone(&self.schema), columns).map_err(internal)?)
     }

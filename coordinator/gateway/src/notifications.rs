@@ -1,0 +1,390 @@
+//! LISTEN, UNLISTEN and NOTIFY. All three take effect when their transaction commits. A notification then goes through the leader
+//! to every session that listens to its channel in the same database, the sender's own included.
+//!
+//! Invariants
+//! - What a savepoint takes back is neither sent nor listened to.
+//! - All listeners get notifications in the same order.
+//! - No more than `UNREAD_BYTES_MAX` wait for a client, but for what is on its way: a transaction that would exceed it does not
+//!   commit.
+
+use crate::Gateway;
+use cluster::txn::Cluster;
+use cluster::txn::admin::{Backlog, Notifications};
+use proto::{Error, Result, SqlState};
+use service::{Inbox, Notification};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
+use syntax::parse::ChannelCommand;
+
+/// Of one client that does not end its transaction, and of what one transaction sends.
+const UNREAD_BYTES_MAX: usize = 32 << 20;
+/// The leader is told of listeners that have more unread than this.
+const REPORTED_BYTES_MIN: usize = 1 << 20;
+/// A payload is shorter, as in PostgreSQL.
+const PAYLOAD_BYTES_MAX: usize = 8000;
+/// Of one session.
+const CHANNELS_MAX: usize = 100_000;
+
+/// A database and a channel.
+type Key = (String, String);
+
+/// Who listens on this server.
+#[derive(Default)]
+pub(crate) struct Channels {
+    /// The inboxes are by pid.
+    listeners: BTreeMap<Key, BTreeMap<i32, Arc<Inbox>>>,
+    /// Channels that may have a backlog.
+    watched: BTreeSet<Key>,
+}
+
+impl Channels {
+    pub(crate) fn deliver(&mut self, notifications: &Notifications) {
+        for (channel, payload) in &notifications.sent {
+            let key = (notifications.database.clone(), channel.clone());
+            let Some(inboxes) = self.listeners.get(&key) else { continue };
+            let sent =
+                Arc::new(Notification { channel: channel.clone(), payload: payload.clone(), pid: notifications.pid });
+            inboxes.values().for_each(|inbox| inbox.put(Arc::clone(&sent)));
+            self.watched.insert(key);
+        }
+    }
+
+    pub(crate) fn backlog(&mut self) -> Vec<Backlog> {
+        let mut all = Vec::new();
+        for key in std::mem::take(&mut self.watched) {
+            if let Some(bytes) = self.unread_bytes(&key).filter(|bytes| *bytes > REPORTED_BYTES_MIN) {
+                all.push(Backlog { database: key.0.clone(), channel: key.1.clone(), bytes });
+                self.watched.insert(key);
+            }
+        }
+        all
+    }
+
+    /// Of the listener that has the most. `None` if nobody listens.
+    fn unread_bytes(&self, key: &Key) -> Option<usize> {
+        self.listeners.get(key)?.values().map(|inbox| inbox.bytes()).max()
+    }
+}
+
+/// What a session listens to and sends. It listens no more when this is dropped.
+pub struct Subscription {
+    gateway: Arc<Gateway>,
+    database: String,
+    pid: i32,
+    /// `None`: its client cannot be told anything between statements.
+    inbox: Option<Arc<Inbox>>,
+    listening: BTreeSet<String>,
+    /// Those of `listening` that were added for a commit that is under way.
+    provisional: Vec<String>,
+    /// Since the transaction began, each with the generation it belongs to.
+    changes: Vec<(u64, Change)>,
+    sent: Vec<(u64, Arc<Notification>)>,
+    /// Those in `sent`: the same one is sent once.
+    known: HashSet<Arc<Notification>>,
+    sent_bytes: usize,
+}
+
+enum Change {
+    Listen(String),
+    Unlisten(Option<String>),
+}
+
+impl Subscription {
+    pub fn new(gateway: Arc<Gateway>, database: String, pid: i32) -> Subscription {
+        Subscription {
+            gateway,
+            database,
+            pid,
+            inbox: None,
+            listening: BTreeSet::new(),
+            provisional: Vec::new(),
+            changes: Vec::new(),
+            sent: Vec::new(),
+            known: HashSet::new(),
+            sent_bytes: 0,
+        }
+    }
+
+    pub fn deliver_to(&mut self, inbox: Arc<Inbox>) {
+        self.inbox = Some(inbox);
+    }
+
+    pub fn listening(&self) -> impl Iterator<Item = &str> {
+        self.listening.iter().map(String::as_str)
+    }
+
+    /// # Errors
+    /// `0A000` without an inbox, `54000` for too many channels.
+    pub fn listen(&mut self, generation: u64, channel: &str) -> Result<()> {
+        if self.inbox.is_none() {
+            return Err(Error::unsupported("LISTEN over Arrow Flight")
+                .hint("Listen on a connection that uses the PostgreSQL protocol."));
+        }
+        self.change(generation, Change::Listen(channel.to_owned()))
+    }
+
+    /// `None` stands for all channels.
+    ///
+    /// # Errors
+    /// `54000` for too many changes in one transaction.
+    pub fn unlisten(&mut self, generation: u64, channel: Option<String>) -> Result<()> {
+        self.change(generation, Change::Unlisten(channel))
+    }
+
+    fn change(&mut self, generation: u64, change: Change) -> Result<()> {
+        let listening = if matches!(change, Change::Listen(_)) { self.listening.len() } else { 0 };
+        if listening + self.changes.len() >= CHANNELS_MAX {
+            let text = format!("a session cannot listen to more than {CHANNELS_MAX} channels");
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
+        }
+        self.changes.push((generation, change));
+        Ok(())
+    }
+
+    /// # Errors
+    /// `22023` for a channel or a payload that cannot be, `54000` for too much in one transaction.
+    pub fn notify(&mut self, generation: u64, channel: &str, payload: &str) -> Result<()> {
+        let invalid = |text: &str| Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
+        if channel.is_empty() {
+            return invalid("channel name cannot be empty");
+        }
+        if channel.len() >= ChannelCommand::NAME_BYTES_MAX {
+            return invalid("channel name too long");
+        }
+        if payload.len() >= PAYLOAD_BYTES_MAX {
+            return invalid("payload string too long");
+        }
+        let notification = Notification { channel: channel.to_owned(), payload: payload.to_owned(), pid: self.pid };
+        let notification = Arc::new(notification);
+        if !self.known.insert(notification.clone()) {
+            return Ok(());
+        }
+        self.sent_bytes += notification.bytes();
+        self.sent.push((generation, notification));
+        if self.sent_bytes > UNREAD_BYTES_MAX { Err(full()) } else { Ok(()) }
+    }
+
+    /// Behind the way back to a savepoint.
+    pub fn keep(&mut self, is_alive: impl Fn(u64) -> bool) {
+        self.changes.retain(|(generation, _)| is_alive(*generation));
+        self.sent.retain(|(generation, _)| is_alive(*generation));
+        self.known = self.sent.iter().map(|(_, sent)| sent.clone()).collect();
+        self.sent_bytes = self.known.iter().map(|sent| sent.bytes()).sum();
+    }
+
+    /// The transaction is rolled back.
+    pub fn forget(&mut self) {
+        for channel in std::mem::take(&mut self.provisional) {
+            self.remove(&channel);
+        }
+        self.changes.clear();
+        self.sent.clear();
+        self.known.clear();
+        self.sent_bytes = 0;
+    }
+
+    /// Whether the transaction has said LISTEN, UNLISTEN or NOTIFY. If not, `prepare` and `commit` have nothing to do.
+    pub fn has_changes(&self) -> bool {
+        !self.changes.is_empty() || !self.sent.is_empty()
+    }
+
+    /// Before the transaction commits: starts to listen, so that nothing is missed. Returns what is to be sent with the commit.
+    ///
+    /// # Errors
+    /// `54000` when a client that listens has not taken what it was sent; the end of the lease.
+    pub async fn prepare(&mut self, cluster: &Cluster) -> Result<Option<Notifications>> {
+        let added = self.changes.iter().filter_map(|(_, change)| match change {
+            Change::Listen(channel) if !self.listening.contains(channel) => Some(channel.clone()),
+            _ => None,
+        });
+        let added = added.collect::<Vec<_>>();
+        if !added.is_empty() {
+            self.gateway.subscribe(cluster, &self.database).await?;
+            added.into_iter().for_each(|channel| self.add(channel));
+        }
+        if self.sent.is_empty() {
+            return Ok(None);
+        }
+        let elsewhere = cluster.unread_bytes(&self.database, self.sent_channels()).await?;
+        if elsewhere.max(self.unread_here().unwrap_or(0)) + self.sent_bytes > UNREAD_BYTES_MAX {
+            return Err(full());
+        }
+        let sent = self.sent.iter().map(|(_, sent)| (sent.channel.clone(), sent.payload.clone())).collect();
+        Ok(Some(Notifications { database: self.database.clone(), pid: self.pid, sent }))
+    }
+
+    /// The transaction has committed. On return, this server's listeners have its notifications.
+    pub async fn commit(&mut self, cluster: &Cluster) {
+        let mut removed = BTreeSet::new();
+        for (_, change) in std::mem::take(&mut self.changes) {
+            match change {
+                Change::Listen(channel) => {
+                    removed.remove(&channel);
+                }
+                Change::Unlisten(Some(channel)) => {
+                    removed.insert(channel);
+                }
+                Change::Unlisten(None) => removed.clone_from(&self.listening),
+            }
+        }
+        removed.iter().for_each(|channel| self.remove(channel));
+        let has_listeners = self.unread_here().is_some();
+        self.provisional.clear();
+        self.forget();
+        if has_listeners {
+            // If the lease ends, so do the sessions that listen.
+            let _ = self.gateway.subscribe(cluster, &self.database).await;
+        }
+    }
+
+    fn sent_channels(&self) -> BTreeSet<String> {
+        self.sent.iter().map(|(_, sent)| sent.channel.clone()).collect()
+    }
+
+    /// The most that a listener of this server has unread, among those that the transaction notifies.
+    fn unread_here(&self) -> Option<usize> {
+        let (sent, channels) = (self.sent_channels(), self.gateway.channels.lock());
+        sent.into_iter().filter_map(|channel| channels.unread_bytes(&(self.database.clone(), channel))).max()
+    }
+
+    fn add(&mut self, channel: String) {
+        let Some(inbox) = &self.inbox else { return };
+        let key = (self.database.clone(), channel.clone());
+        self.gateway.channels.lock().listeners.entry(key).or_default().insert(self.pid, inbox.clone());
+        self.listening.insert(channel.clone());
+        self.provisional.push(channel);
+    }
+
+    fn remove(&mut self, channel: &str) {
+        if !self.listening.remove(channel) {
+            return;
+        }
+        let mut channels = self.gateway.channels.lock();
+        let key = (self.database.clone(), channel.to_owned());
+        if let Some(sessions) = channels.listeners.get_mut(&key) {
+            sessions.remove(&self.pid);
+            if sessions.is_empty() {
+                channels.listeners.remove(&key);
+            }
+        }
+        drop(channels);
+        if let Some(inbox) = &self.inbox {
+            inbox.leave_out(channel);
+        }
+    }
+
+    /// At once, whatever becomes of the transaction.
+    pub fn unlisten_all(&mut self) {
+        for channel in self.listening.clone() {
+            self.remove(&channel);
+        }
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        self.unlisten_all();
+    }
+}
+
+fn full() -> Error {
+    Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "too many notifications in the NOTIFY queue")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cluster::txn::testing::World;
+    use proto::SystemRng;
+    use service::Cancels;
+
+    async fn gateway() -> (World, Arc<Gateway>) {
+        let (world, cluster, _) = World::with_table(1).await;
+        let gateway = Gateway::new(1, Cancels::new(Arc::new(SystemRng)));
+        gateway.attach(cluster).await.unwrap();
+        (world, gateway)
+    }
+
+    fn subscriber(gateway: &Arc<Gateway>, database: &str, pid: i32) -> (Subscription, Arc<Inbox>) {
+        let mut subscription = Subscription::new(gateway.clone(), database.to_owned(), pid);
+        let inbox = Arc::new(Inbox::default());
+        subscription.deliver_to(inbox.clone());
+        (subscription, inbox)
+    }
+
+    async fn commit(subscription: &mut Subscription) -> Result<()> {
+        let cluster = subscription.gateway.latest()?;
+        if let Some(notifications) = subscription.prepare(&cluster).await? {
+            cluster.notify(notifications).await?;
+        }
+        subscription.commit(&cluster).await;
+        Ok(())
+    }
+
+    fn taken(inbox: &Inbox) -> Vec<String> {
+        inbox.take().iter().map(|found| format!("{} {} {}", found.pid, found.channel, found.payload)).collect()
+    }
+
+    #[tokio::test]
+    async fn a_notification_reaches_whoever_listens_in_its_database() {
+        let (_world, gateway) = gateway().await;
+        let (mut a, inbox_a) = subscriber(&gateway, "d", 1);
+        let (mut b, inbox_b) = subscriber(&gateway, "d", 2);
+        let (mut other, inbox_other) = subscriber(&gateway, "e", 3);
+        for subscription in [&mut a, &mut b, &mut other] {
+            subscription.listen(0, "jobs").unwrap();
+            commit(subscription).await.unwrap();
+        }
+        a.notify(0, "jobs", "1").unwrap();
+        a.notify(0, "others", "1").unwrap();
+        a.notify(0, "jobs", "2").unwrap();
+        a.notify(0, "jobs", "1").unwrap();
+        assert!(taken(&inbox_b).is_empty(), "nothing is sent before the commit");
+        commit(&mut a).await.unwrap();
+        assert_eq!(taken(&inbox_a), ["1 jobs 1", "1 jobs 2"]);
+        assert_eq!(taken(&inbox_b), ["1 jobs 1", "1 jobs 2"]);
+        assert!(taken(&inbox_other).is_empty());
+        drop(b);
+        a.unlisten_all();
+        assert_eq!(gateway.channels.lock().listeners.len(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_savepoint_or_a_failed_commit_takes_changes_back() {
+        let (_world, gateway) = gateway().await;
+        let (mut a, inbox) = subscriber(&gateway, "d", 1);
+        a.listen(0, "c").unwrap();
+        a.notify(0, "c", "kept").unwrap();
+        a.notify(1, "c", "lost").unwrap();
+        a.unlisten(1, None).unwrap();
+        a.keep(|generation| generation == 0);
+        a.notify(2, "c", "lost").unwrap();
+        commit(&mut a).await.unwrap();
+        assert_eq!(taken(&inbox), ["1 c kept", "1 c lost"]);
+
+        a.listen(0, "c").unwrap();
+        a.listen(0, "never").unwrap();
+        a.prepare(&gateway.latest().unwrap()).await.unwrap();
+        a.forget();
+        assert_eq!(a.listening().collect::<Vec<_>>(), ["c"]);
+    }
+
+    #[tokio::test]
+    async fn a_client_that_takes_nothing_stops_the_sender_not_the_server() {
+        let (_world, gateway) = gateway().await;
+        let (mut listener, inbox) = subscriber(&gateway, "d", 1);
+        listener.listen(0, "c").unwrap();
+        commit(&mut listener).await.unwrap();
+        let payload = "x".repeat(UNREAD_BYTES_MAX - 10_000);
+        inbox.put(Arc::new(Notification { channel: "c".to_owned(), payload, pid: 2 }));
+        let mut sender = Subscription::new(gateway.clone(), "d".to_owned(), 2);
+        sender.notify(0, "c", &"x".repeat(7990)).unwrap();
+        commit(&mut sender).await.unwrap();
+        assert_eq!(gateway.channels.lock().backlog().len(), 1, "senders on other servers are stopped, too");
+        sender.notify(0, "c", &"x".repeat(7990)).unwrap();
+        assert_eq!(commit(&mut sender).await.unwrap_err().code.as_str(), "54000");
+        inbox.take();
+        commit(&mut sender).await.unwrap();
+        assert!(gateway.channels.lock().backlog().is_empty());
+    }
+}

@@ -1,0 +1,196 @@
+//! How a session outlives its server's lease. Between transactions it moves to the next lease, and a statement that is lost with
+//! the old one runs again if nobody can tell.
+//!
+//! Invariants
+//! - A transaction uses one lease only.
+//! - A statement runs again only if it began its transaction, has sent no row, and has done nothing that outlasts a rollback.
+//! - The end of a lease never interrupts a commit, which finds out its own outcome.
+
+use super::Session;
+use super::block::State;
+use super::dispatch::leaves_failed_block;
+use cluster::txn::{Cluster, Transaction};
+use datafusion::scalar::ScalarValue;
+use gateway::failover::{explained, guarded, is_lease_lost, lease_lost, started};
+use proto::{Error, Result, SqlState};
+use service::{Outcome, Prepared, SqlSession, Statement};
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+use syntax::ast;
+use syntax::parse::Command;
+
+/// A statement may itself be what brings leaders down.
+const RERUNS_MAX: u32 = 2;
+
+#[derive(Default)]
+pub(super) struct Failover {
+    pub freshness: Freshness,
+    /// Whether the current statement may run again.
+    pub is_repeatable: bool,
+    /// Those that last until they are released, each as often as it was taken.
+    pub advisory_locks_count: usize,
+    is_committing: Arc<AtomicBool>,
+}
+
+/// Whether the next statement must ask the leader for news.
+#[derive(Default, PartialEq)]
+pub(super) enum Freshness {
+    #[default]
+    Stale,
+    /// The last call was a `prepare` that has asked.
+    Prepared,
+    /// It has asked after the next statement had arrived.
+    Fresh,
+}
+
+impl Session {
+    /// On return, the session's cluster has all that any server had committed before this call.
+    ///
+    /// # Errors
+    /// `40001` if the open transaction has lost its lease, `57P01` if the session ends with it, `57P03` without a leader.
+    pub(crate) async fn catch_up(&mut self) -> Result<()> {
+        let is_fresh = std::mem::take(&mut self.failover.freshness) == Freshness::Fresh && !self.cluster.has_ended();
+        if is_fresh || self.cluster.wait_for_lease().await.is_ok() {
+            return Ok(());
+        }
+        Box::pin(self.move_to_next_lease()).await
+    }
+
+    /// As `catch_up`, but BEGIN and the end of a block read nothing and need not ask. Returns whether it has.
+    pub(super) async fn catch_up_for(&mut self, command: &Command) -> Result<bool> {
+        let asks = match command {
+            Command::Sql(ast::Statement::StartTransaction { .. }) => self.cluster.has_ended(),
+            _ if leaves_failed_block(command) => self.cluster.has_ended() && self.block.state == State::Idle,
+            _ => true,
+        };
+        if !leaves_failed_block(command) {
+            self.block.check_usable()?;
+        }
+        if asks {
+            self.catch_up().await?;
+            self.refresh().await?;
+        }
+        self.failover.freshness = Freshness::Stale;
+        Ok(asks)
+    }
+
+    async fn move_to_next_lease(&mut self) -> Result<()> {
+        if self.presence.is_pinned() {
+            return Err(self.terminate("its advisory locks and notifications were lost with the leader"));
+        }
+        if self.transaction.is_some() {
+            return Err(lease_lost());
+        }
+        let next = self.server.gateway.synced().await?;
+        // DROP DATABASE does not see the sessions of a server that has no lease.
+        let oid = |cluster: &Cluster| cluster.catalog().database(&self.database).ok().map(|database| database.oid);
+        if oid(&next) != oid(&self.cluster) {
+            return Err(self.terminate("its database was dropped"));
+        }
+        self.cluster = next;
+        self.rules.clear();
+        Ok(())
+    }
+
+    fn terminate(&self, reason: &str) -> Error {
+        self.presence.ended.cancel();
+        Error::new(SqlState::ADMIN_SHUTDOWN, format!("terminating connection because {reason}"))
+    }
+
+    /// Must follow each change of the session's channels or advisory locks.
+    pub(super) fn update_pin(&mut self) {
+        let holds = self.failover.advisory_locks_count > 0 || self.subscription.listening().next().is_some();
+        self.presence.pin_to(holds.then_some(&*self.cluster));
+    }
+
+    pub(super) fn release_advisory_locks(&mut self) {
+        self.cluster.locks().release_session(self.lock_owner());
+        self.failover.advisory_locks_count = 0;
+        self.update_pin();
+    }
+
+    /// Commits rows and definitions. A statement that does so on its way never runs again.
+    pub(crate) async fn commit_transaction(&mut self, transaction: Transaction) -> Result<()> {
+        self.failover.is_repeatable = false;
+        self.failover.is_committing.store(true, Ordering::Relaxed);
+        let committed = transaction.commit().await;
+        self.failover.is_committing.store(false, Ordering::Relaxed);
+        committed.map(drop)
+    }
+
+    pub(super) async fn prepare_with_failover(
+        &mut self,
+        statement: &Statement,
+        param_types: &[u32],
+    ) -> Result<Prepared> {
+        let (is_first, mut reruns) = (self.block.state == State::Idle, 0..RERUNS_MAX);
+        let Some(parsed) = super::sql_session::parsed_of(statement) else { return Ok(Prepared::empty()) };
+        loop {
+            let has_asked = self.catch_up_for(&parsed.command).await?;
+            let error = match self.prepare_once(statement, &parsed, param_types).await {
+                Ok(prepared) => {
+                    self.failover.freshness = if has_asked { Freshness::Prepared } else { Freshness::Stale };
+                    return Ok(prepared);
+                }
+                Err(error) => explained(&self.cluster, error).await,
+            };
+            if !is_first || !is_lease_lost(&error) || reruns.next().is_none() {
+                return Err(error);
+            }
+            self.fail().await;
+        }
+    }
+
+    pub(super) async fn execute_with_failover(
+        &mut self,
+        prepared: &Prepared,
+        params: Vec<ScalarValue>,
+    ) -> Result<Outcome> {
+        let reruns_count = if self.block.state == State::Idle { RERUNS_MAX } else { 0 };
+        let notices_count = self.notices.len();
+        let mut attempts = std::iter::repeat_n(params, reruns_count as usize + 1);
+        loop {
+            let Some(params) = attempts.next() else { return Err(lease_lost()) };
+            match self.attempt(prepared, params).await {
+                Err(error) if is_lease_lost(&error) && self.failover.is_repeatable => {}
+                done => return done,
+            }
+            self.notices.truncate(notices_count);
+            self.fail().await;
+        }
+    }
+
+    /// The statement is given up when the lease ends, because nobody then tells it that a node it waits for is down.
+    async fn attempt(&mut self, prepared: &Prepared, params: Vec<ScalarValue>) -> Result<Outcome> {
+        let Some(parsed) = super::sql_session::parsed_of(&prepared.statement) else {
+            return Err(Error::internal("an empty statement cannot be executed"));
+        };
+        self.failover.is_repeatable = false;
+        self.catch_up_for(&parsed.command).await?;
+        let is_first = self.block.state == State::Idle;
+        self.enter();
+        self.failover.is_repeatable = is_first;
+        let (cluster, is_committing) = (Arc::clone(&self.cluster), Arc::clone(&self.failover.is_committing));
+        // A cancel may have left it set.
+        is_committing.store(false, Ordering::Relaxed);
+        let given_up = async {
+            cluster.ended().await;
+            // The commit belongs to the other branch, which wakes this task.
+            poll_fn(|_| if is_committing.load(Ordering::Relaxed) { Poll::Pending } else { Poll::Ready(()) }).await;
+        };
+        let executed = tokio::select! {
+            biased;
+            executed = self.execute_once(prepared, parsed, params) => executed,
+            () = given_up, if prepared.statement.interruptible => Err(lease_lost()),
+        };
+        match executed.map(|outcome| guarded(&cluster, outcome)) {
+            Ok(Outcome::Rows { columns, stream, tag }) if self.failover.is_repeatable => {
+                Ok(Outcome::Rows { columns, stream: started(stream).await?, tag })
+            }
+            Ok(outcome) => Ok(outcome),
+            Err(error) => Err(explained(&cluster, error).await),
+        }
+    }
+}
