@@ -37,6 +37,9 @@ pub struct ServerDef {
 pub struct Servers {
     listed: BTreeMap<u64, ServerDef>,
     removed: BTreeSet<u64>,
+    /// Second nodes that were dropped. Their servers answer to these names until they restart.
+    former_nodes: BTreeSet<NodeName>,
+    version: u64,
     founders_count: u64,
     chosen: Vec<u64>,
 }
@@ -46,7 +49,8 @@ pub struct Servers {
 pub enum ServerChange {
     /// The first servers, numbered from 1.
     Found(Vec<ServerDef>),
-    Add(ServerDef),
+    /// With the incarnation of its directory.
+    Add(ServerDef, u64),
     SetAddress {
         number: u64,
         address: String,
@@ -74,6 +78,16 @@ impl Servers {
 
     pub fn of_node(&self, node: &NodeName) -> Option<&ServerDef> {
         self.all().find(|server| server.nodes.contains(node))
+    }
+
+    /// Whether no separate data node may have this name.
+    pub fn reserves(&self, node: &NodeName) -> bool {
+        self.of_node(node).is_some() || self.former_nodes.contains(node)
+    }
+
+    /// Rises with every change.
+    pub fn version(&self) -> u64 {
+        self.version
     }
 
     pub fn is_empty(&self) -> bool {
@@ -136,7 +150,8 @@ impl CatalogState {
     pub fn free_server_number(&self) -> Result<u64> {
         let servers = self.servers();
         let last = servers.listed.keys().chain(&servers.removed).max().copied().unwrap_or(0);
-        let is_free = |number: &u64| servers.get(*number).is_none() && self.node(&node_of_member(*number)).is_err();
+        let is_unused = |node: NodeName| self.node(&node).is_err() && !servers.reserves(&node);
+        let is_free = |number: &u64| servers.get(*number).is_none() && is_unused(node_of_member(*number));
         (last + 1..=NUMBER_MAX).chain(servers.founders_count + 1..=last).find(is_free).ok_or_else(|| {
             Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("a cluster can have at most {NUMBER_MAX} servers"))
         })
@@ -154,6 +169,7 @@ impl CatalogState {
     pub(super) fn change_servers(&mut self, change: &ServerChange) -> Result<()> {
         let mut next = self.clone();
         let servers = Arc::make_mut(&mut next.servers);
+        servers.version += 1;
         let changed = || super::errors::changed_meanwhile("the list of servers");
         match change {
             ServerChange::Found(_) if !servers.is_empty() => return Err(changed()),
@@ -161,8 +177,10 @@ impl CatalogState {
                 servers.listed = founders.iter().map(|server| (server.number, server.clone())).collect();
                 servers.chosen = servers.listed.keys().copied().collect();
                 servers.founders_count = founders.len() as u64;
+                let unused = founders.iter().flat_map(|server| &server.nodes).filter(|node| self.node(node).is_err());
+                unused.for_each(|node| next.forget_second_node(node));
             }
-            ServerChange::Add(server) => {
+            ServerChange::Add(server, _) => {
                 servers.removed.remove(&server.number);
                 let is_taken = server.nodes.iter().any(|node| self.node(node).is_ok());
                 if is_taken || servers.listed.insert(server.number, server.clone()).is_some() {
@@ -191,9 +209,11 @@ impl CatalogState {
 
     /// A server keeps the name of its first node, because the leader adds that node again.
     pub(super) fn forget_second_node(&mut self, name: &NodeName) {
-        for server in Arc::make_mut(&mut self.servers).listed.values_mut() {
-            let first = node_of_member(server.number);
-            server.nodes.retain(|node| node != name || *node == first);
+        if self.servers.of_node(name).is_some_and(|server| node_of_member(server.number) != *name) {
+            let servers = Arc::make_mut(&mut self.servers);
+            servers.listed.values_mut().for_each(|server| server.nodes.retain(|node| node != name));
+            servers.former_nodes.insert(name.clone());
+            servers.version += 1;
         }
     }
 
