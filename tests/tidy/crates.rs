@@ -203,7 +203,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("tonic", &["proto"]),
     ("prost", &["proto"]),
     ("pgwire", &["frontend"]),
-    ("parquet", &["encodings", "storage", "tools"]),
+    ("parquet", &["encodings", "storage", "copy", "tools"]),
 ];
 
 /// Widely used crates that some of ours must do without.

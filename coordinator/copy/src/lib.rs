@@ -1,4 +1,4 @@
-//! COPY's text, CSV and binary forms, in and out. No sockets and no tables: bytes to columns and columns to bytes.
+//! COPY's text, CSV, binary and Parquet forms, in and out. No sockets and no tables: bytes to columns and columns to bytes.
 //!
 //! In: `LineSplitter` (`lines`) cuts the client's bytes, however they arrive, into blocks of whole records; `BlockParser`
 //! (`parse`) turns a block into columns, taking each field (`fields`) straight to its column's builder, without a row
@@ -6,6 +6,7 @@
 //! stream that one of them splits: `ParallelParser` (`parallel`), what sessions use.
 //! `options` checks the statement's options.
 //! Out: `CopyWriter` (`writer`). `binary` has both ways of the binary form, on one thread: there is little to parse.
+//! `parquet_file` writes and reads Parquet.
 //!
 //! Invariants
 //! - After an error a parser is good for nothing but dropping: no part of a COPY is kept.
@@ -17,6 +18,7 @@ mod fields;
 mod lines;
 mod options;
 mod parallel;
+mod parquet_file;
 mod parse;
 mod parser;
 mod writer;
@@ -25,6 +27,7 @@ pub use binary::{BinaryParser, BinaryWriter};
 pub use lines::{Block, LineSplitter, RECORD_BYTES_MAX};
 pub use options::{CopyDirection, CopyForm, CopyFormat, CopyOptions, Forced, HeaderLine};
 pub use parallel::ParallelParser;
+pub use parquet_file::{Convert, ParquetReader, ParquetTarget, ParquetWriter};
 pub use parse::BlockParser;
 pub use parser::CopyParser;
 pub use writer::CopyWriter;

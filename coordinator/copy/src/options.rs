@@ -20,6 +20,7 @@ pub enum CopyDirection {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CopyForm {
     Binary,
+    Parquet,
     Delimited(CopyOptions),
 }
 
@@ -102,6 +103,14 @@ impl CopyForm {
     /// # Errors
     /// What PostgreSQL gives; 0A000 for other databases' options.
     pub fn parse(direction: CopyDirection, settings: &[CopySetting], legacy: &[CopyLegacyOption]) -> Result<CopyForm> {
+        let is_parquet = |CopySetting { name, value }: &CopySetting| {
+            name == "format" && matches!(value, SettingValue::Text(word) if word.eq_ignore_ascii_case("parquet"))
+        };
+        match settings.iter().any(is_parquet) {
+            true if settings.len() == 1 && legacy.is_empty() => return Ok(CopyForm::Parquet),
+            true => return Err(Error::new(SqlState::SYNTAX_ERROR, "cannot specify other options with FORMAT parquet")),
+            false => {}
+        }
         let mut written = Written::default();
         for setting in settings {
             written.take(setting)?;

@@ -12,7 +12,7 @@ fn options(sql: &str) -> Result<CopyOptions> {
     let direction = if to { CopyDirection::To } else { CopyDirection::From };
     match CopyForm::parse(direction, &settings, &legacy_options)? {
         CopyForm::Delimited(options) => Ok(options),
-        CopyForm::Binary => panic!("not a delimited form: {sql}"),
+        CopyForm::Binary | CopyForm::Parquet => panic!("not a delimited form: {sql}"),
     }
 }
 

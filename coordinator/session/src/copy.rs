@@ -2,12 +2,13 @@
 
 use super::Session;
 use super::copy_file::CopyFile;
+use super::copy_parquet::{self, Upload};
 use super::dispatch::rows_of_any;
 use super::query;
 use super::relations::LocalRelations;
 use super::write::{self, Event, RowCoercion, RowExpressions, RowRules, fitted, for_binder, target_columns};
 use crate::SharedTransaction;
-use ::copy::{BinaryParser, BinaryWriter, CopyDirection, CopyForm, CopyWriter, ParallelParser};
+use ::copy::{BinaryParser, BinaryWriter, CopyDirection, CopyForm, CopyWriter, ParallelParser, ParquetTarget};
 use arrow::array::{ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::compute::filter_record_batch;
 use binder::{BoundQuery, Environment, bind_copy_condition};
@@ -83,6 +84,7 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
             let write = move |batch: &RecordBatch, bytes: &mut _, ends: &mut _| writer.write_rows(batch, bytes, ends);
             (CopyFormat::Text, header.chain(encoded(Vec::new(), write, Vec::new(), stream)).boxed())
         }
+        CopyForm::Parquet => (CopyFormat::Binary, copy_parquet::encoded(&columns, stream)?),
         CopyForm::Binary => {
             let writer = BinaryWriter::new(columns.iter().map(|column| column.ty.clone()).collect());
             let (header, trailer) = (writer.header(), writer.trailer());
@@ -185,6 +187,7 @@ async fn copy_in(
     form: CopyForm,
     condition: Option<&Expr>,
 ) -> Result<Outcome> {
+    let is_listed = !names.is_empty();
     let target = Target::open(session, name, names, condition).await?;
     let context = session.times()?;
     let typed = target.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect::<Vec<_>>();
@@ -192,6 +195,11 @@ async fn copy_in(
         CopyForm::Delimited(options) => {
             let workers_max = std::thread::available_parallelism().map_or(1, usize::from);
             Input::Delimited(ParallelParser::new(options, typed, context, &target.table.name, workers_max)?)
+        }
+        CopyForm::Parquet => {
+            let table = target.table.name.clone();
+            let wanted = ParquetTarget { table, columns: typed, is_listed, context, convert: exec::client::incoming };
+            Input::Parquet(Upload::new(wanted, session.spool()))
         }
         CopyForm::Binary => Input::Binary(BinaryParser::new(&typed, context, &target.table.name)),
     });
@@ -224,6 +232,7 @@ async fn filter(session: &mut Session, table: &TableDef, condition: &Expr) -> Re
 enum Input {
     Delimited(ParallelParser),
     Binary(BinaryParser),
+    Parquet(Upload),
 }
 
 /// The table that a COPY fills.
@@ -390,7 +399,7 @@ impl CopySink for Sink {
 
     fn format(&self) -> CopyFormat {
         match self.parser {
-            Some(Input::Binary(_)) => CopyFormat::Binary,
+            Some(Input::Binary(_) | Input::Parquet(_)) => CopyFormat::Binary,
             _ => CopyFormat::Text,
         }
     }
@@ -400,6 +409,7 @@ impl CopySink for Sink {
             let batches = match &mut self.parser {
                 Some(Input::Delimited(parser)) => parser.push(&bytes).await?,
                 Some(Input::Binary(parser)) => parser.push(&bytes)?,
+                Some(Input::Parquet(upload)) => return upload.push(&bytes),
                 None => Vec::new(),
             };
             self.store(batches).await
@@ -417,6 +427,15 @@ impl CopySink for Sink {
                     self.store(batches).await?;
                 },
                 Some(Input::Binary(parser)) => self.store(parser.finish()?.into_iter().collect()).await?,
+                Some(Input::Parquet(mut upload)) => {
+                    let mut reader = upload.reader()?;
+                    while let Some(batch) = resources::interrupt::blocking(|| reader.next_batch())? {
+                        let batch = fitted(&self.target.columns, &batch, self.target.context)?;
+                        self.target.store(&batch).await?;
+                        // A cancel must get through even if WHERE keeps no row.
+                        tokio::task::yield_now().await;
+                    }
+                }
                 None => {}
             }
             self.target.finish().await

@@ -30,6 +30,7 @@ mod continuous;
 mod control;
 mod copy;
 mod copy_file;
+mod copy_parquet;
 mod cursor;
 mod cursor_sources;
 mod cursor_statements;

@@ -67,6 +67,26 @@ impl Extent {
     }
 }
 
+/// A temporary file of plain bytes. It is removed when this is dropped. All calls block.
+pub struct ScratchFile(Arc<dyn SpillFile>);
+
+impl ScratchFile {
+    pub(super) fn create(disk: &Arc<DiskManager>) -> Result<ScratchFile> {
+        disk.create_tmp_file("scratch").map(ScratchFile).map_err(failed)
+    }
+
+    /// # Errors
+    /// `53100` when there is no room on disk.
+    pub fn append(&mut self, bytes: &[u8]) -> Result<()> {
+        self.0.open_writer().map_err(failed)?.write_all(bytes).map_err(failed)
+    }
+
+    /// For reading.
+    pub fn open(&self) -> Result<File> {
+        File::open(self.0.path().ok_or_else(|| Error::internal("a spill file has no path"))?).map_err(failed)
+    }
+}
+
 /// DataFusion tells these causes apart only in its messages.
 fn failed(error: impl Display) -> Error {
     let text = error.to_string();

@@ -10,6 +10,8 @@
 mod file;
 mod sort;
 
+pub use file::ScratchFile;
+
 use crate::interrupt::blocking;
 use crate::workers::Rows;
 use arrow::array::RecordBatch;
@@ -68,6 +70,18 @@ impl Spool {
     /// An empty spool under the same limits.
     pub fn new_empty(&self) -> Spool {
         Spool::new(&self.runtime)
+    }
+
+    /// A file for bytes that are no rows, under the same limit of disk space.
+    ///
+    /// # Errors
+    /// `53200` when spilling is turned off.
+    pub fn scratch_file(&self) -> Result<ScratchFile> {
+        if !self.runtime.disk_manager.tmp_files_enabled() {
+            return Err(Error::new(SqlState::OUT_OF_MEMORY, "the statement needs a temporary file")
+                .hint("Allow temporary files with --spill-mib."));
+        }
+        ScratchFile::create(&self.runtime.disk_manager)
     }
 
     /// Leaves it empty.
