@@ -113,23 +113,11 @@ async fn a_retry_with_its_key_is_applied_once_whoever_dies() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn who_follows_turns_clients_away_and_says_who_leads() {
-    let cluster = Cluster::start(Shape::Group).await;
-    let leader = cluster.leader().await;
-    for follower in (0..3).filter(|coordinator| *coordinator != leader) {
-        let error = error_of(&connect(&cluster.config_of(follower)).await.err().expect("refused"));
-        assert_eq!(error.code().code(), "57P03");
-        let expected =
-            format!("this is coordinator {}: connect to coordinator {}, which leads", follower + 1, leader + 1);
-        assert_eq!(error.message(), expected);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_leader_that_slept_can_neither_commit_nor_read_what_is_out_of_date() {
     let mut cluster = with_accounts().await;
     let leader = cluster.leader().await;
-    let (open, one_node, idle) = (cluster.connect().await, cluster.connect().await, cluster.connect().await);
+    let config = cluster.config_of(leader);
+    let (open, one_node, idle) = tokio::try_join!(connect(&config), connect(&config), connect(&config)).unwrap();
     open.run("BEGIN").await;
     open.run(&transfer(1)).await;
     one_node.run("BEGIN").await;
@@ -141,7 +129,7 @@ async fn a_leader_that_slept_can_neither_commit_nor_read_what_is_out_of_date() {
     // Whatever they are told, it is not what was before.
     assert!(open.try_rows("COMMIT").await.is_err());
     assert!(one_node.try_rows("COMMIT").await.is_err());
-    assert!(idle.try_rows("SELECT count(*) FROM ledger").await.is_err());
+    assert_eq!(idle.lines("SELECT DISTINCT transfer FROM ledger").await, ["2"]);
     assert_eq!(next.lines("SELECT DISTINCT transfer FROM ledger").await, ["2"]);
     check(&next, &[2]).await;
 }
@@ -151,21 +139,18 @@ async fn without_a_majority_nobody_leads_and_with_one_again_somebody_does() {
     let mut cluster = with_accounts().await;
     let leader = cluster.leader().await;
     let followers = (0..3).filter(|coordinator| *coordinator != leader).collect::<Vec<_>>();
-    let session = cluster.led().await;
+    let session = connect(&cluster.config_of(leader)).await.unwrap();
     session.run(&transfer(1)).await;
     followers.iter().for_each(|follower| cluster.kill(Member::Coordinator(*follower)));
-    let error = session.try_rows(&transfer(2)).await.expect_err("no majority");
-    // Cut off before it was proposed, in the middle, or told that nobody knows.
-    let code = error.code().map(|code| code.code().to_owned());
-    assert!(code.as_deref().is_none_or(|code| ["57P01", "08007"].contains(&code)), "{error:?}");
-    let since = Instant::now();
-    while connect(&cluster.config_of(leader)).await.is_ok() {
-        assert!(since.elapsed() < FAILOVER_MAX, "who has no majority still lets clients in");
-    }
-    let error = error_of(&connect(&cluster.config_of(leader)).await.err().expect("refused"));
-    assert_eq!(error.code().code(), "57P03");
+    // The leader may have proposed the commit before it knew.
+    let code = session.code(&transfer(2)).await;
+    assert!(["57P03", "08007"].contains(&code.as_str()), "{code}");
+    let config = cluster.config_of(leader);
+    let (login, code) = tokio::join!(connect(&config), session.code("SELECT 1"));
+    assert_eq!([error_of(&login.err().expect("refused")).code().code(), code.as_str()], ["57P03"; 2]);
     cluster.restart(Member::Coordinator(followers[0]));
-    check(&cluster.settled().await, &[1]).await;
+    cluster.settled().await;
+    check(&session, &[1]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

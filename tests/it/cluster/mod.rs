@@ -246,7 +246,7 @@ impl Cluster {
         }
     }
 
-    /// A session with whoever leads the group, as soon as somebody does; panics when that takes longer than it may.
+    /// A session with any coordinator, as soon as the group has a leader; panics when that takes longer than it may.
     pub async fn led(&self) -> Session {
         let mut ticks = tokio::time::interval(ASK_INTERVAL);
         let mut last = String::new();
@@ -265,10 +265,9 @@ impl Cluster {
         panic!("nobody leads: {last}");
     }
 
-    /// The running coordinator that lets clients in.
+    /// The coordinator that leads.
     pub async fn leader(&self) -> usize {
-        let port = self.led().await.value("SHOW port").await.parse::<u16>().unwrap();
-        self.sql_addrs.iter().position(|addr| addr.port() == port).expect("one of ours")
+        self.led().await.number("SELECT seriatim_status()::jsonb ->> 'leader'").await as usize - 1
     }
 
     /// A connection string for one coordinator alone.

@@ -1,6 +1,6 @@
 //! Chunks on more than one node: `failures` of nodes, `moves` while people write, `repair` of files, the SQL `functions`,
 //! three `servers` of which any one dies, `stale` directories that lack what they acknowledged, the `health` of
-//! servers that still answer, and one `survivor`.
+//! servers that still answer, `sessions` on all of them, and one `survivor`.
 
 mod failures;
 mod functions;
@@ -8,6 +8,7 @@ mod health;
 mod moves;
 mod repair;
 mod servers;
+mod sessions;
 mod stale;
 mod survivor;
 
