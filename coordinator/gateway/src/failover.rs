@@ -4,14 +4,13 @@
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use cluster::txn::Cluster;
+use cluster::txn::admin::LEASE_LOST;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::{Error, Result, SqlState};
 use service::{BatchSink, CopyFormat, CopySink, Outcome, OutputColumn, RowStream};
 use std::sync::Arc;
-
-const LEASE_LOST: &str = "the transaction was rolled back because the leader has changed or cannot be reached";
 
 pub fn lease_lost() -> Error {
     Error::new(SqlState::SERIALIZATION_FAILURE, LEASE_LOST).hint("Run the transaction again.")

@@ -3,6 +3,7 @@
 use crate::client::{Login, NO_IDLE_TIMEOUTS};
 use bytes::Bytes;
 use catalog::{BackupId, CatalogChange};
+use cluster::txn::admin::LEASE_LOST;
 use cluster::txn::{Cluster, Transaction};
 use definitions::ChunkDef;
 use futures::stream::BoxStream;
@@ -102,8 +103,15 @@ pub async fn copied(client: &Client, statement: &str) -> anyhow::Result<Vec<u8>>
     Ok(client.copy_out(statement).await?.try_collect::<Vec<_>>().await?.concat())
 }
 
-/// `None` unless the cluster has reported the error.
+/// `None` unless the cluster has reported the error. A lost leader counts as a stopped server, because the snapshot is gone.
 pub fn code_of(error: &anyhow::Error) -> Option<SqlState> {
-    let remote = || Some(SqlState::parse(error.downcast_ref::<tokio_postgres::Error>()?.code()?.code()));
+    let remote = || {
+        let error = error.downcast_ref::<tokio_postgres::Error>()?.as_db_error()?;
+        Some(if error.message() == LEASE_LOST {
+            SqlState::ADMIN_SHUTDOWN
+        } else {
+            SqlState::parse(error.code().code())
+        })
+    };
     error.downcast_ref::<proto::Error>().map(|error| error.code).or_else(remote)
 }

@@ -93,7 +93,7 @@ fn failure(error: &anyhow::Error) -> Problem {
         let remedy = "Check that the server runs, or name several servers with -h.".to_owned();
         return Problem { severity: Health::Unknown, message: format!("{error:#}"), remedy };
     };
-    // Only the refusal for want of a leader has a detail. A follower that names the leader has none.
+    // Only the refusal for want of a leader has a detail. That of a server which is starting has none.
     let is_leaderless = *refusal.code() == SqlState::CANNOT_CONNECT_NOW && refusal.detail().is_some();
     Problem {
         severity: if is_leaderless { Health::Critical } else { Health::Unknown },

@@ -18,6 +18,9 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use types::{TimeZone, ZoneFiles};
 
+/// The message of the `40001` that a client gets when its transaction has lost its lease.
+pub const LEASE_LOST: &str = "the transaction was rolled back because the leader has changed or cannot be reached";
+
 /// Each is made by one method of `Cluster`, which describes it and knows the type of its answer.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum AdminRequest {
