@@ -111,6 +111,14 @@ pub struct Demo {
     #[arg(long, env = "SERIATIM_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 
+    /// Where the console is served; port 0 takes a free one
+    #[arg(long, default_value = "127.0.0.1:0", value_name = "HOST:PORT")]
+    pub console_addr: SocketAddr,
+
+    /// Only print the console's address, and open no browser
+    #[arg(long)]
+    pub no_browser: bool,
+
     /// Stop after the tutorial instead of waiting for psql
     #[arg(long)]
     pub exit: bool,

@@ -2,6 +2,7 @@
 //! Open the data, bind the ports, say where, lead whenever this coordinator may, close in the opposite order.
 
 use crate::args;
+use crate::console::ThisProcess;
 use crate::copy_dir::CopyDir;
 use crate::group::Group;
 use crate::health::Standing;
@@ -62,7 +63,7 @@ pub struct Cluster {
     serving: JoinHandle<()>,
     flight: JoinHandle<()>,
     health: JoinHandle<()>,
-    http: Option<JoinHandle<()>>,
+    http: Option<http::Port>,
     group: Option<(JoinHandle<()>, Stop)>,
     leading: JoinHandle<anyhow::Result<Option<Arc<txn::Cluster>>>>,
 }
@@ -100,6 +101,11 @@ impl Cluster {
         let copy_dir = options.copy_dir.as_ref().map(|dir| CopyDir::open(dir, &options.data_dir)).transpose()?;
         let threads = std::thread::available_parallelism().map_or(QUERY_PARTITIONS, usize::from);
         let workers = Workers::new(threads, SPILL_READERS).context("cannot start query threads")?;
+        let process = ThisProcess {
+            coordinator: Arc::clone(&coordinator),
+            vfs: world.vfs.clone(),
+            data_dir: options.data_dir.clone(),
+        };
         let mut serve_options = ServeOptions::new(world.rng.clone());
         serve_options.connections_max = options.connections_max;
         serve_options.tls = tls.clone();
@@ -140,17 +146,17 @@ impl Cluster {
             bail!("the coordinator was stopped before it could start");
         }
         let condition = Arc::new(Standing { coordinator: Arc::clone(&coordinator), gate: Arc::clone(&gate) });
-        let member = coordinator.introduce();
         let endpoints = Http::new(HttpOptions {
             front: gate.clone(),
             cancels: serve_options.cancels.clone(),
             clock: clock.clone(),
-            member: (member.member, member.voters.len()),
+            rng: serve_options.rng.clone(),
+            process: Arc::new(process),
             loopback_only: sql_addr.ip().is_loopback(),
         });
+        let routes = endpoints.routes().merge(stop_routes);
         let http =
-            http::serve(http_addr, insecure, tls, condition, endpoints.routes().merge(stop_routes), stop.clone())
-                .await?;
+            http::serve(http_addr, insecure, tls, condition, routes, endpoints.record_samples(), stop.clone()).await?;
         let (connections, arriving) = mpsc::channel(BACKLOG);
         serve_options.flight = Some(connections);
         let (cancels, rng) = (serve_options.cancels.clone(), serve_options.rng.clone());
@@ -163,6 +169,10 @@ impl Cluster {
 
     pub fn sql_addr(&self) -> SocketAddr {
         self.sql_addr
+    }
+
+    pub fn http_addr(&self) -> Option<SocketAddr> {
+        self.http.as_ref().map(|port| port.address)
     }
 
     /// After the stop was requested: waits for the clients' tasks and the jobs, then closes coordinator and nodes.
@@ -186,7 +196,7 @@ impl Cluster {
         self.flight.await.context("the Flight server ended badly")?;
         self.health.await.context("the watch over health ended badly")?;
         if let Some(http) = self.http {
-            http.await.context("the HTTP port ended badly")?;
+            http.task.await.context("the HTTP port ended badly")?;
         }
         if let Ok(Some(core)) = &led {
             core.close().await;

@@ -26,6 +26,11 @@ pub trait Condition: Send + Sync + 'static {
     fn gauges(&self) -> Vec<Sampled>;
 }
 
+pub struct Port {
+    pub address: SocketAddr,
+    pub task: JoinHandle<()>,
+}
+
 fn answer(yes: bool, word: &'static str) -> (StatusCode, String) {
     match yes {
         true => (StatusCode::OK, format!("{word}\n")),
@@ -40,7 +45,7 @@ fn readiness(condition: &dyn Condition) -> (StatusCode, String) {
     }
 }
 
-/// Serves until stopped. `None` without an address.
+/// Serves until stopped, and runs `beside` for as long. `None` without an address.
 ///
 /// # Errors
 /// When the address is taken, or reaches beyond this machine without leave.
@@ -50,8 +55,9 @@ pub async fn serve(
     tls: Option<Arc<Tls>>,
     condition: Arc<dyn Condition>,
     more: Router,
+    beside: impl Future<Output = ()> + Send + 'static,
     stop: Stop,
-) -> anyhow::Result<Option<JoinHandle<()>>> {
+) -> anyhow::Result<Option<Port>> {
     let Some(address) = address else { return Ok(None) };
     guard_address(address, "--http-addr", insecure || tls.is_some())?;
     let listener = bind(address, "--http-addr").await?;
@@ -70,5 +76,8 @@ pub async fn serve(
         );
     crate::serve::announce("http", address);
     info!(%address, "serving HTTP");
-    Ok(Some(tokio::spawn(frontend::http::serve(listener, routes, tls, stop.0))))
+    let task = tokio::spawn(async move {
+        tokio::join!(frontend::http::serve(listener, routes, tls, stop.0.clone()), stop.0.run_until_cancelled(beside));
+    });
+    Ok(Some(Port { address, task }))
 }

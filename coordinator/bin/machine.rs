@@ -9,6 +9,11 @@ pub fn memory_bytes() -> Option<u64> {
     memory(|path| std::fs::read_to_string(path).ok())
 }
 
+/// The memory that this process occupies. `None` where the system does not say.
+pub fn resident_bytes() -> Option<u64> {
+    field_bytes(&std::fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")
+}
+
 /// Segments, connections and what queries spill are open files. Most systems give a process few unless it asks for more.
 pub fn allow_open_files() {
     if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
@@ -17,7 +22,7 @@ pub fn allow_open_files() {
 }
 
 fn memory(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
-    let total = total_bytes(&read(Path::new("/proc/meminfo"))?)?;
+    let total = field_bytes(&read(Path::new("/proc/meminfo"))?, "MemTotal:")?;
     let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
     let limits = groups.lines().filter_map(|line| {
         // `0::/a/b` in version 2; in version 1 a line per set of controllers, `5:memory:/a/b`.
@@ -39,8 +44,8 @@ fn memory(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
 }
 
 /// `MemTotal:       16307800 kB`
-fn total_bytes(meminfo: &str) -> Option<u64> {
-    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+fn field_bytes(text: &str, name: &str) -> Option<u64> {
+    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()?.checked_mul(1024)
 }
 

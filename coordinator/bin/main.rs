@@ -13,6 +13,7 @@ mod allocator;
 mod arg_sources;
 mod args;
 mod cluster;
+mod console;
 mod copy_dir;
 mod demo;
 mod group;

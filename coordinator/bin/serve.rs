@@ -186,7 +186,8 @@ pub async fn node(args: args::Node) -> anyhow::Result<()> {
     let flight = flight(&args, &node, encryption.clone(), stop.clone()).await?;
     let condition = Arc::new(OpenNode(Arc::clone(&node)));
     let tls = files.as_ref().map(TlsFiles::tls);
-    let http = http::serve(args.http_addr, args.insecure, tls, condition, axum::Router::new(), stop.clone()).await?;
+    let http =
+        http::serve(args.http_addr, args.insecure, tls, condition, axum::Router::new(), async {}, stop.clone()).await?;
     announce("node", address);
     notify("READY=1");
     info!(%address, "serving chunks");
@@ -209,7 +210,7 @@ pub async fn node(args: args::Node) -> anyhow::Result<()> {
     notify("STOPPING=1");
     info!("stopping");
     if let Some(http) = http {
-        http.await.context("the HTTP port ended badly")?;
+        http.task.await.context("the HTTP port ended badly")?;
     }
     if let Some(flight) = flight {
         // A client that rests may keep its connection.

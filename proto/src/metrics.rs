@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Upper ends of what durations are counted in.
-const BOUNDS_US: [u64; 10] = [500, 1_000, 2_500, 10_000, 25_000, 100_000, 500_000, 2_500_000, 10_000_000, 60_000_000];
+pub const BOUNDS_US: [u64; 10] =
+    [500, 1_000, 2_500, 10_000, 25_000, 100_000, 500_000, 2_500_000, 10_000_000, 60_000_000];
 
 /// Statements by the first word of their tag.
 const KINDS: [&str; 8] = ["select", "insert", "update", "delete", "copy", "define", "transaction", "other"];
@@ -190,6 +191,15 @@ impl Metrics {
     pub fn error(&self, state: &str) {
         let class = ERROR_CLASSES.iter().position(|class| state.starts_with(class));
         self.errors[class.unwrap_or(ERROR_CLASSES.len() - 1)].add(1);
+    }
+
+    /// How many statements of any kind fell under each of [`BOUNDS_US`], and at the end how many took longer.
+    pub fn statement_counts(&self) -> [u64; BOUNDS_US.len() + 1] {
+        std::array::from_fn(|bucket| self.statements.iter().map(|kind| kind.buckets[bucket].value()).sum())
+    }
+
+    pub fn errors_count(&self) -> u64 {
+        self.errors.iter().map(Counter::value).sum()
     }
 
     /// In Prometheus' text format.

@@ -64,7 +64,10 @@ fn read_into(root: &Path, path: &Path, files: &mut Vec<File>) {
     if path.is_dir() {
         let mut entries = std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
         entries.sort();
-        entries.iter().filter(|path| !path.ends_with("target")).for_each(|path| read_into(root, path, files));
+        entries
+            .iter()
+            .filter(|path| !path.ends_with("target") && !path.ends_with("node_modules"))
+            .for_each(|path| read_into(root, path, files));
     } else if let Ok(text) = std::fs::read_to_string(path) {
         // What is not text has nothing to say here.
         let path = path.strip_prefix(root).expect("found under the root").to_string_lossy().replace('\\', "/");

@@ -1,7 +1,8 @@
 //! `seriatim demo`: an empty embedded cluster, and the tutorial typed into it through its own SQL port, so that what is
-//! shown is what psql would get.
+//! shown is what psql would get. Then the console opens, with a `wind_farm` to look at.
 
 mod table;
+mod wind_farm;
 
 use crate::args;
 use crate::cluster::Cluster;
@@ -9,7 +10,10 @@ use crate::options::ClusterOptions;
 use crate::serve::Stop;
 use anyhow::{Context, bail};
 use proto::{Clock, SystemClock};
+use std::io::IsTerminal;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use tokio_postgres::{AsyncMessage, Client, NoTls, SimpleQueryMessage};
 
@@ -56,8 +60,13 @@ enum Step {
 pub async fn run(args: args::Demo) -> anyhow::Result<()> {
     let started = SystemClock::new();
     let home = Home::new(args.data_dir)?;
-    let options =
-        ClusterOptions { attach: false, trust: true, ..ClusterOptions::new(home.path.clone(), args.sql_addr) };
+    let http_addr = (!args.exit).then_some(args.console_addr);
+    let options = ClusterOptions {
+        attach: false,
+        trust: true,
+        http_addr,
+        ..ClusterOptions::new(home.path.clone(), args.sql_addr)
+    };
     let stop = Stop::on_signals()?;
     let cluster = Cluster::start(options, stop.clone()).await?;
     say(&format!(
@@ -75,12 +84,47 @@ pub async fn run(args: args::Demo) -> anyhow::Result<()> {
         say(&format!("\nThe tutorial took {:.1} s. From another terminal:\n", started.elapsed().as_secs_f64()));
         say(&format!("    psql -h {host} -p {port} -U postgres multinode\n"));
     }
-    if !args.exit && !stop.is_requested() {
-        say("The cluster stays open until Ctrl-C.");
+    if let Some(address) = cluster.http_addr() {
+        let url = format!("http://{address}/#demo");
+        tokio::select! {
+            biased;
+            () = stop.requested() => {}
+            shown = show_console(cluster.sql_addr().port(), &url, !args.no_browser) => shown?,
+        }
         stop.requested().await;
     }
     stop.request();
     cluster.finish().await
+}
+
+async fn show_console(sql_port: u16, url: &str, opens_browser: bool) -> anyhow::Result<()> {
+    let client = connect(sql_port, "multinode", "postgres").await?;
+    wind_farm::create(&client).await.context("cannot create the console's example")?;
+    say(&format!("The console shows the made-up readings of a wind farm:\n\n    {url}\n"));
+    say("The cluster stays open until Ctrl-C.");
+    if opens_browser && std::io::stdout().is_terminal() {
+        open_browser(url);
+    }
+    wind_farm::keep_writing(&client).await;
+    Ok(())
+}
+
+/// Without a desktop it does nothing, and the user has the printed address.
+fn open_browser(url: &str) {
+    let has_display = ["DISPLAY", "WAYLAND_DISPLAY"].iter().any(|name| std::env::var_os(name).is_some());
+    let program = match cfg!(target_os = "macos") {
+        true => "open",
+        false if has_display => "xdg-open",
+        false => return,
+    };
+    // In a group of its own, the browser outlives the demo's Ctrl-C.
+    let _ = Command::new(program)
+        .arg(url)
+        .process_group(0)
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn();
 }
 
 /// The data directory: kept when the user named it, else removed at the end.

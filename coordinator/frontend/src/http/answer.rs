@@ -1,13 +1,21 @@
 //! Answers in JSON, and errors as the statuses by which agents decide whether to send again.
 
+use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use proto::{Error, SqlState};
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt, stream};
+use proto::{Error, Result, SqlState};
 use serde_json::{Value, json};
 use service::NO_USAGE_ON_NODES;
+use std::time::Duration;
+use tokio::sync::mpsc;
 
 /// Of a body in a form that is not known. It never reaches a client of SQL.
 pub const UNKNOWN_MEDIA: SqlState = SqlState::new("0AH15");
+
+/// How long a client may leave a line of an answer unread.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn invalid(text: impl Into<String>) -> Error {
     Error::new(SqlState::new("22P02"), text)
@@ -18,9 +26,40 @@ pub fn too_large(limit: usize, of: &str) -> Error {
 }
 
 pub fn in_json(status: StatusCode, body: &Value) -> Response {
-    let headers =
-        [("content-type", "application/json"), ("x-content-type-options", "nosniff"), ("cache-control", "no-store")];
-    (status, headers, format!("{body}\n")).into_response()
+    (status, headers("application/json"), format!("{body}\n")).into_response()
+}
+
+fn headers(kind: &'static str) -> [(&'static str, &'static str); 3] {
+    [("content-type", kind), ("x-content-type-options", "nosniff"), ("cache-control", "no-store")]
+}
+
+/// Lines of JSON that a request sends ahead of its answer.
+pub struct Lines(mpsc::Sender<Bytes>);
+
+impl Lines {
+    pub fn channel() -> (Lines, mpsc::Receiver<Bytes>) {
+        let (sender, receiver) = mpsc::channel(1);
+        (Lines(sender), receiver)
+    }
+
+    /// # Errors
+    /// `08006` if the client has gone or does not read.
+    pub async fn send(&self, line: &Value) -> Result<()> {
+        let sent = self.0.send_timeout(format!("{line}\n").into(), READ_TIMEOUT).await;
+        sent.map_err(|_| Error::new(SqlState::CONNECTION_FAILURE, "the client has stopped reading the result"))
+    }
+}
+
+/// The answer of a request that another task runs. If that sends lines, the status is 200, and the answer or the error follows
+/// as the last line.
+pub async fn after_lines(
+    mut lines: mpsc::Receiver<Bytes>,
+    answer: impl Future<Output = Result<Response>> + Send + 'static,
+) -> Result<Response> {
+    let Some(first) = lines.recv().await else { return answer.await };
+    let lines = stream::iter([first]).chain(stream::poll_fn(move |context| lines.poll_recv(context)));
+    let last = answer.map(|answer| answer.unwrap_or_else(|error| failure(&error)).into_body().into_data_stream());
+    Ok((headers("application/x-ndjson"), Body::from_stream(lines.map(Ok).chain(last.flatten_stream()))).into_response())
 }
 
 /// Clients of InfluxDB 1 look at `error`, those of InfluxDB 2 at `code` and `message`.
@@ -37,8 +76,11 @@ pub fn failure(error: &Error) -> Response {
         (_, "0A" | "21" | "22" | "23" | "2B" | "3F" | "42" | "54" | "P0") => (StatusCode::BAD_REQUEST, "invalid"),
         _ => (StatusCode::INTERNAL_SERVER_ERROR, "internal error"),
     };
-    let Error { message, detail, hint, .. } = error;
-    let body = json!({"code": code, "message": message, "error": message, "sqlstate": error.code.as_str(), "detail": detail, "hint": hint});
+    let Error { message, detail, hint, position, .. } = error;
+    let body = json!({
+        "code": code, "message": message, "error": message,
+        "sqlstate": error.code.as_str(), "detail": detail, "hint": hint, "position": position,
+    });
     let mut response = in_json(status, &body);
     if status == StatusCode::SERVICE_UNAVAILABLE {
         response.headers_mut().insert("retry-after", HeaderValue::from_static("1"));

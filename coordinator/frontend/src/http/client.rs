@@ -20,11 +20,29 @@ pub struct Client {
 /// Takes rows; says whether it wants more.
 pub type Reader<'a> = &'a mut (dyn FnMut(&RecordBatch, &[OutputColumn], &TimeContext) -> Result<bool> + Send);
 
+/// A [`Reader`] that may wait.
+pub trait RowSink: Send {
+    fn take(
+        &mut self,
+        rows: &RecordBatch,
+        columns: &[OutputColumn],
+        context: &TimeContext,
+    ) -> impl Future<Output = Result<bool>> + Send;
+}
+
+struct Immediate<'a>(Reader<'a>);
+
+impl RowSink for Immediate<'_> {
+    async fn take(&mut self, rows: &RecordBatch, columns: &[OutputColumn], context: &TimeContext) -> Result<bool> {
+        (self.0)(rows, columns, context)
+    }
+}
+
 impl Client {
     /// Statements of our own, in the transaction that `end` ends.
     pub async fn query(&mut self, sql: &str, parameters: Vec<ScalarValue>, reader: Reader<'_>) -> Result<()> {
         for statement in self.worker.sql_session().parse(sql)? {
-            self.execute(&statement, parameters.clone(), reader).await?;
+            self.execute(&statement, parameters.clone(), &mut Immediate(&mut *reader)).await?;
         }
         Ok(())
     }
@@ -51,7 +69,7 @@ impl Client {
         &mut self,
         statement: &Statement,
         parameters: Vec<ScalarValue>,
-        reader: Reader<'_>,
+        sink: &mut impl RowSink,
     ) -> Result<(String, Arc<[OutputColumn]>)> {
         let (mut watch, sql_session) = (self.worker.watch(&self.gone), self.worker.sql_session());
         let work = async {
@@ -70,7 +88,7 @@ impl Client {
                     while let Some(batch) = stream.try_next().await? {
                         rows_count += batch.num_rows() as u64;
                         // What writes runs to its end.
-                        if !reader(&batch, &columns, &context)? && tag.with_count(0).starts_with("SELECT") {
+                        if !sink.take(&batch, &columns, &context).await? && tag.with_count(0).starts_with("SELECT") {
                             break;
                         }
                     }

@@ -17,17 +17,22 @@ mod prometheus;
 mod request;
 mod server;
 
+pub use console::Process;
 pub use server::serve;
 
 use super::worker::Worker;
+use answer::{Lines, in_json};
 use axum::Router;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use axum::routing::{any, get, post};
 use client::Client;
+use console::{Call, Samples, TOKEN_HEADER, Tokens};
 use proto::tls::Origin;
-use proto::{Clock, Error, Result, SqlState};
+use proto::{Clock, Error, Result, Rng, SqlState};
 use request::{BODY_BYTES_MAX, Request};
-use service::login::Logins;
+use serde_json::json;
+use service::login::{Login, Logins};
 use service::{Cancels, Connector, Startup, audit};
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,8 +48,8 @@ pub struct HttpOptions {
     pub front: Arc<dyn Connector>,
     pub cancels: Arc<Cancels>,
     pub clock: Arc<dyn Clock>,
-    /// This coordinator's number, and how many there are.
-    pub member: (u64, usize),
+    pub rng: Arc<dyn Rng>,
+    pub process: Arc<dyn Process>,
     /// Strangers cannot reach the SQL port: nor may they reach data here.
     pub loopback_only: bool,
 }
@@ -54,12 +59,14 @@ enum Endpoint {
     Lines(influx::Api),
     RemoteWrite,
     RemoteRead,
-    Sql,
+    Console(Call),
 }
 
 pub struct Http {
     options: HttpOptions,
     logins: Logins,
+    tokens: Tokens,
+    samples: Samples,
     seats: Arc<Semaphore>,
     /// Bytes of the bodies that are being taken apart, which needs many times as much.
     room: Arc<Semaphore>,
@@ -68,20 +75,40 @@ pub struct Http {
 impl Http {
     pub fn new(options: HttpOptions) -> Arc<Http> {
         let [seats, room] = [REQUESTS_MAX, BODY_BYTES_MAX].map(Semaphore::new).map(Arc::new);
-        Arc::new(Http { options, logins: Logins::default(), seats, room })
+        Arc::new(Http {
+            options,
+            logins: Logins::default(),
+            tokens: Tokens::default(),
+            samples: Samples::default(),
+            seats,
+            room,
+        })
+    }
+
+    /// Records the figures for the console's graphs, until it is dropped.
+    pub async fn record_samples(self: Arc<Self>) {
+        self.samples.record(&self.options.process, &*self.options.clock).await;
     }
 
     pub fn routes(self: &Arc<Self>) -> Router {
         let to = |endpoint| {
             let http = Arc::clone(self);
             post(async move |request: axum::extract::Request| {
-                let is_browser = matches!(endpoint, Endpoint::Sql) || request.headers().contains_key("origin");
+                let is_browser = matches!(endpoint, Endpoint::Console(_)) || request.headers().contains_key("origin");
                 let answered = http.handle(endpoint, request).await;
                 answer::with_challenge(answered.unwrap_or_else(|error| answer::failure(&error)), is_browser)
             })
         };
+        let http = Arc::clone(self);
+        let log_out = post(move |headers: HeaderMap| async move {
+            http.tokens.revoke(headers.get(TOKEN_HEADER).and_then(|token| token.to_str().ok()).unwrap_or_default());
+            StatusCode::NO_CONTENT
+        });
         console::files()
-            .route("/console/sql", to(Endpoint::Sql))
+            .route("/console/login", to(Endpoint::Console(Call::Login)))
+            .route("/console/logout", log_out)
+            .route("/console/sql", to(Endpoint::Console(Call::Sql)))
+            .route("/console/metrics", to(Endpoint::Console(Call::Metrics)))
             .route("/write", to(Endpoint::Lines(influx::Api::V1AndV2)))
             .route("/api/v2/write", to(Endpoint::Lines(influx::Api::V1AndV2)))
             .route("/api/v3/write_lp", to(Endpoint::Lines(influx::Api::V3)))
@@ -104,11 +131,13 @@ impl Http {
         }
         // A task of its own: a commit runs to its end when the sender has gone.
         let gone = CancellationToken::new();
-        let _waiting = gone.clone().drop_guard();
+        let waiting = gone.clone().drop_guard();
+        let (lines, sent) = Lines::channel();
         let answered = tokio::spawn(async move {
             let (head, body) = request.into_parts();
             let request = Request(head);
-            let mut client = self.admit(endpoint, &request, origin, gone).await?;
+            let (login, database) = self.log_in(endpoint, &request, &origin).await?;
+            let mut client = self.admit(endpoint, &request, (login.user(), &database), origin, gone).await?;
             let work = async {
                 let body = request.body(body).await?;
                 let _room = waited_for(&self.room, body.len()).await?;
@@ -118,7 +147,16 @@ impl Http {
                     }
                     Endpoint::RemoteWrite => prometheus::write(&mut client, &request, &body).await,
                     Endpoint::RemoteRead => prometheus::read(&mut client, &body).await,
-                    Endpoint::Sql => console::run(&mut client, &request, &body, self.options.member).await,
+                    Endpoint::Console(Call::Sql) => {
+                        console::run(&mut client, &request, &body, &*self.options.process, lines).await
+                    }
+                    Endpoint::Console(Call::Metrics) => {
+                        Ok(in_json(StatusCode::OK, &self.samples.to_json(&*self.options.clock)))
+                    }
+                    Endpoint::Console(Call::Login) => {
+                        let token = self.tokens.issue(login, &*self.options.rng, self.options.clock.elapsed());
+                        Ok(in_json(StatusCode::OK, &json!({"token": token})))
+                    }
                 }
             };
             let answered: Result<Response> = work.await;
@@ -126,31 +164,57 @@ impl Http {
             client.worker.close().await;
             answered
         });
-        answered.await.map_err(|_| Error::internal("a request stopped on an internal error"))?
+        let answer = async move {
+            let _waiting = waiting;
+            answered.await.map_err(|_| Error::internal("a request stopped on an internal error"))?
+        };
+        answer::after_lines(sent, answer).await
     }
 
-    /// Logs the sender in, and opens the session that its request runs in.
+    /// Who sends the request, and for which database.
+    async fn log_in(&self, endpoint: Endpoint, request: &Request, origin: &Origin) -> Result<(Login, String)> {
+        let front = &*self.options.front;
+        let database = |user: &str| request.database().unwrap_or_else(|| user.to_owned());
+        // A token cannot be exchanged for a new one, or it would never expire.
+        let takes_token = matches!(endpoint, Endpoint::Console(call) if call != Call::Login);
+        let login = match request.header(TOKEN_HEADER).filter(|_| takes_token) {
+            Some(token) => {
+                let login = self.tokens.find(token, self.options.clock.elapsed())?;
+                front.refresh().await?;
+                login.check(front, &database(login.user()), origin)?;
+                login
+            }
+            None => {
+                let (user, password) = request.credentials()?;
+                self.logins.check(front, &user, password, &database(&user), origin).await?
+            }
+        };
+        if !login.gave_password() {
+            request.check_own_page(origin)?;
+        }
+        let database = database(login.user());
+        Ok((login, database))
+    }
+
+    /// Opens the session that a request runs in.
     async fn admit(
         &self,
         endpoint: Endpoint,
         request: &Request,
+        (user, database): (&str, &str),
         origin: Origin,
         gone: CancellationToken,
     ) -> Result<Client> {
-        let (user, password) = request.credentials()?;
-        let database = request.database().unwrap_or_else(|| user.clone());
-        if !self.logins.check(&*self.options.front, &user, password, &database, &origin).await?.gave_password() {
-            request.check_own_page(&origin)?;
-        }
-        let author = console::author(request).filter(|author| matches!(endpoint, Endpoint::Sql) && *author != user);
-        let mut client = self.open(request, user.clone(), &database, &origin, &gone).await?;
+        let author = console::author(request)
+            .filter(|author| matches!(endpoint, Endpoint::Console(Call::Sql)) && author != user);
+        let mut client = self.open(request, user.to_owned(), database, &origin, &gone).await?;
         let Some(author) = author else { return Ok(client) };
         let allowed = console::check_may_plan_as(&mut client, &author).await;
         client.worker.close().await;
         allowed?;
-        audit::plans_as(&user, &author, &database, &origin);
+        audit::plans_as(user, &author, database, &origin);
         // A session of the author's own: after SET ROLE, its functions could go back to the viewer's role.
-        self.open(request, author, &database, &origin, &gone).await
+        self.open(request, author, database, &origin, &gone).await
     }
 
     async fn open(

@@ -4,6 +4,7 @@ import { element } from "./elements.js";
 
 const LEFT_OUT = ["Node Type", "Custom Plan Provider", "Parent Relationship", "Startup Cost", "Total Cost", "Plan Width", "Plan Rows", "Plans"];
 
+/** @type {(node: Record<string, any>) => HTMLElement} */
 function operator(node) {
   const details = Object.entries(node)
     .filter(([name]) => !LEFT_OUT.includes(name))
@@ -16,7 +17,10 @@ function operator(node) {
   );
 }
 
-// The children of a figure.
+/**
+ * The children of a figure.
+ * @param {import("./server.js").Rows} result
+ */
 export function plan({ rows }) {
   const [{ Plan: top }] = JSON.parse(rows.join("\n"));
   return [

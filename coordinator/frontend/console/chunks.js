@@ -1,0 +1,58 @@
+// The map of a hypertable's chunks. Time runs from left to right, and each node has a row with its replicas.
+
+import { byId, element, field, quiet, report } from "./elements.js";
+import { lookUp } from "./server.js";
+import { count, literal, size } from "./values.js";
+
+/** @import { Row } from "./server.js" */
+
+const NAME = "quote_ident(hypertable_schema) || '.' || quote_ident(hypertable_name)";
+const HYPERTABLES = `SELECT ${NAME} FROM timescaledb_information.hypertables WHERE num_chunks > 0 ORDER BY num_chunks DESC, 1`;
+const SLICES_MAX = 200;
+
+/** @param {string} table */
+const replicasOf = (table) => `SELECT * FROM (
+  SELECT dense_rank() OVER (ORDER BY c.range_start DESC, c.range_start_integer DESC) AS age, r.node_name, c.chunk_name,
+    coalesce(c.range_start::text, c.range_start_integer::text) AS since, coalesce(c.range_end::text, c.range_end_integer::text) AS until,
+    CASE WHEN r.node_up THEN r.state ELSE 'away' END AS state, c.is_compressed, r.num_rows, r.total_bytes
+  FROM timescaledb_information.chunks c JOIN seriatim_information.replicas r ON r.chunk_name = c.chunk_name WHERE ${NAME} = ${literal(table)}
+) replicas WHERE age <= ${SLICES_MAX} ORDER BY age DESC, chunk_name`;
+
+/** @param {string | null} time */
+const brief = (time) => String(time).replace(" 00:00:00+00", "");
+
+/** @param {Row} replica */
+function tile([, node, chunk, since, until, state, isCompressed, rows, bytes]) {
+  const amount = rows === null || bytes === null ? "" : `, ${count(rows)} rows, ${size(bytes)}`;
+  const text = `${chunk} on ${node}: ${brief(since)} to ${brief(until)}, ${state}${amount}`;
+  const kind = state !== "in sync" ? "behind" : isCompressed === "t" ? "compressed" : "plain";
+  const made = element("span", { class: kind, role: "img", "aria-label": text });
+  made.onpointerenter = () => (byId("chunk").textContent = text);
+  return made;
+}
+
+/** @param {Row[]} replicas The oldest comes first. */
+function map(replicas) {
+  const slices = Number(replicas[0][0]);
+  const nodes = [...new Set(replicas.map(([, node]) => String(node)))].sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
+  const lanes = nodes.flatMap((node) => {
+    const cells = Array.from({ length: slices }, () => element("div", {}));
+    for (const replica of replicas.filter(([, own]) => own === node)) cells[slices - Number(replica[0])].append(tile(replica));
+    return [element("span", {}, node), element("div", { class: "lane" }, ...cells)];
+  });
+  const scale = [brief(replicas[0][3]), slices === SLICES_MAX ? `the newest ${SLICES_MAX} time slices` : "", brief(replicas[replicas.length - 1][4])];
+  return [...lanes, element("div", { class: "scale" }, ...scale.map(quiet))];
+}
+
+export async function showChunks() {
+  const tables = (await lookUp(HYPERTABLES)).rows.map(String);
+  const choice = field("mapped");
+  byId("chunks").hidden = tables.length === 0;
+  // Replacing the options would close the list while somebody chooses.
+  if (document.activeElement !== choice) choice.replaceChildren(...tables.map((name) => new Option(name, name, false, name === choice.value)));
+  const table = choice.value;
+  const rows = table ? (await lookUp(replicasOf(table))).rows : [];
+  if (table === choice.value) byId("map").replaceChildren(...(rows.length ? map(rows) : []));
+}
+
+byId("mapped").onchange = () => showChunks().catch(report);

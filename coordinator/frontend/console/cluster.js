@@ -1,0 +1,55 @@
+// The Cluster tab: nodes, tables and jobs.
+
+import { showChunks } from "./chunks.js";
+import { byId, element } from "./elements.js";
+import { lookUp } from "./server.js";
+import { showTable } from "./table.js";
+import { count, size, withoutFraction } from "./values.js";
+
+const NODES = `SELECT n.node_name AS "Node", CASE WHEN n.node_up THEN 'up' ELSE 'down' END AS "State", count(r.state) AS "Replicas",
+    count(CASE WHEN r.state <> 'in sync' OR NOT r.node_up THEN 1 END) AS "Behind or away", sum(r.total_bytes) AS "Disk"
+  FROM timescaledb_information.data_node n LEFT JOIN seriatim_information.replicas r ON r.node_name = n.node_name GROUP BY 1, 2 ORDER BY 1`;
+const TABLES = `SELECT table_schema || '.' || table_name AS "Table", count(*) AS "Chunks", min(copies) AS "Fewest copies", sum(n) AS "Rows", sum(bytes) AS "Disk"
+  FROM (SELECT table_schema, table_name, count(CASE WHEN state = 'in sync' AND node_up THEN 1 END) AS copies, max(num_rows) AS n, sum(total_bytes) AS bytes
+    FROM seriatim_information.replicas GROUP BY table_schema, table_name, chunk_name) chunks GROUP BY 1 ORDER BY 1`;
+const JOBS = `SELECT j.application_name AS "Job", j.hypertable_name AS "Table", j.schedule_interval AS "Every", s.last_run_status AS "Last run",
+    s.total_failures AS "Failures", s.next_start AS "Next start"
+  FROM timescaledb_information.jobs j LEFT JOIN timescaledb_information.job_stats s ON s.job_id = j.job_id ORDER BY j.job_id`;
+
+/** @type {(text: string, isBad: boolean) => HTMLElement} */
+const flagged = (text, isBad) => element("span", { class: isBad ? "bad" : "" }, text);
+
+/** @type {import("./table.js").Formats} */
+const FORMATS = {
+  State: (state) => flagged(state, state !== "up"),
+  "Behind or away": (replicas) => flagged(replicas, replicas !== "0"),
+  "Fewest copies": (copies) => flagged(copies, copies === "0"),
+  "Last run": (status) => flagged(status, status === "Failed"),
+  Rows: count,
+  Disk: size,
+  "Next start": withoutFraction,
+};
+
+/** @type {(result: import("./server.js").Rows, at: number) => number} */
+const total = ({ rows }, at) => rows.reduce((sum, row) => sum + Number(row[at]), 0);
+
+/** @type {(bad: number, all: number) => HTMLElement} */
+const share = (bad, all) => flagged(`${all - bad} of ${all}`, bad > 0);
+
+export async function showCluster() {
+  const [nodes, tables, jobs] = await Promise.all([NODES, TABLES, JOBS].map(lookUp));
+  const figures = {
+    Leader: `no. ${nodes.leader} of ${nodes.coordinators}`,
+    "Data nodes up": share(nodes.rows.filter(([, state]) => state !== "up").length, nodes.rows.length),
+    "Replicas in sync": share(total(nodes, 3), total(nodes, 2)),
+    Chunks: count(total(tables, 1)),
+    "Jobs healthy": share(jobs.rows.filter((row) => row[3] === "Failed").length, jobs.rows.length),
+    Disk: size(total(nodes, 4)),
+  };
+  const cards = Object.entries(figures).map(([name, value]) => element("div", { class: "card" }, element("dt", {}, name), element("dd", {}, value)));
+  byId("figures").replaceChildren(...cards);
+  showTable(byId("nodes"), nodes, "None yet: see add_data_node.", FORMATS);
+  showTable(byId("tables"), tables, "No table of this database has rows yet.", FORMATS);
+  showTable(byId("jobs"), jobs, "No policies or jobs.", FORMATS);
+  await showChunks();
+}

@@ -1,0 +1,32 @@
+// Elements of the page. Whatever comes from the server becomes text nodes, never markup.
+
+/**
+ * @template {keyof HTMLElementTagNameMap} Name
+ * @param {Name} name
+ * @param {Record<string, string | number>} attributes
+ * @param {...(Node | string)} children
+ */
+export function element(name, attributes, ...children) {
+  const made = document.createElement(name);
+  for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, String(value));
+  made.append(...children);
+  return made;
+}
+
+/** @param {string} id */
+export const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
+
+/** @param {string} id */
+export const field = (id) => /** @type {HTMLInputElement} */ (byId(id));
+
+/** @param {string} text */
+export const quiet = (text) => element("span", { class: "quiet" }, text);
+
+/** @type {(text: string, onclick: () => unknown, attributes?: Record<string, string>) => HTMLButtonElement} */
+export const button = (text, onclick, attributes = {}) => Object.assign(element("button", { type: "button", ...attributes }, text), { onclick });
+
+/** @param {unknown} error Null removes the message. */
+export function report(error) {
+  byId("error").hidden = !error;
+  byId("error").textContent = error instanceof Error ? error.message : "";
+}

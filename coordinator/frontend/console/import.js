@@ -1,0 +1,74 @@
+// The Import tab. A file is loaded only after a preview has shown how the server reads it with the same settings.
+
+import { button, byId, field, report } from "./elements.js";
+import { login, post } from "./server.js";
+import { showTable } from "./table.js";
+import { count } from "./values.js";
+import { openStatement } from "./workbench.js";
+
+const FILE_BYTES_MAX = 25_000_000;
+
+/** Counts changes of the form, so that the answer to an outdated preview is dropped. */
+let version = 0;
+
+function discardPreview() {
+  version += 1;
+  field("load").disabled = true;
+  byId("progress").replaceChildren();
+}
+
+/** @param {boolean} isPreview */
+async function send(isPreview) {
+  discardPreview();
+  report(null);
+  for (const id of ["report", "sample"]) byId(id).replaceChildren();
+  const [file, table, sent] = [field("file").files?.[0], field("target").value, version];
+  if (!file) throw new Error("Choose a file first.");
+  if (file.size > FILE_BYTES_MAX) throw new Error("The file has more than 25 MB. Compress it with gzip or zip, or load it with seriatim import.");
+  const flags = field("flags").value;
+  const options = flags.includes("--time-zone") ? flags : `--time-zone=${field("zone").value.trim()} ${flags}`;
+  byId("progress").textContent = isPreview ? "Reading…" : "Loading…";
+  const request = post("import", { name: file.name, table, options, dry_run: isPreview ? "yes" : "" }, { body: file });
+  const answer = await (await request.finally(() => byId("progress").replaceChildren())).json();
+  if (isPreview && sent !== version) return;
+  byId("report").textContent = answer.report;
+  field("load").disabled = !isPreview;
+  if (isPreview) return showTable(byId("sample"), answer, "The file has no rows.");
+  const relation = table.split(".").map((part) => `"${part.replaceAll('"', '""')}"`).join(".");
+  byId("progress").append(`${count(answer.loaded)} rows were loaded. `, button("Show rows", () => openStatement(`SELECT * FROM ${relation} LIMIT 1000`)));
+}
+
+function previewNewFile() {
+  const name = field("file").files?.[0]?.name ?? "";
+  field("target").value = name.toLowerCase().replace(/\..*/, "").replace(/[^\p{L}\d]+/gu, "_").slice(0, 63) || "imported";
+  send(true).catch(report);
+}
+
+export async function showImport() {
+  byId("zones").replaceChildren(...Intl.supportedValuesOf("timeZone").map((zone) => new Option(zone)));
+}
+
+byId("upload").oninput = discardPreview;
+byId("file").onchange = previewNewFile;
+byId("load").onclick = () => send(false).catch(report);
+byId("upload").onsubmit = (event) => {
+  event.preventDefault();
+  send(true).catch(report);
+};
+
+/** @param {DragEvent} event */
+function takeDrop(event) {
+  const files = event.dataTransfer?.files;
+  if (!files?.length) return;
+  event.preventDefault();
+  if (!login) return;
+  if (files.length > 1) return report(new Error("Drop one file at a time."));
+  field("file").files = files;
+  // Changing the tab clears the last error, so that comes first.
+  history.pushState(null, "", "#import");
+  dispatchEvent(new HashChangeEvent("hashchange"));
+  previewNewFile();
+}
+
+addEventListener("dragover", (event) => event.dataTransfer?.types.includes("Files") && event.preventDefault());
+addEventListener("drop", takeDrop, { capture: true });

@@ -1,0 +1,58 @@
+// The schema browser: the tables and views that the role may use, with their columns.
+
+import { button, byId, element, field, quiet } from "./elements.js";
+import { lookUp } from "./server.js";
+import { count } from "./values.js";
+
+/**
+ * `sql` is a name as a statement must spell it.
+ * @typedef {{schema: string, name: string, sql: string, kind: string, columns: {name: string, sql: string, type: string}[]}} Relation
+ */
+
+const COLUMNS = `SELECT n.nspname, c.relname, c.oid::regclass::text,
+    CASE WHEN h.hypertable_name IS NOT NULL THEN 'hypertable' WHEN c.relkind IN ('v', 'm') THEN 'view' ELSE 'table' END,
+    a.attname, quote_ident(a.attname), format_type(a.atttypid, a.atttypmod)
+  FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_attribute a ON a.attrelid = c.oid
+    LEFT JOIN timescaledb_information.hypertables h ON h.hypertable_schema = n.nspname AND h.hypertable_name = c.relname
+  WHERE c.relkind IN ('r', 'p', 'v', 'm') AND a.attnum > 0 AND NOT a.attisdropped AND has_any_column_privilege(c.oid, 'SELECT, INSERT, UPDATE')
+    AND n.nspname !~ '^(pg_|_?timescaledb_|information_schema$|seriatim_information$)'
+  ORDER BY n.nspname <> 'public', n.nspname, c.relname, a.attnum`;
+const SHOWN_MAX = 200;
+
+/** @type {Set<string>} The relations whose columns are unfolded. */
+const unfolded = new Set();
+
+export async function fetchRelations() {
+  /** @type {Map<string, Relation>} */
+  const relations = new Map();
+  for (const row of (await lookUp(COLUMNS)).rows) {
+    const [schema, name, sql, kind, column, columnSql, type] = row.map(String);
+    if (!relations.has(sql)) relations.set(sql, { schema, name, sql, kind, columns: [] });
+    relations.get(sql)?.columns.push({ name: column, sql: columnSql, type: type.replace(" with time zone", "tz") });
+  }
+  return [...relations.values()];
+}
+
+/**
+ * @param {Relation[]} relations
+ * @param {{insert: (text: string) => void, run: (sql: string) => void}} actions
+ */
+export function showSchema(relations, { insert, run }) {
+  /** @param {Relation} relation */
+  const entry = ({ sql, kind, columns }) => {
+    const lines = columns.map((column) => element("div", {}, button(column.name, () => insert(column.sql), { class: "link" }), quiet(column.type)));
+    const sample = button("Show rows", () => run(`SELECT * FROM ${sql} LIMIT 1000`));
+    const details = element("details", {}, element("summary", {}, `${sql} `, quiet(kind)), ...lines, sample);
+    details.open = unfolded.has(sql);
+    details.ontoggle = () => unfolded[details.open ? "add" : "delete"](sql);
+    return details;
+  };
+  const show = () => {
+    const wanted = field("filter").value.toLowerCase();
+    const found = relations.filter((relation) => [relation, ...relation.columns].some(({ sql }) => sql.toLowerCase().includes(wanted)));
+    const note = found.length === 0 ? "There are none." : found.length > SHOWN_MAX ? `Filter to see ${count(found.length - SHOWN_MAX)} more.` : "";
+    byId("schema").replaceChildren(...found.slice(0, SHOWN_MAX).map(entry), quiet(note));
+  };
+  field("filter").oninput = show;
+  show();
+}

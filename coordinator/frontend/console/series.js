@@ -1,0 +1,70 @@
+// A result as lines over time: one for each column of numbers and each combination of the other columns.
+
+import { isNumber, seconds } from "./values.js";
+
+/** @import { Rows } from "./server.js" */
+/** @typedef {{name: string, column: number, points: [number, number | null][]}} Series */
+
+const SERIES_MAX = 24;
+/** Columns get separate axes when their values differ by more than this factor. */
+const AXIS_FACTOR = 10;
+
+/**
+ * The columns that are drawn. If times repeat and no text tells their rows apart, the first integer is taken for an id.
+ * @param {Rows} result
+ * @param {number} time
+ */
+function drawnColumns({ columns, rows }, time) {
+  const numbers = [...columns.keys()].filter((at) => isNumber(columns[at]));
+  const mayBeId = numbers.length > 1 && numbers.length === columns.length - 1 && /int/.test(columns[numbers[0]].type);
+  /** @param {number} at */
+  const repeats = (at) => new Set(rows.map((row) => row[at])).size <= rows.length / 2;
+  return mayBeId && repeats(time) && repeats(numbers[0]) ? numbers.slice(1) : numbers;
+}
+
+/** @param {Rows} result */
+export function seriesOf({ columns, rows }) {
+  const time = columns.findIndex((column) => /^(timestamp|date)/.test(column.type));
+  const drawn = time < 0 ? [] : drawnColumns({ columns, rows }, time);
+  /** @type {Map<string, Series[]>} */
+  const groups = new Map();
+  let isPartial = drawn.length > SERIES_MAX;
+  for (const row of drawn.length ? rows : []) {
+    const moment = seconds(row[time]);
+    if (Number.isNaN(moment)) continue;
+    const labels = row.filter((_, at) => at !== time && !drawn.includes(at));
+    const key = JSON.stringify(labels);
+    if (!groups.has(key) && (groups.size === 0 || (groups.size + 1) * drawn.length <= SERIES_MAX)) {
+      /** @param {number} at */
+      const name = (at) => (labels.length && drawn.length === 1 ? labels : [...labels, columns[at].name]).map((part) => part ?? "NULL").join(" · ");
+      groups.set(key, drawn.slice(0, SERIES_MAX).map((column) => ({ name: name(column), column, points: [] })));
+    }
+    isPartial ||= !groups.has(key);
+    for (const { column, points } of groups.get(key) ?? []) {
+      const value = parseFloat(row[column] ?? "");
+      points.push([moment, Number.isFinite(value) ? value : null]);
+    }
+  }
+  const series = [...groups.values()].flat();
+  for (const { points } of series) points.sort(([a], [b]) => a - b);
+  return { series, isPartial };
+}
+
+/**
+ * The columns for the right axis. The widest gap in magnitude divides the columns, and the first one stays on the left.
+ * @param {Series[]} series
+ * @returns {Set<number>}
+ */
+export function rightColumns(series) {
+  /** @type {Map<number, number>} */
+  const peaks = new Map();
+  for (const { column, points } of series) {
+    peaks.set(column, points.reduce((peak, [, value]) => Math.max(peak, Math.abs(value ?? 0)), peaks.get(column) ?? 0));
+  }
+  const sorted = [...peaks].filter(([, peak]) => peak > 0).sort(([, a], [, b]) => a - b);
+  const gaps = sorted.slice(1).map(([, peak], at) => peak / sorted[at][1]);
+  if (Math.max(...gaps) <= AXIS_FACTOR) return new Set();
+  const small = sorted.map(([column]) => column);
+  const large = small.splice(gaps.indexOf(Math.max(...gaps)) + 1);
+  return new Set(large.includes(series[0].column) ? small : large);
+}

@@ -1,0 +1,39 @@
+// The lists of running statements and of slow ones.
+
+import { button, byId, element, report } from "./elements.js";
+import { lookUp, OWN_MARK } from "./server.js";
+import { showTable } from "./table.js";
+import { literal, withoutFraction } from "./values.js";
+import { openStatement } from "./workbench.js";
+
+const RUNNING = `SELECT query_start AS "Action", pid AS "Process", round(extract(epoch FROM now() - query_start), 1) AS "Seconds",
+    query AS "Statement", usename AS "Role", datname AS "Database", state AS "State", wait_event AS "Waits for"
+  FROM pg_stat_activity WHERE state <> 'idle' AND pid <> pg_backend_pid() ORDER BY query_start`;
+const SLOW = `SELECT query AS "Plan", duration_ms AS "ms", query AS "Statement", usename AS "Role", started AS "Started"
+  FROM seriatim_information.slow_queries WHERE datname = current_database() AND query NOT LIKE '${OWN_MARK}%' ORDER BY duration_ms DESC`;
+
+/** @type {import("./table.js").Formats} */
+const FORMATS = {
+  Started: withoutFraction,
+  Statement: (text) => element("code", {}, text),
+  Plan: (sql, [, , , role]) => (/^\s*(select|with|\(|--|\/\*)/i.test(sql) ? button("Plan", () => openStatement(sql, String(role))) : ""),
+  Action: (started, [, pid, , , , , state]) => (state === "active" ? button("Cancel", () => cancel(Number(pid), started).catch(report)) : ""),
+};
+
+/**
+ * The start time keeps this from cancelling a later statement of the same session.
+ * @param {number} pid
+ * @param {string} started
+ */
+async function cancel(pid, started) {
+  await lookUp(`SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = ${pid} AND query_start = ${literal(started)}`);
+  await showRunning();
+}
+
+export async function showRunning() {
+  showTable(byId("running"), await lookUp(RUNNING), "Nothing is running.", FORMATS);
+}
+
+export async function showSlow() {
+  showTable(byId("statements"), await lookUp(SLOW), "There have been none.", FORMATS);
+}

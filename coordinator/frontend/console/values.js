@@ -1,0 +1,58 @@
+// Values as the server sends them, as people read them, and as SQL and CSV spell them.
+
+/** @import { Column, Rows } from "./server.js" */
+
+/** @param {Column} column */
+export const isNumber = (column) => /^(smallint|integer|bigint|real|double precision|numeric)[^\]]*$/.test(column.type);
+
+/**
+ * Seconds since 1970, or NaN unless the text is a time in the ISO style.
+ * @param {string | null} text
+ */
+export function seconds(text) {
+  const parts = /^(\d{4}-\d\d-\d\d)(?: ([\d:]+)(\.\d+)?([+-]\d\d)?(:\d\d)?)?$/.exec(text ?? "");
+  if (!parts) return NaN;
+  const [, day, clock = "00:00", fraction = "0", hours = "+00", minutes = ":00"] = parts;
+  return Date.parse(`${day}T${clock}${hours}${minutes}`) / 1000 + Number(fraction);
+}
+
+/** @param {number} seconds */
+export const timeText = (seconds) => new Date(Math.round(seconds * 1000)).toISOString().replace("T", " ").replace(/(\.000)?Z$/, "");
+
+/** @param {string} time */
+export const withoutFraction = (time) => time.replace(/\.\d+/, "");
+
+/** @param {string | number} number */
+export const count = (number) => Number(number).toLocaleString("en");
+
+/** @param {string | number} bytes */
+export function size(bytes) {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, Number(bytes))) / 10));
+  return `${(Number(bytes) / 1024 ** power).toFixed(power ? 1 : 0)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+/** @param {string} text */
+export const literal = (text) => `E'${text.replace(/['\\]/g, "$&$&")}'`;
+
+/**
+ * A spreadsheet takes a field for a formula if it begins with one of a few signs, so these fields get an apostrophe. Numbers do not.
+ * @param {string | null} value
+ * @param {boolean} isNumeric
+ */
+function csvField(value, isNumeric) {
+  if (value === null) return "";
+  if (isNumeric && Number.isFinite(Number(value))) return value;
+  const text = /^(\s*[-=+@＝＋－＠]|[\t\r\n])/.test(value) ? `'${value}` : value;
+  return /^$|[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}
+
+/**
+ * The byte order mark tells Excel that the file is UTF-8.
+ * @param {Rows} result
+ */
+export function csv({ columns, rows }) {
+  const numeric = columns.map(isNumber);
+  const header = columns.map(({ name }) => csvField(name, false)).join(",");
+  const lines = rows.map((row) => `${row.map((value, at) => csvField(value, numeric[at])).join(",")}\r\n`);
+  return new Blob([`\ufeff${header}\r\n`, lines.join("")], { type: "text/csv" });
+}
