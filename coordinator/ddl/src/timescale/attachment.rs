@@ -179,12 +179,7 @@ pub fn drain(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     if draining {
         let mut after = host.catalog().as_ref().clone();
         after.apply(&change)?;
-        let is_short = |table: &TableDef| {
-            let placement = after.placement(table);
-            let holds = after.chunks(table.id).iter().any(|chunk| chunk.replica_on(&name).is_some());
-            placement.nodes.len() < if holds { placement.factor } else { 1 }
-        };
-        if let Some(table) = after.tables().find(|table| is_short(table)) {
+        if let Some(table) = after.table_that_needs(&name) {
             return Err(too_few_nodes(table).hint("Attach another data node, or lower the replication factor."));
         }
         host.afterwards.goals.push(ReplicaGoal::Drained(name));

@@ -5,7 +5,7 @@ use super::arguments::{Arguments, void};
 use super::policies::{self, Kind};
 use super::{
     attachment, chunks, compress, dimensions, distributed_exec, hypertable, jobs, nodes, rechunk, reorder, replicas,
-    sizes, skipping, tablespaces,
+    servers, sizes, skipping, tablespaces,
 };
 use crate::{Commits, Context, Upkeep};
 use catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef, Relation};
@@ -107,6 +107,8 @@ impl Host<'_> {
             "delete_data_node" => attachment::delete(self, args),
             "attach_data_node" => attachment::attach(self, args),
             "detach_data_node" => attachment::detach(self, args),
+            "remove_server" => servers::remove(self, args),
+            "set_voters" => servers::set_voters(self, args),
             "drain_data_node" => attachment::drain(self, args),
             "alter_data_node" => nodes::alter(self, args),
             "copy_chunk" => replicas::copy(self, args, replicas::Source::Stays),

@@ -14,6 +14,8 @@ const UNLISTED: &[&str] = &[
     "copy_chunk",
     "cleanup_copy_chunk_operation",
     "drain_data_node",
+    "remove_server",
+    "set_voters",
     "set_default_replication_factor",
     "restore_stale_chunk",
     "restore_stale_node",

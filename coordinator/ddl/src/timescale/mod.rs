@@ -35,6 +35,7 @@ mod policies;
 mod rechunk;
 mod reorder;
 mod replicas;
+mod servers;
 mod sizes;
 mod skipping;
 mod statistics;

@@ -7,6 +7,7 @@ use crate::quote_ident;
 use crate::schema::Filler;
 use crate::system::{Bytes, DataNodeServer, SystemCatalog};
 use crate::value::{Interval, Row, Value};
+use cluster::txn::leader::wait;
 use definitions::{ColumnDef, Compression, Hypertable, Ordering, Partitioning, TableDef};
 use functions::size_pretty;
 use proto::ColumnId;
@@ -37,6 +38,7 @@ pub(super) fn maker(schema: &str, name: &str) -> Option<Maker> {
         ("timescaledb_information", "job_history") => |fill, catalog| super::jobs::runs(fill, catalog, true),
         ("timescaledb_information", "continuous_aggregates") => super::continuous::aggregates,
         ("seriatim_information", "replicas") => replicas,
+        ("seriatim_information", "servers") => servers,
         ("seriatim_information", "slow_queries") => slow_queries,
         ("seriatim_information", "transactions") => transactions,
         ("timescaledb_experimental", "policies") => super::jobs::policies,
@@ -77,6 +79,28 @@ fn transactions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("state", Value::text(transaction.phase.name())),
             ("started", transaction.since_us.map_or(Value::Null, Value::Timestamp)),
             ("waiting_for", names(transaction.waiting_for.iter().map(|node| node.as_str()))),
+        ])
+    });
+    rows.collect()
+}
+
+/// The leader fails to answer only when the lease has ended, which ends the statement too.
+fn servers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let status = catalog.cluster().and_then(|cluster| wait(cluster.status(None)).ok()).unwrap_or_default();
+    let rows = status.members.into_iter().map(|server| {
+        let role = match server.is_voter {
+            true if server.member == status.leader => "leader",
+            true => "voter",
+            false => "non-voter",
+        };
+        fill.row([
+            ("server", Value::Int(server.member as i64)),
+            ("address", server.address.map_or(Value::Null, Value::text)),
+            ("role", Value::text(role)),
+            ("data_node", server.data_node.map_or(Value::Null, Value::text)),
+            ("up", Value::Bool(server.up)),
+            ("leaving", Value::Bool(server.is_leaving)),
+            ("version", server.version.map_or(Value::Null, Value::text)),
         ])
     });
     rows.collect()

@@ -33,7 +33,9 @@ fn members(status: &ClusterStatus) -> Vec<String> {
     for member in &status.members {
         let state = match member.up {
             true if member.member == status.leader => "leader",
-            true => "follower",
+            true if member.is_leaving => "leaving",
+            true if member.is_voter => "follower",
+            true => "non-voter",
             false => "down",
         };
         rows.push([
@@ -89,9 +91,10 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
 fn unsafe_to_stop(status: &ClusterStatus) -> Option<String> {
     let needed = status.nodes.iter().filter(|node| node.has_only_replicas);
     let mut names = needed.map(|node| node.name.as_str()).collect::<Vec<_>>();
-    let healthy = status.members.iter().filter(|member| member.up && member.disk_problem.is_none());
-    if healthy.count() <= status.members.len() / 2 + 1 {
-        names.push("any healthy member");
+    let voters = || status.members.iter().filter(|member| member.is_voter);
+    let healthy = voters().filter(|member| member.up && member.disk_problem.is_none());
+    if healthy.count() <= voters().count() / 2 + 1 {
+        names.push(if voters().count() == status.members.len() { "any healthy member" } else { "any healthy voter" });
     }
     (!names.is_empty()).then(|| names.join(", "))
 }
