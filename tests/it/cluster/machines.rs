@@ -68,7 +68,12 @@ impl Machines {
         (0..FOUNDERS).map(|machine| self.peer(machine)).collect::<Vec<_>>().join(",")
     }
 
-    fn peer(&self, machine: usize) -> String {
+    /// For its next start, on loopback.
+    pub fn change_addresses(&mut self, machine: usize) {
+        self.addrs[machine] = free_addrs(4);
+    }
+
+    pub fn peer(&self, machine: usize) -> String {
         let addr = self.addrs[machine][1];
         if self.network.is_some() { addr.ip().to_string() } else { addr.to_string() }
     }
@@ -82,24 +87,35 @@ impl Machines {
     }
 
     pub fn start_with(&mut self, machine: usize, environment: &[(&str, &str)]) {
+        let place = if machine < FOUNDERS {
+            format!("server --member {} --peers {}", machine + 1, self.peers())
+        } else {
+            format!("server --join {} --advertise {}", self.peers(), self.peer(machine))
+        };
+        self.processes[machine] = Some(started(self.try_start(machine, &place, environment)));
+    }
+
+    /// `place` is the command with the flags that say where it belongs.
+    pub fn start_as(&mut self, machine: usize, place: &str) {
+        self.processes[machine] = Some(started(self.try_start(machine, place, &[])));
+    }
+
+    pub fn try_start(&self, machine: usize, place: &str, environment: &[(&str, &str)]) -> Result<Process, String> {
         let (member, own) = ((machine + 1).to_string(), |at: usize| self.addrs[machine][at].to_string());
         let host = self.host(machine);
         let mut command = host.map_or_else(binary, |host| host.command(&super::binary_path()));
         command.envs(self.preload.iter().map(|library| ("LD_PRELOAD", library)));
         command.current_dir(self.dir.path()).env("SERIATIM_SUPERUSER_PASSWORD", Machines::PASSWORD);
         command.envs(environment.iter().copied());
-        if machine < FOUNDERS {
-            command.args(["server", "--member", &member, "--peers", &self.peers()]);
-        } else {
-            command.args(["server", "--join", &self.peers(), "--advertise", &self.peer(machine)]);
-        }
+        command.args(place.split_whitespace());
         command.args(["--sql-addr", &own(0), "--http-addr", &own(3), "--data-dir"]).arg(self.data_dir(machine));
         command.args(self.flags.iter().map(|flag| flag.replace("{}", &member)));
-        if host.is_none() {
-            command.args(["--node-addr", &own(2)]);
+        if host.is_none() && place.starts_with("server") {
+            // A former `embedded` also takes the next port, which may be in use.
+            let node = if place.contains("--peers") { own(2) } else { "127.0.0.1:0".to_owned() };
+            command.args(["--node-addr", &node]);
         }
-        let process = Process::try_start(command, "sql listening on ", &self.data_dir(machine).with_extension("log"));
-        self.processes[machine] = Some(started(process));
+        Process::try_start(command, "sql listening on ", &self.data_dir(machine).with_extension("log"))
     }
 
     pub fn process(&self, machine: usize) -> &Process {

@@ -1,0 +1,140 @@
+//! Servers that join, move and leave.
+
+use super::servers::THREE_UP;
+use super::*;
+use crate::cluster::Machines;
+use crate::security::ran;
+
+/// What `readings` writes with 100 rows.
+const ALL_ROWS: &str = "SELECT (count(*), sum(v)) = (100, 5050) FROM t";
+
+fn joining(machines: &Machines, machine: usize, seed: usize) -> String {
+    format!("server --join {} --advertise {}", machines.peer(seed), machines.peer(machine))
+}
+
+fn join(machines: &mut Machines, machine: usize, seed: usize, flags: &str) {
+    machines.start_as(machine, &format!("{} {flags}", joining(machines, machine, seed)));
+}
+
+fn refuses(machines: &Machines, machine: usize, place: &str, reason: &str) {
+    assert!(machines.try_start(machine, place, &[]).is_err(), "{place}");
+    assert!(machines.log(machine).contains(reason), "{}", machines.log(machine));
+}
+
+/// Until these servers are listed and up. A voter's number has a `v` after it.
+async fn until_servers(machines: &Machines, at: usize, expected: &str) -> Session {
+    let listed = "string_agg(server || CASE role WHEN 'non-voter' THEN '' ELSE 'v' END, ' ' ORDER BY server)";
+    machines
+        .until(at, &format!("SELECT bool_and(up) AND {listed} = '{expected}' FROM seriatim_information.servers"))
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn embedded_grows_into_three_servers_that_all_move_and_outlive_the_first() {
+    let mut machines = Machines::on_loopback(&BRISK);
+    machines.start_as(0, "embedded");
+    let session = machines.until(0, "CREATE TABLE plain AS SELECT 7 AS n; SELECT true").await;
+    readings(&session, 100).await;
+    assert_eq!(session.code("SELECT seriatim.remove_server(1)").await, "55000");
+    drop(session);
+    machines.take(0).terminate();
+    refuses(&machines, 0, &joining(&machines, 0, 1), "a cluster of its own");
+    machines.start_as(0, &format!("server --advertise {}", machines.peer(0)));
+    assert_eq!(machines.until(0, ALL_ROWS).await.code("SELECT seriatim.remove_server(1)").await, "55000");
+
+    join(&mut machines, 1, 0, "");
+    join(&mut machines, 2, 1, "");
+    let session = until_servers(&machines, 2, "1v 3v 4v").await;
+    until(&session, "SELECT node_name FROM timescaledb_information.data_nodes ORDER BY 1", &["dn1", "dn3", "dn4"])
+        .await;
+    until_whole(&session).await;
+    assert_eq!(session.number("SELECT max(num_partitions) FROM timescaledb_information.dimensions").await, 3);
+
+    for machine in 0..3 {
+        machines.take(machine).kill();
+        machines.change_addresses(machine);
+    }
+    refuses(&machines, 0, "embedded", "has other servers");
+    (0..3).for_each(|machine| join(&mut machines, machine, 1, ""));
+    until_whole(&until_servers(&machines, 0, "1v 3v 4v").await).await;
+    machines.take(0).kill();
+    let session = machines.until(1, ALL_ROWS).await;
+    assert_eq!(session.number("UPDATE plain SET n = n + 1 RETURNING n").await, 8);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_new_server_takes_chunks_and_the_vote_of_a_dead_one_that_cannot_return() {
+    let mut machines = Machines::on_loopback(&BRISK);
+    (0..3).for_each(|machine| machines.start(machine));
+    let session = machines.until(0, THREE_UP).await;
+    readings(&session, 100).await;
+    session.run(COMPRESS).await;
+    assert_eq!(session.code("SELECT seriatim.remove_server(9)").await, "42704");
+    assert_eq!(session.code("SELECT seriatim.set_voters(ARRAY[1, 2])").await, "22023");
+    session.run("CREATE ROLE ada; SET ROLE ada").await;
+    assert_eq!(session.code("SELECT seriatim.remove_server(3)").await, "42501");
+    assert_eq!(session.code("SELECT seriatim.set_voters(ARRAY[1, 2, 3])").await, "42501");
+    join(&mut machines, 3, 0, "");
+    let has_chunks =
+        "SELECT count(*) > 0 FROM seriatim_information.replicas WHERE node_name = 'dn4' AND state = 'in sync'";
+    machines.until(3, has_chunks).await;
+    machines.until_http(3, "/readyz", "ready").await;
+    machines.until_http(3, "/safe-to-stop", "safe").await;
+
+    machines.take(2).kill();
+    machines.until(3, "SELECT seriatim.remove_server(3)::text = ''").await;
+    until_whole(&until_servers(&machines, 3, "1v 2v 4v").await).await;
+    machines.start(2);
+    assert!(machines.take(2).wait().success());
+    refuses(&machines, 2, &joining(&machines, 2, 0), "server 3 was removed");
+
+    // The others still have its former address in --peers.
+    machines.take(1).kill();
+    machines.change_addresses(1);
+    machines.start(1);
+    until_whole(&until_servers(&machines, 1, "1v 2v 4v").await).await;
+    machines.take(0).kill();
+    verify_all(&machines.until(3, ALL_ROWS).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn servers_without_data_vote_when_chosen_and_the_leader_can_leave() {
+    let mut machines = Machines::on_loopback(&BRISK);
+    machines.start_as(0, &format!("server --no-data --advertise {}", machines.peer(0)));
+    (1..4).for_each(|machine| join(&mut machines, machine, 0, "--no-data"));
+    until_servers(&machines, 3, "1v 2 3 4").await;
+    join(&mut machines, 4, 3, "");
+    let session = machines.until(3, "SELECT ping_data_node('dn5')").await;
+    readings(&session, 100).await;
+    assert_eq!(session.code("SELECT seriatim.remove_server(5)").await, "TS170");
+    session.run("SELECT seriatim.set_voters(ARRAY[1, 2, 3, 4, 5])").await;
+    until_servers(&machines, 3, "1v 2v 3v 4v 5v").await;
+    session.run("SELECT seriatim.remove_server(1)").await;
+    assert!(machines.take(0).wait().success());
+    session.run("SELECT seriatim.set_voters(ARRAY[2, 3, 5])").await;
+    until_servers(&machines, 3, "2v 3v 4 5v").await;
+
+    // A former voter finds the leader although the server in its --join is gone.
+    machines.take(3).kill();
+    refuses(&machines, 3, &joining(&machines, 3, 0), "without a data node");
+    join(&mut machines, 3, 0, "--no-data");
+    machines.until(3, ALL_ROWS).await.run("SELECT seriatim.remove_server(4)").await;
+    assert!(machines.take(3).wait().success());
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn only_a_server_with_a_certificate_of_the_cluster_joins() {
+    let mut machines = Machines::on_loopback(&[]);
+    for dir in ["ours", "theirs"] {
+        let dir = machines.dir.path().join(dir);
+        ran(&["cert", "create", "--dir", dir.to_str().unwrap(), "--server", "a", "--server", "b", "--node", "n"]);
+    }
+    machines.start_as(0, &format!("server --tls ours/a.pem --advertise {}", machines.peer(0)));
+    for flags in ["", "--tls theirs/b.pem", "--tls ours/n.pem"] {
+        let place = format!("{} --join-timeout 500ms {flags}", joining(&machines, 1, 0));
+        assert!(machines.try_start(1, &place, &[]).is_err(), "{flags}");
+    }
+    assert!(!machines.log(0).contains("a server joins"));
+    join(&mut machines, 1, 0, "--tls ours/b.pem");
+    machines.until_http(1, "/readyz", "ready").await;
+}
