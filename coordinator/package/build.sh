@@ -15,6 +15,7 @@ install -D -m 644 "coordinator/package/seriatim@.service" "$root/usr/lib/systemd
 for command in embedded server coordinator node; do
     install -D -m 644 "coordinator/package/$command.toml" "$root/etc/seriatim/$command.toml"
 done
+install -D -m 644 coordinator/frontend/console/vendor/LICENSES.txt "$root/usr/share/doc/seriatim/console-licenses.txt"
 install -D -m 644 LICENSE "$root/usr/share/doc/seriatim/copyright"
 tar -C "$out" --owner=0 --group=0 -czf "$out/$name.tar.gz" "$name"
 echo "$out/$name.tar.gz"

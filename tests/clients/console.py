@@ -28,7 +28,7 @@ def tab_to(page: Page, text: str, key: str = "Tab") -> None:
 
 
 def enter(page: Page, field: str, text: str, key: str) -> None:
-    expect(page.get_by_label(field)).to_be_focused()
+    expect(page.get_by_label(field, exact=True)).to_be_focused()
     page.keyboard.press("Control+a")
     page.keyboard.insert_text(text)
     page.keyboard.press(key)
@@ -52,8 +52,8 @@ def walk(page: Page, url: str, name: str) -> None:
     enter(page, "Statements", f'SELECT * FROM "{MARKUP}"', "Control+Enter")
     expect(page.get_by_role("alert")).to_contain_text(f'"{MARKUP}" does not exist')
     enter(page, "Statements", WAVES, "Control+Enter")
-    expect(page.locator("#picture path")).to_have_count(3)
-    expect(page.locator("figcaption")).to_contain_text(f"web 2{MARKUP}")
+    expect(page.locator("#picture .u-label")).to_have_count(4)
+    expect(page.locator(".u-legend")).to_contain_text(f"web 2{MARKUP}")
     expect(page.locator("img")).to_have_count(0)
     look(page, f"{name}-chart")
     enter(page, "Statements", f"SET statement_timeout = '1s'; {SLOW}", "Control+Enter")

@@ -16,6 +16,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tokio_postgres::config::Host;
 
+#[test]
+fn the_demo_opens_a_console_that_queries_imports_and_cancels() {
+    if std::env::var("SERIATIM_CLIENTS").as_deref() != Ok("1") {
+        println!("skipped: needs Chromium, and Python with psycopg and playwright (SERIATIM_CLIENTS=1)");
+        return;
+    }
+    run("console_demo.py", &[crate::cluster::binary().get_program().to_string_lossy().into_owned()]);
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn python_clients_read_back_what_they_wrote() {
     if std::env::var("SERIATIM_CLIENTS").as_deref() != Ok("1") {

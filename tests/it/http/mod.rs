@@ -134,7 +134,18 @@ async fn any_server_takes_writes_of_roles_with_passwords_and_rights() {
     port.deliver("/write?db=none", &token, "m v=2").is(404, "does not exist");
     session.run("GRANT INSERT ON m TO agent").await;
     port.deliver(path, &token, "m v=10 1").is(204, "");
+
+    // The console's token stands for the password until the logout or a new password, and only in the console.
+    let (login, sql) = ("/console/login?db=postgres", "/console/sql?db=postgres");
+    let [kept, ended] = [(); 2]
+        .map(|()| format!("X-Console-Token: {}", port.deliver(login, &token, "").json()["token"].as_str().unwrap()));
+    port.post("/console/logout", &[&ended], "").is(204, "");
+    port.deliver(sql, &[&ended], "SELECT 1").is(401, "log in again");
+    port.deliver(sql, &[&kept], "SELECT current_user").is(200, "agent");
+    port.deliver(login, &[&kept], "").is(401, "no user name");
+    port.deliver(path, &[&kept], "m v=2").is(401, "no user name");
     session.run("ALTER ROLE agent PASSWORD 'c'").await;
+    port.deliver(sql, &[&kept], "SELECT 1").is(401, "has changed");
     port.deliver(path, &token, "m v=2").is(401, "password authentication failed");
 
     machines.take(leader).kill();
