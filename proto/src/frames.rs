@@ -9,7 +9,6 @@ use crate::{Error, PEER_MESSAGE_BYTES_MAX, PeerIdentity, Result, SqlState};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -74,27 +73,28 @@ impl FrameSender {
 }
 
 impl FrameReceiver {
-    /// A dropped future loses nothing.
+    /// Waits for one part, and gives the frame if that was its last. A dropped future loses nothing.
     ///
     /// # Errors
-    /// 08006 when the stream has ended, or nothing has arrived for `silence_max`; 54000 for a frame that is too long.
-    pub async fn receive(&mut self, silence_max: Duration) -> Result<Bytes> {
+    /// 08006 when the stream has ended; 54000 for a frame that is too long.
+    pub async fn receive_part(&mut self) -> Result<Option<Bytes>> {
+        let Part { bytes, continues } = self.parts.next().await.ok_or_else(closed)?;
+        if self.begun.is_empty() && !continues {
+            return Ok(Some(bytes));
+        }
+        if self.begun.len() + bytes.len() > PEER_MESSAGE_BYTES_MAX {
+            let text = format!("a message between servers is too large, maximum {PEER_MESSAGE_BYTES_MAX} bytes");
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
+        }
+        self.begun.extend_from_slice(&bytes);
+        Ok((!continues).then(|| std::mem::take(&mut self.begun).into()))
+    }
+
+    /// Waits for a whole frame. Fails as [`FrameReceiver::receive_part`] does.
+    pub async fn receive(&mut self) -> Result<Bytes> {
         loop {
-            let Ok(part) = tokio::time::timeout(silence_max, self.parts.next()).await else {
-                let text = format!("no message within {} seconds", silence_max.as_secs_f64());
-                return Err(Error::new(SqlState::CONNECTION_FAILURE, text));
-            };
-            let Part { bytes, continues } = part.ok_or_else(closed)?;
-            if self.begun.is_empty() && !continues {
-                return Ok(bytes);
-            }
-            if self.begun.len() + bytes.len() > PEER_MESSAGE_BYTES_MAX {
-                let text = format!("a message between servers is too large, maximum {PEER_MESSAGE_BYTES_MAX} bytes");
-                return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
-            }
-            self.begun.extend_from_slice(&bytes);
-            if !continues {
-                return Ok(std::mem::take(&mut self.begun).into());
+            if let Some(frame) = self.receive_part().await? {
+                return Ok(frame);
             }
         }
     }
@@ -109,14 +109,12 @@ mod tests {
     use super::*;
     use futures::FutureExt;
 
-    const HOUR: Duration = Duration::from_secs(3600);
-
     #[tokio::test]
     async fn frames_of_any_length_arrive_in_order() {
         let (mut near, mut far) = FramePipe::pair();
         for length in [0, 1, PART_BYTES, PART_BYTES + 1, 5 * PART_BYTES, 2] {
             let frame = (0..length).map(|at| (at % 251) as u8).collect::<Bytes>();
-            let (sent, received) = tokio::join!(near.sender.send(frame.clone()), far.receiver.receive(HOUR));
+            let (sent, received) = tokio::join!(near.sender.send(frame.clone()), far.receiver.receive());
             assert!(sent.is_ok() && received.unwrap() == frame, "{length} bytes");
         }
     }
@@ -126,6 +124,6 @@ mod tests {
         let (mut near, mut far) = FramePipe::pair();
         assert!(near.sender.send(vec![7; (PARTS_AHEAD + 1) * PART_BYTES].into()).now_or_never().is_none());
         drop(near);
-        assert_eq!(far.receiver.receive(HOUR).await, Err(closed()));
+        assert_eq!(far.receiver.receive().await, Err(closed()));
     }
 }
