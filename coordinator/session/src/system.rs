@@ -155,7 +155,11 @@ impl SystemCatalog for System {
 
     fn positions(&self, sequences: &[Arc<SequenceDef>]) -> Vec<SequencePosition> {
         let known = self.cluster.number_positions(sequences.iter().map(|sequence| sequence.id).collect());
-        sequences.iter().zip(known).map(|(sequence, known)| known.unwrap_or(sequence.position)).collect()
+        sequences
+            .iter()
+            .zip(known.unwrap_or_default())
+            .map(|(sequence, known)| known.unwrap_or(sequence.position))
+            .collect()
     }
 
     fn functions(&self) -> Vec<ListedFunction> {
@@ -368,7 +372,7 @@ impl SystemCatalog for System {
     }
 
     fn locks(&self) -> Vec<ListedLock> {
-        let listed = self.cluster.locks().everything().into_iter().map(|(wanted, granted)| {
+        let listed = self.cluster.locks().everything().unwrap_or_default().into_iter().map(|(wanted, granted)| {
             let database = match &wanted.object {
                 Object::Transaction(_) | Object::Row(_) => None,
                 Object::Table(table) => self.catalog.table_by_id(*table).map(|table| table.database.clone()),

@@ -325,7 +325,7 @@ impl World {
         let still = self.traffic.write().await;
         let (cluster, replicas) = (self.leader().cluster, self.replicas_on(machine));
         // A directory that lacks only what the last marker did not cover is not promised to be noticed.
-        let is_marked = cluster.mark(&cluster.nodes().link(&machine.name).unwrap()).await.is_ok();
+        let is_marked = cluster.sequencer().unwrap().mark(&cluster.nodes().link(&machine.name).unwrap()).await.is_ok();
         self.crash(machine, None);
         if !is_marked || !self.has_all_chunks_elsewhere(machine) {
             return self.count("kill");

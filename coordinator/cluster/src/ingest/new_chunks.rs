@@ -6,7 +6,7 @@
 //! follow, and nodes that are down are passed over. A slice that exists keeps its time range
 //! and the slots its chunks took, whatever the table's settings became since.
 
-use catalog::{CatalogState, ChunkIndex};
+use catalog::{CatalogState, ChunkIndex, Placement};
 use definitions::{ChunkDef, Replica, TableDef};
 use parking_lot::Mutex;
 use proto::{ChunkId, Error, NodeName, ReplicaId, Result, SLOTS_COUNT, Slot, SlotSet, SqlState, TableId, TimeRange};
@@ -34,7 +34,7 @@ struct Pending {
 /// Where a chunk is missing, as one transaction sees it.
 pub(crate) struct Site<'a> {
     pub(crate) table: &'a TableDef,
-    pub(crate) catalog: &'a CatalogState,
+    pub(crate) placement: &'a Placement,
     pub(crate) time: i64,
     pub(crate) slot: Slot,
     pub(crate) now_us: i64,
@@ -73,19 +73,18 @@ impl NewChunks {
         if let Some(chunk) = existing.find(site.time, site.slot) {
             return Ok(Arc::clone(chunk));
         }
-        let chunk = Arc::new(plan(site, id, &[&pending.index, existing], || self.replica_id())?);
+        let chunk = Arc::new(plan_chunk(site, id, &[&pending.index, existing], || self.replica_id())?);
         pending.index.insert(Arc::clone(&chunk));
         pending.users.insert(id, 1);
         state.next += 1;
         Ok(chunk)
     }
 
-    /// A chunk nobody else may use: for rows behind a TRUNCATE or DROP of the same transaction.
-    pub(crate) fn private(&self, site: &Site<'_>) -> Result<Arc<ChunkDef>> {
+    /// For a chunk that only one transaction knows.
+    pub(crate) fn chunk_id(&self) -> ChunkId {
         let mut state = self.state.lock();
-        let chunk = plan(site, ChunkId(state.next), &[site.catalog.chunks(site.table.id)], || self.replica_id())?;
         state.next += 1;
-        Ok(Arc::new(chunk))
+        ChunkId(state.next - 1)
     }
 
     /// Whether it was neither committed nor given up.
@@ -127,7 +126,7 @@ impl State {
 }
 
 /// The chunk to make for a site that none of `existing` covers.
-fn plan(
+pub(crate) fn plan_chunk(
     site: &Site<'_>,
     id: ChunkId,
     existing: &[&ChunkIndex],
@@ -162,7 +161,7 @@ fn plan(
 
 /// As many as the factor says, of those that are up. When none is, one that is down: the write then says why.
 fn data_nodes(site: &Site<'_>, position: i64) -> Result<Vec<NodeName>> {
-    let placement = site.catalog.placement(site.table);
+    let placement = site.placement;
     let up = placement.from(position).filter(|node| (site.is_up)(node));
     let mut nodes = up.take(placement.factor).cloned().collect::<Vec<_>>();
     if nodes.is_empty() {

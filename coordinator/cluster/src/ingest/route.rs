@@ -1,13 +1,17 @@
 //! Which chunk each row belongs to: one pass over time and slot, then one copy per chunk; no copy when all rows go into
 //! one chunk.
 
-use arrow::array::{RecordBatch, UInt32Array};
+use arrow::array::{Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
-use definitions::{ChunkDef, TableDef};
+use catalog::ChunkIndex;
+use definitions::{ChunkDef, Hypertable, TableDef};
 use proto::slots::NULL_SLOT;
-use proto::{ChunkId, Error, Result, SLOTS_COUNT, Slot, TimeRange};
-use std::collections::BTreeMap;
+use proto::{ChunkId, Error, Result, SLOTS_COUNT, Slot, SlotSet, TimeRange};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// Chunks that are asked for at a time.
+const MISSING_MAX: usize = 1024;
 
 /// The rows of each chunk, in the batch's order. `chunk_at` finds or makes the chunk of a time and slot. The batch has
 /// the table's schema and no NULL in the time column.
@@ -25,6 +29,46 @@ pub fn route(
     let Some(hypertable) = &table.hypertable else {
         return Ok(vec![(chunk_at(0, NULL_SLOT)?, batch)]);
     };
+    let (times, slots) = dimensions(table, hypertable, &batch)?;
+    let mut found = Found { slices: Vec::new(), chunks: Vec::new(), numbers: BTreeMap::new(), last: 0 };
+    let mut number_of_row = Vec::with_capacity(times.len());
+    for (row, time) in times.values().iter().enumerate() {
+        let slot = slots.as_ref().map_or(NULL_SLOT, |slots| slots[row]);
+        number_of_row.push(found.number(*time, slot, chunk_at)?);
+    }
+    split(batch, found.chunks, &number_of_row)
+}
+
+/// The time and slot of a row for each slice and partition in which rows lack a chunk, or for the first few of them.
+///
+/// # Errors
+/// As `route`.
+pub(crate) fn missing_chunks(table: &TableDef, batch: &RecordBatch, chunks: &ChunkIndex) -> Result<Vec<(i64, Slot)>> {
+    let Some(hypertable) = &table.hypertable else { return Ok(vec![(0, NULL_SLOT)]) };
+    let (times, slots) = dimensions(table, hypertable, batch)?;
+    let partitions = hypertable.space.as_ref().map_or(1, |space| usize::from(space.partitions)).clamp(1, SLOTS_COUNT);
+    let mut partition_of = [0; SLOTS_COUNT];
+    for partition in 0..partitions {
+        SlotSet::partition(partition, partitions).iter().for_each(|slot| partition_of[slot as usize] = partition);
+    }
+    let mut seen = BTreeSet::new();
+    let points = times
+        .values()
+        .iter()
+        .enumerate()
+        .map(|(row, time)| (*time, slots.as_ref().map_or(NULL_SLOT, |slots| slots[row])));
+    let missing = points.filter(|&(time, slot)| {
+        chunks.find(time, slot).is_none() && seen.insert((hypertable.slicing.slice(time), partition_of[slot as usize]))
+    });
+    Ok(missing.take(MISSING_MAX).collect())
+}
+
+/// The time of each row, and its slot if there is a space dimension.
+fn dimensions(
+    table: &TableDef,
+    hypertable: &Hypertable,
+    batch: &RecordBatch,
+) -> Result<(Int64Array, Option<Vec<Slot>>)> {
     let column_of = |id| {
         let index = table.columns.iter().position(|column| column.id == id);
         batch.column(index.expect("a dimension is a column of its table"))
@@ -34,13 +78,7 @@ pub fn route(
         Some(space) => Some(definitions::placement::slots_of(column_of(space.column))?),
         None => None,
     };
-    let mut found = Found { slices: Vec::new(), chunks: Vec::new(), numbers: BTreeMap::new(), last: 0 };
-    let mut number_of_row = Vec::with_capacity(times.len());
-    for (row, time) in times.values().iter().enumerate() {
-        let slot = slots.as_ref().map_or(NULL_SLOT, |slots| slots[row]);
-        number_of_row.push(found.number(*time, slot, chunk_at)?);
-    }
-    split(batch, found.chunks, &number_of_row)
+    Ok((times, slots))
 }
 
 /// The chunks met so far, numbered as they came.
@@ -140,7 +178,6 @@ mod tests {
     use arrow::array::Int32Array;
     use arrow::datatypes::Int32Type;
     use catalog::testing::conditions;
-    use proto::SlotSet;
     use proto::slots::slot_of_i64;
 
     /// What `route` must do, a row at a time.

@@ -17,6 +17,7 @@ use crate::txn::{Link, Waiter};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use proto::{ChunkWrite, DataNode, Error, NodeName, Reaction, Result, SqlState, SubTxn, TxnId, WriteKind};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
@@ -53,7 +54,7 @@ pub fn is_node_failure(error: &Error) -> bool {
 }
 
 /// What is sent in one call.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Stage {
     pub(crate) sub: SubTxn,
     pub(crate) writes: Vec<ChunkWrite>,
@@ -342,6 +343,12 @@ impl Staging {
     /// What the end of the transaction is to take along to the node.
     pub(crate) fn unsent(&self, node: &NodeName) -> Option<Stage> {
         self.lanes.get(node)?.unsent.clone()
+    }
+
+    /// The size of what is unsent if there is only one node, and otherwise 0.
+    pub(crate) fn sole_unsent_bytes(&self) -> usize {
+        let sole = self.lanes.values().next().filter(|_| self.lanes.len() == 1).and_then(|lane| lane.unsent.as_ref());
+        sole.map_or(0, |stage| stage.writes.iter().map(|write| write.body.len()).sum())
     }
 
     /// The transaction is given up: nodes that were never called hear nothing of it.

@@ -4,7 +4,7 @@
 //! A reading of another member's clock is carried forward by this member's monotonic clock. So a jump of the own wall
 //! clock shows at once, and a member that has failed still counts with its last reading.
 
-use super::cluster::Cluster;
+use super::Sequencer;
 use parking_lot::Mutex;
 use proto::Clock;
 use proto::peer::ClockReading;
@@ -29,7 +29,7 @@ pub(super) enum Verdict {
     Wrong,
 }
 
-pub(super) struct Clocks {
+pub(crate) struct Clocks {
     clock: Arc<dyn Clock>,
     voters_count: usize,
     state: Mutex<State>,
@@ -123,7 +123,7 @@ impl Clocks {
     }
 }
 
-impl Cluster {
+impl Sequencer {
     /// Whether jobs may act on this coordinator's wall clock.
     pub fn is_clock_trusted(&self) -> bool {
         self.clocks.get().is_none_or(|clocks| clocks.verdict() == Verdict::Trusted)

@@ -2,13 +2,13 @@
 //! cluster for as long as that lasts.
 
 use super::clocks::{Clocks, Verdict};
-use super::cluster::Cluster;
 use super::health::GroupHealth;
 use super::log::RaftLog;
 use super::nodes::NodeConnector;
 use super::options::ClusterOptions;
 use super::record::{Machine, Record};
 use super::status::Roster;
+use super::{Cluster, Sequencer};
 use bytes::Bytes;
 use catalog::CatalogState;
 use consensus::{Driver, DriverOptions, ELECTION_TICKS, Genesis, Outbox, Standing, StateMachine};
@@ -165,17 +165,17 @@ impl Coordinator {
             let (clock, connector) = (Arc::clone(&self.clock), Arc::clone(&self.connector));
             self.met.lock().insert(me.0, me.1);
             let opened =
-                Cluster::begin_leadership(clock, self.options.clone(), log, machine, epoch, cluster, connector);
+                Sequencer::begin_leadership(clock, self.options.clone(), log, machine, epoch, cluster, connector);
             match opened.await {
-                Ok(cluster) => {
-                    cluster.follow_members(Arc::clone(&self.met));
-                    cluster.roster.get_or_init(|| Arc::clone(&self.roster));
-                    cluster.clocks.get_or_init(|| Arc::clone(&self.clocks));
+                Ok(sequencer) => {
+                    sequencer.follow_members(Arc::clone(&self.met));
+                    sequencer.roster.get_or_init(|| Arc::clone(&self.roster));
+                    sequencer.clocks.get_or_init(|| Arc::clone(&self.clocks));
                     if self.driver.voters().len() > 1 {
-                        cluster.record_members().await;
+                        sequencer.record_members().await;
                     }
-                    self.health.note_leadership(&cluster);
-                    return Ok(cluster);
+                    self.health.note_leadership(&sequencer);
+                    return Ok(sequencer.own_gateway());
                 }
                 Err(error) if leadership.is_over() => tracing::warn!(%error, "a leadership ended before it began"),
                 Err(error) => return Err(error),
@@ -244,7 +244,7 @@ impl Coordinator {
     ///
     /// # Errors
     /// The log's.
-    pub async fn replace_lost_member(&self, cluster: &Cluster) -> Result<()> {
+    pub async fn replace_lost_member(&self, sequencer: &Sequencer) -> Result<()> {
         let is_new = |peer: &PeerIdentity| {
             (peer.protocol, peer.cluster, &peer.voters[..]) == (PROTOCOL, None, self.driver.voters())
                 && self.incarnation_of(peer.member).is_some_and(|known| known != peer.incarnation)
@@ -252,12 +252,12 @@ impl Coordinator {
         let found = self.found.lock().clone();
         let Some(PeerIdentity { member, incarnation, .. }) = found.into_values().find(is_new) else { return Ok(()) };
         // A leader without a majority would leave a record that replaces the member after its disk is back.
-        cluster.wait_for_lease().await?;
+        sequencer.wait_for_lease().await?;
         tracing::warn!(member, "a member has a new data directory: it takes the place of the lost one");
         *self.replacing.lock() = Some(member);
         let replaced =
-            async { cluster.log.sync(cluster.log.append(&Record::Replace { member, incarnation })?).await }.await;
-        cluster
+            async { sequencer.log.sync(sequencer.log.append(&Record::Replace { member, incarnation })?).await }.await;
+        sequencer
             .log
             .resign(&Error::new(SqlState::ADMIN_SHUTDOWN, "a leader is elected anew, as a machine was replaced"));
         // Messages of this leadership may still be waiting for a connection.

@@ -2,28 +2,21 @@
 //!
 //! It is the only writer of the catalog and the only one who tells nodes how a transaction ended; it knows no SQL.
 //!
-//! A commit, file by file: `transaction` collects changes, `writes` stages its rows (`savepoint` takes some back) → `commit` votes, decides and tells →
-//! `record` and `log` hold the decision, in the log `consensus` keeps → `sequence` lets readers see it. What could not
-//! be told is `owed`, and is told by `handshake`, the one way by which a node becomes available (`link`, `nodes`), on a
-//! watch that `cluster` owns. `acknowledged` remembers what each node must still have when it returns.
+//! It has two sides, which meet in [`leader::Leader`]:
+//! - `gateway` ([`Cluster`], [`Transaction`]) runs on every server. It routes and stages rows, and collects votes.
+//! - `sequencer` ([`Sequencer`]) runs on the leader. It orders commits, tells the nodes and keeps the `locks`.
 //!
-//! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them. `history` keeps the recent past readable,
-//! `recorded_history` hands it to the next leader, and `exports` shares snapshots between transactions;
-//! `backup` gives one snapshot away, and takes the catalog of another cluster.
+//! Both read a `mirror`, which has the snapshot (`sequence`), the catalog, a `link` to each of the `nodes`, the last
+//! `removals` of keys, the `running` transactions and the process's `tasks`. `cells` and `serializable` are what a
+//! gateway notes and the leader checks. `admin` has the requests of operators, and the mail between gateways.
 //!
-//! `clocks` compares the wall clocks of the group's members. `health` finds sick disks, and leaders that should make way.
-//! `survivor` lets one server go on after the loss of the majority. `status` sums everything up for operators.
+//! `record` and `log` hold the decisions, with `repeats` and `recorded_history`, in the log that `consensus` keeps.
+//! `coordinator` is one member of that group. `clocks` compares their wall clocks, and `health` finds sick disks and
+//! leaders that should make way. `survivor` lets one server go on after the loss of the majority. `status` sums
+//! everything up for operators.
 //!
-//! `sequence_cache` holds the numbers that sequences give, which no transaction takes back. `change_map` notes which times each commit has changed.
-//! `key_cache` remembers keys that tables have, for the checks of foreign keys.
-//!
-//! Whoever meets rows that another transaction changes waits for its end in `locks`, where table and advisory locks are,
-//! too. `unchecked` has the rows that exclusion constraints have yet to admit.
-//!
-//! What comes next is decided without I/O, in `commit::core` and `handshake::core`: inputs in, what is to be done out
-//! (`golden/` has scripts of both). The files beside them carry it out. `simulation/` (tests only) runs the same cores with
-//! three coordinators and three stores in one thread, on a disk, a network and a clock that fail; `injected` are bugs that
-//! it must find.
+//! What comes next is decided without I/O, in each side's `commit::core` and in `handshake::core` (`golden/` has
+//! scripts). `injected` are bugs that the simulation must find.
 //!
 //! Invariants
 //! - A transaction has happened if and only if its `Commit` record is durable or, when it has one participant and
@@ -31,41 +24,38 @@
 //! - A record is logged only after its changes passed `CatalogState::apply` on the newest state, so that replay never
 //!   fails.
 //! - Snapshots lie below every commit that a node which is up does not know yet.
-//! - Lock order: `tip`, `new_chunks`, `newest`; `owed`, a link. Never across an await.
+//! - A statement's snapshot comes from a request that left after the statement arrived, and that was answered by a
+//!   leader who was certain to lead after that.
+//! - Only the leader opens and closes sequences, and it waits for no gateway in between.
+//! - While a lease lives, no snapshot of its gateway is below the horizon.
+//! - A client hears "committed" only of what is visible everywhere, and "aborted" only of what can never commit.
+//! - Lock order: `tip`, `new_chunks`, `newest`; `owed`, a link; `running`, then `deciding` or a lease's holdings.
+//!   None is held across an await.
 
-mod acknowledged;
-mod backup;
-mod backup_job;
-mod change_map;
+pub mod admin;
+mod cells;
 mod clocks;
-mod cluster;
-mod commit;
 mod coordinator;
-mod exports;
+mod gateway;
 #[cfg(test)]
 mod golden;
-mod handshake;
 mod health;
-mod history;
 mod injected;
-mod key_cache;
+pub mod leader;
 mod link;
-mod listing;
 pub mod locks;
 mod log;
-mod membership;
+mod mirror;
 mod nodes;
 mod options;
-mod owed;
-mod partial_restore;
 mod peers;
 mod record;
 mod recorded_history;
+mod removals;
 mod repeats;
-mod replicas;
-mod savepoint;
+mod running;
 mod sequence;
-mod sequence_cache;
+mod sequencer;
 mod serializable;
 pub mod status;
 mod survivor;
@@ -75,37 +65,36 @@ mod tasks;
 pub mod testing;
 #[cfg(test)]
 mod tests;
-mod transaction;
-mod unchecked;
-mod watch;
-mod writes;
 
-pub use backup::CatalogBackup;
-pub use backup_job::BackupDestination;
-pub use change_map::ChangeView;
-pub use cluster::Cluster;
 pub use coordinator::{Coordinator, Group, Seat};
-pub use exports::{ExportedSnapshot, Exporter};
+pub use gateway::backup::CatalogBackup;
+pub use gateway::backup_job::BackupDestination;
+pub use gateway::changes::ChangeView;
+pub use gateway::choice::ReplicaChoice;
+pub use gateway::cluster::Cluster;
+pub use gateway::commit::outcome::Succession;
+pub use gateway::partial_restore::PartialRestore;
+pub use gateway::savepoint::Savepoint;
+pub use gateway::snapshots::{ExportedSnapshot, Exporter};
+pub use gateway::transaction::Transaction;
+pub(crate) use gateway::waiter::Waiter;
+pub use gateway::watch::{Watch, Watched};
+pub use gateway::writes::redefined;
 pub use health::node_of_member;
 pub use link::Link;
-pub use listing::{ListedTransaction, Phase};
-pub(crate) use locks::Waiter;
 pub use log::{CATALOG, DecisionLog, Position, RaftLog, verify};
-pub use membership::{DEFAULT_NODE_PORT, NewNode};
+pub use mirror::Mirror;
 pub use nodes::{NodeConnector, Nodes};
 pub use options::{ClusterOptions, Timeouts};
-pub use partial_restore::PartialRestore;
 pub use peers::Peers;
-pub use record::{Decision, Machine, Record};
+pub use record::{Decision, Logged, Machine, Record};
 pub use recorded_history::RecordedHistory;
 pub use repeats::{KEY_BYTES_MAX, KEYS_MAX};
-pub use replicas::{
-    ListedReplica, ReplicaChoice, ReplicaGoal, ReplicaOptions, ReplicaReport, Verified, describe_chunks,
-};
-pub use savepoint::Savepoint;
+pub use running::{ListedTransaction, Phase};
 pub use sequence::{Sequence, Snapshot};
+pub use sequencer::leadership::Sequencer;
+pub use sequencer::leases::Lease;
+pub use sequencer::membership::{DEFAULT_NODE_PORT, NewNode};
+pub use sequencer::replicas::{ListedReplica, ReplicaGoal, ReplicaOptions, ReplicaReport, Verified, describe_chunks};
 pub use serializable::Reads;
 pub use survivor::{RecoveryPlan, Survivor};
-pub use transaction::Transaction;
-pub use watch::{Watch, Watched};
-pub use writes::redefined;

@@ -1,7 +1,6 @@
 //! The links to all data nodes of the catalog, and how a connection to an address is made.
 
-use super::link::Link;
-use super::options::Timeouts;
+use super::{Link, Timeouts};
 use catalog::CatalogState;
 use definitions::{ChunkDef, Replica};
 use futures::future::join_all;
@@ -23,18 +22,18 @@ pub trait NodeConnector: Send + Sync + 'static {
 }
 
 pub struct Nodes {
-    pub(super) connector: Arc<dyn NodeConnector>,
+    pub(crate) connector: Arc<dyn NodeConnector>,
     timeouts: Timeouts,
     links: RwLock<BTreeMap<NodeName, Link>>,
 }
 
 impl Nodes {
-    pub(super) fn new(connector: Arc<dyn NodeConnector>, timeouts: Timeouts) -> Nodes {
+    pub(crate) fn new(connector: Arc<dyn NodeConnector>, timeouts: Timeouts) -> Nodes {
         Nodes { connector, timeouts, links: RwLock::default() }
     }
 
     /// Links for the nodes the catalog has, and no others.
-    pub(super) fn follow(&self, catalog: &CatalogState) {
+    pub(crate) fn follow(&self, catalog: &CatalogState) {
         let mut links = self.links.write();
         links.retain(|name, _| catalog.node(name).is_ok());
         for node in catalog.nodes() {
@@ -109,11 +108,16 @@ impl Nodes {
         (links.values().filter(|link| link.is_up()).count(), links.len())
     }
 
-    pub(super) fn all(&self) -> Vec<Link> {
+    /// See `Link::unreached`.
+    pub(crate) fn unreached(&self) -> Vec<(NodeName, u64)> {
+        self.links.read().iter().filter_map(|(name, link)| link.unreached().map(|it| (name.clone(), it))).collect()
+    }
+
+    pub(crate) fn all(&self) -> Vec<Link> {
         self.links.read().values().cloned().collect()
     }
 
-    pub(super) fn timeouts(&self) -> &Timeouts {
+    pub(crate) fn timeouts(&self) -> &Timeouts {
         &self.timeouts
     }
 }

@@ -1,7 +1,7 @@
 //! The intervals, timeouts and sizes that a cluster runs with.
 
 use super::BackupDestination;
-use super::replicas::ReplicaOptions;
+use super::ReplicaOptions;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::RESERVE_BYTES;

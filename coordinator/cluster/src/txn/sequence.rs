@@ -4,7 +4,8 @@
 //! - A sequence is given once. The upper bits are the coordinator's epoch, whose record is durable before the first one
 //!   is given: so later epochs are above all earlier ones, although one-round commits leave no record.
 //! - `snapshot` never goes back, and no open commit is at or below it.
-//! - `oldest` never goes back, and no snapshot that is held is below it.
+//! - On the leader `oldest` never goes back. No snapshot that is held is below it.
+//! - Only the leader opens sequences. A gateway elsewhere raises its copy to the snapshots that it is sent.
 
 use parking_lot::Mutex;
 use proto::CommitSeq;
@@ -25,7 +26,7 @@ type Readers = Mutex<BTreeMap<(CommitSeq, Option<u32>), usize>>;
 pub struct Snapshot {
     seq: CommitSeq,
     /// Dropped chunks stay only if they were in this database.
-    database: Option<u32>,
+    pub(crate) database: Option<u32>,
     /// The oldest snapshot at which one of its statements reads a table.
     earlier: Mutex<Option<Arc<Snapshot>>>,
     readers: Arc<Readers>,
@@ -41,18 +42,18 @@ impl Snapshot {
     }
 
     /// A younger one. What it shows is still there, because this one is held.
-    pub(super) fn later(&self, seq: CommitSeq) -> Arc<Snapshot> {
+    pub(crate) fn later(&self, seq: CommitSeq) -> Arc<Snapshot> {
         assert!(seq >= self.seq, "what an older snapshot showed may be gone");
         Snapshot::held(&self.readers, self.database, || seq)
     }
 
     /// The same one, for a reader of a single database.
-    pub(super) fn confined(&self, database: u32) -> Arc<Snapshot> {
+    pub(crate) fn confined(&self, database: u32) -> Arc<Snapshot> {
         Snapshot::held(&self.readers, Some(database), || self.seq)
     }
 
     /// Holds `other` for as long as it is held itself.
-    pub(super) fn keep(&self, other: Arc<Snapshot>) {
+    pub(crate) fn keep(&self, other: Arc<Snapshot>) {
         let mut earlier = self.earlier.lock();
         if earlier.as_ref().is_none_or(|earlier| other.seq < earlier.seq) {
             *earlier = Some(other);
@@ -126,13 +127,22 @@ impl Sequence {
     }
 
     /// The same, for the reader of `former`.
-    pub(super) fn read_again(&self, former: &Snapshot) -> Arc<Snapshot> {
+    pub(crate) fn read_again(&self, former: &Snapshot) -> Arc<Snapshot> {
         Snapshot::held(&self.readers, former.database, || self.snapshot())
     }
 
-    /// A snapshot that the previous leader held. It must be taken before anybody asks for `oldest`.
-    pub(super) fn inherit(&self, seq: CommitSeq) -> Arc<Snapshot> {
-        Snapshot::held(&self.readers, None, || seq)
+    /// A snapshot that the previous leader, or the other side of a lease, has held until now.
+    pub(crate) fn inherit(&self, seq: CommitSeq, database: Option<u32>) -> Arc<Snapshot> {
+        Snapshot::held(&self.readers, database, || seq)
+    }
+
+    /// The oldest snapshot that is read in each database. That of `None` also covers all future readers.
+    pub(crate) fn oldest_by_database(&self) -> Vec<(Option<u32>, CommitSeq)> {
+        let (readers, mut oldest) = (self.readers.lock(), BTreeMap::new());
+        for (seq, database) in readers.keys().copied().chain([(self.snapshot(), None)]) {
+            oldest.entry(database).or_insert(seq);
+        }
+        oldest.into_iter().collect()
     }
 
     /// No older snapshot is read, now or later.
@@ -141,7 +151,7 @@ impl Sequence {
     }
 
     /// The same for the database with this oid, or for all with `None`.
-    pub(super) fn oldest_in(&self, database: Option<u32>) -> CommitSeq {
+    pub(crate) fn oldest_in(&self, database: Option<u32>) -> CommitSeq {
         let readers = self.readers.lock();
         let oldest = readers.keys().find(|(_, own)| own.zip(database).is_none_or(|(own, database)| own == database));
         oldest.map_or_else(|| self.snapshot(), |(seq, _)| *seq)

@@ -8,6 +8,7 @@ use catalog::CatalogState;
 use definitions::ChunkDef;
 use parking_lot::Mutex;
 use proto::{ChunkId, CommitSeq, Error, ReplicaId, Result, SqlState, TableId};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -47,11 +48,31 @@ impl Reads {
     pub fn note_table(&self, table: TableId) {
         self.0.lock().tables.insert(table);
     }
+
+    /// `base` is the catalog of the transaction's snapshot.
+    pub(crate) fn at(&self, snapshot: CommitSeq, base: &CatalogState) -> ReadSet {
+        let read = self.0.lock();
+        let tables = read.tables.iter().map(|table| (*table, chunk_ids(base, *table))).collect();
+        ReadSet { snapshot, chunks: read.chunks.clone(), tables }
+    }
+}
+
+/// What a transaction has read, as the leader checks it.
+#[derive(Serialize, Deserialize)]
+pub struct ReadSet {
+    snapshot: CommitSeq,
+    chunks: BTreeSet<ChunkId>,
+    /// Each with the chunks that it had.
+    tables: Vec<(TableId, BTreeSet<ChunkId>)>,
+}
+
+fn chunk_ids(catalog: &CatalogState, table: TableId) -> BTreeSet<ChunkId> {
+    catalog.chunks_in(table).map(|chunk| chunk.id).collect()
 }
 
 /// The youngest commit that changed each chunk, of those that a transaction may not have seen.
 #[derive(Default)]
-pub(super) struct Changes {
+pub(crate) struct Changes {
     youngest: HashMap<ChunkId, CommitSeq>,
     /// How many notes there may be before the old ones go.
     room: usize,
@@ -59,7 +80,7 @@ pub(super) struct Changes {
 
 impl Changes {
     /// Under the commit lock, as the commit takes its place. No snapshot that is read is older than `oldest`.
-    pub(super) fn note(&mut self, chunks: impl Iterator<Item = ChunkId>, seq: CommitSeq, oldest: CommitSeq) {
+    pub(crate) fn note(&mut self, chunks: impl Iterator<Item = ChunkId>, seq: CommitSeq, oldest: CommitSeq) {
         self.youngest.extend(chunks.map(|chunk| (chunk, seq)));
         if self.youngest.len() > self.room.max(NOTES_MAX) {
             self.youngest.retain(|_, seq| *seq > oldest);
@@ -67,24 +88,13 @@ impl Changes {
         }
     }
 
-    /// Under the commit lock, before the commit takes its place. `base` is the catalog of the transaction's snapshot.
+    /// Under the commit lock, before the commit takes its place.
     ///
     /// # Errors
     /// `40001` when something that it read has changed.
-    pub(super) fn check(
-        &self,
-        reads: &Reads,
-        snapshot: CommitSeq,
-        base: &CatalogState,
-        newest: &CatalogState,
-    ) -> Result<()> {
-        let reads = reads.0.lock();
-        let changed = |chunk: &ChunkId| self.youngest.get(chunk).is_some_and(|seq| *seq > snapshot);
-        let chunks = |catalog: &CatalogState, table| catalog.chunks_in(table).map(|chunk| chunk.id).collect();
-        let other_chunks = |table: &TableId| {
-            let (before, now): (BTreeSet<_>, BTreeSet<_>) = (chunks(base, *table), chunks(newest, *table));
-            before != now
-        };
+    pub(crate) fn check(&self, reads: &ReadSet, newest: &CatalogState) -> Result<()> {
+        let changed = |chunk: &ChunkId| self.youngest.get(chunk).is_some_and(|seq| *seq > reads.snapshot);
+        let other_chunks = |(table, before): &(TableId, BTreeSet<ChunkId>)| *before != chunk_ids(newest, *table);
         if !reads.chunks.iter().any(changed) && !reads.tables.iter().any(other_chunks) {
             return Ok(());
         }
@@ -103,7 +113,7 @@ mod tests {
             (Changes::default(), Reads::default(), CatalogState::new(proto::ClusterId::NONE));
         reads.0.lock().chunks.extend([ChunkId(1), ChunkId(2)]);
         let refused =
-            |changes: &Changes, snapshot| changes.check(&reads, CommitSeq(snapshot), &catalog, &catalog).is_err();
+            |changes: &Changes, snapshot| changes.check(&reads.at(CommitSeq(snapshot), &catalog), &catalog).is_err();
         changes.note([ChunkId(2), ChunkId(3)].into_iter(), CommitSeq(5), CommitSeq(0));
         changes.note([ChunkId(3)].into_iter(), CommitSeq(9), CommitSeq(0));
         assert_eq!([refused(&changes, 4), refused(&changes, 5)], [true, false]);

@@ -1,19 +1,22 @@
-//! The tasks of a cluster: work that outlives its caller, and that closing waits for.
+//! The tasks of a gateway or a leader: work that outlives its caller, and that closing waits for.
 
-use super::cluster::Cluster;
+use super::Mirror;
+use crate::runtime::sleep;
 use futures::future::{BoxFuture, OptionFuture};
 use std::future::{Future, poll_fn};
+use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use storage::failpoint;
 use tokio::sync::oneshot;
 
 /// Work that comes to its end although this is dropped.
-pub(super) struct SeenThrough<T: Send + 'static> {
+pub(crate) struct SeenThrough<T: Send + 'static> {
     /// `None`: it has ended.
     work: Option<BoxFuture<'static, T>>,
-    cluster: Arc<Cluster>,
+    mirror: Arc<Mirror>,
 }
 
 impl<T: Send + 'static> Future for SeenThrough<T> {
@@ -34,13 +37,13 @@ impl<T: Send + 'static> Drop for SeenThrough<T> {
         if let Some(work) = self.work.take()
             && tokio::runtime::Handle::try_current().is_ok()
         {
-            self.cluster.spawn(async move { drop(work.await) });
+            self.mirror.spawn(async move { drop(work.await) });
         }
     }
 }
 
-impl Cluster {
-    pub(super) async fn all_tasks(&self) {
+impl Mirror {
+    pub(crate) async fn all_tasks(&self) {
         while let Some(ended) = poll_fn(|context| self.tasks.lock().poll_join_next(context)).await {
             if let Err(error) = ended {
                 tracing::error!(%error, "work of the cluster ended badly");
@@ -49,7 +52,7 @@ impl Cluster {
     }
 
     /// Runs `work` to its end even when the caller goes away; `close` waits for it.
-    pub(super) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let (give, given) = oneshot::channel();
         let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
@@ -59,28 +62,35 @@ impl Cluster {
         drop(give.send(work));
     }
 
-    /// Does `work` again and again with a pause before each time, until the cluster is closed or dropped.
-    pub(super) fn repeat<F: Future<Output = ()> + Send>(
-        self: &Arc<Self>,
-        pause: Duration,
-        mut work: impl FnMut(Arc<Cluster>) -> F + Send + 'static,
-    ) {
-        let (cluster, stop) = (Arc::downgrade(self), self.stop.clone());
-        let repeating = async move {
-            loop {
-                tokio::time::sleep(pause).await;
-                let Some(cluster) = cluster.upgrade().filter(|cluster| !cluster.ended.is_cancelled()) else { return };
-                work(cluster).await;
-            }
-        };
-        self.spawn(async move { stop.run_until_cancelled(repeating).await.unwrap_or(()) });
-    }
-
     /// As `spawn`, for a caller who waits for the end and so may do the work himself: `spawn` takes over when he goes away.
-    pub(super) fn see_through<T: Send + 'static>(
+    pub(crate) fn see_through<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl Future<Output = T> + Send + 'static,
     ) -> SeenThrough<T> {
-        SeenThrough { work: Some(Box::pin(work)), cluster: Arc::clone(self) }
+        SeenThrough { work: Some(Box::pin(work)), mirror: Arc::clone(self) }
+    }
+}
+
+/// Does `work` again and again with a pause before each time, until its owner has ended, or is closed or dropped.
+pub(crate) fn repeat_for<T: Deref<Target = Mirror> + Send + Sync + 'static, F: Future<Output = ()> + Send>(
+    owner: &Arc<T>,
+    pause: Duration,
+    mut work: impl FnMut(Arc<T>) -> F + Send + 'static,
+) {
+    let (weak, stop) = (Arc::downgrade(owner), owner.stop.clone());
+    let repeating = async move {
+        loop {
+            sleep(pause).await;
+            let Some(owner) = weak.upgrade().filter(|owner| !owner.ended.is_cancelled()) else { return };
+            work(owner).await;
+        }
+    };
+    owner.spawn(async move { stop.run_until_cancelled(repeating).await.unwrap_or(()) });
+}
+
+/// A coordinator that dies at a failpoint sends nothing more.
+pub(crate) async fn the_living() {
+    if failpoint::is_dying() {
+        std::future::pending().await
     }
 }

@@ -20,7 +20,13 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("pg_backend_pid", |catalogs, _| Ok(Value::Int(catalogs.system().backend_pid() as i64))),
     ("pg_blocking_pids", |catalogs, args| {
         let pid = args[0].as_int().unwrap_or_default() as i32;
-        let pids = catalogs.system().cluster().into_iter().flat_map(|cluster| cluster.locks().blocking_pids(pid));
+        let pids = catalogs
+            .system()
+            .cluster()
+            .map(|cluster| cluster.locks().blocking_pids(pid))
+            .transpose()?
+            .into_iter()
+            .flatten();
         Ok(Value::array(pids.map(|pid| Value::Int(pid.into()))))
     }),
     ("seriatim_status", |catalogs, _| status(catalogs)),

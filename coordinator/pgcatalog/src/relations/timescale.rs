@@ -72,15 +72,17 @@ fn slow_queries(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 /// Not TimescaleDB's: what is open, prepared or being told, and who is waited for.
 fn transactions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.cluster().into_iter().flat_map(|cluster| cluster.transactions()).map(|transaction| {
-        fill.row([
-            ("pid", transaction.pid.map_or(Value::Null, |pid| Value::Int(pid.into()))),
-            ("txn", Value::text(transaction.id.to_string())),
-            ("state", Value::text(transaction.phase.name())),
-            ("started", transaction.since_us.map_or(Value::Null, Value::Timestamp)),
-            ("waiting_for", names(transaction.waiting_for.iter().map(|node| node.as_str()))),
-        ])
-    });
+    let rows = catalog.cluster().into_iter().flat_map(|cluster| cluster.transactions().unwrap_or_default()).map(
+        |transaction| {
+            fill.row([
+                ("pid", transaction.pid.map_or(Value::Null, |pid| Value::Int(pid.into()))),
+                ("txn", Value::text(transaction.id.to_string())),
+                ("state", Value::text(transaction.phase.name())),
+                ("started", transaction.since_us.map_or(Value::Null, Value::Timestamp)),
+                ("waiting_for", names(transaction.waiting_for.iter().map(|node| node.as_str()))),
+            ])
+        },
+    );
     rows.collect()
 }
 

@@ -1,12 +1,17 @@
-//! Scripts: what is told to the core of a commit, or of a handshake, and under each what it wants done. No node, log or
+//! Scripts: what is told to the two cores of a commit, or to that of a handshake, and what they want done. No node, log or
 //! clock is near; an answer comes when the script says so.
 //!
 //! A script whose answers have changed fails and prints what they are now.
 
-use super::commit::core::{Commit, Input, Output};
-use super::handshake::core::{self as handshake, Action, Recovery};
+use super::Phase;
+use super::gateway::commit::core::{self as gateway, Voting};
 use super::injected::InjectedBugs;
-use super::owed::{Owed, Running};
+use super::leader::Verdict;
+use super::leader::requests::Report;
+use super::sequencer::census::Census;
+use super::sequencer::commit::core::{Deciding, Input, Output};
+use super::sequencer::handshake::core::{self as handshake, Action, Recovery};
+use super::sequencer::owed::Owed;
 use proto::{
     ClusterId, CommitSeq, Error, NodeName, NodeStatus, PROTOCOL, Reaction, Result, SqlState, TxnId, TxnOutcome,
 };
@@ -61,48 +66,109 @@ fn outcome(words: &[&str]) -> Result<TxnOutcome> {
 // ---------------------------------------------------------------------------------------------------------------------
 // A commit
 
+/// Both halves. The request and the verdict pass between them at once.
 #[derive(Default)]
-struct OneCommit(Option<Commit>);
+struct OneCommit {
+    participants: Vec<NodeName>,
+    needs_record: bool,
+    gateway: Option<Voting>,
+    /// While the leader has the transaction.
+    leader: Option<Deciding>,
+}
 
 impl Actor for OneCommit {
     fn fence(&mut self, words: &[&str]) -> Vec<String> {
         if let ["transaction", nodes @ ..] = words {
-            let has_changes = nodes.contains(&"catalog");
-            let nodes = nodes.iter().filter(|word| **word != "catalog").map(|name| NodeName::from(*name));
-            self.0 = Some(Commit::begin(nodes.collect(), has_changes, false));
+            let participants =
+                nodes.iter().filter(|word| **word != "catalog").map(|name| NodeName::from(*name)).collect();
+            *self = OneCommit {
+                participants,
+                needs_record: nodes.contains(&"catalog"),
+                gateway: Some(Voting::begin(false)),
+                leader: None,
+            };
             return Vec::new();
         }
         let node = || NodeName::from(words[1]);
-        let input = match words[0] {
-            "settled" => Input::Settled(answer(words.get(1))),
-            "voted" => Input::Voted(node(), answer(words.get(2))),
-            "placed" => Input::Placed(match words[1] {
-                "no" => Err(Error::new(SqlState::SERIALIZATION_FAILURE, "a chunk was dropped")),
-                seq => Ok(CommitSeq(seq.parse().unwrap())),
-            }),
-            "recorded" => Input::Recorded(answer(words.get(1))),
-            "told" => Input::Told(node(), answer(words.get(2))),
-            "committed" => Input::Committed {
-                outcome: answer(words.get(1).filter(|word| **word != "down")),
-                node_up: words.last() != Some(&"down"),
+        let input = match (words[0], &self.leader) {
+            ("settled", _) => gateway::Input::Settled {
+                participants: self.participants.clone(),
+                needs_record: answer(words.get(1)).map(|()| self.needs_record),
             },
-            "declined" => Input::Declined,
-            "outcome" => Input::Outcome(outcome(&words[1..])),
-            "aborted" => Input::Aborted(node(), answer(words.get(2))),
-            "time" => Input::TimeUp,
-            "visible" => Input::Visible,
-            "leadership_lost" => Input::LeadershipLost,
-            "abort" => return shown(self.0.as_mut().unwrap().give_up()),
-            other => panic!("no such input: {other}"),
+            ("voted", _) => gateway::Input::Voted(node(), answer(words.get(2))),
+            ("aborted", None) => gateway::Input::Aborted(node(), answer(words.get(2))),
+            ("lease_ended", _) | ("leadership_lost", None) => gateway::Input::LeaseEnded,
+            _ => {
+                let outputs = self.leader.as_mut().unwrap().step(leaders_input(words));
+                return outputs.into_iter().flat_map(|output| self.leader_wants(output)).collect();
+            }
         };
-        shown(self.0.as_mut().unwrap().step(input))
+        self.tell_gateway(input)
     }
 }
 
-fn shown(outputs: Vec<Output>) -> Vec<String> {
-    let show = |output| match output {
-        Output::SendRows => "bring the rows to their nodes".to_owned(),
-        Output::Prepare(node) => format!("prepare {node}"),
+impl OneCommit {
+    fn tell_gateway(&mut self, input: gateway::Input) -> Vec<String> {
+        let outputs = self.gateway.as_mut().unwrap().step(input);
+        let show = |output| match output {
+            gateway::Output::Settle => "bring the rows to their nodes".to_owned(),
+            gateway::Output::Prepare(node) => format!("prepare {node}"),
+            gateway::Output::Abort(node) => format!("abort {node}"),
+            gateway::Output::Send(protocol) => {
+                let (leader, first) = Deciding::begin(self.participants.clone(), protocol);
+                self.leader = Some(leader);
+                format!("send it to the leader\n{}", shown(first))
+            }
+            gateway::Output::End(untold) => {
+                untold.iter().fold("tell the leader of the abort".to_owned(), |text, node| {
+                    format!("{text}, which {node} has missed")
+                })
+            }
+            gateway::Output::Answer(Ok(seq)) => format!("answer: committed at {seq}"),
+            gateway::Output::Answer(Err(error)) => format!("answer: {} {}", error.code, error.message),
+            gateway::Output::AskOutcome(_) => "ask for the outcome under the next lease".to_owned(),
+        };
+        outputs.into_iter().map(show).collect()
+    }
+
+    fn leader_wants(&mut self, output: Output) -> Vec<String> {
+        match output {
+            Output::Answer(outcome) => self.tell_gateway(gateway::Input::Answered(Verdict::Ended(outcome))),
+            Output::HandBack(verdict) => {
+                self.leader = None;
+                self.tell_gateway(gateway::Input::Answered(verdict))
+            }
+            output => vec![shown(output)],
+        }
+    }
+}
+
+fn leaders_input(words: &[&str]) -> Input {
+    let node = || NodeName::from(words[1]);
+    match words[0] {
+        "needs_votes" => Input::NeedsVotes,
+        "placed" => Input::Placed(match words[1] {
+            "no" => Err(Error::new(SqlState::SERIALIZATION_FAILURE, "a chunk was dropped")),
+            seq => Ok(CommitSeq(seq.parse().unwrap())),
+        }),
+        "recorded" => Input::Recorded(answer(words.get(1))),
+        "told" => Input::Told(node(), answer(words.get(2))),
+        "committed" => Input::Committed {
+            outcome: answer(words.get(1).filter(|word| **word != "down")),
+            node_up: words.last() != Some(&"down"),
+        },
+        "declined" => Input::Declined,
+        "outcome" => Input::Outcome(outcome(&words[1..])),
+        "aborted" => Input::Aborted(node(), answer(words.get(2))),
+        "time" => Input::TimeUp,
+        "visible" => Input::Visible,
+        "leadership_lost" => Input::LeadershipLost,
+        other => panic!("no such input: {other}"),
+    }
+}
+
+fn shown(output: Output) -> String {
+    match output {
         Output::Abort(node) => format!("abort {node}"),
         Output::Decide => "check, take a sequence, append the record".to_owned(),
         Output::TakeSequence => "check, take a sequence".to_owned(),
@@ -123,10 +189,8 @@ fn shown(outputs: Vec<Output>) -> Vec<String> {
         Output::End => "end".to_owned(),
         Output::Await(seq) => format!("await {seq}"),
         Output::Unlock => "unlock".to_owned(),
-        Output::Answer(Ok(seq)) => format!("answer: committed at {seq}"),
-        Output::Answer(Err(error)) => format!("answer: {} {}", error.code, error.message),
-    };
-    outputs.into_iter().map(show).collect()
+        Output::Answer(_) | Output::HandBack(_) => unreachable!("the gateway gets it"),
+    }
 }
 
 // ---------------------------------------------------------------------------------------------------------------------
@@ -135,7 +199,7 @@ fn shown(outputs: Vec<Output>) -> Vec<String> {
 struct OneHandshake {
     epoch: u64,
     in_doubt: Vec<TxnId>,
-    running: Running,
+    running: Census,
     owed: Owed,
     recovery: Option<Recovery>,
 }
@@ -152,8 +216,8 @@ impl Actor for OneHandshake {
         let recovery = self.recovery.as_mut();
         let input = match words {
             ["running", txns @ ..] => {
-                let numbers = txns.iter().map(|word| txn(word).number).collect::<Vec<_>>();
-                self.running = Running { next: 9, open: numbers.into_iter().collect() };
+                self.running.deciding = txns.iter().map(|word| (txn(word).number, Phase::Deciding)).collect();
+                self.running.leases.insert(0, Report { last: 9, ..Report::default() }.into());
                 return Vec::new();
             }
             ["holds", txns @ ..] => {
@@ -180,6 +244,7 @@ impl Actor for OneHandshake {
                     identity: None,
                     incarnation: 1,
                     in_doubt: self.in_doubt.clone(),
+                    staged: Vec::new(),
                     commit_seq_max: CommitSeq::ZERO,
                     epoch_max: self.epoch,
                     time_zones: 0,
@@ -214,7 +279,7 @@ fn action_shown(action: Action) -> String {
 }
 
 fn handshake() -> OneHandshake {
-    let running = Running::default();
+    let running = Census::default();
     OneHandshake { epoch: 3, in_doubt: Vec::new(), running, owed: Owed::default(), recovery: None }
 }
 
@@ -238,6 +303,11 @@ fn one_node_decides_alone() {
 #[test]
 fn a_replaced_leader_says_what_is_certain() {
     play(include_str!("leadership_lost.txt"), &mut OneCommit::default());
+}
+
+#[test]
+fn the_leader_finishes_what_a_lost_gateway_has_sent() {
+    play(include_str!("lease_ended.txt"), &mut OneCommit::default());
 }
 
 #[test]

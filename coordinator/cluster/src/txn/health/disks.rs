@@ -4,7 +4,7 @@
 //! another. If the other nodes have all its rows it is also taken down, which frees the commits that already wait for it.
 
 use super::{ANSWER_TIMEOUT, RECOVERED_AFTER};
-use crate::txn::{Cluster, Link};
+use crate::txn::{Link, Sequencer};
 use definitions::Replica;
 use futures::future::join_all;
 use proto::health::DiskHealth;
@@ -17,7 +17,7 @@ const REMEDY: &str = "Check the disk of that machine. The node is used again whe
 
 /// What the leader knows of one node's disk.
 #[derive(Default)]
-pub(in crate::txn) struct NodeDisk {
+pub(crate) struct NodeDisk {
     /// Its latest answer.
     report: Option<DiskHealth>,
     /// It has not answered the latest question.
@@ -36,6 +36,12 @@ impl Link {
         self.disk().lock().report.as_ref().is_some_and(|report| !report.is_hung())
     }
 
+    /// Takes over the leader's judgement, on a gateway in another process.
+    pub(in crate::txn) fn adopt_disk(&self, is_avoided: bool, is_working: bool) {
+        let mut disk = self.disk().lock();
+        (disk.is_avoided, disk.report) = (is_avoided, is_working.then(DiskHealth::default));
+    }
+
     /// What is wrong with its disk, for operators.
     pub(in crate::txn) fn disk_problem(&self) -> Option<String> {
         let slow = || self.is_avoided().then(|| "the disk is much slower than those of other nodes".to_owned());
@@ -49,7 +55,7 @@ impl Link {
     }
 }
 
-impl Cluster {
+impl Sequencer {
     /// This has a task of its own, because the regular check of the nodes waits for their disks.
     pub(in crate::txn) fn watch_disks(self: &Arc<Self>) {
         let interval = (self.options.check_interval / 4).max(INTERVAL_MIN);

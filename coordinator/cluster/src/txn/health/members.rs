@@ -5,7 +5,7 @@ use super::fitness::{Fitness, Handicap, Observation};
 use super::readiness::Backlogs;
 use super::{ANSWER_TIMEOUT, RECOVERED_AFTER};
 use crate::txn::clocks::Verdict;
-use crate::txn::{Cluster, Coordinator, Link};
+use crate::txn::{Coordinator, Link, Sequencer};
 use catalog::NodeDef;
 use consensus::ELECTION_TICKS;
 use futures::StreamExt;
@@ -36,7 +36,7 @@ pub(super) struct State {
     /// Whether a majority of the data nodes has answered. `None` while there is no reason to try.
     reaches_nodes: Option<bool>,
     /// That of this coordinator's latest leadership.
-    cluster: Weak<Cluster>,
+    cluster: Weak<Sequencer>,
     /// This process has been ready at some time.
     pub(super) was_ready: bool,
 }
@@ -50,7 +50,7 @@ impl GroupHealth {
         self.state.lock().reports.insert(member, (asked, health));
     }
 
-    pub(in crate::txn) fn note_leadership(&self, cluster: &Arc<Cluster>) {
+    pub(in crate::txn) fn note_leadership(&self, cluster: &Arc<Sequencer>) {
         self.state.lock().cluster = Arc::downgrade(cluster);
     }
 
@@ -59,7 +59,7 @@ impl GroupHealth {
     }
 
     /// `None` unless this coordinator leads.
-    pub(super) fn cluster(&self) -> Option<Arc<Cluster>> {
+    pub(super) fn cluster(&self) -> Option<Arc<Sequencer>> {
         let cluster = self.state.lock().cluster.upgrade();
         cluster.filter(|cluster| cluster.check().is_ok())
     }
@@ -215,7 +215,7 @@ impl Coordinator {
     }
 }
 
-impl Cluster {
+impl Sequencer {
     /// Whether those that count are no majority of the data nodes in use.
     fn lacks_majority(&self, counts: fn(&Link) -> bool) -> bool {
         let (catalog, mut links) = (self.catalog(), self.nodes.all());

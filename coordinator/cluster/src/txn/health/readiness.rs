@@ -4,7 +4,7 @@
 
 use super::fitness::Handicap;
 use super::node_of_member;
-use crate::txn::{Cluster, Coordinator, Link};
+use crate::txn::{Coordinator, Link, Sequencer};
 use definitions::{ChunkDef, ReplicaState};
 use proto::health::{Backlog, MemberHealth, StopTarget};
 use proto::{CommitSeq, Error, NodeName, Result, SqlState};
@@ -25,7 +25,7 @@ pub(super) struct Backlogs {
 
 impl Backlogs {
     /// Leaves out moves.
-    pub(super) fn of_servers(&mut self, cluster: &Cluster, members: &[u64]) -> BTreeMap<u64, Backlog> {
+    pub(super) fn of_servers(&mut self, cluster: &Sequencer, members: &[u64]) -> BTreeMap<u64, Backlog> {
         let catalog = cluster.catalog();
         if std::mem::replace(&mut self.seq, catalog.seq()) != catalog.seq() {
             self.chunks =
@@ -152,7 +152,7 @@ impl Coordinator {
     }
 }
 
-impl Cluster {
+impl Sequencer {
     /// Whether every chunk that can be used now could be used without the node. Answers from memory.
     ///
     /// # Errors

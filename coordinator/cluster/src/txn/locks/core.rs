@@ -1,14 +1,15 @@
 //! Who holds and who waits for what. Decides, without waiting itself.
 
 use proto::TableId;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 
 /// A session, or a transaction without one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Owner(pub u64);
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Object {
     /// By its number. Whoever runs it holds it; others wait for its end.
     Transaction(u64),
@@ -25,7 +26,7 @@ pub enum Object {
 }
 
 /// One number or two: different keys, also where they have the same bits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AdvisoryKey {
     Whole(i64),
     Pair(i32, i32),
@@ -60,7 +61,7 @@ impl fmt::Display for Object {
 }
 
 /// As PostgreSQL's manual lists them under "Table-Level Locks". Advisory locks are `Share` and `Exclusive`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Mode {
     AccessShare = 1,
     RowShare,
@@ -103,7 +104,7 @@ impl Mode {
 }
 
 /// How long a lock is held, unless it is given back before.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Term {
     /// That with this number. One that is given up in the background may end after its session's next has begun.
     Transaction(u64),
@@ -119,7 +120,7 @@ pub struct Held {
     count: u32,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wanted {
     pub owner: Owner,
     pub object: Object,

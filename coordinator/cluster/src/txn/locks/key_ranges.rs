@@ -2,8 +2,8 @@
 //!
 //! Whoever wants a range that is locked waits for the transaction that holds it, so deadlocks are found as they are for rows.
 
-use super::{Locks, Owner};
-use parking_lot::Mutex;
+use super::{LockTable, Owner, has_ended};
+use parking_lot::{Mutex, MutexGuard};
 use proto::{Result, SubTxn};
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -19,13 +19,20 @@ const LOCK_BYTES: usize = 128;
 pub type KeyRange = std::ops::Range<Vec<u8>>;
 
 /// The end and the transaction of each locked range, by its start. No two overlap.
-pub(super) type LockedRanges = Mutex<BTreeMap<Vec<u8>, (Vec<u8>, u64)>>;
+pub(crate) type LockedRanges = Mutex<BTreeMap<Vec<u8>, (Vec<u8>, u64)>>;
 
-/// The locks of one transaction. Dropping it releases them.
+/// The locks of one transaction.
 pub(crate) struct KeyRangeLocks {
-    locks: Arc<Locks>,
+    locks: Arc<LockTable>,
     txn: u64,
     owner: Owner,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// Counts releases. One cancels the request that is under way.
+    releases: u64,
     /// The start of each range, in the order in which they were locked.
     held: Vec<(SubTxn, Vec<u8>)>,
     held_bytes: usize,
@@ -34,8 +41,8 @@ pub(crate) struct KeyRangeLocks {
 }
 
 impl KeyRangeLocks {
-    pub(crate) fn new(locks: Arc<Locks>, txn: u64, owner: Owner) -> KeyRangeLocks {
-        KeyRangeLocks { locks, txn, owner, held: Vec::new(), held_bytes: 0, escalated: Vec::new() }
+    pub(crate) fn new(locks: Arc<LockTable>, txn: u64, owner: Owner) -> KeyRangeLocks {
+        KeyRangeLocks { locks, txn, owner, state: Mutex::default() }
     }
 
     /// Locks these ranges, or all keys. It goes in ascending order, so two single statements do not deadlock.
@@ -43,16 +50,19 @@ impl KeyRangeLocks {
     /// # Errors
     /// 40P01 for a deadlock, 55P03 when a wait exceeds the limit.
     pub(crate) async fn acquire(
-        &mut self,
+        &self,
         sub: SubTxn,
         constraint: u32,
         ranges: Option<Vec<KeyRange>>,
         limit: Option<Duration>,
     ) -> Result<()> {
-        if self.escalated.iter().any(|(_, oid)| *oid == constraint) {
-            return Ok(());
-        }
-        let ranges = ranges.filter(|_| self.held_bytes < proto::budget::share(128, 0..=HELD_BYTES_MAX));
+        let (releases, ranges) = {
+            let state = self.state.lock();
+            if state.escalated.iter().any(|(_, oid)| *oid == constraint) {
+                return Ok(());
+            }
+            (state.releases, ranges.filter(|_| state.held_bytes < proto::budget::share(128, 0..=HELD_BYTES_MAX)))
+        };
         let escalates = ranges.is_none();
         let all = constraint.to_be_bytes().to_vec()..(constraint + 1).to_be_bytes().to_vec();
         let mut ranges = ranges.unwrap_or_else(|| Vec::from([all]));
@@ -63,17 +73,22 @@ impl KeyRangeLocks {
             reached = reached.max(range.start);
             while reached < range.end {
                 let since = self.locks.now();
-                if let Some(holder) = self.advance(sub, &mut reached, &range.end) {
+                let holder = self.advance(&mut *self.unless_released(releases)?, sub, &mut reached, &range.end);
+                if let Some(holder) = holder {
                     self.locks.wait_for_end(self.owner, holder, since, limit).await?;
                 }
             }
         }
-        self.escalated.extend(escalates.then_some((sub, constraint)));
+        self.unless_released(releases)?.escalated.extend(escalates.then_some((sub, constraint)));
         Ok(())
     }
 
+    fn unless_released(&self, releases: u64) -> Result<MutexGuard<'_, State>> {
+        Some(self.state.lock()).filter(|state| state.releases == releases).ok_or_else(has_ended)
+    }
+
     /// Moves `from` past a range that it holds, or that is free and that it locks now. Otherwise returns the holder.
-    fn advance(&mut self, sub: SubTxn, from: &mut Vec<u8>, end: &[u8]) -> Option<u64> {
+    fn advance(&self, state: &mut State, sub: SubTxn, from: &mut Vec<u8>, end: &[u8]) -> Option<u64> {
         let mut locked = self.locks.key_ranges.lock();
         let before = locked.range::<[u8], _>((Unbounded, Included(from.as_slice()))).next_back();
         match before.map(|(_, lock)| lock).filter(|(until, _)| until.as_slice() > from.as_slice()) {
@@ -82,26 +97,28 @@ impl KeyRangeLocks {
             None => {
                 let next = locked.range::<[u8], _>((Included(from.as_slice()), Excluded(end))).next();
                 let until = next.map_or(end, |(start, _)| start.as_slice()).to_vec();
-                self.held_bytes += bytes_of(from);
+                state.held_bytes += bytes_of(from);
                 locked.insert(from.clone(), (until.clone(), self.txn));
-                self.held.push((sub, std::mem::replace(from, until)));
+                state.held.push((sub, std::mem::replace(from, until)));
             }
         }
         None
     }
 
     /// Releases the locks of this subtransaction and the later ones. The caller then wakes those who wait for the transaction.
-    pub(crate) fn release_since(&mut self, sub: SubTxn) {
-        self.escalated.retain(|(own, _)| *own < sub);
-        while let Some((_, start)) = self.held.pop_if(|(own, _)| *own >= sub) {
-            self.held_bytes -= bytes_of(&start);
+    pub(crate) fn release_since(&self, sub: SubTxn) {
+        let mut state = self.state.lock();
+        state.releases += 1;
+        state.escalated.retain(|(own, _)| *own < sub);
+        while let Some((_, start)) = state.held.pop_if(|(own, _)| *own >= sub) {
+            state.held_bytes -= bytes_of(&start);
             self.locks.key_ranges.lock().remove(&start);
         }
     }
 }
 
 impl Drop for KeyRangeLocks {
-    fn drop(&mut self) {
+    fn drop(&self) {
         self.release_since(SubTxn::FIRST);
     }
 }

@@ -2,48 +2,40 @@
 //! else wants to change. Nodes find out who holds a row, and say so at once; the waiting is done here, where all who wait
 //! are known, and a deadlock is found as it comes about.
 //!
-//! `core` decides who may go on, `waiter` repeats the calls that were refused, `row_queues` saves most of these at hot rows. Nothing of it is on disk: transactions and
-//! sessions end with their coordinator. `key_ranges` has the locks of exclusion constraints.
+//! The table is in the leader's memory, and sessions reach it through [`Locks`]. `core` decides who may go on, and
+//! `key_ranges` has the locks of exclusion constraints. Locks end with their lease.
 
-pub(super) mod core;
+pub(crate) mod core;
 mod key_ranges;
-mod row_queues;
-mod waiter;
 
 pub use self::core::{AdvisoryKey, Mode, Object, Owner, Term, Wanted};
+pub use super::gateway::locks::Locks;
+pub use super::gateway::row_queues::{RowName, RowTurn};
 pub use key_ranges::KeyRange;
-pub(super) use key_ranges::KeyRangeLocks;
-pub use row_queues::{RowName, RowTurn};
-pub(crate) use waiter::Waiter;
+pub(crate) use key_ranges::KeyRangeLocks;
 
 use self::core::{Core, Ticket};
+use crate::runtime::timeout;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
 /// Locks that may be held at a time.
 const LOCKS_MAX: usize = 1_000_000;
-/// Owners that are no session.
-const NAMELESS: u64 = 1 << 32;
 
 #[derive(Default)]
-pub struct Locks {
+pub(crate) struct LockTable {
     state: Mutex<State>,
-    nameless: AtomicU64,
     key_ranges: key_ranges::LockedRanges,
-    pub row_queues: Arc<row_queues::RowQueues>,
 }
 
 #[derive(Default)]
 struct State {
     core: Core,
     asleep: HashMap<Ticket, Arc<Notify>>,
-    /// The transaction that each owner is committing.
-    committing: HashMap<Owner, u64>,
 }
 
 impl State {
@@ -58,7 +50,7 @@ impl State {
 
 /// A place in the queue, given up when it is dropped.
 struct Place<'a> {
-    locks: &'a Locks,
+    locks: &'a LockTable,
     ticket: Ticket,
     /// The lock, which goes back when it was given to somebody who no longer waits.
     unclaimed: Option<Wanted>,
@@ -88,33 +80,21 @@ impl Owner {
     }
 }
 
-impl Locks {
-    /// An owner for a transaction without a session.
-    pub fn nameless(&self) -> Owner {
-        Owner(NAMELESS + self.nameless.fetch_add(1, Ordering::Relaxed))
-    }
-
-    pub(super) fn begin(&self, txn: u64, owner: Owner) {
+impl LockTable {
+    pub(crate) fn begin(&self, txn: u64, owner: Owner) {
         self.state.lock().core.begin(txn, owner);
     }
 
-    pub(super) fn begin_commit(&self, txn: u64, owner: Owner) {
-        self.state.lock().committing.insert(owner, txn);
-    }
-
     /// The transaction has ended, and with it the locks taken for it.
-    pub(super) fn end(&self, txn: u64, owner: Owner) {
+    pub(crate) fn end(&self, txn: u64, owner: Owner) {
         let mut state = self.state.lock();
-        if state.committing.get(&owner) == Some(&txn) {
-            state.committing.remove(&owner);
-        }
         let mut awake = state.core.end(txn);
         awake.extend(state.core.release_all(owner, Term::Transaction(txn)));
         state.wake(awake);
     }
 
     /// The transaction went back to a savepoint: who waits for its rows looks again.
-    pub(super) fn give_up_rows(&self, txn: u64) {
+    pub(crate) fn give_up_rows(&self, txn: u64) {
         let mut state = self.state.lock();
         let awake = state.core.give_up_rows(txn);
         state.wake(awake);
@@ -150,6 +130,25 @@ impl Locks {
         ended
     }
 
+    /// As `wait_for_end`, after taking the `turn` at the rows. Returns the clock afterwards, or `None` if the transaction was not open.
+    pub(crate) async fn wait_for_rows(
+        &self,
+        owner: Owner,
+        txn: u64,
+        since: u64,
+        turn: Option<Wanted>,
+        limit: Option<Duration>,
+    ) -> Result<Option<u64>> {
+        if !self.is_open(txn) {
+            return Ok(None);
+        }
+        if let Some(turn) = turn {
+            self.acquire(turn, limit).await?;
+        }
+        self.wait_for_end(owner, txn, since, limit).await?;
+        Ok(Some(self.now()))
+    }
+
     /// Takes the lock, waiting for it if it must.
     ///
     /// # Errors
@@ -158,6 +157,9 @@ impl Locks {
         let (mut place, woken) = {
             let mut state = self.state.lock();
             check_room(&state.core)?;
+            if matches!(wanted.term, Term::Transaction(txn) if !state.core.is_open(txn)) {
+                return Err(has_ended());
+            }
             if state.core.take(&wanted) {
                 return Ok(());
             }
@@ -166,15 +168,23 @@ impl Locks {
             (place, woken)
         };
         in_time(limit, woken.notified()).await?;
+        // Nothing would release a lock that came after the end of its transaction.
+        if place
+            .unclaimed
+            .as_ref()
+            .is_some_and(|wanted| matches!(wanted.term, Term::Transaction(txn) if !self.is_open(txn)))
+        {
+            return Err(has_ended());
+        }
         place.unclaimed = None;
         Ok(())
     }
 
-    /// As [`Locks::acquire`], but it does not keep others queued behind a long transaction. After `patience` it leaves the queue
+    /// As [`LockTable::acquire`], but it does not keep others queued behind a long transaction. After `patience` it leaves the queue
     /// until the present holders have ended. Each further attempt has twice the patience, so it cannot starve.
     ///
     /// # Errors
-    /// As [`Locks::acquire`].
+    /// As [`LockTable::acquire`].
     pub async fn acquire_with_backoff(
         &self,
         wanted: Wanted,
@@ -196,7 +206,7 @@ impl Locks {
             }
         };
         let Some(limit) = limit else { return attempts.await };
-        tokio::time::timeout(limit, attempts).await.map_err(|_| timed_out())?
+        timeout(limit, attempts).await.map_err(|_| timed_out())?
     }
 
     /// Whether the lock was free, and is now taken.
@@ -220,9 +230,9 @@ impl Locks {
 
     /// Gives back what a session has taken for itself. If the session has left a commit running, that transaction keeps
     /// the locks until it is visible.
-    pub fn release_session(&self, owner: Owner) {
+    pub fn release_session(&self, owner: Owner, committing: Option<u64>) {
         let mut state = self.state.lock();
-        if let Some(txn) = state.committing.get(&owner).copied() {
+        if let Some(txn) = committing.filter(|txn| state.core.is_open(*txn)) {
             return state.core.change_term(owner, Term::Session, Term::Transaction(txn));
         }
         let admitted = state.core.release_all(owner, Term::Session);
@@ -230,16 +240,11 @@ impl Locks {
     }
 
     /// Who runs the open transaction with this number.
-    pub(super) fn owner_of(&self, txn: u64) -> Option<Owner> {
+    pub(crate) fn owner_of(&self, txn: u64) -> Option<Owner> {
         self.state.lock().core.owner_of(txn)
     }
 
-    /// Who is in a commit that is not visible yet.
-    pub(super) fn committing(&self) -> Vec<Owner> {
-        self.state.lock().committing.keys().copied().collect()
-    }
-
-    pub(super) fn awaited(&self) -> Vec<Wanted> {
+    pub(crate) fn awaited(&self) -> Vec<Wanted> {
         self.state.lock().core.awaited()
     }
 
@@ -279,7 +284,12 @@ async fn in_time(limit: Option<Duration>, woken: impl Future<Output = ()>) -> Re
         woken.await;
         return Ok(());
     };
-    tokio::time::timeout(limit, woken).await.map_err(|_| timed_out())
+    timeout(limit, woken).await.map_err(|_| timed_out())
+}
+
+/// For a request that was overtaken by the end of its transaction.
+pub(crate) fn has_ended() -> Error {
+    Error::new(SqlState::QUERY_CANCELED, "the transaction has ended")
 }
 
 fn timed_out() -> Error {
@@ -310,7 +320,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_lock_goes_from_one_to_the_next_and_a_place_given_up_is_nobodys() {
-        let locks = Arc::new(Locks::default());
+        let locks = Arc::new(LockTable::default());
         locks.acquire(advisory(1, 7), None).await.unwrap();
         let limit = Some(Duration::from_millis(50));
         let error = locks.acquire(advisory(2, 7), limit).await.unwrap_err();
@@ -321,18 +331,18 @@ mod tests {
         });
         tokio::task::yield_now().await;
         assert!(!next.is_finished());
-        locks.release_session(Owner(1));
+        locks.release_session(Owner(1), None);
         next.await.unwrap().unwrap();
         assert!(!locks.try_acquire(&advisory(2, 7)).unwrap() && locks.try_acquire(&advisory(3, 7)).unwrap());
     }
 
     #[tokio::test]
     async fn a_lock_that_came_when_nobody_waited_any_more_is_free() {
-        let locks = Locks::default();
+        let locks = LockTable::default();
         locks.acquire(advisory(1, 7), None).await.unwrap();
         let mut waiting = Box::pin(locks.acquire(advisory(2, 7), None));
         assert!(futures::poll!(&mut waiting).is_pending());
-        locks.release_session(Owner(1));
+        locks.release_session(Owner(1), None);
         assert!(!locks.try_acquire(&advisory(3, 7)).unwrap());
         drop(waiting);
         assert!(locks.try_acquire(&advisory(3, 7)).unwrap());
@@ -340,7 +350,7 @@ mod tests {
 
     #[tokio::test]
     async fn locks_outlive_the_end_of_an_earlier_transaction_of_the_session() {
-        let locks = Locks::default();
+        let locks = LockTable::default();
         let of = |owner, txn| Wanted { term: Term::Transaction(txn), ..advisory(owner, 7) };
         locks.begin(10, Owner(1));
         locks.begin(11, Owner(1));
@@ -353,11 +363,10 @@ mod tests {
 
     #[test]
     fn a_session_that_ends_during_its_commit_keeps_its_locks_until_the_commit_has_ended() {
-        let locks = Locks::default();
+        let locks = LockTable::default();
         assert!(locks.try_acquire(&advisory(1, 7)).unwrap());
         locks.begin(10, Owner(1));
-        locks.begin_commit(10, Owner(1));
-        locks.release_session(Owner(1));
+        locks.release_session(Owner(1), Some(10));
         assert!(!locks.try_acquire(&advisory(2, 7)).unwrap());
         locks.end(10, Owner(1));
         assert!(locks.try_acquire(&advisory(2, 7)).unwrap());
@@ -365,7 +374,7 @@ mod tests {
 
     #[tokio::test]
     async fn who_waits_for_a_transaction_goes_on_when_it_ends_or_gives_up_rows() {
-        let locks = Arc::new(Locks::default());
+        let locks = Arc::new(LockTable::default());
         locks.begin(10, Owner(1));
         locks.begin(20, Owner(2));
         for ends in [false, true] {

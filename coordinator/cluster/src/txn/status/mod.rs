@@ -13,8 +13,7 @@ mod waits;
 pub use gauges::gauges;
 pub use roster::{MemberReport, Roster};
 
-use super::cluster::Cluster;
-use super::replicas::ReplicaReport;
+use super::{ReplicaReport, Sequencer};
 use catalog::{CatalogState, NodeDef};
 use serde::{Deserialize, Serialize};
 
@@ -68,7 +67,7 @@ pub struct FailingJob {
     pub sqlstate: Option<String>,
 }
 
-impl Cluster {
+impl Sequencer {
     /// The transaction of the session `asking_pid` is left out.
     pub fn status(&self, asking_pid: Option<i32>) -> ClusterStatus {
         let (catalog, now_us) = (self.catalog(), self.clock.now_us());

@@ -242,6 +242,7 @@ impl DataNode for FakeNode {
             identity: state.disk.identity.clone(),
             incarnation: state.disk.incarnation,
             in_doubt: state.disk.prepared.keys().copied().collect(),
+            staged: state.staged.keys().copied().collect(),
             commit_seq_max: seqs.max().unwrap_or(CommitSeq::ZERO),
             epoch_max: state.disk.epoch_max,
             time_zones: 0,

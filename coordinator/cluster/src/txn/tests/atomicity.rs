@@ -202,16 +202,16 @@ async fn snapshots_never_go_back_and_show_what_was_acknowledged() {
 async fn what_is_open_is_listed_with_whom_it_waits_for() {
     use crate::txn::Phase;
     let (world, cluster, table) = World::with_table(11).await;
-    assert_eq!(cluster.transactions(), []);
+    assert_eq!(cluster.transactions().unwrap(), []);
     let txn = begin_insert(&cluster, &table).await;
     let id = txn.id();
-    let listed = cluster.transactions();
+    let listed = cluster.transactions().unwrap();
     assert_eq!(listed.iter().map(|one| (one.id, one.phase)).collect::<Vec<_>>(), [(id, Phase::Open)]);
     assert_eq!((listed[0].since_us, listed[0].waiting_for.len()), (Some(crate::txn::testing::NEW_YEAR_US), 0));
     // Two votes, then the first that is told of the decision dies.
     world.network.kill_at(2, Death::Before);
     txn.commit().await.unwrap();
-    let listed = cluster.transactions();
+    let listed = cluster.transactions().unwrap();
     assert_eq!(
         (listed.len(), listed[0].id, listed[0].phase, listed[0].waiting_for.len()),
         (1, id, Phase::Committing, 1)
@@ -220,13 +220,15 @@ async fn what_is_open_is_listed_with_whom_it_waits_for() {
     world.network.restart_all();
     cluster.tick().await;
     cluster.tick().await;
-    assert_eq!(cluster.transactions(), []);
+    assert_eq!(cluster.transactions().unwrap(), []);
 }
 
 #[tokio::test]
 async fn locks_are_held_until_snapshots_show_the_commit() {
     use crate::txn::locks::{Mode, Object, Owner, Term, Wanted};
-    let (_world, cluster, table) = World::with_table(12).await;
+    use futures::FutureExt;
+    use proto::{DataNode, TxnOutcome};
+    let (world, cluster, table) = World::with_table(12).await;
     // Two nodes and a record first, then one node in one round.
     for devices in [DEVICES.to_vec(), devices_of(0)] {
         let lock = |pid, mode, term| Wanted { owner: Owner::session(pid), object: Object::Table(table.id), mode, term };
@@ -236,9 +238,12 @@ async fn locks_are_held_until_snapshots_show_the_commit() {
         txn.write(&table, crate::txn::testing::rows(&table, [crate::txn::testing::NEW_YEAR_US].into_iter(), &devices))
             .await
             .unwrap();
-        let earlier = cluster.sequence.open();
+        let (id, earlier) = (txn.id(), cluster.sequence.open());
         let committing = tokio::spawn(txn.commit());
-        while !cluster.transactions().is_empty() {
+        while [&world.dn1, &world.dn2]
+            .iter()
+            .all(|node| node.outcome(id).now_or_never().is_none_or(|it| !matches!(it, Ok(TxnOutcome::Committed(_)))))
+        {
             tokio::task::yield_now().await;
         }
         assert!(!cluster.locks().try_acquire(&alter).unwrap(), "its holder would not see the commit");

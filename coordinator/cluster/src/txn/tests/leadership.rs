@@ -3,7 +3,7 @@
 use crate::txn::log::{DecisionLog, Position, RaftLog};
 use crate::txn::record::{Machine, Record};
 use crate::txn::testing::{DEVICES, FixedClock, World, begin_insert, insert, rows};
-use crate::txn::{Cluster, ClusterOptions};
+use crate::txn::{Cluster, ClusterOptions, Sequencer};
 use async_trait::async_trait;
 use bytes::Bytes;
 use consensus::{Driver, DriverOptions, Outbox, Standing};
@@ -122,8 +122,8 @@ async fn with_panicking_log(world: &World) -> Arc<Cluster> {
     let options = ClusterOptions { check_interval: Duration::from_secs(3600), ..ClusterOptions::default() };
     let connector = Arc::clone(&world.network) as _;
     let cluster =
-        Cluster::begin_leadership(Arc::new(FixedClock), options, log, machine, epoch, ClusterId::NONE, connector);
-    cluster.await.unwrap()
+        Sequencer::begin_leadership(Arc::new(FixedClock), options, log, machine, epoch, ClusterId::NONE, connector);
+    cluster.await.unwrap().own_gateway()
 }
 
 #[tokio::test]
@@ -152,7 +152,7 @@ fn a_runtime_shuts_down_under_a_commit() {
         let (txn, handle) = (runtime.block_on(begin_insert(&cluster, &table)), runtime.handle().clone());
         drop(runtime);
         let _inside = handle.enter();
-        drop(cluster.see_through(super::super::commit::run(txn)));
+        drop(cluster.mirror.see_through(crate::txn::gateway::commit::run(txn)));
         done.send(()).unwrap();
     });
     waiting.recv_timeout(Duration::from_secs(20)).expect("nobody waits for a lock that it holds itself");

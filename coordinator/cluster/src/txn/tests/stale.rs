@@ -83,14 +83,14 @@ async fn an_asynchronous_commit_may_be_lost_only_until_a_marker_follows_it() {
     for is_marked in [false, true] {
         let (world, cluster, table) = World::with_table(4).await;
         insert(&cluster, &table, &DEVICES).await.1.unwrap();
-        cluster.mark_changed_nodes().await;
+        cluster.sequencer().unwrap().mark_changed_nodes().await;
         let copies = nodes(&world).map(FakeNode::copy_disk);
         let mut txn = cluster.begin();
         txn.set_asynchronous();
         txn.write(&table, rows(&table, [NEW_YEAR_US].into_iter(), &devices_of(0))).await.unwrap();
         txn.commit().await.unwrap();
         if is_marked {
-            cluster.mark_changed_nodes().await;
+            cluster.sequencer().unwrap().mark_changed_nodes().await;
         }
         nodes(&world).into_iter().zip(&copies).for_each(|(node, copy)| node.put_back(copy));
         cluster.tick().await;

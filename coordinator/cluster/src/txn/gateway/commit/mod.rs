@@ -1,0 +1,227 @@
+//! The gateway's half of a commit.
+//!
+//! 1. All rows are on their nodes, but for a few that the next call takes along (`Transaction::enter`).
+//! 2. Every participant votes, unless there is only one and no record is needed. After a no, or no answer, the gateway
+//!    aborts everywhere. A node that fails is left out instead if other replicas have its rows.
+//! 3. The leader gets a `CommitRequest`, and from then on only the leader may end the transaction.
+//! 4. If its answer is lost, the gateway asks for the `outcome` under its next lease.
+//!
+//! `core` decides which of these comes next, and this file carries it out.
+
+pub(crate) mod core;
+pub(crate) mod outcome;
+
+use self::core::{Input, Output, Voting};
+use crate::ingest::Stage;
+use crate::txn::leader::commit_request::{Protocol, not_decided};
+use crate::txn::leader::requests::wrong_answer;
+use crate::txn::leader::{Answer, CommitRequest, Request, Verdict};
+use crate::txn::tasks::the_living;
+use crate::txn::{Cluster, Link, Phase, Transaction};
+use futures::future::BoxFuture;
+use futures::stream::{FuturesUnordered, StreamExt};
+use proto::{CommitSeq, DataNode, Error, NodeName, Result, SqlState};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use storage::failpoint;
+
+/// More rows than this do not travel through a leader in another process.
+const RELAYED_BYTES_MAX: usize = 4 << 10;
+
+/// What the gateway knows of a commit's end under its own lease.
+pub(crate) enum Ended {
+    Answered(Result<CommitSeq>),
+    InDoubt(Error),
+}
+
+pub(crate) async fn run(mut txn: Transaction) -> Ended {
+    txn.staging.close();
+    txn.announce();
+    txn.set_phase(Phase::Preparing);
+    let ended = Ending::new(&mut txn).carry_out(Rows::ToCommit).await;
+    failpoint::soon("c8");
+    ended
+}
+
+/// Tells all participants to forget the transaction. One that cannot be told now is told by the leader.
+pub(crate) async fn abort(txn: &mut Transaction) {
+    txn.staging.give_up_waiting();
+    txn.staging.forget_unsent();
+    if txn.staging.is_empty() {
+        return end(txn, Vec::new()).await;
+    }
+    Box::pin(Ending::new(txn).carry_out(Rows::ToAbort)).await;
+}
+
+/// On return the leader has released its locks, so that its client finds them free on any server.
+async fn end(txn: &mut Transaction, untold: Vec<NodeName>) {
+    if txn.end(untold) && txn.cluster.is_remote() {
+        // The end of the lease releases them too.
+        let _ = txn.cluster.leader.sync().await;
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Rows {
+    /// Those that were sent.
+    ToAbort,
+    /// Those that were sent, on every replica that is to vote.
+    ToCommit,
+    All,
+}
+
+/// Waits until the rows are on their nodes, and tells whether the commit needs a record.
+async fn send_rows(txn: &mut Transaction, rows: Rows) -> Result<bool> {
+    if rows == Rows::ToAbort {
+        txn.staging.arrived().await?;
+        return Err(Error::new(SqlState::SERIALIZATION_FAILURE, "the transaction was aborted"));
+    }
+    let needs_record = !txn.changes.is_empty() || txn.key.is_some();
+    let is_too_large = !needs_record && txn.cluster.is_remote() && txn.staging.sole_unsent_bytes() > RELAYED_BYTES_MAX;
+    if rows == Rows::All || is_too_large {
+        txn.staging.flush().await?;
+    }
+    Ok(txn.enter().await? || needs_record)
+}
+
+struct Ending<'a> {
+    core: Voting,
+    txn: &'a mut Transaction,
+    cluster: Arc<Cluster>,
+    links: BTreeMap<NodeName, Link>,
+    calls: FuturesUnordered<BoxFuture<'static, Input>>,
+}
+
+impl<'a> Ending<'a> {
+    fn new(txn: &'a mut Transaction) -> Ending<'a> {
+        let (core, cluster) = (Voting::begin(txn.asynchronous), Arc::clone(&txn.cluster));
+        Ending { core, txn, cluster, links: BTreeMap::new(), calls: FuturesUnordered::new() }
+    }
+
+    async fn carry_out(mut self, rows: Rows) -> Ended {
+        let mut next = Some(self.settle(rows).await);
+        let ended = 'steps: loop {
+            let input = match next.take() {
+                Some(input) => input,
+                None => self.next_answer().await,
+            };
+            for output in self.core.step(input) {
+                match output {
+                    Output::Settle => next = Some(Box::pin(self.settle(Rows::All)).await),
+                    Output::Prepare(node) => self.prepare(node),
+                    Output::Abort(node) => {
+                        let (link, id) = (self.links[&node].clone(), self.txn.id);
+                        self.txn.set_phase(Phase::Aborting);
+                        self.calls.push(Box::pin(async move { Input::Aborted(node, link.abort(id).await) }));
+                    }
+                    Output::Send(protocol) => next = Some(self.send(protocol).await),
+                    Output::End(untold) => end(self.txn, untold).await,
+                    Output::Answer(answer) => break 'steps Ended::Answered(answer),
+                    Output::AskOutcome(error) => break 'steps Ended::InDoubt(error),
+                }
+            }
+        };
+        self.txn.forget();
+        ended
+    }
+
+    async fn settle(&mut self, rows: Rows) -> Input {
+        let needs_record = tokio::select! {
+            biased;
+            sent = send_rows(self.txn, rows) => sent,
+            () = self.cluster.ended.cancelled() => return Input::LeaseEnded,
+        };
+        if self.cluster.check().is_err() {
+            return Input::LeaseEnded;
+        }
+        self.links = self.txn.staging.links().into_iter().map(|link| (link.name().clone(), link)).collect();
+        failpoint::pass("g1");
+        Input::Settled { participants: self.links.keys().cloned().collect(), needs_record }
+    }
+
+    fn prepare(&mut self, node: NodeName) {
+        let (link, unsent, id) = (self.links[&node].clone(), self.txn.staging.unsent(&node), self.txn.id);
+        self.calls.push(Box::pin(async move {
+            failpoint::pass("c3");
+            the_living().await;
+            failpoint::soon("c4");
+            let vote = match unsent {
+                Some(Stage { sub, writes }) => link.stage_and_prepare(id, sub, writes).await,
+                None => link.prepare(id).await,
+            };
+            Input::Voted(node, vote)
+        }));
+    }
+
+    async fn next_answer(&mut self) -> Input {
+        let input = tokio::select! {
+            biased;
+            input = self.calls.next() => input.expect("until it answers, the core waits for something"),
+            () = self.cluster.ended.cancelled() => Input::LeaseEnded,
+        };
+        let Input::Voted(node, no @ Err(_)) = input else { return input };
+        if let no @ Err(_) = self.txn.staging.tolerate(&node, no) {
+            return Input::Voted(node, no);
+        }
+        self.links.remove(&node);
+        Input::LeftOut(node)
+    }
+
+    async fn send(&mut self, protocol: Protocol) -> Input {
+        failpoint::pass("g2");
+        if self.cluster.check().is_err() {
+            return Input::Answered(Verdict::Ended(Err(not_decided())));
+        }
+        let request = Request::Commit(Box::new(self.request(protocol)));
+        // Nobody here may abort it any more, not even a panic.
+        self.txn.ended = true;
+        let answer = self.cluster.leader.call(request);
+        failpoint::soon("g3");
+        let verdict = match answer.await {
+            Ok(Answer::Verdict(verdict)) => verdict,
+            other => {
+                // Only the end of the lease makes sure that the request is not taken later.
+                self.cluster.end(other.err().unwrap_or_else(wrong_answer));
+                return Input::LeaseEnded;
+            }
+        };
+        failpoint::pass("g4");
+        match &verdict {
+            Verdict::Declined | Verdict::NeedsVotes => self.txn.ended = false,
+            Verdict::Ended(Ok(seq)) => {
+                self.txn.share_keys(*seq);
+                self.txn.log_dropped_chunks();
+            }
+            Verdict::Ended(Err(_)) | Verdict::Repeated(_) => {}
+        }
+        Input::Answered(verdict)
+    }
+
+    fn request(&self, protocol: Protocol) -> CommitRequest {
+        let txn = &*self.txn;
+        let incarnation = |node: &NodeName| txn.followed.node(node).map_or(0, |node| node.incarnation);
+        CommitRequest {
+            txn: txn.id.number,
+            participants: self.links.keys().map(|node| (node.clone(), incarnation(node))).collect(),
+            protocol,
+            rows: self
+                .links
+                .keys()
+                .next()
+                .filter(|_| protocol != Protocol::TwoPhase)
+                .and_then(|node| txn.staging.unsent(node)),
+            holders: txn.holders(),
+            unreached: if self.cluster.is_remote() { self.cluster.nodes.unreached() } else { Vec::new() },
+            changes: txn.changes.clone(),
+            private: txn.private.clone(),
+            keys: txn.keys.clone(),
+            removals: txn.own_keys.removals.clone(),
+            written: Arc::clone(&txn.written),
+            archived: txn.archived_drops(),
+            reads: txn.reads.as_ref().map(|reads| reads.at(txn.snapshot.seq(), &txn.base)),
+            key: txn.key.clone(),
+            is_client_write: txn.is_client_write,
+            notifications: txn.notifications.clone(),
+        }
+    }
+}

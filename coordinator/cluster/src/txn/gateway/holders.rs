@@ -1,0 +1,203 @@
+//! The holders of a chunk that a transaction writes to: the replicas that have all its writes there.
+//!
+//! At the first write they are the replicas in sync on nodes that are up. One whose node is left out (`Staging`) holds nothing
+//! any more. One that gets in sync later is given what the transaction has staged so far, so that neither a move nor a catch-up
+//! costs anybody an error. Whichever replica is in sync at the commit point and no holder is marked as behind.
+
+use super::savepoint::Noted;
+use crate::ingest::{Block, is_node_failure};
+use crate::txn::Transaction;
+use crate::txn::leader::commit_request::{Holders, check_held, outdated_holders, replicas_changed};
+use crate::txn::leader::{Notice, Request};
+use catalog::{CatalogState, ChunkKey};
+use definitions::{ChunkDef, Replica};
+use futures::TryStreamExt;
+use proto::{ChunkWrite, DataNode, NodeName, Result};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use storage::failpoint::has_bug;
+
+/// How often a commit turns back from the barrier for replicas that got in sync while it waited.
+const ENTRIES_MAX: u32 = 8;
+
+impl Transaction {
+    pub(crate) fn can_write_to(&self, node: &NodeName) -> bool {
+        self.takes_part(node) && self.cluster.nodes.is_up(node)
+    }
+
+    /// Whether a replica in sync is to get the writes. One on a sick disk gets them only if no other can.
+    fn should_hold(&self, listed: &ChunkDef, replica: &Replica) -> bool {
+        let nodes = &self.cluster.nodes;
+        let is_better =
+            |other: &Replica| self.takes_part(&other.node) && nodes.is_sound(other) && !nodes.is_avoided(&other.node);
+        self.can_write_to(&replica.node) && !(nodes.is_avoided(&replica.node) && listed.in_sync().any(is_better))
+    }
+
+    fn takes_part(&self, node: &NodeName) -> bool {
+        !self.staging.left_out().contains_key(node)
+    }
+
+    /// When no node is up, one that is down: the write then says why.
+    pub(crate) fn first_holders(&self, chunk: &Arc<ChunkDef>) -> Arc<ChunkDef> {
+        let listed = self.followed.chunk(ChunkKey::of(chunk)).unwrap_or(chunk);
+        if listed.replicas.len() == 1 {
+            return Arc::clone(listed);
+        }
+        let mut holders =
+            listed.in_sync().filter(|replica| self.should_hold(listed, replica)).cloned().collect::<Vec<_>>();
+        if holders.is_empty() {
+            holders.push(listed.preferred().clone());
+        }
+        in_write_order(listed, holders)
+    }
+
+    pub(crate) fn set_holders(&mut self, held: Arc<ChunkDef>) {
+        let id = held.id;
+        let former = Arc::make_mut(&mut self.touched).insert(id, held);
+        self.journal.push(self.staging.sub(), Noted::Touched(id, former));
+    }
+
+    /// # Errors
+    /// Why the last holder of a chunk was left out.
+    pub(crate) fn check_holders(&self) -> Result<()> {
+        check_held(&self.touched, self.staging.left_out())
+    }
+
+    /// On return each chunk has a holder, and all holders are in sync in `followed`, the newest catalog.
+    ///
+    /// # Errors
+    /// As a write.
+    pub(crate) async fn follow_replicas(&mut self) -> Result<()> {
+        self.staging.leave_out_lost();
+        let catalog = self.cluster.catalog();
+        if self.must_follow || !Arc::ptr_eq(&catalog, &self.followed) {
+            self.must_follow = true;
+            self.leave_out_outdated(&catalog);
+            for (held, listed) in self.unsettled(&catalog) {
+                Box::pin(self.hand_over(&held, &listed)).await?;
+            }
+            (self.followed, self.must_follow) = (catalog, false);
+        }
+        self.check_holders()
+    }
+
+    fn leave_out_outdated(&mut self, catalog: &CatalogState) {
+        for node in outdated_holders(&self.touched, catalog) {
+            self.staging.leave_out(&node, replicas_changed());
+        }
+    }
+
+    /// The chunk in the catalog; a new one as the transaction will add it. `None`: it drops the chunk itself.
+    fn listed<'a>(&'a self, catalog: &'a CatalogState, held: &ChunkDef) -> Option<&'a Arc<ChunkDef>> {
+        let own = self.view.chunk(ChunkKey::of(held))?;
+        Some(catalog.chunk(ChunkKey::of(held)).unwrap_or(own))
+    }
+
+    /// Replicas that could be holders and are none.
+    fn lacking(&self, held: &ChunkDef, listed: &ChunkDef) -> Vec<Replica> {
+        let lacks = |replica: &&Replica| held.replica(replica.id).is_none() && self.should_hold(listed, replica);
+        listed.in_sync().filter(lacks).cloned().collect()
+    }
+
+    /// Chunks that should have other holders, as they are held and as they are listed.
+    fn unsettled(&self, catalog: &CatalogState) -> Vec<(Arc<ChunkDef>, Arc<ChunkDef>)> {
+        let unsettled = self.touched.values().filter_map(|held| {
+            let listed = self.listed(catalog, held)?;
+            let has_left = held.replicas.iter().any(|holder| listed.replica(holder.id).is_none());
+            (has_left || !self.lacking(held, listed).is_empty()).then(|| (Arc::clone(held), Arc::clone(listed)))
+        });
+        unsettled.collect()
+    }
+
+    /// A replica that has left keeps what it got, and commits it: nobody reads it there.
+    async fn hand_over(&mut self, held: &ChunkDef, listed: &ChunkDef) -> Result<()> {
+        self.staging.flush().await?;
+        let lacking = self.lacking(held, listed);
+        let holds = |replica: &&Replica| held.replica(replica.id).is_some() || lacking.contains(replica);
+        let holders = listed.in_sync().filter(holds).cloned().collect::<Vec<_>>();
+        for target in lacking.iter().filter(|_| !has_bug("staged-rows-not-handed-over")) {
+            self.check_holders()?;
+            let source = held.replicas.iter().find(|holder| self.takes_part(&holder.node)).expect("it was checked");
+            match self.restage(source, target).await {
+                Err(error) if is_node_failure(&error) => self.staging.leave_out(&target.node, error),
+                restaged => restaged?,
+            }
+        }
+        if holders.is_empty() {
+            return Err(replicas_changed());
+        }
+        self.set_holders(in_write_order(listed, holders));
+        Ok(())
+    }
+
+    /// Reads back what the transaction has staged on one replica, and stages it on another, which judges it like any write.
+    async fn restage(&mut self, source: &Replica, target: &Replica) -> Result<()> {
+        let link = self.cluster.nodes.link(&target.node)?;
+        let mut staged = self.cluster.nodes.link(&source.node)?.staged(self.id, source.id).await?;
+        while let Some(write) = staged.try_next().await? {
+            let writes = vec![ChunkWrite { chunk: target.id, ..write }];
+            self.staging
+                .send(link.clone(), Block { rank: 0, node: target.node.clone(), is_replicated: true, writes })
+                .await?;
+            self.staging.flush().await?;
+        }
+        Ok(())
+    }
+
+    /// The first step of a commit: its rows have arrived on every replica that can have them. Returns whether other
+    /// replicas must be marked as behind.
+    ///
+    /// A replica that gets in sync after the votes would fall behind again at once. So while one may be catching up, the
+    /// transaction passes the barriers before the votes. That is for progress only: the leader checks again.
+    ///
+    /// # Errors
+    /// As a write.
+    pub(crate) async fn enter(&mut self) -> Result<bool> {
+        self.staging.arrived().await?;
+        let (cluster, txn) = (Arc::clone(&self.cluster), self.id.number);
+        let mut entries = 0;
+        let catalog = loop {
+            // Not inside: it may wait for another transaction, and that one for a barrier.
+            self.follow_replicas().await?;
+            if self.may_gain_holders() {
+                let chunks = self.touched.keys().copied().collect();
+                cluster.leader.call(Request::Enter { txn, chunks }).await?;
+            }
+            let catalog = cluster.catalog();
+            entries += 1;
+            self.must_follow = !self.unsettled(&catalog).is_empty();
+            if !self.must_follow || entries == ENTRIES_MAX {
+                break catalog;
+            }
+            cluster.leader.notify(Notice::Leave { txn });
+        };
+        self.leave_out_outdated(&catalog);
+        Ok(!self.holders().marks(&catalog)?.is_empty())
+    }
+
+    /// Whether one of its chunks has a replica that is behind on a node that is up.
+    fn may_gain_holders(&self) -> bool {
+        let listed = self.touched.values().filter_map(|held| self.followed.chunk(ChunkKey::of(held)));
+        listed
+            .flat_map(|chunk| &chunk.replicas)
+            .any(|replica| !replica.is_in_sync() && self.cluster.node_up(&replica.node))
+    }
+
+    pub(crate) fn holders(&self) -> Holders {
+        let (touched, left_out) = (Arc::clone(&self.touched), self.staging.left_out().clone());
+        let (mut added, mut dropped) = (BTreeMap::new(), BTreeSet::new());
+        for held in touched.values().filter(|_| !self.changes.is_empty()) {
+            match (self.base.chunk(ChunkKey::of(held)), self.view.chunk(ChunkKey::of(held))) {
+                (_, None) => drop(dropped.insert(held.id)),
+                (None, Some(own)) => drop(added.insert(held.id, Arc::clone(own))),
+                (Some(_), Some(_)) => {}
+            }
+        }
+        Holders { touched, added, dropped, left_out }
+    }
+}
+
+fn in_write_order(chunk: &ChunkDef, mut holders: Vec<Replica>) -> Arc<ChunkDef> {
+    holders.sort_by_key(|holder| holder.state);
+    Arc::new(chunk.with(holders))
+}

@@ -1,0 +1,172 @@
+//! A gateway's access to the leader's lock table. It remembers what is held, so that the leader hears nothing of
+//! transactions and sessions that hold nothing.
+//!
+//! When a lock is granted, the mirror shows what its previous holder has committed.
+
+use super::row_queues::RowQueues;
+use crate::txn::Mirror;
+use crate::txn::leader::requests::wrong_answer;
+use crate::txn::leader::{Answer, Leader, Notice, Request, wait};
+use crate::txn::locks::{Mode, Object, Owner, Term, Wanted};
+use crate::txn::running::{OpenTransaction, first_number};
+use parking_lot::Mutex;
+use proto::{Result, TableId};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+/// Owners that are no session.
+const NAMELESS: u64 = 1 << 32;
+
+pub struct Locks {
+    mirror: Arc<Mirror>,
+    leader: Arc<dyn Leader>,
+    next_nameless: AtomicU64,
+    /// The latest known time of the lock table's clock. If it is outdated, a wait ends early and is repeated.
+    clock: AtomicU64,
+    /// Sessions that may hold locks of their own.
+    sessions: Mutex<BTreeSet<Owner>>,
+    pub row_queues: Arc<RowQueues>,
+}
+
+impl Locks {
+    pub(crate) fn new(mirror: Arc<Mirror>, leader: Arc<dyn Leader>) -> Locks {
+        let next_nameless = AtomicU64::new(first_number(mirror.lease) + NAMELESS);
+        Locks {
+            mirror,
+            leader,
+            next_nameless,
+            clock: AtomicU64::new(0),
+            sessions: Mutex::default(),
+            row_queues: Arc::default(),
+        }
+    }
+
+    /// An owner for a transaction without a session.
+    pub fn nameless(&self) -> Owner {
+        Owner(self.next_nameless.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Takes the lock, waiting for it if it must.
+    ///
+    /// # Errors
+    /// 40P01 when its holder waits for the owner, 55P03 when the time is over, 53200 when there are too many.
+    pub async fn acquire(&self, wanted: Wanted, limit: Option<Duration>) -> Result<()> {
+        self.lock(wanted, None, limit).await
+    }
+
+    /// As [`Locks::acquire`], but at first others queue behind it for at most `patience`.
+    ///
+    /// # Errors
+    /// As [`Locks::acquire`].
+    pub async fn acquire_with_backoff(
+        &self,
+        wanted: Wanted,
+        patience: Duration,
+        limit: Option<Duration>,
+    ) -> Result<()> {
+        self.lock(wanted, Some(patience), limit).await
+    }
+
+    async fn lock(&self, wanted: Wanted, patience: Option<Duration>, limit: Option<Duration>) -> Result<()> {
+        if self.with_table_locks(&wanted, |held, lock| held.contains(&lock)) {
+            return self.mirror.check();
+        }
+        self.note_holder(&wanted);
+        self.leader.call(Request::Lock { wanted: wanted.clone(), patience, limit }).await?;
+        self.with_table_locks(&wanted, BTreeSet::insert);
+        Ok(())
+    }
+
+    /// Whether the lock was free, and is now taken.
+    ///
+    /// # Errors
+    /// 53200 when there are too many.
+    pub fn try_acquire(&self, wanted: &Wanted) -> Result<bool> {
+        self.note_holder(wanted);
+        Ok(matches!(wait(self.leader.call(Request::TryLock(wanted.clone())))?, Answer::Flag(true)))
+    }
+
+    /// Gives back one that was taken; `false`: there was none.
+    pub fn release(&self, owner: Owner, object: &Object, mode: Mode, term: Term) -> bool {
+        let held = Wanted { owner, object: object.clone(), mode, term };
+        self.with_table_locks(&held, |held, lock| held.remove(&lock));
+        matches!(wait(self.leader.call(Request::Unlock(held))), Ok(Answer::Flag(true)))
+    }
+
+    /// Gives back what a session has taken for itself, without waiting for the leader. If the session has left a commit
+    /// running, that transaction keeps the locks until it is visible.
+    pub fn release_session(&self, owner: Owner) {
+        if !self.sessions.lock().remove(&owner) {
+            return;
+        }
+        let commits = |open: &OpenTransaction| open.progress.owner == owner && open.progress.phase.is_in_commit();
+        let committing = self.mirror.running.lock().open.iter().rfind(|(_, open)| commits(open)).map(|(txn, _)| *txn);
+        self.leader.notify(Notice::UnlockSession { owner, committing });
+    }
+
+    /// The sessions that this one waits for. 0 stands for a transaction without a session.
+    pub fn blocking_pids(&self, pid: i32) -> Result<Vec<i32>> {
+        let Answer::Pids(pids) = wait(self.leader.call(Request::BlockingPids(pid)))? else {
+            return Err(wrong_answer());
+        };
+        Ok(pids)
+    }
+
+    /// For `pg_locks`: what is held (`true`), and what is waited for.
+    pub fn everything(&self) -> Result<Vec<(Wanted, bool)>> {
+        let Answer::Locks(locks) = wait(self.leader.call(Request::ListLocks))? else { return Err(wrong_answer()) };
+        Ok(locks)
+    }
+
+    /// Must precede everything that the transaction holds on the leader or on a node.
+    pub(crate) fn announce(&self, txn: u64) {
+        let mut running = self.mirror.running.lock();
+        if let Some(open) = running.open.get_mut(&txn).filter(|open| !open.is_announced) {
+            open.is_announced = true;
+            self.leader.notify(Notice::Begin { txn, owner: open.progress.owner });
+        }
+    }
+
+    pub(crate) fn clock(&self) -> u64 {
+        self.clock.load(Ordering::Relaxed)
+    }
+
+    /// See [`Request::WaitForRows`]. `false` if the leader does not know the blocker.
+    pub(crate) async fn wait_for_rows(
+        &self,
+        owner: Owner,
+        blocker: u64,
+        since: u64,
+        turn: Option<Wanted>,
+        limit: Option<Duration>,
+    ) -> Result<bool> {
+        let request = Request::WaitForRows { owner, blocker, since, turn, limit };
+        let Answer::Waited(clock) = self.leader.call(request).await? else { return Err(wrong_answer()) };
+        self.clock.fetch_max(clock.unwrap_or(0), Ordering::Relaxed);
+        Ok(clock.is_some())
+    }
+
+    fn note_holder(&self, wanted: &Wanted) {
+        match wanted.term {
+            Term::Transaction(txn) => self.announce(txn),
+            Term::Session => drop(self.sessions.lock().insert(wanted.owner)),
+        }
+    }
+
+    /// `false` unless it is a lock on a table for an open transaction.
+    fn with_table_locks(
+        &self,
+        wanted: &Wanted,
+        work: impl FnOnce(&mut BTreeSet<(TableId, Mode)>, (TableId, Mode)) -> bool,
+    ) -> bool {
+        let (Object::Table(table), Term::Transaction(txn)) = (&wanted.object, wanted.term) else { return false };
+        self.mirror
+            .running
+            .lock()
+            .open
+            .get_mut(&txn)
+            .is_some_and(|open| work(&mut open.table_locks, (*table, wanted.mode)))
+    }
+}

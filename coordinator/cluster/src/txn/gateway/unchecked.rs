@@ -1,0 +1,70 @@
+//! Rows that a transaction has written to tables with exclusion constraints, until the session has checked them. Every write
+//! passes here, and a transaction with unchecked rows cannot commit, so no way of writing escapes a constraint.
+
+use crate::txn::Transaction;
+use crate::txn::leader::Request;
+use crate::txn::locks::KeyRange;
+use arrow::array::RecordBatch;
+use definitions::TableDef;
+use proto::footprint::{bytes_of, detached};
+use proto::{Result, SubTxn, TableId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Further rows are not kept. Their whole table is checked instead.
+fn kept_bytes_max() -> usize {
+    proto::budget::share(128, 1 << 20..=64 << 20)
+}
+
+pub(crate) struct UncheckedWrite {
+    pub sub: SubTxn,
+    table: TableId,
+    rows: Option<RecordBatch>,
+    /// Of this write and those before it.
+    total_bytes: usize,
+}
+
+impl Transaction {
+    pub(crate) fn note_unchecked(&mut self, table: &TableDef, rows: &RecordBatch) {
+        if rows.num_rows() > 0 && table.has_exclusions() {
+            let before = self.unchecked.last().map_or(0, |last| last.total_bytes);
+            let rows = (before + bytes_of(rows) <= kept_bytes_max()).then(|| detached(rows).ok()).flatten();
+            let total_bytes = before + rows.as_ref().map_or(0, RecordBatch::get_array_memory_size);
+            self.unchecked.push(UncheckedWrite { sub: self.staging.sub(), table: table.id, rows, total_bytes });
+        }
+    }
+
+    /// The number of writes that are yet to be checked against exclusion constraints.
+    pub fn unchecked_count(&self) -> usize {
+        self.unchecked.len()
+    }
+
+    /// The rows of those writes from the position `first` on, by table. `None` stands for rows that were not kept.
+    pub fn unchecked_rows(&self, first: usize) -> BTreeMap<TableId, Vec<Option<RecordBatch>>> {
+        let mut tables = BTreeMap::<_, Vec<_>>::new();
+        for write in self.unchecked.iter().skip(first) {
+            tables.entry(write.table).or_default().push(write.rows.clone());
+        }
+        tables
+    }
+
+    /// The writes from the position `first` on have passed their check.
+    pub fn set_checked(&mut self, first: usize) {
+        self.unchecked.truncate(first);
+    }
+
+    /// Locks these keys of an exclusion constraint, or all of them, until the transaction ends or goes back to an earlier savepoint.
+    ///
+    /// # Errors
+    /// 40P01 for a deadlock, 55P03 when a wait exceeds the limit.
+    pub async fn lock_keys(
+        &mut self,
+        constraint: u32,
+        ranges: Option<Vec<KeyRange>>,
+        limit: Option<Duration>,
+    ) -> Result<()> {
+        self.announce();
+        let (txn, sub) = (self.id.number, self.staging.sub());
+        self.cluster.leader.call(Request::LockKeys { txn, sub, constraint, ranges, limit }).await.map(drop)
+    }
+}

@@ -1,0 +1,118 @@
+//! The transactions that one gateway has open. Their numbers have the number of its lease in the upper 24 bits.
+
+use super::leader::requests::Report;
+use super::locks::{Mode, Owner};
+use proto::{NodeName, TableId, TxnId};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+const COUNTER_BITS: u32 = 40;
+/// The lease of the gateway in the leader's process.
+pub(crate) const OWN_LEASE: u32 = 0;
+pub(crate) const LEASE_MAX: u32 = (1 << (u64::BITS - COUNTER_BITS)) - 1;
+
+/// The numbers that a lease gives follow this one.
+pub(crate) fn first_number(lease: u32) -> u64 {
+    u64::from(lease) << COUNTER_BITS
+}
+
+pub(crate) fn lease_of(number: u64) -> u32 {
+    (number >> COUNTER_BITS) as u32
+}
+
+pub(crate) struct Running {
+    last: u64,
+    pub(crate) open: BTreeMap<u64, OpenTransaction>,
+}
+
+pub(crate) struct OpenTransaction {
+    pub(crate) progress: Progress,
+    /// The leader was told that it has begun, and must be told of its end.
+    pub(crate) is_announced: bool,
+    /// The leader is not asked for these again.
+    pub(crate) table_locks: BTreeSet<(TableId, Mode)>,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Progress {
+    pub(crate) owner: Owner,
+    pub(crate) since_us: i64,
+    pub(crate) phase: Phase,
+}
+
+impl Running {
+    pub(crate) fn new(lease: u32) -> Running {
+        Running { last: first_number(lease), open: BTreeMap::new() }
+    }
+
+    pub(crate) fn next_number(&mut self) -> u64 {
+        self.last += 1;
+        assert!(lease_of(self.last) == lease_of(self.last - 1), "a lease has used up its transaction numbers");
+        self.last
+    }
+
+    pub(crate) fn begin(&mut self, owner: Owner, since_us: i64) -> u64 {
+        let (number, progress) = (self.next_number(), Progress { owner, since_us, phase: Phase::Open });
+        self.open.insert(number, OpenTransaction { progress, is_announced: false, table_locks: BTreeSet::new() });
+        number
+    }
+
+    pub(crate) fn set_phase(&mut self, txn: u64, phase: Phase) {
+        if let Some(open) = self.open.get_mut(&txn) {
+            open.progress.phase = phase;
+        }
+    }
+
+    /// It names no snapshots.
+    pub(crate) fn report(&self) -> Report {
+        let open = self.open.iter().map(|(number, open)| (*number, open.progress)).collect();
+        Report { oldest: Vec::new(), last: self.last, open }
+    }
+}
+
+/// Where a transaction is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Phase {
+    /// Its session may still add to it.
+    Open,
+    /// Its nodes were asked to vote.
+    Preparing,
+    /// Its record is on its way into the log, or its only node decides.
+    Deciding,
+    /// It has happened; its nodes are being told.
+    Committing,
+    /// It does not happen; its nodes are being told.
+    Aborting,
+    /// How it ended is to be found out: from a node that was lost, or by the next coordinator that leads.
+    Unknown,
+}
+
+impl Phase {
+    /// Whether it was asked to commit, and may still do so.
+    pub(crate) fn is_in_commit(self) -> bool {
+        !matches!(self, Phase::Open | Phase::Aborting)
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Phase::Open => "open",
+            Phase::Preparing => "preparing",
+            Phase::Deciding => "deciding",
+            Phase::Committing => "committing",
+            Phase::Aborting => "aborting",
+            Phase::Unknown => "unknown",
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListedTransaction {
+    pub id: TxnId,
+    /// Of its session.
+    pub pid: Option<i32>,
+    pub phase: Phase,
+    /// `None`: begun under an earlier coordinator.
+    pub since_us: Option<i64>,
+    /// Nodes that must still be told how it ended, or asked.
+    pub waiting_for: Vec<NodeName>,
+}

@@ -1,0 +1,162 @@
+//! The recent past: which snapshot was the newest at what time, and which catalog belongs to it. Holding the oldest of these
+//! snapshots keeps removed rows and dropped chunks on the nodes.
+//!
+//! It is in the leader's memory, and is recorded in the log for the next leader (`recorded_history`).
+//!
+//! Invariants
+//! - What the durable log says can be read is still on the nodes: a snapshot is released only after a record has given it up.
+
+use crate::txn::recorded_history::thinned;
+use crate::txn::{Machine, Record, Sequence, Sequencer, Snapshot};
+use catalog::{CatalogState, ChunkKey};
+use proto::{CommitSeq, Error, Result, SqlState};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// With more commits than this, 64 MiB of them, or more versions of the catalog, the history is shorter than was asked for.
+const MOMENTS_MAX: usize = 4 << 20;
+const CATALOGS_MAX: usize = 4096;
+/// One record has about this many moments at most.
+const RECORDED_MAX: usize = 64;
+
+pub(crate) struct History {
+    length_us: i64,
+    /// From when on each snapshot was the newest; ascending in both, never empty.
+    moments: VecDeque<(i64, CommitSeq)>,
+    /// That of the first moment; `None` when no past is kept.
+    oldest: Option<Arc<Snapshot>>,
+    /// That of the first moment and all later ones, durable or not.
+    catalogs: VecDeque<Arc<CatalogState>>,
+    /// The oldest and the newest snapshot that the durable log knows.
+    recorded_oldest: Option<Arc<Snapshot>>,
+    recorded_newest: Option<CommitSeq>,
+}
+
+/// A snapshot, and the catalog with exactly the commits that it shows.
+pub(crate) struct Moment {
+    pub(crate) time_us: i64,
+    pub(crate) snapshot: Arc<Snapshot>,
+    pub(crate) catalog: Arc<CatalogState>,
+}
+
+impl History {
+    /// Goes on from what earlier leaders have recorded. Their commits after that count as made now.
+    pub(crate) fn new(length: Duration, now_us: i64, sequence: &Sequence, machine: &Machine) -> History {
+        let recorded = machine.history.as_ref();
+        let recorded = recorded.and_then(|past| Some((past.moments.clone(), past.catalogs(&machine.catalog)?)));
+        let (mut moments, mut catalogs) = recorded.unwrap_or_default();
+        catalogs.pop_back();
+        catalogs.push_back(Arc::clone(&machine.catalog));
+        let last = moments.back().copied();
+        moments.push_back((last.map_or(now_us, |(last_us, _)| now_us.max(last_us)), sequence.snapshot()));
+        let recorded_oldest =
+            (machine.history.is_some() || !length.is_zero()).then(|| sequence.inherit(moments[0].1, None));
+        History {
+            length_us: length.as_micros() as i64,
+            moments,
+            oldest: recorded_oldest.clone().filter(|_| !length.is_zero()),
+            catalogs,
+            recorded_oldest,
+            recorded_newest: last.map(|(_, seq)| seq),
+        }
+    }
+
+    /// What the log lacks, if anything.
+    fn unrecorded(&self) -> Option<Record> {
+        let (recorded, oldest) = (self.recorded_oldest.as_ref()?.seq(), self.oldest.as_ref().map(|it| it.seq()));
+        let known_count = self.moments.partition_point(|(_, seq)| Some(*seq) <= self.recorded_newest);
+        let moments = thinned(&self.moments.range(known_count..).copied().collect::<Vec<_>>(), RECORDED_MAX);
+        (!moments.is_empty() || oldest != Some(recorded)).then_some(Record::History { moments, oldest })
+    }
+
+    /// Under the commit lock.
+    pub(crate) fn note_catalog(&mut self, catalog: &Arc<CatalogState>) {
+        if self.catalogs.back().is_none_or(|last| last.seq() < catalog.seq()) {
+            self.catalogs.push_back(Arc::clone(catalog));
+        }
+    }
+
+    fn note(&mut self, now_us: i64, snapshot: CommitSeq) {
+        let (last_us, last) = *self.moments.back().expect("it is never empty");
+        let now_us = now_us.max(last_us);
+        if last < snapshot {
+            self.moments.push_back((now_us, snapshot));
+        }
+        while let Some(&(next_us, next)) = self.moments.get(1)
+            && (next_us <= now_us - self.length_us
+                || self.moments.len() > MOMENTS_MAX
+                || self.catalogs.len() > CATALOGS_MAX)
+        {
+            self.moments.pop_front();
+            self.catalogs.drain(..self.catalog_at(next));
+            self.oldest = self.oldest.as_ref().map(|oldest| oldest.later(next));
+        }
+    }
+
+    fn catalog_at(&self, snapshot: CommitSeq) -> usize {
+        self.catalogs.partition_point(|catalog| catalog.seq() <= snapshot).saturating_sub(1)
+    }
+}
+
+impl Sequencer {
+    /// After each commit, before its client hears of it; and now and then, so that the past goes.
+    pub(crate) fn note_moment(&self) {
+        self.history.lock().note(self.clock.now_us(), self.sequence.snapshot());
+    }
+
+    /// Brings the log up to date with the history. A log that has ended is noticed by `watch`.
+    pub(crate) async fn record_history(&self) {
+        let (record, oldest, newest) = {
+            let history = self.history.lock();
+            let Some(record) = history.unrecorded() else { return };
+            (record, history.oldest.clone(), history.moments.back().map(|(_, seq)| *seq))
+        };
+        let appended = self.tip.lock().apply_once(&record, || self.log.append(&record));
+        let Ok(position) = appended else { return };
+        if self.log.sync(position).await.is_ok() {
+            let mut history = self.history.lock();
+            (history.recorded_oldest, history.recorded_newest) = (oldest, newest);
+        }
+    }
+
+    /// `None`: now.
+    ///
+    /// # Errors
+    /// 72000 for a time before the history.
+    pub(crate) fn moment(&self, time_us: Option<i64>) -> Result<Moment> {
+        let (history, now_us) = (self.history.lock(), self.clock.now_us());
+        let snapshot = match time_us {
+            None => self.sequence.read(),
+            Some(time_us) => {
+                let at = history.moments.partition_point(|(since_us, _)| *since_us <= time_us).checked_sub(1);
+                let Some((oldest, at)) = history.oldest.as_ref().zip(at) else {
+                    let seconds = (now_us - history.moments[0].0).min(history.length_us) / 1_000_000;
+                    return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
+                        .detail(format!("The history goes back {seconds} seconds."))
+                        .hint("The flag --history says how much is kept."));
+                };
+                if history.moments[at].1 < self.catalog().rewound() {
+                    return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
+                        .detail("The cluster or one of its chunks has been restored since."));
+                }
+                oldest.later(history.moments[at].1)
+            }
+        };
+        let catalog = Arc::clone(&history.catalogs[history.catalog_at(snapshot.seq())]);
+        check_nodes(&catalog, &self.catalog())?;
+        Ok(Moment { time_us: time_us.unwrap_or(now_us), snapshot, catalog })
+    }
+}
+
+/// A node that has taken the name of a deleted one has never heard of that one's dropped chunks, and would show them as empty.
+fn check_nodes(then: &CatalogState, today: &CatalogState) -> Result<()> {
+    for node in then.nodes().filter(|node| today.node(&node.name).is_ok_and(|now| now.oid != node.oid)) {
+        let mut dropped = then.all_chunks().filter(|chunk| today.chunk(ChunkKey::of(chunk)).is_none());
+        if dropped.any(|chunk| chunk.replica_on(&node.name).is_some()) {
+            return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
+                .detail(format!("Data node \"{}\" had chunks of that time, and has been deleted since.", node.name)));
+        }
+    }
+    Ok(())
+}
