@@ -1,40 +1,40 @@
 //! Processes that clients speak SQL with: a coordinator, alone or in a group, with the data nodes that live beside it.
-//! Open the data, bind the ports, say where, lead whenever this coordinator may, close in the opposite order.
+//! Open the data, bind the ports, say where, serve, close in the opposite order.
 
 use crate::args;
 use crate::console::ThisProcess;
 use crate::copy_dir::CopyDir;
+use crate::gateway::Gateway;
 use crate::group::Group;
-use crate::health::Standing;
+use crate::health::{Standing, refusal};
 use crate::http;
 use crate::local_nodes::LocalNodes;
 use crate::options::ClusterOptions;
 use crate::safe_to_stop;
 use crate::security::{self, TlsFiles};
 use crate::serve::{Stop, World, announce, bind, guard_address, notify};
-use crate::server::{Members, cannot_open};
+use crate::server::cannot_open;
 use anyhow::{Context, bail};
-use cluster::txn;
 use cluster::txn::{Coordinator, Peers, Seat};
 use exec::EngineOptions;
 use frontend::flight::Flight;
 use frontend::http::{Http, HttpOptions};
 use frontend::pg;
 use frontend::pg::ServeOptions;
+use lease::{Grantor, Leases};
 use planner::Engine;
-use proto::SqlState;
 use proto::frames::Applicant;
 use proto::wire::{FlightConnection, serve_flight, serve_peer};
 use resources::{Spill, Workers};
-use service::{Cancels, CopyFiles};
+use service::CopyFiles;
 use session::{Gate, SqlServer, SqlServerOptions};
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::Vfs;
-use tokio::sync::{mpsc, oneshot};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
 /// Parallel streams of one query where the system does not tell how many processors there are.
@@ -42,9 +42,6 @@ const QUERY_PARTITIONS: usize = 2;
 
 /// Threads of the coordinator that may read spilled rows at the same time.
 const SPILL_READERS: usize = 16;
-
-/// Between attempts to open the door of a new leadership.
-const OPEN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Connections that wait to be taken by the Flight server, and gateways that wait for a lease.
 const BACKLOG: usize = 64;
@@ -65,11 +62,12 @@ pub struct Cluster {
     health: JoinHandle<()>,
     http: Option<http::Port>,
     group: Option<(JoinHandle<()>, Stop)>,
-    leading: JoinHandle<anyhow::Result<Option<Arc<txn::Cluster>>>>,
+    granting: JoinHandle<()>,
+    gateway: JoinHandle<anyhow::Result<Leases>>,
 }
 
 impl Cluster {
-    /// On return who is alone serves clients; a member of a group turns them away while it does not lead, or passes them on.
+    /// On return a process that is alone serves clients. A member of a group does once it has found the leader.
     pub async fn start(options: ClusterOptions, stop: Stop) -> anyhow::Result<Cluster> {
         let protected = options.insecure || options.tls.is_some();
         guard_address(options.sql_addr, "--sql-addr", protected)?;
@@ -84,7 +82,7 @@ impl Cluster {
         let listener = bind(options.sql_addr, "--sql-addr").await?;
         let sql_addr = listener.local_addr()?;
         let local = Arc::new(LocalNodes::open(&world, &options).await?);
-        let (applicants, _) = mpsc::channel(BACKLOG);
+        let (applicants, applying) = mpsc::channel(BACKLOG);
         let disk = world.disks.watch(world.vfs.clone(), &options.data_dir.join("coordinator"));
         let (coordinator, group) = open_coordinator(&world, disk.clone(), &options, local.clone(), applicants).await?;
         disk.start_probes()?;
@@ -114,38 +112,44 @@ impl Cluster {
                 humantime::parse_duration(&timeout).or_else(|_| timeout.parse().map(Duration::from_secs))?;
         }
         options.tls.iter().for_each(|files| files.watch(&stop));
-        let gate = Arc::new(Gate::new(Arc::clone(&coordinator)));
-        let (opened, first_open) = oneshot::channel();
+        let World { clock, rng, .. } = world;
+        let ClusterOptions { http_addr, insecure, connections_max, .. } = options;
+        let engine_options = EngineOptions { memory_bytes: options.query_memory_bytes, spill };
+        let engine = Engine::new(&engine_options, clock.clone()).on(Arc::new(workers));
+        let server_options = SqlServerOptions {
+            server: coordinator.introduce().member,
+            trust: options.trust,
+            port: sql_addr.port(),
+            partitions: threads,
+            connections_max,
+            encrypts: tls.is_some(),
+            configuration,
+            copy_files: copy_dir.map(|dir| Arc::new(dir) as Arc<dyn CopyFiles>),
+        };
+        let server =
+            Arc::new(SqlServer::new(engine, clock.clone(), rng, serve_options.cancels.clone(), server_options));
+        let refusing = Arc::clone(&coordinator);
+        let gate = Arc::new(Gate::new(Arc::clone(&server), move || refusal(&refusing)));
+        let grantor = Grantor::new(Arc::clone(&coordinator));
+        let granting = tokio::spawn(Arc::clone(&grantor).run(applying));
         let alone = options.group.is_none();
-        let leader_loop = LeaderLoop {
+        let gateway = Gateway {
             coordinator: Arc::clone(&coordinator),
-            gate: Arc::clone(&gate),
-            local: local.clone(),
-            cancels: serve_options.cancels.clone(),
-            front_options: SqlServerOptions {
-                trust: options.trust,
-                port: sql_addr.port(),
-                partitions: threads,
-                connections_max: options.connections_max,
-                encrypts: tls.is_some(),
-                configuration,
-                copy_files: copy_dir.map(|dir| Arc::new(dir) as Arc<dyn CopyFiles>),
-            },
-            world,
-            spill,
-            workers: Arc::new(workers),
+            grantor: Arc::clone(&grantor),
+            server: Arc::clone(&server),
+            local: Arc::clone(&local),
+            attached: watch::Sender::new(Weak::new()),
             options,
             stop: stop.clone(),
         };
-        let (http_addr, insecure) = (leader_loop.options.http_addr, leader_loop.options.insecure);
-        let (clock, connections_max) = (leader_loop.world.clock.clone(), leader_loop.options.connections_max);
-        let leading = tokio::spawn(leader_loop.run(opened));
-        if alone && first_open.await.is_err() {
+        let mut attached = gateway.attached.subscribe();
+        let gateway = tokio::spawn(gateway.run());
+        if alone && attached.changed().await.is_err() {
             // It says why.
-            leading.await.context("the coordinator ended badly")??;
+            gateway.await.context("the coordinator ended badly")??;
             bail!("the coordinator was stopped before it could start");
         }
-        let condition = Arc::new(Standing { coordinator: Arc::clone(&coordinator), gate: Arc::clone(&gate) });
+        let condition = Arc::new(Standing { coordinator: Arc::clone(&coordinator), grantor, server, attached });
         let endpoints = Http::new(HttpOptions {
             front: gate.clone(),
             cancels: serve_options.cancels.clone(),
@@ -164,7 +168,7 @@ impl Cluster {
         let flight = tokio::spawn(serve_flight_clients(flight, arriving, stop.clone()));
         let serving = tokio::spawn(pg::serve(listener, gate, serve_options, stop.0.clone()));
         info!(%sql_addr, "serving SQL");
-        Ok(Cluster { sql_addr, coordinator, local, serving, flight, health, http, group, leading })
+        Ok(Cluster { sql_addr, coordinator, local, serving, flight, health, http, group, granting, gateway })
     }
 
     pub fn sql_addr(&self) -> SocketAddr {
@@ -191,16 +195,21 @@ impl Cluster {
     }
 
     async fn close(self) -> anyhow::Result<()> {
-        let led = self.leading.await.context("the coordinator ended badly")?;
+        let leases = self.gateway.await.context("the coordinator ended badly")?;
         self.serving.await.context("the SQL server ended badly")?;
         self.flight.await.context("the Flight server ended badly")?;
         self.health.await.context("the watch over health ended badly")?;
         if let Some(http) = self.http {
             http.task.await.context("the HTTP port ended badly")?;
         }
-        if let Ok(Some(core)) = &led {
-            core.close().await;
-        }
+        let outcome = match leases {
+            Ok(leases) => {
+                leases.close().await;
+                Ok(())
+            }
+            Err(error) => Err(error),
+        };
+        self.granting.abort();
         // Only now: commits under way needed the others.
         if let Some((group, lines)) = self.group {
             lines.request();
@@ -208,7 +217,7 @@ impl Cluster {
         }
         self.local.close().await?;
         info!("stopped");
-        led.map(drop)
+        outcome
     }
 }
 
@@ -225,120 +234,6 @@ async fn serve_flight_clients(flight: Arc<Flight>, arriving: mpsc::Receiver<Flig
     if let Some(Err(error)) = ended {
         tracing::error!(%error, "the Flight server has ended");
     }
-}
-
-/// What it takes to lead, again and again.
-struct LeaderLoop {
-    coordinator: Arc<Coordinator>,
-    gate: Arc<Gate>,
-    local: Arc<LocalNodes>,
-    cancels: Arc<Cancels>,
-    front_options: SqlServerOptions,
-    world: World,
-    spill: Option<Spill>,
-    workers: Arc<Workers>,
-    options: ClusterOptions,
-    stop: Stop,
-}
-
-impl LeaderLoop {
-    /// Until stopped: the cluster that was open then.
-    ///
-    /// # Errors
-    /// What ends this coordinator for good; the whole process is asked to stop.
-    async fn run(self, opened: oneshot::Sender<()>) -> anyhow::Result<Option<Arc<txn::Cluster>>> {
-        let mut opened = Some(opened);
-        let mut closing = JoinSet::new();
-        let outcome = loop {
-            let core = tokio::select! {
-                () = self.stop.requested() => break Ok(None),
-                core = self.coordinator.lead() => match core {
-                    Ok(core) => core,
-                    Err(error) => break Err(error).context("the coordinator cannot go on"),
-                }
-            };
-            let front = match self.open_front(&core).await {
-                Ok(Some(front)) => Arc::new(front),
-                Ok(None) => continue,
-                Err(error) => break Err(error),
-            };
-            let over = self.stop.0.child_token();
-            let jobs = tokio::spawn(front.scheduler().run(over.clone()));
-            if let Some(members) = self.members(&core) {
-                closing.spawn(members.watch(over.clone()));
-            }
-            self.gate.open(front);
-            opened.take().map(|opened| opened.send(()));
-            let stopped = tokio::select! {
-                () = self.stop.requested() => true,
-                () = core.ended() => false,
-            };
-            self.gate.close();
-            over.cancel();
-            jobs.await.context("the scheduler of jobs ended badly")?;
-            if stopped {
-                break Ok(Some(core));
-            }
-            // Its commits under way learn that they are lost, while this coordinator may lead again.
-            closing.spawn(async move { core.close().await });
-            while closing.try_join_next().is_some() {}
-        };
-        if outcome.is_err() {
-            self.stop.request();
-        }
-        closing.join_all().await;
-        outcome
-    }
-
-    /// As soon as it can be had; `None` when the leadership or the process ends before.
-    async fn open_front(&self, core: &Arc<txn::Cluster>) -> anyhow::Result<Option<SqlServer>> {
-        loop {
-            match self.front(core).await {
-                Ok(front) => return Ok(Some(front)),
-                Err(error) if self.options.group.is_none() || is_final(&error) => return Err(error),
-                Err(error) => warn!(%error, "this coordinator leads and cannot open yet"),
-            }
-            tokio::select! {
-                () = self.stop.requested() => return Ok(None),
-                () = core.ended() => return Ok(None),
-                () = tokio::time::sleep(OPEN_INTERVAL) => {}
-            }
-        }
-    }
-
-    /// `None` unless this is a server.
-    fn members(&self, core: &Arc<txn::Cluster>) -> Option<Members> {
-        let group = self.options.servers()?.clone();
-        Some(Members { coordinator: Arc::clone(&self.coordinator), cluster: Arc::clone(core), group })
-    }
-
-    /// The door of a new leadership.
-    async fn front(&self, core: &Arc<txn::Cluster>) -> anyhow::Result<SqlServer> {
-        if self.options.attach {
-            self.local.attach(core).await?;
-        }
-        if let Some(members) = self.members(core) {
-            members.found().await?;
-        }
-        let World { clock, rng, .. } = &self.world;
-        let engine_options = EngineOptions { memory_bytes: self.options.query_memory_bytes, spill: self.spill.clone() };
-        let engine = Engine::new(&engine_options, clock.clone()).on(self.workers.clone());
-        let (cancels, front_options) = (self.cancels.clone(), self.front_options.clone());
-        let front = SqlServer::new(core.clone(), engine, clock.clone(), rng.clone(), cancels, front_options);
-        let password = match &self.options.superuser_password {
-            None if !front.has_superuser_password() => security::password(&self.options.data_dir),
-            given => given.clone(),
-        };
-        front.set_superuser_password(password.as_deref()).await.context("cannot set the password of role postgres")?;
-        front.sweep().await;
-        front.upgrade().await;
-        Ok(front)
-    }
-}
-
-/// Whether leading again would end the same way: what the command line asks for cannot be had.
-fn is_final(error: &anyhow::Error) -> bool {
-    error.downcast_ref::<proto::Error>().is_some_and(|error| error.code == SqlState::INVALID_PASSWORD)
 }
 
 /// The coordinator, and the task that carries what it says to its group and hears the others.

@@ -1,36 +1,60 @@
-//! How a process with SQL is, for the HTTP port.
+//! How a process with SQL is, for the HTTP port and for clients that it cannot serve.
 
 use crate::http::Condition;
-use cluster::txn::Coordinator;
 use cluster::txn::status::gauges;
+use cluster::txn::{Cluster, Coordinator};
+use lease::Grantor;
 use proto::metrics::Sampled;
-use session::Gate;
-use std::sync::Arc;
+use proto::{Error, SqlState};
+use session::SqlServer;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// By then the leader has taken a dead node down. A node that is still up is out of reach for this server alone.
+const UNREACHABLE_MAX: Duration = Duration::from_secs(5);
 
 /// A coordinator, as monitoring sees it.
 pub struct Standing {
     pub coordinator: Arc<Coordinator>,
-    pub gate: Arc<Gate>,
+    pub grantor: Arc<Grantor>,
+    pub server: Arc<SqlServer>,
+    pub attached: watch::Receiver<Weak<Cluster>>,
 }
 
 impl Condition for Standing {
     fn check_ready(&self) -> Result<(), String> {
         self.coordinator.check_ready()?;
-        if !self.leads() && self.coordinator.leader() == Some(self.coordinator.introduce().member) {
-            return Err("it was elected, and does not serve clients yet".to_owned());
+        let cluster = self.attached.borrow().upgrade();
+        let Some(cluster) = cluster.filter(|_| self.server.is_serving()) else {
+            return Err(refusal(&self.coordinator).message);
+        };
+        match cluster.unreachable_nodes(UNREACHABLE_MAX).first() {
+            Some(node) => Err(format!("it cannot reach data node \"{node}\", but the leader can")),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     fn leads(&self) -> bool {
-        self.gate.is_open()
+        self.grantor.sequencer().is_some()
     }
 
     fn gauges(&self) -> Vec<Sampled> {
-        let load = self.gate.load();
-        let mut all = gauges(&self.coordinator.roster().members(), load.as_ref().map(|load| &load.cluster));
+        let status = self.grantor.sequencer().map(|sequencer| sequencer.status(None));
+        let mut all = gauges(&self.coordinator.roster().members(), status.as_ref());
         let help = "The memory that running queries hold on the coordinator.";
-        all.push(Sampled::single("seriatim_query_memory_bytes", help, load.map(|load| load.query_memory_bytes as f64)));
+        all.push(Sampled::single("seriatim_query_memory_bytes", help, Some(self.server.query_memory_bytes() as f64)));
         all
     }
+}
+
+/// Why this process has no lease.
+pub fn refusal(coordinator: &Coordinator) -> Error {
+    let me = coordinator.introduce().member;
+    let text = match coordinator.reported_leader() {
+        Some(leader) if leader != me => format!("coordinator {me} has not joined coordinator {leader}, which leads"),
+        Some(_) => "the database system is starting up".to_owned(),
+        None => return coordinator.roster().no_leader(),
+    };
+    Error::new(SqlState::CANNOT_CONNECT_NOW, text)
 }

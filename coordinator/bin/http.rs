@@ -19,7 +19,6 @@ pub trait Condition: Send + Sync + 'static {
     /// Why the process cannot do its part.
     fn check_ready(&self) -> Result<(), String>;
 
-    /// Whether clients are served here.
     fn leads(&self) -> bool;
 
     /// The gauges that only this kind of process has.

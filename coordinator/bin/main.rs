@@ -4,8 +4,8 @@
 //! `args` what can be said on the command line · `memory`, `group` and `replication` more of its flags · `log_filter` what is
 //! logged · `machine` what the machine has · `allocator` what memory is kept ·
 //! `zones` its time zone rules · `serve` a data node, and what all processes share ·
-//! `cluster` processes with SQL, `local_nodes` the data nodes in them, `server` one on each of several machines · `relay` clients
-//! on their way to the leader · `copy_dir` the files of COPY · `security` certificates and files that say who may come in ·
+//! `cluster` processes with SQL, `local_nodes` the data nodes in them, `server` one on each of several machines · `gateway` their
+//! leases and the leader's duties · `copy_dir` the files of COPY · `security` certificates and files that say who may come in ·
 //! `http`, `health` and `safe_to_stop` what monitoring asks · `sql` a small client · `demo` the tutorial before your eyes · `inspect` files at
 //! rest · `recover` one surviving server. The commands `status`, `import`, `backup` and `restore` are in the crate `tools`.
 
@@ -16,6 +16,7 @@ mod cluster;
 mod console;
 mod copy_dir;
 mod demo;
+mod gateway;
 mod group;
 mod health;
 mod http;

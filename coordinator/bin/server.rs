@@ -6,7 +6,7 @@ use crate::group::Group;
 use crate::options::ClusterOptions;
 use anyhow::{Context, ensure};
 use catalog::CatalogChange;
-use cluster::txn::{Cluster, Coordinator, DEFAULT_NODE_PORT, NewNode, node_of_member};
+use cluster::txn::{Coordinator, DEFAULT_NODE_PORT, NewNode, Sequencer, node_of_member};
 use proto::SqlState;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -46,7 +46,7 @@ pub fn cannot_open(dir: &Path, options: &ClusterOptions, mut error: proto::Error
 /// The servers of a cluster, as the one that leads looks after them.
 pub struct Members {
     pub coordinator: Arc<Coordinator>,
-    pub cluster: Arc<Cluster>,
+    pub cluster: Arc<Sequencer>,
     pub group: Group,
 }
 

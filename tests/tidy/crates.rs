@@ -71,6 +71,7 @@ pub const CRATES: &[Crate] = &[
         folder: "coordinator/cluster",
         edges: &["proto", "storage", "types", "syntax", "definitions", "consensus", "catalog"],
     },
+    Crate { name: "lease", folder: "coordinator/lease", edges: &["proto", "cluster"] },
     Crate { name: "service", folder: "coordinator/service", edges: &["proto", "types", "resources", "exec"] },
     Crate {
         name: "frontend",
@@ -242,6 +243,7 @@ const WITHOUT_DATAFUSION: &[&str] = &[
     "consensus",
     "catalog",
     "cluster",
+    "lease",
     "plpgsql",
     "copy",
     "tools",

@@ -1,0 +1,118 @@
+//! Hands one lease after the other to the sessions of this process. While the process leads, this also runs what only the
+//! leader does.
+
+use crate::local_nodes::LocalNodes;
+use crate::options::ClusterOptions;
+use crate::security;
+use crate::serve::Stop;
+use crate::server::Members;
+use anyhow::Context;
+use cluster::txn::{Cluster, Coordinator, Sequencer};
+use lease::{Grantor, Leases, OverGrpc};
+use proto::SqlState;
+use session::SqlServer;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tracing::warn;
+
+/// Between attempts to serve clients under a new lease.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+pub struct Gateway {
+    pub coordinator: Arc<Coordinator>,
+    pub grantor: Arc<Grantor>,
+    pub server: Arc<SqlServer>,
+    pub local: Arc<LocalNodes>,
+    /// The latest cluster that sessions have got.
+    pub attached: watch::Sender<Weak<Cluster>>,
+    pub options: ClusterOptions,
+    pub stop: Stop,
+}
+
+impl Gateway {
+    /// Runs until the stop. The leases are to be closed once the sessions have ended.
+    ///
+    /// # Errors
+    /// What has ended this coordinator for good. The whole process is asked to stop.
+    pub async fn run(self) -> anyhow::Result<Leases> {
+        let mut leases = Leases::new(Arc::clone(&self.coordinator), Arc::new(OverGrpc(self.options.encryption())));
+        let mut duties = JoinSet::new();
+        let failure = self.stop.0.run_until_cancelled(self.serve(&mut leases, &mut duties)).await;
+        self.stop.request();
+        duties.join_all().await;
+        failure.map_or(Ok(leases), Err)
+    }
+
+    async fn serve(&self, leases: &mut Leases, duties: &mut JoinSet<()>) -> anyhow::Error {
+        loop {
+            if let Err(error) = self.serve_next(leases, duties).await {
+                return error;
+            }
+        }
+    }
+
+    async fn serve_next(&self, leases: &mut Leases, duties: &mut JoinSet<()>) -> anyhow::Result<()> {
+        let cluster = leases.renew().await.context("the coordinator cannot go on")?;
+        while let Some(ended) = duties.try_join_next() {
+            ended.context("a task of the leader ended badly")?;
+        }
+        while let Err(error) = self.attach(&cluster).await {
+            if self.options.group.is_none() || is_final(&error) {
+                return Err(error);
+            }
+            warn!(%error, "this server cannot take clients yet");
+            if tokio::time::timeout(RETRY_INTERVAL, cluster.ended()).await.is_ok() {
+                return Ok(());
+            }
+        }
+        self.attached.send_replace(Arc::downgrade(&cluster));
+        if let Some(sequencer) = cluster.sequencer() {
+            self.lead(&cluster, sequencer, duties).await;
+        }
+        Ok(())
+    }
+
+    /// A new leader first prepares the cluster for all servers.
+    async fn attach(&self, cluster: &Arc<Cluster>) -> anyhow::Result<()> {
+        if let Some(sequencer) = cluster.sequencer() {
+            if self.options.attach {
+                self.local.attach(cluster).await?;
+            }
+            if let Some(members) = self.members(sequencer) {
+                members.found().await?;
+            }
+            let password = match &self.options.superuser_password {
+                None if !SqlServer::has_superuser_password(cluster) => security::password(&self.options.data_dir),
+                given => given.clone(),
+            };
+            let begun = self.server.begin_leadership(cluster, password.as_deref()).await;
+            begun.context("cannot set the password of role postgres")?;
+            self.grantor.open(sequencer);
+        }
+        Ok(self.server.attach(Arc::clone(cluster)).await?)
+    }
+
+    /// Returns when the leadership has ended. Its duties end in the background, so that the next lease does not wait for them.
+    async fn lead(&self, cluster: &Arc<Cluster>, sequencer: &Arc<Sequencer>, duties: &mut JoinSet<()>) {
+        let over = self.stop.0.child_token();
+        duties.spawn(self.server.lead(Arc::clone(cluster), over.clone()));
+        if let Some(members) = self.members(sequencer) {
+            duties.spawn(members.watch(over.clone()));
+        }
+        cluster.ended().await;
+        over.cancel();
+    }
+
+    /// `None` unless this is a server.
+    fn members(&self, sequencer: &Arc<Sequencer>) -> Option<Members> {
+        let group = self.options.servers()?.clone();
+        Some(Members { coordinator: Arc::clone(&self.coordinator), cluster: Arc::clone(sequencer), group })
+    }
+}
+
+/// Whether leading again would end the same way: what the command line asks for cannot be had.
+fn is_final(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<proto::Error>().is_some_and(|error| error.code == SqlState::INVALID_PASSWORD)
+}

@@ -1,0 +1,186 @@
+//! One lease after the other, for the gateway of this process. It asks all voters, so it needs no log to find the leader.
+
+use crate::messages::{Offer, malformed, take};
+use crate::remote::{RemoteLeader, lost};
+use crate::silence::{JOINING_SILENCE_MAX, SILENCE_MAX, no_answer, receive};
+use bytes::Bytes;
+use cluster::runtime::{sleep, spawn, timeout};
+use cluster::txn::leader::Welcome;
+use cluster::txn::{Cluster, Coordinator, Succession};
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use proto::frames::FramePipe;
+use proto::metrics::METRICS;
+use proto::tls::Encryption;
+use proto::{Error, PeerIdentity, Result, SqlState};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Between two applications to one voter.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Between two looks at who leads and who votes.
+const WATCH_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Opens streams to the grantors of other processes.
+pub trait Dialer: Send + Sync + 'static {
+    /// `address` is that of a peers' port, and `identity` that of this process.
+    fn dial<'a>(&'a self, address: &'a str, identity: PeerIdentity) -> BoxFuture<'a, Result<FramePipe>>;
+}
+
+pub struct OverGrpc(pub Encryption);
+
+impl Dialer for OverGrpc {
+    fn dial<'a>(&'a self, address: &'a str, identity: PeerIdentity) -> BoxFuture<'a, Result<FramePipe>> {
+        Box::pin(proto::wire::open_lease(address, &self.0, identity))
+    }
+}
+
+pub struct Leases {
+    search: Search,
+    succession: Arc<Succession>,
+    /// It outlives each call, because a leadership that has half begun cannot be dropped.
+    leading: BoxFuture<'static, Result<Arc<Cluster>>>,
+    current: Option<Arc<Cluster>>,
+}
+
+impl Leases {
+    pub fn new(coordinator: Arc<Coordinator>, dialer: Arc<dyn Dialer>) -> Leases {
+        let leading = lead(&coordinator);
+        Leases { search: Search { coordinator, dialer }, succession: Arc::default(), leading, current: None }
+    }
+
+    /// Waits until the present lease has ended, if there is one, and gives the cluster of the next. That has a sequencer if
+    /// this process leads. The former cluster is closed in the background.
+    ///
+    /// # Errors
+    /// What has ended this coordinator for good.
+    pub async fn renew(&mut self) -> Result<Arc<Cluster>> {
+        let (current, search) = (&self.current, &self.search);
+        let following = async move {
+            if let Some(current) = current {
+                current.ended().await;
+                let ended = Arc::clone(current);
+                spawn(async move { ended.close().await });
+            }
+            search.join().await
+        };
+        let cluster = tokio::select! {
+            biased;
+            cluster = following => cluster,
+            own = &mut self.leading => {
+                self.leading = lead(&search.coordinator);
+                own?
+            }
+        };
+        if let Some(former) = self.current.replace(Arc::clone(&cluster)).filter(|former| former.check().is_ok()) {
+            former.end(lost("this server was elected"));
+            spawn(async move { former.close().await });
+        }
+        self.succession.publish(&cluster);
+        Ok(cluster)
+    }
+
+    /// For a process that stops: waits for the commits and aborts that are under way.
+    pub async fn close(self) {
+        if let Some(cluster) = self.current {
+            cluster.close().await;
+        }
+    }
+}
+
+fn lead(coordinator: &Arc<Coordinator>) -> BoxFuture<'static, Result<Arc<Cluster>>> {
+    let coordinator = Arc::clone(coordinator);
+    Box::pin(async move { coordinator.lead().await })
+}
+
+struct Search {
+    coordinator: Arc<Coordinator>,
+    dialer: Arc<dyn Dialer>,
+}
+
+impl Search {
+    /// Tries until another process grants a lease.
+    async fn join(&self) -> Arc<Cluster> {
+        loop {
+            let Some((leader, pipe)) = self.first_offer().await else { continue };
+            match self.accept(leader, pipe).await {
+                Ok(cluster) => return cluster,
+                Err(error) => tracing::warn!(leader, %error, "this server could not join the leader"),
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// `None` when the voters have changed.
+    async fn first_offer(&self) -> Option<(u64, FramePipe)> {
+        let voters = self.coordinator.voter_addresses();
+        let mut offers = FuturesUnordered::new();
+        for (member, address) in voters.clone() {
+            offers.push(self.offer_of(member, address));
+        }
+        while self.coordinator.voter_addresses() == voters {
+            tokio::select! {
+                biased;
+                Some(offer) = offers.next() => return Some(offer),
+                () = sleep(WATCH_INTERVAL) => {}
+            }
+        }
+        None
+    }
+
+    /// Applies until this voter makes an offer.
+    async fn offer_of(&self, member: u64, address: String) -> (u64, FramePipe) {
+        let mut logged = None;
+        loop {
+            match self.apply(&address).await {
+                Ok(pipe) => return (member, pipe),
+                Err(error)
+                    if error.code == SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE && logged.as_ref() != Some(&error) =>
+                {
+                    tracing::warn!(member, %error, "the leader does not let this server take clients");
+                    logged = Some(error);
+                }
+                Err(error) => tracing::debug!(member, %error, "no lease"),
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    async fn apply(&self, address: &str) -> Result<FramePipe> {
+        let dialed = timeout(SILENCE_MAX, self.dialer.dial(address, self.coordinator.introduce())).await;
+        let mut pipe = dialed.map_err(|_| no_answer(SILENCE_MAX))??;
+        let offer = receive(&mut pipe.receiver, SILENCE_MAX).await?;
+        serde_json::from_slice::<Offer>(&offer).map_err(malformed)??;
+        Ok(pipe)
+    }
+
+    async fn accept(&self, leader: u64, mut pipe: FramePipe) -> Result<Arc<Cluster>> {
+        let mut deposed = Box::pin(deposed(Arc::clone(&self.coordinator), leader));
+        pipe.sender.send(Bytes::new()).await?;
+        let frame = tokio::select! {
+            biased;
+            error = &mut deposed => return Err(error),
+            frame = receive(&mut pipe.receiver, JOINING_SILENCE_MAX) => frame?,
+        };
+        let welcome = take::<Welcome>(&mut &frame[..])?;
+        tracing::info!(leader, epoch = welcome.epoch, lease = welcome.lease, "this server has joined the leader");
+        let mirror = self.coordinator.mirror(welcome)?;
+        METRICS.leases.add(1);
+        let remote = RemoteLeader::start(Arc::clone(&mirror), pipe, deposed);
+        Ok(Cluster::new(mirror, Arc::new(remote)))
+    }
+}
+
+/// Waits for news of another leader, which come sooner than the limit on silence. What this process believed when it joined
+/// may be out of date, so only a change counts.
+async fn deposed(coordinator: Arc<Coordinator>, leader: u64) -> Error {
+    let mut believed = coordinator.reported_leader();
+    loop {
+        sleep(WATCH_INTERVAL).await;
+        let Some(now) = coordinator.reported_leader() else { continue };
+        if believed.replace(now) != Some(now) && now != leader {
+            return Error::new(SqlState::ADMIN_SHUTDOWN, format!("coordinator {now} leads now"));
+        }
+    }
+}
