@@ -19,6 +19,10 @@ impl CatalogState {
         let mut next = self.clone();
         next.seq = next.seq.max(seq);
         changes.iter().try_for_each(|change| next.apply(change))?;
+        let is_new_with_rows = |change: &CatalogChange| matches!(change, CatalogChange::AddChunk(chunk) if self.table_by_id(chunk.table).is_none());
+        if changes.iter().any(is_new_with_rows) {
+            next.rewritten = next.seq;
+        }
         next.end_useless_hints();
         *self = next;
         Ok(())

@@ -341,3 +341,12 @@ fn a_record_of_runs_never_takes_one_back_and_none_is_kept_of_a_job_that_is_gone(
     state.apply(&record(1003, runs(5))).unwrap();
     assert!(state.job_runs().is_empty());
 }
+
+#[test]
+fn a_table_that_is_created_with_rows_is_never_read_without_them() {
+    let mut state = empty();
+    state.apply_commit(CommitSeq(5), &some_changes()).unwrap();
+    assert_eq!(state.rewritten(), CommitSeq(5));
+    state.apply_commit(CommitSeq(6), &[CatalogChange::AddChunk(chunk(90, 90 * WEEK_US, 0))]).unwrap();
+    assert_eq!(state.rewritten(), CommitSeq(5), "readers need not wait for one more chunk");
+}
