@@ -38,6 +38,11 @@ const HOMES: &[Home] = &[
     },
     // A syntax tree becomes text again only to be shown.
     Home { words: &["syntax::print"], homes: &["coordinator/ddl/src/index.rs", "coordinator/session/src/dispatch.rs"] },
+    // Sessions run on every server, and reach the leader only through `trait Leader`.
+    Home {
+        words: &["Sequencer", "sequencer()"],
+        homes: &["coordinator/cluster/", "coordinator/lease/", "coordinator/bin/"],
+    },
     Home { words: &["pgwire::"], homes: &["coordinator/frontend/src/pg/"] },
     // Who has one can ask a node for everything, which nodes must not.
     Home { words: &["GrpcNode"], homes: &["proto/src/wire/", "coordinator/bin/"] },

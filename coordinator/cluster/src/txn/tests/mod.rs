@@ -3,6 +3,7 @@
 mod atomicity;
 mod chunks;
 mod damage;
+mod gateways;
 mod leadership;
 mod membership;
 mod retries;
