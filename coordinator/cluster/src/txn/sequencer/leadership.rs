@@ -28,6 +28,7 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::sync::oneshot;
 
 /// How long a new leadership waits for its nodes before it serves clients.
 const NODES_TIMEOUT: Duration = Duration::from_secs(1);

@@ -15,7 +15,7 @@ use crate::txn::{Cluster, Sequencer, Snapshot};
 use futures::FutureExt;
 use futures::future::{BoxFuture, JoinAll, join_all};
 use parking_lot::{Mutex, RwLock};
-use proto::{DataNode, Error, Result, SqlState};
+use proto::{Error, Result, SqlState};
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::{Arc, Weak};
