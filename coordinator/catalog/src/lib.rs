@@ -66,7 +66,7 @@ pub use loss::{Loss, VACANT};
 pub use objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Privilege, Role, Schema};
 pub use partitions::{PartitionChange, inherited_column};
 pub use publish::Catalog;
-pub use replicas::{Placement, ReplicaChange};
+pub use replicas::{Placement, ReplicaChange, is_second_copy};
 pub use restore::{BackupId, Restorer};
 pub use rights::{DATABASE_OWNER, DefaultGrant, Right, Rights, everybody, predefined};
 pub use sequences::{SequenceDef, SequencePosition, sequence_of};

@@ -41,6 +41,8 @@ pub enum ReplicaChange {
     Remove,
     /// It counts as in sync although it lacks commits, and the others go: what it lacks is lost.
     Rewind,
+    /// The end of a move: as `Remove`, but it stays while it `is_second_copy`.
+    Replaced,
     /// It takes the place of this replica, and no longer of the one that it was added for.
     InsteadOf(ReplicaId),
     /// These two are about the chunk's hints, which go by the number of their rows.
@@ -52,6 +54,14 @@ impl ReplicaChange {
     pub fn of(self, chunk: &ChunkDef, replica: ReplicaId) -> CatalogChange {
         CatalogChange::ChangeReplica { chunk: ChunkKey::of(chunk), replica, change: self }
     }
+}
+
+/// Whether the commits that another replica has missed would be on one disk without this one.
+pub fn is_second_copy(chunk: &ChunkDef, id: ReplicaId) -> bool {
+    chunk.replica(id).is_some_and(Replica::is_in_sync)
+        && chunk.in_sync().count() == 2
+        && chunk.replicas.iter().any(|other| other.state > ReplicaState::EMPTY)
+        && !has_bug("move-leaves-one-copy")
 }
 
 /// Where a table's chunks are to be.
@@ -181,7 +191,8 @@ impl CatalogState {
                     .filter(|other| other.instead_of == Some(id))
                     .for_each(|other| other.instead_of = Some(*new));
             }
-            (ReplicaChange::Remove, Some(at)) => {
+            (ReplicaChange::Replaced, _) if is_second_copy(&chunk, id) => {}
+            (ReplicaChange::Remove | ReplicaChange::Replaced, Some(at)) => {
                 gone.push(replicas.remove(at));
                 replicas
                     .iter_mut()

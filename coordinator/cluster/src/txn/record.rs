@@ -32,6 +32,8 @@ pub enum Record {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         key: Option<String>,
     },
+    /// A `Commit`, which also decides the transactions that hold its hints on these nodes.
+    Hinted { commit: Box<Record>, companions: Vec<(TxnId, NodeName)> },
     /// All participants have acknowledged these commits.
     Finished { txns: Vec<TxnId> },
     /// The same for one commit, in logs before format 20.
@@ -121,6 +123,7 @@ impl Machine {
                 catalog.apply_commit(*seq, changes)?;
                 Ok(Some(Arc::new(catalog)))
             }
+            Record::Hinted { commit, .. } => self.catalog_with(commit),
             _ => Ok(None),
         }
     }
@@ -164,6 +167,14 @@ impl Machine {
                 }
                 self.recent.add(self.seq, *seq, txn);
                 self.seq = *seq;
+            }
+            Record::Hinted { commit, companions } => {
+                let before = self.seq;
+                self.take(commit, None);
+                let seq = self.seq;
+                for (txn, node) in companions.iter().filter(|_| seq > before) {
+                    self.undone.insert(*txn, Decision { seq, participants: vec![node.clone()] });
+                }
             }
             Record::Finished { txns } => txns.iter().for_each(|txn| self.finish(txn)),
             Record::Done { txn } => self.finish(txn),

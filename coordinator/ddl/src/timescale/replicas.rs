@@ -164,6 +164,7 @@ pub fn restore_stale(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
     if let Some(whole) = chunk.in_sync().find(is_sound) {
         return Err(refused(format!("data node \"{}\" has all rows of chunk \"{name}\"", whole.node)));
     }
+    cluster.check_not_replaying(&chunk)?;
     let stale = chunk.replicas.iter().filter(is_sound).filter(|replica| replica.state > ReplicaState::EMPTY);
     let stale = stale
         .max_by_key(|replica| replica.state)

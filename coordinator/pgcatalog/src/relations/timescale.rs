@@ -406,6 +406,7 @@ fn replicas(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                     ("total_bytes", number(stats.map(|stats| stats.disk_bytes + stats.delta_bytes))),
                     ("copied_bytes", number(listed.copied_bytes)),
                     ("last_error", listed.error.map_or(Value::Null, Value::text)),
+                    ("hints_on", listed.hints_on.map_or(Value::Null, |node| Value::text(node.as_str()))),
                 ])
             }));
         }

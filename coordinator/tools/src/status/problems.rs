@@ -97,6 +97,7 @@ impl Problems {
         for (count, severity, what, remedy) in [
             (replicas.chunks_unavailable, Health::Critical, "cannot be read", lost),
             (replicas.chunks_diverged, Health::Critical, "have replicas that differ", compare),
+            (replicas.chunks_single_copy, Health::Warning, "have their new rows on one disk only", view),
             (replicas.chunks_under_replicated, Health::Warning, "have too few replicas", view),
         ] {
             if count > 0 {

@@ -69,6 +69,7 @@ fn nodes(status: &ClusterStatus) -> Vec<String> {
 fn summary(status: &ClusterStatus) -> Vec<String> {
     let replicas = &status.replicas;
     let behind = format!("{}, for up to {}", replicas.behind, age(replicas.behind_seconds));
+    let hints = format!("{} chunks, {}", replicas.chunks_hinted, bytes(replicas.hint_bytes));
     let oldest = status.oldest_transaction.as_ref().map(|oldest| match oldest.pid {
         Some(pid) => format!("{} (pid {pid})", age(oldest.age_seconds)),
         None => age(oldest.age_seconds),
@@ -80,6 +81,7 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
             Some(format!("{}, of which {} under-replicated", replicas.chunks, replicas.chunks_under_replicated)),
         ),
         ("Replicas behind:", (replicas.behind > 0).then_some(behind)),
+        ("Hints:", (replicas.chunks_hinted > 0).then_some(hints)),
         ("Unsafe to stop:", unsafe_to_stop(status)),
         ("Oldest transaction:", oldest),
         ("Failing jobs:", (!jobs.is_empty()).then(|| jobs.join(", "))),

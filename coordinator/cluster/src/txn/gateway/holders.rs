@@ -172,7 +172,8 @@ impl Transaction {
             cluster.leader.notify(Notice::Leave { txn });
         };
         self.leave_out_outdated(&catalog);
-        Ok(!self.holders().marks(&catalog)?.is_empty())
+        let mut holders = self.holders();
+        Ok(!holders.marks(&catalog)?.is_empty() || holders.has_hints(&catalog))
     }
 
     /// Whether one of its chunks has a replica that is behind on a node that is up.

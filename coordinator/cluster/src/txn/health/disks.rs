@@ -13,6 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const INTERVAL_MIN: Duration = Duration::from_millis(250);
+/// Commits wait for a hung disk for so many times its timeout.
+const STALL_TIMEOUTS: u32 = 2;
 const REMEDY: &str = "Check the disk of that machine. The node is used again when its disk has recovered.";
 
 /// What the leader knows of one node's disk.
@@ -29,6 +31,15 @@ impl Link {
     /// Whether its disk is so much slower than others that writes go to other replicas.
     pub fn is_avoided(&self) -> bool {
         self.disk().lock().is_avoided
+    }
+
+    /// Ends when a call that begins now has waited too long for a sick disk. It is for calls that the caller can do without.
+    pub(crate) async fn until_passed_over(&self) -> Error {
+        crate::runtime::sleep(STALL_TIMEOUTS * self.timeouts().disk).await;
+        while !self.is_avoided() {
+            crate::runtime::sleep(INTERVAL_MIN).await;
+        }
+        Error::new(SqlState::IO_ERROR, "the disk is hung or very slow").hint(REMEDY).on_node(self.name())
     }
 
     /// By its latest answer, however old: a node that stays silent is taken down by the regular check.

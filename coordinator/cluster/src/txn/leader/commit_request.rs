@@ -109,6 +109,11 @@ impl Holders {
         Ok(marks)
     }
 
+    /// Whether a chunk that was written to has hints. The commit then needs a record.
+    pub(crate) fn has_hints(&self, catalog: &CatalogState) -> bool {
+        self.touched.keys().any(|chunk| catalog.hints(*chunk).is_some()) && !has_bug("hinted-commit-in-one-round")
+    }
+
     /// Whether the node has a replica in sync of a chunk that was written to.
     pub(crate) fn involves(&self, catalog: &CatalogState, node: &NodeName) -> bool {
         let mut listed = self

@@ -24,6 +24,13 @@ const OF_CLUSTER: &[Definition<ClusterStatus>] = &[
     ("seriatim_chunks_diverged", "Chunks whose replicas differed when they were last compared.", |all| {
         Some(all.replicas.chunks_diverged as f64)
     }),
+    ("seriatim_chunks_single_copy", "Chunks of replicated tables with one replica in sync and no hints.", |all| {
+        Some(all.replicas.chunks_single_copy as f64)
+    }),
+    ("seriatim_chunks_hinted", "Chunks whose new commits are kept as hints.", |all| {
+        Some(all.replicas.chunks_hinted as f64)
+    }),
+    ("seriatim_hint_bytes", "The size of all hints.", |all| Some(all.replicas.hint_bytes as f64)),
     ("seriatim_replicas_behind", "Replicas that lack commits.", |all| Some(all.replicas.behind as f64)),
     (
         "seriatim_replica_behind_seconds",

@@ -3,6 +3,7 @@
 use crate::runtime::sleep;
 use crate::txn::leader::CommitRequest;
 use crate::txn::leader::commit_request::replicas_changed;
+use crate::txn::sequencer::replicas::hints::CommitHints;
 use crate::txn::{Link, Position, Record, Sequencer};
 use catalog::{CatalogChange, CatalogState};
 use consensus::ELECTION_TICKS;
@@ -53,8 +54,13 @@ impl Sequencer {
     }
 
     /// Takes the transaction's place in the order of commits, with a record. One whose key a commit has had is refused,
-    /// and `repeated` says which that was.
-    pub(crate) fn decide(&self, request: &mut CommitRequest, repeated: &mut Option<CommitSeq>) -> Result<Appended> {
+    /// and `repeated` says which that was. `None`: its `hints` must be written first.
+    pub(crate) fn decide(
+        &self,
+        request: &mut CommitRequest,
+        hints: &mut CommitHints,
+        repeated: &mut Option<CommitSeq>,
+    ) -> Result<Option<Appended>> {
         let mut tip = self.tip.lock();
         *repeated = request.key.as_deref().and_then(|key| tip.repeats.of(key));
         if repeated.is_some() {
@@ -63,15 +69,15 @@ impl Sequencer {
         }
         self.check_commit(&tip.catalog, request)?;
         let marks = request.marks(&tip.catalog)?;
+        let Some(hinted) = hints.plan(self, &tip.catalog, &request.holders) else { return Ok(None) };
         let participants = request.remaining().cloned().collect();
         let seq = self.place(request);
-        let (changes, key) = (request.changes.iter().cloned().chain(marks).collect(), request.key.clone());
-        let record = Record::Commit { txn: self.txn_id(request.txn), seq, participants, changes, key };
+        let changes = request.changes.iter().cloned().chain(marks).chain(hinted).collect::<Vec<_>>();
+        let (txn, key) = (self.txn_id(request.txn), request.key.clone());
+        let record = hints.record(Record::Commit { txn, seq, participants, changes: changes.clone(), key });
         let appended = tip.apply_once(&record, || self.log.append(&record));
         let position = appended.inspect_err(|_| self.sequence.close(seq))?;
-        if let Record::Commit { changes, .. } = record
-            && !changes.is_empty()
-        {
+        if !changes.is_empty() {
             *self.newest.write() = Arc::clone(&tip.catalog);
             self.history.lock().note_catalog(&tip.catalog);
             self.new_chunks.published(added_chunks(&changes));
@@ -80,7 +86,7 @@ impl Sequencer {
         if request.begins_restore() {
             self.skip_ids_of(&tip.catalog);
         }
-        Ok(Appended { seq, position, catalog: Arc::clone(&tip.catalog) })
+        Ok(Some(Appended { seq, position, catalog: Arc::clone(&tip.catalog) }))
     }
 
     /// The same without a record. `None` if it needs one after all.
@@ -91,7 +97,9 @@ impl Sequencer {
         if request.remaining().count() != 1 {
             return Err(replicas_changed());
         }
-        Ok(marks.is_empty().then(|| self.place(request)))
+        // The end of hints counts only once it is durable.
+        let has_hints = request.holders.has_hints(&tip.catalog) || request.holders.has_hints(&self.catalog());
+        Ok((marks.is_empty() && !has_hints).then(|| self.place(request)))
     }
 
     fn check_commit(&self, newest: &CatalogState, request: &CommitRequest) -> Result<()> {

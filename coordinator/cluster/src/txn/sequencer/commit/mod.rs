@@ -1,7 +1,8 @@
 //! The leader's half of a commit. The gateway has staged the rows and collected the votes.
 //!
 //! 1. The transaction passes the barriers of its chunks: none of their replicas gets in sync from here on.
-//! 2. Under the commit lock it is checked against the newest catalog, and takes a sequence (`checks`).
+//! 2. Under the commit lock it is checked against the newest catalog, and takes a sequence (`checks`). If only one
+//!    replica of a chunk has voted, its `hints` are written first.
 //! 3. With two phases, `Commit` is appended, and is the commit point once it is durable. With one phase, the only
 //!    participant decides.
 //! 4. The catalog is published and the participants are told. One that cannot be told is down, and is told before it comes up.
@@ -18,6 +19,7 @@ use self::core::{Deciding, Input, Output};
 use super::census::Taken;
 use super::holdings::Holdings;
 use super::replicas::barrier::Passage;
+use super::replicas::hints::CommitHints;
 use crate::ingest::Stage;
 use crate::runtime::sleep;
 use crate::txn::leader::commit_request::{Protocol, cut_short, not_decided, replicas_changed, unanswered};
@@ -72,6 +74,7 @@ async fn run(taken: Taken, mut request: Box<CommitRequest>, holdings: Option<Arc
         request,
         holdings,
         links,
+        hints: CommitHints::default(),
         appended: None,
         repeated: None,
         calls: FuturesUnordered::new(),
@@ -96,6 +99,7 @@ struct Ending {
     holdings: Option<Arc<Holdings>>,
     passage: Option<Passage>,
     links: BTreeMap<NodeName, Link>,
+    hints: CommitHints,
     appended: Option<Appended>,
     /// The commit that had its key: this one was given up.
     repeated: Option<CommitSeq>,
@@ -164,7 +168,12 @@ impl Ending {
             sequencer.outlast_former_leader().await;
         }
         failpoint::pass("c5");
-        Ok(Some(self.appended.insert(sequencer.decide(request, &mut self.repeated)?).seq))
+        loop {
+            if let Some(appended) = sequencer.decide(request, &mut self.hints, &mut self.repeated)? {
+                return Ok(Some(self.appended.insert(appended).seq));
+            }
+            self.hints.write(sequencer, self.id).boxed().await?;
+        }
     }
 
     fn perform(&mut self, output: Output) {
@@ -186,7 +195,10 @@ impl Ending {
                     Input::Recorded(recorded)
                 });
             }
-            Output::Owe(seq) => sequencer.owed.lock().owe_commit(id, seq, self.links.keys().cloned()),
+            Output::Owe(seq) => {
+                sequencer.owed.lock().owe_commit(id, seq, self.links.keys().cloned());
+                self.hints.commit(&sequencer, seq);
+            }
             Output::Publish => {
                 sequencer.catalog.publish(Arc::clone(&self.appended().catalog));
                 if self.request.begins_restore() {

@@ -2,7 +2,7 @@
 //!
 //! A replica is removed only when what takes its place is in sync: a node that is thought gone may be back first.
 
-use catalog::{CatalogChange, CatalogState, Placement, ReplicaChange};
+use catalog::{CatalogChange, CatalogState, Placement, ReplicaChange, is_second_copy};
 use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{CommitSeq, NodeName, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +17,8 @@ pub(super) struct Situation<'a> {
     pub(super) up: BTreeSet<NodeName>,
     /// Down for so long that nobody counts on them.
     pub(super) gone: BTreeSet<NodeName>,
+    /// Down for so long that their replicas are replaced if they have missed commits.
+    pub(super) away: BTreeSet<NodeName>,
     pub(super) is_damaged: &'a dyn Fn(&Replica) -> bool,
     /// Replicas that got in sync up to here have been so for a moment. Short transactions that wrote without them have ended, and
     /// do not lose their locks when another replica leaves.
@@ -39,7 +41,9 @@ impl Situation<'_> {
     }
 
     fn must_go(&self, replica: &Replica) -> bool {
-        self.gone.contains(&replica.node) || self.catalog.node(&replica.node).is_ok_and(|node| node.draining)
+        self.gone.contains(&replica.node)
+            || replica.state > ReplicaState::EMPTY && self.away.contains(&replica.node)
+            || self.catalog.node(&replica.node).is_ok_and(|node| node.draining)
     }
 
     fn repair(&self, chunk: &ChunkDef, placement: &Placement) -> Option<CatalogChange> {
@@ -54,8 +58,9 @@ impl Situation<'_> {
         {
             return Some(ReplicaChange::Damaged.of(chunk, damaged.id));
         }
-        if let Some(moved) = replicas().filter(is_settled).find_map(|replica| replica.instead_of) {
-            return Some(ReplicaChange::Remove.of(chunk, moved));
+        let mut moved = replicas().filter(is_settled).filter_map(|replica| replica.instead_of);
+        if let Some(moved) = moved.find(|old| !is_second_copy(chunk, *old)) {
+            return Some(ReplicaChange::Replaced.of(chunk, moved));
         }
         let staying = || replicas().filter(|replica| !chunk.is_leaving(replica));
         // The nodes behind that of the first replica: chunks that lay together do so again.
@@ -66,6 +71,14 @@ impl Situation<'_> {
             let others = staying().filter(is_settled).filter(|other| !self.must_go(other)).count();
             return match others >= placement.factor || going.state == ReplicaState::EMPTY {
                 true => Some(ReplicaChange::Remove.of(chunk, going.id)),
+                // A move that cannot end yet has taken the last node. Its copy serves as the replacement.
+                false if free.is_none() => {
+                    let may_stay = |old| chunk.replica(old).is_some_and(|old| !self.must_go(old));
+                    let arrived = staying()
+                        .filter(is_settled)
+                        .find(|other| other.id != going.id && other.instead_of.is_some_and(may_stay))?;
+                    Some(ReplicaChange::InsteadOf(going.id).of(chunk, arrived.id))
+                }
                 false => Some(self.add(chunk, free?, Some(going.id))),
             };
         }

@@ -83,7 +83,7 @@ impl Sequencer {
             Lack::of(replica) == Some(lack)
                 && self.node_up(&replica.node)
                 && !self.nodes.is_avoided(&replica.node)
-                && chunk.nodes().any(|node| self.node_up(node))
+                && (chunk.nodes().any(|node| self.node_up(node)) || self.hints_for(&catalog, chunk, replica).is_some())
                 && progress.get(&replica.id).is_none_or(|progress| !progress.is_running && progress.retry_at <= now)
         });
         behind.sort_by_key(|(chunk, _)| {
@@ -177,6 +177,7 @@ impl Rounds<'_> {
     }
 
     /// All commits on the chunk up to `until` have ended: a replica that is in sync now, on a node that is up, has them.
+    /// So have hints that are listed now.
     async fn copy(&mut self, until: CommitSeq) -> Result<()> {
         self.sequencer.check()?;
         let (catalog, nodes) = (self.sequencer.catalog(), &self.sequencer.nodes);
@@ -184,8 +185,14 @@ impl Rounds<'_> {
             |chunk: &&Arc<ChunkDef>| chunk.replica(self.replica.id).is_some_and(|now| now.state == self.replica.state);
         let chunk =
             catalog.chunk(self.chunk).filter(is_as_it_was).ok_or_else(|| errors::changed_meanwhile("the chunk"))?;
-        let source = chunk.in_sync().find(|source| nodes.is_sound(source)).unwrap_or(chunk.preferred());
-        let frames = nodes.link(&source.node)?.export(source.id, self.after, until, until.epoch()).await?;
+        let source = chunk.in_sync().find(|source| nodes.is_sound(source));
+        let frames = match (source, self.sequencer.hints_for(&catalog, chunk, self.replica)) {
+            (None, Some(hints)) => self.sequencer.export_hints(hints, self.after, until).await?,
+            _ => {
+                let source = source.unwrap_or(chunk.preferred());
+                nodes.link(&source.node)?.export(source.id, self.after, until, until.epoch()).await?
+            }
+        };
         let (sequencer, replica) = (Arc::clone(self.sequencer), self.replica.clone());
         let rate = (self.after == CommitSeq::ZERO).then_some(sequencer.options.replicas.copy_bytes_per_second);
         let mut paid_until = sequencer.clock.elapsed();

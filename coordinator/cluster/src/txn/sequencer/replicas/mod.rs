@@ -4,7 +4,8 @@
 //! On a gateway: `holders` which replicas have all its writes, and what its commit says of the others · `choice` which
 //! one a statement reads. In the background: `balance` decides what to add and remove, `upkeep` does it · `catch_up` brings a
 //! replica in sync, at the end under a `barrier` · `renewal` takes an empty disk for a lost one · `stale` renews a node
-//! that has lost commits · `scrub` checks files and compares. For people: `loss` and `status`.
+//! that has lost commits · `scrub` checks files and compares. `hints` are the second copy while a node is away.
+//! For people: `loss` and `status`.
 //!
 //! Invariants
 //! - A commit is on every replica that is in sync behind it. Its own record marks the others as behind: the mark and the first
@@ -19,6 +20,7 @@
 mod balance;
 pub(crate) mod barrier;
 mod catch_up;
+pub(crate) mod hints;
 mod loss;
 mod renewal;
 mod scrub;
@@ -43,6 +45,10 @@ pub struct ReplicaOptions {
     pub copy_bytes_per_second: u64,
     /// The replicas of a node that is down for so long are made anew on others.
     pub replace_after: Duration,
+    /// The same for those of its replicas that have missed commits.
+    pub replace_behind_after: Duration,
+    /// On each node.
+    pub hint_bytes_max: u64,
     /// Replicas move when a node has so many bytes more than another, and a tenth more. `None`: never.
     pub imbalance_bytes_max: Option<u64>,
     /// Each chunk is checked once in this time.
@@ -54,6 +60,8 @@ impl Default for ReplicaOptions {
         ReplicaOptions {
             copy_bytes_per_second: 64 << 20,
             replace_after: Duration::from_mins(5),
+            replace_behind_after: Duration::from_secs(10),
+            hint_bytes_max: 16 << 30,
             imbalance_bytes_max: None,
             scrub_interval: Duration::from_hours(7 * 24),
         }
@@ -65,6 +73,7 @@ pub(crate) struct Replication {
     /// When the leadership began, by its clock.
     pub(crate) began: Duration,
     pub(crate) barriers: Arc<Barriers>,
+    hints: hints::HintState,
     /// Of replicas that are behind.
     progress: Mutex<BTreeMap<ReplicaId, catch_up::Progress>>,
     /// When each of them was first seen to be behind, by the cluster's clock.
@@ -78,6 +87,7 @@ impl Replication {
         Replication {
             began,
             barriers: Arc::default(),
+            hints: hints::HintState::default(),
             progress: Mutex::default(),
             behind_since: Mutex::default(),
             diverged: Mutex::default(),

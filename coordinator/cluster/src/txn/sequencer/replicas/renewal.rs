@@ -74,6 +74,7 @@ impl Sequencer {
     pub(super) async fn give_up_directory(self: &Arc<Self>, name: &NodeName, accept_data_loss: bool) -> Result<usize> {
         let catalog = self.catalog();
         let loss = catalog.loss_of(&[name.clone()].into(), |_| false);
+        loss.outdated.iter().try_for_each(|chunk| self.check_not_replaying(chunk))?;
         let mut lines = Vec::new();
         for (what, chunks) in [("All rows", &loss.dropped), ("The latest changes", &loss.outdated)] {
             lines.extend(describe_chunks(&catalog, chunks).iter().map(|line| format!("{what} are lost in {line}.")));

@@ -58,6 +58,7 @@ impl Sequencer {
             if self.is_replaceable(chunk, own) {
                 changes.push(self.renewal(chunk, own));
             } else {
+                self.check_not_replaying(chunk)?;
                 changes.push(self.rewind(chunk, own, status.commit_seq_max));
                 losing.push(chunk);
             }

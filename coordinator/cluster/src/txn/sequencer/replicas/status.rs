@@ -6,6 +6,7 @@ use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// A statement stops waiting for a copy that has failed so often.
@@ -19,6 +20,8 @@ pub struct ListedReplica {
     pub copied_bytes: Option<u64>,
     /// Why its last try failed.
     pub error: Option<String>,
+    /// The node whose hints have what it lacks.
+    pub hints_on: Option<NodeName>,
 }
 
 /// The replicas of all databases. A healthy one is in sync, undamaged, and on a node that is up.
@@ -30,6 +33,13 @@ pub struct ReplicaReport {
     /// They have no healthy replica.
     pub chunks_unavailable: usize,
     pub chunks_diverged: usize,
+    /// Their table is replicated, but their new commits go to one disk.
+    #[serde(default)]
+    pub chunks_single_copy: usize,
+    #[serde(default)]
+    pub chunks_hinted: usize,
+    #[serde(default)]
+    pub hint_bytes: u64,
     pub behind: usize,
     /// The longest time for which a replica has been behind in this leadership.
     pub behind_seconds: f64,
@@ -61,7 +71,10 @@ impl Sequencer {
         };
         let copied_bytes = progress.as_ref().map(|progress| progress.copied_bytes);
         let error = progress.and_then(|progress| Some(progress.error?.message));
-        ListedReplica { state: state.to_owned(), node_up: self.node_up(&replica.node), copied_bytes, error }
+        let catalog = self.catalog();
+        let hints_on =
+            catalog.hints(chunk.id).filter(|hints| hints.complete(replica)).map(|hints| hints.place.node.clone());
+        ListedReplica { state: state.to_owned(), node_up: self.node_up(&replica.node), copied_bytes, error, hints_on }
     }
 
     pub fn replica_report(&self) -> ReplicaReport {
@@ -72,12 +85,16 @@ impl Sequencer {
             let factor = catalog.placement(table).factor;
             for chunk in catalog.chunks(table.id).iter() {
                 let healthy = chunk.in_sync().filter(|replica| self.nodes.is_sound(replica)).count();
+                let is_hinted = catalog.hints(chunk.id).is_some();
                 report.chunks += 1;
+                report.chunks_hinted += usize::from(is_hinted);
+                report.chunks_single_copy += usize::from(factor > 1 && chunk.in_sync().count() == 1 && !is_hinted);
                 report.chunks_under_replicated += usize::from(healthy < factor);
                 report.chunks_unavailable += usize::from(healthy == 0);
                 report.chunks_diverged += usize::from(diverged.contains(&chunk.id));
             }
         }
+        report.hint_bytes = self.replication.hints.bytes.load(Ordering::Relaxed);
         report
     }
 
@@ -104,7 +121,9 @@ impl Sequencer {
                 if replica.is_in_sync() && replica.instead_of.is_none() {
                     return Ok(true);
                 }
-                self.check_progress(chunk, std::slice::from_ref(&replica.node)).map(|()| false)
+                let is_held_up = replica.instead_of.is_some_and(|old| catalog::is_second_copy(chunk, old));
+                let needed = chunk.replicas.iter().filter(|other| other.id == *id || is_held_up && !other.is_in_sync());
+                self.check_progress(chunk, &needed.map(|other| other.node.clone()).collect::<Vec<_>>()).map(|()| false)
             }
             ReplicaGoal::Drained(node) if !catalog.node(node)?.draining => {
                 Err(errors::changed_meanwhile("the data node"))

@@ -8,6 +8,7 @@ use definitions::Replica;
 use proto::{CommitSeq, NodeName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Sizes are asked for, and chunks scrubbed, once in so many checks of the nodes.
 const SELDOM: u32 = 15;
@@ -24,15 +25,18 @@ impl Sequencer {
             let (now, catalog) = (sequencer.clock.elapsed(), sequencer.catalog());
             let down = catalog.nodes().map(|node| &node.name).filter(|node| !sequencer.node_up(node));
             down_since = down.map(|node| (node.clone(), down_since.get(node).copied().unwrap_or(now))).collect();
-            let gone = down_since.iter().filter(|(_, since)| now - **since >= sequencer.options.replicas.replace_after);
-            let gone = gone.map(|(node, _)| node.clone()).collect();
+            let down_for = down_since.iter().map(|(node, since)| (node.clone(), now - *since)).collect();
             let changes = sequencer
-                .decide_on(gone, std::mem::replace(&mut settled, catalog.seq()), |situation| situation.repairs());
+                .decide_on(down_for, std::mem::replace(&mut settled, catalog.seq()), |situation| situation.repairs());
             sequencer.carry_out(changes)
         });
         if let Some(bytes_max) = self.options.replicas.imbalance_bytes_max {
             self.repeat(interval * SELDOM, move |sequencer| sequencer.rebalance(bytes_max));
         }
+        self.repeat(interval, |sequencer| async move {
+            let changes = sequencer.excess_hints().await;
+            sequencer.carry_out(changes).await;
+        });
         let mut scrubbed_us = self.clock.now_us();
         self.repeat(interval * SELDOM, move |sequencer| {
             let now_us = sequencer.clock.now_us();
@@ -44,7 +48,7 @@ impl Sequencer {
         let catalog = self.catalog();
         let stats = self.nodes.stats(catalog.all_chunks().collect()).await;
         let bytes = stats.into_iter().map(|(id, stats)| (id, stats.disk_bytes)).collect();
-        let changes = self.decide_on(BTreeSet::new(), CommitSeq::ZERO, |situation| {
+        let changes = self.decide_on(BTreeMap::new(), CommitSeq::ZERO, |situation| {
             situation.rebalancing(&bytes, imbalance_bytes_max)
         });
         self.carry_out(changes).await;
@@ -52,16 +56,20 @@ impl Sequencer {
 
     fn decide_on(
         &self,
-        gone: BTreeSet<NodeName>,
+        down_for: BTreeMap<NodeName, Duration>,
         settled: CommitSeq,
         decide: impl FnOnce(&Situation<'_>) -> Vec<CatalogChange>,
     ) -> Vec<CatalogChange> {
         let up = self.nodes.all().into_iter().filter(|link| link.is_up());
         let up = up.map(|link| (link.name().clone(), link)).collect::<BTreeMap<_, _>>();
+        let down_at_least = |limit: Duration| -> BTreeSet<NodeName> {
+            down_for.iter().filter(|(_, time)| **time >= limit).map(|(node, _)| node.clone()).collect()
+        };
         decide(&Situation {
             catalog: &self.catalog(),
             up: up.keys().cloned().collect(),
-            gone,
+            gone: down_at_least(self.options.replicas.replace_after),
+            away: down_at_least(self.options.replicas.replace_behind_after),
             is_damaged: &|replica: &Replica| up.get(&replica.node).is_some_and(|link| link.is_damaged(replica.id)),
             settled,
             new_id: &|| self.new_replica_id(),
