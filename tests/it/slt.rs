@@ -1,5 +1,5 @@
-//! The scripts of `tests/slt`, each on a fresh cluster: on three processes, and in one process with replicas. Those with
-//! groups also run without push-down, and those with joins with shuffles between the nodes.
+//! The scripts of `tests/slt`, each on a fresh cluster: through a coordinator that does not lead, and in one process with
+//! replicas. Those with groups also run without push-down, and those with joins with shuffles between the nodes.
 //! A statement must answer the same in all. Expected values come from
 //! PostgreSQL 15 or from TimescaleDB, as the head of each script says; `ts_*.slt` are about what PostgreSQL does not
 //! have and never run there.
@@ -8,6 +8,7 @@
 
 use crate::cluster::{Cluster, Session, Shape, connect, reference};
 use async_trait::async_trait;
+use futures::StreamExt;
 use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, MakeConnection, Record, Runner};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -43,12 +44,12 @@ async fn scripts_embedded_with_push_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn scripts_on_three_processes_with_push_down() {
+async fn scripts_on_a_follower_with_push_down() {
     if reference().is_some() {
         println!("skipped: SERIATIM_REFERENCE is set");
         return;
     }
-    report_against_known(run_each(scripts(), Shape::Processes, PushDown::On).await);
+    report_against_known(run_each(scripts(), Shape::Group, PushDown::On).await);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -101,9 +102,14 @@ fn scripts_with(phrases: &[&str]) -> Vec<PathBuf> {
 
 async fn run_each(scripts: Vec<PathBuf>, shape: Shape, push_down: PushDown) -> Vec<Differing> {
     let mut failures = Vec::new();
+    // The next groups hold their elections while a script runs.
+    let ahead = if shape == Shape::Group { 3 } else { 1 };
+    let starts = futures::stream::iter(0..scripts.len()).map(|_| tokio::spawn(Cluster::start(shape)));
+    let mut clusters = starts.buffered(ahead);
     for script in scripts {
-        let cluster = Cluster::start(shape).await;
-        let database = Database { config: cluster.config("postgres"), push_down: Some(push_down) };
+        let cluster = clusters.next().await.unwrap().unwrap();
+        let coordinator = if cluster.is_group() { (cluster.leader().await + 1) % 3 } else { 0 };
+        let database = Database { config: cluster.config_of(coordinator), push_down: Some(push_down) };
         failures.extend(run(&script, database).await);
     }
     failures

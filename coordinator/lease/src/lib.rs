@@ -21,6 +21,8 @@ mod remote;
 mod renewal;
 mod serving;
 mod silence;
+#[cfg(test)]
+mod tests;
 
 pub use grantor::Grantor;
 pub use renewal::{Dialer, Leases, OverGrpc};

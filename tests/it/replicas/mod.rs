@@ -1,11 +1,12 @@
 //! Chunks on more than one node: `failures` of nodes, `moves` while people write, `repair` of files, the SQL `functions`,
 //! three `servers` of which any one dies, `stale` directories that lack what they acknowledged, the `health` of
-//! servers that still answer, `sessions` on all of them, one `survivor`, and `growing` and shrinking.
+//! servers that still answer, `sessions` on all of them, their `leases`, one `survivor`, and `growing` and shrinking.
 
 mod failures;
 mod functions;
 mod growing;
 mod health;
+mod leases;
 mod moves;
 mod repair;
 mod servers;
