@@ -1,8 +1,10 @@
 //! One coordinator of the group: it keeps its copy of the log, follows whoever leads, and when it leads itself opens the
 //! cluster for as long as that lasts.
 
+use super::Mirror;
 use super::clocks::{Clocks, Verdict};
 use super::health::GroupHealth;
+use super::leader::Welcome;
 use super::log::RaftLog;
 use super::nodes::NodeConnector;
 use super::options::ClusterOptions;
@@ -181,6 +183,14 @@ impl Coordinator {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// The mirror for a lease that this process has got from another.
+    ///
+    /// # Errors
+    /// Those of [`Mirror::join`].
+    pub fn mirror(&self, welcome: Welcome) -> Result<Arc<Mirror>> {
+        Mirror::join(welcome, Arc::clone(&self.clock), Arc::clone(&self.connector), self.options.clone())
     }
 
     pub fn roster(&self) -> &Roster {
