@@ -104,7 +104,9 @@ impl Sequencer {
         node: &dyn DataNode,
         changes: Vec<(CatalogChange, ReplicaId)>,
     ) -> Result<()> {
-        let (changes, handled): (Vec<_>, BTreeSet<_>) = changes.into_iter().unzip();
+        let (mut changes, handled): (Vec<_>, BTreeSet<_>) = changes.into_iter().unzip();
+        let newest = Arc::clone(&self.tip.lock().catalog);
+        changes.extend(newest.all_hints().filter(|hints| hints.place.node == *name).map(|hints| hints.end()));
         let until = self.commit_changes(changes).await?;
         let catalog = self.catalog();
         if replicas_on(&catalog, name).any(|(_, own)| !handled.contains(&own.id)) {
