@@ -66,7 +66,7 @@ async fn one_survivor_serves_alone_keeps_former_members_out_and_grows_to_three()
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn an_empty_node_that_is_kept_out_names_the_chunk_and_can_be_let_in() {
+async fn an_empty_node_that_is_kept_out_names_the_remedies_and_can_be_let_in() {
     let (mut cluster, session) = replicated(2, &[]).await;
     session.run("CREATE TABLE t AS SELECT 1 AS v").await;
     cluster.kill(Member::Node(0));
@@ -76,7 +76,7 @@ async fn an_empty_node_that_is_kept_out_names_the_chunk_and_can_be_let_in() {
     (0..2).for_each(|node| cluster.restart(Member::Node(node)));
     let mut ticks = tokio::time::interval(ASK_INTERVAL);
     let has_remedies =
-        |hint: &str| hint.contains("restore_stale_chunk('public.t')") && hint.contains("restore_stale_node('dn2')");
+        |hint: &str| hint.contains("restore_stale_chunk()") && hint.contains("restore_stale_node('dn2')");
     for statement in [COUNT, "INSERT INTO t VALUES (4)"] {
         let mut error = session.error(statement).await;
         for _ in 0..ASKS_MAX {
@@ -87,6 +87,9 @@ async fn an_empty_node_that_is_kept_out_names_the_chunk_and_can_be_let_in() {
             error = session.error(statement).await;
         }
         assert!(error.hint().is_some_and(has_remedies), "{error:?}");
+        // Clients of other databases get the same words.
+        let said = format!("{} {}", error.detail().unwrap(), error.hint().unwrap());
+        assert!(!said.contains("public.") && !said.contains("\"t\""), "{said}");
     }
     let refusal = session.error("SELECT seriatim.restore_stale_node('dn2')").await;
     let expected = "All rows are lost in table public.u in database postgres.\n\

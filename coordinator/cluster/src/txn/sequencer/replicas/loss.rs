@@ -4,10 +4,12 @@ use crate::txn::{Link, Sequencer};
 use catalog::CatalogState;
 use chrono::DateTime;
 use definitions::{ChunkDef, ReplicaState, TableDef};
-use proto::{Error, NodeName, TableId};
+use proto::{Error, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::PgType;
+
+const LOGGED_TABLES_MAX: usize = 10;
 
 impl Sequencer {
     /// Notes why a handshake has failed. Statements that need the node give this reason, and the log has each new remedy once.
@@ -15,37 +17,39 @@ impl Sequencer {
         let node = link.name();
         // A new leader calls all nodes at once, so those with the other replicas may be about to come up.
         if self.nodes.all().iter().all(|other| other.name() == node || other.was_tried()) {
-            if let Some(stranded) = self.describe_stranded(node) {
-                let remedy = error.hint.as_deref().unwrap_or("Start the node with its data directory.");
-                error.hint = Some(format!("{remedy} {stranded}"));
+            let catalog = self.catalog();
+            let stranded = catalog.all_chunks().filter(|chunk| {
+                chunk.nodes().any(|holder| holder == node)
+                    && !chunk.in_sync().any(|replica| self.nodes.is_sound(replica))
+            });
+            let stranded = stranded.cloned().collect::<Vec<_>>();
+            if !stranded.is_empty() {
+                error.hint = Some(self.remedy_for(&catalog, &stranded, error.hint.as_deref()));
             }
             if let Some(hint) = error.hint.as_deref().filter(|hint| link.should_log_remedy(hint)) {
-                tracing::warn!(%node, %error, hint, "a data node stays down");
+                let mut tables = describe_chunks(&catalog, &stranded);
+                tables.truncate(LOGGED_TABLES_MAX);
+                tracing::warn!(%node, %error, hint, unavailable = %tables.join("; "), "a data node stays down");
             }
         }
         link.set_down(error);
     }
 
-    /// Names a chunk that cannot be used without the node, if there is one.
-    fn describe_stranded(&self, node: &NodeName) -> Option<String> {
-        let catalog = self.catalog();
-        let mut stranded = catalog.all_chunks().filter(|chunk| {
-            chunk.nodes().any(|holder| holder == node) && !chunk.in_sync().any(|replica| self.nodes.is_sound(replica))
-        });
-        let (chunk, more) = (stranded.next()?, stranded.count());
-        let table = catalog.table_by_id(chunk.table)?;
-        let name = match &table.hypertable {
-            Some(hypertable) => format!("{}.{}", hypertable.chunk_schema, chunk.name(hypertable)),
-            None => format!("{}.{}", table.schema, table.name),
-        };
-        let more =
-            if more > 0 { format!(", or of {more} more (see seriatim_information.replicas)") } else { String::new() };
-        let mut text =
-            format!("No other available node has all rows of {name} in database \"{}\"{more}.", table.database);
-        if chunk.replicas.iter().any(|other| other.state > ReplicaState::EMPTY && self.nodes.is_sound(other)) {
-            text += &format!(" To go on with an outdated replica, call seriatim.restore_stale_chunk('{name}').");
+    /// Clients of all databases read it, so it names no table.
+    fn remedy_for(&self, catalog: &CatalogState, stranded: &[Arc<ChunkDef>], of_node: Option<&str>) -> String {
+        let stuck = stranded.iter().filter(|chunk| self.replaying(catalog, chunk).is_none()).collect::<Vec<_>>();
+        if stuck.is_empty() {
+            return "Other nodes are catching up from hints. Try again in a moment.".to_owned();
         }
-        Some(text)
+        let mut text = of_node.unwrap_or("Start the node with its data directory.").to_owned();
+        text += " No other available node has all rows of some chunks (see seriatim_information.replicas).";
+        let mut replicas = stuck.iter().flat_map(|chunk| &chunk.replicas);
+        if stuck.iter().any(|chunk| catalog.hints(chunk.id).is_some()) {
+            text += " A replica that has hints catches up by itself when its node and that of the hints are up.";
+        } else if replicas.any(|other| other.state > ReplicaState::EMPTY && self.nodes.is_sound(other)) {
+            text += " To go on with an outdated replica, call seriatim.restore_stale_chunk().";
+        }
+        text
     }
 }
 

@@ -32,10 +32,7 @@ impl Sequencer {
         for chunk in catalog.all_chunks() {
             let Some(replica) = chunk.replica_on(name) else { continue };
             if !chunk.in_sync().any(|other| other.node != *name && self.nodes.is_sound(other)) {
-                let (address, table) =
-                    (def.address(), catalog.table_by_id(chunk.table).map_or("", |table| &table.name));
-                let text =
-                    format!("{address} has an empty data directory, and no other node has all rows of \"{table}\"");
+                let text = format!("{} has an empty data directory, and no other node has all its rows", def.address());
                 let hint = format!(
                     "If its disk is not mounted, mount it and start it again. If its directory is lost for good, \
                      seriatim.restore_stale_node('{name}') says what that costs, and can let the node in."

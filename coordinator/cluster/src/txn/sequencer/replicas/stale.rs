@@ -23,9 +23,8 @@ impl Sequencer {
     /// TS174 when rows would be lost; the node's, the log's.
     pub(crate) async fn renew_stale(self: &Arc<Self>, def: &NodeDef, node: &dyn DataNode) -> Result<()> {
         let (catalog, name) = (self.catalog(), &def.name);
-        let irreplaceable = replicas_on(&catalog, name).find(|(chunk, own)| !self.is_replaceable(chunk, own));
-        if let Some((chunk, _)) = irreplaceable {
-            return Err(stale_error(def, table_name(&catalog, chunk)));
+        if replicas_on(&catalog, name).any(|(chunk, own)| !self.is_replaceable(chunk, own)) {
+            return Err(stale_error(def));
         }
         tracing::warn!(
             node = %name,
@@ -148,10 +147,10 @@ fn table_name<'a>(catalog: &'a CatalogState, chunk: &ChunkDef) -> &'a str {
     catalog.table_by_id(chunk.table).map_or("", |table| &table.name)
 }
 
-fn stale_error(def: &NodeDef, table: &str) -> Error {
+fn stale_error(def: &NodeDef) -> Error {
     let text = format!(
         "{} has lost commits that it had acknowledged (its data directory is an old copy, or its log was cut short), \
-         and no other available node has all rows of \"{table}\"",
+         and no other available node has all its rows",
         def.address()
     );
     let hint = format!(
