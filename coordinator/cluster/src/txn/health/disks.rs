@@ -2,6 +2,7 @@
 //!
 //! A node whose disk lags while another node's is prompt is *avoided*: writes leave out its replicas where the chunk has
 //! another. If the other nodes have all its rows it is also taken down, which frees the commits that already wait for it.
+//! Otherwise it stays readable until a commit that has its sequence hangs there, because that hides all later commits.
 
 use super::{ANSWER_TIMEOUT, RECOVERED_AFTER};
 use crate::txn::{Link, Sequencer};
@@ -74,6 +75,12 @@ impl Sequencer {
             // A silent node is asked without a pause, because only a call under way learns that its connection has broken.
             while !cluster.check_disks().await && cluster.check().is_ok() {}
         });
+        // The regular check may itself be waiting for a silent node. A hello without an answer takes the node down.
+        self.repeat(interval, |cluster| async move {
+            let mut silent = cluster.nodes.all();
+            silent.retain(|link| link.is_up() && link.disk().lock().is_silent);
+            join_all(silent.iter().map(Link::hello)).await;
+        });
     }
 
     /// Whether every call has ended in time.
@@ -84,7 +91,12 @@ impl Sequencer {
             let Some(report) = link.disk_report() else { continue };
             self.judge(link, &report);
             let lags = link.is_avoided() && report.lag >= self.options.timeouts.disk;
-            if lags && self.can_do_without(link.name(), |other| self.is_prompt(other)) {
+            let hides_commits = || {
+                let (owed, node) = (self.owed.lock(), link.name());
+                report.stall >= STALL_TIMEOUTS * self.options.timeouts.disk
+                    && !(owed.commits_of(node).is_empty() && owed.outcomes_of(node).is_empty())
+            };
+            if lags && (self.can_do_without(link.name(), |other| self.is_prompt(other)) || hides_commits()) {
                 tracing::warn!(node = %link.name(), "a data node is taken down because of its disk");
                 link.set_down(sick(&report));
             }

@@ -141,13 +141,28 @@ impl<'a> Ending<'a> {
 
     fn prepare(&mut self, node: NodeName) {
         let (link, unsent, id) = (self.links[&node].clone(), self.txn.staging.unsent(&node), self.txn.id);
+        let (cluster, touched) = (Arc::clone(&self.cluster), Arc::clone(&self.txn.touched));
+        let left_out = self.txn.staging.left_out().clone();
         self.calls.push(Box::pin(async move {
             failpoint::pass("c3");
             the_living().await;
             failpoint::soon("c4");
             let vote = match unsent {
-                Some(Stage { sub, writes }) => link.stage_and_prepare(id, sub, writes).await,
-                None => link.prepare(id).await,
+                Some(Stage { sub, writes }) => link.stage_and_prepare(id, sub, writes),
+                None => link.prepare(id),
+            };
+            // A node with a sick disk stays up if another table needs it. This commit may not.
+            let passed_over = async {
+                let error = link.until_passed_over().await;
+                let stands_in = |other: &NodeName| {
+                    *other != node && !left_out.contains_key(other) && !cluster.nodes.is_avoided(other)
+                };
+                touched.values().all(|held| held.nodes().any(stands_in)).then_some(error)
+            };
+            let vote = tokio::select! {
+                biased;
+                vote = vote => vote,
+                Some(error) = passed_over => Err(error),
             };
             Input::Voted(node, vote)
         }));
