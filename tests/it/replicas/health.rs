@@ -78,6 +78,14 @@ async fn writes_go_on_without_a_hung_disk_of_a_follower_or_the_leader() {
     machines.until_http(victim, "/readyz", "not ready: the disk has been hung").await;
     session.run(WRITE).await;
     assert_eq!(session.number("SELECT count(*) FROM single").await, 1);
+
+    // A commit that waits for it would hide all later ones.
+    let stuck = machines.until(leader, "SELECT true").await;
+    let other = async {
+        until(&session, &format!("SELECT ping_data_node('{node}')"), &["f"]).await;
+        session.run(WRITE).await;
+    };
+    assert_eq!(tokio::join!(stuck.code("INSERT INTO single VALUES ('2024-01-05')"), other).0, "08007");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -6,6 +6,7 @@ mod failures;
 mod functions;
 mod growing;
 mod health;
+mod hints;
 mod leases;
 mod moves;
 mod repair;
