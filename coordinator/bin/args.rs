@@ -2,11 +2,11 @@
 //! `--config`; a flag wins over the environment, the environment over the file.
 
 use crate::group::GroupArgs;
+use crate::manual::{Completions, ManPages};
 use crate::memory::{Budget, QueryMemory, WriteMemory};
 use crate::recover::Recover;
 use crate::replication::Replication;
 use crate::security::{CertCommand, MemberTls, SqlTls};
-use crate::sql::SqlClient;
 use anyhow::Context;
 use anyhow::bail;
 use clap::{Parser, Subcommand};
@@ -16,8 +16,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tools::backup::{Backup, Restore};
 use tools::client::Import;
+use tools::export::Export;
 use tools::safe_to_stop::SafeToStop;
+use tools::shell::SqlClient;
 use tools::status::Status;
+
+const GLOBAL: &str = "Logging and configuration";
 
 /// Of every interval and timeout.
 const TIMEOUT_MIN: Duration = Duration::from_millis(50);
@@ -27,19 +31,19 @@ const TIMEOUT_MIN: Duration = Duration::from_millis(50);
 #[command(version, max_term_width = 110)]
 pub struct Args {
     /// What to log, to stderr: `error`, `warn`, `info`, `debug`, or per module as `info,storage=debug`
-    #[arg(long, global = true, default_value = "info", env = "SERIATIM_LOG")]
+    #[arg(long, global = true, help_heading = GLOBAL, default_value = "info", env = "SERIATIM_LOG")]
     pub log: String,
 
     /// How: lines for people, or one JSON object a line
-    #[arg(long, global = true, default_value = "text", env = "SERIATIM_LOG_FORMAT")]
+    #[arg(long, global = true, help_heading = GLOBAL, default_value = "text", env = "SERIATIM_LOG_FORMAT")]
     pub log_format: LogFormat,
 
     /// Where to write who came in, who was turned away and who changed rights, beside the log
-    #[arg(long, global = true, env = "SERIATIM_AUDIT_LOG", value_name = "FILE")]
+    #[arg(long, global = true, help_heading = GLOBAL, env = "SERIATIM_AUDIT_LOG", value_name = "FILE")]
     pub audit_log: Option<PathBuf>,
 
     /// A TOML file whose keys are the long flags, e.g. `sql-addr = "127.0.0.1:5433"`
-    #[arg(long, global = true, env = "SERIATIM_CONFIG", value_name = "FILE")]
+    #[arg(long, global = true, help_heading = GLOBAL, env = "SERIATIM_CONFIG", value_name = "FILE")]
     pub config: Option<PathBuf>,
 
     #[command(subcommand)]
@@ -70,6 +74,8 @@ pub enum Command {
     Status(Status),
     /// Brings tables of text, as people and spreadsheets save them, into a table; or a whole database of a TimescaleDB
     Import(Import),
+    /// Writes the rows of a table or a query to a CSV or Parquet file
+    Export(Export),
     /// Writes the whole cluster, as of one moment, to a folder or to S3: what has changed since the last backup there
     Backup(Backup),
     /// Fills a new cluster, of any number of nodes, from a backup; or restores one table or database into a running one
@@ -85,6 +91,10 @@ pub enum Command {
     Verify(Verify),
     /// Shows a segment file: rows, order, row groups, and per column the encodings and bytes
     DumpSegment(DumpSegment),
+    /// Prints the script with which a shell completes commands and flags
+    Completions(Completions),
+    /// Writes the man pages of all commands
+    Man(ManPages),
 }
 
 #[derive(clap::Args)]

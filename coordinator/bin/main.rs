@@ -6,8 +6,8 @@
 //! `zones` its time zone rules · `serve` a data node, and what all processes share ·
 //! `cluster` processes with SQL, `local_nodes` the data nodes in them, `server` one on each of several machines · `gateway` their
 //! leases and the leader's duties · `copy_dir` the files of COPY · `security` certificates and files that say who may come in ·
-//! `http`, `health` and `safe_to_stop` what monitoring asks · `sql` a small client · `demo` the tutorial before your eyes · `inspect` files at
-//! rest · `recover` one surviving server. The commands `status`, `import`, `backup` and `restore` are in the crate `tools`.
+//! `http`, `health` and `safe_to_stop` what monitoring asks · `manual` man pages · `demo` the tutorial before your eyes · `inspect` files at
+//! rest · `recover` one surviving server. The commands `sql`, `status`, `export`, `import`, `backup` and `restore` are in the crate `tools`.
 
 mod allocator;
 mod arg_sources;
@@ -24,6 +24,7 @@ mod inspect;
 mod local_nodes;
 mod log_filter;
 mod machine;
+mod manual;
 mod memory;
 mod options;
 mod recover;
@@ -32,7 +33,6 @@ mod safe_to_stop;
 mod security;
 mod serve;
 mod server;
-mod sql;
 mod zones;
 
 use anyhow::Context;
@@ -115,6 +115,8 @@ fn run(args: Args) -> anyhow::Result<()> {
     match &args.command {
         Command::Verify(verify) => return inspect::verify(verify),
         Command::DumpSegment(dump) => return inspect::dump_segment(dump),
+        Command::Completions(shell) => return manual::completions(shell),
+        Command::Man(pages) => return manual::man_pages(pages),
         Command::Cert(cert) => return security::certificates(cert),
         Command::Demo(demo) => demo.budget.apply(args.config.as_deref()),
         Command::Embedded(embedded) => embedded.sql.budget.apply(args.config.as_deref()),
@@ -125,7 +127,12 @@ fn run(args: Args) -> anyhow::Result<()> {
     }
     if !matches!(
         args.command,
-        Command::Sql(_) | Command::SafeToStop(_) | Command::Import(_) | Command::Backup(_) | Command::Restore(_)
+        Command::Sql(_)
+            | Command::Export(_)
+            | Command::SafeToStop(_)
+            | Command::Import(_)
+            | Command::Backup(_)
+            | Command::Restore(_)
     ) {
         machine::allow_open_files();
         zones::install();
@@ -139,11 +146,17 @@ fn run(args: Args) -> anyhow::Result<()> {
             Command::Node(node) => serve::node(node).await,
             Command::Backup(backup) => backup::write(backup, || Ok(serve::Stop::on_signals()?.0)).await,
             Command::Restore(restore) => backup::restore(restore).await,
-            Command::Sql(client) => sql::run(client).await,
+            Command::Sql(client) => tools::shell::run(client).await,
+            Command::Export(export) => tools::export::run(export).await,
             Command::SafeToStop(question) => tools::safe_to_stop::run(question).await,
             Command::Recover(survivor) => recover::run(survivor),
             Command::Import(import) => import::run(import).await,
-            Command::Status(_) | Command::Verify(_) | Command::DumpSegment(_) | Command::Cert(_) => Ok(()),
+            Command::Status(_)
+            | Command::Verify(_)
+            | Command::DumpSegment(_)
+            | Command::Cert(_)
+            | Command::Completions(_)
+            | Command::Man(_) => Ok(()),
         }
     })
 }

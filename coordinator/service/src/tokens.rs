@@ -12,34 +12,6 @@ pub enum Before {
     Other,
 }
 
-/// The statements of a script, without those that are empty.
-pub fn statements(script: &str) -> Vec<&str> {
-    let (mut found, mut start, mut at) = (Vec::new(), 0, 0);
-    while let Some(first) = script[at..].chars().next() {
-        let (length, _) = token(&script[at..], first);
-        at += length;
-        if first == ';' {
-            found.push(&script[start..at]);
-            start = at;
-        }
-    }
-    found.push(&script[start..]);
-    found.retain(|statement| !is_blank(statement));
-    found
-}
-
-/// Whether there is nothing but blanks, comments and the end of a statement.
-fn is_blank(mut text: &str) -> bool {
-    while let Some(first) = text.chars().next() {
-        match token(text, first) {
-            (length, None) => text = &text[length..],
-            _ if first == ';' => text = &text[1..],
-            _ => return false,
-        }
-    }
-    true
-}
-
 /// The length of what stands first, and what it is before what follows. `None`: blanks and comments change nothing.
 pub fn token(text: &str, first: char) -> (usize, Option<Before>) {
     let until = |end: Option<usize>| end.unwrap_or(text.len());
@@ -99,16 +71,4 @@ pub(crate) fn comment(text: &str) -> usize {
         }
     }
     text.len()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_script_ends_its_statements_outside_of_texts() {
-        let script = "SELECT ';' AS \";\"; -- ;\n/* ; */ ;; SELECT $a$;$a$, E'\\';'\n;\nSELECT 'it''s;' ";
-        let found = statements(script).into_iter().map(str::trim).collect::<Vec<_>>();
-        assert_eq!(found, ["SELECT ';' AS \";\";", "SELECT $a$;$a$, E'\\';'\n;", "SELECT 'it''s;'"]);
-    }
 }

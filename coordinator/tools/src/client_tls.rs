@@ -1,5 +1,6 @@
-//! How `sql`, `import`, `backup` and `restore` encrypt: libpq's `sslmode`, and [`ClientTls`] in the words of the client library.
+//! How the client commands encrypt: libpq's `sslmode`, and [`ClientTls`] in the words of the client library.
 
+use crate::client::connection::{NO_PASSWORD, ServerError};
 use anyhow::{Context as _, bail};
 use proto::tls::{ClientStream, ClientTls, channel_binding};
 use std::future::Future;
@@ -31,6 +32,17 @@ pub enum SslMode {
 /// # Errors
 /// When there is no server, it is not what the mode demands, or it does not let one in.
 pub async fn connect(config: &Config, mode: SslMode, ca_file: Option<&Path>, place: &str) -> anyhow::Result<Client> {
+    negotiate(config, mode, ca_file, place, attempt).await
+}
+
+/// As [`connect`], for any kind of connection.
+pub async fn negotiate<T, F: Future<Output = anyhow::Result<T>>>(
+    config: &Config,
+    mode: SslMode,
+    ca_file: Option<&Path>,
+    place: &str,
+    attempt: fn(Config, Encrypted) -> F,
+) -> anyhow::Result<T> {
     let tls = Encrypted(tls_for(mode, ca_file)?);
     let (first, second) = match mode {
         SslMode::Disable => (Negotiation::Disable, None),
@@ -38,28 +50,50 @@ pub async fn connect(config: &Config, mode: SslMode, ca_file: Option<&Path>, pla
         SslMode::Prefer => (Negotiation::Prefer, Some(Negotiation::Disable)),
         SslMode::Require | SslMode::VerifyCa | SslMode::VerifyFull => (Negotiation::Require, None),
     };
-    let connected = match (attempt(config, first, &tls).await, second) {
+    let attempt = |negotiation: Negotiation| {
+        let mut config = config.clone();
+        config.ssl_mode(negotiation);
+        attempt(config, tls.clone())
+    };
+    let connected = match (attempt(first).await, second) {
         (Err(error), Some(second)) if may_depend_on_tls(&error) => {
-            attempt(config, second, &tls).await.map_err(|later| if may_depend_on_tls(&later) { error } else { later })
+            attempt(second).await.map_err(|later| if may_depend_on_tls(&later) { error } else { later })
         }
         (connected, _) => connected,
     };
-    let refusal = connected.as_ref().err().and_then(|error| error.as_db_error());
-    let needs_tls = refusal.is_some_and(|refusal| refusal.message().ends_with("no encryption"));
-    let remedy =
-        if needs_tls { " without TLS (if the cluster has certificates, name its CA with --ca-file)" } else { "" };
+    let remedy = match &connected {
+        Err(error) if lacks_password(error) => " without a password (put it into PGPASSWORD or ~/.pgpass)",
+        Err(error) if refusal(error).is_some_and(|(_, message)| message.ends_with("no encryption")) => {
+            " without TLS (if the cluster has certificates, name its CA with --ca-file)"
+        }
+        _ => "",
+    };
     connected.with_context(|| format!("cannot connect to {place}{remedy}"))
 }
 
-/// The handshake failed, or no access rule admits such a connection.
-fn may_depend_on_tls(error: &tokio_postgres::Error) -> bool {
-    error.code().is_none_or(|code| *code == SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
+/// The client library has only its words for that.
+pub fn lacks_password(error: &anyhow::Error) -> bool {
+    error.root_cause().to_string() == NO_PASSWORD
 }
 
-async fn attempt(config: &Config, negotiation: Negotiation, tls: &Encrypted) -> Result<Client, tokio_postgres::Error> {
-    let mut config = config.clone();
-    config.ssl_mode(negotiation);
-    let (client, connection) = config.connect(tls.clone()).await?;
+/// The SQLSTATE and the message of an error that the server has sent.
+fn refusal(error: &anyhow::Error) -> Option<(&str, &str)> {
+    let of_library = error.downcast_ref::<tokio_postgres::Error>().and_then(|error| error.as_db_error());
+    let own = error.downcast_ref::<ServerError>().map(|error| (error.code(), error.message()));
+    own.or(of_library.map(|error| (error.code().code(), error.message())))
+}
+
+/// The handshake failed, or no access rule admits such a connection.
+fn may_depend_on_tls(error: &anyhow::Error) -> bool {
+    let is_silent =
+        error.root_cause().downcast_ref::<io::Error>().is_some_and(|it| it.kind() == io::ErrorKind::TimedOut);
+    !is_silent
+        && !lacks_password(error)
+        && refusal(error).is_none_or(|(code, _)| code == SqlState::INVALID_AUTHORIZATION_SPECIFICATION.code())
+}
+
+pub async fn attempt(config: Config, tls: Encrypted) -> anyhow::Result<Client> {
+    let (client, connection) = config.connect(tls).await?;
     tokio::spawn(connection);
     Ok(client)
 }

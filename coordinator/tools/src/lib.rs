@@ -1,6 +1,6 @@
 //! The commands that move data in and out: [`import`] loads files and other databases, and [`backup`] writes a cluster to a
 //! folder or to S3 and restores it. [`client`] is how they log in, and `client_tls` how they encrypt.
-//! [`status`] says how a cluster is.
+//! [`export`] writes rows to a file, [`shell`] runs SQL, and [`status`] says how a cluster is.
 //!
 //! The binary parses the command line and calls it. Only [`backup::Scheduled`] is part of a server.
 //!
@@ -11,8 +11,12 @@
 pub mod backup;
 pub mod client;
 mod client_tls;
+pub mod export;
 pub mod import;
+mod output_file;
 pub mod safe_to_stop;
+pub mod shell;
 pub mod status;
+mod terminal;
 
 pub use client_tls::SslMode;

@@ -5,7 +5,8 @@ use crate::cluster::binary;
 
 const SERVERS: [&str; 4] = ["embedded", "server", "coordinator", "node"];
 /// The commands that log in to a server.
-const CLIENTS: [&str; 5] = ["sql", "status", "import", "backup", "restore"];
+const CLIENTS: [&str; 6] = ["sql", "status", "import", "export", "backup", "restore"];
+const SECTIONS: [&str; 4] = ["Arguments:", "Options:", "Connection:", "Logging and configuration:"];
 /// An entry of the help begins within so many columns; the lines that continue it are indented further.
 const ENTRY_INDENT_MAX: usize = 6;
 
@@ -100,7 +101,7 @@ fn help(command: &str) -> String {
 
 fn flags_in(help: &str) -> Vec<Flag> {
     let mut flags = Vec::new();
-    for (usage, mut text) in entries(help, "Arguments:").into_iter().chain(entries(help, "Options:")) {
+    for (usage, mut text) in SECTIONS.into_iter().flat_map(|section| entries(help, section)) {
         let variable = take_note(&mut text, "[env: ").split('=').next().unwrap_or_default().to_owned();
         let default = take_note(&mut text, "[default: ");
         if !usage.ends_with("--help") && !usage.ends_with("--version") {

@@ -73,19 +73,22 @@ async fn ask_all(login: &Login) -> Result<ClusterStatus, Vec<Problem>> {
     while let Some(answer) = answers.next().await {
         match answer {
             Ok(status) => return Ok(status),
+            Err(error) if crate::client_tls::lacks_password(&error) && login.ask_for_password().unwrap_or(false) => {
+                (answers, problems) = (logins.iter().map(ask).collect(), Vec::new());
+            }
             Err(error) => problems.push(failure(&error)),
         }
     }
     Err(problems)
 }
 
-async fn ask(login: &Login) -> anyhow::Result<ClusterStatus> {
+async fn ask((address, login): &(String, Login)) -> anyhow::Result<ClusterStatus> {
     let asking = async {
         let client = login.connect(&login.config("seriatim status")?).await?;
         let row = client.query_one("SELECT pg_catalog.seriatim_status()::text", &[]).await?;
         serde_json::from_str::<ClusterStatus>(row.try_get::<_, &str>(0)?).context("the server's status cannot be read")
     };
-    tokio::time::timeout(ANSWER_TIMEOUT, asking).await.with_context(|| format!("{} does not answer", login.sql_addr))?
+    tokio::time::timeout(ANSWER_TIMEOUT, asking).await.with_context(|| format!("{address} does not answer"))?
 }
 
 fn failure(error: &anyhow::Error) -> Problem {

@@ -58,7 +58,8 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
     if args.table.is_some() || args.again || args.files.len() > 1 {
         bail!("a database is brought over whole and once: it takes no --table, no --again and no files beside it");
     }
-    let database = args.login.database.as_ref().unwrap_or(&args.login.user);
+    let config = args.login.config("seriatim import")?;
+    let database = config.get_dbname().unwrap_or_default();
     let source = Source::open(address, args.source_ca_file.as_deref(), database).await?;
     say(&format!("{}: {}\n", printable(&source.name), source.version));
     let mut omissions = Omissions::default();
