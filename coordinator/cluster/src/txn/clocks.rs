@@ -31,12 +31,12 @@ pub(super) enum Verdict {
 
 pub(crate) struct Clocks {
     clock: Arc<dyn Clock>,
-    voters_count: usize,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
+    voters_count: usize,
     readings: BTreeMap<u64, ClockReading>,
     /// What the log has said: whose clocks differ from this one, and the verdict.
     differing: BTreeSet<u64>,
@@ -59,7 +59,13 @@ impl Offset {
 
 impl Clocks {
     pub(super) fn new(clock: Arc<dyn Clock>, voters_count: usize) -> Clocks {
-        Clocks { clock, voters_count, state: Mutex::default() }
+        Clocks { clock, state: Mutex::new(State { voters_count, ..State::default() }) }
+    }
+
+    pub(super) fn follow_voters(&self, voters: &[u64]) {
+        let mut state = self.state.lock();
+        state.voters_count = voters.len();
+        state.readings.retain(|member, _| voters.contains(member));
     }
 
     /// Takes a reading in, and logs what has changed by it.
@@ -103,7 +109,7 @@ impl Clocks {
         let own = Offset::default();
         let all = state.readings.values().map(|reading| self.offset(reading)).chain([own]).collect::<Vec<_>>();
         let agreeing = |one: Offset| all.iter().filter(|other| one.distance_us(**other) <= OFFSET_MAX_US).count();
-        let majority = self.voters_count / 2 + 1;
+        let majority = state.voters_count / 2 + 1;
         if agreeing(own) >= majority.min(all.len()) {
             Verdict::Trusted
         } else if all.iter().any(|other| agreeing(*other) >= majority) {

@@ -2,9 +2,9 @@
 //!
 //! The directory is `raft::Disk`'s; the state in its snapshot is a `Machine` as JSON, and an entry has the `Record`s of one round.
 
-use super::health::node_of_member;
 use super::record::{Machine, Record};
 use async_trait::async_trait;
+use catalog::node_of_member;
 use consensus::{Driver, Leadership, StateMachine, read_only, with_hint};
 use proto::{Error, NodeName, Result};
 use std::path::Path;
@@ -97,9 +97,14 @@ impl DecisionLog for RaftLog {
     }
 
     fn has_diverged(&self, node: &NodeName) -> Option<bool> {
-        let mut others = self.driver.voters().iter().copied().filter(|member| *member != self.driver.member());
-        match others.find(|member| self.has_nodes && *node == node_of_member(*member)) {
-            Some(member) => self.driver.has_diverged(member),
+        let configuration = self.driver.configuration();
+        let listed = self.driver.look(|machine| machine.catalog.servers().of_node(node).map(|server| server.number));
+        let member = listed
+            .or_else(|| configuration.members().find(|member| self.has_nodes && *node == node_of_member(*member)));
+        match member.filter(|member| *member != self.driver.member()) {
+            Some(member) if configuration.contains(member) => self.driver.has_diverged(member),
+            // It does not report any more, but a verdict from its time as a voter holds.
+            Some(member) => self.driver.has_diverged(member).or(Some(false)),
             None => Some(false),
         }
     }
@@ -125,10 +130,6 @@ impl StateMachine for Machine {
 
     fn format(&self) -> u32 {
         consensus::FORMAT.at(self.catalog.cluster_version())
-    }
-
-    fn has_sole_voter(&self) -> bool {
-        self.has_sole_voter
     }
 }
 

@@ -33,6 +33,7 @@
 //!   None is held across an await.
 
 pub mod admin;
+mod admission;
 mod cells;
 mod clocks;
 mod coordinator;
@@ -57,6 +58,7 @@ mod running;
 mod sequence;
 mod sequencer;
 mod serializable;
+mod servers;
 pub mod status;
 mod survivor;
 mod tasks;
@@ -80,7 +82,6 @@ pub use gateway::transaction::Transaction;
 pub(crate) use gateway::waiter::Waiter;
 pub use gateway::watch::{Watch, Watched};
 pub use gateway::writes::redefined;
-pub use health::node_of_member;
 pub use link::Link;
 pub use log::{CATALOG, DecisionLog, Position, RaftLog, verify};
 pub use mirror::Mirror;
@@ -97,4 +98,5 @@ pub use sequencer::leases::Lease;
 pub use sequencer::membership::{DEFAULT_NODE_PORT, NewNode};
 pub use sequencer::replicas::{ListedReplica, ReplicaGoal, ReplicaOptions, ReplicaReport, Verified, describe_chunks};
 pub use serializable::Reads;
+pub use servers::{JoinRequest, ServerIdentity, ServerSeat};
 pub use survivor::{RecoveryPlan, Survivor};

@@ -1,5 +1,6 @@
 //! The lines to the other coordinators of the group: one queue and one connection each way. Whatever does not get
-//! through is lost; the algorithm behind says it again.
+//! through is lost; the algorithm behind says it again. Voters keep their lines to each other. Any other line is made
+//! for a message, and ends when it is idle.
 
 use super::coordinator::Coordinator;
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
 /// Messages to one coordinator that wait for its connection.
@@ -26,10 +27,13 @@ const QUEUE_BYTES_MAX: usize = 64 << 20;
 /// Between two attempts to connect.
 const CONNECT_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Between two looks at which lines are needed.
+const REVIEW_INTERVAL: Duration = Duration::from_millis(100);
+const IDLE_REVIEWS_MAX: u32 = 50;
+
 /// The ends into which the log speaks.
 pub struct Peers {
-    queues: BTreeMap<u64, Queue>,
-    lines: Mutex<Vec<Line>>,
+    queues: Mutex<BTreeMap<u64, Queue>>,
     encryption: Encryption,
 }
 
@@ -39,42 +43,65 @@ type Waiting = (Bytes, OwnedSemaphorePermit);
 struct Queue {
     messages: mpsc::Sender<Waiting>,
     room_bytes: Arc<Semaphore>,
+    idle_reviews: u32,
+    /// Until its task takes it.
+    line: Option<mpsc::Receiver<Waiting>>,
+    task: Option<AbortHandle>,
 }
 
-/// To one coordinator.
-struct Line {
-    member: u64,
-    address: String,
-    queue: mpsc::Receiver<Waiting>,
+impl Default for Queue {
+    fn default() -> Queue {
+        let (messages, line) = mpsc::channel(QUEUE_MAX);
+        Queue {
+            messages,
+            room_bytes: Arc::new(Semaphore::new(QUEUE_BYTES_MAX)),
+            idle_reviews: 0,
+            line: Some(line),
+            task: None,
+        }
+    }
 }
 
 impl Peers {
-    /// `addresses` (`host:port`) of all other members.
-    pub fn new(addresses: BTreeMap<u64, String>, encryption: Encryption) -> Peers {
-        let mut queues = BTreeMap::new();
-        let line = |(member, address)| {
-            let (messages, queue) = mpsc::channel(QUEUE_MAX);
-            queues.insert(member, Queue { messages, room_bytes: Arc::new(Semaphore::new(QUEUE_BYTES_MAX)) });
-            Line { member, address, queue }
-        };
-        let lines = addresses.into_iter().map(line).collect();
-        Peers { queues, lines: Mutex::new(lines), encryption }
+    pub fn new(encryption: Encryption) -> Peers {
+        Peers { queues: Mutex::default(), encryption }
     }
 
     /// Carries messages until `stop`. Once.
     pub async fn run(&self, coordinator: Arc<Coordinator>, stop: CancellationToken) {
         let mut tasks = JoinSet::new();
-        for line in std::mem::take(&mut *self.lines.lock()) {
-            tasks.spawn(speak(line, self.encryption.clone(), Arc::clone(&coordinator)));
+        while !stop.is_cancelled() {
+            self.review(&coordinator, &mut tasks);
+            stop.run_until_cancelled(crate::runtime::sleep(REVIEW_INTERVAL)).await;
         }
-        stop.cancelled().await;
         tasks.shutdown().await;
+    }
+
+    fn review(&self, coordinator: &Arc<Coordinator>, tasks: &mut JoinSet<()>) {
+        while tasks.try_join_next().is_some() {}
+        let needed = coordinator.lines_needed();
+        let mut queues = self.queues.lock();
+        needed.into_iter().for_each(|member| queues.entry(member).or_default().idle_reviews = 0);
+        queues.retain(|member, queue| {
+            if let Some(line) = queue.line.take() {
+                queue.task = Some(tasks.spawn(speak(*member, line, self.encryption.clone(), Arc::clone(coordinator))));
+            }
+            queue.idle_reviews += 1;
+            let is_idle = queue.idle_reviews > IDLE_REVIEWS_MAX;
+            if is_idle {
+                queue.task.iter().for_each(AbortHandle::abort);
+                coordinator.lost(*member);
+            }
+            !is_idle
+        });
     }
 }
 
 impl Outbox for Peers {
     fn send(&self, to: u64, message: Bytes) {
-        let Some(queue) = self.queues.get(&to) else { return };
+        let mut queues = self.queues.lock();
+        let queue = queues.entry(to).or_default();
+        queue.idle_reviews = 0;
         if message.len() > PEER_MESSAGE_BYTES_MAX {
             tracing::error!(member = to, bytes = message.len(), "a snapshot of the log is too long to be sent");
             return;
@@ -87,14 +114,17 @@ impl Outbox for Peers {
     }
 }
 
-async fn speak(mut line: Line, encryption: Encryption, coordinator: Arc<Coordinator>) {
-    let (member, address) = (line.member, line.address);
-    let mut messages = stream::poll_fn(move |context| line.queue.poll_recv(context)).map(|(message, _)| message);
+async fn speak(member: u64, mut line: mpsc::Receiver<Waiting>, encryption: Encryption, coordinator: Arc<Coordinator>) {
+    let mut messages = stream::poll_fn(move |context| line.poll_recv(context)).map(|(message, _)| message);
     let mut told: Option<Error> = None;
     loop {
         // What waited for a connection is out of date.
         while let Some(Some(_)) = messages.next().now_or_never() {}
-        let error = share(&address, member, &encryption, coordinator.as_ref(), &mut messages).await;
+        let address = coordinator.address_of(member);
+        let error = match &address {
+            Some(address) => share(address, member, &encryption, coordinator.as_ref(), &mut messages).await,
+            None => Error::new(SqlState::CANNOT_CONNECT, "its address is not known yet"),
+        };
         coordinator.roster().note_contact(member, Some(&error));
         if error.code == SqlState::CANNOT_CONNECT {
             coordinator.lost(member);
@@ -139,6 +169,10 @@ impl Peer for Coordinator {
         Box::pin(Coordinator::check_stop(self, target))
     }
 
+    fn hear(&self, peer: PeerIdentity, announcement: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(Coordinator::hear(self, peer, announcement))
+    }
+
     fn clock(&self) -> &dyn Clock {
         self.clock.as_ref()
     }
@@ -155,10 +189,11 @@ mod tests {
 
     #[test]
     fn what_waits_for_a_connection_is_bounded_by_its_bytes() {
-        let peers = Peers::new(BTreeMap::from([(2, "127.0.0.1:1".to_owned())]), Encryption::default());
-        let mut line = peers.lines.lock().pop().unwrap();
-        let waiting =
-            |line: &mut Line| std::iter::from_fn(|| line.queue.try_recv().ok()).map(|(m, _)| m.len()).sum::<usize>();
+        let peers = Peers::new(Encryption::default());
+        let mut line = peers.queues.lock().entry(2).or_default().line.take().unwrap();
+        let waiting = |line: &mut mpsc::Receiver<Waiting>| {
+            std::iter::from_fn(|| line.try_recv().ok()).map(|(m, _)| m.len()).sum::<usize>()
+        };
         let message = Bytes::from(vec![7; 1 << 20]);
         (0..QUEUE_MAX).for_each(|_| peers.send(2, message.clone()));
         assert_eq!(waiting(&mut line), QUEUE_BYTES_MAX);

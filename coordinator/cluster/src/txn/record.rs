@@ -8,7 +8,7 @@ pub use recent::Logged;
 
 use super::recorded_history::RecordedHistory;
 use super::repeats::Repeats;
-use catalog::{CatalogChange, CatalogState, VACANT};
+use catalog::{CatalogChange, CatalogState, ServerChange, VACANT};
 use proto::{ClusterId, CommitSeq, NodeName, Result, TxnId};
 use recent::RecentCommits;
 use serde::{Deserialize, Serialize};
@@ -74,7 +74,7 @@ pub struct Machine {
     /// How often the cluster has gone on from one surviving server.
     #[serde(default)]
     pub recoveries: u64,
-    /// Too few servers for a majority have joined since the last time.
+    /// Format 19 said so that a survivor votes alone. `Coordinator::open` turns it into a configuration of the log.
     #[serde(default)]
     pub has_sole_voter: bool,
     #[serde(skip)]
@@ -153,6 +153,9 @@ impl Machine {
                     // From now on the name stands for another data directory, or for none.
                     if let CatalogChange::DropNode(name) | CatalogChange::RenewNode { name, .. } = change {
                         self.forget(name, *seq);
+                    }
+                    if let CatalogChange::Server(ServerChange::Add(server, incarnation)) = change {
+                        self.members.insert(server.number, *incarnation);
                     }
                 }
                 if !participants.is_empty() {

@@ -1,16 +1,14 @@
 //! The way back for one server whose group has lost its majority for good. It works on the directory of the stopped server.
 //!
-//! Afterwards the server is the sole voter of its group, and the places of the others are vacant, so empty servers join as they
+//! Afterwards the server is the sole voter of its group, and the places of the other voters are vacant, so empty servers join as they
 //! do after any loss of a machine. Three things keep the former members out: their directories are not on record any more, they
 //! have seen fewer recoveries (`Coordinator::admit`), and the data nodes are fenced with a far higher epoch than theirs.
 
-use super::coordinator::Group;
-use super::health::node_of_member;
 use super::record::Machine;
-use catalog::{Action, CatalogChange, CatalogState, Job, Loss, VACANT};
+use catalog::{Action, CatalogChange, CatalogState, Job, Loss, ServerChange, VACANT, node_of_member};
 use consensus::SurvivingLog;
 use proto::{Clock, CommitSeq, Error, NodeIdentity, NodeName, NodeStatus, Result, Rng, SqlState};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use storage::{StorageError, Store, StoreOptions, Vfs};
@@ -22,8 +20,8 @@ const TERM_MARGIN: u64 = 10_000;
 pub struct Survivor {
     log: SurvivingLog,
     machine: Machine,
-    store: Store,
-    status: NodeStatus,
+    /// `None` for a server without data.
+    store: Option<(Store, NodeStatus)>,
     node: NodeName,
 }
 
@@ -47,26 +45,27 @@ impl Survivor {
     /// Opens a server's data directory as a start would. Blocks.
     ///
     /// # Errors
-    /// 55000 when it is in use, or not that of this member of a cluster of servers; XX001 for damage.
-    pub fn open(
-        vfs: Arc<dyn Vfs>,
-        clock: Arc<dyn Clock>,
-        rng: Arc<dyn Rng>,
-        dir: &Path,
-        group: &Group,
-    ) -> Result<Survivor> {
+    /// 55000 when it is in use, or not that of a voter in a cluster of servers; XX001 for damage.
+    pub fn open(vfs: Arc<dyn Vfs>, clock: Arc<dyn Clock>, rng: Arc<dyn Rng>, dir: &Path) -> Result<Survivor> {
         let refused =
             |text: &str| Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("{} {text}", dir.display()));
         let log = SurvivingLog::open(Arc::clone(&vfs), &dir.join("coordinator"))?;
-        if log.member() != group.member || log.voters() != group.voters {
-            let text = format!("belongs to member {} of {}", log.member(), log.voters().len());
-            return Err(refused(&text).hint("Give the --peers and --member that the server was started with."));
+        let (machine, node) = (log.state::<Machine>()?, node_of_member(log.member()));
+        let (voters, servers) = (log.configuration().voters, machine.catalog.servers());
+        if !voters.contains(&log.member()) {
+            return Err(refused("belongs to a server without a vote, which has no current catalog")
+                .hint("Recover a voter, or restore a backup into a new cluster."));
         }
-        let (machine, node) = (log.state::<Machine>()?, node_of_member(group.member));
         let no_server =
             || refused("does not hold a server that has joined a group").hint("Restore a backup into a new cluster.");
+        if voters.len() == 1 && machine.recoveries == 0 {
+            return Err(no_server());
+        }
+        if servers.get(log.member()).is_some_and(|server| server.nodes.is_empty()) {
+            return Ok(Survivor { log, machine, store: None, node });
+        }
         let node_dir = dir.join(node.as_str());
-        if group.voters.len() == 1 || !vfs.exists(&node_dir).map_err(StorageError::io("open", &node_dir))? {
+        if !vfs.exists(&node_dir).map_err(StorageError::io("open", &node_dir))? {
             return Err(no_server());
         }
         let store =
@@ -77,10 +76,21 @@ impl Survivor {
         if !is_listed || status.identity != Some(identity) {
             return Err(no_server());
         }
-        Ok(Survivor { log, machine, store, status, node })
+        Ok(Survivor { log, machine, store: Some((store, status)), node })
     }
 
-    /// The data nodes of all other servers count as lost. Separate data nodes do only if `also_lost` names them.
+    pub fn member(&self) -> u64 {
+        self.log.member()
+    }
+
+    /// The other voters, with their addresses if the catalog has them.
+    pub fn others(&self) -> BTreeMap<u64, Option<String>> {
+        let address = |member: u64| self.machine.catalog.servers().get(member).map(|server| server.address.clone());
+        let others = self.log.configuration().voters.into_iter().filter(|voter| *voter != self.member());
+        others.map(|member| (member, address(member))).collect()
+    }
+
+    /// The data nodes of all other voters count as lost. Further ones do only if `also_lost` names them.
     ///
     /// # Errors
     /// 42704 for a name that is no other data node's.
@@ -93,20 +103,29 @@ impl Survivor {
                 format!("the cluster has no other data node \"{name}\""),
             ));
         }
-        let servers = self.log.voters().iter().copied().map(node_of_member);
+        let servers = self.others().into_keys().flat_map(|member| {
+            catalog.servers().get(member).map_or_else(|| vec![node_of_member(member)], |server| server.nodes.clone())
+        });
+        let (store, status) = self.store.as_ref().map(|(store, status)| (store, status)).unzip();
         let lost_nodes = servers.filter(is_other).chain(also_lost.iter().cloned()).collect::<BTreeSet<_>>();
         // The node may have been told to drop a replica by a commit that this copy of the log lacks.
-        let mut loss =
-            catalog.loss_of(&lost_nodes, |replica| replica.node == self.node && self.store.is_dropped(replica.id));
+        let mut loss = catalog.loss_of(&lost_nodes, |replica| {
+            replica.node == self.node && store.is_some_and(|store| store.is_dropped(replica.id))
+        });
+        loss.changes.push(CatalogChange::Server(ServerChange::NoteVoters(vec![self.member()])));
         let mut paused_jobs = Vec::new();
         for job in catalog.jobs().filter(|job| job.scheduled && matches!(job.action, Action::Backup(_))) {
             loss.changes.push(CatalogChange::AlterJob(Job { scheduled: false, ..Job::clone(job) }));
             paused_jobs.push(job.id);
         }
         Ok(RecoveryPlan {
-            undecided_count: self.status.in_doubt.iter().filter(|txn| !self.machine.undone.contains_key(*txn)).count(),
-            damaged_count: self.status.damaged.len(),
-            is_stale: self.status.commit_seq_max < self.machine.acknowledged_by(&self.node),
+            undecided_count: status
+                .iter()
+                .flat_map(|status| &status.in_doubt)
+                .filter(|txn| !self.machine.undone.contains_key(*txn))
+                .count(),
+            damaged_count: status.map_or(0, |status| status.damaged.len()),
+            is_stale: status.is_some_and(|status| status.commit_seq_max < self.machine.acknowledged_by(&self.node)),
             catalog,
             lost_nodes,
             loss,
@@ -119,27 +138,38 @@ impl Survivor {
     /// # Errors
     /// The disk's.
     pub fn recover(self, plan: &RecoveryPlan) -> Result<()> {
-        let Survivor { log, mut machine, store, status, node } = self;
-        let term = log.term().max(status.epoch_max) + TERM_MARGIN;
+        let others = self.others();
+        let Survivor { log, mut machine, store, node } = self;
+        let (store, status) = store.unzip();
+        let term = log.term().max(status.as_ref().map_or(0, |status| status.epoch_max)) + TERM_MARGIN;
         machine.seq = CommitSeq::before(term);
         let catalog = Arc::make_mut(&mut machine.catalog);
         catalog.apply_commit(machine.seq, &plan.loss.changes)?;
-        catalog.follow_lost_log(&node, &store.chunks());
+        catalog.follow_lost_log(&node, &store.as_ref().map(Store::chunks).unwrap_or_default());
         // Whatever the survivor has is the truth from now on. It is only told the outcomes that it is waiting for.
         machine.acknowledged.retain(|name, _| *name != node && !plan.lost_nodes.contains(name));
         for (txn, decision) in &mut machine.undone {
             decision.participants.retain(|name| match *name == node {
-                true => status.in_doubt.contains(txn),
+                true => status.as_ref().is_none_or(|status| status.in_doubt.contains(txn)),
                 false => !plan.lost_nodes.contains(name),
             });
         }
-        machine.members =
-            log.voters().iter().filter(|voter| **voter != log.member()).map(|voter| (*voter, VACANT)).collect();
+        machine.members.extend(others.into_keys().map(|voter| (voter, VACANT)));
         machine.history = None;
         machine.recoveries += 1;
-        machine.has_sole_voter = true;
-        store.fence(machine.catalog.cluster(), term)?;
-        store.close()?;
+        machine.has_sole_voter = false;
+        if let Some(store) = store {
+            store.fence(machine.catalog.cluster(), term)?;
+            store.close()?;
+        }
         log.replace(term, &machine)
     }
+}
+
+/// For a directory with `Machine::has_sole_voter`. Durable on return. Blocks.
+pub(super) fn convert_sole_voter(vfs: Arc<dyn Vfs>, dir: &Path) -> Result<()> {
+    let log = SurvivingLog::open(vfs, dir)?;
+    let (mut machine, term) = (log.state::<Machine>()?, log.term() + 1);
+    machine.has_sole_voter = false;
+    log.replace(term, &machine)
 }

@@ -41,7 +41,7 @@ pub fn set_voters(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     Ok(vec![void()])
 }
 
-fn check_call(host: &Host<'_>, function: &str, action: &str) -> Result<()> {
+fn check_call(host: &mut Host<'_>, function: &str, action: &str) -> Result<()> {
     host.session.caller().check_no_block(function)?;
     host.session.check_writable(function)?;
     host.check_superuser(action)?;

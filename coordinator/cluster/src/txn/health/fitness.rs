@@ -54,6 +54,10 @@ impl Fitness {
         Fitness { majority: voters_count / 2 + 1, disk_timeout, handicap: None, outdone_since: None, resigned: None }
     }
 
+    pub(super) fn follow_voters(&mut self, voters_count: usize) {
+        self.majority = voters_count / 2 + 1;
+    }
+
     pub(super) fn assess(&mut self, seen: &Observation) -> Assessment {
         let (now, timeout) = (seen.now, self.disk_timeout);
         let is_outdone = seen.is_cut_off && seen.others.iter().any(|other| other.may_lead && other.reaches_nodes);

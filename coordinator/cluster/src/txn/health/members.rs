@@ -59,7 +59,7 @@ impl GroupHealth {
     }
 
     /// `None` unless this coordinator leads.
-    pub(super) fn cluster(&self) -> Option<Arc<Sequencer>> {
+    pub(in crate::txn) fn cluster(&self) -> Option<Arc<Sequencer>> {
         let cluster = self.state.lock().cluster.upgrade();
         cluster.filter(|cluster| cluster.check().is_ok())
     }
@@ -115,15 +115,21 @@ impl Coordinator {
 
     /// The other members that have not answered within the last second.
     pub(super) fn missing_members(&self) -> Vec<u64> {
-        let (heard, me) = (self.recent_reports(), self.driver.member());
-        self.driver.voters().iter().copied().filter(|member| *member != me && !heard.contains_key(member)).collect()
+        let (heard, me, votes) = (self.recent_reports(), self.driver.member(), self.votes());
+        let answers = |member: u64| if votes { heard.contains_key(&member) } else { self.roster().is_up(member) };
+        self.voters().into_iter().filter(|member| *member != me && !answers(*member)).collect()
     }
 
     fn recent_reports(&self) -> BTreeMap<u64, MemberHealth> {
-        self.health.reports_since(self.clock.elapsed().saturating_sub(REPORT_AGE_MAX))
+        let mut reports = self.health.reports_since(self.clock.elapsed().saturating_sub(REPORT_AGE_MAX));
+        let voters = self.driver.voters();
+        reports.retain(|member, _| voters.contains(member));
+        reports
     }
 
     fn assess(&self, fitness: &mut Fitness, backlogs: &mut Backlogs, disk: DiskHealth) {
+        self.update_roster();
+        fitness.follow_voters(self.driver.voters().len());
         self.note_disks(&disk);
         let (cluster, leader) = (self.health.cluster(), self.leader());
         let reaches_nodes = self.health.state.lock().reaches_nodes;
@@ -144,10 +150,7 @@ impl Coordinator {
             may_lead: assessment.may_lead && leader.is_some() && self.clocks.verdict() != Verdict::Wrong,
             lacks_nodes: lacks(|link| link.disk_report().is_some()),
             reaches_nodes: reaches_nodes == Some(true),
-            backlogs: match cluster.as_ref().filter(|_| self.node_port.is_some()) {
-                Some(cluster) => backlogs.of_servers(cluster, self.driver.voters()),
-                None => BTreeMap::new(),
-            },
+            backlogs: cluster.as_ref().map(|cluster| backlogs.of_servers(cluster)).unwrap_or_default(),
         };
         {
             let mut state = self.health.state.lock();
@@ -172,14 +175,14 @@ impl Coordinator {
 
     fn note_disks(&self, own: &DiskHealth) {
         let (reports, me) = (self.recent_reports(), self.driver.member());
-        for member in self.driver.voters().iter().copied() {
+        for member in self.driver.voters() {
             let disk = if member == me { Some(own) } else { reports.get(&member).map(|report| &report.disk) };
             self.roster().note_disk(member, disk.and_then(|disk| self.problem_of_disk(disk)));
         }
     }
 
     /// Why the log cannot count on a member's disk.
-    pub(super) fn problem_of_disk(&self, disk: &DiskHealth) -> Option<String> {
+    pub(in crate::txn) fn problem_of_disk(&self, disk: &DiskHealth) -> Option<String> {
         if disk.lag >= self.options.timeouts.disk { Some(disk.describe_lag()) } else { disk.failure() }
     }
 

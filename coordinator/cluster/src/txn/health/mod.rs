@@ -16,15 +16,9 @@ mod readiness;
 pub(super) use disks::NodeDisk;
 pub(super) use members::GroupHealth;
 
-use proto::NodeName;
 use std::time::Duration;
 
 /// How long a question about health waits for its answer. Silence is no verdict: the process may be busy.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// A disk that was sick counts as recovered after so long without a slow fsync.
 const RECOVERED_AFTER: Duration = Duration::from_secs(5);
-
-/// The name of the data node in a server's process.
-pub fn node_of_member(member: u64) -> NodeName {
-    NodeName(format!("dn{member}"))
-}

@@ -3,8 +3,8 @@
 //! The answers are given without a password, so they name members and data nodes, and never a table.
 
 use super::fitness::Handicap;
-use super::node_of_member;
 use crate::txn::{Coordinator, Link, Sequencer};
+use catalog::node_of_member;
 use definitions::{ChunkDef, ReplicaState};
 use proto::health::{Backlog, MemberHealth, StopTarget};
 use proto::{CommitSeq, Error, NodeName, Result, SqlState};
@@ -25,7 +25,7 @@ pub(super) struct Backlogs {
 
 impl Backlogs {
     /// Leaves out moves.
-    pub(super) fn of_servers(&mut self, cluster: &Sequencer, members: &[u64]) -> BTreeMap<u64, Backlog> {
+    pub(super) fn of_servers(&mut self, cluster: &Sequencer) -> BTreeMap<u64, Backlog> {
         let catalog = cluster.catalog();
         if std::mem::replace(&mut self.seq, catalog.seq()) != catalog.seq() {
             self.chunks =
@@ -50,7 +50,8 @@ impl Backlogs {
             }
             Some(backlog)
         };
-        members.iter().filter_map(|member| Some((*member, backlog(node_of_member(*member))?))).collect()
+        let with_data = catalog.servers().all().filter(|server| !server.nodes.is_empty());
+        with_data.filter_map(|server| Some((server.number, backlog(node_of_member(server.number))?))).collect()
     }
 }
 
@@ -75,7 +76,7 @@ impl Coordinator {
             let missing = missing.iter().map(|member| format!("; member {member} does not answer"));
             return Err(format!("no coordinator leads{}", missing.collect::<String>()));
         };
-        if self.node_port.is_none() {
+        if !self.has_data() {
             return Ok(());
         }
         let report = if leader == me { Some(&state.own) } else { state.reports.get(&leader).map(|(_, report)| report) };
@@ -98,19 +99,20 @@ impl Coordinator {
     /// 55000 with the reason why not; 42704 for an unknown node.
     pub async fn check_stop(&self, target: StopTarget) -> Result<()> {
         let cluster = self.health.cluster().ok_or_else(|| not_safe("no leader is serving at the moment".to_owned()))?;
-        let are_servers = self.node_port.is_some();
-        let (member, node) = match target {
-            StopTarget::Member(member) => (Some(member), are_servers.then(|| node_of_member(member))),
+        let catalog = cluster.catalog();
+        let (member, nodes) = match target {
+            StopTarget::Member(member) => {
+                (Some(member), catalog.servers().get(member).map(|server| server.nodes.clone()).unwrap_or_default())
+            }
             StopTarget::Node(node) => {
                 cluster.nodes.link(&node)?;
-                let mut members = self.driver.voters().iter().copied();
-                (members.find(|member| are_servers && node_of_member(*member) == node), Some(node))
+                (catalog.servers().of_node(&node).map(|server| server.number), vec![node])
             }
         };
-        if let Some(member) = member {
+        if let Some(member) = member.filter(|member| self.driver.voters().contains(member)) {
             self.check_majority_without(member).await?;
         }
-        if let Some(node) = node {
+        for node in nodes {
             cluster.check_disks().await;
             cluster.check_safe_to_stop(&node)?;
         }

@@ -3,7 +3,7 @@
 use super::handshake::core::check_protocol;
 use super::handshake::within;
 use crate::txn::Sequencer;
-use catalog::{CatalogChange, CatalogState, Grantee, NodeAlteration, NodeDef};
+use catalog::{CatalogChange, CatalogState, NodeAlteration, NodeDef, ServerChange};
 use proto::{DataNode, Error, NodeIdentity, NodeName, NodeStatus, Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -30,6 +30,10 @@ impl Sequencer {
     /// 42710 for a name that is taken (with `IF NOT EXISTS` the caller looks first), 08001 for a node that does not
     /// answer, TS171 for one that belongs elsewhere, TS174 for one of another version.
     pub async fn add_node(self: &Arc<Self>, new: NewNode) -> Result<Arc<NodeDef>> {
+        if self.catalog().node(&new.name).is_err() && self.catalog().servers().reserves(&new.name) {
+            let text = format!("the name \"{}\" is reserved for the data node of a server", new.name);
+            return Err(Error::new(SqlState::DUPLICATE_OBJECT, text));
+        }
         self.add_node_and(new, Vec::new()).await
     }
 
@@ -66,23 +70,16 @@ impl Sequencer {
         Ok(def)
     }
 
-    /// Has the catalog know the data node of a member of the group, at this address. A new one is for everybody's tables, as
+    /// Has the catalog know the data node of a server, at this address. A new one is for everybody's tables, as
     /// the others are.
     ///
     /// # Errors
     /// As `add_node`.
-    pub async fn enlist(self: &Arc<Self>, new: NewNode) -> Result<()> {
+    pub(crate) async fn enlist(self: &Arc<Self>, server: u64, new: NewNode) -> Result<()> {
         let (catalog, port) = (self.catalog(), check_address(&new)?);
         let name = new.name.clone();
         let Ok(known) = catalog.node(&name) else {
-            let on_all = catalog.tables().filter_map(|table| {
-                let hypertable = table.hypertable.as_ref().filter(|hypertable| hypertable.distributed)?;
-                let nodes = [&hypertable.data_nodes[..], std::slice::from_ref(&name)].concat();
-                (nodes.len() > catalog.nodes().count())
-                    .then_some(CatalogChange::SetDataNodes { table: table.id, nodes })
-            });
-            let changes =
-                on_all.chain([CatalogChange::GrantNode { name: name.clone(), grantee: Grantee::Public }]).collect();
+            let changes = vec![CatalogChange::Server(ServerChange::Attach(server))];
             return self.add_node_and(new, changes).await.map(drop);
         };
         if (&known.host, known.port) == (&new.host, port) {

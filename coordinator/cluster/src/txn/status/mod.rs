@@ -78,7 +78,7 @@ impl Sequencer {
             cluster: self.id.to_string(),
             leader: self.roster.get().map_or(1, |roster| roster.own_number()),
             commit_sequence: self.snapshot().0,
-            members: self.roster.get().map(|roster| roster.members()).unwrap_or_default(),
+            members: self.member_reports(),
             nodes: catalog.nodes().map(|node| self.node_report(node)).collect(),
             replicas: self.replica_report(),
             oldest_transaction: oldest
@@ -86,6 +86,18 @@ impl Sequencer {
             failing_jobs: failing_jobs(&catalog),
             backup_age_seconds: catalog.last_backup_us().map(age_seconds),
         }
+    }
+
+    pub(crate) fn member_reports(&self) -> Vec<MemberReport> {
+        let (Some(roster), catalog) = (self.roster.get(), self.catalog()) else { return Vec::new() };
+        let reports = catalog.servers().all().map(|server| MemberReport {
+            address: Some(server.address.clone()),
+            is_voter: server.is_voter,
+            is_leaving: server.is_leaving,
+            data_node: server.nodes.first().map(ToString::to_string),
+            ..roster.report(server.number)
+        });
+        if catalog.servers().is_empty() { roster.members() } else { reports.collect() }
     }
 
     fn node_report(&self, node: &NodeDef) -> NodeReport {

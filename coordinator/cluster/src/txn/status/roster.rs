@@ -5,14 +5,18 @@ use crate::txn::coordinator::Group;
 use parking_lot::Mutex;
 use proto::{Error, SqlState};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct MemberReport {
     pub member: u64,
-    /// Its entry in `--peers`.
+    /// Where the other members reach it.
     pub address: Option<String>,
+    pub is_voter: bool,
+    pub is_leaving: bool,
+    /// That of a server.
+    pub data_node: Option<String>,
     pub up: bool,
     /// Why there is no connection to it.
     pub error: Option<String>,
@@ -27,13 +31,13 @@ pub struct Roster {
     own: u64,
     clocks: Arc<Clocks>,
     members: Mutex<BTreeMap<u64, MemberReport>>,
+    /// Those whose reports are kept up to date. Only the leader watches all.
+    watched: Mutex<BTreeSet<u64>>,
 }
 
 impl Roster {
     pub(in crate::txn) fn new(group: &Group, clocks: Arc<Clocks>) -> Roster {
-        let members =
-            group.voters.iter().map(|member| (*member, MemberReport { member: *member, ..MemberReport::default() }));
-        let roster = Roster { own: group.member, clocks, members: Mutex::new(members.collect()) };
+        let roster = Roster { own: group.member, clocks, members: Mutex::default(), watched: Mutex::default() };
         roster.note_version(group.member, env!("CARGO_PKG_VERSION"));
         roster.note_contact(group.member, None);
         roster
@@ -44,16 +48,28 @@ impl Roster {
     }
 
     pub fn members(&self) -> Vec<MemberReport> {
-        let mut members = self.members.lock().values().cloned().collect::<Vec<_>>();
-        for report in members.iter_mut().filter(|report| report.up) {
-            report.clock_offset_seconds = Some(self.clocks.certain_offset_us(report.member) as f64 / 1e6);
+        let watched = self.watched.lock().clone();
+        watched.into_iter().map(|member| self.report(member)).collect()
+    }
+
+    pub(super) fn report(&self, member: u64) -> MemberReport {
+        let report = self.members.lock().get(&member).cloned().unwrap_or_default();
+        let compared = report.is_voter.then(|| self.clocks.certain_offset_us(member) as f64 / 1e6);
+        MemberReport {
+            member,
+            clock_offset_seconds: compared.or(report.clock_offset_seconds).filter(|_| report.up),
+            ..report
         }
-        members
+    }
+
+    pub(in crate::txn) fn is_up(&self, member: u64) -> bool {
+        self.members.lock().get(&member).is_some_and(|report| report.up)
     }
 
     /// What a client is told while nobody leads. It has not logged in, so it learns no addresses.
     pub fn no_leader(&self) -> Error {
-        let members = self.members();
+        let mut members = self.members();
+        members.retain(|report| report.is_voter);
         let missing = members.iter().filter(|report| !report.up).map(|report| report.member.to_string());
         let (missing, majority) = (missing.collect::<Vec<_>>(), members.len() / 2 + 1);
         let reach = match &missing[..] {
@@ -75,8 +91,18 @@ impl Roster {
             .hint(hint)
     }
 
-    pub fn note_address(&self, member: u64, address: &str) {
-        self.change(member, |report| report.address = Some(address.to_owned()));
+    pub(in crate::txn) fn watch(&self, members: &[u64], voters: &[u64]) {
+        members.iter().for_each(|member| self.change(*member, |report| report.is_voter = voters.contains(member)));
+        *self.watched.lock() = members.iter().copied().collect();
+    }
+
+    pub(in crate::txn) fn note_address(&self, member: u64, address: Option<String>) {
+        self.change(member, |report| report.address = address);
+    }
+
+    /// Of a server without a vote, which measures it itself.
+    pub(in crate::txn) fn note_clock(&self, member: u64, offset_us: i64) {
+        self.change(member, |report| report.clock_offset_seconds = Some(offset_us as f64 / 1e6));
     }
 
     pub(in crate::txn) fn note_version(&self, member: u64, version: &str) {
@@ -96,8 +122,6 @@ impl Roster {
     }
 
     fn change(&self, member: u64, change: impl FnOnce(&mut MemberReport)) {
-        if let Some(report) = self.members.lock().get_mut(&member) {
-            change(report);
-        }
+        change(self.members.lock().entry(member).or_default());
     }
 }

@@ -92,7 +92,11 @@ impl Situation<'_> {
     /// The one move that levels the nodes most, if all is well otherwise. What a node has of a table's hash slice moves as a
     /// whole, so that the rows of a device stay on one node. Each move lowers the sum of the squares of the nodes' bytes:
     /// nothing moves to and fro.
-    pub(super) fn rebalancing(&self, bytes: &BTreeMap<ReplicaId, u64>, imbalance_bytes_max: u64) -> Vec<CatalogChange> {
+    pub(super) fn rebalancing(
+        &self,
+        bytes: &BTreeMap<ReplicaId, u64>,
+        imbalance_bytes_max: impl Fn(&NodeName) -> u64,
+    ) -> Vec<CatalogChange> {
         let bytes_of = |replica: &Replica| bytes.get(&replica.id).copied().unwrap_or(0);
         let mut loads = self.up.iter().map(|node| (node, 0)).collect::<BTreeMap<_, u64>>();
         for replica in self.catalog.all_chunks().flat_map(|chunk| &chunk.replicas) {
@@ -114,13 +118,14 @@ impl Situation<'_> {
                 }
             }
             for to in self.catalog.placement(table).nodes.iter().filter(|node| self.up.contains(node)) {
+                let tolerated = imbalance_bytes_max(to);
                 for ((from, ..), group) in &groups {
                     let difference = loads[from].saturating_sub(loads[to]);
                     let movable = group.iter().copied().filter(|(chunk, _)| chunk.replica_on(to).is_none());
                     let moved = movable.clone().map(|(_, replica)| bytes_of(replica)).sum::<u64>();
                     let gain = u128::from(moved) * u128::from(difference.saturating_sub(moved));
-                    let is_worth_it = difference > imbalance_bytes_max.max(loads[from] / LEVEL_PARTS)
-                        && moved + moved / 4 < difference;
+                    let is_worth_it =
+                        difference > tolerated.max(loads[from] / LEVEL_PARTS) && moved + moved / 4 < difference;
                     if is_worth_it && gain > gain_max {
                         (best, gain_max) = (Some((to.clone(), movable.collect::<Vec<_>>())), gain);
                     }

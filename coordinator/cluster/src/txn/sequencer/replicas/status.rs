@@ -52,6 +52,10 @@ pub enum ReplicaGoal {
     Arrived(ChunkKey, ReplicaId),
     /// It has no replicas.
     Drained(NodeName),
+    /// This server has left the cluster.
+    Removed(u64),
+    /// These servers vote, and no others. Ascending.
+    Voters(Vec<u64>),
 }
 
 impl Sequencer {
@@ -115,6 +119,15 @@ impl Sequencer {
         self.check()?;
         let catalog = self.catalog();
         match goal {
+            ReplicaGoal::Removed(server) => self.has_removed(*server),
+            ReplicaGoal::Voters(voters) => {
+                let servers = catalog.servers();
+                let stays = |number: &u64| servers.get(*number).is_some_and(|server| !server.is_leaving);
+                if servers.chosen() != voters || !voters.iter().all(stays) {
+                    return Err(errors::changed_meanwhile("the choice of voters"));
+                }
+                Ok(servers.voters() == *voters)
+            }
             ReplicaGoal::Arrived(chunk, id) => {
                 let found = catalog.chunk(*chunk).and_then(|chunk| Some((chunk, chunk.replica(*id)?)));
                 let (chunk, replica) = found.ok_or_else(|| errors::changed_meanwhile("the chunk"))?;

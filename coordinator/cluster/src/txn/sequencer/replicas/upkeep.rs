@@ -12,6 +12,8 @@ use std::time::Duration;
 
 /// Sizes are asked for, and chunks scrubbed, once in so many checks of the nodes.
 const SELDOM: u32 = 15;
+/// For an hour after a server has joined, it gets its share however little there is.
+const NEWCOMER_US: i64 = 3_600_000_000;
 
 impl Sequencer {
     pub(crate) fn keep_replicas(self: &Arc<Self>) {
@@ -48,8 +50,10 @@ impl Sequencer {
         let catalog = self.catalog();
         let stats = self.nodes.stats(catalog.all_chunks().collect()).await;
         let bytes = stats.into_iter().map(|(id, stats)| (id, stats.disk_bytes)).collect();
+        let joined_us = |node: &NodeName| catalog.servers().of_node(node).and_then(|server| server.joined_us);
+        let new_from_us = Some(self.clock.now_us() - NEWCOMER_US);
         let changes = self.decide_on(BTreeMap::new(), CommitSeq::ZERO, |situation| {
-            situation.rebalancing(&bytes, imbalance_bytes_max)
+            situation.rebalancing(&bytes, |to| if joined_us(to) > new_from_us { 0 } else { imbalance_bytes_max })
         });
         self.carry_out(changes).await;
     }
