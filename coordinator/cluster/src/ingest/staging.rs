@@ -12,6 +12,8 @@
 //! - A node that fails while others have all that it was sent is left out: it gets nothing more and has no vote. That is no
 //!   error here; whether each chunk has a replica left, the transaction looks after.
 
+mod keyed;
+
 use super::blocks::Block;
 use crate::txn::{Link, Waiter};
 use futures::FutureExt;
@@ -39,6 +41,7 @@ pub(crate) struct Staging {
     waiter: Waiter,
     /// The transaction ends with the statement that writes now, or has ended with it.
     is_last_statement: bool,
+    change: Option<Box<keyed::ChangeCall>>,
 }
 
 /// Whether the error is about the node and not about the rows: another replica may well take them.
@@ -65,7 +68,8 @@ impl Stage {
     /// next.
     fn may_stay_unsent(&self, is_last_statement: bool) -> bool {
         let plain = |write: &ChunkWrite| write.kind == WriteKind::Insert && write.layout.keys.is_empty();
-        let changes = |write: &ChunkWrite| matches!(write.kind, WriteKind::Insert | WriteKind::Delete);
+        let changes =
+            |write: &ChunkWrite| matches!(write.kind, WriteKind::Insert | WriteKind::Delete | WriteKind::Change);
         self.writes.iter().all(if is_last_statement { changes } else { plain })
             && self.writes.iter().map(|write| write.body.len()).sum::<usize>() <= UNSENT_BYTES_MAX
     }
@@ -159,9 +163,7 @@ impl Lane {
         let outcome = outcome.unwrap_or_else(|e| Err(ended(e)));
         match &outcome {
             Ok(()) => self.started = true,
-            Err(error) => {
-                self.lost |= error.code == SqlState::CONNECTION_FAILURE || error.reaction == Reaction::Resolve;
-            }
+            Err(error) => self.lost |= is_unanswered(error),
         }
         outcome
     }
@@ -182,6 +184,10 @@ impl Lane {
     }
 }
 
+fn is_unanswered(error: &Error) -> bool {
+    error.code == SqlState::CONNECTION_FAILURE || error.reaction == Reaction::Resolve
+}
+
 fn connection_lost(link: &Link) -> Error {
     Error::new(SqlState::CONNECTION_FAILURE, format!("connection to data node \"{}\" was lost", link.name()))
         .detail("What became of the rows sent to it is not known.")
@@ -197,6 +203,7 @@ impl Staging {
             left_out: BTreeMap::new(),
             waiter,
             is_last_statement: false,
+            change: None,
         }
     }
 
@@ -221,7 +228,7 @@ impl Staging {
 
     /// Whether no node was ever called.
     pub(crate) fn is_empty(&self) -> bool {
-        self.lanes.is_empty() && self.left_out.is_empty()
+        self.lanes.is_empty() && self.left_out.is_empty() && self.change.is_none()
     }
 
     /// Whether nodes hold, or are about to hold, changes of the transaction.
@@ -358,13 +365,14 @@ impl Staging {
 
     /// All blocks that were sent are on their nodes.
     pub(crate) async fn arrived(&mut self) -> Result<()> {
+        let changed = self.finish_change().await.map(drop);
         let mut errors = Vec::new();
         for (node, lane) in &mut self.lanes {
             while !lane.under_way.is_empty() {
                 errors.extend(lane.wait_oldest().await.err().map(|error| (node.clone(), error)));
             }
         }
-        self.tolerate_all(errors)
+        self.tolerate_all(errors).and(changed)
     }
 
     /// As `flush`, at the end of a statement: what it wrote may stay for the end of the transaction that comes next, if that

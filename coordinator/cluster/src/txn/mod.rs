@@ -75,6 +75,7 @@ pub use gateway::changes::ChangeView;
 pub use gateway::choice::ReplicaChoice;
 pub use gateway::cluster::Cluster;
 pub use gateway::commit::outcome::Succession;
+pub use gateway::keyed::KeyedChange;
 pub use gateway::partial_restore::PartialRestore;
 pub use gateway::savepoint::Savepoint;
 pub use gateway::snapshots::{ExportedSnapshot, Exporter};

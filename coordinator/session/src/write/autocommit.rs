@@ -30,6 +30,13 @@ enum Stage {
     Untried,
 }
 
+impl Autocommit {
+    /// Whether the running statement is executed again if its commit meets others.
+    pub(super) fn is_untried(&self) -> bool {
+        self.stage == Stage::Untried
+    }
+}
+
 impl Session {
     pub fn announce_alone(&mut self) {
         match self.autocommit.pause.checked_sub(1) {

@@ -5,6 +5,7 @@ use super::assign::RowCoercion;
 use super::change_buffer::{ChangeBuffer, Effects};
 use super::computed::{RowRules, begin};
 use super::foreign_keys::{referred_columns, take_away};
+use super::keyed::{KeyedPlan, KeyedStatement};
 use super::new_row::{NewRow, updated};
 use super::returning::Returned;
 use super::row_checks::RowChecks;
@@ -21,6 +22,7 @@ use cluster::ingest::{Addresses, Met};
 use datafusion::scalar::ScalarValue;
 use definitions::policy::PolicyCommand;
 use definitions::{ColumnDef, ColumnSource, TableDef};
+use exec::change::KeyedWrite;
 use futures::StreamExt;
 use planner::{PlanNode, Title};
 use proto::{ColumnId, Error, Result};
@@ -36,6 +38,7 @@ pub struct ChangePlan {
     query: QueryPlan,
     /// The only row that it may change.
     pub(super) row_key: Option<RowKey>,
+    keyed: Option<KeyedPlan>,
     /// A row may be met several times.
     joined: bool,
     keeps_keys: bool,
@@ -146,6 +149,9 @@ pub(super) async fn prepare(
         writing: event.writing,
         query: query::prepare_bindable(session, Arc::new(select), &own).await?,
         row_key: change.filter.as_ref().filter(|_| !change.is_joined).and_then(|filter| RowKey::of(table, row, filter)),
+        keyed: KeyedWrite::of_change(table, &bound.write.target, change)
+            .filter(|_| returning.is_none_or(|returning| returning.carried.is_empty()))
+            .map(KeyedPlan::new),
         joined: change.is_joined,
         keeps_keys,
         referred,
@@ -177,6 +183,15 @@ pub(super) async fn run(
     successor: &mut Option<RecordBatch>,
 ) -> Result<u64> {
     let table = &plan.target.table;
+    if let Some(keyed) = &plan.keyed {
+        plan.new.constants(table, params, &session.times()?)?;
+        let (is_delete, wants_row) = (plan.writing == Writing::Delete, plan.has_returning);
+        let statement = KeyedStatement { table, query: &plan.query, params, proposed: None, is_delete, wants_row };
+        if let Some(outcome) = keyed.run(session, statement).await? {
+            outcome.row.map_or(Ok(()), |row| returned.push(&row))?;
+            return Ok(outcome.rows_count);
+        }
+    }
     let rules = RowRules::of(session, table, Some(&plan.event)).await?;
     begin(session, rules.as_ref()).await?;
     let own = plan.target.own(session).await?;

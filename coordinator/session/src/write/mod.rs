@@ -7,6 +7,7 @@
 //! | `insert`, `constants`, `insert_batching` | INSERT; VALUES without the binder; many executions in one write |
 //! | `conflict` | ON CONFLICT |
 //! | `change`, `merge`, `with` | UPDATE and DELETE; MERGE; parts of a WITH that write |
+//! | `keyed` | one row by its key, without a query |
 //! | `change_buffer` | stages removals and new rows as early as the statement allows |
 //! | `view`, `fill` | the columns of a view that can be written; the values of a column that was added |
 //! | `returning`, `current_of` | RETURNING; WHERE CURRENT OF |
@@ -43,6 +44,7 @@ mod foreign_keys;
 mod insert;
 pub(super) mod insert_batching;
 mod key_lookups;
+mod keyed;
 mod merge;
 mod new_row;
 mod partition_rules;

@@ -121,6 +121,10 @@ impl Returned {
         Ok(Returned(Some(Box::new(Kept { layout, context, catalog, cluster, rows }))))
     }
 
+    pub fn is_wanted(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// `batch` has the table's columns, then the carried ones.
     pub fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         let Some(Kept { layout, context, catalog, cluster, rows }) = self.0.as_deref_mut() else { return Ok(()) };

@@ -3,6 +3,7 @@
 //!
 //! `cluster` begins a `transaction`. `writes` stages its rows, in the `chunks` that they belong to and on their
 //! `holders`; `savepoint` takes some back, and `commit` ends it. `choice` picks the replicas that a statement reads.
+//! `keyed` has a node change one row by its key.
 //!
 //! `locks` reaches the leader's lock table, `waiter` repeats calls that met another transaction's rows, and
 //! `row_queues` saves most of these at hot rows. `unchecked` has the rows that exclusion constraints have yet to admit,
@@ -20,6 +21,7 @@ pub(crate) mod cluster;
 pub(crate) mod commit;
 pub(crate) mod holders;
 pub(crate) mod key_cache;
+pub(crate) mod keyed;
 pub(crate) mod locks;
 pub(crate) mod numbers;
 pub(crate) mod partial_restore;

@@ -75,12 +75,12 @@ impl Transaction {
     }
 
     /// Only then is it worth knowing at which times rows change.
-    fn has_aggregates(&self, table: &TableDef) -> bool {
+    pub(super) fn has_aggregates(&self, table: &TableDef) -> bool {
         self.view.aggregates_over(table.id).next().is_some()
     }
 
     /// Rank by rank.
-    async fn send(&mut self, blocks: Vec<Block>) -> Result<()> {
+    pub(super) async fn send(&mut self, blocks: Vec<Block>) -> Result<()> {
         let mut rank = 0;
         for block in blocks {
             if std::mem::replace(&mut rank, block.rank) < block.rank {

@@ -50,6 +50,17 @@ impl DataNode for Link {
         self.call_with_rows(limit, |node| async move { node.stage(txn, sub, continues, writes).await }).await
     }
 
+    async fn change(
+        &self,
+        txn: TxnId,
+        sub: SubTxn,
+        continues: bool,
+        write: ChunkWrite,
+    ) -> Result<Option<proto::Changed>> {
+        let limit = self.shared.timeouts.stage;
+        self.call_with_rows(limit, |node| async move { node.change(txn, sub, continues, write).await }).await
+    }
+
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
         self.call(self.shared.timeouts.call, Reaction::Abort, |node| async move { node.discard(txn, subs).await }).await
     }

@@ -250,11 +250,11 @@ impl Link {
     }
 
     /// A call that takes as long as the transaction is large.
-    async fn call_with_rows<F: Future<Output = Result<()>>>(
+    async fn call_with_rows<T, F: Future<Output = Result<T>>>(
         &self,
         limit: Duration,
         make: impl FnOnce(Arc<dyn DataNode>) -> F,
-    ) -> Result<()> {
+    ) -> Result<T> {
         let watched = |node: Arc<dyn DataNode>| {
             let mut call = Box::pin(make(node));
             async move {

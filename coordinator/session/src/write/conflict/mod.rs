@@ -13,6 +13,7 @@ mod update;
 use super::computed::{RowRules, refer};
 use super::exclusions::Arbiter;
 use super::expressions::{internal, numbered, numbers, spooled};
+use super::keyed::{KeyedPlan, KeyedStatement};
 use super::returning::Returned;
 use super::target::{Target, Writing};
 use super::triggers::Event;
@@ -27,6 +28,7 @@ use binder::BoundWrite;
 use cluster::ingest::{self, RowSet};
 use datafusion::scalar::ScalarValue;
 use definitions::{ColumnSource, IndexDef, KeyDef, TableDef};
+use exec::change::KeyedWrite;
 use futures::TryStreamExt;
 use join::{Sides, only_if};
 use lowering::Evaluator;
@@ -59,6 +61,10 @@ pub struct Conflict {
     sets_key: bool,
     /// What DO UPDATE is to triggers.
     event: Event,
+    /// For a single incoming row.
+    by_key: Option<KeyedPlan>,
+    /// Each incoming row is either inserted or updated.
+    always_writes: bool,
 }
 
 impl Conflict {
@@ -105,7 +111,20 @@ impl Conflict {
             arbiters.push((key.clone(), query::prepare_bindable(session, query, &own).await?));
         }
         let exclusions = table.exclusions().filter(|index| conflict.arbiters.contains(&index.oid)).cloned().collect();
-        Ok(Conflict { arbiters, exclusions, screen, keyed, schema, updates: update.is_some(), sets_key, event })
+        let by_key = KeyedWrite::of_upsert(table, &bound.write.target, conflict).map(KeyedPlan::new);
+        let always_writes = update.is_some_and(|update| update.condition.is_none());
+        Ok(Conflict {
+            arbiters,
+            exclusions,
+            screen,
+            keyed,
+            schema,
+            updates: update.is_some(),
+            sets_key,
+            event,
+            by_key,
+            always_writes,
+        })
     }
 
     pub fn queries(&self) -> impl Iterator<Item = &QueryPlan> {
@@ -176,10 +195,32 @@ pub(super) struct Upsert<'a> {
 impl Upsert<'_> {
     /// Returns the number of rows that it has written.
     pub async fn run(&self, session: &mut Session, returned: &mut Returned) -> Result<u64> {
+        if let Some(rows_count) = Box::pin(self.run_by_key(session, returned)).await? {
+            return Ok(rows_count);
+        }
         match self.conflict.updates {
             true => Box::pin(update::run(session, self, returned)).await,
             false => Box::pin(self.insert_free(session, returned)).await,
         }
+    }
+
+    async fn run_by_key(&self, session: &mut Session, returned: &mut Returned) -> Result<Option<u64>> {
+        let Conflict { by_key, arbiters, always_writes, .. } = self.conflict;
+        let (Some(plan), [(_, query)], 1) = (by_key, &arbiters[..], self.incoming.rows_count()) else {
+            return Ok(None);
+        };
+        let Some(incoming) = self.incoming.portions().next().await? else { return Ok(None) };
+        let (table, row) = (&self.target.table, self.table_rows(&incoming)?);
+        // A wrong guess at the outcome would compute the row's defaults twice.
+        let wants_row = returned.is_wanted() || !table.foreign_keys.is_empty() || !always_writes;
+        let statement =
+            KeyedStatement { table, query, params: self.params, proposed: Some(&row), is_delete: false, wants_row };
+        let Some(outcome) = plan.run(session, statement).await? else { return Ok(None) };
+        if let Some(written) = &outcome.row {
+            refer(self.rules.as_ref().filter(|_| outcome.is_inserted), written)?;
+            returned.push_inserted(written, |_| !outcome.is_inserted)?;
+        }
+        Ok(Some(outcome.rows_count))
     }
 
     /// DO NOTHING: inserts the rows that meet none in the table and none before them.
