@@ -56,6 +56,7 @@ mod import;
 mod import_database;
 mod jobs;
 #[cfg(feature = "failpoints")]
+mod keyed_writes;
 mod killpoints;
 mod large_statements;
 mod lifecycle;

@@ -1,0 +1,165 @@
+//! UPDATE, DELETE and upsert by key: they answer as their queries do, and take one call to a node.
+
+use crate::cluster::{Cluster, Machines, Session, Shape, error_of};
+use std::io::Write;
+use std::net::TcpStream;
+use tokio_postgres::SimpleQueryMessage;
+
+const TABLES: &str = "
+    CREATE TYPE mood AS ENUM ('sad', 'glad');
+    CREATE TABLE t (id integer PRIMARY KEY, n smallint NOT NULL CHECK (n < 100), name varchar(3) UNIQUE, note char(2),
+        price numeric(5,2), free numeric, tags text[], doc jsonb, mood mood, seen timestamp(0), span interval);
+    INSERT INTO t (id, n, name) VALUES (1, 1, 'a'), (2, 2, 'b'), (3, 3, NULL), (4, 4, 'd');
+    ALTER TABLE t ADD COLUMN later integer DEFAULT 7;
+    CREATE TABLE parent (id integer PRIMARY KEY, n integer);
+    CREATE TABLE child (id uuid PRIMARY KEY, parent integer REFERENCES parent, n integer);
+    INSERT INTO parent VALUES (1, 0);
+    INSERT INTO child VALUES ('a0000000-0000-0000-0000-000000000000', 1, 0);
+    CREATE TABLE m (time timestamptz, device bigint, v float8, PRIMARY KEY (device, time));
+    SELECT create_hypertable('m', 'time', 'device');
+    INSERT INTO m SELECT '2024-01-01 00:00Z'::timestamptz + d * interval '1 day', d % 3, d FROM generate_series(0, 9) d;
+    GRANT SELECT (id), UPDATE (n) ON t TO guest";
+
+/// One statement a line. Most come several times, because a statement that is known may travel with its commit.
+const SCRIPT: &str = "UPDATE t SET n = n + 1 WHERE id = 1
+    UPDATE t SET n = n + 1 WHERE id = 2
+    UPDATE t SET n = n + 1 WHERE id = 3
+    UPDATE t SET n = n + 1 WHERE id = 1
+    UPDATE t SET n = n + 1 WHERE id = 9
+    UPDATE t SET n = n + 1 WHERE id = 4294967297
+    UPDATE t SET n = n + 1 WHERE id = NULL
+    UPDATE t SET n = n + 1 WHERE id = 1.5
+    UPDATE t SET n = n + 1 WHERE id = 1 AND id = 2
+    UPDATE t SET n = n + 1 WHERE 1 = id AND n = 3 RETURNING *
+    UPDATE t SET n = n + 1 WHERE id = 1 AND price > 0
+    UPDATE t SET n = n * 30000 WHERE id = 1
+    UPDATE t SET n = NULL WHERE id = 1
+    UPDATE t SET n = n + 1 / 0 WHERE id = 9
+    UPDATE t SET note = 'long' WHERE id = 9
+    UPDATE t SET n = n + 20 WHERE name = 'b'
+    UPDATE t SET n = n + 20 WHERE name = 'b'
+    UPDATE t SET n = n + 20 WHERE name = 'b'
+    UPDATE t SET n = n + 20 WHERE name = 'b'
+    UPDATE t SET n = n + 20 WHERE name = 'b'
+    SET TIME ZONE 'Asia/Tokyo'
+    UPDATE t SET note = 'x', price = 1.005, free = 1.50, tags = '{a}', doc = '{\"b\":1, \"a\":2}', mood = 'sad' WHERE id = 1
+    UPDATE t SET price = price / 3, free = free * n, tags = tags || name::text, doc = doc || '{}' WHERE id = 1 RETURNING *
+    UPDATE t SET seen = '2024-01-01 00:00:00.7Z'::timestamptz, span = n * interval '1 day', later = later + 1 WHERE id = 1
+    UPDATE t SET mood = greatest(mood, 'glad'), n = later, later = n WHERE id = 1 AND mood < 'glad' RETURNING *
+    UPDATE t SET price = price + 1000 WHERE id = 1
+    INSERT INTO t (id, n, price, tags) VALUES (5, 5, 2, '{b}') ON CONFLICT (id) DO UPDATE SET n = 0 RETURNING *, xmax = 0
+    INSERT INTO t (id, n) VALUES (5, 6) ON CONFLICT (id) DO UPDATE SET n = t.n + excluded.n RETURNING *, xmax = 0
+    INSERT INTO t (id, n) VALUES (5, 99) ON CONFLICT (id) DO UPDATE SET n = t.n + excluded.n
+    INSERT INTO t (id, n) VALUES (5, 6) ON CONFLICT (id) DO UPDATE SET n = excluded.n WHERE excluded.n > t.n
+    INSERT INTO t (id, n) VALUES (5, 6) ON CONFLICT (id) DO NOTHING
+    INSERT INTO t (id, n, name) VALUES (6, 6, 'a') ON CONFLICT (id) DO NOTHING
+    INSERT INTO t (id, n) VALUES (6, 6) ON CONFLICT (name) DO NOTHING
+    BEGIN
+    UPDATE t SET n = 0 WHERE id = 9
+    SAVEPOINT s
+    UPDATE t SET n = 50 WHERE id = 3
+    UPDATE t SET n = n + 1, seen = now() WHERE id = 3 RETURNING n, seen = now()::timestamp(0)
+    UPDATE t SET n = n + 50 WHERE id = 3
+    ROLLBACK TO s
+    DELETE FROM t WHERE id = 3 RETURNING *
+    DELETE FROM t WHERE id = 3
+    INSERT INTO t (id, n) VALUES (3, 33) ON CONFLICT (id) DO NOTHING
+    COMMIT
+    INSERT INTO child VALUES ('b0000000-0000-0000-0000-000000000000', 2, 0) ON CONFLICT (id) DO UPDATE SET n = 1
+    INSERT INTO child VALUES ('a0000000-0000-0000-0000-000000000000', 2, 0) ON CONFLICT (id) DO UPDATE SET n = 1
+    UPDATE child SET n = n + 1 WHERE id = 'A0000000000000000000000000000000' RETURNING *
+    UPDATE child SET parent = 2 WHERE id = 'a0000000-0000-0000-0000-000000000000'
+    DELETE FROM parent WHERE id = 1
+    CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS SELECT time_bucket('1 day', time), sum(v) FROM m GROUP BY 1
+    UPDATE m SET v = v + 0.5 WHERE device = 1 AND time = '2024-01-02 09:00'
+    DELETE FROM m WHERE device = 2 AND time = '2024-01-09 09:00'
+    INSERT INTO m VALUES ('2024-01-04 10:00', 0, 10) ON CONFLICT DO NOTHING
+    INSERT INTO m VALUES ('2025-01-01', 0, 10) ON CONFLICT DO NOTHING
+    CALL refresh_continuous_aggregate('daily', NULL, NULL)
+    SELECT * FROM daily ORDER BY 1
+    SET ROLE guest
+    UPDATE t SET n = 8 WHERE id = 4
+    UPDATE t SET n = n + 1 WHERE id = 4
+    DELETE FROM t WHERE id = 4
+    RESET ROLE; ALTER TABLE t ENABLE ROW LEVEL SECURITY; SET ROLE guest
+    UPDATE t SET n = 9 WHERE id = 4
+    RESET ROLE
+    SELECT * FROM t ORDER BY id";
+
+async fn answer(session: &Session, statement: &str) -> String {
+    let shown = |message: &SimpleQueryMessage| match message {
+        SimpleQueryMessage::Row(row) => format!("{:?}", (0..row.len()).map(|at| row.get(at)).collect::<Vec<_>>()),
+        SimpleQueryMessage::CommandComplete(count) => count.to_string(),
+        _ => String::new(),
+    };
+    match session.client.simple_query(statement).await {
+        Ok(messages) => messages.iter().map(shown).collect(),
+        Err(error) => format!("{:?}", error_of(&error)),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn writes_by_key_answer_as_their_queries_do() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let (admin, mut sessions) = (cluster.connect().await, Vec::new());
+    admin.run("CREATE ROLE guest").await;
+    for (database, replicas, push_down) in [("queried", 1, "off"), ("single", 1, "on"), ("replicated", 2, "on")] {
+        admin.run(&format!("CREATE DATABASE {database}")).await;
+        let session = crate::cluster::connect(&cluster.config(database)).await.unwrap();
+        session.run(&format!("SELECT seriatim.set_default_replication_factor({replicas})")).await;
+        session.run(&format!("{TABLES}; SET enable_partitionwise_aggregate = {push_down}")).await;
+        sessions.push(session);
+    }
+    for statement in SCRIPT.lines() {
+        let expected = answer(&sessions[0], statement).await;
+        for session in &sessions[1..] {
+            assert_eq!(answer(session, statement).await, expected, "{statement}");
+        }
+    }
+    crate::replicas::verify_all(&sessions[2]).await;
+}
+
+/// Of all three data nodes, without votes and commits.
+fn calls(machines: &Machines) -> u64 {
+    let of_machine = |machine| {
+        let mut socket = TcpStream::connect(machines.http_addr(machine)).unwrap();
+        socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+        let text = std::io::read_to_string(socket).unwrap();
+        text.lines().find_map(|line| line.strip_prefix("seriatim_node_calls_total ")).unwrap().parse::<u64>().unwrap()
+    };
+    (0..3).map(of_machine).sum()
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_write_by_key_takes_one_call_before_the_votes() {
+    let mut machines = Machines::on_loopback(&["--election-timeout", "3s"]);
+    (0..3).for_each(|machine| machines.start(machine));
+    let all_up = "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')";
+    machines.until(0, all_up).await;
+    let session = machines.until((0..3).find(|machine| !machines.leads(*machine)).unwrap(), all_up).await;
+    // With one replica, all runs after the first travel with their commits.
+    for (replicas, expected) in [(2, 5), (1, 1)] {
+        session.run(&format!("SELECT seriatim.set_default_replication_factor({replicas})")).await;
+        session.run("CREATE TABLE t (id integer PRIMARY KEY, n integer CHECK (n > 0), seen timestamptz)").await;
+        session.run("INSERT INTO t VALUES (1, 1), (2, 1)").await;
+        for (sql, sum) in [
+            ("INSERT INTO t VALUES ($1, 1) ON CONFLICT (id) DO UPDATE SET n = t.n + excluded.n", 7),
+            ("UPDATE t SET n = n + 1, seen = now() WHERE id = $1", 12),
+            ("DELETE FROM t WHERE id = $1", 0),
+        ] {
+            let (statement, before) = (session.client.prepare(sql).await.unwrap(), calls(&machines));
+            for id in 1..=5_i32 {
+                assert_eq!(session.client.execute(&statement, &[&id]).await.unwrap(), 1);
+            }
+            assert_eq!(calls(&machines) - before, expected, "{sql} with {replicas} replicas");
+            assert_eq!(session.number("SELECT coalesce(sum(n), 0) FROM t").await, sum);
+            let missed = session.client.execute(&statement, &[&-1_i32]).await.unwrap();
+            assert_eq!(missed, session.run("DELETE FROM t WHERE id < 0").await, "only the upsert has a row");
+            // A session that has guessed wrong does not guess for some statements.
+            for _ in 0..8 {
+                session.run("SELECT").await;
+            }
+        }
+        session.run("DROP TABLE t").await;
+    }
+}
