@@ -18,6 +18,21 @@ const OF_REPLICAS: [&str; 9] = [
     "garbage-forgotten",
 ];
 
+const OF_HINTS: [&str; 12] = [
+    "hints-not-written",
+    "only-first-commit-hinted",
+    "removals-not-hinted",
+    "hinted-commit-in-one-round",
+    "hints-not-in-record",
+    "hints-replayed-untold",
+    "hints-replayed-from-start",
+    "hints-ended-for-lost-source",
+    "hints-kept-with-a-gap",
+    "hints-kept-on-new-disk",
+    "hints-never-ended",
+    "move-leaves-one-copy",
+];
+
 const OF_AGGREGATES: [&str; 8] = [
     "unknown-chunk-is-unchanged",
     "cells-for-buckets",
@@ -62,4 +77,9 @@ fn bugs_of_replicas_are_found() {
 #[test]
 fn bugs_of_aggregates_are_found() {
     all_are_found("simulation::aggregates_equal_their_rows", &OF_AGGREGATES);
+}
+
+#[test]
+fn bugs_of_hints_are_found() {
+    all_are_found("simulation::hints_are_complete_or_not_used", &OF_HINTS);
 }

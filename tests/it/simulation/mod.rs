@@ -1,5 +1,5 @@
 //! A coordinator and three data nodes in one process, from SQL down to the store as they are shipped, on disks and a network
-//! that fail. `ledger` holds replicas to their promises, `aggregates` continuous aggregates; `injected` are bugs that the two must find.
+//! that fail. `ledger` and `hints` hold replicas to their promises, `aggregates` continuous aggregates; `injected` are bugs that they must find.
 //!
 //! A seed (`SERIATIM_SEED`; `SERIATIM_ROUNDS` says how many) picks faults and statements. Threads decide the rest, so that a seed
 //! does not repeat exactly. There is one coordinator at a time: elections are simulated in `cluster::txn`.
@@ -7,6 +7,7 @@
 mod aggregates;
 mod client;
 mod dice;
+mod hints;
 #[cfg(feature = "failpoints")]
 mod injected;
 mod ledger;
@@ -32,5 +33,13 @@ async fn aggregates_equal_their_rows() {
     for seed in seeds() {
         println!("SERIATIM_SEED={seed}");
         aggregates::life(seed).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn hints_are_complete_or_not_used() {
+    for seed in seeds() {
+        println!("SERIATIM_SEED={seed}");
+        hints::life(seed).await;
     }
 }

@@ -33,6 +33,8 @@ pub struct Line {
 pub struct Machine {
     pub name: NodeName,
     pub line: Mutex<Line>,
+    /// The next call of this name never arrives, and is never answered.
+    pub swallows: Mutex<Option<&'static str>>,
     dice: Dice,
     disk: Mutex<SimVfs>,
     process: Mutex<Option<Arc<Node>>>,
@@ -43,6 +45,7 @@ impl Machine {
         Machine {
             name: name.into(),
             line: Mutex::default(),
+            swallows: Mutex::default(),
             dice: Dice::new(seed),
             disk: Mutex::new(SimVfs::new(seed)),
             process: Mutex::default(),
@@ -147,6 +150,13 @@ fn lost(reaction: Reaction) -> Error {
 }
 
 impl Wire {
+    async fn unless_swallowed(&self, call: &str) {
+        let is_swallowed = self.machine.swallows.lock().unwrap().take_if(|name| *name == call).is_some();
+        if is_swallowed {
+            std::future::pending::<()>().await;
+        }
+    }
+
     /// An answer in parts, which breaks off when its node dies.
     async fn stream<T: Send + 'static, F: Future<Output = Result<BoxStream<'static, Result<T>>>> + Send>(
         &self,
@@ -195,6 +205,7 @@ macro_rules! calls {
         #[async_trait]
         impl DataNode for Wire {
             $(async fn $name(&self, $($argument: $ty),*) -> Result<$answer> {
+                self.unless_swallowed(stringify!($name)).await;
                 self.call(Reaction::$on_loss, move |node| async move { node.$name($($argument),*).await }).await
             })*
 
@@ -203,6 +214,7 @@ macro_rules! calls {
             }
 
             async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
+                self.unless_swallowed("staged").await;
                 self.stream(move |node| async move { node.staged(txn, replica).await }).await
             }
 

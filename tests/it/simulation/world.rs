@@ -126,7 +126,7 @@ impl World {
         self.leader.lock().unwrap().clone()
     }
 
-    fn catalog(&self) -> Arc<CatalogState> {
+    pub fn catalog(&self) -> Arc<CatalogState> {
         self.leader().cluster.catalog()
     }
 
@@ -134,7 +134,7 @@ impl World {
         *self.counts.lock().unwrap().entry(what.to_owned()).or_default() += 1;
     }
 
-    async fn until(&self, what: &str, holds: impl Fn() -> bool) {
+    pub async fn until(&self, what: &str, holds: impl Fn() -> bool) {
         let waiting = async {
             while !holds() {
                 self.network.dice.delay(2..5).await;
@@ -191,6 +191,7 @@ impl World {
         let (catalog, counts) = (self.catalog(), self.counts.lock().unwrap().clone());
         println!("{counts:?}");
         expected.iter().for_each(|what| assert!(counts.contains_key(*what), "never happened: {what}"));
+        assert_eq!(catalog.all_hints().count(), 0, "hints are left over");
         self.stop_leader();
         for machine in &self.network.machines {
             machine.crash(None);
@@ -207,7 +208,7 @@ impl World {
         self.until("clients got answers", || self.steps.load(Ordering::SeqCst) >= goal).await;
     }
 
-    fn is_whole(&self) -> bool {
+    pub fn is_whole(&self) -> bool {
         let (cluster, catalog) = (self.leader().cluster, self.catalog());
         let has_enough = |chunk: &&Arc<definitions::ChunkDef>| {
             let factor = catalog.placement(catalog.table_by_id(chunk.table).unwrap()).factor;
@@ -219,7 +220,7 @@ impl World {
             && catalog.garbage().values().all(|garbage| garbage.is_empty())
     }
 
-    fn mend(&self) {
+    pub fn mend(&self) {
         for machine in &self.network.machines {
             machine.disk().heal();
             machine.start();
@@ -247,6 +248,7 @@ impl World {
                 "move",
                 "disk",
                 "old copy",
+                "second loss",
             ])
             .unwrap();
         match what {
@@ -261,11 +263,8 @@ impl World {
                     self.work(3..8).await;
                 }
             }
-            "leader" => {
-                let disk = self.stop_leader();
-                let next = lead(&self.network, disk).await;
-                *self.leader.lock().unwrap() = next;
-            }
+            "leader" => self.replace_leader().await,
+            "second loss" => return self.lose_second(&machine).await,
             "move" => self.move_to(&machine).await,
             "old copy" => return self.put_back_old_copy(&machine).await,
             _ => return self.lose_disk(&machine).await,
@@ -281,6 +280,40 @@ impl World {
     fn crash(&self, machine: &Machine, loss: Option<Loss>) {
         self.crashes.fetch_add(1, Ordering::SeqCst);
         machine.crash(loss);
+    }
+
+    pub async fn replace_leader(&self) {
+        let next = lead(&self.network, self.stop_leader()).await;
+        *self.leader.lock().unwrap() = next;
+    }
+
+    /// While the machine is away, another loses its disk. It is only a power cut if some table has no second replica.
+    async fn lose_second(&self, away: &Machine) {
+        self.mend();
+        let still = self.traffic.write().await;
+        self.until("everything was mended", || self.is_whole()).await;
+        drop(still);
+        self.work(2..6).await;
+        self.crash(away, Some(Loss::Random));
+        let catalog = self.catalog();
+        if catalog.tables().any(|table| catalog.placement(table).factor == 1) {
+            return self.count("power");
+        }
+        self.work(10..25).await;
+        let others = self.network.machines.iter().filter(|other| other.name != away.name).cloned().collect::<Vec<_>>();
+        self.lose_for_good(&self.dice.one_of(&others).unwrap());
+        self.mend();
+        self.until("the first machine had caught up, and the second was filled", || self.is_whole()).await;
+        self.count("second loss");
+    }
+
+    pub fn lose_for_good(&self, machine: &Machine) {
+        self.crash(machine, None);
+        machine.replace_disk(SimVfs::new(self.dice.among(0..u64::MAX)));
+        let catalog = self.catalog();
+        for chunk in catalog.all_chunks().filter(|chunk| chunk.nodes().all(|node| *node == machine.name)) {
+            assert!(catalog.hints(chunk.id).is_some(), "acknowledged rows were on one disk: {chunk:?}");
+        }
     }
 
     /// Gives its disk as a power cut leaves it.
