@@ -7,6 +7,7 @@ use crate::memory::{Budget, QueryMemory, WriteMemory};
 use crate::recover::Recover;
 use crate::replication::Replication;
 use crate::security::{CertCommand, MemberTls, SqlTls};
+use crate::server::Joining;
 use anyhow::Context;
 use anyhow::bail;
 use clap::{Parser, Subcommand};
@@ -305,6 +306,9 @@ pub struct Server {
 
     #[command(flatten)]
     pub group: GroupArgs,
+
+    #[command(flatten)]
+    pub joining: Joining,
 
     /// Where the other servers reach this one's data node [default: port 5435 on the address of --raft-addr]
     #[arg(long, env = "SERIATIM_NODE_ADDR", value_name = "HOST:PORT")]

@@ -5,7 +5,6 @@ use crate::args;
 use crate::console::ThisProcess;
 use crate::copy_dir::CopyDir;
 use crate::gateway::Gateway;
-use crate::group::Group;
 use crate::health::{Standing, refusal};
 use crate::http;
 use crate::local_nodes::LocalNodes;
@@ -13,7 +12,7 @@ use crate::options::ClusterOptions;
 use crate::safe_to_stop;
 use crate::security::{self, TlsFiles};
 use crate::serve::{Stop, World, announce, bind, guard_address, notify};
-use crate::server::cannot_open;
+use crate::server::{cannot_open, stop_when_removed};
 use anyhow::{Context, bail};
 use cluster::txn::{Coordinator, Peers, Seat};
 use exec::EngineOptions;
@@ -60,6 +59,7 @@ pub struct Cluster {
     serving: JoinHandle<()>,
     flight: JoinHandle<()>,
     health: JoinHandle<()>,
+    announcing: JoinHandle<()>,
     http: Option<http::Port>,
     group: Option<(JoinHandle<()>, Stop)>,
     granting: JoinHandle<()>,
@@ -86,11 +86,11 @@ impl Cluster {
         let disk = world.disks.watch(world.vfs.clone(), &options.data_dir.join("coordinator"));
         let (coordinator, group) = open_coordinator(&world, disk.clone(), &options, local.clone(), applicants).await?;
         disk.start_probes()?;
+        let announcing = tokio::spawn(stop_when_removed(Arc::clone(&coordinator), options.encryption(), stop.clone()));
         let nodes = Arc::clone(&local);
         let worst_disk = move || disk.health().worst(nodes.disk_health());
         let health = tokio::spawn(Arc::clone(&coordinator).watch_health(worst_disk, stop.0.clone()));
-        let peers = options.group.as_ref().map(Group::others).unwrap_or_default();
-        let stop_routes = safe_to_stop::routes(Arc::clone(&coordinator), peers, options.encryption());
+        let stop_routes = safe_to_stop::routes(Arc::clone(&coordinator), options.encryption());
         // Only now the directory is ours alone.
         let spill = match options.spill_bytes_max {
             0 => None,
@@ -168,7 +168,19 @@ impl Cluster {
         let flight = tokio::spawn(serve_flight_clients(flight, arriving, stop.clone()));
         let serving = tokio::spawn(pg::serve(listener, gate, serve_options, stop.0.clone()));
         info!(%sql_addr, "serving SQL");
-        Ok(Cluster { sql_addr, coordinator, local, serving, flight, health, http, group, granting, gateway })
+        Ok(Cluster {
+            sql_addr,
+            coordinator,
+            local,
+            serving,
+            flight,
+            health,
+            announcing,
+            http,
+            group,
+            granting,
+            gateway,
+        })
     }
 
     pub fn sql_addr(&self) -> SocketAddr {
@@ -198,6 +210,7 @@ impl Cluster {
         let leases = self.gateway.await.context("the coordinator ended badly")?;
         self.serving.await.context("the SQL server ended badly")?;
         self.flight.await.context("the Flight server ended badly")?;
+        self.announcing.await.context("the announcements ended badly")?;
         self.health.await.context("the watch over health ended badly")?;
         if let Some(http) = self.http {
             http.task.await.context("the HTTP port ended badly")?;
@@ -246,9 +259,14 @@ async fn open_coordinator(
 ) -> anyhow::Result<(Arc<Coordinator>, Option<(JoinHandle<()>, Stop)>)> {
     let dir = options.data_dir.join("coordinator");
     let encryption = options.encryption();
-    let peers = options.group.as_ref().map(|group| Arc::new(Peers::new(group.others(), encryption.clone())));
+    let peers = options.group.as_ref().map(|_| Arc::new(Peers::new(encryption.clone())));
     let seat = match (&options.group, &peers) {
-        (Some(group), Some(peers)) => Seat { group: group.group(), outbox: peers.clone(), node_port: local.port() },
+        (Some(group), Some(peers)) => Seat {
+            group: group.group(),
+            outbox: peers.clone(),
+            addresses: group.addresses().collect(),
+            server: options.server.as_ref().map(|place| place.seat(local.ports())),
+        },
         _ => Seat::alone(),
     };
     let raft = match &options.group {
@@ -264,9 +282,6 @@ async fn open_coordinator(
     let (clock, rng) = (world.clock.clone(), world.rng.clone());
     let coordinator = Coordinator::open(vfs, clock, rng, &dir, seat, local, options.core.clone())
         .map_err(|error| cannot_open(&dir, options, error))?;
-    for (member, address) in options.group.iter().flat_map(|group| group.addresses()) {
-        coordinator.roster().note_address(member, &address);
-    }
     let coordinator = Arc::new(coordinator);
     let (Some(peers), Some(listener)) = (peers, raft) else { return Ok((coordinator, None)) };
     let (ours, lines) = (Arc::clone(&coordinator), Stop::default());

@@ -15,7 +15,7 @@ pub struct ThisProcess {
 
 impl Process for ThisProcess {
     fn leadership(&self) -> (Option<u64>, usize) {
-        (self.coordinator.leader(), self.coordinator.introduce().voters.len())
+        (self.coordinator.leader(), self.coordinator.voters().len())
     }
 
     fn memory_bytes(&self) -> Option<u64> {

@@ -5,7 +5,6 @@ use crate::local_nodes::LocalNodes;
 use crate::options::ClusterOptions;
 use crate::security;
 use crate::serve::Stop;
-use crate::server::Members;
 use anyhow::Context;
 use cluster::txn::{Cluster, Coordinator, Sequencer};
 use lease::{Grantor, Leases, OverGrpc};
@@ -80,9 +79,7 @@ impl Gateway {
             if self.options.attach {
                 self.local.attach(cluster).await?;
             }
-            if let Some(members) = self.members(sequencer) {
-                members.found().await?;
-            }
+            self.coordinator.prepare_servers(sequencer).await?;
             let password = match &self.options.superuser_password {
                 None if !SqlServer::has_superuser_password(cluster) => security::password(&self.options.data_dir),
                 given => given.clone(),
@@ -98,17 +95,9 @@ impl Gateway {
     async fn lead(&self, cluster: &Arc<Cluster>, sequencer: &Arc<Sequencer>, duties: &mut JoinSet<()>) {
         let over = self.stop.0.child_token();
         duties.spawn(self.server.lead(Arc::clone(cluster), over.clone()));
-        if let Some(members) = self.members(sequencer) {
-            duties.spawn(members.watch(over.clone()));
-        }
+        duties.spawn(Arc::clone(&self.coordinator).keep_servers(Arc::clone(sequencer), over.clone()));
         cluster.ended().await;
         over.cancel();
-    }
-
-    /// `None` unless this is a server.
-    fn members(&self, sequencer: &Arc<Sequencer>) -> Option<Members> {
-        let group = self.options.servers()?.clone();
-        Some(Members { coordinator: Arc::clone(&self.coordinator), cluster: Arc::clone(sequencer), group })
     }
 }
 

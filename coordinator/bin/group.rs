@@ -7,13 +7,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
 /// More make every commit slower and hardly anything safer.
 const GROUP_MAX: usize = 5;
-const DEFAULT_PEER_PORT: u16 = 5434;
+pub const DEFAULT_PEER_PORT: u16 = 5434;
 
 // Several coordinators that keep one log, so that any of them may be lost.
 #[derive(clap::Args)]
 pub struct GroupArgs {
-    /// Where the members of a group reach each other, three addresses in the same order for all of them, on port 5434 unless
-    /// they say; without it a coordinator is alone. How many they are is decided when the directory is made
+    /// Where the founders of a group reach each other, three or five addresses in the same order for all of them, on port 5434
+    /// unless they say; without it a coordinator is alone
     #[arg(long, env = "SERIATIM_PEERS", value_name = "HOST[:PORT],…", value_delimiter = ',', requires = "member")]
     peers: Vec<String>,
 
@@ -21,10 +21,10 @@ pub struct GroupArgs {
     #[arg(long, env = "SERIATIM_MEMBER", value_name = "NUMBER", requires = "peers")]
     member: Option<usize>,
 
-    /// Where this member listens to the others [default: its own address among the peers; all addresses if its name
+    /// Where this member listens to the others [default: its own address in --peers or --advertise; all addresses if its name
     /// stands for a loopback address here and the other peers are elsewhere]
-    #[arg(long, env = "SERIATIM_RAFT_ADDR", value_name = "HOST:PORT", requires = "peers")]
-    raft_addr: Option<SocketAddr>,
+    #[arg(long, env = "SERIATIM_RAFT_ADDR", value_name = "HOST:PORT")]
+    pub raft_addr: Option<SocketAddr>,
 }
 
 impl GroupArgs {
@@ -32,9 +32,6 @@ impl GroupArgs {
     /// A group that cannot be one.
     pub fn group(self) -> anyhow::Result<Option<Group>> {
         let Some(member) = self.member.filter(|_| !self.peers.is_empty()) else { return Ok(None) };
-        let with_port = |peer: String| {
-            if peer.contains(':') && !peer.ends_with(']') { peer } else { format!("{peer}:{DEFAULT_PEER_PORT}") }
-        };
         let peers = self.peers.into_iter().map(with_port).collect::<Vec<_>>();
         let count = peers.len();
         if count.is_multiple_of(2) || count > GROUP_MAX {
@@ -47,14 +44,18 @@ impl GroupArgs {
             None => default_raft_addr(own, &peers, resolve)
                 .with_context(|| format!("cannot listen on {own}; --raft-addr chooses an address"))?,
         };
-        Ok(Some(Group { member: member as u64, peers, raft_addr }))
+        Ok(Some(Group { member: member as u64, voters: (1..=count as u64).collect(), peers, raft_addr }))
     }
+}
+
+pub fn with_port(peer: String) -> String {
+    if peer.contains(':') && !peer.ends_with(']') { peer } else { format!("{peer}:{DEFAULT_PEER_PORT}") }
 }
 
 /// The address of `own`, unless the other peers could not reach it there. Debian and Ubuntu map a machine's own name to
 /// 127.0.1.1 in /etc/hosts, while other machines know it by another address: then the member listens on all of its
-/// addresses.
-fn default_raft_addr(
+/// addresses. So does one that has no peers yet.
+pub fn default_raft_addr(
     own: &str,
     peers: &[String],
     resolve: impl Fn(&str) -> anyhow::Result<SocketAddr>,
@@ -67,7 +68,7 @@ fn default_raft_addr(
     // A name without an address is that of a machine which has not been started yet.
     let all = peers.iter().map(|peer| resolve(peer).ok());
     let elsewhere = all.filter(|peer| peer.is_none_or(|peer| !peer.ip().is_loopback())).collect::<Vec<_>>();
-    let ip = if elsewhere.is_empty() {
+    let ip = if elsewhere.is_empty() && !peers.is_empty() {
         address.ip()
     } else if elsewhere.iter().flatten().any(SocketAddr::is_ipv6) {
         IpAddr::V6(Ipv6Addr::UNSPECIFIED)
@@ -77,23 +78,29 @@ fn default_raft_addr(
     Ok(SocketAddr::new(ip, address.port()))
 }
 
-fn resolve(address: &str) -> anyhow::Result<SocketAddr> {
+pub fn resolve(address: &str) -> anyhow::Result<SocketAddr> {
     address.to_socket_addrs()?.next().context("the name has no address")
 }
 
 #[derive(Debug, Clone)]
 pub struct Group {
     pub member: u64,
+    voters: Vec<u64>,
     peers: Vec<String>,
     pub raft_addr: SocketAddr,
 }
 
 impl Group {
-    pub fn group(&self) -> txn::Group {
-        txn::Group { member: self.member, voters: (1..=self.peers.len() as u64).collect() }
+    /// Of a server without `--peers`.
+    pub fn of_directory(group: txn::Group, raft_addr: SocketAddr) -> Group {
+        Group { member: group.member, voters: group.voters, peers: Vec::new(), raft_addr }
     }
 
-    /// The addresses of all members.
+    pub fn group(&self) -> txn::Group {
+        txn::Group { member: self.member, voters: self.voters.clone() }
+    }
+
+    /// The entries of `--peers`.
     pub fn addresses(&self) -> impl Iterator<Item = (u64, String)> {
         (1..).zip(self.peers.iter().cloned())
     }
@@ -103,8 +110,8 @@ impl Group {
         self.addresses().filter(|(member, _)| *member != self.member).collect()
     }
 
-    pub fn host_of(&self, member: u64) -> &str {
-        self.peers[member as usize - 1].rsplit_once(':').expect("each has a port").0
+    pub fn own_address(&self) -> String {
+        self.peers[self.member as usize - 1].clone()
     }
 }
 

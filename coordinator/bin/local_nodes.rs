@@ -20,8 +20,8 @@ use tokio::task::JoinHandle;
 pub struct LocalNodes {
     nodes: BTreeMap<NodeName, Arc<Node>>,
     encryption: Encryption,
-    /// The port of a server's node, and who serves it.
-    listening: Option<(u16, JoinHandle<()>)>,
+    /// The port of each of a server's nodes, and who serves it.
+    listening: Vec<(u16, JoinHandle<()>)>,
 }
 
 impl LocalNodes {
@@ -51,8 +51,12 @@ impl LocalNodes {
         let nodes = options.local_nodes.iter().map(open).collect::<anyhow::Result<BTreeMap<_, _>>>()?;
         let known = nodes.iter().map(|(name, node)| (name.clone(), Arc::downgrade(node))).collect();
         neighbours.0.set(known).expect("it is set here only");
-        let mut listening = None;
-        if let Some((address, node)) = options.node_addr.zip(nodes.values().next()) {
+        let mut listening = Vec::new();
+        for (offset, node) in (0..).zip(nodes.values()) {
+            let Some(mut address) = options.node_addr else { break };
+            if address.port() != 0 {
+                address.set_port(address.port().wrapping_add(offset));
+            }
             guard_address(address, "--node-addr", options.insecure || encryption.is_on())?;
             let listener = bind(address, "--node-addr").await?;
             let node_addr = listener.local_addr()?;
@@ -60,7 +64,7 @@ impl LocalNodes {
             let serving = serve_node(Arc::clone(node), listener, encryption.clone(), std::future::pending());
             let serving =
                 async { serving.await.unwrap_or_else(|error| tracing::error!(%error, "the data node's port failed")) };
-            listening = Some((node_addr.port(), tokio::spawn(serving)));
+            listening.push((node_addr.port(), tokio::spawn(serving)));
         }
         Ok(LocalNodes { nodes, encryption, listening })
     }
@@ -70,8 +74,8 @@ impl LocalNodes {
         self.nodes.values().filter_map(|node| node.health()).fold(DiskHealth::default(), DiskHealth::worst)
     }
 
-    pub fn port(&self) -> Option<u16> {
-        self.listening.as_ref().map(|(port, _)| *port)
+    pub fn ports(&self) -> Vec<(NodeName, u16)> {
+        self.nodes.keys().cloned().zip(self.listening.iter().map(|(port, _)| *port)).collect()
     }
 
     /// Adds those that the cluster does not have yet.
@@ -111,7 +115,7 @@ impl NodeConnector for LocalNodes {
 
     fn are_connected(&self, names: &[NodeName]) -> bool {
         let local = names.iter().filter(|name| self.nodes.contains_key(name)).count();
-        self.listening.is_some() || local == 0 || local == names.len()
+        !self.listening.is_empty() || local == 0 || local == names.len()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::group::Group;
 use crate::security::TlsFiles;
+use crate::server::Place;
 use crate::{args, memory};
 use anyhow::Context;
 use cluster::txn;
@@ -17,6 +18,8 @@ pub struct ClusterOptions {
     pub sql_addr: SocketAddr,
     /// `None`: this coordinator is alone.
     pub group: Option<Group>,
+    /// `None`: this is no `server`.
+    pub server: Option<Place>,
     /// Add the built-in nodes at once.
     pub attach: bool,
     pub trust: bool,
@@ -30,7 +33,7 @@ pub struct ClusterOptions {
     pub write_memory_bytes: usize,
     /// Names of the nodes that live in this process.
     pub local_nodes: Vec<NodeName>,
-    /// Where the only one of them listens; `None`: they do not, and this is no `server`.
+    /// Where the first of them listens, and a second on the next port; `None`: they do not.
     pub node_addr: Option<SocketAddr>,
     pub http_addr: Option<SocketAddr>,
     pub copy_dir: Option<PathBuf>,
@@ -45,6 +48,7 @@ impl ClusterOptions {
             data_dir,
             sql_addr,
             group: None,
+            server: None,
             attach: true,
             trust: false,
             insecure: false,
@@ -64,7 +68,7 @@ impl ClusterOptions {
 
     /// The group, if it is one of servers.
     pub fn servers(&self) -> Option<&Group> {
-        self.node_addr.and(self.group.as_ref())
+        self.server.as_ref().and(self.group.as_ref())
     }
 
     /// Between the members of the cluster.

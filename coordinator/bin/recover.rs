@@ -22,7 +22,7 @@ pub struct Recover {
     #[command(flatten)]
     group: GroupArgs,
 
-    /// A separate data node that is gone for good too; may be repeated
+    /// A separate data node, or that of a server without a vote, that is gone for good too; may be repeated
     #[arg(long, value_name = "NAME")]
     lost_node: Vec<String>,
 
@@ -34,10 +34,13 @@ pub struct Recover {
 /// # Errors
 /// When nothing was recovered, also because the loss was not accepted.
 pub fn run(args: Recover) -> anyhow::Result<()> {
-    let group = args.group.group()?.context("give the --peers and --member that the server was started with")?;
+    let group = args.group.group()?;
     let World { vfs, clock, rng, .. } = World::real();
-    let survivor = Survivor::open(vfs, clock, rng, &args.data_dir, &group.group())?;
-    check_others_are_gone(&group)?;
+    let survivor = Survivor::open(vfs, clock, rng, &args.data_dir)?;
+    if group.as_ref().is_some_and(|group| group.member != survivor.member()) {
+        bail!("{} belongs to member {}", args.data_dir.display(), survivor.member());
+    }
+    check_others_are_gone(&survivor, group.as_ref())?;
     let plan = survivor.plan(&args.lost_node.into_iter().map(NodeName).collect::<Vec<_>>())?;
     let mut out = io::stdout().lock();
     print_plan(&mut out, &plan)?;
@@ -46,11 +49,18 @@ pub fn run(args: Recover) -> anyhow::Result<()> {
     }
     survivor.recover(&plan)?;
     writeln!(out, "\nRecovered. Start this server with its usual command, and it serves alone.")?;
-    Ok(writeln!(out, "Then start the other servers with empty data directories.")?)
+    Ok(writeln!(
+        out,
+        "Then start the other servers with empty data directories. If they use --join, remove the lost ones with seriatim.remove_server()."
+    )?)
 }
 
-fn check_others_are_gone(group: &Group) -> anyhow::Result<()> {
-    for (member, address) in group.others() {
+fn check_others_are_gone(survivor: &Survivor, group: Option<&Group>) -> anyhow::Result<()> {
+    let mut given = group.map(Group::others).unwrap_or_default();
+    for (member, listed) in survivor.others() {
+        let address = listed
+            .or(given.remove(&member))
+            .context("give the --peers and --member that the server was started with")?;
         let mut resolved = address.to_socket_addrs().into_iter().flatten();
         if resolved.any(|resolved| TcpStream::connect_timeout(&resolved, CONNECT_TIMEOUT).is_ok()) {
             bail!(

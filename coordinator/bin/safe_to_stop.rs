@@ -8,7 +8,6 @@ use cluster::txn::Coordinator;
 use proto::health::StopTarget;
 use proto::tls::Encryption;
 use proto::{NodeName, SqlState};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -20,14 +19,12 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 struct StopCheck {
     coordinator: Arc<Coordinator>,
-    peers: BTreeMap<u64, String>,
     encryption: Encryption,
     questions: Semaphore,
 }
 
-/// `peers` are the addresses of the other members.
-pub fn routes(coordinator: Arc<Coordinator>, peers: BTreeMap<u64, String>, encryption: Encryption) -> Router {
-    let check = StopCheck { coordinator, peers, encryption, questions: Semaphore::new(QUESTIONS_MAX) };
+pub fn routes(coordinator: Arc<Coordinator>, encryption: Encryption) -> Router {
+    let check = StopCheck { coordinator, encryption, questions: Semaphore::new(QUESTIONS_MAX) };
     Router::new()
         .route("/safe-to-stop", get(of_member))
         .route("/safe-to-stop/{node}", get(of_node))
@@ -59,7 +56,8 @@ impl StopCheck {
 
     async fn ask_leader(&self, target: StopTarget) -> proto::Result<()> {
         let _permit = self.questions.acquire().await;
-        match self.coordinator.reported_leader().and_then(|leader| self.peers.get(&leader)) {
+        let peers = self.coordinator.voter_addresses();
+        match self.coordinator.reported_leader().and_then(|leader| peers.get(&leader)) {
             Some(address) => proto::wire::check_stop_at(address, &self.encryption, target).await,
             None => self.coordinator.check_stop(target).await,
         }
