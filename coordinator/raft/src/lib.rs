@@ -29,8 +29,7 @@ mod golden;
 #[doc(hidden)]
 pub mod injected;
 mod record;
-#[cfg(any(test, feature = "testing"))]
-#[doc(hidden)]
+#[cfg(test)]
 pub mod simulation;
 mod step;
 mod survivor;
