@@ -53,7 +53,8 @@ impl Session {
 
 /// Where the node gives the rows; `None`: it does not.
 async fn offered(link: &Link, wanted: &OfferRequest, ticket: &Bytes, fragment: &FragmentRequest) -> Option<String> {
-    let address = link.flight_addr()?;
+    // The conversion of columns travels in the encoding of this build.
+    let address = link.flight_addr().filter(|_| link.protocol() == proto::version::protocol())?;
     let (ticket, fragment) = (ticket.clone(), fragment.clone());
     let offer = Offer { ticket, fragment, columns: wanted.rows.encode(), lifetime: wanted.lifetime };
     match link.offer(offer).await {

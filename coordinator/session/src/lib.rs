@@ -309,7 +309,8 @@ impl Session {
             search_path: self.variables.search_path(&user),
             user,
             database: self.database.clone(),
-            push_down: self.variables.is_on("enable_partitionwise_aggregate"),
+            push_down: self.variables.is_on("enable_partitionwise_aggregate")
+                && !self.cluster.nodes().have_other_release(),
             shuffle: match self.variables.raw(settings::SHUFFLE) {
                 "on" => Shuffling::On,
                 "off" => Shuffling::Off,

@@ -29,6 +29,10 @@ impl Nodes for ClusterNodes {
         self.cluster.snapshot().epoch()
     }
 
+    fn have_other_release(&self) -> bool {
+        self.cluster.nodes().have_other_release()
+    }
+
     fn addresses(&self, names: &[NodeName]) -> Option<Vec<NodeAddress>> {
         if !self.cluster.nodes().are_connected(names) {
             return None;

@@ -62,6 +62,11 @@ impl Nodes {
         self.links.read().get(name).is_some_and(Link::is_up)
     }
 
+    /// Whether a node that is up cannot run the plans of this build. Statements then ask all nodes for bare scans.
+    pub fn have_other_release(&self) -> bool {
+        self.links.read().values().any(|link| link.protocol() != proto::version::protocol() && link.is_up())
+    }
+
     /// See `Link::is_avoided`.
     pub fn is_avoided(&self, name: &NodeName) -> bool {
         self.links.read().get(name).is_some_and(Link::is_avoided)

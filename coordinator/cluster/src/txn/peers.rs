@@ -143,7 +143,7 @@ impl Peer for Coordinator {
     }
 
     fn found(&self, peer: &PeerIdentity) {
-        self.roster().note_version(peer.member, &peer.build);
+        self.roster().note_version(peer.member, &peer.build, peer.protocol);
         Coordinator::found(self, peer);
     }
 

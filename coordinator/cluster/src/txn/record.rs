@@ -18,8 +18,12 @@ use std::sync::Arc;
 /// Stored as `entry` says: a variant may be added, never changed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Record {
-    /// The first coordinator that led gave the cluster its identity.
-    Found { cluster: ClusterId },
+    /// The first coordinator that led gave the cluster its identity, and the version of its build.
+    Found {
+        cluster: ClusterId,
+        #[serde(default)]
+        version: u32,
+    },
     /// This member of the coordinators' group has this data directory, and may vote with no other.
     Member { member: u64, incarnation: u64 },
     /// The commit point: once durable, the transaction has happened on all participants and in the catalog.
@@ -124,6 +128,11 @@ impl Machine {
                 Ok(Some(Arc::new(catalog)))
             }
             Record::Hinted { commit, .. } => self.catalog_with(commit),
+            Record::Found { version, .. } if self.catalog.cluster() == ClusterId::NONE => {
+                let mut catalog = CatalogState::clone(&self.catalog);
+                catalog.raise_cluster_version(*version)?;
+                Ok(Some(Arc::new(catalog)))
+            }
             _ => Ok(None),
         }
     }
@@ -133,7 +142,7 @@ impl Machine {
             self.catalog = catalog;
         }
         match record {
-            Record::Found { cluster } => {
+            Record::Found { cluster, .. } => {
                 if self.catalog.cluster() == ClusterId::NONE {
                     Arc::make_mut(&mut self.catalog).found(*cluster);
                 }

@@ -117,6 +117,7 @@ impl Host<'_> {
             "cleanup_copy_chunk_operation" => Ok(vec![void()]),
             "set_default_replication_factor" => replicas::set_default_factor(self, args),
             "restore_stale_chunk" => replicas::restore_stale(self, args),
+            "finalize_upgrade" => super::upgrade::finalize_upgrade(self),
             "restore_stale_node" => replicas::restore_stale_node(self, args),
             "verify_replicas" => replicas::verify(self, args),
             "ping_data_node" => nodes::ping(self, args),

@@ -19,6 +19,7 @@ const UNLISTED: &[&str] = &[
     "set_default_replication_factor",
     "restore_stale_chunk",
     "restore_stale_node",
+    "finalize_upgrade",
     "verify_replicas",
     "add_backup_policy",
 ];

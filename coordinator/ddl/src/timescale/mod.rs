@@ -40,6 +40,7 @@ mod sizes;
 mod skipping;
 mod statistics;
 mod tablespaces;
+mod upgrade;
 mod value;
 
 pub use arguments::{Argument, Arguments, void};

@@ -62,8 +62,14 @@ impl Problems {
         }
         let of_nodes = status.nodes.iter().filter_map(|node| node.version.as_deref());
         let versions = status.members.iter().filter_map(|member| member.version.as_deref()).chain(of_nodes);
-        if versions.collect::<BTreeSet<_>>().len() > 1 {
+        let wires = status.nodes.iter().filter_map(|node| node.wire_version);
+        let wires =
+            status.members.iter().filter_map(|member| member.wire_version).chain(wires).collect::<BTreeSet<_>>();
+        if versions.collect::<BTreeSet<_>>().len() > 1 || wires.len() > 1 {
             self.warn("the processes have different versions".to_owned(), "Run the same version everywhere.");
+        } else if wires.iter().any(|wire| *wire > status.cluster_version) {
+            let remedy = "When you no longer need a way back, run SELECT seriatim.finalize_upgrade().";
+            self.warn("an upgrade is not finalized".to_owned(), remedy);
         }
     }
 

@@ -36,8 +36,9 @@ impl CatalogBackup {
             Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("cannot read the backup's catalog: {why}"))
         };
         let backup = serde_json::from_slice::<CatalogBackup>(bytes).map_err(|error| refused(error.to_string()))?;
-        match backup.format > FORMAT {
-            true => Err(refused(format!("it has format version {}, this build reads version {FORMAT}", backup.format))),
+        let newest = FORMAT.newest();
+        match backup.format > newest {
+            true => Err(refused(format!("it has format version {}, this build reads version {newest}", backup.format))),
             false => Ok(backup),
         }
     }
@@ -51,7 +52,8 @@ impl Transaction {
         let time_us = self.as_of_us.filter(|_| !self.base.is_restoring());
         let time_us = time_us.ok_or_else(|| Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text))?;
         let (catalog, known) = (Arc::clone(&self.base), self.cluster.catalog().backups().to_vec());
-        Ok(CatalogBackup { format: FORMAT, time_us, snapshot: self.snapshot().seq(), catalog, known })
+        let format = FORMAT.at(self.cluster.catalog().cluster_version());
+        Ok(CatalogBackup { format, time_us, snapshot: self.snapshot().seq(), catalog, known })
     }
 
     /// The ids of the chunks that have no commit after an earlier backup's snapshot, as a JSON array. It takes one call to each

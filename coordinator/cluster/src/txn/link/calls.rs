@@ -40,6 +40,11 @@ impl DataNode for Link {
             .await
     }
 
+    async fn adopt_version(&self, version: u32) -> Result<()> {
+        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.adopt_version(version).await })
+            .await
+    }
+
     async fn adopt_time_zones(&self, rules: Bytes) -> Result<()> {
         self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.adopt_time_zones(rules).await })
             .await

@@ -97,7 +97,7 @@ impl Sequencer {
         connector: Arc<dyn NodeConnector>,
     ) -> Result<Arc<Sequencer>> {
         if machine.catalog.cluster() == ClusterId::NONE {
-            let record = Record::Found { cluster: identity };
+            let record = Record::Found { cluster: identity, version: proto::version::protocol() };
             log.sync(log.append(&record)?).await?;
             machine.apply(&record)?;
         }

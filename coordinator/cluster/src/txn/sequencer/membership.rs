@@ -59,7 +59,7 @@ impl Sequencer {
         let node = self.nodes.connector.connect(&def.name, &def.address()).map_err(|e| unreachable(&def, e))?;
         let hello = within(self.nodes.timeouts().hello, node.hello()).await;
         let status = hello.map_err(|e| unreachable(&def, e))?;
-        check_protocol(&def.name, &status)?;
+        check_protocol(&def.name, &status, self.catalog().cluster_version())?;
         self.bind(&def, node.as_ref(), &status).await?;
         def.incarnation = status.incarnation;
         def.oid = self.new_oid();

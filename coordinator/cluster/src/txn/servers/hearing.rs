@@ -77,7 +77,7 @@ impl Coordinator {
             self.check_listed(&peer)?;
             self.met.lock().insert(member, peer.incarnation);
         }
-        self.roster().note_version(member, &peer.build);
+        self.roster().note_version(member, &peer.build, peer.protocol);
         if !self.driver.voters().contains(&member) {
             self.roster().note_disk(member, announcement.disk_problem.clone());
             self.roster().note_clock(member, announcement.clock_offset_us);

@@ -20,6 +20,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ClusterStatus {
     pub cluster: String,
+    /// The wire version in use, which `seriatim.finalize_upgrade()` raises.
+    #[serde(default)]
+    pub cluster_version: u32,
     /// The number of the member that leads.
     pub leader: u64,
     pub commit_sequence: u64,
@@ -45,6 +48,7 @@ pub struct NodeReport {
     /// Some chunks could not be used without it.
     pub has_only_replicas: bool,
     pub version: Option<String>,
+    pub wire_version: Option<u32>,
     pub disk_bytes: Option<u64>,
     pub disk_free_bytes: Option<u64>,
     pub log_bytes: Option<u64>,
@@ -76,6 +80,7 @@ impl Sequencer {
         let oldest = others.filter_map(|open| Some((open.since_us?, open.pid))).min();
         ClusterStatus {
             cluster: self.id.to_string(),
+            cluster_version: catalog.cluster_version(),
             leader: self.roster.get().map_or(1, |roster| roster.own_number()),
             commit_sequence: self.snapshot().0,
             members: self.member_reports(),
@@ -115,6 +120,7 @@ impl Sequencer {
             disk_problem: disk_problem.filter(|_| error.is_none()),
             has_only_replicas: self.check_safe_to_stop(&node.name).is_err(),
             error: error.map(|error| error.message),
+            wire_version: self.nodes.link(&node.name).ok().filter(|_| version.is_some()).map(|link| link.protocol()),
             version,
             disk_bytes: disk.map(|usage| usage.disk_bytes),
             disk_free_bytes: disk.map(|usage| usage.disk_free_bytes),

@@ -23,6 +23,7 @@ pub struct MemberReport {
     /// Why the replicated log cannot count on its disk.
     pub disk_problem: Option<String>,
     pub version: Option<String>,
+    pub wire_version: Option<u32>,
     /// By how much its clock is certainly ahead of this coordinator's, or behind it if negative.
     pub clock_offset_seconds: Option<f64>,
 }
@@ -38,7 +39,7 @@ pub struct Roster {
 impl Roster {
     pub(in crate::txn) fn new(group: &Group, clocks: Arc<Clocks>) -> Roster {
         let roster = Roster { own: group.member, clocks, members: Mutex::default(), watched: Mutex::default() };
-        roster.note_version(group.member, env!("CARGO_PKG_VERSION"));
+        roster.note_version(group.member, env!("CARGO_PKG_VERSION"), proto::version::protocol());
         roster.note_contact(group.member, None);
         roster
     }
@@ -105,8 +106,10 @@ impl Roster {
         self.change(member, |report| report.clock_offset_seconds = Some(offset_us as f64 / 1e6));
     }
 
-    pub(in crate::txn) fn note_version(&self, member: u64, version: &str) {
-        self.change(member, |report| report.version = Some(version.to_owned()));
+    pub(in crate::txn) fn note_version(&self, member: u64, version: &str, wire_version: u32) {
+        self.change(member, |report| {
+            (report.version, report.wire_version) = (Some(version.to_owned()), Some(wire_version))
+        });
     }
 
     pub(in crate::txn) fn note_disk(&self, member: u64, problem: Option<String>) {

@@ -17,8 +17,7 @@ use crate::txn::sequencer::census::Census;
 use crate::txn::sequencer::owed::Owed;
 use catalog::NodeDef;
 use proto::{
-    ClusterId, CommitSeq, Error, NodeIdentity, NodeName, NodeStatus, PROTOCOL, Reaction, Result, SqlState, TxnId,
-    TxnOutcome,
+    ClusterId, CommitSeq, Error, NodeIdentity, NodeName, NodeStatus, Reaction, Result, SqlState, TxnId, TxnOutcome,
 };
 use std::collections::{BTreeMap, VecDeque};
 
@@ -194,7 +193,6 @@ fn over(
 /// # Errors
 /// TS174: it is not the node the catalog knows, or was fenced by a later coordinator.
 pub(crate) fn check_identity(def: &NodeDef, status: &NodeStatus, (cluster, epoch): (ClusterId, u64)) -> Result<()> {
-    check_protocol(&def.name, status)?;
     let refuse = |text: String| Err(Error::new(SqlState::DATA_NODE_INVALID_CONFIG, text).reaction(Reaction::GiveUp));
     let wrong_directory = |text: String| {
         refuse(text).map_err(|error: Error| {
@@ -227,12 +225,11 @@ pub(crate) fn check_identity(def: &NodeDef, status: &NodeStatus, (cluster, epoch
     Ok(())
 }
 
-pub(crate) fn check_protocol(name: &NodeName, status: &NodeStatus) -> Result<()> {
-    if status.protocol == PROTOCOL {
-        return Ok(());
-    }
-    let text = format!("data node \"{name}\" has an incompatible version");
-    Err(Error::new(SqlState::DATA_NODE_INVALID_CONFIG, text)
-        .detail(format!("Coordinator protocol: {PROTOCOL}, data node protocol: {}.", status.protocol))
-        .hint("Run the same version of Seriatim everywhere."))
+pub(crate) fn check_protocol(name: &NodeName, status: &NodeStatus, cluster_version: u32) -> Result<()> {
+    proto::version::check(&format!("data node \"{name}\""), status.protocol, Some(cluster_version)).map_err(
+        |mut error| {
+            error.code = SqlState::DATA_NODE_INVALID_CONFIG;
+            error
+        },
+    )
 }

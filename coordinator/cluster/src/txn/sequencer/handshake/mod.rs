@@ -8,7 +8,7 @@
 
 pub(crate) mod core;
 
-use self::core::{Action, Input, Recovery, check_identity, never_decided, overdue};
+use self::core::{Action, Input, Recovery, check_identity, check_protocol, never_decided, overdue};
 use super::census::Census;
 use super::commit::push;
 use crate::runtime::{sleep, timeout};
@@ -78,6 +78,7 @@ impl Sequencer {
     /// Whether who answers is the one that was brought up: a node may have been started anew since, unseen, and from
     /// other files, older ones even.
     fn check_same(&self, def: &NodeDef, status: &NodeStatus, acknowledged: CommitSeq) -> Result<()> {
+        check_protocol(&def.name, status, self.catalog().cluster_version())?;
         check_identity(def, status, self.leadership())?;
         if status.commit_seq_max < acknowledged {
             let text = format!("{} lacks commits that it has acknowledged", def.address());
@@ -146,6 +147,8 @@ impl Sequencer {
         let checked = self.check_returning_disk(link, node.as_ref());
         let ((), hello) = try_join(checked, within(timeouts.hello, node.hello())).await?;
         link.note_report(&hello);
+        let version = self.catalog().cluster_version();
+        check_protocol(name, &hello, version)?;
         // Commits that one node decides alone are recorded late, so only its server's log tells whether they are ours.
         if hello.commit_seq_max > expected.seq {
             self.wait_for_report(def).await;
@@ -167,6 +170,7 @@ impl Sequencer {
         let status = within(timeouts.hello, node.hello()).await?;
         let incarnation = hello.incarnation;
         check_identity(&NodeDef { incarnation, ..def.clone() }, &status, self.leadership())?;
+        within(timeouts.call, node.adopt_version(version)).await?;
         // A directory restored from a backup might be behind its nodes: never give a sequence twice.
         self.sequence.raise_to(status.commit_seq_max);
         if !renewed && self.is_stale(node.as_ref(), &status, &expected).await? {

@@ -5,7 +5,7 @@ use super::describe_chunks;
 use crate::txn::Sequencer;
 use crate::txn::sequencer::handshake::within;
 use catalog::{CatalogChange, NodeDef, ReplicaChange, VACANT};
-use proto::{CommitSeq, DataNode, Error, NodeIdentity, NodeName, NodeStatus, PROTOCOL, Result, SqlState};
+use proto::{CommitSeq, DataNode, Error, NodeIdentity, NodeName, NodeStatus, Result, SqlState};
 use std::sync::Arc;
 
 impl Sequencer {
@@ -60,7 +60,10 @@ impl Sequencer {
     pub(super) fn is_empty_successor(&self, def: &NodeDef, status: &NodeStatus) -> bool {
         // An earlier try may have bound it.
         let is_free = status.identity.as_ref().is_none_or(|bound| bound.cluster == self.id && bound.name == def.name);
-        status.protocol == PROTOCOL && status.incarnation != def.incarnation && status.epoch_max == 0 && is_free
+        let is_compatible =
+            crate::txn::sequencer::handshake::core::check_protocol(&def.name, status, self.catalog().cluster_version())
+                .is_ok();
+        is_compatible && status.incarnation != def.incarnation && status.epoch_max == 0 && is_free
     }
 
     /// Stops waiting for the node's former directory, so that the next check of the nodes takes the empty one. Gives the
