@@ -200,6 +200,9 @@ pub struct Sql {
     pub timeouts: Timeouts,
 
     #[command(flatten)]
+    pub stop: crate::drain::StopTimeout,
+
+    #[command(flatten)]
     pub replication: Replication,
 }
 
@@ -347,6 +350,9 @@ pub struct Node {
 
     #[command(flatten)]
     pub tls: MemberTls,
+
+    #[command(flatten)]
+    pub stop: crate::drain::StopTimeout,
 
     #[command(flatten)]
     pub budget: Budget,

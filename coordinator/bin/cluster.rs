@@ -4,6 +4,7 @@
 use crate::args;
 use crate::console::ThisProcess;
 use crate::copy_dir::CopyDir;
+use crate::drain::{POLL_INTERVAL, Signals, StopTimeout};
 use crate::gateway::Gateway;
 use crate::health::{Standing, refusal};
 use crate::http;
@@ -24,6 +25,7 @@ use lease::{Grantor, Leases};
 use planner::Engine;
 use proto::frames::Applicant;
 use proto::wire::{FlightConnection, serve_flight, serve_peer};
+use proto::{Clock, SystemClock};
 use resources::{Spill, Workers};
 use service::CopyFiles;
 use session::{Gate, SqlServer, SqlServerOptions};
@@ -34,6 +36,7 @@ use std::time::Duration;
 use storage::Vfs;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 /// Parallel streams of one query where the system does not tell how many processors there are.
@@ -56,6 +59,10 @@ pub struct Cluster {
     sql_addr: SocketAddr,
     coordinator: Arc<Coordinator>,
     local: Arc<LocalNodes>,
+    attached: watch::Receiver<Weak<cluster::txn::Cluster>>,
+    draining: CancellationToken,
+    /// Flight clients are served as long as it lives, also after the port has closed.
+    flight_door: Option<mpsc::Sender<FlightConnection>>,
     serving: JoinHandle<()>,
     flight: JoinHandle<()>,
     health: JoinHandle<()>,
@@ -149,7 +156,8 @@ impl Cluster {
             gateway.await.context("the coordinator ended badly")??;
             bail!("the coordinator was stopped before it could start");
         }
-        let condition = Arc::new(Standing { coordinator: Arc::clone(&coordinator), grantor, server, attached });
+        let condition =
+            Arc::new(Standing { coordinator: Arc::clone(&coordinator), grantor, server, attached: attached.clone() });
         let endpoints = Http::new(HttpOptions {
             front: gate.clone(),
             cancels: serve_options.cancels.clone(),
@@ -166,6 +174,7 @@ impl Cluster {
         let (cancels, rng) = (serve_options.cancels.clone(), serve_options.rng.clone());
         let flight = Arc::new(Flight::new(gate.clone(), cancels, rng, clock, connections_max));
         let flight = tokio::spawn(serve_flight_clients(flight, arriving, stop.clone()));
+        let (draining, flight_door) = (serve_options.draining.clone(), serve_options.flight.clone());
         let serving = tokio::spawn(pg::serve(listener, gate, serve_options, stop.0.clone()));
         info!(%sql_addr, "serving SQL");
         Ok(Cluster {
@@ -191,6 +200,31 @@ impl Cluster {
         self.http.as_ref().map(|port| port.address)
     }
 
+    /// See `crate::drain`.
+    async fn drain(&self, timeout: Duration) {
+        let clock = SystemClock::new();
+        let deadline = clock.elapsed().saturating_add(timeout);
+        let left = || deadline.saturating_sub(clock.elapsed());
+        self.coordinator.announce_stop();
+        self.draining.cancel();
+        let cluster = self.attached.borrow().upgrade();
+        let sessions = async {
+            if let Some(cluster) = cluster {
+                cluster.open_transactions_ended().await;
+            }
+            while !self.serving.is_finished() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
+        if tokio::time::timeout(left(), sessions).await.is_err() {
+            warn!("transactions that have not ended within --stop-timeout will be rolled back");
+        }
+        if self.group.is_some() {
+            self.coordinator.hand_over_within(left()).await;
+            self.local.drain(left()).await;
+        }
+    }
+
     /// After the stop was requested: waits for the clients' tasks and the jobs, then closes coordinator and nodes.
     ///
     /// # Errors
@@ -209,6 +243,7 @@ impl Cluster {
     async fn close(self) -> anyhow::Result<()> {
         let leases = self.gateway.await.context("the coordinator ended badly")?;
         self.serving.await.context("the SQL server ended badly")?;
+        drop(self.flight_door);
         self.flight.await.context("the Flight server ended badly")?;
         self.announcing.await.context("the announcements ended badly")?;
         self.health.await.context("the watch over health ended badly")?;
@@ -297,27 +332,27 @@ async fn open_coordinator(
 }
 
 pub async fn embedded(args: args::Embedded) -> anyhow::Result<()> {
+    let timeout = args.sql.stop;
     let write_memory_bytes = args.write_memory.bytes();
     let mut options = ClusterOptions::from_args(args.sql)?;
     // Built-in nodes share one disk.
     options.core.replicas.imbalance_bytes_max = None;
-    serve_sql(ClusterOptions { attach: !args.no_attach, write_memory_bytes, ..options }).await
+    serve_sql(ClusterOptions { attach: !args.no_attach, write_memory_bytes, ..options }, timeout).await
 }
 
 pub async fn coordinator(args: args::Coordinator) -> anyhow::Result<()> {
+    let timeout = args.sql.stop;
     let group = args.group.group()?;
     let options = ClusterOptions::from_args(args.sql)?;
     let options = ClusterOptions { group, attach: false, local_nodes: Vec::new(), ..options };
-    serve_sql(options).await
+    serve_sql(options, timeout).await
 }
 
-pub async fn serve_sql(options: ClusterOptions) -> anyhow::Result<()> {
-    let stop = Stop::on_signals()?;
-    let cluster = Cluster::start(options, stop.clone()).await?;
+pub async fn serve_sql(options: ClusterOptions, timeout: StopTimeout) -> anyhow::Result<()> {
+    let signals = Signals::listen(timeout)?;
+    let cluster = signals.starting(Cluster::start(options, signals.stop.clone())).await?;
     announce("sql", cluster.sql_addr());
     notify("READY=1");
-    stop.requested().await;
-    notify("STOPPING=1");
-    info!("stopping");
+    signals.until_drained(cluster.drain(signals.timeout)).await;
     cluster.finish().await
 }

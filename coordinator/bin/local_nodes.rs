@@ -95,6 +95,11 @@ impl LocalNodes {
         Ok(())
     }
 
+    /// For nodes that other servers use.
+    pub async fn drain(&self, patience: std::time::Duration) {
+        futures::future::join_all(self.nodes.values().map(|node| crate::drain::drain_node(node, patience))).await;
+    }
+
     pub async fn close(&self) -> anyhow::Result<()> {
         self.listening.iter().for_each(|(_, serving)| serving.abort());
         for node in self.nodes.values() {

@@ -16,6 +16,7 @@ mod cluster;
 mod console;
 mod copy_dir;
 mod demo;
+mod drain;
 mod gateway;
 mod group;
 mod health;

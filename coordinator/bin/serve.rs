@@ -1,6 +1,7 @@
 //! Processes from their start to their clean stop: what all kinds share, and a data node's. See `cluster` for those with SQL.
 
 use crate::args;
+use crate::drain::{Signals, drain_node};
 use crate::http::{self, Condition};
 use crate::security::{self, TlsFiles};
 use anyhow::{Context, bail};
@@ -125,7 +126,10 @@ struct OpenNode(Arc<Node>);
 
 impl Condition for OpenNode {
     fn check_ready(&self) -> Result<(), String> {
-        self.0.health().and_then(|disk| disk.failure()).map_or(Ok(()), Err)
+        self.0
+            .health()
+            .and_then(|disk| disk.failure().or_else(|| disk.is_stopping.then(|| "it is stopping".to_owned())))
+            .map_or(Ok(()), Err)
     }
 
     fn leads(&self) -> bool {
@@ -160,7 +164,8 @@ async fn flight(
 
 pub async fn node(args: args::Node) -> anyhow::Result<()> {
     let files = args.tls.open()?;
-    let stop = Stop::on_signals()?;
+    let signals = Signals::listen(args.stop)?;
+    let stop = signals.stop.clone();
     let callers = security::callers(&args.data_dir, &stop)?;
     let encryption = Encryption::new(files.as_ref().map(TlsFiles::tls), args.insecure).to_coordinators_of(callers);
     guard_address(args.node_addr, "--node-addr", args.insecure || encryption.is_on())?;
@@ -198,7 +203,7 @@ pub async fn node(args: args::Node) -> anyhow::Result<()> {
         tokio::time::sleep(FINISH_TIMEOUT).await;
     };
     let stopped = async move {
-        stop.requested().await;
+        signals.until_drained(drain_node(&running, signals.timeout)).await;
         // Whoever holds a cursor open would keep the server alive.
         running.stop_queries();
     };
@@ -207,8 +212,6 @@ pub async fn node(args: args::Node) -> anyhow::Result<()> {
         // A stream whose reader rests cannot be told that it has ended.
         () = out_of_time => warn!("calls under way did not end in time and are cut"),
     }
-    notify("STOPPING=1");
-    info!("stopping");
     if let Some(http) = http {
         http.task.await.context("the HTTP port ended badly")?;
     }

@@ -51,6 +51,7 @@ impl Place {
 }
 
 pub async fn run(args: args::Server) -> anyhow::Result<()> {
+    let timeout = args.sql.stop;
     let Joining { join, join_timeout, advertise, no_data } = args.joining;
     let seeds = join.into_iter().map(with_port).collect::<Vec<_>>();
     let (given_raft_addr, founders) = (args.group.raft_addr, args.group.group()?);

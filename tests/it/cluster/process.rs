@@ -29,6 +29,10 @@ impl Process {
     pub fn try_start(mut command: Command, ready: &str, log: &Path) -> Result<Process, String> {
         let stderr = OpenOptions::new().create(true).append(true).open(log).unwrap();
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(stderr);
+        // Most tests stop a process to see what that does to open work.
+        if command.get_envs().all(|(name, _)| name != "SERIATIM_STOP_TIMEOUT") {
+            command.env("SERIATIM_STOP_TIMEOUT", "0s");
+        }
         let mut child = command.spawn().unwrap_or_else(|e| panic!("{command:?}: {e}"));
         let stdout = child.stdout.take().expect("stdout is piped");
         let (sender, lines) = sync_channel(LINES_UNREAD_MAX);

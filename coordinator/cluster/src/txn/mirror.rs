@@ -16,6 +16,7 @@ use super::{ClusterOptions, NodeConnector, Nodes, Sequence};
 use catalog::{Catalog, CatalogState};
 use parking_lot::{Mutex, RwLock};
 use proto::{Clock, ClusterId, CommitSeq, Error, NodeName, Result, TxnId};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -32,6 +33,8 @@ pub struct Mirror {
     pub(crate) nodes: Nodes,
     pub(crate) removals: RwLock<Removals>,
     pub(crate) running: Mutex<Running>,
+    /// The leadership is about to end; see `health::handover`.
+    pub(crate) is_handing_over: AtomicBool,
     pub(crate) tasks: Mutex<JoinSet<()>>,
     pub(crate) stop: CancellationToken,
     /// The lease or the leadership is over, for the reason in `end`.
@@ -61,6 +64,7 @@ impl Mirror {
             nodes,
             removals: RwLock::default(),
             running: Mutex::new(Running::new(lease)),
+            is_handing_over: AtomicBool::new(false),
             tasks: Mutex::default(),
             stop: CancellationToken::new(),
             ended: CancellationToken::new(),
@@ -88,6 +92,7 @@ impl Mirror {
     /// # Errors
     /// When a change of the catalog cannot be applied here. The lease must end then.
     pub fn install(&self, update: Update) -> Result<()> {
+        self.is_handing_over.store(update.is_handing_over, Ordering::Relaxed);
         if let Some(changed) = update.catalog {
             let catalog = match changed {
                 CatalogUpdate::Whole(catalog) => catalog,

@@ -31,6 +31,8 @@ pub(super) struct Connection {
     pub(super) sql_session: Box<dyn SqlSession>,
     /// Ends this connection: the server's shutdown or `pg_terminate_backend`.
     pub(super) shutdown: CancellationToken,
+    /// Ends it as soon as it is outside of a transaction. What the client has sent since is not run.
+    pub(super) draining: CancellationToken,
     /// Fired by a cancel request that comes while the current message is worked on.
     cancel: CancellationToken,
     /// What others notify this client of.
@@ -71,6 +73,7 @@ impl Connection {
             outlet,
             sql_session,
             shutdown,
+            draining: CancellationToken::new(),
             cancel: CancellationToken::new(),
             inbox,
             rests: None,
@@ -152,6 +155,7 @@ impl Connection {
             tokio::select! {
                 biased;
                 () = self.shutdown.cancelled() => return Err(End::shutdown()),
+                () = self.draining.cancelled(), if is_idle => return Err(End::shutdown()),
                 frame = self.inlet.frame(self.message_bytes_max) => return frame,
                 () = &mut expired => return Err(if is_idle { End::idle() } else { End::idle_in_transaction() }),
                 () = self.inbox.filled(), if is_idle => {}

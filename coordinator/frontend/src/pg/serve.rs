@@ -48,6 +48,8 @@ pub struct ServeOptions {
     pub flight: Option<mpsc::Sender<FlightConnection>>,
     /// `None`: connections are not encrypted.
     pub tls: Option<Arc<Tls>>,
+    /// Closes the port, and each connection when its transaction has ended.
+    pub draining: CancellationToken,
 }
 
 impl ServeOptions {
@@ -61,11 +63,13 @@ impl ServeOptions {
             rng,
             flight: None,
             tls: None,
+            draining: CancellationToken::new(),
         }
     }
 }
 
-/// Serves until `shutdown` fires and every connection has ended. Running statements are stopped, clients told `57P01`.
+/// Serves until `draining` or `shutdown` fires and every connection has ended. `shutdown` stops running statements. Clients are
+/// told `57P01`.
 pub async fn serve(
     listener: TcpListener,
     front: Arc<dyn Connector>,
@@ -84,6 +88,7 @@ pub async fn serve(
         tokio::select! {
             biased;
             () = shutdown.cancelled() => break,
+            () = server.options.draining.cancelled() => break,
             Some(ended) = clients.join_next() => report_panic(ended),
             accepted = listener.accept() => match accepted {
                 Ok((socket, peer)) => {
@@ -97,6 +102,9 @@ pub async fn serve(
         }
     }
     drop(listener);
+    while let Some(Some(ended)) = shutdown.run_until_cancelled(clients.join_next()).await {
+        report_panic(ended);
+    }
     let all_ended = async {
         while let Some(ended) = clients.join_next().await {
             report_panic(ended);
@@ -167,7 +175,8 @@ impl Server {
                 let message_bytes_max = self.options.message_bytes_max;
                 let over = sql_session.ended();
                 let stop = shutdown.clone();
-                let connection = Connection::new(inlet, outlet, sql_session, shutdown, running, message_bytes_max);
+                let mut connection = Connection::new(inlet, outlet, sql_session, shutdown, running, message_bytes_max);
+                connection.draining = self.options.draining.child_token();
                 let mut serving = pin!(connection.serve());
                 let ended = tokio::select! {
                     ended = &mut serving => ended,

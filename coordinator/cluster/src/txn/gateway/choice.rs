@@ -66,7 +66,8 @@ impl ReplicaChoice {
         let (nodes, is_left_out) = (&self.cluster.nodes, |replica: &Replica| self.left_out.contains(&replica.node));
         let mut candidates = candidates.in_sync().filter(|replica| held.is_none() || !is_left_out(replica));
         let stored = candidates.clone().filter(|replica| !self.catalog.is_lost_garbage(replica));
-        let best = stored.clone().find(|replica| nodes.is_sound(replica) && !is_left_out(replica));
+        let mut sound = stored.clone().filter(|replica| nodes.is_sound(replica) && !is_left_out(replica));
+        let best = sound.clone().find(|replica| !nodes.is_avoided(&replica.node)).or_else(|| sound.next());
         let up = || stored.clone().min_by_key(|replica| !nodes.is_up(&replica.node));
         best.or_else(up).or_else(|| candidates.next()).expect("a chunk has a replica in sync, and a holder")
     }

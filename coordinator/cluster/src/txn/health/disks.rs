@@ -26,12 +26,14 @@ pub(crate) struct NodeDisk {
     /// It has not answered the latest question.
     is_silent: bool,
     is_avoided: bool,
+    is_stopping: bool,
 }
 
 impl Link {
-    /// Whether its disk is so much slower than others that writes go to other replicas.
+    /// Whether other replicas are preferred, because its disk is much slower than others or it is about to stop.
     pub fn is_avoided(&self) -> bool {
-        self.disk().lock().is_avoided
+        let disk = self.disk().lock();
+        disk.is_avoided || disk.is_stopping
     }
 
     /// Ends when a call that begins now has waited too long for a sick disk. It is for calls that the caller can do without.
@@ -56,7 +58,8 @@ impl Link {
 
     /// What is wrong with its disk, for operators.
     pub(in crate::txn) fn disk_problem(&self) -> Option<String> {
-        let slow = || self.is_avoided().then(|| "the disk is much slower than those of other nodes".to_owned());
+        let slow =
+            || self.disk().lock().is_avoided.then(|| "the disk is much slower than those of other nodes".to_owned());
         self.disk_report().and_then(|report| report.failure()).or_else(slow)
     }
 
@@ -136,6 +139,10 @@ impl Sequencer {
 
     fn judge(&self, link: &Link, report: &DiskHealth) {
         let node = link.name();
+        link.disk().lock().is_stopping = report.is_stopping;
+        if report.is_stopping {
+            return;
+        }
         if link.is_avoided() {
             if !report.was_slow_within(RECOVERED_AFTER) {
                 tracing::info!(%node, "the disk of a data node has recovered");
@@ -185,6 +192,9 @@ async fn ask(link: &Link) -> bool {
 }
 
 fn sick(report: &DiskHealth) -> Error {
+    if report.is_stopping {
+        return Error::new(SqlState::CONNECTION_FAILURE, "it is stopping").reaction(Reaction::Retry);
+    }
     let text = match report.lag.is_zero() {
         true => "the disk was hung or very slow a moment ago".to_owned(),
         false => report.describe_lag(),

@@ -55,7 +55,8 @@ impl GroupHealth {
     }
 
     pub(in crate::txn) fn is_handicapped(&self) -> bool {
-        self.state.lock().handicap.is_some()
+        let state = self.state.lock();
+        state.handicap.is_some() || state.own.is_stopping
     }
 
     /// `None` unless this coordinator leads.
@@ -120,7 +121,7 @@ impl Coordinator {
         self.voters().into_iter().filter(|member| *member != me && !answers(*member)).collect()
     }
 
-    fn recent_reports(&self) -> BTreeMap<u64, MemberHealth> {
+    pub(super) fn recent_reports(&self) -> BTreeMap<u64, MemberHealth> {
         let mut reports = self.health.reports_since(self.clock.elapsed().saturating_sub(REPORT_AGE_MAX));
         let voters = self.driver.voters();
         reports.retain(|member, _| voters.contains(member));
@@ -154,7 +155,8 @@ impl Coordinator {
         };
         {
             let mut state = self.health.state.lock();
-            state.own = own;
+            let is_stopping = state.own.is_stopping;
+            state.own = MemberHealth { is_stopping, may_lead: own.may_lead && !is_stopping, ..own };
             state.handicap = assessment.handicap;
         }
         let is_leader_missing = leader.is_some_and(|leader| self.missing_members().contains(&leader));

@@ -2,7 +2,7 @@
 //!
 //! `disks` is the leader's watch over the disks of the data nodes. `members` is each coordinator's watch over itself and its
 //! group, and `fitness` decides from it, without I/O, who should not lead. `readiness` answers the operator: whether a process
-//! does its part, and whether it may be stopped.
+//! does its part, and whether it may be stopped. `handover` passes the lead on before it is.
 //!
 //! Invariants
 //! - A node is taken down, or a leader resigns, only if another is known to do better. Trouble that all share changes nothing.
@@ -10,6 +10,7 @@
 
 mod disks;
 mod fitness;
+mod handover;
 mod members;
 mod readiness;
 

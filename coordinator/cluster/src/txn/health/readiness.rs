@@ -63,6 +63,9 @@ impl Coordinator {
     pub fn check_ready(&self) -> Result<(), String> {
         let (me, leader, missing) = (self.driver.member(), self.leader(), self.missing_members());
         let mut state = self.health.state.lock();
+        if state.own.is_stopping {
+            return Err("it is stopping".to_owned());
+        }
         if let Some(failure) = state.own.disk.failure() {
             return Err(failure);
         }

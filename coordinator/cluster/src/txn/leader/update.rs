@@ -25,6 +25,7 @@ pub struct Update {
     pub(crate) nodes: Vec<(NodeName, NodeState)>,
     pub(crate) catalog: Option<CatalogUpdate>,
     pub(crate) removals: Option<Removals>,
+    pub(crate) is_handing_over: bool,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -7,6 +7,7 @@ use catalog::CatalogChange;
 use proto::{CommitSeq, NodeName};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// A gateway that lacks more changes than this gets the whole catalog.
 const CHANGES_MAX: usize = 16_384;
@@ -72,6 +73,12 @@ impl Sent {
         }
         let removals = sequencer.removals.read().since(self.removals);
         self.removals = removals.as_ref().map_or(self.removals, |removals| removals.newest);
-        Update { snapshot, nodes, catalog, removals }
+        Update {
+            snapshot,
+            nodes,
+            catalog,
+            removals,
+            is_handing_over: sequencer.is_handing_over.load(Ordering::Relaxed),
+        }
     }
 }

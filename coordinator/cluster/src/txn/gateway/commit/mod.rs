@@ -23,6 +23,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use proto::{CommitSeq, DataNode, Error, NodeName, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use storage::failpoint;
 
 /// More rows than this do not travel through a leader in another process.
@@ -81,7 +82,9 @@ async fn send_rows(txn: &mut Transaction, rows: Rows) -> Result<bool> {
     if rows == Rows::All || is_too_large {
         txn.staging.flush().await?;
     }
-    Ok(txn.enter().await? || needs_record)
+    Ok(txn.enter().await?
+        || needs_record
+        || txn.cluster.is_handing_over.load(Ordering::Relaxed) && !txn.staging.is_empty())
 }
 
 struct Ending<'a> {

@@ -1,0 +1,87 @@
+//! The time between SIGTERM and the stop, in which a process takes no new work and lets the open work end.
+//!
+//! A server first drains its own sessions, then hands over the lead, and last drains its data node, which the sessions of all
+//! servers use. `--stop-timeout` bounds all the waiting for transactions together.
+
+use crate::serve::{Stop, notify};
+use node::Node;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+
+/// Within this time the leader has asked a node how it is, and has told the other servers.
+const NOTICE_DELAY: Duration = Duration::from_millis(600);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+#[derive(Clone, Copy, clap::Args)]
+pub struct StopTimeout {
+    /// How long open transactions may go on after SIGTERM; with 0s it stops at once, as Ctrl-C does
+    #[arg(long, default_value = "10s", env = "SERIATIM_STOP_TIMEOUT", value_name = "TIME", value_parser = humantime::parse_duration)]
+    stop_timeout: Duration,
+}
+
+pub struct Signals {
+    pub stop: Stop,
+    pub timeout: Duration,
+    terminated: CancellationToken,
+}
+
+impl Signals {
+    /// SIGTERM begins the drain. Ctrl-C and a second SIGTERM stop the process without it.
+    pub fn listen(StopTimeout { stop_timeout: timeout }: StopTimeout) -> anyhow::Result<Signals> {
+        let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let signals = Signals { stop: Stop::default(), timeout, terminated: CancellationToken::new() };
+        let (stop, terminated) = (signals.stop.clone(), signals.terminated.clone());
+        tokio::spawn(async move {
+            let insisted = async {
+                terminate.recv().await;
+                terminated.cancel();
+                terminate.recv().await;
+            };
+            tokio::select! {
+                _ = interrupt.recv() => {}
+                () = insisted => {}
+                () = stop.requested() => {}
+            }
+            stop.request();
+        });
+        Ok(signals)
+    }
+
+    /// A process that is still starting has nothing to drain, so SIGTERM stops it.
+    pub async fn starting<T>(&self, start: impl Future<Output = T>) -> T {
+        let mut start = Box::pin(start);
+        match self.terminated.run_until_cancelled(&mut start).await {
+            Some(started) => started,
+            None => {
+                self.stop.request();
+                start.await
+            }
+        }
+    }
+
+    /// Runs `drain` after SIGTERM. On return the stop has been requested.
+    pub async fn until_drained(&self, drain: impl Future<Output = ()>) {
+        self.stop.0.run_until_cancelled(self.terminated.cancelled()).await;
+        notify("STOPPING=1");
+        tracing::info!("stopping");
+        if !self.timeout.is_zero() {
+            self.stop.0.run_until_cancelled(drain).await;
+        }
+        self.stop.request();
+    }
+}
+
+/// Has the coordinators turn to other replicas, and waits for the queries and transactions that still use the node.
+pub async fn drain_node(node: &Node, patience: Duration) {
+    node.announce_stop();
+    tokio::time::sleep(NOTICE_DELAY).await;
+    let idle = async {
+        while !node.is_idle().await {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    if tokio::time::timeout(patience.max(NOTICE_DELAY), idle).await.is_err() {
+        tracing::warn!("the data node stops although it is still in use");
+    }
+}
