@@ -105,10 +105,15 @@ impl Session {
         self.presence.pin_to(holds.then_some(&*self.cluster));
     }
 
-    pub(super) fn release_advisory_locks(&mut self) {
+    /// On return they are free for the sessions of every server.
+    pub(super) async fn release_advisory_locks(&mut self) {
         self.cluster.locks().release_session(self.lock_owner());
-        self.failover.advisory_locks_count = 0;
+        let held_count = std::mem::take(&mut self.failover.advisory_locks_count);
         self.update_pin();
+        if held_count > 0 {
+            // The end of the lease releases them too.
+            let _ = self.cluster.wait_for_lease().await;
+        }
     }
 
     /// Commits rows and definitions. A statement that does so on its way never runs again.

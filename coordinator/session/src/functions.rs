@@ -105,7 +105,7 @@ async fn advisory_lock(session: &mut Session, args: &Arguments) -> Result<Row> {
         [whole] => AdvisoryKey::Whole(whole),
         [first, second] => AdvisoryKey::Pair(first as i32, second as i32),
         _ => {
-            session.release_advisory_locks();
+            session.release_advisory_locks().await;
             return Ok(void());
         }
     };

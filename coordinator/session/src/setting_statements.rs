@@ -258,7 +258,7 @@ pub(super) async fn discard(session: &mut Session, object: &DiscardObject) -> Re
         session.cursors.close_all();
         session.statements.clear();
         session.subscription.unlisten_all();
-        session.release_advisory_locks();
+        session.release_advisory_locks().await;
         assign(session, "session_authorization", None, false).await?;
         session.variables.reset_all();
     }
