@@ -120,10 +120,11 @@ impl Ledger {
 }
 
 /// Transaction after transaction, until one fails. Every step waits until it is taken from `progress`, as long as
-/// anyone takes them.
+/// anyone takes them. A writer may outlive the leader without any failure, so it then stops by itself.
 async fn write_until_refused(config: tokio_postgres::Config, mut ledger: Ledger, progress: mpsc::Sender<()>) -> Ledger {
     let Ok(session) = connect(&config).await else { return ledger };
-    loop {
+    let mut last_ones = 0..10;
+    while !progress.is_closed() || last_ones.next().is_some() {
         let txn = ledger.next;
         ledger.next += 1;
         ledger.unknown.insert(txn);
@@ -134,6 +135,7 @@ async fn write_until_refused(config: tokio_postgres::Config, mut ledger: Ledger,
         ledger.acknowledged.insert(txn);
         let _ = progress.send(()).await;
     }
+    ledger
 }
 
 async fn write(session: &Session, txn: i64, progress: &mpsc::Sender<()>) -> Result<(), tokio_postgres::Error> {
