@@ -17,6 +17,13 @@ for command in embedded server coordinator node; do
 done
 install -D -m 644 coordinator/frontend/console/vendor/LICENSES.txt "$root/usr/share/doc/seriatim/console-licenses.txt"
 install -D -m 644 LICENSE "$root/usr/share/doc/seriatim/copyright"
+share="$root/usr/share"
+"$root/usr/bin/seriatim" man "$share/man/man1"
+gzip -9n "$share"/man/man1/*.1
+mkdir -p "$share/bash-completion/completions" "$share/zsh/vendor-completions" "$share/fish/vendor_completions.d"
+"$root/usr/bin/seriatim" completions bash >"$share/bash-completion/completions/seriatim"
+"$root/usr/bin/seriatim" completions zsh >"$share/zsh/vendor-completions/_seriatim"
+"$root/usr/bin/seriatim" completions fish >"$share/fish/vendor_completions.d/seriatim.fish"
 tar -C "$out" --owner=0 --group=0 -czf "$out/$name.tar.gz" "$name"
 echo "$out/$name.tar.gz"
 if command -v dpkg-deb >/dev/null; then

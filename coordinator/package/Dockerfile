@@ -1,0 +1,23 @@
+# From the root of the repository: docker build -f coordinator/package/Dockerfile -t seriatim:0.1.0 .
+FROM rust:1.95-bookworm AS build
+WORKDIR /src
+COPY . .
+RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
+    cargo build --release --locked && install target/release/seriatim /usr/local/bin/seriatim
+
+FROM debian:bookworm-slim
+# The roots for backups to S3.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build /usr/local/bin/seriatim /usr/local/bin/
+COPY LICENSE /usr/share/doc/seriatim/copyright
+RUN useradd --uid 10001 --user-group --no-log-init --home-dir /var/lib/seriatim seriatim \
+    && install -d -o seriatim -g seriatim /var/lib/seriatim /etc/seriatim
+USER 10001:10001
+WORKDIR /var/lib/seriatim
+VOLUME /var/lib/seriatim
+# Below the volume, whose root may have a lost+found.
+ENV SERIATIM_DATA_DIR=/var/lib/seriatim/data
+# SQL, the other servers, the data node, and HTTP.
+EXPOSE 5433 5434 5435 8086
+ENTRYPOINT ["seriatim"]
+CMD ["embedded", "--sql-addr=0.0.0.0:5433", "--http-addr=0.0.0.0:8086"]
