@@ -77,6 +77,7 @@ mod redefinition;
 mod replicas;
 mod security;
 mod serializable;
+mod shell;
 mod shuffle;
 mod simulation;
 mod slt;
