@@ -85,7 +85,7 @@ pub async fn run(args: args::Server) -> anyhow::Result<()> {
     let group = founders.unwrap_or_else(|| Group::of_directory(identity.group(), raft_addr));
     let local_nodes = identity.nodes(&group.group(), !no_data)?;
     let server = Some(Place { identity, address, seeds });
-    crate::cluster::serve_sql(ClusterOptions { local_nodes, group: Some(group), server, ..options }).await
+    crate::cluster::serve_sql(ClusterOptions { local_nodes, group: Some(group), server, ..options }, timeout).await
 }
 
 /// Where the others reach a server without `--peers`, and where it listens to them.
