@@ -214,7 +214,7 @@ impl Coordinator {
             let epoch = leadership.term();
             tracing::info!(member = self.driver.member(), epoch, "this coordinator leads");
             let (driver, has_nodes) = (Arc::clone(&self.driver), self.has_data());
-            let log = Arc::new(RaftLog { leadership: leadership.clone(), driver, has_nodes });
+            let log = Arc::new(RaftLog::new(leadership.clone(), driver, has_nodes));
             let mut cluster = ClusterId::NONE;
             self.rng.fill(&mut cluster.0);
             let me = (self.driver.member(), self.driver.incarnation());

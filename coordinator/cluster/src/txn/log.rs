@@ -10,8 +10,12 @@ use proto::{Error, NodeName, Result};
 use std::path::Path;
 use std::sync::Arc;
 use storage::{StorageError, Vfs};
+use tokio::sync::watch;
 
 pub use consensus::SNAPSHOT_FILE as CATALOG;
+
+/// The raft thread wakes so many waiting commits itself. A task wakes the others, so that this cost is not serial.
+const DIRECT_WAITERS_MAX: u64 = 2;
 
 /// A record's place in the order of all records of this leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,6 +68,22 @@ pub struct RaftLog {
     pub(super) driver: Arc<Driver<Machine>>,
     /// The members are servers: member N has the data node `dnN` in its process and its directory.
     pub(super) has_nodes: bool,
+    /// The last committed position, as that task passes it on. The task ends with the leadership.
+    relayed: watch::Receiver<u64>,
+}
+
+impl RaftLog {
+    pub(super) fn new(leadership: Leadership, driver: Arc<Driver<Machine>>, has_nodes: bool) -> RaftLog {
+        let ((relay, relayed), watched) = (watch::channel(0), leadership.clone());
+        drop(crate::runtime::spawn(async move {
+            let mut last = 0;
+            while watched.committed(last + 1).await.is_ok() {
+                last = watched.last_committed();
+                relay.send_replace(last);
+            }
+        }));
+        RaftLog { leadership, driver, has_nodes, relayed }
+    }
 }
 
 #[async_trait]
@@ -77,6 +97,10 @@ impl DecisionLog for RaftLog {
     }
 
     async fn sync(&self, position: Position) -> Result<()> {
+        if position.0 > self.leadership.last_committed() + DIRECT_WAITERS_MAX {
+            let mut relayed = self.relayed.clone();
+            let _ = relayed.wait_for(|last| *last >= position.0).await;
+        }
         self.leadership.committed(position.0).await
     }
 

@@ -42,7 +42,7 @@ fn open_with(vfs: &SimVfs, log_bytes_max: u64) -> Result<(RaftLog, Machine)> {
     )?;
     let standing = driver.standing().borrow().clone();
     let Standing::Leading { leadership, machine } = standing else { panic!("who is alone leads at once") };
-    Ok((RaftLog { leadership, driver: Arc::new(driver), has_nodes: false }, machine.take().unwrap()))
+    Ok((RaftLog::new(leadership, Arc::new(driver), false), machine.take().unwrap()))
 }
 
 /// Compacts every ten commits or so.

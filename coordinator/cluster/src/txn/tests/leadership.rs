@@ -118,7 +118,7 @@ async fn with_panicking_log(world: &World) -> Arc<Cluster> {
     let standing = driver.standing().borrow().clone();
     let Standing::Leading { leadership, machine } = standing else { panic!("who is alone leads at once") };
     let (epoch, machine) = (leadership.term(), machine.take().unwrap());
-    let log = Arc::new(PanickingLog(RaftLog { leadership, driver: Arc::new(driver), has_nodes: false }));
+    let log = Arc::new(PanickingLog(RaftLog::new(leadership, Arc::new(driver), false)));
     let options = ClusterOptions { check_interval: Duration::from_secs(3600), ..ClusterOptions::default() };
     let connector = Arc::clone(&world.network) as _;
     let cluster =
