@@ -86,6 +86,8 @@ mod spilling;
 mod texts;
 mod tsbs;
 mod tutorial;
+#[cfg(feature = "failpoints")]
+mod upgrades;
 mod watched;
 mod wire;
 mod writes;

@@ -115,6 +115,16 @@ async fn run_each(scripts: Vec<PathBuf>, shape: Shape, push_down: PushDown) -> V
     failures
 }
 
+/// Runs these scripts, or those that `SERIATIM_SLT` chooses, each in a new database of a running cluster.
+#[cfg(feature = "failpoints")]
+pub(crate) async fn run_named(names: &[&str], server: &Config) {
+    let is_chosen = std::env::var_os("SERIATIM_SLT").is_some();
+    for script in scripts().into_iter().filter(|script| is_chosen || names.contains(&stem(script).as_str())) {
+        let config = crate::cluster::scratch_database(server).await;
+        report_unless_known(run(&script, Database { config, push_down: Some(PushDown::On) }).await);
+    }
+}
+
 /// A record whose answer was not the expected one.
 pub(crate) struct Differing {
     /// `aggregates.slt: SELECT mode() …`, as `not_yet.txt` lists it.

@@ -1,0 +1,152 @@
+//! Rolling upgrades, and the clean stop that they rest on. A build with failpoints poses as the next release.
+
+use crate::cluster::{Machines, Process, Session, binary, connect};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio_postgres::Config;
+
+const THIS: &[(&str, &str)] = &[("SERIATIM_STOP_TIMEOUT", "25s")];
+const NEXT: &[(&str, &str)] = &[("SERIATIM_STOP_TIMEOUT", "25s"), ("SERIATIM_NEXT_RELEASE", "1")];
+const FINALIZE: &str = "SELECT seriatim.finalize_upgrade()";
+
+async fn three_servers() -> (Machines, Session) {
+    let mut machines = Machines::on_loopback(&["--node-check-interval", "200ms"]);
+    (0..3).for_each(|machine| machines.start_with(machine, THIS));
+    all_ready(&machines).await;
+    let session = machines.until(0, "SELECT true").await;
+    session.run("CREATE TABLE log (time timestamptz NOT NULL DEFAULT '2026-01-01', n bigint)").await;
+    (machines, session)
+}
+
+async fn all_ready(machines: &Machines) {
+    for machine in 0..3 {
+        machines.until_http(machine, "/readyz", "ready").await;
+    }
+}
+
+async fn restart(machines: &mut Machines, machine: usize, release: &[(&str, &str)]) {
+    machines.until_http(machine, "/safe-to-stop", "safe").await;
+    tokio::task::block_in_place(|| {
+        machines.take(machine).terminate();
+        machines.start_with(machine, release);
+    });
+    all_ready(machines).await;
+}
+
+/// Writes and reads until `is_done`, and returns the numbers that it has written. It repeats a statement only after 40001 or the
+/// end of its connection, so a number that is stored twice shows a commit that was not reported.
+async fn client(servers: Vec<Config>, own: usize, is_done: Arc<AtomicBool>) -> Vec<usize> {
+    let (mut written, mut ticks) = (Vec::new(), tokio::time::interval(std::time::Duration::from_millis(100)));
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    for server in servers.iter().cycle().skip(own) {
+        ticks.tick().await;
+        let Ok(session) = connect(server).await else { continue };
+        loop {
+            if is_done.load(Ordering::Relaxed) {
+                return written;
+            }
+            let n = 3 * written.len() + own;
+            let insert = format!("INSERT INTO log (n) VALUES ({n})");
+            let both = format!("{insert}; SELECT count(*) FROM log WHERE n % 3 = {own}");
+            match session.try_rows(if n.is_multiple_of(2) { &both } else { &insert }).await {
+                Ok(rows) => {
+                    written.push(n);
+                    assert!(
+                        rows.iter().all(|row| row[0] == Some(written.len().to_string())),
+                        "{rows:?} after {written:?}"
+                    );
+                }
+                Err(error) => match error.code().map(|code| code.code()) {
+                    Some("40001") => {}
+                    Some("57P01") | None => break,
+                    Some(_) => panic!("{error:?}"),
+                },
+            }
+            ticks.tick().await;
+        }
+    }
+    unreachable!("the servers are tried in a cycle")
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn three_servers_are_upgraded_under_load_with_a_way_back_until_it_is_finalized() {
+    let (mut machines, session) = three_servers().await;
+    session.run("SELECT create_distributed_hypertable('log', 'time', 'n')").await;
+    let version = session.number(FINALIZE).await;
+    let (servers, is_done) =
+        ((0..3).map(|machine| machines.config(machine)).collect::<Vec<_>>(), Arc::<AtomicBool>::default());
+    let clients = [0, 1, 2].map(|own| tokio::spawn(client(servers.clone(), own, Arc::clone(&is_done))));
+    for machine in 0..3 {
+        restart(&mut machines, machine, NEXT).await;
+    }
+    restart(&mut machines, 1, THIS).await;
+    let session = machines.until(0, "SELECT true").await;
+    let refusal = session.error(FINALIZE).await;
+    assert!(refusal.message().contains("server 2 runs the previous release"), "{refusal:?}");
+    let is_bare = async || session.lines("EXPLAIN SELECT count(*) FROM log").await.concat().contains("another release");
+    assert!(is_bare().await);
+    restart(&mut machines, 1, NEXT).await;
+    assert!(!is_bare().await);
+    machines.until(2, &format!("{FINALIZE} = {}", version + 1)).await;
+    is_done.store(true, Ordering::Relaxed);
+    let mut written = BTreeSet::new();
+    for client in clients {
+        written.extend(client.await.unwrap());
+    }
+    assert_eq!(
+        session.lines("SELECT n FROM log ORDER BY n").await,
+        written.iter().map(usize::to_string).collect::<Vec<_>>()
+    );
+
+    let leader = (0..3).find(|machine| machines.leads(*machine)).unwrap();
+    machines.take(leader).kill();
+    let dir = machines.data_dir(leader);
+    let (mut node, mut coordinator) = (binary(), binary());
+    node.args(["node", "--node-addr", "127.0.0.1:0", "--data-dir"]).arg(dir.join(format!("dn{}", leader + 1)));
+    coordinator.args(["coordinator", "--trust", "--sql-addr", "127.0.0.1:0", "--data-dir"]).arg(&dir);
+    for (command, kind) in [(node, "node"), (coordinator, "sql")] {
+        let refusal =
+            Process::try_start(command, &format!("{kind} listening on "), &dir.with_extension(kind)).err().unwrap();
+        assert!(refusal.contains("has format version"), "{refusal}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_stop_lets_the_transactions_of_all_servers_end_and_two_releases_run_the_scripts() {
+    let (mut machines, session) = three_servers().await;
+    session.run("SELECT create_distributed_hypertable('log', 'time', 'n', replication_factor => 1)").await;
+    session.run("CREATE ROLE visitor").await;
+    session.run("SET ROLE visitor").await;
+    assert_eq!(session.code(FINALIZE).await, "42501");
+    let leader = (0..3).find(|machine| machines.leads(*machine)).unwrap();
+    let (follower, last) = ((leader + 1) % 3, (leader + 2) % 3);
+    let other = machines.until(last, "SELECT true").await;
+    for (machine, release) in [(follower, NEXT), (leader, THIS)] {
+        let own = machines.until(machine, "SELECT true").await;
+        let insert = "INSERT INTO log (n) SELECT generate_series(1, 30); SELECT count(*) FROM log";
+        for session in [&own, &other] {
+            session.run(&format!("BEGIN; {insert}")).await;
+        }
+        let process = machines.take(machine);
+        let stopped = tokio::task::spawn_blocking(move || process.terminate());
+        machines.until_http(machine, "/readyz", "not ready: it is stopping").await;
+        own.run(&format!("{insert}; COMMIT")).await;
+        assert!(own.try_rows(insert).await.is_err());
+        // The server has no sessions left, but its node has the only copy of some rows of the other transaction.
+        let mut ticks = tokio::time::interval(std::time::Duration::from_millis(500));
+        for _ in 0..4 {
+            ticks.tick().await;
+            other.run(insert).await;
+        }
+        other.run("COMMIT").await;
+        stopped.await.unwrap();
+        machines.start_with(machine, release);
+        all_ready(&machines).await;
+    }
+    assert!(machines.log(leader).contains("hands the lead over"));
+    assert_eq!(other.number("SELECT count(*) FROM log").await, 2 * 7 * 30);
+    for (machine, names) in [(follower, ["added_defaults", "update"]), (last, ["ts_last_point", "upsert"])] {
+        crate::slt::run_named(&names, &machines.config(machine)).await;
+    }
+}
