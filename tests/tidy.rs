@@ -53,6 +53,11 @@ const RULES: &[Rule] = &[
         check: tools_at_home,
     },
     Rule {
+        name: "repeatable runs",
+        why: "a failure of the simulation can be studied only if its seed repeats it",
+        check: words::repeatable_runs,
+    },
+    Rule {
         name: "refusals have hints",
         why: "whoever meets a missing feature needs to know what to write instead",
         check: refusals::refusals_have_hints,

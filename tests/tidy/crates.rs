@@ -161,6 +161,11 @@ pub const CRATES: &[Crate] = &[
         folder: "coordinator/tools",
         edges: &["proto", "storage", "types", "definitions", "catalog", "cluster"],
     },
+    Crate {
+        name: "simulation",
+        folder: "tests/simulation",
+        edges: &["proto", "storage", "types", "definitions", "consensus", "catalog", "cluster", "lease"],
+    },
     Crate { name: "bench", folder: "bench", edges: &[] },
 ];
 
@@ -247,6 +252,7 @@ const WITHOUT_DATAFUSION: &[&str] = &[
     "plpgsql",
     "copy",
     "tools",
+    "simulation",
 ];
 
 pub fn without_datafusion(tree: &Tree) -> Vec<String> {

@@ -63,6 +63,25 @@ pub fn tools_at_home(tree: &Tree) -> Vec<String> {
     found
 }
 
+/// The crates whose asynchronous code `tests/simulation` runs.
+const SIMULATED: [&str; 2] = ["coordinator/cluster/src/", "coordinator/lease/src/"];
+
+pub fn repeatable_runs(tree: &Tree) -> Vec<String> {
+    let mut found = Vec::new();
+    let simulated = tree.rust().filter(|file| SIMULATED.iter().any(|folder| file.is_under(folder)));
+    for file in simulated.filter(|file| !file.is_test() && !file.path.contains("/runtime/")) {
+        for ((number, line), (_, next)) in file.product_lines().zip(file.product_lines().skip(1)) {
+            if stands_in(line, "tokio::time") || stands_in(line, "tokio::spawn") {
+                found.push(format!("{}:{number}: use `cluster::runtime`", file.path));
+            }
+            if stands_in(line, "select!") && next.trim() != "biased;" {
+                found.push(format!("{}:{number}: begin with `biased;`", file.path));
+            }
+        }
+    }
+    found
+}
+
 /// Written in two halves, so that this file does not find itself.
 const UNDONE: &[(&str, &str)] = &[("todo", "!("), ("unimplemented", "!("), ("#[ign", "ore"), ("dbg", "!(")];
 const WAITING: (&str, &str) = ("sle", "ep(");

@@ -3,6 +3,7 @@
 use crate::messages::{ToGateway, ToLeader, append, take};
 use crate::silence::{SILENCE_MAX, receive, with_heartbeats};
 use cluster::runtime::spawn;
+use cluster::txn::InjectedBug;
 use cluster::txn::Mirror;
 use cluster::txn::leader::{Answer, Leader, Notice, Request, Update};
 use futures::future::BoxFuture;
@@ -72,7 +73,9 @@ impl Leader for RemoteLeader {
     fn sync(&self) -> BoxFuture<'_, Result<()>> {
         let (answer, answered) = oneshot::channel();
         if let Some(state) = self.0.state.lock().as_mut() {
-            state.next_syncing.push(answer);
+            let shares = InjectedBug::SharedSync.is_on() && !state.syncing.is_empty();
+            let callers = if shares { &mut state.syncing } else { &mut state.next_syncing };
+            callers.push(answer);
             if state.syncing.is_empty() {
                 self.0.is_due.notify_one();
             }

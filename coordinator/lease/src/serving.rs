@@ -2,6 +2,7 @@
 
 use crate::messages::{ToGateway, ToLeader, append, take};
 use crate::silence::{JOINING_SILENCE_MAX, SILENCE_MAX, receive, with_heartbeats};
+use cluster::txn::InjectedBug;
 use cluster::txn::Lease;
 use cluster::txn::leader::{Answer, Leader, Notice, Request};
 use futures::future::{AbortHandle, BoxFuture, abortable};
@@ -29,6 +30,10 @@ pub(crate) async fn serve(lease: Arc<Lease>, pipe: FramePipe) -> Error {
         handles: BTreeMap::new(),
         failed: BTreeSet::new(),
     };
+    if InjectedBug::EndedLeaseCommits.is_on() {
+        let (Err(error), _) = tokio::join!(calls.read(pipe.receiver), write(&lease, ready, pipe.sender));
+        return error;
+    }
     let Err(error) = tokio::select! {
         biased;
         () = lease.ended() => Err(Error::new(SqlState::ADMIN_SHUTDOWN, "the leader has ended the lease")),
@@ -147,10 +152,15 @@ async fn write(
     mut ready: mpsc::Receiver<ToGateway>,
     mut sender: FrameSender,
 ) -> Result<Infallible> {
-    let mut answers = Vec::new();
+    let mut answers = Vec::<ToGateway>::new();
     loop {
         let taking = async {
             ready.recv_many(&mut answers, CALLS_MAX).await;
+            if InjectedBug::GrantWithoutUpdate.is_on()
+                && matches!(&answers[..], [ToGateway::Answer { answer, .. }] if matches!(**answer, Ok(Answer::Done)))
+            {
+                return Ok(Default::default());
+            }
             lease.update().await
         };
         let update = with_heartbeats(&mut sender, taking).await??;

@@ -144,7 +144,7 @@ impl Lane {
             waiter.repeat(turn, stage).await
         };
         if continues {
-            self.under_way.push_back(Call::Spawned(tokio::spawn(call)));
+            self.under_way.push_back(Call::Spawned(crate::runtime::spawn(call)));
             return Ok(());
         }
         self.under_way.push_back(Call::Awaited(call.boxed()));

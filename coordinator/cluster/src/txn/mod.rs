@@ -83,6 +83,8 @@ pub use gateway::transaction::Transaction;
 pub(crate) use gateway::waiter::Waiter;
 pub use gateway::watch::{Watch, Watched};
 pub use gateway::writes::redefined;
+#[doc(hidden)]
+pub use injected::InjectedBug;
 pub use link::Link;
 pub use log::{CATALOG, DecisionLog, Position, RaftLog, verify};
 pub use mirror::Mirror;

@@ -3,6 +3,7 @@
 //! for a message, and ends when it is idle.
 
 use super::coordinator::Coordinator;
+use crate::runtime::sleep;
 use bytes::Bytes;
 use consensus::Outbox;
 use futures::future::BoxFuture;
@@ -133,7 +134,7 @@ async fn speak(member: u64, mut line: mpsc::Receiver<Waiting>, encryption: Encry
             tracing::warn!(member, address, %error, "no connection to another coordinator");
             told = Some(error);
         }
-        tokio::time::sleep(CONNECT_INTERVAL).await;
+        sleep(CONNECT_INTERVAL).await;
     }
 }
 

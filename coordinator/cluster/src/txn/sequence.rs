@@ -7,6 +7,7 @@
 //! - On the leader `oldest` never goes back. No snapshot that is held is below it.
 //! - Only the leader opens sequences. A gateway elsewhere raises its copy to the snapshots that it is sent.
 
+use crate::txn::InjectedBug;
 use parking_lot::Mutex;
 use proto::CommitSeq;
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,7 +84,9 @@ struct State {
 
 impl State {
     fn snapshot(&self) -> CommitSeq {
-        CommitSeq(self.open.first().map_or(self.last, |first| first - 1))
+        CommitSeq(
+            self.open.first().filter(|_| !InjectedBug::SnapshotAboveOpen.is_on()).map_or(self.last, |first| first - 1),
+        )
     }
 }
 

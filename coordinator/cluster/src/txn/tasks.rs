@@ -56,7 +56,7 @@ impl Mirror {
         let (give, given) = oneshot::channel();
         let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
-        tasks.spawn(async move { OptionFuture::from(given.await.ok()).await.unwrap_or(()) });
+        tasks.spawn(crate::runtime::task(async move { OptionFuture::from(given.await.ok()).await.unwrap_or(()) }));
         drop(tasks);
         // Not under the lock: a runtime that shuts down drops the work at once, and a dropped transaction spawns its abort.
         drop(give.send(work));

@@ -111,7 +111,7 @@ impl Cluster {
     }
 
     /// The times that may have changed since the aggregate's refresh, for those chunks of `catalog` that have any.
-    async fn changed(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> BTreeMap<ChunkId, TimeRanges> {
+    pub async fn changed(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> BTreeMap<ChunkId, TimeRanges> {
         let (table, before) = (aggregate.hypertable, self.catalog());
         let mut answer = self.leader.call(Request::Changed { table, after: aggregate.coverage.refreshed }).await;
         // The leader has answered for the chunks of some catalog between these two.

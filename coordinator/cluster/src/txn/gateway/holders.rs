@@ -6,6 +6,7 @@
 
 use super::savepoint::Noted;
 use crate::ingest::{Block, is_node_failure};
+use crate::txn::InjectedBug;
 use crate::txn::Transaction;
 use crate::txn::leader::commit_request::{Holders, check_held, outdated_holders, replicas_changed};
 use crate::txn::leader::{Notice, Request};
@@ -159,7 +160,7 @@ impl Transaction {
         let catalog = loop {
             // Not inside: it may wait for another transaction, and that one for a barrier.
             self.follow_replicas().await?;
-            if self.may_gain_holders() {
+            if self.may_gain_holders() && !InjectedBug::NoBarrier.is_on() {
                 let chunks = self.touched.keys().copied().collect();
                 cluster.leader.call(Request::Enter { txn, chunks }).await?;
             }

@@ -91,6 +91,7 @@ impl Waiter {
                 Ok(())
             };
             tokio::select! {
+                biased;
                 waited = waited => waited?,
                 () = self.given_up.cancelled() => {
                     return Err(Error::new(SqlState::QUERY_CANCELED, "canceling statement due to user request"));

@@ -5,7 +5,6 @@
 
 use super::Phase;
 use super::gateway::commit::core::{self as gateway, Voting};
-use super::injected::InjectedBugs;
 use super::leader::Verdict;
 use super::leader::requests::Report;
 use super::sequencer::census::Census;
@@ -253,7 +252,7 @@ impl Actor for OneHandshake {
                     damaged: Vec::new(),
                 };
                 let leadership = (CLUSTER, self.epoch);
-                let mut recovery = Recovery::begin(&node, leadership, &status, &self.running, InjectedBugs::default());
+                let mut recovery = Recovery::begin(&node, leadership, &status, &self.running);
                 let action = recovery.start(&mut self.owed);
                 self.recovery = Some(recovery);
                 return vec![action_shown(action)];

@@ -5,6 +5,7 @@
 //! Otherwise it stays readable until a commit that has its sequence hangs there, because that hides all later commits.
 
 use super::{ANSWER_TIMEOUT, RECOVERED_AFTER};
+use crate::runtime::{sleep, timeout};
 use crate::txn::{Link, Sequencer};
 use definitions::Replica;
 use futures::future::join_all;
@@ -112,7 +113,7 @@ impl Sequencer {
     /// # Errors
     /// 08006 when it should stay down because of its disk.
     pub(in crate::txn) async fn check_returning_disk(&self, link: &Link, node: &dyn DataNode) -> Result<()> {
-        match tokio::time::timeout(self.options.timeouts.hello, node.disk_health()).await {
+        match timeout(self.options.timeouts.hello, node.disk_health()).await {
             Ok(Ok(Some(report))) => self.admit_disk(link, &report),
             _ => Ok(()),
         }
@@ -121,7 +122,7 @@ impl Sequencer {
     /// Repeats that check until it fails. A handshake that waits for a disk would hold up the checks of all other nodes.
     pub(in crate::txn) async fn until_disk_fails(&self, link: &Link, node: &dyn DataNode) -> Error {
         loop {
-            tokio::time::sleep(INTERVAL_MIN).await;
+            sleep(INTERVAL_MIN).await;
             if let Err(error) = self.check_returning_disk(link, node).await {
                 return error;
             }
@@ -182,7 +183,7 @@ impl Sequencer {
 
 /// Whether the call has ended in time, well or not.
 async fn ask(link: &Link) -> bool {
-    let answer = tokio::time::timeout(ANSWER_TIMEOUT, link.disk_health()).await;
+    let answer = timeout(ANSWER_TIMEOUT, link.disk_health()).await;
     let mut disk = link.disk().lock();
     disk.is_silent = !matches!(answer, Ok(Ok(_)));
     if let Ok(Ok(report)) = &answer {

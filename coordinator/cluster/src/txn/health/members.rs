@@ -4,6 +4,7 @@
 use super::fitness::{Fitness, Handicap, Observation};
 use super::readiness::Backlogs;
 use super::{ANSWER_TIMEOUT, RECOVERED_AFTER};
+use crate::runtime::{sleep, timeout};
 use crate::txn::clocks::Verdict;
 use crate::txn::{Coordinator, Link, Sequencer};
 use catalog::NodeDef;
@@ -82,14 +83,14 @@ impl Coordinator {
         let assessing = async {
             while !stop.is_cancelled() {
                 self.assess(&mut fitness, &mut backlogs, disk());
-                tokio::time::sleep(ASSESS_INTERVAL).await;
+                sleep(ASSESS_INTERVAL).await;
             }
         };
         let reaching = async {
             while !stop.is_cancelled() {
                 let reaches = if self.should_try_nodes() { Some(self.reaches_most_nodes().await) } else { None };
                 self.health.state.lock().reaches_nodes = reaches;
-                tokio::time::sleep(REACH_INTERVAL).await;
+                sleep(REACH_INTERVAL).await;
             }
         };
         stop.run_until_cancelled(futures::future::join(assessing, reaching)).await;
@@ -216,7 +217,7 @@ impl Coordinator {
 
     async fn reaches(&self, def: &NodeDef) -> bool {
         let Ok(node) = self.connector.connect(&def.name, &def.address()) else { return false };
-        matches!(tokio::time::timeout(ANSWER_TIMEOUT, node.disk_health()).await, Ok(Ok(_)))
+        matches!(timeout(ANSWER_TIMEOUT, node.disk_health()).await, Ok(Ok(_)))
     }
 }
 

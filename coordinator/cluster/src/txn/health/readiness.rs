@@ -3,6 +3,7 @@
 //! The answers are given without a password, so they name members and data nodes, and never a table.
 
 use super::fitness::Handicap;
+use crate::runtime::sleep;
 use crate::txn::{Coordinator, Link, Sequencer};
 use catalog::node_of_member;
 use definitions::{ChunkDef, ReplicaState};
@@ -141,7 +142,7 @@ impl Coordinator {
             if self.clock.elapsed() >= asked + REPORTS_TIMEOUT {
                 return Err(not_safe(format!("no majority would be left ({})", problems.join("; "))));
             }
-            tokio::time::sleep(REPORTS_POLL_INTERVAL).await;
+            sleep(REPORTS_POLL_INTERVAL).await;
         }
     }
 

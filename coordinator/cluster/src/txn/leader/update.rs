@@ -18,7 +18,7 @@ pub struct Welcome {
 }
 
 /// What has changed since the previous update of the lease. All updates must be installed, in their order.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Update {
     /// The leader reads it first and the gateway installs it last, so that nothing else is older.
     pub(crate) snapshot: CommitSeq,

@@ -1,6 +1,7 @@
 //! The link of a gateway that is not in the leader's process. It shakes no hands, and is up only while the leader says
 //! so. If the gateway alone loses the node, it connects again to the same run of that node.
 
+use crate::txn::InjectedBug;
 use crate::txn::leader::update::NodeState;
 use crate::txn::{Link, Mirror};
 use proto::{DataNode, Error, Reaction, Result, SqlState};
@@ -46,6 +47,7 @@ impl Link {
             (state.damaged, state.protocol) = (told.damaged.clone(), told.protocol);
         }
         match &told.generation {
+            Err(_) if InjectedBug::OwnNodeView.is_on() => {}
             Err(reason) => self.set_down(reason.clone()),
             Ok(generation) if mirrored.run() == Some((*generation, told.process)) => {}
             Ok(_) => {

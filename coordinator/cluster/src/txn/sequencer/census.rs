@@ -1,5 +1,6 @@
 //! Which transactions may still commit, over all gateways. The sweep aborts the others wherever a node holds them.
 
+use crate::txn::InjectedBug;
 use crate::txn::leader::requests::Report;
 use crate::txn::running::{OWN_LEASE, lease_of};
 use crate::txn::{ListedTransaction, Phase, Sequencer};
@@ -20,11 +21,15 @@ impl Census {
     /// Whether it is of an earlier epoch, or had ended when the census was taken.
     pub(crate) fn is_over(&self, cluster: ClusterId, epoch: u64, txn: &TxnId) -> bool {
         let is_given_up = match self.leases.get(&lease_of(txn.number)) {
-            Some(report) => txn.number <= report.last && !report.open.contains_key(&txn.number),
+            Some(report) => {
+                (txn.number <= report.last || InjectedBug::SweepUnreported.is_on())
+                    && !report.open.contains_key(&txn.number)
+            }
             None => lease_of(txn.number) <= self.last_lease,
         };
-        txn.cluster == cluster
-            && (txn.epoch < epoch || (txn.epoch == epoch && is_given_up && !self.deciding.contains_key(&txn.number)))
+        let is_deciding = self.deciding.contains_key(&txn.number)
+            && !(InjectedBug::SweepIgnoresDeciding.is_on() && lease_of(txn.number) != OWN_LEASE);
+        txn.cluster == cluster && (txn.epoch < epoch || (txn.epoch == epoch && is_given_up && !is_deciding))
     }
 }
 

@@ -4,6 +4,7 @@
 //! are in its memory, and no reader asks a node. A new leader learns from the nodes when each chunk was last changed, and takes that
 //! for all of its cells. Whatever is not known counts as changed: a doubt costs time, and never a wrong answer.
 
+use crate::txn::InjectedBug;
 use crate::txn::Sequencer;
 use crate::txn::cells::{CELLS_COUNT, Cells, MINUTE_US, Written, cell_range, set_bits};
 use catalog::CatalogState;
@@ -120,7 +121,11 @@ impl Sequencer {
         let (catalog, maps) = (self.catalog(), self.change_maps.read());
         let changed =
             catalog.chunks(table).iter().map(|chunk| (chunk.id, TimeRanges::from_iter(maps.changed(chunk, after))));
-        changed.filter(|(_, times)| !times.is_empty()).collect()
+        let is_missed = |chunk: &ChunkId| {
+            InjectedBug::StaleChangeMaps.is_on()
+                && maps.maps.get(chunk).is_some_and(|map| map.newest >= self.snapshot())
+        };
+        changed.filter(|(chunk, times)| !times.is_empty() && !is_missed(chunk)).collect()
     }
 
     /// Whether rows of the chunk have changed in the last minutes.

@@ -4,6 +4,7 @@
 
 use super::replicas::barrier::Passage;
 use crate::ingest::Site;
+use crate::txn::InjectedBug;
 use crate::txn::leader::Notice;
 use crate::txn::leader::requests::{SharedSnapshot, Sites};
 use crate::txn::locks::{KeyRangeLocks, Owner, Term, Wanted, has_ended};
@@ -86,7 +87,7 @@ impl Holdings {
                 // The new ones are held before the former ones go.
                 let snapshots =
                     report.oldest.iter().map(|(database, seq)| sequencer.sequence.inherit(*seq, *database)).collect();
-                self.state.lock().snapshots = snapshots;
+                self.state.lock().snapshots = if InjectedBug::HorizonOfLeader.is_on() { Vec::new() } else { snapshots };
                 sequencer.leases.lock().note_report(self.lease, report);
             }
         }
@@ -144,6 +145,15 @@ impl Holdings {
         state.last_pin
     }
 
+    pub(crate) fn release_all(&self) {
+        let mut state = self.state.lock();
+        let (transactions, sessions) =
+            (Vec::from_iter(state.transactions.keys().copied()), std::mem::take(&mut state.sessions));
+        drop(state);
+        transactions.into_iter().for_each(|txn| self.release(txn));
+        sessions.into_iter().for_each(|owner| self.sequencer.locks.release_session(owner, None));
+    }
+
     /// Snapshots must already show whatever the transaction has committed.
     pub(crate) fn release(&self, txn: u64) {
         let Some(held) = self.state.lock().transactions.remove(&txn) else { return };
@@ -164,11 +174,7 @@ impl Drop for Holdings {
     fn drop(&mut self) {
         // After the leadership a commit may stay invisible here, so nobody must get its locks.
         if self.sequencer.check().is_ok() {
-            let state = self.state.get_mut();
-            let (transactions, sessions) =
-                (Vec::from_iter(state.transactions.keys().copied()), std::mem::take(&mut state.sessions));
-            transactions.into_iter().for_each(|txn| self.release(txn));
-            sessions.into_iter().for_each(|owner| self.sequencer.locks.release_session(owner, None));
+            self.release_all();
         }
         self.sequencer.leases.lock().release(self.lease);
     }

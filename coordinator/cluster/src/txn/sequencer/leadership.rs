@@ -9,6 +9,7 @@ use super::sequence_cache::SequenceCache;
 use super::updates::CatalogLog;
 use crate::ingest::NewChunks;
 use crate::runtime::{sleep, timeout};
+use crate::txn::InjectedBug;
 use crate::txn::admin::Mailboxes;
 use crate::txn::clocks::Clocks;
 use crate::txn::coordinator::Met;
@@ -125,7 +126,7 @@ impl Sequencer {
     ) -> Sequencer {
         let catalog = Arc::clone(&machine.catalog);
         let mut owed = Owed::default();
-        for (txn, decision) in &machine.undone {
+        for (txn, decision) in machine.undone.iter().filter(|_| !InjectedBug::ForgetUndone.is_on()) {
             owed.owe_commit(*txn, decision.seq, decision.participants.iter().cloned());
         }
         let mirror = Arc::new(Mirror::new(epoch, OWN_LEASE, Arc::clone(&catalog), clock, connector, options));
@@ -203,6 +204,7 @@ impl Sequencer {
             self.record_acknowledged_at_stop().await;
         };
         tokio::select! {
+            biased;
             () = finish => return,
             reason = self.log.ended() => self.end(reason),
         }
@@ -212,6 +214,7 @@ impl Sequencer {
     /// Waits until snapshots show the commit; not behind one that failed, which hides all that follow.
     pub(crate) async fn wait_visible(&self, seq: CommitSeq) {
         tokio::select! {
+            biased;
             () = self.sequence.passed(seq) => {}
             () = self.ended.cancelled() => {}
         }
@@ -223,6 +226,9 @@ impl Sequencer {
     /// Why nothing can be committed any more.
     pub async fn wait_for_lease(&self) -> Result<()> {
         self.check()?;
+        if InjectedBug::NoLeaderLease.is_on() {
+            return Ok(());
+        }
         self.log.wait_for_lease().await
     }
 
@@ -261,6 +267,7 @@ impl Sequencer {
         let (sequencer, stop, log) = (Arc::downgrade(self), self.stop.clone(), Arc::clone(&self.log));
         self.spawn(async move {
             tokio::select! {
+                biased;
                 () = stop.cancelled() => {}
                 reason = log.ended() => {
                     if let Some(sequencer) = sequencer.upgrade() {
@@ -288,6 +295,7 @@ impl Sequencer {
             };
             // A node that was being brought up is brought up again by whoever comes next.
             tokio::select! {
+                biased;
                 () = stop.cancelled() => {}
                 () = watching => {}
             }

@@ -7,6 +7,7 @@
 
 use super::holdings::Holdings;
 use super::updates::Sent;
+use crate::txn::InjectedBug;
 use crate::txn::leader::commit_request::not_decided;
 use crate::txn::leader::requests::{Report, lease_ended};
 use crate::txn::leader::{Answer, Leader, Notice, Request, Update, Verdict, Welcome};
@@ -38,7 +39,11 @@ struct ListedLease {
 impl Leases {
     /// The number of the latest lease, and what each one has reported.
     pub(crate) fn reports(&self) -> (u32, BTreeMap<u32, Arc<Report>>) {
-        (self.last, self.listed.iter().map(|(number, listed)| (*number, Arc::clone(&listed.report))).collect())
+        let counted = self
+            .listed
+            .iter()
+            .filter(|(_, listed)| !InjectedBug::SweepIgnoresDeciding.is_on() || listed.lease.strong_count() > 0);
+        (self.last, counted.map(|(number, listed)| (*number, Arc::clone(&listed.report))).collect())
     }
 
     pub(crate) fn note_report(&mut self, lease: u32, report: Report) {
@@ -79,7 +84,7 @@ impl Sequencer {
     /// The leadership has ended.
     pub async fn join(self: &Arc<Self>, server: u64) -> Result<(Arc<Lease>, Welcome)> {
         loop {
-            self.end_leases(|other| other == server).await;
+            self.end_leases(|other| other == server && !InjectedBug::JoinKeepsFormer.is_on()).await;
             if let Some((number, lease)) = self.grant(server)? {
                 let update = lease.update().await?;
                 return Ok((lease, Welcome { epoch: self.epoch, lease: number, update }));
@@ -99,7 +104,7 @@ impl Sequencer {
             self.log.resign(&error);
             return Err(error);
         }
-        if leases.listed.values().any(|listed| listed.server == server) {
+        if leases.listed.values().any(|listed| listed.server == server) && !InjectedBug::JoinKeepsFormer.is_on() {
             return Ok(None);
         }
         leases.last += 1;
@@ -152,7 +157,11 @@ impl Lease {
     pub fn end(&self) {
         let holdings = self.holdings.write().take();
         self.ended.cancel();
-        drop(holdings);
+        if let Some(holdings) = holdings
+            && InjectedBug::UnlockAtLeaseEnd.is_on()
+        {
+            holdings.release_all();
+        }
     }
 
     /// Waits until the lease or the leadership has ended.
@@ -169,12 +178,14 @@ impl Lease {
 impl Leader for Lease {
     fn call(&self, request: Request) -> BoxFuture<'static, Result<Answer>> {
         match (self.holdings(), request) {
-            (Err(_), Request::Commit(_)) => Box::pin(ready(Ok(Answer::Verdict(Verdict::Ended(Err(not_decided())))))),
-            (Err(error), _) => Box::pin(ready(Err(error))),
-            (Ok(holdings), Request::Commit(request)) => {
-                let verdict = self.sequencer.take_txn(request.txn).commit(request, Some(holdings));
+            (Err(_), Request::Commit(_)) if !InjectedBug::EndedLeaseCommits.is_on() => {
+                Box::pin(ready(Ok(Answer::Verdict(Verdict::Ended(Err(not_decided()))))))
+            }
+            (holdings, Request::Commit(request)) => {
+                let verdict = self.sequencer.take_txn(request.txn).commit(request, holdings.ok());
                 Box::pin(verdict.map(|verdict| Ok(Answer::Verdict(verdict))))
             }
+            (Err(error), _) => Box::pin(ready(Err(error))),
             (Ok(holdings), request) => Box::pin(async move {
                 tokio::select! {
                     biased;

@@ -1,5 +1,6 @@
 //! Works out what a gateway's mirror lacks.
 
+use crate::txn::InjectedBug;
 use crate::txn::Sequencer;
 use crate::txn::leader::Update;
 use crate::txn::leader::update::{CatalogUpdate, NodeState};
@@ -56,6 +57,9 @@ impl Sent {
     pub(crate) fn advance(&mut self, sequencer: &Sequencer) -> Update {
         // Everything that is read afterwards is at least as new.
         let snapshot = sequencer.snapshot();
+        if InjectedBug::LateCatalog.is_on() && self.catalog.is_some() && snapshot.0.is_multiple_of(2) {
+            return Update { snapshot, ..Update::default() };
+        }
         let states = sequencer.nodes.all().into_iter().map(|link| (link.state(), link)).collect::<Vec<_>>();
         let current = sequencer.catalog();
         let known = self.catalog.replace(current.seq());

@@ -10,7 +10,7 @@
 //! - After `Send`, the end of the lease never counts as an abort.
 //! - `Answer` or `AskOutcome` is the last output. Inputs that the state does not wait for change nothing.
 
-use crate::txn::injected::{InjectedBug, InjectedBugs};
+use crate::txn::InjectedBug;
 use crate::txn::leader::Verdict;
 use crate::txn::leader::commit_request::{Protocol, not_decided, unanswered};
 use proto::{CommitSeq, Error, NodeName, Result, SqlState};
@@ -53,7 +53,6 @@ pub(crate) struct Voting {
     /// What it uses if it has one participant and needs no record.
     alone: Protocol,
     state: State,
-    bugs: InjectedBugs,
 }
 
 enum State {
@@ -72,7 +71,7 @@ impl Voting {
     /// Waits for `Settled`.
     pub(crate) fn begin(asynchronous: bool) -> Voting {
         let alone = if asynchronous { Protocol::Asynchronous } else { Protocol::OnePhase };
-        Voting { participants: Vec::new(), alone, state: State::Settling, bugs: InjectedBugs::default() }
+        Voting { participants: Vec::new(), alone, state: State::Settling }
     }
 
     pub(crate) fn step(&mut self, input: Input) -> Vec<Output> {
@@ -86,8 +85,7 @@ impl Voting {
             }
             (State::Voting(mut votes), Input::Voted(node, vote)) => {
                 let is_lost = vote.as_ref().is_err_and(|error| error.code == SqlState::CONNECTION_FAILURE);
-                votes
-                    .insert(node, if is_lost && self.bugs.has(InjectedBug::CommitWithoutVote) { Ok(()) } else { vote });
+                votes.insert(node, if is_lost && InjectedBug::CommitWithoutVote.is_on() { Ok(()) } else { vote });
                 self.count(votes)
             }
             (State::Voting(votes), Input::LeftOut(node)) => {

@@ -13,6 +13,7 @@ pub(crate) mod outcome;
 
 use self::core::{Input, Output, Voting};
 use crate::ingest::Stage;
+use crate::txn::InjectedBug;
 use crate::txn::leader::commit_request::{Protocol, not_decided};
 use crate::txn::leader::requests::wrong_answer;
 use crate::txn::leader::{Answer, CommitRequest, Request, Verdict};
@@ -200,6 +201,11 @@ impl<'a> Ending<'a> {
             other => {
                 // Only the end of the lease makes sure that the request is not taken later.
                 self.cluster.end(other.err().unwrap_or_else(wrong_answer));
+                if InjectedBug::GatewayAbortsLate.is_on() {
+                    for link in self.links.values() {
+                        let _ = link.abort(self.txn.id).await;
+                    }
+                }
                 return Input::LeaseEnded;
             }
         };

@@ -20,7 +20,7 @@
 //!   holder of a lock sees what the previous one wrote.
 
 use super::{leadership_lost_meanwhile, unknown};
-use crate::txn::injected::{InjectedBug, InjectedBugs};
+use crate::txn::InjectedBug;
 use crate::txn::leader::Verdict;
 use crate::txn::leader::commit_request::{Protocol, not_decided};
 use crate::txn::log::unknown_outcome;
@@ -112,7 +112,6 @@ pub(crate) struct Deciding {
     participants: Vec<NodeName>,
     protocol: Protocol,
     state: State,
-    bugs: InjectedBugs,
 }
 
 enum State {
@@ -141,7 +140,7 @@ impl Deciding {
     /// Each participant is named once. Returns the first output as well.
     pub(crate) fn begin(participants: Vec<NodeName>, protocol: Protocol) -> (Deciding, Output) {
         let first = if protocol == Protocol::TwoPhase { Output::Decide } else { Output::TakeSequence };
-        (Deciding { participants, protocol, state: State::Placing, bugs: InjectedBugs::default() }, first)
+        (Deciding { participants, protocol, state: State::Placing }, first)
     }
 
     pub(crate) fn step(&mut self, input: Input) -> Vec<Output> {
@@ -192,10 +191,10 @@ impl Deciding {
                 if self.protocol == Protocol::Asynchronous { CommitMode::Asynchronous } else { CommitMode::OnePhase };
             return vec![Output::OweOutcome(only.clone()), Output::Commit(only, seq, mode)];
         }
-        if self.bugs.has(InjectedBug::AnswerBeforeDurable) {
+        if InjectedBug::AnswerBeforeDurable.is_on() {
             return self.answer(Ok(seq));
         }
-        if self.bugs.has(InjectedBug::TellBeforeDurable) {
+        if InjectedBug::TellBeforeDurable.is_on() {
             return self.recorded(seq);
         }
         self.state = State::Recording(seq);
@@ -210,7 +209,7 @@ impl Deciding {
         }
         outputs.push(Output::Publish);
         outputs.extend(self.participants.iter().map(|node| Output::Commit(node.clone(), seq, CommitMode::Prepared)));
-        if self.participants.is_empty() || self.bugs.has(InjectedBug::ShowBeforeTold) {
+        if self.participants.is_empty() || InjectedBug::ShowBeforeTold.is_on() {
             outputs.extend(self.show(seq));
             return outputs;
         }
@@ -221,7 +220,7 @@ impl Deciding {
     /// Neither commit nor abort may be told: what the log says later, here or elsewhere, is how it ended. Until then the
     /// transaction stays taken, so that nobody aborts it.
     fn record_lost(&mut self, error: Error) -> Vec<Output> {
-        if self.bugs.has(InjectedBug::AbortUndecided) {
+        if InjectedBug::AbortUndecided.is_on() {
             return self.abort(error);
         }
         let answer = Err(unknown_outcome(&error));
@@ -241,7 +240,7 @@ impl Deciding {
         let mut outputs = match told {
             _ if !known => Vec::new(),
             Ok(()) => vec![Output::Acknowledged(node)],
-            Err(_) if self.bugs.has(InjectedBug::ForgetDecision) => vec![Output::Acknowledged(node)],
+            Err(_) if InjectedBug::ForgetDecision.is_on() => vec![Output::Acknowledged(node)],
             Err(error) => vec![Output::TakeDown(node, error)],
         };
         match waiting.is_empty() {
@@ -258,7 +257,7 @@ impl Deciding {
     /// An earlier sequence may still be open, and hides this one from snapshots until it is closed.
     fn await_visible(&mut self, seq: CommitSeq, answer: Result<CommitSeq>) -> Vec<Output> {
         self.state = State::Showing(answer);
-        match self.bugs.has(InjectedBug::UnlockBeforeVisible) {
+        match InjectedBug::UnlockBeforeVisible.is_on() {
             true => vec![Output::End, Output::Unlock, Output::Await(seq)],
             false => vec![Output::End, Output::Await(seq)],
         }
@@ -269,7 +268,7 @@ impl Deciding {
 
     fn committed(&mut self, seq: CommitSeq, outcome: Result<()>, node_up: bool) -> Vec<Output> {
         let Err(cause) = outcome else { return self.happened(seq) };
-        if self.bugs.has(InjectedBug::LostIsNo) {
+        if InjectedBug::LostIsNo.is_on() {
             return self.did_not_happen(seq, cause);
         }
         let mut outputs = Vec::new();

@@ -22,6 +22,7 @@ use super::replicas::barrier::Passage;
 use super::replicas::hints::CommitHints;
 use crate::ingest::Stage;
 use crate::runtime::sleep;
+use crate::txn::InjectedBug;
 use crate::txn::leader::commit_request::{Protocol, cut_short, not_decided, replicas_changed, unanswered};
 use crate::txn::leader::requests::wrong_answer;
 use crate::txn::leader::{CommitRequest, Verdict};
@@ -155,7 +156,7 @@ impl Ending {
     async fn place(&mut self) -> Result<Option<CommitSeq>> {
         let (sequencer, request) = (&self.sequencer, &mut *self.request);
         sequencer.check_unreached(request).await?;
-        if self.passage.is_none() {
+        if self.passage.is_none() && !InjectedBug::NoBarrier.is_on() {
             let chunks = request.holders.touched.keys().copied().collect();
             self.passage = Some(sequencer.replication.barriers.pass(chunks).await);
         }
@@ -259,6 +260,7 @@ impl Ending {
                     sequencer.finish_commits();
                 }
             }
+            Output::Await(_) if InjectedBug::AnswerBeforeVisible.is_on() => self.inputs.push_back(Input::Visible),
             Output::Await(seq) => self.call(async move {
                 sequencer.wait_visible(seq).await;
                 if sequencer.snapshot() >= seq { Input::Visible } else { Input::LeadershipLost }
@@ -353,8 +355,9 @@ impl Sequencer {
     /// # Errors
     /// This leadership has ended. The next one may know.
     pub(crate) async fn outcome(&self, txn: TxnId, after: CommitSeq) -> Result<Verdict> {
-        let is_settled =
-            txn.epoch < self.epoch || (txn.epoch == self.epoch && self.leases.lock().is_released(lease_of(txn.number)));
+        let is_settled = InjectedBug::JoinKeepsFormer.is_on()
+            || txn.epoch < self.epoch
+            || (txn.epoch == self.epoch && self.leases.lock().is_released(lease_of(txn.number)));
         let found = Some(self.tip.lock().outcome(&txn, after)).filter(|_| is_settled && txn.cluster == self.id);
         Ok(Verdict::Ended(match found {
             Some(Logged::Committed(seq)) => Ok(self.happened_before(seq).await?),

@@ -11,8 +11,8 @@
 //! - `Up` is said in the same look at `Owed` that found nothing left to tell.
 //! - Only what cannot be decided any more is aborted: of an earlier epoch, or over here, and without a decision.
 
+use crate::txn::InjectedBug;
 use crate::txn::Phase;
-use crate::txn::injected::{InjectedBug, InjectedBugs};
 use crate::txn::sequencer::census::Census;
 use crate::txn::sequencer::owed::Owed;
 use catalog::NodeDef;
@@ -49,7 +49,6 @@ pub(crate) struct Recovery {
     /// One-round commits whose outcome nobody knows; looked up when it is their turn.
     outcomes: Option<VecDeque<TxnId>>,
     waiting: Waiting,
-    bugs: InjectedBugs,
 }
 
 /// For the answer to what.
@@ -70,15 +69,13 @@ impl Recovery {
         (cluster, epoch): (ClusterId, u64),
         status: &NodeStatus,
         before: &Census,
-        bugs: InjectedBugs,
     ) -> Recovery {
         Recovery {
             node: node.clone(),
             epoch,
-            undecided: over(&status.in_doubt, before, cluster, epoch, bugs).collect(),
+            undecided: over(&status.in_doubt, before, cluster, epoch).collect(),
             outcomes: None,
             waiting: Waiting::Nothing,
-            bugs,
         }
     }
 
@@ -127,12 +124,12 @@ impl Recovery {
 
     fn next(&mut self, owed: &mut Owed) -> Action {
         while let Some(txn) = self.undecided.pop_front() {
-            if self.bugs.has(InjectedBug::PresumeCommit) && !owed.is_decided(&txn) {
+            if InjectedBug::PresumeCommit.is_on() && !owed.is_decided(&txn) {
                 let seq = CommitSeq((txn.epoch << 40) + txn.number);
                 self.waiting = Waiting::Commit(txn, seq);
                 return Action::Commit(txn, seq);
             }
-            if !owed.is_decided(&txn) || self.bugs.has(InjectedBug::AbortDecided) {
+            if !owed.is_decided(&txn) || InjectedBug::AbortDecided.is_on() {
                 self.waiting = Waiting::AbortUndecided;
                 return Action::Abort(txn);
             }
@@ -142,7 +139,7 @@ impl Recovery {
             self.waiting = Waiting::AbortOpen(txn);
             return Action::Abort(txn);
         }
-        match owed.commits_of(&self.node).first().filter(|_| !self.bugs.has(InjectedBug::UpBeforeTold)) {
+        match owed.commits_of(&self.node).first().filter(|_| !InjectedBug::UpBeforeTold.is_on()) {
             Some((txn, seq)) => {
                 self.waiting = Waiting::Commit(*txn, *seq);
                 Action::Commit(*txn, *seq)
@@ -163,10 +160,10 @@ pub(crate) fn never_decided(
     before: &Census,
     (cluster, epoch): (ClusterId, u64),
     owed: &Owed,
-    bugs: InjectedBugs,
 ) -> Vec<TxnId> {
-    let over = [&status.in_doubt, &status.staged].into_iter().flat_map(|held| over(held, before, cluster, epoch, bugs));
-    over.filter(|txn| !owed.is_decided(txn) || bugs.has(InjectedBug::AbortDecided)).collect()
+    let staged: &[TxnId] = if InjectedBug::SweepPreparedOnly.is_on() { &[] } else { &status.staged };
+    let over = [&status.in_doubt[..], staged].into_iter().flat_map(|held| over(held, before, cluster, epoch));
+    over.filter(|txn| !owed.is_decided(txn) || InjectedBug::AbortDecided.is_on()).collect()
 }
 
 /// Of the decisions owed to a node that is up, those that nobody is telling it now. `deciding` is looked at after them.
@@ -179,14 +176,8 @@ pub(crate) fn overdue(
     owed
 }
 
-fn over(
-    held: &[TxnId],
-    before: &Census,
-    cluster: ClusterId,
-    epoch: u64,
-    bugs: InjectedBugs,
-) -> impl Iterator<Item = TxnId> {
-    let is_over = move |txn: &&TxnId| before.is_over(cluster, epoch, txn) || bugs.has(InjectedBug::AbortRunning);
+fn over(held: &[TxnId], before: &Census, cluster: ClusterId, epoch: u64) -> impl Iterator<Item = TxnId> {
+    let is_over = move |txn: &&TxnId| before.is_over(cluster, epoch, txn) || InjectedBug::AbortRunning.is_on();
     held.iter().filter(is_over).copied()
 }
 

@@ -12,7 +12,6 @@ use self::core::{Action, Input, Recovery, check_identity, check_protocol, never_
 use super::census::Census;
 use super::commit::push;
 use crate::runtime::{sleep, timeout};
-use crate::txn::injected::InjectedBugs;
 use crate::txn::link::silence;
 use crate::txn::{Link, Sequencer};
 use catalog::{CatalogChange, NodeDef};
@@ -115,7 +114,7 @@ impl Sequencer {
 
     /// What a commit or abort could not tell an up node, although it never was seen down.
     async fn resend_decisions(&self, link: &Link, before: &Census, status: &NodeStatus) {
-        let undecided = never_decided(status, before, self.leadership(), &self.owed.lock(), InjectedBugs::default());
+        let undecided = never_decided(status, before, self.leadership(), &self.owed.lock());
         for txn in undecided {
             tracing::info!(node = %link.name(), %txn, "aborting a transaction that was never decided");
             let _ = link.abort(txn).await;
@@ -176,7 +175,7 @@ impl Sequencer {
         if !renewed && self.is_stale(node.as_ref(), &status, &expected).await? {
             self.renew_stale(def, node.as_ref()).await?;
         }
-        let mut recovery = Recovery::begin(name, self.leadership(), &status, &before, InjectedBugs::default());
+        let mut recovery = Recovery::begin(name, self.leadership(), &status, &before);
         let mut answer = None;
         loop {
             let action = {
