@@ -10,6 +10,8 @@ mod health;
 mod hints;
 mod leases;
 mod moves;
+#[cfg(feature = "failpoints")]
+mod paused_gateway;
 mod repair;
 mod servers;
 mod sessions;
