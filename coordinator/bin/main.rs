@@ -128,12 +128,7 @@ fn run(args: Args) -> anyhow::Result<()> {
     }
     if !matches!(
         args.command,
-        Command::Sql(_)
-            | Command::Export(_)
-            | Command::SafeToStop(_)
-            | Command::Import(_)
-            | Command::Backup(_)
-            | Command::Restore(_)
+        Command::Sql(_) | Command::Export(_) | Command::SafeToStop(_) | Command::Backup(_) | Command::Restore(_)
     ) {
         machine::allow_open_files();
         zones::install();

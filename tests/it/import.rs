@@ -78,6 +78,34 @@ async fn an_import_that_stumbled_goes_on_where_it_was() {
     assert_eq!(sums, "50000 1250025000 p\t0");
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_failed_import_leaves_no_table_and_an_existing_table_decides_the_types() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("a.csv");
+    std::fs::write(&file, "Date,Time,Code\n1926-01-15,09:30,070000\n2026-01-15,09:31,1\n").unwrap();
+    let (done, said) = import(&cluster, &file, &["--table", "t", "--create", "--type", "code=smallint"]);
+    assert!(!done && said.contains("22003"), "{said}");
+    assert_eq!(session.code("TABLE t").await, "42P01");
+    session.run("CREATE TABLE t (date date, time time, code integer)").await;
+    let (done, said) = import(&cluster, &file, &["--table", "t"]);
+    assert!(done, "{said}");
+    assert_eq!(
+        session.value("SELECT concat_ws(' ', min(date), min(time), max(code)) FROM t").await,
+        "1926-01-15 09:30:00 70000"
+    );
+    session.run("DROP TABLE t").await;
+    // The files of a folder get common types, and the notes about the former table do not count.
+    std::fs::write(dir.path().join("b.csv"), "time,code\n2026-02-01,1.50\n").unwrap();
+    let (done, said) = import(&cluster, dir.path(), &["--table", "t", "--create", "--time-zone", "+01:00"]);
+    assert!(done, "{said}");
+    assert_eq!(
+        session.value("SELECT concat_ws(' ', count(*), max(time), max(code)) FROM t").await,
+        "3 2026-01-31 23:00:00+00 1.50"
+    );
+}
+
 /// As pandas and Spark write it.
 fn parquet(path: &Path, columns: Vec<(&str, ArrayRef)>) {
     let rows = RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|(name, column)| (name, column, true)));
@@ -111,7 +139,7 @@ async fn files_that_know_their_types_come_with_them() {
     ];
     parquet(&file, columns);
     let (done, said) = import(&cluster, &file, &["--dry-run"]);
-    assert!(!done && said.contains("--skip point leaves it out"), "{said}");
+    assert!(done && said.contains("jsonb") && said.contains(r#"{\"x\":2}"#), "{said}");
     let (done, said) = import(&cluster, &file, &["--table", "readings", "--create", "--skip", "point"]);
     assert!(done && said.contains("2 rows, Parquet") && said.contains("2 rows loaded"), "{said}");
     assert_eq!(session.value("SELECT count(*) FROM timescaledb_information.hypertables").await, "1");

@@ -1,6 +1,5 @@
 //! Files as text: packed or not, in any usual encoding.
 
-use anyhow::{Context, bail};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use std::fs::File;
@@ -19,18 +18,15 @@ pub struct Contents {
 
 /// The bytes of a file, unpacked.
 fn unpacked(path: &Path) -> anyhow::Result<Box<dyn BufRead + Send>> {
-    let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
+    let file = File::open(path)?;
     let mut file = BufReader::with_capacity(BUFFER_BYTES, file);
-    let start = file.fill_buf().with_context(|| format!("cannot read {}", path.display()))?;
+    let start = file.fill_buf()?;
     Ok(match start {
         [0x1f, 0x8b, ..] => {
             Box::new(BufReader::with_capacity(BUFFER_BYTES, flate2::bufread::MultiGzDecoder::new(file)))
         }
         [0x28, 0xb5, 0x2f, 0xfd, ..] => {
             Box::new(BufReader::with_capacity(BUFFER_BYTES, zstd::Decoder::with_buffer(file)?))
-        }
-        [b'P', b'K', 3, 4, ..] => {
-            bail!("{} is a zip archive or a spreadsheet: save its table as CSV, or unpack it", path.display())
         }
         _ => Box::new(file),
     })
@@ -42,8 +38,8 @@ fn unpacked(path: &Path) -> anyhow::Result<Box<dyn BufRead + Send>> {
 /// Of reading.
 pub fn is_parquet(path: &Path) -> anyhow::Result<bool> {
     let mut start = Vec::new();
-    let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
-    file.take(4).read_to_end(&mut start).with_context(|| format!("cannot read {}", path.display()))?;
+    let file = File::open(path)?;
+    file.take(4).read_to_end(&mut start)?;
     Ok(start == *b"PAR1")
 }
 
@@ -54,7 +50,7 @@ pub fn looked_over(path: &Path) -> anyhow::Result<Contents> {
     let (mut is_start, mut hash) = (true, xxhash_rust::xxh3::Xxh3::new());
     let (mut encoding, mut is_utf8, mut left) = (None, true, Vec::new());
     loop {
-        let chunk = input.fill_buf().with_context(|| format!("cannot read {}", path.display()))?;
+        let chunk = input.fill_buf()?;
         if chunk.is_empty() {
             break;
         }

@@ -1,65 +1,145 @@
-//! `seriatim import`: tables of text as people save them, JSON and Parquet, into a table of the server's.
+//! `seriatim import`: tables as people and devices save them, into a table of the server's. It never guesses silently: what it
+//! has understood is reported, and where two readings are likely it stops and names the flag among its `options`.
 //!
-//! `encoding` files as text · `record` rows and their fields · `layout` where a table of text lies · `objects` JSON · `parquet` ·
-//! `number`, `moment`, `column` what values are · `plan` all of that for a file, read once · `load` the rows on their way ·
-//! `database` all of another server's database.
+//! `source` finds the tables in a file, and `encoding` reads them as text. `layout` and `text_rows` find the rows of delimited
+//! text, `objects` those of JSON and `parquet` those of Parquet, each as a `record`. A `profile` of all values decides what a
+//! `column` is, with the help of `names`, `number` and `time`. `plan` does all that for one file, and `report` says the result.
+//! `table` defines the target and `load` fills it; `upload` prepares both for the console. `database` copies another server's.
 
 mod column;
 mod database;
 mod encoding;
 mod layout;
 mod load;
-mod moment;
+mod names;
 mod number;
 mod objects;
+mod options;
 mod parquet;
 mod plan;
+mod profile;
 mod record;
+mod report;
+mod source;
+mod table;
+#[cfg(test)]
+mod tests;
+mod text_rows;
+mod time;
+pub mod upload;
 
-pub use moment::Order;
-pub use number::Decimal;
+pub use table::Table;
 
-use crate::client::Import;
+use crate::client::Login;
 use anyhow::{Context, bail};
-use column::Hints;
-use plan::{Plan, Wishes};
+use load::server_error;
+use options::ReadOptions;
+use plan::Plan;
+use source::{Source, has_table_ending};
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use tokio::task::{block_in_place, spawn_blocking};
+use tokio_postgres::Client;
 
-/// Of files in a folder.
-const ENDINGS: [&str; 12] =
-    ["csv", "tsv", "tab", "txt", "psv", "json", "jsonl", "ndjson", "parquet", "pq", "gz", "zst"];
+#[derive(clap::Args)]
+pub struct Import {
+    /// CSV and the like, JSON, Parquet, workbooks and archives, or folders of them. Or a database of a TimescaleDB or a PostgreSQL:
+    /// `postgres://user@host:port/database`, whose password may be the environment variable SERIATIM_SOURCE_PASSWORD
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+
+    /// Where the rows go: `name` or `schema.name`
+    #[arg(long, short = 't', value_name = "NAME")]
+    table: Option<String>,
+
+    /// Makes the table; with a column of times it becomes a hypertable
+    #[arg(long)]
+    create: bool,
+
+    /// Says what was understood and shows the first rows, and writes nothing
+    #[arg(long)]
+    dry_run: bool,
+
+    /// How many rows --dry-run shows
+    #[arg(long, default_value_t = 5, value_name = "COUNT")]
+    rows: usize,
+
+    #[command(flatten)]
+    read: ReadOptions,
+
+    /// Loads a file although it was loaded before
+    #[arg(long)]
+    again: bool,
+
+    /// Encrypts the connection to a source database, and takes only one with a certificate of the CA in this file
+    #[arg(long, value_name = "FILE")]
+    source_ca_file: Option<PathBuf>,
+
+    /// That load at the same time [default: one for each core]
+    #[arg(long, value_name = "COUNT")]
+    connections: Option<NonZeroUsize>,
+
+    #[command(flatten)]
+    login: Login,
+}
 
 /// # Errors
 /// For a file that is not understood, and for rows that the server does not take.
-pub async fn run(args: Import) -> anyhow::Result<()> {
+pub async fn run(mut args: Import) -> anyhow::Result<()> {
     if let Some(address) = args.files.iter().filter_map(|file| file.to_str()).find(|text| database::is_address(text)) {
         return database::run(address, &args).await;
     }
-    let hints = Hints { order: args.date_order, decimal: args.decimal };
-    let separator = args.separator.as_deref().map(separator).transpose()?;
-    let wishes = Wishes { separator, hints, texts: args.text, skipped: args.skip };
-    let paths = files(&args.files)?;
-    let mut plans = Vec::with_capacity(paths.len());
-    for path in paths {
-        let wishes = wishes.clone();
-        let plan = tokio::task::spawn_blocking(move || Plan::of(&path, &wishes)).await??;
-        say(&plan.described());
-        plans.push(plan);
-    }
     if args.dry_run {
-        return plans.iter().try_for_each(|plan| shown(plan, args.rows));
+        return plans(&args).await?.iter().try_for_each(|plan| show(plan, args.rows));
     }
-    let Some(table) = &args.table else { bail!("--table NAME says where the rows go; --dry-run writes nothing") };
-    let client = load::connect(&args.login, &args.time_zone).await?;
-    let target = load::target(&client, table, &plans, args.create).await?;
-    plans.iter_mut().try_for_each(|plan| load::matched(plan, &target))?;
-    let connections =
-        args.connections.map_or_else(|| std::thread::available_parallelism().map_or(2, usize::from), usize::from);
+    let name = args.table.clone().context("--table NAME says where the rows go; --dry-run writes nothing")?;
+    let (table, client) = (Table::named(&name)?, load::connect(&args.login).await?);
+    let listed = client.query(&table.columns_query(), &[]).await.map_err(|error| server_error(&error))?;
+    args.read.existing = table::existing_columns(&listed.iter().map(|row| row.get(0)).collect::<Vec<String>>());
+    let is_new = args.read.existing.is_empty();
+    if is_new && !args.create {
+        bail!("there is no table \"{name}\"; --create makes it");
+    }
+    let mut plans = plans(&args).await?;
+    if is_new {
+        let definition = block_in_place(|| table.definition(&mut plans, &args.read))?;
+        client.batch_execute(&definition).await.map_err(|error| server_error(&error))?;
+    } else {
+        plans.iter().try_for_each(|plan| table::check_columns(plan, &args.read.existing))?;
+    }
+    let loaded = load_all(plans, &table, &args).await;
+    if loaded.is_err()
+        && is_new
+        && let Err(error) = drop_if_empty(&client, &table).await
+    {
+        say(&format!("the new table could not be removed: {}\n", server_error(&error)));
+    }
+    loaded
+}
+
+async fn plans(args: &Import) -> anyhow::Result<Vec<Plan>> {
+    let mut plans = Vec::new();
+    for path in files(&args.files)? {
+        let (options, label) = (args.read.clone(), path.display().to_string());
+        let damaged = format!("{label} cannot be read, and may be damaged");
+        let read = move || -> anyhow::Result<Vec<Plan>> {
+            let sources = Source::all_in(&path, &label, &options)?;
+            sources
+                .into_iter()
+                .map(|source| Plan::of(source, &options).inspect(|plan| say(&plan.described())))
+                .collect()
+        };
+        plans.extend(spawn_blocking(read).await.context(damaged)??);
+    }
+    Ok(plans)
+}
+
+async fn load_all(plans: Vec<Plan>, table: &Table, args: &Import) -> anyhow::Result<()> {
+    let connections = args.connections.or_else(|| std::thread::available_parallelism().ok()).map_or(2, usize::from);
     for plan in plans {
-        let (name, rows) = (plan.path.display().to_string(), plan.rows);
-        let loaded = load::load(plan, &target, &args.login, &args.time_zone, connections, args.again).await?;
-        match loaded {
+        let (name, rows) = (plan.source.label.clone(), plan.rows);
+        match load::load(plan, table, &args.login, connections, args.again).await? {
             0 if rows > 0 => say(&format!("{name}: was loaded before; --again loads it once more\n")),
             loaded => say(&format!("{name}: {loaded} rows loaded\n")),
         }
@@ -67,12 +147,14 @@ pub async fn run(args: Import) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn separator(text: &str) -> anyhow::Result<u8> {
-    match text {
-        "tab" | "\\t" => Ok(b'\t'),
-        _ if text.len() == 1 && text.is_ascii() => Ok(text.as_bytes()[0]),
-        _ => bail!("--separator takes one character, or tab"),
+/// A table with rows stays, so that the same command can continue.
+async fn drop_if_empty(client: &Client, table: &Table) -> Result<(), tokio_postgres::Error> {
+    let table = table.sql();
+    client.batch_execute(&format!("BEGIN; SET LOCAL lock_timeout = '10s'; LOCK TABLE {table}")).await?;
+    if client.query(&format!("SELECT 1 FROM {table} LIMIT 1"), &[]).await?.is_empty() {
+        client.batch_execute(&format!("DROP TABLE {table}")).await?;
     }
+    client.batch_execute("COMMIT").await
 }
 
 /// Files as they were given, and those of folders by name.
@@ -84,12 +166,11 @@ fn files(given: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
             continue;
         }
         let entries = std::fs::read_dir(path).with_context(|| format!("cannot read {}", path.display()))?;
-        let entries = entries.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
-        let ending = |path: &Path| path.extension().map(|ending| ending.to_string_lossy().to_lowercase());
-        let mut tables = entries
-            .into_iter()
-            .filter(|path| ending(path).is_some_and(|end| ENDINGS.contains(&end.as_str())))
-            .collect::<Vec<_>>();
+        let mut tables = entries.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
+        // macOS and Excel leave such files beside the real ones.
+        let is_hidden =
+            |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(['.', '~']));
+        tables.retain(|path| has_table_ending(path) && !is_hidden(path));
         if tables.is_empty() {
             bail!("there are no tables in {}", path.display());
         }
@@ -99,18 +180,15 @@ fn files(given: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// The first rows as they would be written.
-fn shown(plan: &Plan, count: usize) -> anyhow::Result<()> {
-    let mut rows = plan.rows()?;
-    let mut lines = vec![plan.wanted().map(|(_, column)| column.name.clone()).collect::<Vec<_>>().join(" | ")];
-    while lines.len() <= count
-        && let Some(row) = rows.read()?
-    {
-        let value = |(at, column): (usize, &column::Column)| -> anyhow::Result<String> {
-            let value = column.value_in(&row, at).with_context(|| format!("{} {}", plan.line(), row.line))?;
-            Ok(value.map_or_else(String::new, |value| value.escape_debug().to_string()))
-        };
-        lines.push(plan.wanted().map(value).collect::<anyhow::Result<Vec<_>>>()?.join(" | "));
+fn show(plan: &Plan, count: usize) -> anyhow::Result<()> {
+    let mut lines = vec![plan.columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>().join(" | ")];
+    for row in plan.first_rows(count)? {
+        lines.push(
+            row.into_iter()
+                .map(|value| value.unwrap_or_default().escape_debug().to_string())
+                .collect::<Vec<_>>()
+                .join(" | "),
+        );
     }
     say(&(lines.join("\n") + "\n"));
     Ok(())

@@ -1,6 +1,11 @@
 //! Numbers as people write them: with a decimal point or comma, marks between thousands, brackets for what is negative.
 
-use super::layout::is_unit;
+use super::names::is_among;
+
+/// Units of measurement in small letters.
+const UNITS: &str = "s ms us ns min h d m mm cm km in ft mi g kg t l ml a ma v mv kv w kw mw gw wh kwh mwh gwh va kva var kvar kvarh ah \
+    hz khz mhz pa hpa kpa bar mbar mb psi inhg k c f degc degf deg mph kt kts rpm ppm ppb lux lx db dbm eur usd gbp chf";
+const CURRENCIES: [char; 5] = ['$', '€', '£', '¥', '₹'];
 
 /// What stands before the fraction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -18,6 +23,17 @@ pub struct Number {
     pub digits: usize,
     /// It could be read otherwise: one mark with three digits behind it.
     pub is_doubtful: bool,
+    /// It is written with leading zeros.
+    pub is_padded: bool,
+}
+
+impl Number {
+    /// Its text after a multiplication by a power of ten.
+    pub fn scaled(self, power: i32) -> String {
+        let (mantissa, exponent) = self.text.split_once('e').unwrap_or((&self.text, "0"));
+        let text = format!("{mantissa}e{}", exponent.parse::<i32>().unwrap_or(0) + power);
+        text.parse::<f64>().map_or(text, |value| value.to_string())
+    }
 }
 
 /// Digits and signs of other scripts and typesetters.
@@ -27,6 +43,8 @@ fn plain(c: char) -> char {
         '\u{2212}' | '\u{2013}' | '\u{ff0d}' | '\u{2010}' | '\u{2011}' => '-',
         '\u{ff0e}' => '.',
         '\u{ff0c}' => ',',
+        '\u{ff1a}' => ':',
+        '\u{ff0f}' => '/',
         '\u{a0}' | '\u{202f}' | '\u{2009}' => ' ',
         '\u{2019}' => '\'',
         c => c,
@@ -37,11 +55,20 @@ pub fn simplified(text: &str) -> String {
     text.trim().chars().map(plain).collect()
 }
 
-/// `None` for what is no number, and for what loses something as one: `007`.
+/// `None` for what is no number.
 pub fn parse(text: &str, decimal: Decimal) -> Option<Number> {
     if !text.contains(|c: char| plain(c).is_ascii_digit()) {
         let special = matches!(text.to_ascii_lowercase().as_str(), "nan" | "inf" | "-inf" | "infinity" | "-infinity");
-        return special.then(|| Number { text: text.to_owned(), is_whole: false, digits: 0, is_doubtful: false });
+        return special.then(|| Number {
+            text: text.to_owned(),
+            is_whole: false,
+            digits: 0,
+            is_doubtful: false,
+            is_padded: false,
+        });
+    }
+    if text.starts_with(char::is_alphabetic) || text.contains([':', '/']) {
+        return None;
     }
     let text = simplified(text);
     let (mut rest, mut negative) = (text.as_str(), false);
@@ -87,7 +114,7 @@ pub fn parse(text: &str, decimal: Decimal) -> Option<Number> {
         }
     };
     let is_empty = digits.is_empty() && fraction.is_none_or(str::is_empty);
-    if is_empty || !digits.bytes().all(|b| b.is_ascii_digit()) || (digits.len() > 1 && digits.starts_with('0')) {
+    if is_empty || !digits.bytes().all(|b| b.is_ascii_digit()) {
         return None;
     }
     let fraction = fraction.filter(|fraction| !fraction.is_empty());
@@ -105,19 +132,48 @@ pub fn parse(text: &str, decimal: Decimal) -> Option<Number> {
     }
     let significant = digits.trim_start_matches('0').len() + fraction.map_or(0, str::len);
     let has_one_mark = mantissa.matches([',', '.']).count() == 1;
-    let is_doubtful =
-        has_one_mark && mantissa.rsplit([',', '.']).next().is_some_and(|end| end.len() == 3) && digits != "0";
-    Some(Number { text: number, is_whole, digits: significant, is_doubtful })
+    let is_doubtful = has_one_mark
+        && mantissa.rsplit([',', '.']).next().is_some_and(|end| end.len() == 3)
+        && !digits.starts_with('0')
+        && exponent.is_none()
+        && mantissa.len() <= 7;
+    Some(Number {
+        text: number,
+        is_whole,
+        digits: significant,
+        is_doubtful,
+        is_padded: digits.len() > 1 && digits.starts_with('0'),
+    })
 }
 
-/// `5.2 km` as the number and its unit. One letter right behind a number is rather a part of a name: `12A`.
-pub fn measured(text: &str) -> Option<(&str, &str)> {
+/// Whether it is a unit of measurement, or the sign of one.
+pub fn is_unit(text: &str) -> bool {
+    let text = text.trim_matches(['(', ')', '[', ']']);
+    let has_mark = text.contains(['°', '%', '/', 'µ', '²', '³', '℃']) || text.contains(CURRENCIES);
+    let is_short = text.chars().count() <= 8 && !text.contains(|c: char| c.is_ascii_digit());
+    is_short && (has_mark || is_among(&text.to_lowercase(), UNITS))
+}
+
+/// `kWh` as 3 and `Wh`. Metres and grams are left out, because `m` is also a minute and a mile.
+pub fn prefixed(unit: &str) -> (i32, &str) {
+    let prefixes = [('n', -9), ('µ', -6), ('m', -3), ('h', 2), ('k', 3), ('M', 6), ('G', 9)];
+    let mut parted = prefixes.into_iter().filter_map(|(prefix, power)| Some((power, unit.strip_prefix(prefix)?)));
+    parted.find(|(_, base)| is_among(base, "W Wh V A VA Ah Hz Pa bar s")).unwrap_or((0, unit))
+}
+
+/// `5.2 km` or `-$3` as the number and its unit. One letter right behind a number is rather a part of a name: `12A`.
+pub fn measured(text: &str) -> Option<(String, &str)> {
+    if let Some((at, sign)) =
+        text.match_indices(CURRENCIES).next().filter(|(at, _)| ["", "-", "+", "("].contains(&&text[..*at]))
+    {
+        return Some(([&text[..at], text[at + sign.len()..].trim_start()].concat(), sign));
+    }
     let (at, last) = text.char_indices().rfind(|(_, c)| plain(*c).is_ascii_digit())?;
     let (number, unit) = text.split_at(at + last.len_utf8());
     let name = unit.trim();
     let stands_apart =
         unit.starts_with(char::is_whitespace) || name.chars().count() > 1 || !name.chars().all(char::is_alphabetic);
-    (!name.is_empty() && stands_apart && is_unit(name)).then_some((number, name))
+    (!name.is_empty() && stands_apart && is_unit(name)).then(|| (number.to_owned(), name))
 }
 
 #[cfg(test)]
@@ -143,7 +199,6 @@ mod tests {
             ("2.15E+01", Decimal::Point, Some("2.15e+01")),
             (".5", Decimal::Point, Some("0.5")),
             ("NaN", Decimal::Point, Some("NaN")),
-            ("007", Decimal::Point, None),
             ("1,23", Decimal::Point, None),
             ("12,34,567", Decimal::Point, None),
             ("1.2.3", Decimal::Point, None),
@@ -155,8 +210,8 @@ mod tests {
         for (text, decimal, wanted) in cases {
             assert_eq!(parse(text, decimal).map(|number| number.text).as_deref(), wanted, "{text:?} {decimal:?}");
         }
-        assert_eq!(measured("5.2 km"), Some(("5.2", "km")));
-        assert_eq!(measured("45%"), Some(("45", "%")));
+        assert_eq!(measured("5.2 km"), Some(("5.2".to_owned(), "km")));
+        assert_eq!(measured("45%"), Some(("45".to_owned(), "%")));
         assert_eq!((measured("12A"), measured("12 Main St"), measured("12")), (None, None, None));
         assert!(parse("1.234", Decimal::Point).unwrap().is_doubtful);
         assert!(!parse("0.234", Decimal::Point).unwrap().is_doubtful);

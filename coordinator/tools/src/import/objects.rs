@@ -1,16 +1,14 @@
 //! JSON: objects one behind the other, in lines of their own, in an array or just so. Each is a row, its members are columns.
 
-use super::column::Profile;
-use super::record::{Reader, Record};
+use super::profile::Profile;
+use super::record::{COLUMNS_MAX, Reader, Record};
 use anyhow::{Context, bail};
 use serde::de::IgnoredAny;
 use std::collections::HashMap;
 use std::io::BufRead;
 
 /// Of one object: a brace that is not closed would take the rest of the file.
-const OBJECT_BYTES_MAX: usize = 64 << 20;
-/// As many as a table may have.
-const MEMBERS_MAX: usize = 1600;
+pub const OBJECT_BYTES_MAX: usize = 64 << 20;
 
 /// What begins a comment, or the fence that chats put around a text: such lines are left out.
 const ASIDE: [u8; 3] = *b"#/`";
@@ -21,7 +19,7 @@ pub fn begins(sample: &str) -> bool {
     while start.as_bytes().first().is_some_and(|first| ASIDE.contains(first)) {
         start = start.split_once('\n').map_or("", |(_, rest)| rest.trim_start());
     }
-    start.starts_with('{') || start.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with('{'))
+    start.starts_with('{') || start.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with(['{', '[']))
 }
 
 /// The members of all objects.
@@ -29,6 +27,8 @@ pub fn begins(sample: &str) -> bool {
 pub struct Members {
     pub names: Vec<String>,
     places: HashMap<String, usize>,
+    /// Of which columns values are kept as JSON.
+    is_json: Vec<bool>,
 }
 
 impl Members {
@@ -36,8 +36,8 @@ impl Members {
         if let Some(place) = self.places.get(name) {
             return Ok(*place);
         }
-        if self.names.len() == MEMBERS_MAX {
-            bail!("its objects have more than {MEMBERS_MAX} different members");
+        if self.names.len() == COLUMNS_MAX {
+            bail!("its objects have more than {COLUMNS_MAX} different members");
         }
         self.places.insert(name.to_owned(), self.names.len());
         self.names.push(name.to_owned());
@@ -45,47 +45,41 @@ impl Members {
     }
 }
 
-/// What the file holds, and how many rows.
+/// The members of the file, and what JSON says about their types.
 ///
 /// # Errors
 /// For what is no JSON, and for anything but objects.
-pub fn looked_over(input: impl BufRead) -> anyhow::Result<(Members, Vec<Profile>, u64)> {
-    let (mut objects, mut members, mut count) = (Objects::new(input), Members::default(), 0);
+pub fn looked_over(input: impl BufRead) -> anyhow::Result<(Members, Vec<Profile>)> {
+    let (mut objects, mut members) = (Objects::new(input), Members::default());
     let mut profiles = Vec::<Profile>::new();
-    while let Some((line, object)) = objects.next()? {
-        count += 1;
+    while let Some((_, object)) = objects.next()? {
         for (name, value) in parts(&object) {
             let place = members.place(&name)?;
             profiles.resize(members.names.len(), Profile::default());
             let profile = &mut profiles[place];
             match value.as_bytes().first() {
                 Some(b'{' | b'[') => profile.typed = Some("jsonb"),
-                Some(b'n') => {}
-                Some(b'"') => profile.note(line, &string(value)),
-                _ => {
-                    profile.has_points = true;
-                    profile.note(line, value);
-                }
+                Some(b'n' | b'"') => {}
+                _ => profile.has_points = true,
             }
         }
     }
     if members.names.is_empty() {
         bail!("there are no rows in it");
     }
-    Ok((members, profiles, count))
+    members.is_json = profiles.iter().map(|profile| profile.typed.is_some()).collect();
+    Ok((members, profiles))
 }
 
 /// Reads objects as rows.
 pub struct Rows<R> {
     objects: Objects<R>,
     members: Members,
-    /// Of which columns values are kept as JSON.
-    is_json: Vec<bool>,
 }
 
 impl<R: BufRead> Rows<R> {
-    pub fn new(input: R, members: &Members, is_json: Vec<bool>) -> Rows<R> {
-        Rows { objects: Objects::new(input), members: members.clone(), is_json }
+    pub fn new(input: R, members: &Members) -> Rows<R> {
+        Rows { objects: Objects::new(input), members: members.clone() }
     }
 }
 
@@ -97,7 +91,7 @@ impl<R: BufRead> Reader for Rows<R> {
             let place = *self.members.places.get(&name).context("the file has changed meanwhile")?;
             values[place] = match value.as_bytes().first() {
                 Some(b'n') => None,
-                Some(b'"') if !self.is_json[place] => Some(string(value)),
+                Some(b'"') if !self.members.is_json[place] => Some(string(value)),
                 _ => Some(value.to_owned()),
             };
         }
@@ -167,7 +161,7 @@ impl<R: BufRead> Objects<R> {
 }
 
 /// Python writes `NaN` and `Infinity`, which are no JSON, but are numbers here.
-fn check(object: &str) -> serde_json::Result<()> {
+pub fn check(object: &str) -> serde_json::Result<()> {
     let Err(error) = serde_json::from_str::<IgnoredAny>(object) else { return Ok(()) };
     if !object.contains("NaN") && !object.contains("Infinity") {
         return Err(error);
@@ -201,7 +195,7 @@ fn end_of_part(text: &str, in_string: bool) -> usize {
 }
 
 /// The members of an object that was checked, with the texts of their values: numbers keep all of their digits.
-fn parts(object: &str) -> Vec<(String, &str)> {
+pub fn parts(object: &str) -> Vec<(String, &str)> {
     let inner = object[1..object.len() - 1].trim();
     let (mut parts, mut rest) = (Vec::new(), inner);
     while !rest.is_empty() {
@@ -212,6 +206,17 @@ fn parts(object: &str) -> Vec<(String, &str)> {
         rest = rest.get(name.len() + value.len() + 2..).unwrap_or_default();
     }
     parts
+}
+
+/// The same for an array.
+pub fn items(array: &str) -> Vec<&str> {
+    let (mut items, mut rest) = (Vec::new(), array[1..array.len() - 1].trim());
+    while !rest.is_empty() {
+        let item = &rest[..end(rest, b',')];
+        items.push(item.trim());
+        rest = rest.get(item.len() + 1..).unwrap_or_default();
+    }
+    items
 }
 
 /// Where `mark` stands that is in no string, object or array, or the end.
@@ -233,6 +238,6 @@ fn end(text: &str, mark: u8) -> usize {
 }
 
 /// A string without its quotes; one with half a character, which no text has, stays as it is.
-fn string(text: &str) -> String {
+pub fn string(text: &str) -> String {
     serde_json::from_str(text).unwrap_or_else(|_| text.to_owned())
 }

@@ -1,13 +1,16 @@
 //! Parquet files: their columns have types, and nothing is guessed.
 
-use super::column::Profile;
+use super::profile::Profile;
 use super::record::{Reader, Record};
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder};
+use parquet::arrow::arrow_reader::{
+    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
+};
+use parquet::file::metadata::ParquetMetaDataReader;
 use std::collections::VecDeque;
 use std::fmt::Write;
 use std::fs::File;
@@ -15,39 +18,45 @@ use std::path::Path;
 
 const BATCH_ROWS: usize = 4096;
 
-/// What a file says of itself.
-pub struct Schema {
-    pub names: Vec<String>,
-    pub profiles: Vec<Profile>,
-    pub rows: u64,
-}
-
 fn opened(path: &Path) -> anyhow::Result<ParquetRecordBatchReaderBuilder<File>> {
-    let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
-    Ok(ParquetRecordBatchReaderBuilder::try_new(file)?.with_batch_size(BATCH_ROWS))
+    let file = File::open(path)?;
+    let mut metadata = ParquetMetaDataReader::new().parse_and_finish(&file)?.into_builder();
+    let mut groups = metadata.take_row_groups();
+    // Some writers give 0 as the offset of a dictionary that is not there.
+    for column in groups
+        .iter_mut()
+        .flat_map(|group| group.columns_mut())
+        .filter(|column| column.dictionary_page_offset() == Some(0))
+    {
+        *column = column.clone().into_builder().set_dictionary_page_offset(None).build()?;
+    }
+    let metadata =
+        ArrowReaderMetadata::try_new(metadata.set_row_groups(groups).build().into(), ArrowReaderOptions::new())?;
+    Ok(ParquetRecordBatchReaderBuilder::new_with_metadata(file, metadata).with_batch_size(BATCH_ROWS))
 }
 
+/// The names and the types of the columns.
+///
 /// # Errors
-/// For a damaged file, and for a column of a type that no table has; `skipped` ones are looked at no further.
-pub fn schema(path: &Path, skipped: impl Fn(&str) -> bool) -> anyhow::Result<Schema> {
+/// For a damaged file.
+pub fn schema(path: &Path) -> anyhow::Result<(Vec<String>, Vec<Profile>)> {
     let builder = opened(path)?;
-    let (mut names, mut profiles) = (Vec::new(), Vec::new());
-    for field in builder.schema().fields() {
-        let (name, ty) = (field.name(), field.data_type());
-        let typed = sql_type(ty);
-        if typed.is_none() && !skipped(name) {
-            bail!("column \"{name}\" is of type {ty}, which no table here has; --skip {name} leaves it out");
-        }
-        names.push(name.clone());
-        profiles.push(Profile::of_type(typed.unwrap_or("text")));
-    }
-    let rows = builder.metadata().file_metadata().num_rows();
-    Ok(Schema { names, profiles, rows: u64::try_from(rows).context("it says that it has fewer rows than none")? })
+    Ok(builder
+        .schema()
+        .fields()
+        .iter()
+        .map(|field| (field.name().clone(), Profile::of_type(sql_type(field.data_type()))))
+        .unzip())
+}
+
+pub fn rows_count(path: &Path) -> anyhow::Result<u64> {
+    let builder = opened(path)?;
+    Ok(builder.metadata().row_groups().iter().map(|group| group.num_rows().unsigned_abs()).fold(0, u64::saturating_add))
 }
 
 /// Times without a zone are the clocks of `--time-zone`, as in other files.
-fn sql_type(ty: &DataType) -> Option<&'static str> {
-    Some(match ty {
+fn sql_type(ty: &DataType) -> &'static str {
+    match ty {
         DataType::Boolean => "boolean",
         DataType::Int8 | DataType::Int16 | DataType::UInt8 => "smallint",
         DataType::Int32 | DataType::UInt16 => "integer",
@@ -62,8 +71,8 @@ fn sql_type(ty: &DataType) -> Option<&'static str> {
         DataType::Time32(_) | DataType::Time64(_) => "time",
         DataType::Timestamp(..) => "timestamptz",
         DataType::Duration(_) => "interval",
-        DataType::Dictionary(_, values) => sql_type(values)?,
-        DataType::List(field) | DataType::LargeList(field) => match sql_type(field.data_type())? {
+        DataType::Dictionary(_, values) => sql_type(values),
+        DataType::List(field) | DataType::LargeList(field) => match sql_type(field.data_type()) {
             "boolean" => "boolean[]",
             "smallint" => "smallint[]",
             "integer" => "integer[]",
@@ -71,10 +80,11 @@ fn sql_type(ty: &DataType) -> Option<&'static str> {
             "real" => "real[]",
             "double precision" => "double precision[]",
             "text" => "text[]",
-            _ => return None,
+            _ => "jsonb",
         },
-        _ => return None,
-    })
+        DataType::Struct(_) | DataType::Map(..) | DataType::FixedSizeList(..) => "jsonb",
+        _ => "text",
+    }
 }
 
 /// Reads rows one after the other; their lines are numbers of rows.
@@ -132,8 +142,7 @@ enum Form<'a> {
     Plain(ArrayFormatter<'a>),
     Bytes(ArrayFormatter<'a>),
     List,
-    /// Of a type that was skipped.
-    Unknown,
+    Json,
 }
 
 impl<'a> Values<'a> {
@@ -141,10 +150,10 @@ impl<'a> Values<'a> {
         const OPTIONS: FormatOptions<'_> = FormatOptions::new().with_display_error(false);
         let formatter = || ArrayFormatter::try_new(column, &OPTIONS).map_err(|error| anyhow!("{error}"));
         let form = match sql_type(column.data_type()) {
-            None => Form::Unknown,
-            Some("bytea") => Form::Bytes(formatter()?),
-            Some(ty) if ty.ends_with("[]") => Form::List,
-            Some(_) => Form::Plain(formatter()?),
+            "jsonb" => Form::Json,
+            "bytea" => Form::Bytes(formatter()?),
+            ty if ty.ends_with("[]") => Form::List,
+            _ => Form::Plain(formatter()?),
         };
         Ok(Values { column, nulls: column.logical_nulls(), form })
     }
@@ -155,7 +164,7 @@ impl<'a> Values<'a> {
             return Ok(false);
         }
         match &self.form {
-            Form::Unknown => return Ok(false),
+            Form::Json => text.push_str(&json(self.column, row)?),
             Form::Plain(formatter) => write!(text, "{}", formatter.value(row))?,
             Form::Bytes(formatter) => write!(text, "\\x{}", formatter.value(row))?,
             Form::List => {
@@ -177,5 +186,40 @@ impl<'a> Values<'a> {
             }
         }
         Ok(true)
+    }
+}
+
+/// Structs and maps become objects. A value that JSON has no form for becomes its text.
+fn json(column: &dyn Array, row: usize) -> anyhow::Result<String> {
+    let string = |text: &str| serde_json::Value::from(text).to_string();
+    let all = |items: &dyn Array| (0..items.len()).map(|at| json(items, at)).collect::<anyhow::Result<Vec<_>>>();
+    let array = |items: &dyn Array| all(items).map(|items| format!("[{}]", items.join(",")));
+    let object = |keys: Vec<String>, values: Vec<String>| {
+        let keys = keys.into_iter().map(|key| if key.starts_with('"') { key } else { string(&key) });
+        format!("{{{}}}", keys.zip(values).map(|(key, value)| format!("{key}:{value}")).collect::<Vec<_>>().join(","))
+    };
+    match column.data_type() {
+        _ if column.is_null(row) => Ok("null".to_owned()),
+        DataType::List(_) => array(&column.as_list::<i32>().value(row)),
+        DataType::LargeList(_) => array(&column.as_list::<i64>().value(row)),
+        DataType::FixedSizeList(..) => array(&column.as_fixed_size_list().value(row)),
+        DataType::Dictionary(_, values) => json(&arrow::compute::cast(&column.slice(row, 1), values)?, 0),
+        DataType::Map(..) => {
+            let entries = column.as_map().value(row);
+            Ok(object(all(entries.column(0))?, all(entries.column(1))?))
+        }
+        DataType::Struct(fields) => {
+            let values =
+                column.as_struct().columns().iter().map(|member| json(member, row)).collect::<anyhow::Result<_>>()?;
+            Ok(object(fields.iter().map(|field| string(field.name())).collect(), values))
+        }
+        ty => {
+            let mut text = String::new();
+            if !Values::of(column)?.write(row, &mut text)? {
+                return Ok("null".to_owned());
+            }
+            let is_plain = *ty == DataType::Boolean || ty.is_numeric() && text.ends_with(|c: char| c.is_ascii_digit());
+            Ok(if is_plain { text } else { string(&text) })
+        }
     }
 }

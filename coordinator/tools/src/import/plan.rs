@@ -1,339 +1,348 @@
-//! What an import would do with a file: found out by reading all of it once.
+//! What an import would do with a file. One pass over the rows finds the types of the columns, and a second places their times.
 
-use super::column::{Column, Hints, Kind, Profile};
-use super::encoding::{self, Contents};
-use super::layout::{self, Layout, is_total};
+use super::column::{Column, Kind, is_missing_time};
+use super::layout::{self, Layout};
+use super::names::{Timeliness, is_made_up, timeliness, unique_names};
 use super::objects::{self, Members};
-use super::parquet;
+use super::options::ReadOptions;
+use super::profile::{Hints, Profile};
 use super::record::{Reader, Record};
-use anyhow::{Context, bail};
-use std::collections::VecDeque;
-use std::io::BufRead;
-use std::path::{Path, PathBuf};
+use super::source::Source;
+use super::text_rows::{self, is_total};
+use super::time::parts::{self, Combination};
+use super::time::{Form, Order, Surroundings, Survey};
+use super::{encoding, parquet};
+use anyhow::{Context, bail, ensure};
+use std::cmp::Reverse;
 
-/// Of a file that tell how it is laid out.
-const SAMPLE_BYTES: usize = 256 << 10;
+/// Rows that tell which columns make a time together.
+const SAMPLE_ROWS: usize = 1000;
 /// Rows at the end that may sum up those above.
 const TOTALS_MAX: usize = 3;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
-    pub path: PathBuf,
-    pub contents: Contents,
-    format: Format,
-    /// By their places in the file; `None`: left out.
-    pub columns: Vec<Option<Column>>,
+    pub source: Source,
+    pub format: Format,
+    options: ReadOptions,
+    combinations: Vec<Combination>,
+    /// Without those that are left out.
+    pub columns: Vec<Column>,
+    /// The name of the column that a hypertable would be partitioned by.
+    pub time_column: Option<String>,
     pub rows: u64,
+    pub notes: Vec<String>,
 }
 
 #[derive(Debug, Clone)]
-enum Format {
-    /// `end_line`: of a row that sums up the others.
-    Text {
-        layout: Layout,
-        end_line: Option<u64>,
-    },
+pub enum Format {
+    Text(Layout),
     Objects(Members),
     Parquet,
 }
 
-/// What somebody has said about the files.
-#[derive(Debug, Clone, Default)]
-pub struct Wishes {
-    pub separator: Option<u8>,
-    pub hints: Hints,
-    /// Columns to be taken as text, and columns to be left out.
-    pub texts: Vec<String>,
-    pub skipped: Vec<String>,
-}
-
-/// A name as SQL likes it: `Temp (°C)` is `temp_c`.
-pub fn plain_name(name: &str) -> String {
-    let letters = name.trim().to_lowercase();
-    let words = letters.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
-    words.collect::<Vec<_>>().join("_")
+impl Format {
+    /// With the names of the columns as they are written, and what the format says about their types.
+    pub fn of(source: &Source, options: &ReadOptions) -> anyhow::Result<(Format, Vec<String>, Vec<Profile>)> {
+        if encoding::is_parquet(&source.path)? {
+            let (names, profiles) = parquet::schema(&source.path)?;
+            return Ok((Format::Parquet, names, profiles));
+        }
+        // The lines above a header may state the zone.
+        let start_line =
+            options.header_line.filter(|line| *line > 0).or(options.first_row).unwrap_or(0).saturating_sub(100).max(1);
+        let sample = source.sample(start_line)?;
+        if objects::begins(&sample) {
+            let (members, profiles) = objects::looked_over(source.text()?)?;
+            return Ok((Format::Objects(members.clone()), members.names, profiles));
+        }
+        let options = ReadOptions { separator: source.separator.or(options.separator), ..options.clone() };
+        let layout = layout::find(&sample, start_line, &options)?;
+        let (names, profiles) = (layout.names.clone(), vec![Profile::default(); layout.names.len()]);
+        Ok((Format::Text(layout), names, profiles))
+    }
 }
 
 impl Plan {
     /// # Errors
-    /// For what is no table of text, and for values that do not fit their column.
-    pub fn of(path: &Path, wishes: &Wishes) -> anyhow::Result<Plan> {
-        Plan::made(path, wishes).with_context(|| path.display().to_string())
+    /// For what is no table, for values that do not fit their column, and where two readings are likely.
+    pub fn of(source: Source, options: &ReadOptions) -> anyhow::Result<Plan> {
+        let label = source.label.clone();
+        Plan::made(source, options).context(label)
     }
 
-    fn made(path: &Path, wishes: &Wishes) -> anyhow::Result<Plan> {
-        let contents = encoding::looked_over(path)?;
-        let (format, columns, rows) = if encoding::is_parquet(path)? {
-            let is_skipped = |name: &str| is_named(&wishes.skipped, &plain_name(name));
-            let schema = parquet::schema(path, is_skipped)?;
-            (Format::Parquet, columns(&schema.names, &schema.profiles, wishes)?, schema.rows)
-        } else {
-            let sample = sample(path, &contents)?;
-            if objects::begins(&sample) {
-                let (members, profiles, rows) = objects::looked_over(encoding::text(path, contents.encoding)?)?;
-                let columns = columns(&members.names, &profiles, wishes)?;
-                (Format::Objects(members), columns, rows)
-            } else {
-                let layout = layout::find(&sample, wishes.separator)?;
-                table_of_text(encoding::text(path, contents.encoding)?, layout, wishes)?
+    fn made(source: Source, options: &ReadOptions) -> anyhow::Result<Plan> {
+        let (format, written, mut profiles) = Format::of(&source, options)?;
+        let (mut notes, mut labels, mut zone) = (source.notes.clone(), written.clone(), source.stated_zone.clone());
+        if let Format::Text(layout) = &format {
+            notes.extend(layout.notes.iter().cloned());
+            (labels, zone) = (layout.labels.clone(), layout.stated_zone.clone());
+        }
+        let mut names = unique_names(&written, &mut notes);
+        let (combinations, columns) = (Vec::new(), Vec::new());
+        let mut plan =
+            Plan { source, format, options: options.clone(), combinations, columns, time_column: None, rows: 0, notes };
+        let chosen = plan.combine(&mut names, &mut labels, &mut profiles)?;
+        for (given, _) in options.types.iter().chain(&options.rename) {
+            options.place_of(given, &names)?;
+        }
+        plan.profile(&mut profiles)?;
+        plan.columns = plan.decide(&names, &labels, &profiles, chosen)?;
+        plan.place_times(&labels, zone.as_deref())?;
+        let time_place = plan.choose_time_column(chosen)?;
+        for column in &mut plan.columns {
+            column.name = options
+                .existing(&column.name)
+                .map_or(options.new_name(&column.name), |(name, _)| name.as_str())
+                .to_owned();
+        }
+        plan.time_column =
+            plan.columns.iter().find(|column| Some(column.place) == time_place).map(|column| column.name.clone());
+        Ok(plan)
+    }
+
+    /// The rows from the start.
+    pub fn rows(&self) -> anyhow::Result<Rows<'_>> {
+        let reader: Box<dyn Reader> = match &self.format {
+            Format::Text(layout) => {
+                Box::new(text_rows::Rows::new(self.source.text()?, layout, self.options.odd_lines)?)
             }
+            Format::Objects(members) => Box::new(objects::Rows::new(self.source.text()?, members)),
+            Format::Parquet => Box::new(parquet::Rows::new(&self.source.path)?),
         };
-        Ok(Plan { path: path.to_owned(), contents, format, columns, rows })
-    }
-
-    /// The rows once more.
-    ///
-    /// # Errors
-    /// Of opening the file.
-    pub fn rows(&self) -> anyhow::Result<Box<dyn Reader>> {
-        let text = || encoding::text(&self.path, self.contents.encoding);
-        Ok(match &self.format {
-            Format::Text { layout, end_line } => Box::new(layout::Rows::new(text()?, layout, *end_line)),
-            Format::Objects(members) => {
-                let is_json =
-                    |column: &Option<Column>| column.as_ref().is_some_and(|column| column.kind == Kind::Typed("jsonb"));
-                Box::new(objects::Rows::new(text()?, members, self.columns.iter().map(is_json).collect()))
-            }
-            Format::Parquet => Box::new(parquet::Rows::new(&self.path)?),
-        })
+        Ok(Rows { plan: self, reader, count: 0 })
     }
 
     /// What its rows are counted in.
     pub fn line(&self) -> &'static str {
-        match self.format {
-            Format::Parquet => "row",
-            Format::Text { .. } | Format::Objects(_) => "line",
+        if matches!(self.format, Format::Parquet) || self.source.kind.is_some() { "row" } else { "line" }
+    }
+
+    /// Finds the times that have several columns. Returns the place of the column that `--time-column` names.
+    fn combine(
+        &mut self,
+        names: &mut [String],
+        labels: &mut [String],
+        profiles: &mut [Profile],
+    ) -> anyhow::Result<Option<usize>> {
+        if !matches!(self.format, Format::Parquet) || self.options.time_column.is_some() {
+            let sample = self.rows()?.take(SAMPLE_ROWS).collect::<anyhow::Result<Vec<_>>>()?;
+            self.combinations = parts::find(names, &sample, &self.options)?;
         }
-    }
-
-    /// With their places in the file.
-    pub fn wanted(&self) -> impl Iterator<Item = (usize, &Column)> {
-        self.columns.iter().enumerate().filter_map(|(at, column)| Some((at, column.as_ref()?)))
-    }
-
-    /// What was understood, for people.
-    pub fn described(&self) -> String {
-        let encoding = self.contents.encoding.name();
-        let (format, notes) = match &self.format {
-            Format::Text { layout, .. } => {
-                let separator = match layout.separator {
-                    b'\t' => "tabs".to_owned(),
-                    separator => format!("\"{}\"", char::from(separator)),
-                };
-                let header = layout.header_line.map_or("no header".to_owned(), |line| format!("header in line {line}"));
-                (format!("separated by {separator}, {encoding}, {header}"), &layout.notes[..])
-            }
-            Format::Objects(_) => (format!("JSON, {encoding}"), &[][..]),
-            Format::Parquet => ("Parquet".to_owned(), &[][..]),
+        let is_given = |own: &&Combination| {
+            self.options.time_column.as_ref().is_some_and(|given| self.options.means(given, &own.name))
         };
-        let mut text = format!("{}: {} rows, {format}\n", self.path.display(), self.rows);
-        notes.iter().for_each(|note| text.push_str(&format!("  {note}\n")));
-        let width = self.wanted().map(|(_, column)| column.name.chars().count()).max().unwrap_or(0);
-        for (_, column) in self.wanted() {
-            let line = format!("  {:width$}  {:16}  {}", column.name, column.sql_type(), column.reading());
-            text.push_str(line.trim_end());
-            text.push('\n');
+        let chosen = match self.combinations.iter().find(is_given) {
+            Some(combination) => Some(combination.place()),
+            None => self.options.time_parts(names)?.first().copied(),
+        };
+        for own in &self.combinations {
+            let parts = own.places().map(|at| std::mem::take(&mut names[at])).collect::<Vec<_>>();
+            self.notes.push(format!("the columns {} are combined into {}", parts.join(", "), own.name));
+            labels[own.place()] = own.places().map(|at| labels[at].as_str()).collect::<Vec<_>>().join(" ");
+            (names[own.place()], profiles[own.place()]) = (own.name.clone(), Profile::default());
         }
-        text
+        Ok(chosen)
     }
-}
 
-/// A table of text: all of its rows are read.
-fn table_of_text(
-    input: impl BufRead,
-    mut layout: Layout,
-    wishes: &Wishes,
-) -> anyhow::Result<(Format, Vec<Option<Column>>, u64)> {
-    let mut profiles = vec![Profile::default(); layout.names.len()];
-    let mut rows = layout::Rows::new(input, &layout, None);
-    let (mut count, mut last) = (0, VecDeque::<Record>::new());
-    let note = |profiles: &mut Vec<Profile>, row: &Record| {
-        profiles.iter_mut().enumerate().for_each(|(at, profile)| profile.note(row.line, row.get(at)));
-    };
-    while let Some(row) = rows.read()? {
-        last.push_back(row);
-        if last.len() > TOTALS_MAX
-            && let Some(row) = last.pop_front()
-        {
-            note(&mut profiles, &row);
-            count += 1;
+    fn profile(&mut self, profiles: &mut [Profile]) -> anyhow::Result<()> {
+        if matches!(self.format, Format::Parquet) && self.combinations.is_empty() {
+            self.rows = parquet::rows_count(&self.source.path)?;
+            return Ok(());
         }
-    }
-    let mut end_line = None;
-    for row in last {
-        if is_total(&row) && sums_up(&profiles, &row) {
-            layout.notes.push(format!("line {}, which sums up the others, is left out", row.line));
-            end_line = Some(row.line);
-            break;
-        }
-        if row.len() < layout.names.len() {
-            bail!("line {} has {} fields where there are {} columns", row.line, row.len(), layout.names.len());
-        }
-        note(&mut profiles, &row);
-        count += 1;
-    }
-    let columns = columns(&layout.names, &profiles, wishes)?;
-    Ok((Format::Text { layout, end_line }, columns, count))
-}
-
-fn sample(path: &Path, contents: &Contents) -> anyhow::Result<String> {
-    let (mut input, mut sample) = (encoding::text(path, contents.encoding)?, Vec::new());
-    while sample.len() < SAMPLE_BYTES {
-        let chunk = input.fill_buf()?;
-        if chunk.is_empty() {
-            break;
-        }
-        let length = chunk.len().min(SAMPLE_BYTES - sample.len());
-        sample.extend_from_slice(&chunk[..length]);
-        input.consume(length);
-    }
-    if sample.len() == SAMPLE_BYTES {
-        let end = sample.iter().rposition(|byte| *byte == b'\n' || *byte == b'\r').map_or(0, |at| at + 1);
-        sample.truncate(end);
-    }
-    String::from_utf8(sample).context("this is no text")
-}
-
-/// Whether a row is no row like the others: it has no time where they have one, or the sum of what they have.
-fn sums_up(profiles: &[Profile], row: &Record) -> bool {
-    let pairs = || profiles.iter().enumerate().map(|(at, profile)| (profile, row.get(at)));
-    let is_time = |field: &str| super::moment::ORDERS.iter().any(|order| super::moment::parse(field, *order).is_some());
-    pairs().any(|(profile, field)| profile.holds_moments() && !is_time(field))
-        || pairs().any(|(profile, field)| profile.is_sum(field))
-}
-
-/// Whether somebody has named a column, however they wrote it.
-fn is_named(names: &[String], name: &str) -> bool {
-    names.iter().any(|other| plain_name(other) == name)
-}
-
-fn columns(names: &[String], profiles: &[Profile], wishes: &Wishes) -> anyhow::Result<Vec<Option<Column>>> {
-    let settled = profiles.iter().filter_map(Profile::settled).collect::<Vec<_>>();
-    // Several kinds of numbers in one file are looked at column by column.
-    let usual = settled.first().copied().filter(|first| settled.iter().all(|other| other == first));
-    let (mut columns, mut taken) = (Vec::with_capacity(profiles.len()), Vec::<String>::new());
-    for (at, (name, profile)) in names.iter().zip(profiles).enumerate() {
-        let mut plain = plain_name(name);
-        if plain.is_empty() {
-            if profile.is_empty() {
-                columns.push(None);
+        let (mut rows, mut count, mut held) = (self.rows()?, 0, Vec::<Record>::new());
+        let is_text = matches!(self.format, Format::Text(_));
+        for row in &mut rows {
+            let row = row?;
+            let sums_up = || profiles.iter().zip(row.fields()).any(|(profile, field)| profile.is_sum(field));
+            let may_end = is_text && held.len() < TOTALS_MAX && is_total(&row) && (!held.is_empty() || sums_up());
+            held.push(row);
+            if may_end {
                 continue;
             }
-            plain = format!("column_{}", at + 1);
-        }
-        let mut unique = plain.clone();
-        for number in 2.. {
-            if !taken.contains(&unique) {
-                break;
+            for row in held.drain(..) {
+                for (at, profile) in profiles.iter_mut().enumerate() {
+                    profile.is_marked_as_text |= is_text && row.value(at).is_some();
+                    profile.note(row.line, row.get(at));
+                }
+                count += 1;
             }
-            unique = format!("{plain}_{number}");
         }
-        taken.push(unique.clone());
-        columns.push(if is_named(&wishes.skipped, &plain) {
-            None
-        } else if is_named(&wishes.texts, &plain) {
-            Some(Column { name: unique, kind: Kind::Text, decimal: super::number::Decimal::Point, unit: None })
-        } else {
-            Some(profile.column(&unique, wishes.hints, usual)?)
+        let notes = rows.reader.notes();
+        drop(rows);
+        self.rows = count;
+        self.notes.extend(notes);
+        if let (Some(total), Format::Text(layout)) = (held.first(), &mut self.format) {
+            self.notes.push(format!("line {}, which sums up the others, is left out", total.line));
+            layout.end_line = Some(total.line);
+        }
+        Ok(())
+    }
+
+    fn decide(
+        &self,
+        names: &[String],
+        labels: &[String],
+        profiles: &[Profile],
+        chosen: Option<usize>,
+    ) -> anyhow::Result<Vec<Column>> {
+        let options = &self.options;
+        let is_unused = |at: usize| names[at].is_empty() || is_made_up(&names[at]) && profiles[at].is_empty();
+        let mut places =
+            (0..names.len()).filter(|at| !is_unused(*at) && !options.is_skipped(&names[*at])).collect::<Vec<_>>();
+        ensure!(!places.is_empty(), "there are no columns in it");
+        // Once a column is known to hold times, others need a clearer name.
+        places.sort_by_key(|at| Reverse(timeliness(&names[*at])));
+        let formatted = options.time_format.as_ref().map(|form| {
+            let fitting = places.iter().copied().find(|at| form.read(&profiles[*at].times.first).is_some());
+            chosen.or(fitting).context("no column fits --time-format; --time-column names the one that should")
         });
+        let formatted = formatted.transpose()?;
+        let decimal = options.decimal.or(unanimous(profiles.iter().filter_map(Profile::settled)));
+        let usual_order = unanimous(profiles.iter().filter_map(|profile| profile.times.settled_order()));
+        let has_dotted_dates = profiles.iter().any(|profile| profile.times.has_dotted_dates());
+        let mut has_other_times = options.time_column.is_some()
+            || formatted.is_some()
+            || places.iter().any(|at| profiles[*at].times.is_written());
+        let mut columns = Vec::new();
+        for at in places {
+            let (name, header) = (names[at].as_str(), labels[at].as_str());
+            let is_declared = chosen == Some(at) || self.combinations.iter().any(|own| own.place() == at);
+            let in_table = options.existing(name).map(|(_, ty)| ty.as_str());
+            let hints = Hints {
+                around: Surroundings {
+                    name,
+                    header,
+                    given_order: options.date_order,
+                    usual_order,
+                    has_other_times,
+                    is_declared,
+                },
+                sql_type: options.given_type(name).or(in_table).or(self.source.types.get(header).copied()),
+                time_format: options.time_format.as_ref().filter(|_| formatted == Some(at)),
+                decimal,
+                has_dotted_dates,
+            };
+            let column = profiles[at].column(at, &hints).with_context(|| format!("column \"{name}\""))?;
+            has_other_times |= matches!(column.kind, Kind::Time(_));
+            columns.push(column);
+        }
+        columns.sort_by_key(|column| column.place);
+        Ok(columns)
     }
-    if columns.iter().all(Option::is_none) {
-        bail!("there are no columns in it");
+
+    fn place_times(&mut self, labels: &[String], stated_zone: Option<&str>) -> anyhow::Result<()> {
+        let mut surveys = Vec::new();
+        for (number, column) in self.columns.iter().enumerate() {
+            let ty = column.sql_type.to_lowercase();
+            let has_zone = ty.starts_with("timestamptz") || ty.starts_with("timestamp") && ty.contains("with time");
+            let form = match &column.kind {
+                Kind::Time(form) => form.clone(),
+                Kind::Verbatim if has_zone || ty == "date" => Form::Written(Order::Ymd),
+                _ => continue,
+            };
+            let zone_texts = has_zone.then_some((labels[column.place].as_str(), stated_zone));
+            surveys.push((number, Survey::new(form, zone_texts, &self.options)));
+        }
+        if surveys.is_empty() {
+            return Ok(());
+        }
+        for row in self.rows()? {
+            let row = row?;
+            for (number, survey) in &mut surveys {
+                let Column { name, place, kind, .. } = &self.columns[*number];
+                let field = row.get(*place).trim();
+                if is_missing_time(field) {
+                    survey.note_empty(row.line);
+                } else if !survey.note(row.number, row.line, field).with_context(|| format!("column \"{name}\""))?
+                    && *kind != Kind::Verbatim
+                {
+                    bail!(
+                        "column \"{name}\": {field:?} in {} {} is not a time of the column's form. Correct it, or see --time-column and --time-format",
+                        self.line(),
+                        row.line
+                    );
+                }
+            }
+        }
+        for (number, survey) in surveys {
+            let column = &mut self.columns[number];
+            column.timeline = Some(survey.finish().with_context(|| format!("column \"{}\"", column.name))?);
+        }
+        Ok(())
     }
-    Ok(columns)
+
+    /// The first column of times that has no gap. One with clocks comes before one of dates, and one called `time` before others.
+    fn choose_time_column(&mut self, chosen: Option<usize>) -> anyhow::Result<Option<usize>> {
+        if self.options.wants_no_time_column() || !self.options.existing.is_empty() {
+            return Ok(None);
+        }
+        let candidates = self.columns.iter().filter(|column| chosen.is_none_or(|chosen| chosen == column.place));
+        let candidates = candidates.filter_map(|column| Some((column, column.timeline.as_ref()?)));
+        let best = candidates.min_by_key(|(column, timeline)| {
+            let is_constant = timeline.bounds_us.is_none_or(|(min, max)| min == max);
+            (
+                timeline.empty_line.is_some(),
+                is_constant,
+                column.sql_type == "date",
+                !["time", "timestamp"].contains(&column.name.as_str()),
+            )
+        });
+        let problem = match best.map(|(column, timeline)| (column, timeline.empty_line)) {
+            Some((column, None)) => return Ok(Some(column.place)),
+            Some((column, Some(line))) => {
+                let way_out =
+                    if matches!(self.format, Format::Text(_)) { "; --odd-lines skip leaves such rows out" } else { "" };
+                format!(
+                    "\"{}\" cannot be the time column, because {} {line} has no time{way_out}",
+                    column.name,
+                    self.line()
+                )
+            }
+            None => {
+                let likely = self.columns.iter().find(|column| timeliness(&column.name) >= Timeliness::Likely);
+                format!(
+                    "there is no time column; --time-column {} and --time-format make one",
+                    likely.map_or("COLUMN", |column| column.name.as_str())
+                )
+            }
+        };
+        ensure!(chosen.is_none(), problem);
+        self.notes.push(format!("warning: {problem}"));
+        Ok(None)
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn unanimous<T: PartialEq>(mut votes: impl Iterator<Item = T>) -> Option<T> {
+    let first = votes.next()?;
+    votes.all(|vote| vote == first).then_some(first)
+}
 
-    fn understood(text: &str) -> anyhow::Result<(Plan, Vec<String>)> {
-        let dir = tempfile::tempdir()?;
-        let path = dir.path().join("t.csv");
-        std::fs::write(&path, text)?;
-        let plan = Plan::of(&path, &Wishes::default())?;
-        let (mut rows, mut lines) = (plan.rows()?, Vec::new());
-        while let Some(row) = rows.read()? {
-            let values = plan.wanted().map(|(at, column)| Ok(column.value_in(&row, at)?.unwrap_or_default()));
-            lines.push(values.collect::<anyhow::Result<Vec<_>>>()?.join("|"));
-        }
-        Ok((plan, lines))
-    }
+/// The rows of a plan, numbered, with their times combined and without the values of `--null`.
+pub struct Rows<'a> {
+    plan: &'a Plan,
+    reader: Box<dyn Reader>,
+    count: u64,
+}
 
-    const CLEAN: &str =
-        "time,device,temp,rain\n2026-03-01 00:00,a,21.5,1\n2026-03-14 00:10,b,-3.25,2\n2026-03-15 00:20,b,,4\n";
+impl Iterator for Rows<'_> {
+    type Item = anyhow::Result<Record>;
 
-    #[test]
-    fn a_table_is_the_same_however_it_was_saved() {
-        let (_, wanted) = understood(CLEAN).unwrap();
-        assert_eq!(wanted.len(), 3);
-        let forms = [
-            CLEAN.replace('\n', "\r\n"),
-            CLEAN.replace(',', ";").replace('.', ","),
-            CLEAN.replace(',', "\t"),
-            CLEAN
-                .replace("2026-03-01", "1.3.2026")
-                .replace("2026-03-14", "14.3.2026")
-                .replace("2026-03-15", "15.3.2026"),
-            CLEAN
-                .replace("2026-03-01", "3/1/2026")
-                .replace("2026-03-14", "3/14/2026")
-                .replace("2026-03-15", "3/15/2026"),
-            format!("{CLEAN}Total,,18.25,7\n"),
-            format!("Weather,,,\n\n{CLEAN},,,\n"),
-            CLEAN.replace("\n2026-03-01", ",\n2026-03-01").replace(",1\n", ",1,\n"),
-            CLEAN.replace("device,", " Device ,"),
-        ];
-        for form in forms {
-            let (plan, lines) = understood(&form).unwrap_or_else(|error| panic!("{error:#}\n{form}"));
-            assert_eq!(lines, wanted, "{form}\n{}", plan.described());
-            let names = plan.wanted().map(|(_, column)| column.name.clone()).collect::<Vec<_>>();
-            assert_eq!(names, ["time", "device", "temp", "rain"], "{form}");
-        }
-    }
-
-    #[test]
-    fn objects_are_rows_however_they_are_put_together() {
-        let objects = [
-            r#"{"time": "2026-03-01T00:00:00Z", "n": 12345678901234567890, "v": 1.234, "on": true, "at": {"x": [1, "}"]}}"#,
-            r#"{"v": 2.5, "name": "a \"b\",\u00e9\n", "time": "2026-03-01T00:10:00Z", "at": "home", "on": null}"#,
-            r#"{"name": "", "n": 7, "time": "2026-03-01T00:20:00Z"}"#,
-        ];
-        let wanted = [
-            "2026-03-01 00:00:00+00|12345678901234567890|1.234|true|{\"x\": [1, \"}\"]}|",
-            "2026-03-01 00:10:00+00||2.5||\"home\"|a \"b\",é\n",
-            "2026-03-01 00:20:00+00|7||||",
-        ];
-        let lines = objects.join("\n");
-        let array = format!("[{}]\n", objects.join(",\n  ").replace("\"on\": true", "\"on\":\n true"));
-        let fenced = format!("```json\n{lines}\n```\n");
-        for form in [&lines, &lines.replace('\n', "\r\n"), &objects.concat(), &array, &fenced] {
-            let (plan, found) = understood(form).unwrap_or_else(|error| panic!("{error:#}\n{form}"));
-            assert_eq!(found, wanted, "{form}");
-            let types = plan.wanted().map(|(_, column)| column.sql_type()).collect::<Vec<_>>();
-            assert_eq!(types, ["timestamptz", "numeric", "double precision", "boolean", "jsonb", "text"]);
-        }
-        let (_, found) =
-            understood("# from Python\n{\"v\": NaN, \"s\": \"\\\"NaN\"}\n{\"v\": -Infinity, \"s\": \"\"}\n").unwrap();
-        assert_eq!(found, ["NaN|\"NaN", "-Infinity|"]);
-        let error = |text: &str| format!("{:#}", understood(text).unwrap_err());
-        assert!(error("{\"a\": 1}\n{\"a\": 2").ends_with("line 2: an object is not closed"));
-        assert!(error("{\"a\": 1}\nb").ends_with("line 2: there is something else than objects"));
-        assert!(error("{\"a\": 1}\n{\"a\": 01}").contains("the object in line 2"));
-    }
-
-    #[test]
-    fn a_row_that_is_cut_off_is_named() {
-        let error = format!("{:#}", understood(&format!("{CLEAN}2026-03-16 00:30,b\n")).unwrap_err());
-        assert!(error.ends_with("line 5 has 2 fields where there are 4 columns"), "{error}");
-        assert!(format!("{:#}", understood("").unwrap_err()).contains("no rows"));
-    }
-
-    #[test]
-    fn a_column_called_total_is_no_sum() {
-        let (_, lines) = understood("name,points\nann,1\nbob,2\ntotal,7\n").unwrap();
-        assert_eq!(lines, ["ann|1", "bob|2", "total|7"]);
-        let (_, lines) = understood("name,points\nann,1\nbob,2\ntotal,3\n").unwrap();
-        assert_eq!(lines, ["ann|1", "bob|2"]);
+    fn next(&mut self) -> Option<anyhow::Result<Record>> {
+        let Plan { options, combinations, .. } = self.plan;
+        let read = self.reader.read().transpose()?;
+        Some(read.map(|mut row| {
+            for at in 0..row.len() {
+                if options.is_null(row.get(at).trim()) {
+                    row.replace(at, "");
+                }
+            }
+            for combination in combinations {
+                row.replace(combination.place(), &combination.text(&row));
+            }
+            row.number = self.count;
+            self.count += 1;
+            row
+        }))
     }
 }

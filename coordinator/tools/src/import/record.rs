@@ -6,12 +6,18 @@ use std::io::BufRead;
 
 /// Of one record: a quote that is not closed would take the rest of the file.
 const RECORD_BYTES_MAX: usize = 64 << 20;
+/// As many as a table may have.
+pub const COLUMNS_MAX: usize = 1600;
+/// As a separator, it stands for any run of spaces and tabs.
+pub const SPACES: u8 = b' ';
 
 /// The fields of a record, one behind the other.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Record {
     /// Where it begins, from 1.
     pub line: u64,
+    /// Its place among the rows of a plan, from 0.
+    pub number: u64,
     text: String,
     /// Where each field ends, and whether it is a value although it is empty.
     ends: Vec<(usize, bool)>,
@@ -24,6 +30,11 @@ pub trait Reader {
     /// # Errors
     /// Of reading, and for what is no row like the others.
     fn read(&mut self) -> anyhow::Result<Option<Record>>;
+
+    /// What it has left out so far, for people.
+    fn notes(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 impl Record {
@@ -62,6 +73,36 @@ impl Record {
         (0..self.len()).map(|at| self.get(at))
     }
 
+    /// An empty text makes the field NULL.
+    pub fn replace(&mut self, at: usize, field: &str) {
+        let Some((end, _)) = self.ends.get(at).copied() else { return };
+        let former_bytes = self.get(at).len();
+        self.text.replace_range(end - former_bytes..end, field);
+        self.ends[at..].iter_mut().for_each(|(end, _)| *end = *end + field.len() - former_bytes);
+        self.ends[at].1 = false;
+    }
+
+    /// The number of fields without the empty ones at the end.
+    pub fn filled_len(&self) -> usize {
+        (0..self.len()).rfind(|at| !self.get(*at).is_empty()).map_or(0, |last| last + 1)
+    }
+
+    pub fn last_line(&self) -> u64 {
+        self.line + self.text.matches('\n').count() as u64
+    }
+
+    pub fn is_comment(&self) -> bool {
+        let first = self.get(0);
+        first.starts_with('#')
+            && (self.len() == 1 || first.len() == 1 || !first[1..].bytes().all(|byte| byte.is_ascii_hexdigit()))
+    }
+
+    /// An empty line, a ruler, or the fence that chats put around a table.
+    pub fn is_decoration(&self) -> bool {
+        let is_ruler = self.len() + 3 <= self.text.len() && self.text.chars().all(|c| "-=+: ".contains(c));
+        self.is_blank() || is_ruler || self.len() == 1 && (self.text.starts_with("```") || self.text == "\u{1a}")
+    }
+
     /// Whether there is nothing in it but separators.
     pub fn is_blank(&self) -> bool {
         self.text.is_empty()
@@ -93,6 +134,25 @@ impl<R: BufRead> Records<R> {
         Records { input, separator, line, after_return: false }
     }
 
+    /// That of the next record.
+    pub fn line(&self) -> u64 {
+        self.line
+    }
+
+    /// Passes over the rest of the line, whatever its quotes are.
+    pub fn skip_line(&mut self) -> anyhow::Result<()> {
+        self.skip_to(self.line + 1)
+    }
+
+    pub fn skip_to(&mut self, line: u64) -> anyhow::Result<()> {
+        while self.line < line
+            && let Some(byte) = self.next()?
+        {
+            self.line += u64::from(byte == b'\n');
+        }
+        Ok(())
+    }
+
     /// `None` at the end.
     ///
     /// # Errors
@@ -100,25 +160,30 @@ impl<R: BufRead> Records<R> {
     pub fn read(&mut self) -> anyhow::Result<Option<Record>> {
         let mut record = Record { line: self.line, ..Record::default() };
         let (mut field, mut at, mut any) = (Vec::new(), At::Start, false);
+        let has_spaces = self.separator == SPACES;
         loop {
             let Some(byte) = self.next()? else {
                 if at == At::Quoted {
                     bail!("line {}: a quote is not closed", record.line);
                 }
-                if any {
+                if any && !(has_spaces && at == At::Start) {
                     finish(&mut record, &mut field, at)?;
                 }
                 return Ok(any.then_some(record));
             };
-            if field.len() > RECORD_BYTES_MAX {
-                bail!("line {}: a field of more than {} MiB", record.line, RECORD_BYTES_MAX >> 20);
+            if field.len() + record.text.len() + 16 * record.len() > RECORD_BYTES_MAX {
+                bail!("line {}: a row of more than {} MiB", record.line, RECORD_BYTES_MAX >> 20);
             }
             any = true;
             at = match (at, byte) {
                 (At::Quoted, b'"') => At::Quote,
                 (At::Quoted, _) => {
                     self.line += u64::from(byte == b'\n');
-                    field.push(byte);
+                    match self.after_return {
+                        true if self.input.fill_buf()?.starts_with(b"\n") => field.extend(b"\r\n"),
+                        true => field.push(b'\r'),
+                        false => field.push(byte),
+                    }
                     At::Quoted
                 }
                 (At::Quote, b'"') => {
@@ -127,10 +192,13 @@ impl<R: BufRead> Records<R> {
                 }
                 (_, b'\n') => {
                     self.line += 1;
-                    finish(&mut record, &mut field, at)?;
+                    if !(has_spaces && at == At::Start) {
+                        finish(&mut record, &mut field, at)?;
+                    }
                     return Ok(Some(record));
                 }
-                (_, byte) if byte == self.separator => {
+                (At::Start, b' ' | b'\t') if has_spaces => At::Start,
+                (_, byte) if byte == self.separator || has_spaces && byte == b'\t' => {
                     finish(&mut record, &mut field, at)?;
                     At::Start
                 }
@@ -173,7 +241,12 @@ fn finish(record: &mut Record, field: &mut Vec<u8>, at: At) -> anyhow::Result<()
     let quoted = at == At::Quote;
     // Exports of fixed width fill up with NULs.
     let is_filling = |c: char| c.is_whitespace() || c == '\0' || c == '\u{feff}';
-    record.push(if quoted { text.trim_end_matches('\0') } else { text.trim_matches(is_filling) });
+    let text = if quoted { text.trim_end_matches('\0') } else { text.trim_matches(is_filling) };
+    // Exports wrap a long number as a formula, so that spreadsheets do not round it.
+    match text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"')).filter(|inner| !inner.contains('"')) {
+        Some(inner) => record.push_value(Some(inner).filter(|inner| !inner.is_empty())),
+        None => record.push(text),
+    }
     field.clear();
     Ok(())
 }
@@ -195,7 +268,7 @@ mod tests {
     fn fields_are_found_however_they_are_written() {
         let text = "a, b ,\"c, \"\"d\"\"\r\nand\" \r\n1,,\r2;3,\u{a0}4\0,5\n\n,,";
         let wanted: [(u64, &[&str]); 5] = [
-            (1, &["a", "b", "c, \"d\"\nand"]),
+            (1, &["a", "b", "c, \"d\"\r\nand"]),
             (3, &["1", "", ""]),
             (4, &["2;3", "4", "5"]),
             (5, &[""]),

@@ -8,8 +8,8 @@ mod source;
 mod steps;
 mod target;
 
+use super::Import;
 use super::say;
-use crate::client::Import;
 use anyhow::bail;
 use source::Source;
 use std::collections::BTreeSet;
@@ -67,10 +67,10 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
     let definitions = steps::read(&source, steps::DEFINITIONS).await?;
     let access = steps::read(&source, steps::ACCESS).await?;
     let mut tables = rows::tables(&source).await?;
-    if let Some(unknown) = args.skip.iter().find(|name| tables.iter().all(|table| !table.is_called(name))) {
+    if let Some(unknown) = args.read.skip.iter().find(|name| tables.iter().all(|table| !table.is_called(name))) {
         bail!("--skip {unknown}: the source has no such table");
     }
-    tables.retain(|table| !args.skip.iter().any(|name| table.is_called(name)));
+    tables.retain(|table| !args.read.skip.iter().any(|name| table.is_called(name)));
     if args.dry_run {
         for step in before.iter().chain(&definitions).chain(&access) {
             match &step.obstacle {

@@ -1,6 +1,7 @@
 //! The database that takes another, and its notes of what is done: each in the transaction that did it.
 
-use super::super::load::{self, NOTES, server_error};
+use super::super::load::{self, server_error};
+use super::super::table::NOTES;
 use super::steps::Step;
 use crate::client::Login;
 use anyhow::Context;
@@ -20,7 +21,7 @@ impl Target {
     /// # Errors
     /// When there is no server, or it does not let one in.
     pub async fn open(login: &Login, source: &str) -> anyhow::Result<Target> {
-        let client = load::connect(login, "UTC").await?;
+        let client = load::connect(login).await?;
         let prepare = format!("SET search_path = public; SET DateStyle = 'ISO'; SET statement_timeout = 0; {NOTES}");
         client.batch_execute(&prepare).await.map_err(|error| server_error(&error))?;
         let done = client.query("SELECT target FROM seriatim_imports WHERE contents = $1", &[&source]).await;

@@ -1,0 +1,118 @@
+//! The names of columns: how SQL gets them, and what they say about their values.
+
+use std::collections::HashSet;
+use unicode_normalization::UnicodeNormalization;
+
+const NAME_BYTES_MAX: usize = 63;
+
+/// Words that never name a duration or a quantity.
+const DATES: &str = "date datetime timestamp tstamp stamp epoch unix datum zeitpunkt zeitstempel fecha dato horodate horodatage \
+    created updated yyyymmdd yyyymmddhh yyyymmddhhmm yyyymmddhhmmss aaaammjj aaaammjjhh jjjjmmdd дата 日期 日付 日時";
+const CLOCKS: &str = "time clock zeit uhrzeit tijd tijdstip tid klokkeslett klo aika czas čas cas orario horario \
+    hhmm hhmmss hrmn время 时间 時刻 時間";
+pub const HOURS: &str = "hour hr hh stunde heure hora ora uur godzina";
+/// They name a time if they stand alone or with other such words.
+const QUALIFIERS: &str = "start end begin beginn ende from to von bis van tot utc gmt z local lst ldt cet cest mez mesz est cst mst \
+    pst ts dt t day tag month period interval mess obs observation reading sample measurement trade open close at of and ending";
+const TIME_UNITS: &str = "s sec seconds ms millis us ns dd mm yy yyyy ss tt 24";
+const DURATIONS: &str =
+    "cpu elapsed duration total run up uptime response wait operating idle latency delta diff spent id count";
+
+/// Whether the word is in a list that is separated by spaces.
+pub fn is_among(word: &str, list: &str) -> bool {
+    list.split(' ').any(|listed| listed == word)
+}
+
+/// A name as SQL likes it: `Temp (°C)` is `temp_c`.
+pub fn plain_name(name: &str) -> String {
+    cut(&whole_name(name), NAME_BYTES_MAX).to_owned()
+}
+
+fn whole_name(name: &str) -> String {
+    let letters = name.nfc().collect::<String>().to_lowercase();
+    letters.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect::<Vec<_>>().join("_")
+}
+
+fn cut(name: &str, bytes_max: usize) -> &str {
+    name[..name.floor_char_boundary(bytes_max)].trim_end_matches('_')
+}
+
+/// Plain names that all differ. A column without a name is called by its place.
+pub fn unique_names(written: &[String], notes: &mut Vec<String>) -> Vec<String> {
+    let (mut names, mut taken) = (Vec::new(), HashSet::new());
+    for (at, name) in written.iter().enumerate() {
+        let whole =
+            Some(whole_name(name)).filter(|whole| !whole.is_empty()).unwrap_or_else(|| format!("column_{}", at + 1));
+        let (mut unique, mut number) = (cut(&whole, NAME_BYTES_MAX).to_owned(), 1);
+        while !taken.insert(unique.clone()) {
+            number += 1;
+            let suffix = format!("_{number}");
+            unique = format!("{}{suffix}", cut(&whole, NAME_BYTES_MAX - suffix.len()));
+        }
+        if whole.len() > NAME_BYTES_MAX {
+            notes.push(format!(
+                "the name of column {} is cut to {NAME_BYTES_MAX} bytes; --rename gives it another",
+                at + 1
+            ));
+        }
+        names.push(unique);
+    }
+    names
+}
+
+pub fn is_made_up(name: &str) -> bool {
+    name.strip_prefix("column_").is_some_and(|place| place.parse::<usize>().is_ok())
+}
+
+/// How clearly a name says that its column holds points in time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Timeliness {
+    None,
+    /// `gps_time`, `start`
+    Possible,
+    /// `time`, `start_time_utc`
+    Likely,
+    /// `date`, `order_timestamp`
+    Certain,
+}
+
+pub fn timeliness(name: &str) -> Timeliness {
+    let has = |list: &str| has_word(name, list);
+    let is_pure = is_only_about_time(name);
+    if has(DURATIONS) || name.contains("_to_date") {
+        Timeliness::None
+    } else if has(DATES) {
+        Timeliness::Certain
+    } else if is_pure && (has(CLOCKS) || has("ts dt day tag month")) {
+        Timeliness::Likely
+    } else if has(CLOCKS) || has("ts") || name.ends_with("_at") || is_pure && !has("open close reading") {
+        Timeliness::Possible
+    } else {
+        Timeliness::None
+    }
+}
+
+/// True of `start_time`, but not of `time_of_gust`.
+pub fn is_only_about_time(name: &str) -> bool {
+    let is_offset = |word: &str| word.len() <= 2 && word.parse::<u8>().is_ok();
+    words(name).all(|word| is_known(word) || is_offset(word))
+        && words(name).any(|word| is_known(word) && !is_among(word, TIME_UNITS))
+}
+
+pub fn has_word(name: &str, list: &str) -> bool {
+    words(name).any(|word| is_among(word, list))
+}
+
+fn is_known(word: &str) -> bool {
+    [DATES, CLOCKS, HOURS, QUALIFIERS, TIME_UNITS].iter().any(|list| is_among(word, list))
+}
+
+/// Those of a plain name. `starttime` counts as two.
+fn words(name: &str) -> impl Iterator<Item = &str> {
+    let parted = name.split('_').flat_map(|word| {
+        let mut halves = (3..word.len().saturating_sub(1)).filter_map(|at| word.split_at_checked(at));
+        let known = halves.find(|(first, second)| !is_known(word) && is_known(first) && is_known(second));
+        known.map_or([word, ""], |(first, second)| [first, second])
+    });
+    parted.filter(|word| !word.is_empty())
+}

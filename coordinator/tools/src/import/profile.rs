@@ -1,0 +1,290 @@
+//! What a column holds. All of its values are looked at before any is written: so one that does not fit is found before there
+//! is anything to roll back, and `01/02/2026` is a day in February only if some other value says so.
+
+use super::column::{Column, Kind, is_boolean, is_missing, is_missing_time};
+use super::names::is_among;
+use super::number::{self, Decimal};
+use super::time::{Form, Surroundings, TimeProfile};
+use anyhow::{Context, bail};
+
+const DECIMALS: [Decimal; 2] = [Decimal::Point, Decimal::Comma];
+/// So many of a thousand may be something else before a column counts as text.
+const MISFITS_PER_MILLE: u64 = 20;
+/// Instruments write these for a missing value.
+const SENTINELS: [f64; 12] =
+    [-99.9, -99.99, -999.0, -999.9, -9999.0, -9999.9, -99999.0, -7999.0, -9900.0, 999.9, 9999.0, 9999.9];
+const NUMBER_TYPES: &str =
+    "smallint int integer bigint int2 int4 int8 real float float4 float8 double numeric decimal money";
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Numbers {
+    valid: u64,
+    fractions: u64,
+    digits_max: usize,
+    /// Some value has a single mark and three digits after it.
+    has_doubtful: bool,
+    /// Some value has a mark and can be nothing else.
+    has_sure: bool,
+    has_padded: bool,
+    min: f64,
+    max: f64,
+    sum: f64,
+}
+
+/// What was seen of a column.
+#[derive(Debug, Clone, Default)]
+pub struct Profile {
+    /// What the file says that it holds.
+    pub typed: Option<&'static str>,
+    /// Its numbers have decimal points, whatever other columns have.
+    pub has_points: bool,
+    /// Some value is written as `="0815"`, which tells a spreadsheet that it is no number.
+    pub is_marked_as_text: bool,
+    pub times: TimeProfile,
+    values: u64,
+    /// The first word that stands for a missing value, and how many such words there are.
+    missing: Option<(String, u64)>,
+    booleans: u64,
+    /// That of the first number other than 0; empty if it has none.
+    unit: Option<String>,
+    has_prefixes: bool,
+    has_commas: bool,
+    numbers: [Numbers; 2],
+    /// The first that is no number, and the first that is no time.
+    misfits: [Option<(u64, String)>; 2],
+}
+
+/// What the flags, the table and the other columns say about a column.
+pub struct Hints<'a> {
+    pub around: Surroundings<'a>,
+    pub sql_type: Option<&'a str>,
+    pub time_format: Option<&'a Form>,
+    pub decimal: Option<Decimal>,
+    pub has_dotted_dates: bool,
+}
+
+impl Profile {
+    pub fn of_type(ty: &'static str) -> Profile {
+        Profile { typed: Some(ty), ..Profile::default() }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.values == 0 && self.typed.is_none()
+    }
+
+    pub fn note(&mut self, line: u64, field: &str) {
+        let field = field.trim();
+        if field.is_empty() || self.typed.is_some() {
+            return;
+        }
+        if is_missing(field) {
+            self.missing.get_or_insert_with(|| (field.to_owned(), 0)).1 += 1;
+            return;
+        }
+        self.values += 1;
+        self.booleans += u64::from(is_boolean(field));
+        let fits = [self.note_number(field), is_missing_time(field) || self.times.note(field)];
+        for (misfit, fits) in self.misfits.iter_mut().zip(fits) {
+            if misfit.is_none() && !fits {
+                *misfit = Some((line, field.chars().take(60).collect()));
+            }
+        }
+    }
+
+    fn note_number(&mut self, field: &str) -> bool {
+        let measured = number::measured(field);
+        let (plain, unit) = measured.as_ref().map_or((field, ""), |(plain, unit)| (plain.as_str(), *unit));
+        let mut is_number = false;
+        for (tally, decimal) in self.numbers.iter_mut().zip(DECIMALS) {
+            let Some(number) = number::parse(plain, decimal) else { continue };
+            let value = number.text.parse::<f64>().unwrap_or(f64::NAN);
+            if !unit.is_empty() || value.is_normal() {
+                let usual = self.unit.get_or_insert_with(|| unit.to_owned()).as_str();
+                if usual != unit && number::prefixed(usual).1 != number::prefixed(unit).1 {
+                    return false;
+                }
+                self.has_prefixes |= usual != unit;
+            }
+            (tally.min, tally.max) =
+                if tally.valid == 0 { (value, value) } else { (tally.min.min(value), tally.max.max(value)) };
+            is_number = true;
+            tally.valid += 1;
+            tally.sum += value;
+            tally.fractions += u64::from(!number.is_whole);
+            tally.digits_max = tally.digits_max.max(number.digits);
+            tally.has_padded |= number.is_padded;
+            tally.has_doubtful |= number.is_doubtful;
+            tally.has_sure |= !number.is_doubtful && plain.contains([',', '.']);
+        }
+        self.has_commas |= plain.contains(',');
+        is_number
+    }
+
+    /// The decimal marks with which all values are numbers.
+    fn fitting(&self) -> Vec<(Decimal, Numbers)> {
+        DECIMALS
+            .into_iter()
+            .zip(self.numbers)
+            .filter(|(_, tally)| tally.valid > 0 && tally.valid == self.values)
+            .collect()
+    }
+
+    /// Whether a value is the sum of those above.
+    pub fn is_sum(&self, field: &str) -> bool {
+        self.fitting().into_iter().any(|(decimal, tally)| {
+            let value = number::parse(field, decimal).and_then(|number| number.text.parse::<f64>().ok());
+            tally.valid > 1 && value.is_some_and(|value| (value - tally.sum).abs() <= tally.sum.abs() * 1e-9 + 0.005)
+        })
+    }
+
+    /// The decimal mark that this column settles for the whole file.
+    pub fn settled(&self) -> Option<Decimal> {
+        match self.fitting()[..] {
+            [(decimal, tally)] if tally.has_sure && !self.has_points => Some(decimal),
+            _ => None,
+        }
+    }
+
+    /// # Errors
+    /// For values that can be read in two ways, and for a few that do not fit the others.
+    pub fn column(&self, place: usize, hints: &Hints<'_>) -> anyhow::Result<Column> {
+        let (kind, detected) = self.kind(hints)?;
+        let (name, sql_type) = (hints.around.name.to_owned(), hints.sql_type.unwrap_or(detected).to_owned());
+        let is_declared_text = kind == Kind::Text && hints.sql_type.is_some();
+        let remarks = if is_declared_text { Vec::new() } else { self.remarks(&kind) };
+        Ok(Column { place, name, sql_type, kind, is_empty: self.is_empty(), remarks, timeline: None })
+    }
+
+    fn kind(&self, hints: &Hints<'_>) -> anyhow::Result<(Kind, &'static str)> {
+        let declared = hints
+            .sql_type
+            .and_then(|ty| ty.split([' ', '(']).next().filter(|_| !ty.ends_with(']')))
+            .map(str::to_lowercase);
+        let is = |types: &str| declared.as_ref().is_some_and(|declared| is_among(declared, types));
+        let time = |(form, has_time): (Form, bool)| (Kind::Time(form), if has_time { "timestamptz" } else { "date" });
+        let name = hints.around.name;
+        if let Some(form) = hints.time_format {
+            return Ok(time((form.clone(), form.read(&self.times.first).is_none_or(|first| first.has_time))));
+        }
+        if let Some(ty) = self.typed {
+            return Ok((Kind::Verbatim, ty));
+        }
+        if is("text varchar character char") || self.values == 0 && hints.sql_type.is_none() {
+            return Ok((Kind::Text, "text"));
+        }
+        if is("bool boolean") || self.values == 0 || self.booleans == self.values && hints.sql_type.is_none() {
+            return Ok((Kind::Bool, "boolean"));
+        }
+        if is(NUMBER_TYPES) {
+            return self.number(hints)?.with_context(|| self.misfit(0, name));
+        }
+        let around =
+            Surroundings { is_declared: hints.around.is_declared || is("date timestamp timestamptz"), ..hints.around };
+        if hints.sql_type.is_some() && !around.is_declared {
+            return Ok((Kind::Verbatim, "text"));
+        }
+        if self.times.is_written() || around.is_declared && self.times.written_count() > 0 {
+            return self.times.written_form(around).map(time);
+        }
+        let plain = self.fitting().first().map(|(_, tally)| *tally).filter(|_| self.unit.as_deref() == Some(""));
+        let (bounds, digits_max) =
+            (plain.map(|tally| (tally.min, tally.max)), plain.map_or(0, |tally| tally.digits_max));
+        if let Some(form) = self.times.numeric_form(around, bounds, digits_max)? {
+            return Ok(time(form));
+        }
+        if around.is_declared {
+            bail!("{:?} is not a time in a known form. Say --time-column {name} and --time-format", self.times.first);
+        }
+        if let Some(number) = self.number(hints)?.filter(|_| !self.is_code()) {
+            return Ok(number);
+        }
+        // A word among numbers is a mistake, not a reason to take all of them for text.
+        for (which, valid) in self.valid_counts().into_iter().enumerate() {
+            let misfits = self.values - valid;
+            if valid >= 3
+                && misfits > 0
+                && (misfits == 1 || misfits * 1000 <= self.values * MISFITS_PER_MILLE)
+                && !self.is_code()
+            {
+                bail!(self.misfit(which, name));
+            }
+        }
+        Ok((Kind::Text, "text"))
+    }
+
+    /// Postal codes and the like would lose their zeros as numbers.
+    fn is_code(&self) -> bool {
+        self.numbers.iter().all(|tally| (tally.has_padded || self.is_marked_as_text) && tally.fractions == 0)
+    }
+
+    fn valid_counts(&self) -> [u64; 2] {
+        [self.numbers[0].valid.max(self.numbers[1].valid), self.times.written_count()]
+    }
+
+    fn misfit(&self, which: usize, name: &str) -> String {
+        let what = ["number", "time"][which];
+        match &self.misfits[which] {
+            Some((line, text)) => format!(
+                "{text:?} in line {line} is not a {what} like the others. Say --null {text:?} if it stands for a missing value, \
+                 or --text {name} to take them all as text"
+            ),
+            None => format!("its {what}s are not all written in the same way. Say --text {name} to take them as text"),
+        }
+    }
+
+    fn number(&self, hints: &Hints<'_>) -> anyhow::Result<Option<(Kind, &'static str)>> {
+        let (fitting, said) = (self.fitting(), if self.has_points { Some(Decimal::Point) } else { hints.decimal });
+        let (decimal, tally) = match fitting[..] {
+            [] => return Ok(None),
+            [_, comma] if said == Some(Decimal::Comma) => comma,
+            [(_, tally), _] if said.is_none() && tally.has_doubtful && (self.has_commas || hints.has_dotted_dates) => {
+                let mark = if self.has_commas { ',' } else { '.' };
+                bail!("is 1{mark}234 more than a thousand, or a little more than one? Say --decimal point or comma")
+            }
+            [first, ..] => first,
+        };
+        let ty = match (tally.fractions, tally.digits_max) {
+            (0, 0..=18) if !self.has_prefixes => "bigint",
+            (_, 0..=15) => "double precision",
+            _ => "numeric",
+        };
+        Ok(Some((Kind::Number { decimal, has_prefixes: self.has_prefixes }, ty)))
+    }
+
+    fn remarks(&self, kind: &Kind) -> Vec<String> {
+        let mut remarks = Vec::new();
+        match kind {
+            Kind::Time(form) => remarks.push(form.described()),
+            Kind::Number { decimal, has_prefixes } => {
+                remarks
+                    .extend((*decimal == Decimal::Comma && self.has_commas).then(|| "with a decimal comma".to_owned()));
+                remarks.extend(self.unit.iter().filter(|unit| !unit.is_empty()).map(|unit| match has_prefixes {
+                    true => format!("converted to {}", number::prefixed(unit).1),
+                    false => format!("in {unit}, which is left out"),
+                }));
+                let tally = self.numbers[usize::from(*decimal == Decimal::Comma)];
+                let sentinel = [tally.min, tally.max].into_iter().find(|bound| SENTINELS.contains(bound));
+                remarks
+                    .extend(sentinel.map(|value| format!("if {value} stands for a missing value, say --null {value}")));
+            }
+            Kind::Text if self.is_code() && !self.fitting().is_empty() => {
+                remarks.push("keeps its digits as they are; --type makes it a number".to_owned())
+            }
+            Kind::Text => {
+                for ((valid, misfit), what) in
+                    self.valid_counts().into_iter().zip(&self.misfits).zip(["numbers", "times"])
+                {
+                    if let Some((line, text)) = misfit.as_ref().filter(|_| 2 * valid >= self.values) {
+                        remarks.push(format!("mostly {what}, but line {line} has {text:?}; see --null"));
+                    }
+                }
+            }
+            Kind::Bool | Kind::Verbatim => {}
+        }
+        if let Some((word, count)) = self.missing.as_ref().filter(|_| !matches!(kind, Kind::Text | Kind::Verbatim)) {
+            remarks.push(format!("{count} missing, such as {word:?}"));
+        }
+        remarks.retain(|remark| !remark.is_empty());
+        remarks
+    }
+}

@@ -1,0 +1,130 @@
+//! The tables in a file. What cannot be read row by row is first written to a temporary file that can: the members of an archive
+//! and the sheets of a workbook (`containers`), the rows inside a JSON document (`document`), and InfluxDB's CSV (`annotated`).
+
+mod annotated;
+mod containers;
+mod document;
+
+use super::encoding::{self, Contents};
+use super::objects;
+use super::options::ReadOptions;
+use anyhow::{Context, ensure};
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufWriter, Read, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tempfile::{NamedTempFile, TempPath};
+
+/// Of a file that tell how it is laid out.
+const SAMPLE_BYTES: u64 = 512 << 10;
+/// Of the files of a folder or an archive.
+const ENDINGS: &str = "csv tsv tab txt psv dat json jsonl ndjson parquet pq gz zst zip xlsx xlsm xlsb xls ods";
+
+#[derive(Debug, Clone)]
+pub struct Source {
+    /// What people call it.
+    pub label: String,
+    pub path: PathBuf,
+    pub contents: Contents,
+    /// What it was before it was converted.
+    pub kind: Option<&'static str>,
+    pub separator: Option<u8>,
+    pub stated_zone: Option<String>,
+    /// The types that the original gave its columns.
+    pub types: BTreeMap<String, &'static str>,
+    pub notes: Vec<String>,
+    _temporary: Option<Arc<TempPath>>,
+}
+
+pub fn has_table_ending(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| super::names::is_among(&ending.to_string_lossy().to_lowercase(), ENDINGS))
+}
+
+impl Source {
+    /// # Errors
+    /// If the file cannot be read, or `--rows-in` names nothing in it.
+    pub fn all_in(path: &Path, label: &str, options: &ReadOptions) -> anyhow::Result<Vec<Source>> {
+        Source::at(path, label.to_owned()).and_then(|file| containers::open(file, options)).context(label.to_owned())
+    }
+
+    fn at(path: &Path, label: String) -> anyhow::Result<Source> {
+        let (contents, path) = (encoding::looked_over(path)?, path.to_owned());
+        Ok(Source {
+            label,
+            path,
+            contents,
+            kind: None,
+            separator: None,
+            stated_zone: None,
+            types: BTreeMap::new(),
+            notes: Vec::new(),
+            _temporary: None,
+        })
+    }
+
+    fn temporary(label: String, write: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>) -> anyhow::Result<Source> {
+        let mut file = BufWriter::new(NamedTempFile::new().context("cannot create a temporary file")?);
+        write(&mut file)?;
+        let path = Arc::new(file.into_inner().map_err(|error| error.into_error())?.into_temp_path());
+        let source = Source::at(&path, label)?;
+        Ok(Source { _temporary: Some(path), ..source })
+    }
+
+    /// The same file in a form that can be read row by row.
+    fn converted(mut self, options: &ReadOptions) -> anyhow::Result<Source> {
+        if encoding::is_parquet(&self.path)? {
+            return Ok(self);
+        }
+        self.contents.encoding = options.encoding.unwrap_or(self.contents.encoding);
+        let sample = self.sample(1)?;
+        let controls = sample.chars().filter(|c| ('\u{1}'..'\u{8}').contains(c)).count();
+        let is_markup = ["<?xml", "<!doctype", "<!DOCTYPE", "<html", "%PDF"]
+            .iter()
+            .any(|mark| sample.trim_start().starts_with(mark));
+        ensure!(
+            !is_markup && (controls * 100 <= sample.len() || options.separator.is_some()),
+            "it is not delimited text, JSON, Parquet, a workbook or a zip archive"
+        );
+        if annotated::begins(&sample) {
+            annotated::rows_of(&self)
+        } else if objects::begins(&sample) {
+            Ok(document::rows_of(&self, options.rows_in.as_deref())?.unwrap_or(self))
+        } else {
+            Ok(self)
+        }
+    }
+
+    pub fn text(&self) -> anyhow::Result<Box<dyn BufRead + Send>> {
+        encoding::text(&self.path, self.contents.encoding)
+    }
+
+    /// The text from this line on, in whole lines if it has several.
+    pub fn sample(&self, start_line: u64) -> anyhow::Result<String> {
+        let (mut input, mut sample) = (self.text()?, Vec::new());
+        for _ in 1..start_line {
+            if input.skip_until(b'\n')? == 0 {
+                break;
+            }
+        }
+        if input.take(SAMPLE_BYTES).read_to_end(&mut sample)? as u64 == SAMPLE_BYTES {
+            sample.truncate(sample.iter().rposition(|byte| b"\r\n".contains(byte)).unwrap_or(sample.len()));
+        }
+        Ok(String::from_utf8_lossy(&sample).into_owned())
+    }
+}
+
+/// One row as a line of JSON. The values are JSON already.
+fn write_object(out: &mut dyn Write, members: &[(String, String)]) -> anyhow::Result<()> {
+    let members = members.iter().map(|(name, value)| format!("{}:{value}", json_string(name)));
+    Ok(writeln!(out, "{{{}}}", members.collect::<Vec<_>>().join(","))?)
+}
+
+fn json_string(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+/// The first of many names.
+fn listed(names: &[String]) -> String {
+    let shown = names.iter().take(8).map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", ");
+    if names.len() > 8 { format!("{shown} and {} more", names.len() - 8) } else { shown }
+}

@@ -1,0 +1,147 @@
+//! The table that the rows go to: its name, its definition if it is new, and the notes of what was loaded into it.
+
+use super::options::ReadOptions;
+use super::plan::Plan;
+use super::time::moment::DAY_US;
+use anyhow::bail;
+
+/// Where the parts are noted that were loaded.
+pub const NOTES: &str = "CREATE TABLE IF NOT EXISTS seriatim_imports (contents text, target text, part bigint, rows bigint, \
+     loaded_at timestamptz DEFAULT now(), PRIMARY KEY (contents, target, part))";
+/// The part that says that all others are there.
+pub const WHOLE: i64 = -1;
+/// Decades of daily values get longer chunks than a week: about this many, unless each has `CHUNK_ROWS` rows.
+const SMALL_CHUNKS_MAX: u64 = 50;
+const CHUNK_ROWS: u64 = 100_000;
+
+pub struct Table {
+    schema: String,
+    name: String,
+}
+
+pub fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+pub fn literal(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
+
+impl Table {
+    /// # Errors
+    /// Unless it is `name` or `schema.name`.
+    pub fn named(text: &str) -> anyhow::Result<Table> {
+        let (schema, name) = text.split_once('.').unwrap_or(("public", text));
+        if schema.is_empty() || name.is_empty() || name.contains('.') {
+            bail!("\"{text}\" is no name of a table");
+        }
+        Ok(Table { schema: schema.to_owned(), name: name.to_owned() })
+    }
+
+    pub(super) fn sql(&self) -> String {
+        format!("{}.{}", quoted(&self.schema), quoted(&self.name))
+    }
+
+    /// Gives one text for each column: its type, a colon and its name.
+    pub fn columns_query(&self) -> String {
+        format!(
+            "SELECT data_type::text || ':' || column_name::text FROM information_schema.columns \
+             WHERE table_schema = {} AND table_name = {} AND is_generated = 'NEVER' ORDER BY ordinal_position",
+            literal(&self.schema),
+            literal(&self.name)
+        )
+    }
+
+    /// The statements that make it for these files. A file whose column gets a wider type is read again as that. Blocks.
+    pub(super) fn definition(&self, plans: &mut [Plan], options: &ReadOptions) -> anyhow::Result<String> {
+        let (columns, table) = (widest(plans), self.sql());
+        let items = columns.iter().map(|(name, ty)| format!("{} {ty}", quoted(name))).collect::<Vec<_>>().join(", ");
+        // An earlier table of this name has left its notes.
+        let mut sql = format!(
+            "CREATE TABLE {table} ({items}); {NOTES}; DELETE FROM seriatim_imports WHERE target = {}",
+            literal(&table)
+        );
+        let has_it = |plan: &Plan, time: &str| {
+            plan.columns
+                .iter()
+                .any(|own| own.name == time && own.timeline.as_ref().is_some_and(|times| times.empty_line.is_none()))
+        };
+        let mut times = plans.iter().filter_map(|plan| plan.time_column.as_deref());
+        if let Some(time) = times.find(|time| plans.iter().all(|plan| plan.rows == 0 || has_it(plan, time))) {
+            let (table, days) = (literal(&table), chunk_days(plans, time));
+            sql += &format!(
+                "; SELECT create_hypertable({table}, {}, chunk_time_interval => interval '{days} days')",
+                literal(time)
+            );
+        }
+        let options = ReadOptions { existing: columns, ..options.clone() };
+        for plan in plans {
+            if plan.columns.iter().any(|own| !options.existing.contains(&(own.name.clone(), own.sql_type.clone()))) {
+                *plan = Plan::of(plan.source.clone(), &options)?;
+            }
+        }
+        Ok(sql)
+    }
+
+    pub(super) fn copy_statement(&self, plan: &Plan) -> String {
+        let names = plan.columns.iter().map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ");
+        format!("COPY {} ({names}) FROM STDIN", self.sql())
+    }
+}
+
+/// Names and types, from the result of `Table::columns_query`.
+pub fn existing_columns(listed: &[String]) -> Vec<(String, String)> {
+    listed
+        .iter()
+        .filter_map(|column| column.split_once(':'))
+        .map(|(ty, name)| (name.to_owned(), ty.to_owned()))
+        .collect()
+}
+
+/// # Errors
+/// For a column that the existing table does not have.
+pub fn check_columns(plan: &Plan, existing: &[(String, String)]) -> anyhow::Result<()> {
+    match plan.columns.iter().find(|own| existing.iter().all(|(name, _)| *name != own.name)) {
+        Some(own) => bail!(
+            "{}: the table has no column \"{1}\"; --skip {1} leaves it out, and --rename gives it another name",
+            plan.source.label,
+            own.name
+        ),
+        None => Ok(()),
+    }
+}
+
+fn chunk_days(plans: &[Plan], time: &str) -> u64 {
+    let columns = plans.iter().flat_map(|plan| &plan.columns).filter(|column| column.name == time);
+    let bounds =
+        columns.filter_map(|column| column.timeline.as_ref()?.bounds_us).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+    let days = bounds.map_or(0, |(min, max)| ((max - min) / DAY_US).unsigned_abs());
+    let count = SMALL_CHUNKS_MAX.max(plans.iter().map(|plan| plan.rows).sum::<u64>() / CHUNK_ROWS);
+    (days / count / 7).max(1) * 7
+}
+
+/// Columns that take what all of the files have.
+fn widest(plans: &[Plan]) -> Vec<(String, String)> {
+    let mut columns = Vec::<(&str, &str, bool)>::new();
+    for column in plans.iter().flat_map(|plan| &plan.columns) {
+        let own = (column.name.as_str(), column.sql_type.as_str(), column.is_empty);
+        match columns.iter_mut().find(|known| known.0 == own.0) {
+            Some(_) if column.is_empty => {}
+            Some((_, ty, false)) => *ty = wider(ty, own.1),
+            Some(empty) => *empty = own,
+            None => columns.push(own),
+        }
+    }
+    columns.into_iter().map(|(name, ty, _)| (name.to_owned(), ty.to_owned())).collect()
+}
+
+/// The type that holds the values of both.
+pub fn wider<'a>(a: &'a str, b: &'a str) -> &'a str {
+    const NUMBERS: [&str; 6] = ["smallint", "integer", "bigint", "real", "double precision", "numeric"];
+    let are = |types: &[&str]| types.contains(&a) && types.contains(&b);
+    if a == b {
+        return a;
+    }
+    let families: [&[&'static str]; 4] = [&NUMBERS[..3], &NUMBERS[..5], &NUMBERS, &["date", "timestamptz"]];
+    families.into_iter().find(|family| are(family)).map_or("text", |family| family[family.len() - 1])
+}

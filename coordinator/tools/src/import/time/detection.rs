@@ -1,0 +1,240 @@
+//! Decides whether a column holds times, and in which form. Where two readings are likely, it stops and names the flag.
+
+use super::form::{Form, UNIX_UNITS, by_pattern};
+use super::moment::{self, DAY_US, Moment, ORDERS, Order};
+use crate::import::names::{Timeliness, is_made_up, timeliness};
+use anyhow::bail;
+use std::ops::Range;
+
+/// Times that could be numbers or codes, by their length.
+const PATTERNS: [(usize, &str); 6] =
+    [(7, "%Y-%m"), (8, "%Y%m%d"), (10, "%Y%m%d%H"), (12, "%Y%m%d%H%M"), (13, "%Y%m%d%H:%M"), (14, "%Y%m%d%H%M%S")];
+/// 1990 to 2040, and 1973 to 2100, in seconds since 1970.
+const LIKELY_SECONDS: Range<f64> = 631_152_000.0..2_208_988_800.0;
+const POSSIBLE_SECONDS: Range<f64> = 100_000_000.0..4_102_444_800.0;
+/// 1970 to 2040, and to 2100, as days of a spreadsheet.
+const LIKELY_DAYS: Range<f64> = 25569.0..51136.0;
+const POSSIBLE_DAYS: Range<f64> = 25569.0..73051.0;
+/// So many different counts of seconds do not all look like a date and an hour by chance.
+const CONVINCING_STEPS: u64 = 30;
+
+/// The values of a column in one reading.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+struct Reading {
+    valid: u64,
+    has_time: bool,
+    last_us: i64,
+    rises: u64,
+    falls: u64,
+    /// Some step from a row to the next is shorter than a day.
+    has_short_step: bool,
+    /// The sum of all steps.
+    travel_us: u64,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct TimeProfile {
+    count: u64,
+    pub first: String,
+    written: [Reading; 3],
+    patterned: Reading,
+    /// The values that fit a pattern with a year of two digits.
+    short_count: u64,
+}
+
+/// What the rest of the file and the flags say about a column.
+#[derive(Clone, Copy)]
+pub struct Surroundings<'a> {
+    pub name: &'a str,
+    /// All lines of its header.
+    pub header: &'a str,
+    pub given_order: Option<Order>,
+    /// That of another column, which leaves no doubt.
+    pub usual_order: Option<Order>,
+    pub has_other_times: bool,
+    /// A flag or the table says that it holds times.
+    pub is_declared: bool,
+}
+
+impl Reading {
+    fn note(&mut self, moment: Option<Moment>) -> bool {
+        let Some(Moment { local_us, has_time, .. }) = moment else { return false };
+        let step_us = if self.valid == 0 { 0 } else { local_us - self.last_us };
+        self.rises += u64::from(step_us > 0);
+        self.falls += u64::from(step_us < 0);
+        self.has_short_step |= (1..DAY_US).contains(&step_us.abs());
+        self.travel_us = self.travel_us.saturating_add(step_us.unsigned_abs());
+        self.has_time |= has_time;
+        (self.valid, self.last_us) = (self.valid + 1, local_us);
+        true
+    }
+
+    fn is_sorted(&self) -> bool {
+        self.rises == 0 || self.falls == 0
+    }
+}
+
+impl TimeProfile {
+    /// Returns whether the value is a time that is written out.
+    pub fn note(&mut self, field: &str) -> bool {
+        if self.count == 0 {
+            self.first = field.chars().take(100).collect();
+        }
+        if self.patterned.valid == self.count && field.len() == self.first.len() && ("1700".."2101").contains(&field) {
+            let moment = self.pattern().and_then(|pattern| by_pattern(field, pattern));
+            self.patterned.note(moment);
+        }
+        if self.short_count == self.count && field.len() == self.first.len() {
+            self.short_count +=
+                u64::from(self.short_pattern().is_some_and(|pattern| by_pattern(field, pattern).is_some()));
+        }
+        self.count += 1;
+        let mut is_time = false;
+        for (reading, order) in self.written.iter_mut().zip(ORDERS) {
+            is_time |= reading.note(moment::parse(field, order));
+        }
+        is_time
+    }
+
+    fn pattern(&self) -> Option<&'static str> {
+        PATTERNS.iter().find(|(length, _)| *length == self.first.len()).map(|(_, pattern)| *pattern)
+    }
+
+    fn short_pattern(&self) -> Option<&'static str> {
+        [6, 10, 12].contains(&self.first.len()).then(|| &"%y%m%d%H%M%S"[..self.first.len()])
+    }
+
+    /// How many values are times that are written out, in the order that fits most.
+    pub fn written_count(&self) -> u64 {
+        self.written.iter().map(|reading| reading.valid).max().unwrap_or(0)
+    }
+
+    pub fn is_written(&self) -> bool {
+        self.count > 0 && self.written_count() == self.count
+    }
+
+    /// As in `14.03.2026`, which goes with a decimal comma in most countries.
+    pub fn has_dotted_dates(&self) -> bool {
+        self.is_written()
+            && matches!(moment::digits(&self.first), (day, rest) if day.len() <= 2 && rest.starts_with('.'))
+    }
+
+    /// Whether the day or the month comes first, if only one of them can.
+    pub fn settled_order(&self) -> Option<Order> {
+        match self.fitting()[..] {
+            [(order, _)] if self.is_written() && order != Order::Ymd => Some(order),
+            _ => None,
+        }
+    }
+
+    fn fitting(&self) -> Vec<(Order, Reading)> {
+        ORDERS.into_iter().zip(self.written).filter(|(_, reading)| reading.valid == self.written_count()).collect()
+    }
+
+    /// The form of times that are written out, and whether they have clocks.
+    pub fn written_form(&self, around: Surroundings<'_>) -> anyhow::Result<(Form, bool)> {
+        let mut fitting = self.fitting();
+        let (has_time, first) = (fitting[0].1.has_time, fitting[0].1);
+        let mut prefer = |is_better: &dyn Fn(Order, &Reading, &[(Order, Reading)]) -> bool| {
+            let better =
+                fitting.iter().copied().filter(|(order, own)| is_better(*order, own, &fitting)).collect::<Vec<_>>();
+            if !better.is_empty() {
+                fitting = better;
+            }
+        };
+        // The name of a month leaves no choice.
+        prefer(&|order, _, all| order == Order::Ymd && all.iter().all(|(_, reading)| *reading == first));
+        for said in [around.given_order, order_in(around.header), around.usual_order] {
+            prefer(&|order, _, _| Some(order) == said);
+        }
+        // Rows that go on through midnight do not leap by a month there.
+        prefer(&|order, own, all| {
+            own.has_short_step
+                && all.iter().all(|(other, reading)| *other == order || own.travel_us < reading.travel_us / 5)
+        });
+        prefer(&|order, _, _| order != Order::Mdy || !self.has_dotted_dates());
+        // A year of two digits rarely comes first, unless there are dashes.
+        let has_dashes = moment::digits(&self.first).1.starts_with('-');
+        prefer(&|order, own, all| {
+            order != Order::Ymd
+                || all[1..].iter().all(|(_, other)| own.travel_us < other.travel_us.saturating_add(has_dashes.into()))
+        });
+        prefer(&|_, own, _| own.is_sorted());
+        if fitting[0].0 != Order::Ymd && around.given_order.is_some_and(|given| given != fitting[0].0) {
+            bail!("its dates do not fit --date-order");
+        }
+        if fitting.iter().all(|(_, reading)| *reading == fitting[0].1) {
+            return Ok((Form::Written(fitting[0].0), has_time));
+        }
+        let orders = fitting.iter().map(|(order, _)| format!("{order:?}").to_lowercase()).collect::<Vec<_>>();
+        bail!("which part of {:?} is the day? Say --date-order {}", self.first, orders.join(" or "))
+    }
+
+    /// The form of times that look like numbers or codes. `bounds` are those of a column of numbers.
+    pub fn numeric_form(
+        &self,
+        around: Surroundings<'_>,
+        bounds: Option<(f64, f64)>,
+        digits_max: usize,
+    ) -> anyhow::Result<Option<(Form, bool)>> {
+        let Surroundings { name, has_other_times, is_declared, .. } = around;
+        let said = if is_declared { Timeliness::Certain } else { timeliness(name) };
+        if has_other_times && said < Timeliness::Certain {
+            return Ok(None);
+        }
+        let lies_in = |range: &Range<f64>, scale: f64| {
+            bounds.is_some_and(|(min, max)| range.contains(&(min / scale)) && range.contains(&(max / scale)))
+        };
+        let unit_in =
+            |range: &Range<f64>| (0..UNIX_UNITS.len()).find(|unit| lies_in(range, 1000_f64.powi(*unit as i32)));
+        let ask = |formats: &str| -> anyhow::Result<Option<(Form, bool)>> {
+            if has_other_times && !is_declared {
+                return Ok(None);
+            }
+            bail!(
+                "is {} a time? Say --time-column {name} --time-format {formats}, or else --type {name}=numeric",
+                self.first
+            )
+        };
+        if let Some(pattern) = self.pattern().filter(|_| self.patterned.valid == self.count) {
+            let steps = self.patterned.rises + self.patterned.falls;
+            if said == Timeliness::None && steps <= 31 && !(is_made_up(name) && steps > 0) {
+                return Ok(None);
+            }
+            // From 1900 on, ten digits would be seconds after the year 2030.
+            if self.first.len() == 10 && self.first.as_str() < "19" && steps < CONVINCING_STEPS {
+                return ask(&format!("unix or {pattern}"));
+            }
+            return Ok(Some((Form::Pattern(pattern.to_owned()), self.patterned.has_time)));
+        }
+        if said == Timeliness::None && name != "column_1" {
+            return Ok(None);
+        }
+        if let Some(pattern) = self.short_pattern().filter(|_| self.short_count == self.count) {
+            return ask(&format!("{pattern} or {}", if self.first.len() == 6 { "%Y%m" } else { "unix" }));
+        }
+        // One wrong value must not turn all other dates into seconds.
+        if let Some(pattern) = self.pattern().filter(|_| self.patterned.valid > 0 && self.first.as_str() > "19") {
+            return ask(pattern);
+        }
+        // Quantities differ more from each other than the times of a file do.
+        let is_narrow = bounds.is_some_and(|(min, max)| max < min * 1.25);
+        match (unit_in(&LIKELY_SECONDS), unit_in(&POSSIBLE_SECONDS)) {
+            (Some(unit), _) if said == Timeliness::Certain || is_narrow => Ok(Some((Form::Unix(unit), true))),
+            _ if said < Timeliness::Likely => Ok(None),
+            (_, Some(unit)) => ask(UNIX_UNITS[unit].0),
+            _ if lies_in(&LIKELY_DAYS, 1.0) && (said == Timeliness::Certain || digits_max >= 10) => {
+                Ok(Some((Form::Spreadsheet, true)))
+            }
+            _ if lies_in(&POSSIBLE_DAYS, 1.0) => ask("spreadsheet"),
+            _ => Ok(None),
+        }
+    }
+}
+
+/// Of a header such as `Date (MM/DD/YYYY)`.
+fn order_in(header: &str) -> Option<Order> {
+    let letters = header.to_lowercase().replace(['/', '.', '-'], "");
+    let marks = [("yymmdd", Order::Ymd), ("ddmmyy", Order::Dmy), ("ttmmjj", Order::Dmy), ("mmddyy", Order::Mdy)];
+    marks.into_iter().find(|(mark, _)| letters.contains(mark)).map(|(_, order)| order)
+}

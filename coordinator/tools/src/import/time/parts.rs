@@ -1,0 +1,261 @@
+//! Times that are spread over several columns: a date and a clock, or a year, a month, a day and so on.
+
+use super::form::by_pattern;
+use super::moment::{self, DAY_US, Offset};
+use crate::import::names::{HOURS, has_word, is_among, is_made_up, is_only_about_time};
+use crate::import::options::ReadOptions;
+use crate::import::record::Record;
+use anyhow::bail;
+
+const YEARS: &str = "year yr yy yyyy jahr année annee año ano anno jaar vuosi rok";
+const MONTHS: &str = "month mo mon mm m monat mois mes mese maand kk";
+const DAYS: &str = "day dy dd d tag jour día dia giorno dag pv";
+const DAYS_OF_YEAR: &str = "doy day_of_year dayofyear jday yday";
+const MINUTES: &str = "minute min mn mi mm mm_2 minuto";
+const ZONES: &str = "tz tz_cd timezone time_zone zeitzone aikavyöhyke utc_offset";
+
+/// What a column adds to the text of a time.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Part {
+    /// The field after this mark.
+    After(&'static str),
+    /// The field without the midnight that a spreadsheet adds to a date.
+    Date,
+    Year,
+    /// Of a year that has no days.
+    LastMonth,
+    DayOfYear,
+    /// A clock without marks, which may have lost the zeros before it.
+    Digits(usize),
+}
+
+/// The time takes the place of its first part.
+#[derive(Debug, Clone)]
+pub struct Combination {
+    pub name: String,
+    parts: Vec<(usize, Part)>,
+}
+
+impl Combination {
+    pub fn place(&self) -> usize {
+        self.parts[0].0
+    }
+
+    pub fn places(&self) -> impl Iterator<Item = usize> {
+        self.parts.iter().map(|(at, _)| *at)
+    }
+
+    pub fn text(&self, row: &Record) -> String {
+        let mut text = String::new();
+        for (at, part) in &self.parts {
+            let field = row.get(*at).trim();
+            text = match *part {
+                _ if field.is_empty() => text,
+                Part::After(mark) => text + mark + field,
+                Part::Date => MIDNIGHTS.iter().find_map(|end| field.strip_suffix(end)).unwrap_or(field).to_owned(),
+                Part::Year => moment::year(field).map_or_else(|| field.to_owned(), |year| year.to_string()),
+                Part::LastMonth => format!("{text}-{field}-1"),
+                Part::DayOfYear => {
+                    let both = format!("{text} {field}");
+                    by_pattern(&both, "%Y %j").map_or(both, |day| day.date_text())
+                }
+                Part::Digits(width) => format!("{text} {field:0>width$}"),
+            };
+        }
+        text.trim_start().to_owned()
+    }
+}
+
+const MIDNIGHTS: [&str; 6] = [" 00:00:00", "T00:00:00", "T00:00:00.000", " 00:00", " 0:00", " 12:00:00 AM"];
+
+/// `rows` are the first of the file.
+///
+/// # Errors
+/// If the columns of `--time-column` do not make a time.
+pub fn find(names: &[String], rows: &[Record], options: &ReadOptions) -> anyhow::Result<Vec<Combination>> {
+    let sample = Sample { names, rows };
+    let mut found = sample.detect();
+    // A table that has the parts as columns of their own gets them as they are.
+    found.retain(|own| {
+        let is_kept = |at: usize| options.existing(&names[at]).is_some();
+        let is_spoken_for = |at: usize| options.is_skipped(&names[at]) || options.given_type(&names[at]).is_some();
+        !own.places().all(is_kept) && !own.places().any(is_spoken_for) && !options.wants_no_time_column()
+    });
+    if options.time_column.as_ref().is_some_and(|given| found.iter().any(|own| options.means(given, &own.name))) {
+        return Ok(found);
+    }
+    let given = options.time_parts(names)?;
+    found.retain(|own| own.places().all(|at| !given.contains(&at)));
+    if given.len() > 1 {
+        found.insert(0, sample.given(&given, options.time_format.is_some())?);
+    }
+    Ok(found)
+}
+
+struct Sample<'a> {
+    names: &'a [String],
+    rows: &'a [Record],
+}
+
+impl Sample<'_> {
+    fn detect(&self) -> Vec<Combination> {
+        let (places, mut found) = (0..self.names.len(), Vec::<Combination>::new());
+        let is_time = |at: usize| !self.is_date(at) && self.mostly(at, |field| moment::in_any_order(field).is_some());
+        let whole = places.clone().find(|at| is_time(*at));
+        let dates = places.clone().filter(|at| self.is_date(*at)).collect::<Vec<_>>();
+        for (number, date) in dates.iter().enumerate() {
+            // `start_date, end_date, start_time, end_time` are paired in their order.
+            let is_free = |at: &usize| found.iter().all(|own| own.places().all(|taken| taken != *at));
+            let near = (date + 1..date + 3).chain(date.checked_sub(1).filter(|_| number == 0));
+            let mut near = near.filter(|at| places.contains(at) && is_free(at) && self.belong_together(*date, *at));
+            let clock = near.find_map(|at| self.clock(at)).filter(|_| whole.is_none());
+            if let Some(clock) = clock {
+                found.push(self.combined([vec![(*date, Part::Date)], clock].concat()));
+            }
+        }
+        if dates.is_empty() && whole.is_none() {
+            found.extend(self.calendar());
+        }
+        let is_zone = |field: &str| moment::offset(field, 0).is_some();
+        if let Some(zone) = self.named(ZONES, 0).filter(|at| self.mostly(*at, is_zone)) {
+            let is_local = |field: &str| moment::in_any_order(field).is_some_and(|time| time.offset == Offset::Missing);
+            let whole = whole.filter(|at| self.mostly(*at, is_local));
+            found.extend(
+                whole.map(|at| Combination { name: self.names[at].clone(), parts: vec![(at, Part::After(""))] }),
+            );
+            for own in &mut found {
+                let is_utc = own.places().any(|at| has_word(&self.names[at], "utc gmt"));
+                if !is_utc
+                    && moment::in_any_order(&own.text(&self.rows[0]))
+                        .is_some_and(|time| time.has_time && time.offset == Offset::Missing)
+                {
+                    own.parts.push((zone, Part::After(" ")));
+                }
+            }
+        }
+        found.retain(|own| own.parts.len() > 1);
+        found
+    }
+
+    /// A clock that follows another date is that one's, unless the names say otherwise.
+    fn belong_together(&self, date: usize, clock: usize) -> bool {
+        clock != date + 2
+            || !self.is_date(date + 1)
+            || self.names[date].split('_').any(|word| has_word(&self.names[clock], word))
+    }
+
+    fn calendar(&self) -> Option<Combination> {
+        let year = self.named(YEARS, 0).filter(|at| self.mostly(*at, |field| moment::year(field).is_some()))?;
+        let mut parts = vec![(year, Part::Year)];
+        let number = |list: &str, max: u32| self.named(list, 0).filter(|at| self.counts_to(*at, max));
+        match (number(MONTHS, 12), number(DAYS, 31), number(DAYS_OF_YEAR, 366)) {
+            (Some(month), Some(day), _) => parts.extend([(month, Part::After("-")), (day, Part::After("-"))]),
+            (_, _, Some(day)) => parts.push((day, Part::DayOfYear)),
+            (Some(month), ..) => return Some(self.combined(vec![(year, Part::Year), (month, Part::LastMonth)])),
+            _ => return None,
+        }
+        let next = parts.iter().map(|(at, _)| at + 1).max()?;
+        parts.extend((next..self.names.len().min(next + 2)).find_map(|at| self.clock(at)).into_iter().flatten());
+        Some(self.combined(parts))
+    }
+
+    fn given(&self, places: &[usize], has_format: bool) -> anyhow::Result<Combination> {
+        let (mut parts, rest) = match places {
+            _ if has_format => (places.iter().map(|at| (*at, Part::After(" "))).collect::<Vec<_>>(), &[][..]),
+            [date, rest @ ..] if self.is_date(*date) => (vec![(*date, Part::Date)], rest),
+            [year, month, day, rest @ ..] => {
+                (vec![(*year, Part::Year), (*month, Part::After("-")), (*day, Part::After("-"))], rest)
+            }
+            _ => bail!("--time-format must say how to read the columns of --time-column, with a space between them"),
+        };
+        for (number, at) in rest.iter().enumerate() {
+            let part = match number {
+                0 => {
+                    self.digits(*at).unwrap_or(if self.counts_to(*at, 24) { Part::Digits(2) } else { Part::After(" ") })
+                }
+                _ => Part::After(if self.counts_to(*at, 60) { ":" } else { " " }),
+            };
+            parts.push((*at, part));
+        }
+        Ok(self.combined(parts))
+    }
+
+    /// The parts of a clock that begins in this column. `sunrise` and `duration` are none.
+    fn clock(&self, at: usize) -> Option<Vec<(usize, Part)>> {
+        let name = &self.names[at];
+        if !is_only_about_time(name) && !is_made_up(name) {
+            return None;
+        }
+        let is_clock = |field: &str| {
+            let is_number = field.replace(',', ".").parse::<f64>().is_ok();
+            !is_number
+                && !field.starts_with('-')
+                && moment::in_any_order(&format!("2000-01-01 {field}")).is_some_and(|time| time.has_time)
+        };
+        if self.mostly(at, is_clock) && !self.is_date(at) {
+            return Some(vec![(at, Part::After(" "))]);
+        }
+        let is_padded = self.rows.iter().any(|row| row.get(at).len() > 1 && row.get(at).starts_with('0'));
+        let is_named = has_word(name, HOURS) || has_word(name, "time zeit uhrzeit hhmm hhmmss hrmn mst pst cst est");
+        if let Some(part) = self.digits(at).filter(|_| is_padded || is_named && self.rises(at)) {
+            return Some(vec![(at, part)]);
+        }
+        if !has_word(name, HOURS) || !self.counts_to(at, 24) {
+            return None;
+        }
+        let finer = (at + 1..).zip([MINUTES, "second sec ss sekunde"]);
+        let finer = finer.take_while(|(at, list)| self.named(list, *at) == Some(*at) && self.counts_to(*at, 60));
+        Some([(at, Part::Digits(2))].into_iter().chain(finer.map(|(at, _)| (at, Part::After(":")))).collect())
+    }
+
+    fn digits(&self, at: usize) -> Option<Part> {
+        let width = self.rows.iter().map(|row| moment::digits(row.get(at)).0.len()).max()?.next_multiple_of(2);
+        let is_clock =
+            |field: &str| field.parse::<u32>().is_ok() && moment::clock(&format!("{field:0>width$}"), 0).is_some();
+        (width > 2 && width <= 6 && self.mostly(at, is_clock)).then_some(Part::Digits(width))
+    }
+
+    /// Whether the numbers mostly grow from row to row, as a clock does and a duration does not.
+    fn rises(&self, at: usize) -> bool {
+        let number = |row: &Record| row.get(at).parse::<u32>().ok();
+        self.rows.windows(2).filter(|pair| number(&pair[1]) < number(&pair[0])).count() * 4 < self.rows.len()
+    }
+
+    /// It is called as its clock is, or else `time` or `date`.
+    fn combined(&self, parts: Vec<(usize, Part)>) -> Combination {
+        let clock = parts.iter().rfind(|(_, part)| matches!(part, Part::After(" ") | Part::Digits(_)));
+        let mut name = match clock.map(|(at, _)| &self.names[*at]) {
+            Some(name) if parts.len() == 2 && !is_made_up(name) && !has_word(name, HOURS) => name.clone(),
+            Some(_) => "time".to_owned(),
+            None => "date".to_owned(),
+        };
+        let is_other = |at: usize| parts.iter().all(|(own, _)| *own != at);
+        if self.names.iter().position(|other| *other == name).is_some_and(is_other) {
+            name.clone_from(&self.names[parts[0].0]);
+        }
+        Combination { name, parts }
+    }
+
+    fn named(&self, list: &str, from: usize) -> Option<usize> {
+        (from..self.names.len()).find(|at| is_among(&self.names[*at], list))
+    }
+
+    fn is_date(&self, at: usize) -> bool {
+        let is_midnight = |field: &str| match moment::in_any_order(field) {
+            Some(time) => time.local_us % DAY_US == 0 && time.offset == Offset::Missing,
+            None => field.len() == 8 && ("1700".."2101").contains(&field) && by_pattern(field, "%Y%m%d").is_some(),
+        };
+        self.mostly(at, is_midnight)
+    }
+
+    fn counts_to(&self, at: usize, max: u32) -> bool {
+        self.mostly(at, |field| field.parse::<u32>().is_ok_and(|number| number <= max))
+    }
+
+    /// A few wrong values are reported with their lines later.
+    fn mostly(&self, at: usize, fits: impl Fn(&str) -> bool) -> bool {
+        let mut others =
+            self.rows.iter().map(|row| row.get(at).trim()).filter(|field| field.is_empty() || !fits(field));
+        !self.rows.is_empty() && others.nth(self.rows.len() / 4).is_none()
+    }
+}
