@@ -164,6 +164,7 @@ impl Cluster {
             clock: clock.clone(),
             rng: serve_options.rng.clone(),
             process: Arc::new(process),
+            uploads: Arc::new(crate::uploads::Uploads::default()),
             loopback_only: sql_addr.ip().is_loopback(),
         });
         let routes = endpoints.routes().merge(stop_routes);

@@ -34,6 +34,7 @@ mod safe_to_stop;
 mod security;
 mod serve;
 mod server;
+mod uploads;
 mod zones;
 
 use anyhow::Context;
@@ -52,6 +53,9 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, fmt};
 
 fn main() -> ExitCode {
+    if let Some(dir) = std::env::var_os(uploads::FOLDER_VARIABLE) {
+        return uploads::read_as_child(dir.as_ref()).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS);
+    }
     if cfg!(feature = "failpoints") && std::env::var_os("SERIATIM_NEXT_RELEASE").is_some() {
         proto::version::pose_as_next_release();
     }

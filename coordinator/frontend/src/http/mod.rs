@@ -17,7 +17,7 @@ mod prometheus;
 mod request;
 mod server;
 
-pub use console::Process;
+pub use console::{Process, ReadUpload, Upload, UploadReader, UploadedRows};
 pub use server::serve;
 
 use super::worker::Worker;
@@ -50,6 +50,7 @@ pub struct HttpOptions {
     pub clock: Arc<dyn Clock>,
     pub rng: Arc<dyn Rng>,
     pub process: Arc<dyn Process>,
+    pub uploads: Arc<dyn UploadReader>,
     /// Strangers cannot reach the SQL port: nor may they reach data here.
     pub loopback_only: bool,
 }
@@ -109,6 +110,7 @@ impl Http {
             .route("/console/logout", log_out)
             .route("/console/sql", to(Endpoint::Console(Call::Sql)))
             .route("/console/metrics", to(Endpoint::Console(Call::Metrics)))
+            .route("/console/import", to(Endpoint::Console(Call::Import)))
             .route("/write", to(Endpoint::Lines(influx::Api::V1AndV2)))
             .route("/api/v2/write", to(Endpoint::Lines(influx::Api::V1AndV2)))
             .route("/api/v3/write_lp", to(Endpoint::Lines(influx::Api::V3)))
@@ -140,7 +142,7 @@ impl Http {
             let mut client = self.admit(endpoint, &request, (login.user(), &database), origin, gone).await?;
             let work = async {
                 let body = request.body(body).await?;
-                let _room = waited_for(&self.room, body.len()).await?;
+                let room = waited_for(&self.room, body.len()).await?;
                 match endpoint {
                     Endpoint::Lines(api) => {
                         influx::write(&mut client, api, &request, &body, self.options.clock.now_us()).await
@@ -149,6 +151,11 @@ impl Http {
                     Endpoint::RemoteRead => prometheus::read(&mut client, &body).await,
                     Endpoint::Console(Call::Sql) => {
                         console::run(&mut client, &request, &body, &*self.options.process, lines).await
+                    }
+                    Endpoint::Console(Call::Import) => {
+                        // Another process takes it apart.
+                        drop(room);
+                        console::import(&mut client, &request, body, &*self.options.uploads).await
                     }
                     Endpoint::Console(Call::Metrics) => {
                         Ok(in_json(StatusCode::OK, &self.samples.to_json(&*self.options.clock)))

@@ -1,14 +1,16 @@
 //! The server's side of the console, whose page is in this crate's folder `console/`.
 //!
 //! `files` serves the page, and `sql` runs its statements. `tokens` keeps a login over a reload, and `samples` has the figures for
-//! its graphs.
+//! its graphs. `import` loads files.
 
 mod files;
+mod import;
 mod samples;
 mod sql;
 mod tokens;
 
 pub use files::files;
+pub use import::{ReadUpload, Upload, UploadReader, UploadedRows, import};
 pub use samples::Samples;
 pub use sql::{author, check_may_plan_as, run};
 pub use tokens::{TOKEN_HEADER, Tokens};
@@ -19,6 +21,7 @@ pub enum Call {
     Login,
     Sql,
     Metrics,
+    Import,
 }
 
 /// What the console shows of the process that serves it.
