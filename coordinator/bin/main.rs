@@ -81,6 +81,7 @@ fn start_log(args: &Args) -> anyhow::Result<()> {
         filter = filter.add_directive(silent.parse().context("a filter of our own")?);
     }
     if matches!(args.command, Command::Import(_)) {
+        filter = filter.add_directive("seriatim::zones=error".parse().context("a filter of our own")?);
         // The notices of statements that the user never saw.
         filter = filter.add_directive("tokio_postgres=warn".parse().context("a filter of our own")?);
     }
