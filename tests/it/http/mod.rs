@@ -219,3 +219,20 @@ async fn requests_one_after_the_other_need_one_connection() {
             .is(200, "");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_console_loads_a_file_once_atomically_and_as_its_sender() {
+    let ((_cluster, session, port), file) = (started().await, "time;kWh\n15.01.2026 10:00;70000\n");
+    let send = |more: &str| port.post(&format!("/console/import?db=postgres&name=a.csv&table=meter&{more}"), &[], file);
+    let preview = send("dry_run=yes&options=--time-zone%20'Europe/Berlin'").is(200, "day first").json();
+    assert_eq!(preview["rows"], serde_json::json!([["2026-01-15 10:00:00+01", "70000"]]));
+    send("options=other.csv").is(400, "unexpected argument");
+    send("options=--type%20kwh=smallint").is(400, "22003");
+    session.run("CREATE ROLE visitor LOGIN").await;
+    send("u=visitor").is(403, "permission denied");
+    assert_eq!(session.code("TABLE meter").await, "42P01");
+    for (more, loaded) in [("dry_run=", 1), ("", 0), ("options=--again", 1)] {
+        assert_eq!(send(more).is(200, "").json()["loaded"], loaded);
+    }
+    assert_eq!(session.number("SELECT sum(kwh) FROM meter").await, 140_000);
+}
