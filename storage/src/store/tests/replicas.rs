@@ -116,7 +116,7 @@ fn a_replica_and_its_hints_show_the_rows_of_every_snapshot() {
             }
             third.store().advance_horizon(CommitSeq(seq)).unwrap();
             match dice.below(6) {
-                0 | 1 => third.store().chunks().into_iter().for_each(|id| drop(third.store().seal(id).unwrap())),
+                0 | 1 => third.store().chunks().into_iter().for_each(|id| _ = third.store().seal(id).unwrap()),
                 2 => drop(third.store().merge_due().unwrap()),
                 3 => third.restart(),
                 _ => drop(one.store().seal(ReplicaId(one.id)).unwrap()),
