@@ -32,7 +32,7 @@ mod tests;
 use super::configuration::{Configuration, MemberChange};
 use super::core::{Core, Options};
 use super::disk::{Disk, Genesis};
-use super::step::{Input, Proposal, Role};
+use super::step::Proposal;
 use bytes::Bytes;
 pub use leadership::Leadership;
 use parking_lot::{Condvar, Mutex, RwLock};
