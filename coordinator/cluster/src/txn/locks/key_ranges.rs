@@ -118,7 +118,7 @@ impl KeyRangeLocks {
 }
 
 impl Drop for KeyRangeLocks {
-    fn drop(&self) {
+    fn drop(&mut self) {
         self.release_since(SubTxn::FIRST);
     }
 }

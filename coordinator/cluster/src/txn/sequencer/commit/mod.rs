@@ -358,7 +358,7 @@ impl Sequencer {
         let is_settled = InjectedBug::JoinKeepsFormer.is_on()
             || txn.epoch < self.epoch
             || (txn.epoch == self.epoch && self.leases.lock().is_released(lease_of(txn.number)));
-        let found = Some(self.tip.lock().outcome(&txn, after)).filter(|_| is_settled && txn.cluster == self.id);
+        let found = Some(self.tip.lock().outcome(txn, after)).filter(|_| is_settled && txn.cluster == self.id);
         Ok(Verdict::Ended(match found {
             Some(Logged::Committed(seq)) => Ok(self.happened_before(seq).await?),
             Some(Logged::Absent) => Err(not_decided()),
