@@ -18,6 +18,9 @@ const POSSIBLE_DAYS: Range<f64> = 25569.0..73051.0;
 /// So many different counts of seconds do not all look like a date and an hour by chance.
 const CONVINCING_STEPS: u64 = 30;
 
+/// Whether a reading is to be preferred among all that are left.
+type Preference<'a> = dyn Fn(Order, &Reading, &[(Order, Reading)]) -> bool + 'a;
+
 /// The values of a column in one reading.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 struct Reading {
@@ -135,7 +138,7 @@ impl TimeProfile {
     pub fn written_form(&self, around: Surroundings<'_>) -> anyhow::Result<(Form, bool)> {
         let mut fitting = self.fitting();
         let (has_time, first) = (fitting[0].1.has_time, fitting[0].1);
-        let mut prefer = |is_better: &dyn Fn(Order, &Reading, &[(Order, Reading)]) -> bool| {
+        let mut prefer = |is_better: &Preference<'_>| {
             let better =
                 fitting.iter().copied().filter(|(order, own)| is_better(*order, own, &fitting)).collect::<Vec<_>>();
             if !better.is_empty() {
