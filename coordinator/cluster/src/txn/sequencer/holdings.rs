@@ -71,7 +71,7 @@ impl Holdings {
             }
             Notice::Leave { txn } => drop(self.with(txn, |held| held.passage.take())),
             Notice::Unlock(Wanted { owner, object, mode, term }) => {
-                drop(sequencer.locks.release(owner, &object, mode, term))
+                sequencer.locks.release(owner, &object, mode, term);
             }
             Notice::UnlockSession { owner, committing } => {
                 self.state.lock().sessions.remove(&owner);
