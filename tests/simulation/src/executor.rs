@@ -2,11 +2,12 @@
 //! timer when none is. A task belongs to the host that spawned it, and is paused and killed with it.
 
 use cluster::runtime::{SCHEDULER, Scheduler};
-use consensus::simulation::dice::Dice;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::{Clock, Rng};
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -33,7 +34,7 @@ type TaskId = (Host, u64);
 
 struct Executor {
     now: Duration,
-    dice: Dice,
+    dice: SmallRng,
     last_id: u64,
     current: TaskId,
     tasks: BTreeMap<TaskId, (BoxFuture<'static, ()>, Waker)>,
@@ -95,7 +96,7 @@ impl Executor {
     fn new(seed: u64) -> Executor {
         Executor {
             now: Duration::ZERO,
-            dice: Dice::new(seed),
+            dice: SmallRng::seed_from_u64(seed),
             last_id: 0,
             current: (Host::Outside, 0),
             tasks: BTreeMap::new(),
@@ -117,7 +118,7 @@ impl Executor {
         if runnable.is_empty() {
             return None;
         }
-        self.current = self.dice.one_of(&runnable);
+        self.current = runnable[self.dice.random_range(0..runnable.len())];
         ready.extend(self.observers.remove(&self.current.0));
         ready.remove(&self.current);
         Some(self.current)
@@ -217,7 +218,7 @@ impl Drop for Timer {
 }
 
 pub fn between(range: Range<u64>) -> u64 {
-    EXECUTOR.with_borrow_mut(|it| it.dice.between(range.start, range.end))
+    EXECUTOR.with_borrow_mut(|it| it.dice.random_range(range))
 }
 
 pub fn percent(chance: u64) -> bool {
