@@ -104,10 +104,10 @@ async fn run_each(scripts: Vec<PathBuf>, shape: Shape, push_down: PushDown) -> V
     let mut failures = Vec::new();
     // The next groups hold their elections while a script runs.
     let ahead = if shape == Shape::Group { 3 } else { 1 };
-    let starts = futures::stream::iter(0..scripts.len()).map(|_| tokio::spawn(Cluster::start(shape)));
+    let starts = futures::stream::iter(0..scripts.len()).map(|_| Cluster::start(shape));
     let mut clusters = starts.buffered(ahead);
     for script in scripts {
-        let cluster = clusters.next().await.unwrap().unwrap();
+        let cluster = clusters.next().await.unwrap();
         let coordinator = if cluster.is_group() { (cluster.leader().await + 1) % 3 } else { 0 };
         let database = Database { config: cluster.config_of(coordinator), push_down: Some(push_down) };
         failures.extend(run(&script, database).await);
