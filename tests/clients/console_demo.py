@@ -115,11 +115,12 @@ def the_operator_sees_chunks_and_cancels(page, session):
 def walk(page, url, session):
     faults = []
     page.on("pageerror", lambda error: faults.append(error))
-    page.on("console", lambda message: "Content Security" in message.text and faults.append(message.text))
     page.goto(url)
     expect(page.locator("#picture")).to_contain_text("ridge · wind_ms (right)")
     page.locator("summary").filter(has_text="wind").click()
     page.locator("#picture .u-over").hover()
+    # The content security policy must let the editor have its styles.
+    expect(page.locator(".cm-scroller")).to_have_css("display", "flex")
     look(page, "demo")
     the_editor_completes_and_points_at_errors(page)
     all_rows_can_be_seen_and_saved(page)

@@ -25,9 +25,8 @@ async function send(isPreview) {
   const [file, table, sent] = [field("file").files?.[0], field("target").value, version];
   if (!file) throw new Error("Choose a file first.");
   if (file.size > FILE_BYTES_MAX) throw new Error("The file has more than 25 MB. Compress it with gzip or zip, or load it with seriatim import.");
-  const flags = field("flags").value;
   const zone = field("zone").value.trim();
-  const options = !zone || flags.includes("--time-zone") ? flags : `--time-zone=${zone} ${flags}`;
+  const options = (zone && `--time-zone=${zone} `) + field("flags").value;
   byId("progress").textContent = isPreview ? "Reading…" : "Loading…";
   const request = post("import", { name: file.name, table, options, dry_run: isPreview ? "yes" : "" }, { body: file });
   const answer = await (await request.finally(() => byId("progress").replaceChildren())).json();

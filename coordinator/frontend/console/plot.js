@@ -53,17 +53,19 @@ export function plot(place, lines, data, { height, isLive = false }) {
     ...(isLive && { points: { show: false } }),
     value: legend((value) => value.toLocaleString("en", { maximumSignificantDigits: isLive ? 3 : 15 })),
   }));
+  const hasRight = lines.some((line) => line.isRight);
   /** @type {uPlot.Options} */
   const options = {
     width: place.clientWidth || 300,
     height,
+    padding: [null, hasRight ? 0 : 38, null, null],
     tzDate: (seconds) => uPlot.tzDate(new Date(seconds * 1000), "Etc/UTC"),
     series: [{ label: "Time", value: legend(timeText) }, ...series],
     scales: isLive ? { y: { range: (_, _low, high) => [0, high * 1.1 || 1] } } : {},
     axes: [
       { ...axis, values: timeTicks, space: 85 },
       valueAxis,
-      ...(lines.some((line) => line.isRight) ? [{ ...valueAxis, scale: "right", side: 1, grid: { show: false } }] : []),
+      ...(hasRight ? [{ ...valueAxis, scale: "right", side: 1, grid: { show: false } }] : []),
     ],
     // Where a line has no row for a time, the legend shows its nearest value.
     cursor: { hover: { skip: [undefined] } },
