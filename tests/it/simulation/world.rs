@@ -291,6 +291,7 @@ impl World {
     async fn lose_second(&self, away: &Machine) {
         self.mend();
         let still = self.traffic.write().await;
+        self.leader().cluster.nodes().probe().await;
         self.until("everything was mended", || self.is_whole()).await;
         drop(still);
         self.work(2..6).await;
@@ -302,6 +303,7 @@ impl World {
         self.work(10..25).await;
         let others = self.network.machines.iter().filter(|other| other.name != away.name).cloned().collect::<Vec<_>>();
         self.lose_for_good(&self.dice.one_of(&others).unwrap());
+        self.leader().cluster.nodes().probe().await;
         self.mend();
         self.until("the first machine had caught up, and the second was filled", || self.is_whole()).await;
         self.count("second loss");
