@@ -81,7 +81,12 @@ impl Sequencer {
         }
         if !lines.is_empty() && !accept_data_loss {
             let text = format!("chunks on data node \"{name}\" would lose committed changes");
-            let hint = "If its directory is lost for good, use accept_data_loss => true.";
+            let hint = match loss.outdated.iter().any(|chunk| catalog.hints(chunk.id).is_some()) {
+                true => {
+                    "Start all other data nodes first, because hints can bring changes back. If they are lost too, use accept_data_loss => true."
+                }
+                false => "If its directory is lost for good, use accept_data_loss => true.",
+            };
             return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
                 .detail(lines.join("\n"))
                 .hint(hint));
