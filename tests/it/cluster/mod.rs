@@ -267,7 +267,7 @@ impl Cluster {
 
     /// The coordinator that leads.
     pub async fn leader(&self) -> usize {
-        self.led().await.number("SELECT seriatim_status()::jsonb ->> 'leader'").await as usize - 1
+        self.led().await.number("SELECT (seriatim_status()::jsonb ->> 'leader')::bigint").await as usize - 1
     }
 
     /// A connection string for one coordinator alone.

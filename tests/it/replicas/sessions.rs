@@ -44,7 +44,7 @@ async fn sessions_of_different_servers_see_and_reach_each_other() {
     let a =
         after(&machines, here, "CREATE TABLE t (n serial PRIMARY KEY); CREATE TABLE child (n int REFERENCES t)").await;
     let b = after(&machines, there, "CREATE ROLE app LOGIN PASSWORD 'old' CONNECTION LIMIT 1").await;
-    assert_eq!(b.number("SELECT pg_backend_pid() >> 21").await, there as i64);
+    assert_eq!(b.number("SELECT pg_backend_pid()::bigint >> 21").await, there as i64);
 
     a.run("ALTER ROLE app PASSWORD 'new'").await;
     assert_eq!(log_in(&machines, there, "old").await.err().unwrap(), "28P01");
@@ -70,7 +70,8 @@ async fn sessions_of_different_servers_see_and_reach_each_other() {
     let _user = connect(machines.config(there).dbname("used")).await.unwrap();
     assert_eq!(a.code("DROP DATABASE used").await, "55006");
 
-    let (pid_a, pid_b) = (a.number("SELECT pg_backend_pid()").await, b.number("SELECT pg_backend_pid()").await);
+    let (pid_a, pid_b) =
+        (a.number("SELECT pg_backend_pid()::bigint").await, b.number("SELECT pg_backend_pid()::bigint").await);
     b.run("LISTEN news").await;
     let on_leader = after(&machines, leader, "LISTEN news").await;
     a.run("BEGIN; NOTIFY news, 'never'; ROLLBACK; NOTIFY news, 'alone'").await;
