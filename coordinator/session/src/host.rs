@@ -180,7 +180,8 @@ fn answer<'a>(
                 Some(rows) => rows,
                 None => {
                     // Some of them commit by themselves.
-                    session.failover.is_repeatable &= function.volatility != Volatility::Volatile;
+                    session.failover.is_repeatable &=
+                        function.volatility != Volatility::Volatile || timescale::is_resumable(&arguments);
                     timescale::call(session, &host.system.statistics, afterwards, &arguments)?
                 }
             });

@@ -65,6 +65,11 @@ impl Afterwards {
     }
 }
 
+/// Whether a second call after a change of the leader only goes on waiting for the work of the first.
+pub fn is_resumable(args: &Arguments) -> bool {
+    matches!(args.function.implementation, "remove_server" | "set_voters" | "drain_data_node")
+}
+
 /// The rows of one call.
 ///
 /// # Errors

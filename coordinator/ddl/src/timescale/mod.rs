@@ -46,7 +46,7 @@ mod value;
 pub use arguments::{Argument, Arguments, void};
 pub use chunks::unchangeable_chunk;
 pub(crate) use compression::CompressionOptions;
-pub use host::{Afterwards, call};
+pub use host::{Afterwards, call, is_resumable};
 pub(crate) use host::{Host, with_host};
 pub(crate) use label::apply as apply_label;
 pub use listing::functions;
