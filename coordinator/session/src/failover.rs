@@ -8,11 +8,12 @@
 
 use super::Session;
 use super::block::State;
-use super::dispatch::leaves_failed_block;
+use super::dispatch::{Plan, leaves_failed_block};
+use cluster::txn::locks::{Mode, Object, Term, Wanted};
 use cluster::txn::{Cluster, Transaction};
 use datafusion::scalar::ScalarValue;
 use gateway::failover::{explained, guarded, is_lease_lost, lease_lost, started};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId};
 use service::{Outcome, Prepared, SqlSession, Statement};
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -74,6 +75,34 @@ impl Session {
         }
         self.failover.freshness = Freshness::Stale;
         Ok(asks)
+    }
+
+    /// As `catch_up_for`, before a prepared write. The request also tries the table's lock, which saves a round trip to the leader.
+    /// That may begin the transaction, so `enter` must follow.
+    pub(crate) async fn catch_up_to_write(&mut self, table: TableId) -> Result<()> {
+        self.block.check_usable()?;
+        let tries = self.cluster.is_remote() && self.failover.freshness != Freshness::Fresh;
+        let was_open = self.transaction.is_some();
+        if !tries || Box::pin(self.sync_and_try_lock(table)).await.is_err() {
+            self.catch_up().await?;
+        }
+        self.failover.freshness = Freshness::Stale;
+        if was_open { self.refresh().await } else { Ok(()) }
+    }
+
+    async fn sync_and_try_lock(&mut self, table: TableId) -> Result<()> {
+        let (owner, root) = (self.lock_owner(), self.cluster.catalog().root_of(table));
+        let wanted = |term| Wanted { owner, object: Object::Table(root), mode: Mode::RowExclusive, term };
+        if self.transaction.is_some() {
+            let term = self.transaction_term().await;
+            return self.cluster.locks().sync_and_try(wanted(term)).await;
+        }
+        // The session gets it only with a current snapshot, so a cancel or a lost lease leaves nothing behind.
+        let mut transaction = self.cluster.begin_for(owner);
+        self.cluster.locks().sync_and_try(wanted(Term::Transaction(transaction.id().number))).await?;
+        transaction.refresh()?;
+        self.transaction = Some(Arc::new(tokio::sync::Mutex::new(transaction.confined_to(&self.database))));
+        Ok(())
     }
 
     async fn move_to_next_lease(&mut self) -> Result<()> {
@@ -173,7 +202,11 @@ impl Session {
             return Err(Error::internal("an empty statement cannot be executed"));
         };
         self.failover.is_repeatable = false;
-        self.catch_up_for(&parsed.command).await?;
+        if let Some(Plan::Write(plan)) = prepared.body.as_ref().and_then(|body| body.downcast_ref::<Plan>()) {
+            self.catch_up_to_write(plan.table().id).await?;
+        } else {
+            self.catch_up_for(&parsed.command).await?;
+        }
         let is_first = self.block.state == State::Idle;
         self.enter();
         self.failover.is_repeatable = is_first;

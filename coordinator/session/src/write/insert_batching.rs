@@ -71,9 +71,10 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
     }
     session.block.check_usable()?;
     if session.group.is_none() {
-        session.catch_up().await?;
+        session.catch_up_to_write(plan.target.table.id).await?;
+    } else {
+        session.refresh().await?;
     }
-    session.refresh().await?;
     session.enter();
     session.block.queried = true;
     if session.group.is_none() {

@@ -173,7 +173,7 @@ impl WritePlan {
         }
     }
 
-    pub(super) fn table(&self) -> &TableDef {
+    pub(crate) fn table(&self) -> &TableDef {
         &self.target().table
     }
 

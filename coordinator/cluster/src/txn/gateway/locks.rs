@@ -88,6 +88,21 @@ impl Locks {
         Ok(matches!(wait(self.leader.call(Request::TryLock(wanted.clone())))?, Answer::Flag(true)))
     }
 
+    /// As `Cluster::wait_for_lease`, and the same request takes this table lock if it is free.
+    ///
+    /// # Errors
+    /// The lease has ended; 53200 when there are too many locks.
+    pub async fn sync_and_try(&self, wanted: Wanted) -> Result<()> {
+        if self.with_table_locks(&wanted, |held, lock| held.contains(&lock)) {
+            return self.leader.sync().await;
+        }
+        self.note_holder(&wanted);
+        if matches!(self.leader.call(Request::TryLock(wanted.clone())).await?, Answer::Flag(true)) {
+            self.with_table_locks(&wanted, BTreeSet::insert);
+        }
+        Ok(())
+    }
+
     /// Gives back one that was taken; `false`: there was none.
     pub fn release(&self, owner: Owner, object: &Object, mode: Mode, term: Term) -> bool {
         let held = Wanted { owner, object: object.clone(), mode, term };
