@@ -119,6 +119,20 @@ async fn writes_by_key_answer_as_their_queries_do() {
     crate::replicas::verify_all(&sessions[2]).await;
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_first_write_that_has_waited_in_vain_can_be_rolled_back() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let (holder, waiter) = (cluster.connect().await, cluster.connect().await);
+    holder.run("CREATE TABLE t (id integer PRIMARY KEY, n integer); INSERT INTO t VALUES (1, 0), (2, 0)").await;
+    holder.run("BEGIN; UPDATE t SET n = 1 WHERE id = 1").await;
+    for condition in ["id = 1", "id < 2"] {
+        waiter.run("BEGIN; SAVEPOINT s; SET LOCAL lock_timeout = '10ms'").await;
+        assert_eq!(waiter.code(&format!("DELETE FROM t WHERE {condition}")).await, "55P03");
+        waiter.run("ROLLBACK TO s; UPDATE t SET n = n + 1 WHERE id = 2; COMMIT").await;
+    }
+    assert_eq!(waiter.number("SELECT sum(n) FROM t").await, 2);
+}
+
 /// Of all three data nodes, without votes and commits.
 fn calls(machines: &Machines) -> u64 {
     let of_machine = |machine| {

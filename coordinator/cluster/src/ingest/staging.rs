@@ -168,6 +168,13 @@ impl Lane {
         outcome
     }
 
+    /// Whether the `refusal` of a discard only means that the node never knew the transaction: its first block waited for
+    /// another one in vain.
+    fn was_never_admitted(&self, from: SubTxn, refusal: &Error) -> bool {
+        let is_unknown = refusal.code == SqlState::SERIALIZATION_FAILURE && refusal.reaction == Reaction::GiveUp;
+        is_unknown && !self.started && !self.lost && self.subs.is_some_and(|(first, _)| first >= from)
+    }
+
     /// # Errors
     /// The node's; 08006 when it was lost with a block under way.
     async fn discard(&mut self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
@@ -312,9 +319,11 @@ impl Staging {
         let next = self.open_sub()?;
         let txn = self.txn;
         let told = join_all(self.lanes.values_mut().map(|lane| lane.discard(txn, from..next))).await;
-        self.tolerate_all(
-            self.lanes.keys().zip(told).filter_map(|(node, told)| Some((node.clone(), told.err()?))).collect(),
-        )
+        let errors = self.lanes.keys().zip(told).filter_map(|(node, told)| Some((node.clone(), told.err()?)));
+        let (strangers, errors): (Vec<_>, Vec<_>) =
+            errors.partition(|(node, error)| self.lanes[node].was_never_admitted(from, error));
+        self.lanes.retain(|node, _| strangers.iter().all(|(stranger, _)| stranger != node));
+        self.tolerate_all(errors)
     }
 
     pub(crate) fn sub(&self) -> SubTxn {
