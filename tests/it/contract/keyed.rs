@@ -76,6 +76,8 @@ async fn first(subject: &Subject, number: u64, id: i64, value: Option<Expr>) -> 
 
 async fn what_a_change_stages_does_the_same_to_another_replica(over_grpc: bool) {
     let subject = filled(over_grpc).await;
+    let digest = async |replica| subject.node.digest(ReplicaId(replica), CommitSeq::before(1)).await.unwrap();
+    let before = digest(1).await;
     let writes = first(&subject, 2, 2, Some(number(7))).await.unwrap().unwrap().writes;
     assert_eq!((writes[0].kind, writes[1].kind, row(&writes[1].body)), (WriteKind::Delete, WriteKind::Insert, [2, 7]));
     let writes = writes.into_iter().map(|write| ChunkWrite { chunk: ReplicaId(2), ..write }).collect();
@@ -86,9 +88,8 @@ async fn what_a_change_stages_does_the_same_to_another_replica(over_grpc: bool) 
     assert_eq!(row(&deleted), [2, 7], "it sees its own successor");
     subject.node.discard(txn(2), SubTxn(1)..SubTxn(2)).await.unwrap();
     subject.node.commit(txn(2), CommitSeq(2), CommitMode::OnePhase).await.unwrap();
-    let digest = async |replica, seq| subject.node.digest(ReplicaId(replica), CommitSeq(seq)).await.unwrap();
-    assert_eq!(digest(1, 2).await, digest(2, 2).await);
-    assert_ne!(digest(1, 2).await, digest(1, 1).await);
+    assert_eq!(digest(1).await, digest(2).await);
+    assert_ne!(digest(1).await, before);
 }
 
 async fn a_change_that_stages_nothing_starts_no_transaction(over_grpc: bool) {

@@ -10,11 +10,11 @@ use std::sync::Arc;
 
 const TABLES: &str = r#"
     CREATE TYPE mood AS ENUM ('sad', 'glad');
-    CREATE TABLE t (id smallint, time timestamptz, price numeric(6,2), free numeric, span interval, spans interval[], grid int[][],
+    CREATE TABLE t (id smallint, time timestamptz, price numeric(6,2), free numeric, span interval, tags text[], grid int[][],
         name char(3), doc jsonb, bytes bytea, mood mood, cost money, day date, clock time, ratio real, during int4range, ok bool);
-    INSERT INTO t VALUES (1, '2024-01-01 01:02:03.456789Z', 12.5, 1.50, '1 mon -2 days 3 us', '{1 day,NULL}', '{{1,2},{3,NULL}}',
+    INSERT INTO t VALUES (1, '2024-01-01 01:02:03.456789Z', 12.5, 1.50, '1 mon -2 days 3 us', '{a b,NULL}', '{{1,2},{3,NULL}}',
         'ü', '{"a": [1]}', '\x00ff', 'glad', 1.25, '0044-03-15 BC', '24:00', 'NaN', '[1,5)', true);
-    INSERT INTO t (id, time, free, spans) VALUES (2, 'infinity', 'NaN', '{}');
+    INSERT INTO t (id, time, free, tags) VALUES (2, 'infinity', 'NaN', '{}');
     CREATE TABLE back (LIKE t);
     CREATE TABLE many (n int, hash text)"#;
 
