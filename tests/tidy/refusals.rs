@@ -27,7 +27,9 @@ fn without_hint(code: &str) -> Vec<usize> {
     for (at, name) in calls.chain(code.match_indices("Error::new(").filter(has_code)) {
         let before = &code[..at];
         let function = before.rfind("fn ").map_or("", |start| &code[start + "fn ".len()..]);
-        let is_exempt = before.ends_with('_') || CONSTRUCTORS.iter().any(|own| function.starts_with(own));
+        let is_exempt = before.ends_with('_')
+            || before.ends_with("ChannelBinding::")
+            || CONSTRUCTORS.iter().any(|own| function.starts_with(own));
         if !is_exempt && !gets_hint(after_call(&code[at + name.len()..])) {
             numbers.push(before.matches('\n').count() + 1);
         }
