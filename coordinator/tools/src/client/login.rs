@@ -216,7 +216,7 @@ impl Login {
                 }
             };
             failure = Some(match failure {
-                Some(earlier) => error.context(format!("{earlier:#}; then")),
+                Some(earlier) => error.context(format!("{earlier:#}\nnext server")),
                 None => error,
             });
         }

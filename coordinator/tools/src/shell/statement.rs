@@ -3,7 +3,7 @@
 use super::Shell;
 use super::input::Input;
 use super::output::Format;
-use crate::client::connection::Event;
+use crate::client::connection::{Event, ServerError};
 use crate::output_file::OutputFile;
 use crate::terminal::tell;
 use anyhow::{anyhow, bail, ensure};
@@ -55,7 +55,7 @@ impl Shell {
                 _ => self.connection.next().await?,
             };
             if let Event::Error(error) = event {
-                (phase, outcome) = (Phase::Plain, outcome.and(Err(with_advice(error.placed(sql).into(), sql))));
+                (phase, outcome) = (Phase::Plain, outcome.and(Err(with_advice(error.placed(sql), sql))));
             } else if outcome.is_ok() {
                 outcome = self.show(event, &mut phase, &mut transfer);
             }
@@ -133,7 +133,7 @@ impl Shell {
 }
 
 /// For the statements with which other databases show their tables.
-fn with_advice(error: anyhow::Error, sql: &str) -> anyhow::Error {
+fn with_advice(error: ServerError, sql: &str) -> anyhow::Error {
     let words = sql.split_whitespace().take(2).map(str::to_lowercase).collect::<Vec<_>>().join(" ");
     let advice = [
         ("show tables", "\\dt lists the tables."),
@@ -142,7 +142,7 @@ fn with_advice(error: anyhow::Error, sql: &str) -> anyhow::Error {
         ("use ", "\\c NAME connects to another database."),
     ];
     match advice.iter().find(|(beginning, _)| words.starts_with(beginning)) {
-        Some((_, advice)) => anyhow!("{error}\nHINT: {advice}"),
-        None => error,
+        Some((_, advice)) => anyhow!("ERROR: {} [{}]\nHINT: {advice}", error.message(), error.code()),
+        None => error.into(),
     }
 }
