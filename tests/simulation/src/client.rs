@@ -9,7 +9,7 @@ use catalog::testing::WEEK_US;
 use cluster::ingest::Addresses;
 use cluster::txn::locks::{AdvisoryKey, Mode, Object, Owner, Term, Wanted};
 use cluster::txn::{Cluster, InjectedBug, Transaction};
-use proto::{ChunkId, CommitSeq, Result, SqlState, TableId};
+use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId};
 use std::sync::Arc;
 
 pub struct Client {
@@ -48,16 +48,13 @@ impl Client {
             let Some(cluster) = self.world.cluster(self.server).filter(|_| self.world.has_faults()) else { continue };
             if let Err(error) = self.act(&cluster).await {
                 tracing::info!(%error, detail = ?error.detail, "a statement has failed");
-                assert!(
-                    error.code != SqlState::INTERNAL_ERROR && !format!("{error:?}").contains("cut short"),
-                    "{error:?}"
-                );
+                check_error(&error);
                 self.world.count(&format!("error {}", error.code));
             }
         }
     }
 
-    /// Starts statements that do nothing, because a wrong snapshot may be given for only a moment.
+    /// Starts a statement that does nothing, because a wrong snapshot may be given for only a moment.
     pub async fn probe(self) {
         if let Some(cluster) = self.world.cluster(self.server) {
             let _ = self.begin(&cluster).await;
@@ -85,6 +82,9 @@ impl Client {
             txn.snapshot().seq() >= known,
             "a statement misses the commit {known}, which a client knew before it began"
         );
+        if !cluster.is_remote() {
+            self.world.check_nodes_know(cluster, txn.snapshot().seq());
+        }
         Ok(txn)
     }
 
@@ -231,6 +231,14 @@ impl Client {
         }
         Ok(())
     }
+}
+
+/// No fault of the simulation explains these errors.
+fn check_error(error: &Error) {
+    let detail = error.detail.as_deref().unwrap_or_default();
+    assert!(error.code != SqlState::INTERNAL_ERROR, "an internal error: {error:?}");
+    assert!(!detail.contains("the commit was cut short"), "a commit has panicked");
+    assert!(!detail.contains("has lost commits"), "a node lacks a transaction that was decided: {detail}");
 }
 
 pub fn view_of(txn: &Transaction) -> View {

@@ -48,6 +48,8 @@ pub struct History {
     reads: Vec<Read>,
     /// The last sequence with which a node was asked to commit each transaction.
     pub sequences: BTreeMap<TxnId, CommitSeq>,
+    /// Each decision that was sent, with the index of its node.
+    pub decisions: BTreeSet<(TxnId, usize)>,
     /// The transactions that a node was asked to abort.
     pub aborted: BTreeSet<TxnId>,
     /// The newest commit that any client has heard of, or snapshot that it has read.

@@ -118,6 +118,7 @@ impl Connection {
 
     fn note_commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) {
         self.world.history.lock().sequences.insert(txn, seq);
+        self.world.history.lock().decisions.insert((txn, self.index));
         self.world.count(if mode == CommitMode::Prepared { "decision told" } else { "one-round commit" });
         self.world.note_commit_at(Host::Node(self.index));
     }

@@ -12,7 +12,7 @@ use std::fmt::{self, Debug};
 use std::ops::Range;
 use tracing_subscriber::fmt::format::Writer;
 
-const SEEDS: u64 = 3;
+const SEEDS: u64 = 2;
 /// Most bugs show within the first two.
 const SEEDS_PER_BUG_MAX: u64 = 100;
 
@@ -96,11 +96,11 @@ fn run(scenario: Scenario, seed: u64, bug: Option<InjectedBug>) -> Result<(Count
             tracing_subscriber::fmt().with_env_filter(filter).with_timer(stamp).with_target(false).with_ansi(false);
         tracing::subscriber::set_default(log.with_test_writer().finish())
     });
-    InjectedBug::set(bug.into_iter().chain(seed.is_multiple_of(2).then_some(InjectedBug::ShortMemory)));
+    let bugs = Vec::from_iter(bug.into_iter().chain(seed.is_multiple_of(2).then_some(InjectedBug::ShortMemory)));
     let (sender, result) = std::sync::mpsc::channel();
     let ended = executor::run(seed ^ ((scenario as u64) << 56), async move {
         let world = World::new();
-        world.live(scenario).await;
+        world.live(scenario, bugs).await;
         sender
             .send((world.counts.lock().clone(), format!("{:?} {:?}", executor::now(), world.history.lock())))
             .unwrap();

@@ -9,7 +9,7 @@ use crate::node::{self, Node};
 use crate::server::{self, Server};
 use crate::tables::{self, NODES, REPLICATED, RowId, SINGLE};
 use cluster::runtime::timeout;
-use cluster::txn::{Cluster, ClusterOptions, ReplicaOptions, Transaction};
+use cluster::txn::{Cluster, ClusterOptions, InjectedBug, ReplicaOptions, Transaction};
 use definitions::Replica;
 use parking_lot::Mutex;
 use proto::{CommitSeq, Error, TableId};
@@ -85,11 +85,15 @@ impl World {
         })
     }
 
-    pub async fn live(self: &Arc<Self>, scenario: Scenario) {
+    pub async fn live(self: &Arc<Self>, scenario: Scenario, bugs: Vec<InjectedBug>) {
+        InjectedBug::set(std::iter::empty());
         hosts().for_each(|host| self.start(host));
         self.until_none(World::missing_lease).await;
         self.on_server(0, |cluster| async move { tables::create(&cluster).await.unwrap() }).await;
 
+        // Not earlier, so that a bug is found by a rule and not by a failed start.
+        sleep(Duration::from_millis(200)).await;
+        InjectedBug::set(bugs.into_iter());
         *self.stage.lock() = Stage::Faults;
         let end = now() + FAULTS_LENGTH;
         // Two faults at once would often leave no majority, and nothing to check.
@@ -203,6 +207,19 @@ impl World {
             rows.extend_from_slice(&copies[0]);
         }
         Read { table, view, rows, unchanged: Vec::new(), refreshed: CommitSeq::ZERO }
+    }
+
+    /// A node that is up has been told every commit of the snapshot. A read would show that only if it came in time.
+    pub fn check_nodes_know(&self, leader: &Cluster, snapshot: CommitSeq) {
+        let history = self.history.lock();
+        for (name, node) in NODES.into_iter().zip(&self.nodes).filter(|(name, _)| leader.node_up(&(*name).into())) {
+            let votes = node.lock().as_ref().map(|node| node.store.status().in_doubt).unwrap_or_default();
+            for txn in votes.into_iter().filter(|txn| history.decisions.contains(&(*txn, node::index_of(&name.into()))))
+            {
+                let is_due = history.sequences[&txn] <= snapshot && history.attempts.iter().any(|it| it.txn == txn);
+                assert!(!is_due, "node {name} is up, and does not know that {txn} has committed");
+            }
+        }
     }
 
     pub fn start(self: &Arc<Self>, host: Host) {
