@@ -11,17 +11,17 @@
 //! c7   it is committed, nobody is told              d6   before the manifest's witness is renamed
 //! c8   the client is answered                       d7   after it, before the log is cut
 //! c9   `commit` told to one of several              d8   committed, not acknowledged
-//! c10  all have acknowledged, `Done` is not noted   d9   in recovery: log copied; replayed; asked for what is in doubt
+//! c10  all have acknowledged, that is not noted     d9   in recovery: log copied; replayed; asked for what is in doubt
 //! c11  own snapshot written, log not cut
 //! c12  at a step of a node's handshake              d10  `abort` has come in
-//!                                                   d11  ROLLBACK TO SAVEPOINT is logged
+//! g3   the gateway has sent its commit request      d11  ROLLBACK TO SAVEPOINT is logged
 //!                                                   r1   a record is appended, before its fsync
 //!                                                   r2   half of a record is in the log's file
 //!                                                   r3   a snapshot has come in, and is not written
 //!                                                   r4   it is written, and the log is not cut
 //! ```
 //! Two points of the usual list do not exist here: the beginning of a transaction is not logged (c1), and the members of
-//! a group never change (r5). c8 usually lies before c9; here the nodes are told before the client is, so that it means
+//! a group stay the same (r5). c8 usually lies before c9; here the nodes are told before the client is, so that it means
 //! a coordinator that dies right behind its answer. r2 is also met by a node's log, which has the same code.
 
 use crate::bank::{Bank, Clients, Fate};
@@ -33,6 +33,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
+const LEADER: &str = "SELECT (seriatim_status()::jsonb ->> 'leader')::bigint";
 const WRITERS: usize = 3;
 /// From the start of the restart until everything can be read: what is promised. Nine of ten must keep to it …
 const RECOVERY_MAX: Duration = Duration::from_secs(5);
@@ -48,19 +49,9 @@ const LEADERSHIP_MAX: Duration = Duration::from_secs(3);
 const DEFINITION_BYTES: usize = 3 << 20;
 
 /// Points that transactions pass, and the latest passage to die at: it comes within a second or two.
-const COMMITS: &[(&str, usize)] = &[
-    ("c2", 30),
-    ("c3", 30),
-    ("c4", 30),
-    ("c5", 15),
-    ("c6", 15),
-    ("c7", 15),
-    ("c8", 30),
-    ("c9", 30),
-    ("c10", 15),
-    ("r1", 30),
-    ("r2", 30),
-];
+const ON_LEADERS: &[(&str, usize)] =
+    &[("c5", 15), ("c6", 15), ("c7", 15), ("c9", 30), ("c10", 15), ("r1", 30), ("r2", 30)];
+const ON_GATEWAYS: &[(&str, usize)] = &[("c2", 30), ("c3", 30), ("c4", 30), ("g3", 15), ("c8", 30)];
 const ON_NODES: &[(&str, usize)] =
     &[("d1", 20), ("d2", 10), ("d3", 10), ("d4", 10), ("d5", 15), ("d8", 15), ("d10", 3), ("d11", 3), ("r2", 40)];
 /// They need chunks to be sealed.
@@ -70,7 +61,7 @@ const SEALS: &[(&str, usize)] = &[("d6", 4), ("d7", 4)];
 async fn a_coordinator_that_is_alone_dies_at_every_point() {
     let mut trial = Trial::start(Shape::Processes).await;
     let coordinator = Member::Coordinator(0);
-    for (point, passage_max) in COMMITS {
+    for (point, passage_max) in ON_GATEWAYS.iter().chain(ON_LEADERS) {
         for run in 0..runs() {
             let passage = trial.passage(run, *passage_max);
             trial.run(point, &[(coordinator, passage)], Load::Transactions).await;
@@ -111,9 +102,13 @@ async fn a_node_dies_at_every_point() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn every_leader_of_a_group_dies_at_every_point() {
+async fn gateways_and_leaders_of_a_group_die_at_every_point() {
     let mut trial = Trial::start(Shape::Group).await;
-    for (point, passage_max) in COMMITS {
+    for (point, passage_max) in ON_GATEWAYS {
+        let (follower, passage) = ((trial.cluster.leader().await + 1) % 3, trial.passage(1, *passage_max));
+        trial.run(point, &[(Member::Coordinator(follower), passage)], Load::Through(follower)).await;
+    }
+    for (point, passage_max) in ON_LEADERS {
         let passages = [0, 1, 2].map(|run| trial.passage(run, *passage_max));
         trial.run(point, &all_coordinators(passages), Load::Transactions).await;
     }
@@ -148,6 +143,8 @@ fn all_coordinators(passages: [usize; 3]) -> [(Member, usize); 3] {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Load {
     Transactions,
+    /// Transactions, all on this coordinator.
+    Through(usize),
     /// Transactions, and chunks that are sealed.
     Seals,
     /// Transactions, and definitions that fill the coordinator's log.
@@ -259,9 +256,13 @@ impl Trial {
     }
 
     async fn leading(&self) -> Option<usize> {
-        for (coordinator, config) in self.cluster.configs().iter().enumerate() {
-            if let Ok(Ok(_)) = tokio::time::timeout(LEADER_LOOK_MAX, connect(config)).await {
-                return Some(coordinator);
+        for config in self.cluster.configs() {
+            let asking = async {
+                let row = connect(&config).await.ok()?.client.query_one(LEADER, &[]).await.ok()?;
+                Some(row.get::<_, i64>(0) as usize - 1)
+            };
+            if let Ok(Some(leader)) = tokio::time::timeout(LEADER_LOOK_MAX, asking).await {
+                return Some(leader);
             }
         }
         None
@@ -333,7 +334,7 @@ struct Work {
 
 impl Work {
     fn start(bank: &Arc<Bank>, cluster: &Cluster, load: Load, rng: &mut StdRng) -> Work {
-        let configs = cluster.configs();
+        let configs = if let Load::Through(only) = load { vec![cluster.config_of(only)] } else { cluster.configs() };
         if load == Load::Nothing {
             return Work { clients: None, driver: None };
         }
@@ -341,7 +342,7 @@ impl Work {
         let statement = match load {
             Load::Seals => Some("SELECT compress_chunk(c, true) FROM show_chunks('ledger') AS c".to_owned()),
             Load::Definitions => Some(definition()),
-            Load::Transactions | Load::Nothing => None,
+            Load::Transactions | Load::Through(_) | Load::Nothing => None,
         };
         // Aborted when it is over: what it is told does not matter.
         let driver = statement.map(|statement| tokio::spawn(repeat(configs, statement)));

@@ -97,7 +97,7 @@ async fn the_catalog_survives_a_restart_and_a_shortened_log() {
     let mut world = World::new(5);
     world.log_bytes_max = 32 << 10;
     let (cluster, table) = world.make_table().await;
-    for _ in 0..150 {
+    for _ in 0..600 {
         insert(&cluster, &table, &DEVICES).await.1.unwrap();
     }
     insert(&cluster, &table, &DEVICES).await.1.unwrap();
