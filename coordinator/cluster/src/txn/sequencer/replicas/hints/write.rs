@@ -18,8 +18,8 @@ use storage::failpoint::has_bug;
 
 /// How often a commit writes hints, if nodes and replicas keep changing meanwhile.
 const ROUNDS_MAX: u32 = 8;
-/// How long a commit waits for a node that is down before it gives up the hints there. A new connection takes a second.
-const GRACE: Duration = Duration::from_secs(2);
+/// A commit waits for two checks of a node that is down before it gives up the hints there, but no longer than this.
+const GRACE_MAX: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Smaller hints are gathered into one call.
 const BLOCK_BYTES: usize = 1 << 20;
@@ -94,7 +94,8 @@ async fn write_patiently(
     needed: &[Needed],
 ) -> Result<Companion, Failure> {
     let link = sequencer.nodes.link(node).map_err(Failure::OfTarget)?;
-    let grace = if needed.iter().any(|needed| needed.is_worth_waiting) { GRACE } else { Duration::ZERO };
+    let grace = (2 * sequencer.options.check_interval).min(GRACE_MAX);
+    let grace = if needed.iter().any(|needed| needed.is_worth_waiting) { grace } else { Duration::ZERO };
     let deadline = sequencer.clock.elapsed() + grace;
     loop {
         let outcome = tokio::select! {
@@ -111,8 +112,13 @@ async fn write_patiently(
 }
 
 async fn prepare(sequencer: &Arc<Sequencer>, txn: TxnId, link: &Link, needed: &[Needed]) -> Result<Companion, Failure> {
-    let down = || Error::new(SqlState::CONNECTION_FAILURE, "the node is down");
-    let generation = link.generation().ok_or_else(|| Failure::OfTarget(down()))?;
+    let down =
+        |node: &NodeName| Error::new(SqlState::CONNECTION_FAILURE, format!("data node \"{node}\" is not available"));
+    // Without the source the hints may be the last copy, so they must not be given up.
+    if let Some(needed) = needed.iter().find(|needed| !sequencer.node_up(&needed.source.node)) {
+        return Err(Failure::OfSource(down(&needed.source.node)));
+    }
+    let generation = link.generation().ok_or_else(|| Failure::OfTarget(down(link.name())))?;
     let (own, sub) = (sequencer.own_txn(), SubTxn::FIRST);
     let (mut block, mut block_bytes, mut continues) = (Vec::new(), 0, false);
     for Needed { source, place, .. } in needed {
