@@ -1,5 +1,5 @@
-//! The scripts of `tests/slt`, each on a fresh cluster: through a coordinator that does not lead, and in one process with
-//! replicas. Those with groups also run without push-down, and those with joins with shuffles between the nodes.
+//! The scripts of `tests/slt`, each on a fresh cluster: on three processes, and in one process with replicas. Those with
+//! groups also run without push-down, and those with joins with shuffles between the nodes, through a coordinator that does not lead.
 //! A statement must answer the same in all. Expected values come from
 //! PostgreSQL 15 or from TimescaleDB, as the head of each script says; `ts_*.slt` are about what PostgreSQL does not
 //! have and never run there.
@@ -44,12 +44,12 @@ async fn scripts_embedded_with_push_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn scripts_on_a_follower_with_push_down() {
+async fn scripts_on_three_processes_with_push_down() {
     if reference().is_some() {
         println!("skipped: SERIATIM_REFERENCE is set");
         return;
     }
-    report_against_known(run_each(scripts(), Shape::Group, PushDown::On).await);
+    report_against_known(run_each(scripts(), Shape::Processes, PushDown::On).await);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -58,9 +58,9 @@ async fn scripts_on_three_processes_without_push_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn scripts_on_three_processes_with_shuffles() {
+async fn scripts_on_a_follower_with_shuffles() {
     let scripts = scripts_with(&["join", "exists (", " in (select"]);
-    report_unless_known(run_each(scripts, Shape::Processes, PushDown::Shuffled).await);
+    report_unless_known(run_each(scripts, Shape::Group, PushDown::Shuffled).await);
 }
 
 /// Nodes in one process plan a shuffle as others do, and only hand over its rows differently.
