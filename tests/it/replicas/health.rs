@@ -106,6 +106,13 @@ async fn a_leader_that_cannot_reach_the_data_ports_makes_way() {
     assert!(!machines.leads(leader));
     assert!(rule(&machines, leader, "delete"));
     machines.until_http(leader, "/readyz", "ready").await;
+
+    // As a follower, it tells the load balancer instead.
+    assert!(rule(&machines, leader, "add"));
+    machines.until_http(leader, "/readyz", "not ready: it cannot reach data node").await;
+    machines.until(other, WRITE).await;
+    assert!(rule(&machines, leader, "delete"));
+    machines.until_http(leader, "/readyz", "ready").await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
