@@ -73,7 +73,7 @@ async fn client(servers: Vec<Config>, own: usize, is_done: Arc<AtomicBool>) -> V
 async fn three_servers_are_upgraded_under_load_with_a_way_back_until_it_is_finalized() {
     let (mut machines, session) = three_servers().await;
     session.run("SELECT create_distributed_hypertable('log', 'time', 'n')").await;
-    let version = session.number(FINALIZE).await;
+    let version = session.value(FINALIZE).await.parse::<u32>().unwrap();
     let (servers, is_done) =
         ((0..3).map(|machine| machines.config(machine)).collect::<Vec<_>>(), Arc::<AtomicBool>::default());
     let clients = [0, 1, 2].map(|own| tokio::spawn(client(servers.clone(), own, Arc::clone(&is_done))));
@@ -146,7 +146,7 @@ async fn a_stop_lets_the_transactions_of_all_servers_end_and_two_releases_run_th
     }
     assert!(machines.log(leader).contains("hands the lead over"));
     assert_eq!(other.number("SELECT count(*) FROM log").await, 2 * 7 * 30);
-    for (machine, names) in [(follower, ["added_defaults", "update"]), (last, ["ts_last_point", "upsert"])] {
+    for (machine, names) in [(follower, ["added_defaults", "delete"]), (last, ["sorted_union", "using"])] {
         crate::slt::run_named(&names, &machines.config(machine)).await;
     }
 }

@@ -229,10 +229,10 @@ async fn the_console_loads_a_file_once_atomically_and_as_its_sender() {
     send("options=other.csv").is(400, "unexpected argument");
     send("options=--type%20kwh=smallint").is(400, "22003");
     session.run("CREATE ROLE visitor LOGIN").await;
-    send("u=visitor").is(403, "permission denied");
+    send("u=visitor&p=any").is(403, "permission denied");
     assert_eq!(session.code("TABLE meter").await, "42P01");
     for (more, loaded) in [("dry_run=", 1), ("", 0), ("options=--again", 1)] {
         assert_eq!(send(more).is(200, "").json()["loaded"], loaded);
     }
-    assert_eq!(session.number("SELECT sum(kwh) FROM meter").await, 140_000);
+    assert_eq!(session.number("SELECT sum(kwh)::bigint FROM meter").await, 140_000);
 }
