@@ -26,6 +26,8 @@ pub struct Layout {
     /// The lines of the header, which files that were put together repeat.
     pub header: Vec<Record>,
     pub header_line: Option<u64>,
+    /// The fields that a row must have. Some exports leave out the empty ones at the end of most rows.
+    pub fields_min: usize,
     /// Of the first row.
     pub first_line: u64,
     /// Nothing from here on is a row.
@@ -317,6 +319,8 @@ impl<'a> Table<'a> {
     fn score(&self, names: &[String]) -> usize {
         let distinct = names.iter().take(self.split.width).filter(|name| !name.is_empty()).collect::<BTreeSet<_>>();
         let worth = |name: &&String| match Class::of(name) {
+            _ if is_among(&plain_name(name), "yy mm dd hh") && distinct.iter().any(|other| *other == "DD") => 4,
+            _ if name.starts_with(char::is_numeric) => 1,
             Class::Text if !is_unit(name) && name.matches(char::is_numeric).count() < 4 && !is_time_pattern(name) => 4,
             _ => 1_usize,
         };
@@ -389,7 +393,12 @@ impl<'a> Table<'a> {
                 notes.push(format!("{} left out, {place}", lines_are(start.record.line, end.record.line)));
             }
         }
+        if self.split.width < names.len() {
+            notes.push(format!("most rows have only the first {} of {} columns", self.split.width, names.len()));
+        }
+        let stated_zone = zone_in(above, self.split.separator).or_else(|| zone_of_typical_year(above, &names));
         Layout {
+            fields_min: self.split.width.min(names.len()),
             separator: self.split.separator,
             labels: (0..names.len()).map(|at| cells(at).collect::<Vec<_>>().join(" ")).collect(),
             names,
@@ -402,7 +411,7 @@ impl<'a> Table<'a> {
             },
             end_line: None,
             anchor: self.anchor,
-            stated_zone: zone_in(above, self.split.separator),
+            stated_zone,
             notes,
         }
     }
@@ -422,6 +431,9 @@ fn zone_in(lines: &[Line], separator: u8) -> Option<String> {
     lines.iter().enumerate().find_map(|(number, Line { record, .. })| {
         let text = record.fields().collect::<Vec<_>>().join(" ");
         let in_text = |text: &str| text.split_once([':', '=']).and_then(|(key, value)| stated_zone(key, value));
+        if text.trim_end().ends_with(" in LST") {
+            return Some("LST".to_owned());
+        }
         if separator == SPACES {
             return in_text(&text);
         }
@@ -432,6 +444,12 @@ fn zone_in(lines: &[Line], separator: u8) -> Option<String> {
             in_text(key).or_else(|| stated_zone(key, below.map_or(record.get(at + 1), |next| next.record.get(at))))
         })
     })
+}
+
+/// The weather format TMY3 has its offset, without a label, in the fourth field of the line above its header.
+fn zone_of_typical_year(above: &[Line], names: &[String]) -> Option<String> {
+    let is_it = names.len() > 2 && names[..2] == ["Date (MM/DD/YYYY)", "Time (HH:MM)"];
+    stated_zone("timezone", above.last().filter(|_| is_it)?.record.get(3))
 }
 
 pub fn lines_are(first: u64, last: u64) -> String {

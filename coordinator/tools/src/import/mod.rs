@@ -91,7 +91,10 @@ pub async fn run(mut args: Import) -> anyhow::Result<()> {
         return database::run(address, &args).await;
     }
     if args.dry_run {
-        return plans(&args).await?.iter().try_for_each(|plan| show(plan, args.rows));
+        return plans(&args)
+            .await?
+            .iter()
+            .try_for_each(|plan| show(plan, args.rows).context(plan.source.label.clone()));
     }
     let name = args.table.clone().context("--table NAME says where the rows go; --dry-run writes nothing")?;
     let (table, client) = (Table::named(&name)?, load::connect(&args.login).await?);

@@ -13,7 +13,8 @@ const CLOCKS: &str = "time clock zeit uhrzeit tijd tijdstip tid klokkeslett klo 
 pub const HOURS: &str = "hour hr hh stunde heure hora ora uur godzina";
 /// They name a time if they stand alone or with other such words.
 const QUALIFIERS: &str = "start end begin beginn ende from to von bis van tot utc gmt z local lst ldt cet cest mez mesz est cst mst \
-    pst ts dt t day tag month period interval mess obs observation reading sample measurement trade open close at of and ending";
+    pst ts dt t day tag month period interval mess obs observation reading sample measurement trade open close at of and ending \
+    und until till od do fra til från de inicio fin début desde hasta lokal log record transaction order execution";
 const TIME_UNITS: &str = "s sec seconds ms millis us ns dd mm yy yyyy ss tt 24";
 const DURATIONS: &str =
     "cpu elapsed duration total run up uptime response wait operating idle latency delta diff spent id count";
@@ -81,11 +82,15 @@ pub fn timeliness(name: &str) -> Timeliness {
     let is_pure = is_only_about_time(name);
     if has(DURATIONS) || name.contains("_to_date") {
         Timeliness::None
-    } else if has(DATES) {
+    } else if has(DATES) || ["date", "datum", "timestamp"].iter().any(|end| name.ends_with(end)) {
         Timeliness::Certain
     } else if is_pure && (has(CLOCKS) || has("ts dt day tag month")) {
         Timeliness::Likely
-    } else if has(CLOCKS) || has("ts") || name.ends_with("_at") || is_pure && !has("open close reading") {
+    } else if has(CLOCKS)
+        || has("ts")
+        || name.ends_with("_at")
+        || is_pure && !has("open close reading order record transaction trade sample measurement log do")
+    {
         Timeliness::Possible
     } else {
         Timeliness::None

@@ -4,7 +4,8 @@ use super::names::is_among;
 
 /// Units of measurement in small letters.
 const UNITS: &str = "s ms us ns min h d m mm cm km in ft mi g kg t l ml a ma v mv kv w kw mw gw wh kwh mwh gwh va kva var kvar kvarh ah \
-    hz khz mhz pa hpa kpa bar mbar mb psi inhg k c f degc degf deg mph kt kts rpm ppm ppb lux lx db dbm eur usd gbp chf";
+    hz khz mhz pa hpa kpa bar mbar mb psi inhg k c f degc degf deg mph kt kts rpm ppm ppb lux lx db dbm eur usd gbp chf \
+    sek nok dkk pln czk cad aud jpy";
 const CURRENCIES: [char; 5] = ['$', '€', '£', '¥', '₹'];
 
 /// What stands before the fraction.

@@ -7,10 +7,7 @@ use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use parquet::arrow::arrow_reader::{
-    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
-};
-use parquet::file::metadata::ParquetMetaDataReader;
+use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder};
 use std::collections::VecDeque;
 use std::fmt::Write;
 use std::fs::File;
@@ -19,20 +16,7 @@ use std::path::Path;
 const BATCH_ROWS: usize = 4096;
 
 fn opened(path: &Path) -> anyhow::Result<ParquetRecordBatchReaderBuilder<File>> {
-    let file = File::open(path)?;
-    let mut metadata = ParquetMetaDataReader::new().parse_and_finish(&file)?.into_builder();
-    let mut groups = metadata.take_row_groups();
-    // Some writers give 0 as the offset of a dictionary that is not there.
-    for column in groups
-        .iter_mut()
-        .flat_map(|group| group.columns_mut())
-        .filter(|column| column.dictionary_page_offset() == Some(0))
-    {
-        *column = column.clone().into_builder().set_dictionary_page_offset(None).build()?;
-    }
-    let metadata =
-        ArrowReaderMetadata::try_new(metadata.set_row_groups(groups).build().into(), ArrowReaderOptions::new())?;
-    Ok(ParquetRecordBatchReaderBuilder::new_with_metadata(file, metadata).with_batch_size(BATCH_ROWS))
+    Ok(ParquetRecordBatchReaderBuilder::try_new(File::open(path)?)?.with_batch_size(BATCH_ROWS))
 }
 
 /// The names and the types of the columns.

@@ -2,7 +2,7 @@
 
 use super::column::{Column, Kind, is_missing_time};
 use super::layout::{self, Layout};
-use super::names::{Timeliness, is_made_up, timeliness, unique_names};
+use super::names::{Timeliness, has_word, is_made_up, plain_name, timeliness, unique_names};
 use super::objects::{self, Members};
 use super::options::ReadOptions;
 use super::profile::{Hints, Profile};
@@ -246,6 +246,10 @@ impl Plan {
         }
         if surveys.is_empty() {
             return Ok(());
+        }
+        let says_utc = |number: usize| has_word(&plain_name(&labels[self.columns[number].place]), "utc gmt");
+        if surveys.iter().any(|(number, _)| !says_utc(*number) && self.columns[*number].sql_type != "date") {
+            surveys.iter_mut().filter(|(number, _)| says_utc(*number)).for_each(|(_, survey)| survey.trust_header());
         }
         for row in self.rows()? {
             let row = row?;

@@ -270,6 +270,9 @@ impl Profile {
             Kind::Text if self.is_code() && !self.fitting().is_empty() => {
                 remarks.push("keeps its digits as they are; --type makes it a number".to_owned())
             }
+            Kind::Text if self.values > 0 && self.misfits[0].is_none() => {
+                remarks.push("numbers, but some with a decimal point and some with a comma".to_owned())
+            }
             Kind::Text => {
                 for ((valid, misfit), what) in
                     self.valid_counts().into_iter().zip(&self.misfits).zip(["numbers", "times"])

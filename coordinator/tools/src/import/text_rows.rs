@@ -43,7 +43,9 @@ impl<R: BufRead> Rows<R> {
     /// Why a line is no row. A faulty date is left to the check of its column.
     fn fault(&self, record: &Record) -> Option<String> {
         let width = self.layout.names.len();
-        if record.filled_len() > width || record.len() < width && self.odd_lines != Some(OddLines::Fill) {
+        if record.filled_len() > width
+            || record.len() < self.layout.fields_min && self.odd_lines != Some(OddLines::Fill)
+        {
             return Some(format!("has {} fields where there are {width} columns", record.len()));
         }
         let date = record.get(self.layout.anchor?).trim();

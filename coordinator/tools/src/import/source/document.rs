@@ -64,7 +64,11 @@ pub(super) fn rows_of(file: &Source, wanted: Option<&str>) -> anyhow::Result<Opt
     // Objects may have lists among their members and still be the rows.
     let is_detail =
         wanted.is_none() && !path.is_empty() && !first.shape.has_times() && (text.starts_with('[') || has_time(text));
-    if is_plain || is_detail {
+    let is_record = path.is_empty()
+        && text.starts_with('{')
+        && !first.shape.has_times()
+        && parts(text).iter().any(|(_, value)| !is_nested(value));
+    if is_plain || is_detail || is_record {
         return Ok(None);
     }
     let mut rows =

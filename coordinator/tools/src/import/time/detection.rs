@@ -93,8 +93,9 @@ impl TimeProfile {
         }
         self.count += 1;
         let mut is_time = false;
+        let in_all_orders = (moment::digits(field).0.len() >= 4).then(|| moment::parse(field, Order::Ymd));
         for (reading, order) in self.written.iter_mut().zip(ORDERS) {
-            is_time |= reading.note(moment::parse(field, order));
+            is_time |= reading.note(in_all_orders.unwrap_or_else(|| moment::parse(field, order)));
         }
         is_time
     }

@@ -78,7 +78,8 @@ pub fn in_any_order(text: &str) -> Option<Moment> {
     ORDERS.iter().find_map(|order| parse(text, *order))
 }
 
-/// `None` for what is no date, or none in this order. Of an interval it gives the start.
+/// `None` for what is no date, or none in this order. A year of four digits may always come first.
+/// Of an interval it gives the start.
 pub fn parse(text: &str, order: Order) -> Option<Moment> {
     // Most texts are none, and are asked for each order.
     if !(6..=96).contains(&text.len()) || !text.contains(char::is_numeric) || text.parse::<f64>().is_ok() {
@@ -89,7 +90,7 @@ pub fn parse(text: &str, order: Order) -> Option<Moment> {
         text = text.replace(['年', '月'], "-").replace('日', " ");
     }
     point(&text, order).or_else(|| {
-        let (start, end) = [" - ", " to ", " bis ", "/"].iter().find_map(|mark| text.split_once(mark))?;
+        let (start, end) = [" - ", " to ", " bis ", " as of ", "/"].iter().find_map(|mark| text.split_once(mark))?;
         let start = point(start, order)?;
         let end_offset = point(end, order).map(|end| end.offset).or_else(|| clock(end, 0).map(|end| end.offset))?;
         Some(match (start.offset, end_offset) {
@@ -156,13 +157,14 @@ pub fn year(text: &str) -> Option<i64> {
 /// With the text that follows it.
 fn date_in_numbers(text: &str, order: Order) -> Option<(i64, &str)> {
     let (a, rest) = digits(text);
-    if a.len() == 8 && order == Order::Ymd && rest.len() > 2 && ("1700".."2200").contains(&a) {
+    if a.len() == 8 && rest.len() > 2 && ("1700".."2200").contains(&a) {
         return Some((day_us(year(&a[..4])?, a[4..6].parse().ok()?, a[6..].parse().ok()?)?, rest));
     }
     let mark = rest.chars().next().filter(|mark| ['-', '/', '.'].contains(mark))?;
     let (b, rest) = digits(rest[1..].trim_start());
     let (c, rest) = digits(rest.strip_prefix(mark)?.trim_start());
     let (years, month, day) = match order {
+        _ if a.len() == 4 => (a, b, c),
         Order::Ymd if a.len() == 2 && b.len() + c.len() != 4 => return None,
         Order::Ymd => (a, b, c),
         Order::Dmy => (c, b, a),
@@ -248,7 +250,7 @@ pub fn clock(text: &str, day_us: i64) -> Option<Moment> {
         rest.split_at_checked(word.len())
             .is_some_and(|(start, later)| start.eq_ignore_ascii_case(word) && !later.starts_with(char::is_alphabetic))
     };
-    if let Some(word) = ["am", "a.m.", "a. m.", "pm", "p.m.", "p. m.", "uhr"].into_iter().find(is_word) {
+    if let Some(word) = ["am", "a.m.", "a. m.", "pm", "p.m.", "p. m.", "a", "p", "uhr"].into_iter().find(is_word) {
         rest = rest[word.len()..].trim();
         match (word.as_bytes()[0], hour) {
             (b'a', 12) => hour = 0,

@@ -51,6 +51,7 @@ impl Combination {
             let field = row.get(*at).trim();
             text = match *part {
                 _ if field.is_empty() => text,
+                Part::After(":") => format!("{text}:{field:0>2}"),
                 Part::After(mark) => text + mark + field,
                 Part::Date => MIDNIGHTS.iter().find_map(|end| field.strip_suffix(end)).unwrap_or(field).to_owned(),
                 Part::Year => moment::year(field).map_or_else(|| field.to_owned(), |year| year.to_string()),
@@ -107,6 +108,7 @@ impl Sample<'_> {
             // `start_date, end_date, start_time, end_time` are paired in their order.
             let is_free = |at: &usize| found.iter().all(|own| own.places().all(|taken| taken != *at));
             let near = (date + 1..date + 3).chain(date.checked_sub(1).filter(|_| number == 0));
+            let near = near.chain(self.named("time zeit uhrzeit tijd", 0).filter(|_| dates.len() == 1));
             let mut near = near.filter(|at| places.contains(at) && is_free(at) && self.belong_together(*date, *at));
             let clock = near.find_map(|at| self.clock(at)).filter(|_| whole.is_none());
             if let Some(clock) = clock {
@@ -197,10 +199,13 @@ impl Sample<'_> {
         }
         let is_padded = self.rows.iter().any(|row| row.get(at).len() > 1 && row.get(at).starts_with('0'));
         let is_named = has_word(name, HOURS) || has_word(name, "time zeit uhrzeit hhmm hhmmss hrmn mst pst cst est");
-        if let Some(part) = self.digits(at).filter(|_| is_padded || is_named && self.rises(at)) {
+        if let Some(part) =
+            self.digits(at).filter(|_| is_padded || (is_named || self.divides_days(at)) && self.rises(at))
+        {
             return Some(vec![(at, part)]);
         }
-        if !has_word(name, HOURS) || !self.counts_to(at, 24) {
+        let is_hour = has_word(name, HOURS) || is_padded && self.divides_days(at) && self.rises(at);
+        if !is_hour || !self.counts_to(at, 24) {
             return None;
         }
         let finer = (at + 1..).zip([MINUTES, "second sec ss sekunde"]);
@@ -213,6 +218,18 @@ impl Sample<'_> {
         let is_clock =
             |field: &str| field.parse::<u32>().is_ok() && moment::clock(&format!("{field:0>width$}"), 0).is_some();
         (width > 2 && width <= 6 && self.mostly(at, is_clock)).then_some(Part::Digits(width))
+    }
+
+    /// Whether a column of fixed width changes from row to row while the date before it stays the same.
+    fn divides_days(&self, at: usize) -> bool {
+        let [first, second, ..] = self.rows else { return false };
+        let is_fixed =
+            self.rows.iter().all(|row| row.get(at).len() == first.get(at).len() && row.get(at).len().is_multiple_of(2));
+        at > 0
+            && is_fixed
+            && self.is_date(at - 1)
+            && first.get(at - 1) == second.get(at - 1)
+            && first.get(at) != second.get(at)
     }
 
     /// Whether the numbers mostly grow from row to row, as a clock does and a duration does not.

@@ -124,6 +124,11 @@ impl<'a> Survey<'a> {
         Survey { timeline, options, zone_texts, current: None, previous: None, run: Vec::new(), has_offsets: false }
     }
 
+    /// Keeps a column in UTC if its header says so. `--time-zone` is then meant for the file's other times.
+    pub fn trust_header(&mut self) {
+        self.timeline.zone = self.zone_texts.and_then(|(header, _)| Zone::of_column(header, None).ok());
+    }
+
     pub fn note_empty(&mut self, line: u64) {
         self.timeline.empty_line.get_or_insert(line);
     }

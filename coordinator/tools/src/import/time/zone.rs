@@ -1,7 +1,7 @@
 //! The zone of times that have no offset: from a flag, a column's header, or the text above the rows.
 
 use super::moment::{offset_seconds, offset_text};
-use crate::import::names::{is_among, plain_name};
+use crate::import::names::{has_word, is_among, plain_name};
 use anyhow::{Context, bail};
 use types::TimeZone;
 
@@ -40,6 +40,8 @@ impl Zone {
         if let Some(zone) = Zone::within(header, "as its header says")? {
             return Ok(zone);
         }
+        let stated =
+            stated.or_else(|| has_word(&plain_name(header), "local lokal lst ldt ortszeit").then_some("local time"));
         let Some(stated) = stated else { return Ok(Zone::fixed(0, "which is assumed; --time-zone names another")) };
         Zone::within(stated, "as the file says")?.with_context(|| question(stated))
     }
