@@ -7,7 +7,6 @@ use crate::serve::{Stop, notify};
 use node::Node;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio_util::sync::CancellationToken;
 
 /// Within this time the leader has asked a node how it is, and has told the other servers.
 const NOTICE_DELAY: Duration = Duration::from_millis(600);
@@ -23,19 +22,18 @@ pub struct StopTimeout {
 pub struct Signals {
     pub stop: Stop,
     pub timeout: Duration,
-    terminated: CancellationToken,
 }
 
 impl Signals {
     /// SIGTERM begins the drain. Ctrl-C and a second SIGTERM stop the process without it.
     pub fn listen(StopTimeout { stop_timeout: timeout }: StopTimeout) -> anyhow::Result<Signals> {
         let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-        let signals = Signals { stop: Stop::default(), timeout, terminated: CancellationToken::new() };
-        let (stop, terminated) = (signals.stop.clone(), signals.terminated.clone());
+        let signals = Signals { stop: Stop::default(), timeout };
+        let stop = signals.stop.clone();
         tokio::spawn(async move {
             let insisted = async {
                 terminate.recv().await;
-                terminated.cancel();
+                stop.request_drain();
                 terminate.recv().await;
             };
             tokio::select! {
@@ -51,18 +49,16 @@ impl Signals {
     /// A process that is still starting has nothing to drain, so SIGTERM stops it.
     pub async fn starting<T>(&self, start: impl Future<Output = T>) -> T {
         let mut start = Box::pin(start);
-        match self.terminated.run_until_cancelled(&mut start).await {
-            Some(started) => started,
-            None => {
-                self.stop.request();
-                start.await
-            }
+        tokio::select! {
+            started = &mut start => return started,
+            () = self.stop.drain_requested() => self.stop.request(),
         }
+        start.await
     }
 
     /// Runs `drain` after SIGTERM. On return the stop has been requested.
     pub async fn until_drained(&self, drain: impl Future<Output = ()>) {
-        self.stop.0.run_until_cancelled(self.terminated.cancelled()).await;
+        self.stop.0.run_until_cancelled(self.stop.drain_requested()).await;
         notify("STOPPING=1");
         tracing::info!("stopping");
         if !self.timeout.is_zero() {

@@ -27,9 +27,9 @@ use tracing::{info, warn};
 /// What calls under way may take when a data node stops.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The wish to stop, shared by everything that runs.
+/// The wish to stop, shared by everything that runs. The second token asks for a drain first.
 #[derive(Clone, Default)]
-pub struct Stop(pub CancellationToken);
+pub struct Stop(pub CancellationToken, CancellationToken);
 
 impl Stop {
     /// Ctrl-C and SIGTERM ask for a clean stop.
@@ -46,11 +46,20 @@ impl Stop {
             }
             asked.cancel();
         });
-        Ok(Stop(token))
+        Ok(Stop(token, CancellationToken::new()))
     }
 
     pub fn request(&self) {
         self.0.cancel();
+    }
+
+    /// Has the effect of SIGTERM; see `crate::drain`.
+    pub fn request_drain(&self) {
+        self.1.cancel();
+    }
+
+    pub async fn drain_requested(&self) {
+        self.1.cancelled().await;
     }
 
     pub fn is_requested(&self) -> bool {

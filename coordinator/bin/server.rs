@@ -146,7 +146,7 @@ pub async fn stop_when_removed(coordinator: Arc<Coordinator>, encryption: Encryp
     if stop.0.run_until_cancelled(coordinator.announce_until_removed(&encryption)).await.is_some() {
         tracing::warn!("this server was removed from its cluster, and stops");
         tokio::time::sleep(STOP_DELAY).await;
-        stop.request();
+        stop.request_drain();
     }
 }
 
