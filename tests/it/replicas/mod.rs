@@ -1,7 +1,8 @@
 //! Chunks on more than one node: `failures` of nodes, `hints` for those that are away,
 //! `moves` while people write, `repair` of files, the SQL `functions`,
 //! three `servers` of which any one dies, `stale` directories that lack what they acknowledged, the `health` of
-//! servers that still answer, `sessions` on all of them, their `leases`, one `survivor`, and `growing` and shrinking.
+//! servers that still answer, `sessions` on all of them, their `leases`, a `paused_gateway`,
+//! one `survivor`, and `growing` and shrinking.
 
 mod failures;
 mod functions;

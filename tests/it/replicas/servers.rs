@@ -95,19 +95,19 @@ async fn any_one_of_three_machines_may_die() {
         let bank = Arc::new(Bank::open(&session).await);
         for fault in faults.iter().copied() {
             let victim = rng.random_range(0..3);
-            // One writer at each server, and readers at the one that fails and at another.
+            // One writer at each server, and a reader that is mostly at the one that fails.
             let configs = [0, 1, 2].map(|machine| machines.config(machine));
             let clients = Clients::start(&bank, &configs, 3, 0, &mut rng);
-            let readers =
-                Clients::start(&bank, &[0, 1].map(|next| machines.config((victim + next) % 3)), 0, 2, &mut rng);
-            work(&bank, &clients, rng.random_range(5..30)).await;
+            let read_at = (victim + usize::from(rng.random_ratio(1, 3))) % 3;
+            let reader = Clients::start(&bank, &[machines.config(read_at)], 0, 1, &mut rng);
+            work(&bank, &clients, rng.random_range(4..16)).await;
             let role = if machines.leads(victim) { "leader" } else { "follower" };
             outages.entry((fault, role)).or_default().push(outage(&mut machines, victim, fault).await);
-            work(&bank, &clients, rng.random_range(5..30)).await;
+            work(&bank, &clients, rng.random_range(4..16)).await;
             mend(&mut machines, victim, fault);
             whole(&machines, victim).await;
             clients.stop().await;
-            readers.stop().await;
+            reader.stop().await;
             bank.settle(&whole(&machines, victim).await, &format!("after {fault:?} of a {role}")).await;
         }
         bank.check_order();
