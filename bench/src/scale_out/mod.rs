@@ -234,7 +234,7 @@ fn print_projection(workloads: &[Workload], of_three: &[Sample], clusters: &[Ded
             if machines == VOTERS {
                 return format!("{:.1}", sample.total_seconds() / sample.seconds.iter().copied().fold(0.0, f64::max));
             }
-            let gain = projection::gain(&costs, sample.unit_us(), machines);
+            let gain = projection::gain(&costs, machines);
             format!("{:.1} ({:.0})", gain.expected, gain.leader_limit)
         };
         print_row(workload.name(), MACHINES.map(cell));

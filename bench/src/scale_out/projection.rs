@@ -16,8 +16,9 @@ pub struct Gain {
     pub leader_limit: f64,
 }
 
-/// `unit_us` is what the one machine needs for a unit.
-pub fn gain(costs: &[Cost], unit_us: f64, machines: usize) -> Gain {
+/// For a unit, the one machine needs as much time as the cheapest cluster.
+pub fn gain(costs: &[Cost], machines: usize) -> Gain {
+    let unit_us = costs.iter().map(|cost| cost.leader_us + cost.others_us).fold(f64::INFINITY, f64::min);
     let leader_limit = unit_us / extrapolate(costs, machines, |cost| cost.leader_us);
     let others_limit = unit_us * (machines - 1) as f64 / extrapolate(costs, machines, |cost| cost.others_us);
     Gain { expected: others_limit.min(leader_limit), leader_limit }
@@ -40,10 +41,10 @@ mod tests {
     #[test]
     fn a_leader_whose_cost_grows_becomes_the_limit() {
         let costs = [
-            Cost { servers: 4, leader_us: 4.0, others_us: 110.0 },
-            Cost { servers: 8, leader_us: 8.0, others_us: 90.0 },
+            Cost { servers: 4, leader_us: 4.0, others_us: 108.0 },
+            Cost { servers: 8, leader_us: 8.0, others_us: 92.0 },
         ];
-        assert_eq!(gain(&costs, 100.0, 5), Gain { expected: 4.0, leader_limit: 20.0 });
-        assert_eq!(gain(&costs, 100.0, 50), Gain { expected: 2.0, leader_limit: 2.0 });
+        assert_eq!(gain(&costs, 5), Gain { expected: 4.0, leader_limit: 20.0 });
+        assert_eq!(gain(&costs, 50), Gain { expected: 2.0, leader_limit: 2.0 });
     }
 }
