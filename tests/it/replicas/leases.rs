@@ -55,6 +55,18 @@ async fn a_query_costs_the_leader_one_frame_a_write_two_and_a_copied_row_nothing
         assert!(frames <= RUNS * frames_each + 8, "{frames} frames for {RUNS} runs of {text}");
     }
 
+    // The request for the lock has brought the snapshot too.
+    let update = session.client.prepare("UPDATE t SET pad = '' WHERE v = $1").await.unwrap();
+    let elsewhere = machines.until(leader, "SELECT true").await;
+    for (v, begin) in
+        [(-1_i64, ""), (-2, "BEGIN; SELECT 1"), (-3, ""), (-4, "COMMIT; BEGIN ISOLATION LEVEL REPEATABLE READ")]
+    {
+        session.client.batch_execute(begin).await.unwrap();
+        elsewhere.run(&format!("INSERT INTO t VALUES ('2024-01-08', {v}, {v})")).await;
+        assert_eq!(session.client.execute(&update, &[&v]).await.unwrap(), 1, "{v}");
+    }
+    session.run("COMMIT").await;
+
     let rows = (0..2000).map(|device| format!("2024-01-07\t{device}\t0\t{device:0100}\n")).collect::<String>();
     let copy = async {
         let mut sink = pin!(session.client.copy_in::<_, Bytes>("COPY t FROM STDIN").await.unwrap());
