@@ -228,8 +228,8 @@ async fn the_console_loads_a_file_once_atomically_and_as_its_sender() {
     assert_eq!(preview["rows"], serde_json::json!([["2026-01-15 10:00:00+01", "70000"]]));
     send("options=other.csv").is(400, "unexpected argument");
     send("options=--type%20kwh=smallint").is(400, "22003");
-    session.run("CREATE ROLE visitor LOGIN").await;
-    send("u=visitor&p=any").is(403, "permission denied");
+    session.run("CREATE ROLE visitor LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC").await;
+    send("u=visitor").is(403, "permission denied");
     assert_eq!(session.code("TABLE meter").await, "42P01");
     for (more, loaded) in [("dry_run=", 1), ("", 0), ("options=--again", 1)] {
         assert_eq!(send(more).is(200, "").json()["loaded"], loaded);
