@@ -108,7 +108,6 @@ impl Sample<'_> {
             // `start_date, end_date, start_time, end_time` are paired in their order.
             let is_free = |at: &usize| found.iter().all(|own| own.places().all(|taken| taken != *at));
             let near = (date + 1..date + 3).chain(date.checked_sub(1).filter(|_| number == 0));
-            let near = near.chain(self.named("time zeit uhrzeit tijd", 0).filter(|_| dates.len() == 1));
             let mut near = near.filter(|at| places.contains(at) && is_free(at) && self.belong_together(*date, *at));
             let clock = near.find_map(|at| self.clock(at)).filter(|_| whole.is_none());
             if let Some(clock) = clock {
@@ -121,7 +120,8 @@ impl Sample<'_> {
         let is_zone = |field: &str| moment::offset(field, 0).is_some();
         if let Some(zone) = self.named(ZONES, 0).filter(|at| self.mostly(*at, is_zone)) {
             let is_local = |field: &str| moment::in_any_order(field).is_some_and(|time| time.offset == Offset::Missing);
-            let whole = whole.filter(|at| self.mostly(*at, is_local));
+            let whole =
+                whole.or(dates.first().copied().filter(|_| found.is_empty())).filter(|at| self.mostly(*at, is_local));
             found.extend(
                 whole.map(|at| Combination { name: self.names[at].clone(), parts: vec![(at, Part::After(""))] }),
             );
@@ -136,6 +136,11 @@ impl Sample<'_> {
             }
         }
         found.retain(|own| own.parts.len() > 1);
+        for at in 1..found.len() {
+            if found[..at].iter().any(|earlier| earlier.name == found[at].name) {
+                found[at].name = self.names[found[at].place()].clone();
+            }
+        }
         found
     }
 
