@@ -15,7 +15,7 @@ use super::entries::Entries;
 use super::injected::InjectedBug;
 use protobuf::Message as _;
 use raft::prelude::{ConfChange, ConfChangeType, ConfState, Entry, EntryType, Message, MessageType, RawNode};
-use raft::{INVALID_ID, ProgressState, Raft, StateRole};
+use raft::{INVALID_ID, Raft, StateRole};
 use std::collections::BTreeMap;
 
 /// Marks a learner in the stored list of members.
@@ -160,9 +160,10 @@ impl Followers {
         );
     }
 
+    /// The state of its progress says nothing: after a snapshot, the algorithm keeps probing until there is a new entry.
     fn keeps_up(&self, raft: &Raft<Entries>, member: u64) -> bool {
         let has_log = raft.prs().get(member).is_some_and(|progress| {
-            progress.state == ProgressState::Replicate && progress.matched + LAG_ENTRIES_MAX >= raft.raft_log.committed
+            progress.matched > 0 && progress.matched + LAG_ENTRIES_MAX >= raft.raft_log.committed
         });
         member == raft.id || (has_log && self.0.contains_key(&member))
     }
