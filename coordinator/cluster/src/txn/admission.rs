@@ -59,8 +59,12 @@ impl Coordinator {
         let me = self.introduce();
         self.check_version(peer)?;
         self.check_group(&me, peer)?;
-        check_recoveries(&me, peer)?;
         self.check_directory(peer)?;
+        if peer.recoveries < me.recoveries {
+            // The answer to its next announcement says whether the recovery has kept it.
+            return Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "this server does not know of the last recovery yet"));
+        }
+        check_recoveries(&me, peer)?;
         if self.driver.has_diverged(peer.member) == Some(true) {
             let text = format!("coordinator {} has committed a different history than the leader", peer.member);
             return Err(refusal(text, consensus::DIVERGENCE_REMEDY));

@@ -130,7 +130,8 @@ async fn speak(member: u64, mut line: mpsc::Receiver<Waiting>, encryption: Encry
         if error.code == SqlState::CANNOT_CONNECT {
             coordinator.lost(member);
         }
-        if told.as_ref().is_none_or(|told| told.message != error.message) {
+        let is_removed = coordinator.look_at_servers(|servers| servers.was_removed(member)) == Some(true);
+        if !is_removed && told.as_ref().is_none_or(|told| told.message != error.message) {
             tracing::warn!(member, address, %error, "no connection to another coordinator");
             told = Some(error);
         }
