@@ -203,6 +203,16 @@ impl Session {
         }
     }
 
+    /// In the middle of a statement or a commit: lets the next `refresh` see all that other servers have committed by now.
+    /// Returns whether it had to ask the leader.
+    pub(crate) async fn sync_within_statement(&mut self) -> Result<bool> {
+        let renews = self.transaction.is_none() || self.block.characteristics.isolation == Isolation::ReadCommitted;
+        if !renews || !self.cluster.is_remote() {
+            return Ok(false);
+        }
+        self.cluster.wait_for_lease().await.map(|()| true)
+    }
+
     /// What exists, as this transaction sees it.
     pub(crate) async fn catalog(&mut self) -> Arc<CatalogState> {
         let transaction = self.transaction();

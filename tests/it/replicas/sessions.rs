@@ -38,6 +38,24 @@ async fn until_waiting(machines: &Machines, machine: usize, count: usize) {
     machines.until(machine, &waiting).await;
 }
 
+/// `other` commits a key after the session's last statement has begun. A foreign key and a trigger must both find it.
+async fn checks_see_late_commits(session: &Session, other: &Session) {
+    let tables = "CREATE TABLE parent (n serial PRIMARY KEY);
+        CREATE TABLE by_key (n int REFERENCES parent DEFERRABLE INITIALLY DEFERRED);
+        CREATE TABLE by_trigger (n int);
+        CREATE FUNCTION find() RETURNS trigger LANGUAGE plpgsql AS
+            $$ BEGIN PERFORM 1 FROM parent WHERE n = NEW.n; ASSERT FOUND; RETURN NULL; END $$;
+        CREATE TRIGGER find AFTER INSERT ON by_trigger FOR EACH ROW EXECUTE FUNCTION find()";
+    session.run(tables).await;
+    for table in ["by_key", "by_trigger"].repeat(4) {
+        let statement = format!("COPY {table} FROM STDIN");
+        let mut copy = Box::pin(session.client.copy_in::<_, Bytes>(statement.as_str()).await.unwrap());
+        let key = other.value("INSERT INTO parent DEFAULT VALUES RETURNING n").await;
+        copy.send(Bytes::from(format!("{key}\n"))).await.unwrap();
+        assert_eq!(copy.as_mut().finish().await.unwrap(), 1);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn sessions_of_different_servers_see_and_reach_each_other() {
     let (machines, [leader, here, there]) = three().await;
@@ -65,6 +83,8 @@ async fn sessions_of_different_servers_see_and_reach_each_other() {
     b.run("INSERT INTO child VALUES (1)").await;
     a.run("DELETE FROM child; DELETE FROM t WHERE n = 1").await;
     assert_eq!(b.code("INSERT INTO child VALUES (1)").await, "23503");
+
+    checks_see_late_commits(&a, &b).await;
 
     a.run("CREATE DATABASE used").await;
     let _user = connect(machines.config(there).dbname("used")).await.unwrap();

@@ -116,7 +116,7 @@ impl Statement {
     ) -> Result<Option<Opened>> {
         let query = if let Command::Sql(ast::Statement::Query(query)) = self.command() { Some(&**query) } else { None };
         if let Some(query) = query.filter(|query| !query.locks.is_empty()) {
-            begin(session, &self.parsed).await?;
+            begin(session, &self.parsed, true).await?;
             let types = variables.all.iter().map(|variable| variable.ty.clone()).collect();
             let locked = Box::pin(crate::locking::open(session, query, types, variables, &values)).await;
             if let Some(locked) = locked.map_err(Error::without_location)? {
@@ -140,9 +140,12 @@ impl Statement {
     ) -> BoxFuture<'a, Result<(Outcome, Outputs)>> {
         Box::pin(async move {
             let _memory = reserve(&self.parsed, &session.server.engine)?;
-            begin(session, &self.parsed).await?;
-            let epoch = Epoch::of(session).await;
             let known = self.known.lock().clone();
+            // A loop or a trigger that only inserts values must not wait for the leader at each row.
+            let only_inserts =
+                |known: &Known| matches!(&known.typed.plan, Plan::Write(plan) if plan.only_inserts_values());
+            begin(session, &self.parsed, !known.as_deref().is_some_and(only_inserts)).await?;
+            let epoch = Epoch::of(session).await;
             let known = match known.filter(|known| known.epoch.is_like(&epoch) && known.variables == *variables) {
                 Some(known) => known,
                 None => {
@@ -179,7 +182,7 @@ pub fn nameless(types: Vec<PgType>) -> Variables {
     Variables { all, numbered_count, ..Variables::default() }
 }
 
-async fn begin(session: &mut Session, parsed: &Parsed) -> Result<()> {
+async fn begin(session: &mut Session, parsed: &Parsed, may_read: bool) -> Result<()> {
     use ast::Statement::{Commit, ReleaseSavepoint, Rollback, Savepoint, StartTransaction};
     if let Command::Copy { .. }
     | Command::Sql(
@@ -194,7 +197,7 @@ async fn begin(session: &mut Session, parsed: &Parsed) -> Result<()> {
         session.functions.reading = Reading::Latest;
         session.functions.writes_count += 1;
     }
-    session.refresh_within_routine().await
+    session.refresh_within_routine(may_read).await
 }
 
 async fn executed(

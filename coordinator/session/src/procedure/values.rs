@@ -284,7 +284,7 @@ async fn only_value(
     params: &[ScalarValue],
     ty: &PgType,
 ) -> Result<ScalarValue> {
-    session.refresh_within_routine().await?;
+    session.refresh_within_routine(true).await?;
     let ((_, mut stream), mut value) = (Box::pin(query::rows(session, plan, params)).await?, None);
     while let Some(batch) = stream.next().await {
         let values = held_as(batch?.column(0), ty)?;

@@ -152,8 +152,14 @@ impl Session {
     ///
     /// # Errors
     /// As [`Session::refresh`].
-    pub(crate) async fn refresh_within_routine(&mut self) -> Result<()> {
-        if self.functions.reading == Reading::Latest { self.refresh().await } else { Ok(()) }
+    pub(crate) async fn refresh_within_routine(&mut self, may_read: bool) -> Result<()> {
+        if self.functions.reading != Reading::Latest {
+            return Ok(());
+        }
+        if may_read {
+            self.sync_within_statement().await?;
+        }
+        self.refresh().await
     }
 
     /// # Errors

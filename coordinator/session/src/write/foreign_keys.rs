@@ -155,7 +155,13 @@ async fn check_referred(session: &mut Session, keys: &Keys) -> Result<()> {
         return Ok(());
     }
     let referred = Box::pin(KeyRows::of(session, &referring, &key.columns, &unknown)).await?;
-    if let Some(missing) = Box::pin(referred.missing_in(session, &referenced, &key.referenced)).await? {
+    let mut missing = Box::pin(referred.missing_in(session, &referenced, &key.referenced)).await?;
+    // Another server may have added the keys during a COPY, or just before this COMMIT.
+    if missing.is_some() && session.sync_within_statement().await? {
+        session.refresh().await?;
+        missing = Box::pin(referred.missing_in(session, &referenced, &key.referenced)).await?;
+    }
+    if let Some(missing) = missing {
         return Box::pin(check_unused(session, key, (&referring, &referenced), &missing)).await;
     }
     for rows in referred.rows.in_memory().filter(|_| is_cached).unwrap_or_default() {

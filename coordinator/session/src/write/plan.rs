@@ -165,6 +165,11 @@ impl WritePlan {
         if let Action::Insert(plan) = &self.action { plan.constants() } else { None }
     }
 
+    /// Whether it is an INSERT whose rows need no query.
+    pub(crate) fn only_inserts_values(&self) -> bool {
+        matches!(&self.action, Action::Insert(plan) if plan.query().is_none() && !plan.may_conflict())
+    }
+
     pub(super) fn target(&self) -> &Target {
         match &self.action {
             Action::Insert(plan) => &plan.target,
