@@ -68,6 +68,7 @@ pub async fn run(args: args::Server) -> anyhow::Result<()> {
     };
     let World { vfs, rng, .. } = World::real();
     let mut identity = ServerIdentity::read(vfs, &options.data_dir)?;
+    identity.check_not_running(&options.encryption()).await?;
     if founders.is_none() && !seeds.is_empty() && identity.is_new()? {
         check_ports(&options, raft_addr).await?;
         let request = JoinRequest {

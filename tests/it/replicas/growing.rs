@@ -81,6 +81,12 @@ async fn a_new_server_takes_chunks_and_the_vote_of_a_dead_one_that_cannot_return
     machines.until_http(3, "/readyz", "ready").await;
     machines.until_http(3, "/safe-to-stop", "safe").await;
 
+    // This file makes the directory a copy of the running server's.
+    let [original, copy] = [3, 4].map(|machine| machines.data_dir(machine).join("coordinator"));
+    std::fs::create_dir_all(&copy).unwrap();
+    std::fs::copy(original.join("SERVER"), copy.join("SERVER")).unwrap();
+    refuses(&machines, 4, &joining(&machines, 4, 0), "server 4 is already running");
+
     machines.take(2).kill();
     machines.until(3, "SELECT seriatim.remove_server(3)::text = ''").await;
     until_whole(&until_servers(&machines, 3, "1v 2v 4v").await).await;

@@ -5,6 +5,7 @@ use super::{Announcement, Reply, Server, ServerIdentity, Verdict, decode, encode
 use crate::runtime::{sleep, timeout};
 use crate::txn::Coordinator;
 use futures::StreamExt;
+use futures::future::join;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use proto::health::MemberHealth;
@@ -32,7 +33,7 @@ pub struct JoinRequest<'a> {
 }
 
 /// Keeps the connections that worked.
-struct Caller<'a> {
+pub(super) struct Caller<'a> {
     encryption: &'a Encryption,
     clients: Mutex<BTreeMap<String, PeerClient>>,
     /// The failure that was last logged for each address.
@@ -40,11 +41,11 @@ struct Caller<'a> {
 }
 
 impl<'a> Caller<'a> {
-    fn new(encryption: &'a Encryption) -> Caller<'a> {
+    pub(super) fn new(encryption: &'a Encryption) -> Caller<'a> {
         Caller { encryption, clients: Mutex::default(), logged: Mutex::default() }
     }
 
-    async fn call(&self, address: &str, me: &PeerIdentity, announcement: &Announcement) -> Result<Reply> {
+    pub(super) async fn call(&self, address: &str, me: &PeerIdentity, announcement: &Announcement) -> Result<Reply> {
         let kept = self.clients.lock().remove(address);
         let call = async {
             let mut client = match kept {
@@ -57,7 +58,9 @@ impl<'a> Caller<'a> {
         };
         let silence = |_| Err(Error::new(SqlState::CONNECTION_FAILURE, format!("{address} does not answer")));
         timeout(ANSWER_TIMEOUT, call).await.unwrap_or_else(silence).inspect_err(|error| {
-            if self.logged.lock().insert(address.to_owned(), error.message.clone()).as_ref() != Some(&error.message) {
+            if !announcement.is_inquiry
+                && self.logged.lock().insert(address.to_owned(), error.message.clone()).as_ref() != Some(&error.message)
+            {
                 tracing::warn!(address, %error, "this server cannot announce itself to another");
             }
         })
@@ -125,7 +128,7 @@ impl Coordinator {
                     Some(address) if leader == server.leader() => BTreeSet::from([address]),
                     _ => self.addresses_to_search(server, round),
                 };
-                self.announce(server, &caller, addresses).await;
+                join(self.announce(server, &caller, addresses), self.yield_to_copy(server, encryption)).await;
             }
             let is_removed = self.look_at_servers(|servers| servers.was_removed(me)) == Some(true);
             let identity = server.state.lock().identity.clone();
@@ -162,7 +165,7 @@ impl Coordinator {
             calls.push(async move { (caller.call(&address, me, announcement).await, address) });
         }
         while let Some((reply, address)) = calls.next().await {
-            let Ok(Reply { member, incarnation, now_us, listing, verdict }) = reply else { continue };
+            let Ok(Reply { member, incarnation, now_us, listing, verdict, .. }) = reply else { continue };
             let known = self.listing().map(|known| known.version());
             if let Some(listing) = listing
                 && me.cluster.is_none_or(|own| own == listing.cluster)
@@ -205,6 +208,7 @@ impl Coordinator {
     pub(super) fn announcement(&self, server: &Server) -> Announcement {
         let clock_offset_us = server.state.lock().clock_offset_us;
         Announcement {
+            is_inquiry: false,
             address: server.address.clone(),
             has_data: server.has_data(),
             nodes: server.nodes.clone(),

@@ -23,6 +23,7 @@ impl Coordinator {
         let version = announcement.version;
         let leading = self.health.cluster().filter(|sequencer| !sequencer.catalog().servers().is_empty());
         let verdict = match (peer.member, &leading) {
+            _ if announcement.is_inquiry => None,
             (0, None) => None,
             (0, Some(sequencer)) => {
                 let member = self.add_server(sequencer, peer.incarnation, announcement).await?;
@@ -33,6 +34,7 @@ impl Coordinator {
         let reply = Reply {
             member: self.driver.member(),
             incarnation: self.driver.incarnation(),
+            address: server.address.clone(),
             now_us: self.clock.now_us(),
             listing: self.listing().filter(|listing| Some(listing.version()) != version),
             verdict: verdict.filter(|_| leading.is_some()),
@@ -71,6 +73,12 @@ impl Coordinator {
             if self.addresses.get(&member) == Some(&announcement.address) && !self.roster().is_up(member) {
                 state.contacts.insert(member, (now, announcement.address));
             }
+            return Ok(None);
+        }
+        // A server has moved only when its former address has fallen silent. Until then the caller may be a copy.
+        let is_elsewhere =
+            |heard: &Heard| self.is_recent(heard.at) && heard.announcement.address != announcement.address;
+        if server.state.lock().heard.get(&member).is_some_and(is_elsewhere) {
             return Ok(None);
         }
         if leads {

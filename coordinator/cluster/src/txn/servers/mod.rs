@@ -12,6 +12,7 @@
 //! - All work that is left follows from the catalog and the configuration, so the next leader carries on with it.
 
 mod announcing;
+mod copies;
 mod hearing;
 mod identity;
 mod upkeep;
@@ -63,6 +64,8 @@ impl Listing {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Announcement {
+    /// The caller only asks who answers, and nothing is noted.
+    is_inquiry: bool,
     address: String,
     has_data: bool,
     nodes: Vec<(NodeName, u16)>,
@@ -77,6 +80,7 @@ struct Announcement {
 struct Reply {
     member: u64,
     incarnation: u64,
+    address: String,
     now_us: i64,
     /// `None` if the caller has it.
     listing: Option<Arc<Listing>>,

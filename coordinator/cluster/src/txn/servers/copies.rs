@@ -1,0 +1,75 @@
+//! A copy of a data directory looks like a server that has moved. It must not run beside the original, because the two would
+//! share one vote, one lease and one data node. So a server asks who answers at the address that the cluster has for it.
+
+use super::announcing::Caller;
+use super::{Announcement, Reply, Server, ServerIdentity, refused};
+use crate::txn::Coordinator;
+use futures::StreamExt;
+use futures::future::try_join;
+use futures::stream::FuturesUnordered;
+use proto::tls::Encryption;
+use proto::{PeerIdentity, Result};
+
+impl ServerIdentity {
+    /// To be called before this server listens.
+    ///
+    /// # Errors
+    /// 55000 if the same server is running already.
+    pub async fn check_not_running(&self, encryption: &Encryption) -> Result<()> {
+        let Some(listing) = &self.stored.listing else { return Ok(()) };
+        let (protocol, member, incarnation) = (proto::version::protocol(), self.stored.member, self.stored.incarnation);
+        let Some(own) = listing.servers.get(member) else { return Ok(()) };
+        let me = PeerIdentity { protocol, member, incarnation, ..PeerIdentity::default() };
+        // The copy may have started first, at an address that only the others know.
+        let elsewhere = async {
+            let mut replies = FuturesUnordered::new();
+            for other in listing.servers.all() {
+                if other.is_voter && other.number != member {
+                    replies.push(inquire(&other.address, &me, encryption));
+                }
+            }
+            while let Some(reply) = replies.next().await {
+                let Some(Reply { listing: Some(theirs), .. }) = reply else { continue };
+                if theirs.cluster == listing.cluster
+                    && let Some(listed) = theirs.servers.get(member)
+                {
+                    return check_address(&listed.address, &me, None, encryption).await;
+                }
+            }
+            Ok(())
+        };
+        try_join(check_address(&own.address, &me, None, encryption), elsewhere).await.map(drop)
+    }
+}
+
+impl Coordinator {
+    /// Of two that have started unaware of each other, the leader admits one, and the other ends here.
+    pub(super) async fn yield_to_copy(&self, server: &Server, encryption: &Encryption) {
+        let me = self.introduce();
+        let listed = self.look_at_servers(|servers| Some(servers.get(me.member)?.address.clone())).flatten();
+        let Some(listed) = listed.filter(|listed| *listed != server.address && server.leader().is_none()) else {
+            return;
+        };
+        if let Err(error) = check_address(&listed, &me, Some(server.address.as_str()), encryption).await {
+            self.retire(error);
+        }
+    }
+}
+
+/// A caller that listens gives its `own` address, because `address` may be another name for it.
+async fn check_address(address: &str, me: &PeerIdentity, own: Option<&str>, encryption: &Encryption) -> Result<()> {
+    let Some(reply) = inquire(address, me, encryption).await else { return Ok(()) };
+    if (reply.member, reply.incarnation) != (me.member, me.incarnation) || own == Some(reply.address.as_str()) {
+        return Ok(());
+    }
+    Err(refused(format!(
+        "server {} is already running at {address}, with this data directory or a copy of it",
+        me.member
+    ))
+    .hint("To add a server, start it with --join and an empty data directory. To move one, stop it first."))
+}
+
+async fn inquire(address: &str, me: &PeerIdentity, encryption: &Encryption) -> Option<Reply> {
+    let inquiry = Announcement { is_inquiry: true, ..Announcement::default() };
+    Caller::new(encryption).call(address, me, &inquiry).await.ok()
+}
