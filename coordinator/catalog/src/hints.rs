@@ -6,7 +6,7 @@
 
 use super::chunks::ChunkKey;
 use super::{CatalogChange, CatalogState, ReplicaChange};
-use definitions::{Replica, ReplicaState};
+use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{ChunkId, CommitSeq, NodeName, Result};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -66,6 +66,11 @@ impl CatalogState {
 
     pub fn all_hints(&self) -> impl Iterator<Item = &Hints> {
         self.hints.values()
+    }
+
+    /// The chunks whose hints are on this node.
+    pub fn hinted_on(&self, node: &NodeName) -> impl Iterator<Item = &Arc<ChunkDef>> {
+        self.all_hints().filter(move |hints| hints.place.node == *node).filter_map(|hints| self.chunk(hints.chunk))
     }
 
     pub(super) fn begin_hints(&mut self, chunk: ChunkKey, place: &HintPlace) -> Result<()> {

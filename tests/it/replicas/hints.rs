@@ -70,6 +70,8 @@ async fn hints_end_with_their_chunk_and_at_their_limit() {
     session.run(insert).await;
     assert_eq!(session.lines(HINTED).await, ["dn1|dn3"]);
     assert_eq!(session.lines(counts).await, ["2|0"]);
+    assert_eq!(session.code("SELECT seriatim.drain_data_node('dn3')").await, "55000");
+    assert_eq!(session.code("SELECT delete_data_node('dn3')").await, "TS504");
     session.run("SELECT drop_chunks('t', older_than => timestamptz '2024-01-20')").await;
     assert_eq!(session.lines(counts).await, ["1|0"]);
     session.run("INSERT INTO t SELECT '2024-02-05', md5(n::text) FROM generate_series(1, 80000) n").await;

@@ -103,6 +103,13 @@ pub fn delete(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         return Ok(vec![vec![Value::Bool(false)]]);
     }
     catalog.tables().try_for_each(|table| leave(host, args, table, &name, &DELETING))?;
+    let is_up = |node: &NodeName| host.session.cluster().node_up(node);
+    let force = args.bool("force", false);
+    if is_up(&name) && catalog.hinted_on(&name).any(|chunk| !force || !is_up(&chunk.preferred().node)) {
+        let message = format!("data node \"{name}\" still holds hints for replicas that are behind");
+        return Err(Error::new(SqlState::DATA_NODE_IN_USE, message)
+            .hint("Wait until the column hints_on of seriatim_information.replicas no longer names it."));
+    }
     host.change(CatalogChange::DropNode(name))?;
     Ok(vec![vec![Value::Bool(true)]])
 }

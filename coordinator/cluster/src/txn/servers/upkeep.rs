@@ -119,7 +119,7 @@ impl Coordinator {
         let earlier = std::mem::take(empty_since);
         let mut may_go = |node: &NodeName| {
             let is_draining = catalog.node(node).is_ok_and(|node| node.draining);
-            if !is_draining || catalog.all_chunks().any(|chunk| chunk.replica_on(node).is_some()) {
+            if !is_draining || sequencer.chunk_left_on(&catalog, node).is_some() {
                 return false;
             }
             let since = earlier.get(node).copied().unwrap_or(now);

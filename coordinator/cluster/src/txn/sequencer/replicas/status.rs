@@ -1,11 +1,12 @@
 //! How replicas are, for people: in a view, and for a statement that waits for a copy, a move or a drain.
 
 use crate::txn::Sequencer;
-use catalog::{ChunkKey, errors};
+use catalog::{CatalogState, ChunkKey, errors};
 use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -142,16 +143,22 @@ impl Sequencer {
                 Err(errors::changed_meanwhile("the data node"))
             }
             ReplicaGoal::Drained(node) => {
-                let Some(chunk) = catalog.all_chunks().find(|chunk| chunk.replica_on(node).is_some()) else {
+                let Some(chunk) = self.chunk_left_on(&catalog, node) else {
                     return Ok(true);
                 };
                 let placement = catalog.placement(catalog.table_by_id(chunk.table).expect("a chunk has a table"));
                 if placement.nodes.iter().filter(|node| self.node_up(node)).count() < placement.factor {
                     return Err(stalled("too few of the other data nodes are available"));
                 }
-                self.check_progress(chunk, &[]).map(|()| false)
+                self.check_progress(&chunk, &[]).map(|()| false)
             }
         }
+    }
+
+    /// A chunk that keeps the node from being empty. Hints count while they can be read, because they may be the last copy.
+    pub(crate) fn chunk_left_on(&self, catalog: &CatalogState, node: &NodeName) -> Option<Arc<ChunkDef>> {
+        let hinted = catalog.hinted_on(node).next().filter(|_| self.node_up(node));
+        catalog.all_chunks().find(|chunk| chunk.replica_on(node).is_some()).or(hinted).cloned()
     }
 
     fn check_progress(&self, chunk: &ChunkDef, needed: &[NodeName]) -> Result<()> {
