@@ -34,6 +34,7 @@ pub struct Layout {
     pub end_line: Option<u64>,
     /// A column that has a date in nearly every row.
     pub anchor: Option<usize>,
+    pub number_columns: Vec<usize>,
     pub stated_zone: Option<String>,
     /// Lines that are no rows, and why.
     pub notes: Vec<String>,
@@ -164,7 +165,9 @@ impl Split {
             best.separator == b',' && percent < 60 && spaces_percent >= 90 && !spaces.usual().any(ends_with_mark);
         let is_one_value =
             best.width == 1 && 2 * best.usual().map(Line::values_count).sum::<usize>() >= best.lines.len();
-        if !is_one_value && (spaces_count > 2 * count && spaces_percent >= 40 || are_decimal_commas) {
+        let is_one_text =
+            best.width == 1 && spaces_percent <= 50 && spaces.lines.first().is_some_and(|line| line.record.len() == 1);
+        if !is_one_value && !is_one_text && (spaces_count > 2 * count && spaces_percent >= 40 || are_decimal_commas) {
             spaces
         } else {
             best
@@ -219,7 +222,7 @@ impl<'a> Table<'a> {
             split,
             classes: (0..split.width).map(class).collect(),
             used: rows.iter().map(|row| row.record.filled_len()).max()?,
-            anchor: dated.filter(|at| 2 * count(*at, Class::Moment) > rows.len()),
+            anchor: dated.filter(|at| 2 * count(*at, Class::Moment) >= rows.len()),
             values_count: counts[(counts.len() - 1) / 2],
         })
     }
@@ -263,9 +266,22 @@ impl<'a> Table<'a> {
     fn is_sparse_row(&self, line: &Line) -> bool {
         let has_words = self.in_value_columns(line).iter().any(|(class, _)| *class == Class::Text);
         let lacks_date = self.anchor.is_some_and(|at| line.class(at) == Class::Text);
-        let has_content = line.values_count() > 0
-            || self.anchor.is_none() && !line.record.fields().all(|field| is_missing(field) || is_unit(field));
+        let has_content =
+            line.values_count() > 0 || !line.record.fields().all(|field| is_missing(field) || is_unit(field));
         !line.record.is_comment() && line.record.len() >= self.used && !has_words && !lacks_date && has_content
+    }
+
+    /// Whether the file opens with a full header and a row that has a name. Such a row may have words where others have values.
+    fn is_plain_list(&self) -> bool {
+        let [header, row, ..] = &self.split.lines[..] else { return false };
+        let is_heading = |field: &str| is_unit(field) || field.starts_with(['(', '[']) || is_time_name(field);
+        self.classes.first() == Some(&Class::Text)
+            && !header.record.is_comment()
+            && header.classes.iter().all(|class| *class == Class::Text)
+            && header.record.fields().collect::<BTreeSet<_>>().len() == self.split.width
+            && (row.record.len(), row.record.line) == (self.split.width, header.record.last_line() + 1)
+            && row.record.get(0).starts_with(|c: char| !c.is_numeric())
+            && !row.record.fields().any(is_heading)
     }
 
     /// Its place among the lines.
@@ -277,6 +293,9 @@ impl<'a> Table<'a> {
             .unwrap_or(earliest);
         if options.first_row.is_some() {
             return earliest;
+        }
+        if options.header_line.is_none_or(|line| line == 1) && self.is_plain_list() {
+            return 1;
         }
         if !self.classes.iter().any(|class| class.is_value()) {
             return if options.header_line.is_some() { earliest } else { full + 1 };
@@ -330,6 +349,7 @@ impl<'a> Table<'a> {
 
     fn header_above(&self, first: usize) -> anyhow::Result<Option<usize>> {
         let (lines, mut best) = (&self.split.lines, None::<(usize, usize)>);
+        let mut is_in_preamble = false;
         for at in (0..first.min(lines.len())).rev() {
             let line = &lines[at];
             let is_row = self.is_sparse_row(line) && at > 0 && self.classes.iter().any(|class| class.is_value());
@@ -341,7 +361,11 @@ impl<'a> Table<'a> {
                 break;
             }
             let is_remark = line.record.is_comment() && line.record.filled_len() > self.split.width;
+            // Among comments and sentences, some line has the right number of fields by chance.
+            is_in_preamble |= names.is_none() && !is_row && line.values_count() > 0;
+            let is_doubtful = is_in_preamble && (line.record.is_comment() || self.split.separator == SPACES);
             match names {
+                Some(names) if is_doubtful && !names.iter().any(|name| is_time_name(name)) => break,
                 Some(names) if 2 * filled_count >= self.used && !is_remark => {
                     let score = self.score(&names);
                     // Of equals the upper one wins, because units stand below names.
@@ -411,6 +435,7 @@ impl<'a> Table<'a> {
             },
             end_line: None,
             anchor: self.anchor,
+            number_columns: (0..self.split.width).filter(|at| self.classes[*at] == Class::Number).collect(),
             stated_zone,
             notes,
         }

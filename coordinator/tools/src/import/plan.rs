@@ -72,13 +72,19 @@ impl Plan {
     }
 
     fn made(source: Source, options: &ReadOptions) -> anyhow::Result<Plan> {
-        let (format, written, mut profiles) = Format::of(&source, options)?;
+        let (mut format, written, mut profiles) = Format::of(&source, options)?;
         let (mut notes, mut labels, mut zone) = (source.notes.clone(), written.clone(), source.stated_zone.clone());
         if let Format::Text(layout) = &format {
             notes.extend(layout.notes.iter().cloned());
             (labels, zone) = (layout.labels.clone(), layout.stated_zone.clone());
         }
         let mut names = unique_names(&written, &mut notes);
+        if let Format::Text(layout) = &mut format {
+            let is_text = |name: &str| {
+                options.given_type(name).or(options.existing(name).map(|(_, ty)| ty.as_str())) == Some("text")
+            };
+            layout.anchor = layout.anchor.filter(|at| !is_text(&names[*at]));
+        }
         let (combinations, columns) = (Vec::new(), Vec::new());
         let mut plan =
             Plan { source, format, options: options.clone(), combinations, columns, time_column: None, rows: 0, notes };

@@ -8,7 +8,7 @@ use super::record::{Reader, Record, Records};
 use anyhow::bail;
 use std::io::BufRead;
 
-const TOTALS: &str = "total totals subtotal sum average avg mean min max summe gesamt insgesamt gesamtsumme \
+const TOTALS: &str = "total totals subtotal sum average avg mean summe gesamt insgesamt gesamtsumme \
     mittelwert durchschnitt somme totaal";
 
 pub struct Rows<R> {
@@ -54,7 +54,19 @@ impl<R: BufRead> Rows<R> {
             false if record.filled_len() > 1 && self.odd_lines.is_none() && date.starts_with(char::is_numeric) => true,
             false => Class::of(date) == Class::Moment,
         };
-        (!is_dated).then(|| format!("has {:?} where the others have a time", date.chars().take(40).collect::<String>()))
+        (!is_dated && !self.is_named_row(record))
+            .then(|| format!("has {:?} where the others have a time", date.chars().take(40).collect::<String>()))
+    }
+
+    /// In a list of people or things, a row begins with its name and need not have a date.
+    fn is_named_row(&self, record: &Record) -> bool {
+        self.layout.anchor != Some(0)
+            && self.odd_lines != Some(OddLines::Skip)
+            && self.previous_line.is_none_or(|previous| record.line == previous + 1)
+            && !record.get(0).is_empty()
+            && !record.is_comment()
+            && !is_total(record)
+            && self.layout.number_columns.iter().all(|at| Class::of(record.get(*at)) != Class::Text)
     }
 
     /// Passes over the rest, which begins with `record`, unless there are rows in it.
@@ -126,5 +138,8 @@ pub fn is_total(record: &Record) -> bool {
     let first = record.fields().find(|field| !field.is_empty()).unwrap_or_default();
     first.len() < 40
         && first.starts_with(char::is_alphabetic)
-        && first.to_lowercase().split([' ', ':']).any(|word| is_among(word, TOTALS))
+        && first
+            .to_lowercase()
+            .split([' ', ':'])
+            .any(|word| is_among(word, TOTALS) || first.len() <= 4 && is_among(word, "min max"))
 }
