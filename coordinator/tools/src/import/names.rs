@@ -104,6 +104,13 @@ pub fn is_only_about_time(name: &str) -> bool {
         && words(name).any(|word| is_known(word) && !is_among(word, TIME_UNITS))
 }
 
+/// True of `sale_date` and `sale_time`.
+pub fn are_date_and_clock(date: &str, clock: &str) -> bool {
+    let has_same_stem =
+        |word: &str| CLOCKS.split(' ').chain(HOURS.split(' ')).any(|other| date.replace(word, other) == clock);
+    !has_word(clock, DURATIONS) && DATES.split(' ').filter(|word| date.contains(*word)).any(has_same_stem)
+}
+
 pub fn has_word(name: &str, list: &str) -> bool {
     words(name).any(|word| is_among(word, list))
 }

@@ -165,9 +165,9 @@ pub fn prefixed(unit: &str) -> (i32, &str) {
 /// `5.2 km` or `-$3` as the number and its unit. One letter right behind a number is rather a part of a name: `12A`.
 pub fn measured(text: &str) -> Option<(String, &str)> {
     if let Some((at, sign)) =
-        text.match_indices(CURRENCIES).next().filter(|(at, _)| ["", "-", "+", "("].contains(&&text[..*at]))
+        text.match_indices(CURRENCIES).next().filter(|(at, _)| ["", "-", "+", "("].contains(&text[..*at].trim_end()))
     {
-        return Some(([&text[..at], text[at + sign.len()..].trim_start()].concat(), sign));
+        return Some(([text[..at].trim_end(), text[at + sign.len()..].trim_start()].concat(), sign));
     }
     let (at, last) = text.char_indices().rfind(|(_, c)| plain(*c).is_ascii_digit())?;
     let (number, unit) = text.split_at(at + last.len_utf8());

@@ -206,6 +206,7 @@ impl Plan {
         let formatted = formatted.transpose()?;
         let decimal = options.decimal.or(unanimous(profiles.iter().filter_map(Profile::settled)));
         let usual_order = unanimous(profiles.iter().filter_map(|profile| profile.times.settled_order()));
+        let is_parted_by_commas = matches!(&self.format, Format::Text(layout) if layout.separator == b',');
         let has_dotted_dates = profiles.iter().any(|profile| profile.times.has_dotted_dates());
         let mut has_other_times = options.time_column.is_some()
             || formatted.is_some()
@@ -227,7 +228,7 @@ impl Plan {
                 sql_type: options.given_type(name).or(in_table).or(self.source.types.get(header).copied()),
                 time_format: options.time_format.as_ref().filter(|_| formatted == Some(at)),
                 decimal,
-                has_dotted_dates,
+                may_group_by_points: has_dotted_dates && !is_parted_by_commas && !header.contains(['°', '%']),
             };
             let column = profiles[at].column(at, &hints).with_context(|| format!("column \"{name}\""))?;
             has_other_times |= matches!(column.kind, Kind::Time(_));
@@ -308,6 +309,12 @@ impl Plan {
                     column.name,
                     self.line()
                 )
+            }
+            None if matches!(self.format, Format::Objects(_))
+                && self.columns.iter().any(|own| own.sql_type == "jsonb") =>
+            {
+                "there is no time column; --time-column makes one, and --rows-in reads the rows inside a member"
+                    .to_owned()
             }
             None => {
                 let likely = self.columns.iter().find(|column| timeliness(&column.name) >= Timeliness::Likely);

@@ -44,6 +44,10 @@ pub struct Profile {
     values: u64,
     /// The first word that stands for a missing value, and how many such words there are.
     missing: Option<(String, u64)>,
+    /// How many of them only instruments write.
+    gaps: u64,
+    /// One of them is `M`, which is a size or a code unless the file is a time series.
+    has_letter: bool,
     booleans: u64,
     /// That of the first number other than 0; empty if it has none.
     unit: Option<String>,
@@ -60,7 +64,8 @@ pub struct Hints<'a> {
     pub sql_type: Option<&'a str>,
     pub time_format: Option<&'a Form>,
     pub decimal: Option<Decimal>,
-    pub has_dotted_dates: bool,
+    /// `1.234` may be more than a thousand.
+    pub may_group_by_points: bool,
 }
 
 impl Profile {
@@ -79,6 +84,8 @@ impl Profile {
         }
         if is_missing(field) {
             self.missing.get_or_insert_with(|| (field.to_owned(), 0)).1 += 1;
+            self.gaps += u64::from(field == "MM" || field.starts_with("--"));
+            self.has_letter |= field.eq_ignore_ascii_case("m");
             return;
         }
         self.values += 1;
@@ -169,6 +176,15 @@ impl Profile {
         if let Some(ty) = self.typed {
             return Ok((Kind::Verbatim, ty));
         }
+        if hints.sql_type.is_none() && !hints.around.is_declared {
+            let has_only_gaps = self.values == 0 && self.missing.as_ref().is_some_and(|(_, count)| *count == self.gaps);
+            if hints.around.has_other_times && has_only_gaps {
+                return Ok((Kind::Number { decimal: Decimal::Point, has_prefixes: false }, "double precision"));
+            }
+            if !hints.around.has_other_times && self.has_letter {
+                return Ok((Kind::Text, "text"));
+            }
+        }
         if is("text varchar character char") || self.values == 0 && hints.sql_type.is_none() {
             return Ok((Kind::Text, "text"));
         }
@@ -237,7 +253,9 @@ impl Profile {
         let (decimal, tally) = match fitting[..] {
             [] => return Ok(None),
             [_, comma] if said == Some(Decimal::Comma) => comma,
-            [(_, tally), _] if said.is_none() && tally.has_doubtful && (self.has_commas || hints.has_dotted_dates) => {
+            [(_, tally), _]
+                if said.is_none() && tally.has_doubtful && (self.has_commas || hints.may_group_by_points) =>
+            {
                 let mark = if self.has_commas { ',' } else { '.' };
                 bail!("is 1{mark}234 more than a thousand, or a little more than one? Say --decimal point or comma")
             }
@@ -270,7 +288,7 @@ impl Profile {
             Kind::Text if self.is_code() && !self.fitting().is_empty() => {
                 remarks.push("keeps its digits as they are; --type makes it a number".to_owned())
             }
-            Kind::Text if self.values > 0 && self.misfits[0].is_none() => {
+            Kind::Text if self.values > 0 && self.misfits[0].is_none() && self.fitting().is_empty() => {
                 remarks.push("numbers, but some with a decimal point and some with a comma".to_owned())
             }
             Kind::Text => {

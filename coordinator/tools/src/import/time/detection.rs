@@ -1,14 +1,16 @@
 //! Decides whether a column holds times, and in which form. Where two readings are likely, it stops and names the flag.
 
 use super::form::{Form, UNIX_UNITS, by_pattern};
-use super::moment::{self, DAY_US, Moment, ORDERS, Order};
-use crate::import::names::{Timeliness, is_made_up, timeliness};
+use super::moment::{self, DAY_US, Moment, ORDERS, Offset, Order};
+use crate::import::names::{Timeliness, has_word, is_made_up, timeliness};
 use anyhow::bail;
 use std::ops::Range;
 
 /// Times that could be numbers or codes, by their length.
 const PATTERNS: [(usize, &str); 6] =
     [(7, "%Y-%m"), (8, "%Y%m%d"), (10, "%Y%m%d%H"), (12, "%Y%m%d%H%M"), (13, "%Y%m%d%H:%M"), (14, "%Y%m%d%H%M%S")];
+/// On its own, `04:00-05:00` is an interval. Among other values with offsets, it has one too.
+const WITH_OFFSET: &str = "%Y-%m-%d %H:%M%z";
 /// 1990 to 2040, and 1973 to 2100, in seconds since 1970.
 const LIKELY_SECONDS: Range<f64> = 631_152_000.0..2_208_988_800.0;
 const POSSIBLE_SECONDS: Range<f64> = 100_000_000.0..4_102_444_800.0;
@@ -43,6 +45,9 @@ pub struct TimeProfile {
     patterned: Reading,
     /// The values that fit a pattern with a year of two digits.
     short_count: u64,
+    /// The values that fit `WITH_OFFSET`, and how many of them could be intervals.
+    offset_count: u64,
+    interval_count: u64,
 }
 
 /// What the rest of the file and the flags say about a column.
@@ -91,6 +96,12 @@ impl TimeProfile {
             self.short_count +=
                 u64::from(self.short_pattern().is_some_and(|pattern| by_pattern(field, pattern).is_some()));
         }
+        if self.offset_count == self.count
+            && by_pattern(field, WITH_OFFSET).is_some_and(|time| time.offset != Offset::Missing)
+        {
+            self.offset_count += 1;
+            self.interval_count += u64::from(field.split(' ').nth(1).and_then(moment::start_of_interval).is_some());
+        }
         self.count += 1;
         let mut is_time = false;
         let in_all_orders = (moment::digits(field).0.len() >= 4).then(|| moment::parse(field, Order::Ymd));
@@ -137,6 +148,9 @@ impl TimeProfile {
 
     /// The form of times that are written out, and whether they have clocks.
     pub fn written_form(&self, around: Surroundings<'_>) -> anyhow::Result<(Form, bool)> {
+        if self.offset_count == self.count && (1..self.count).contains(&self.interval_count) {
+            return Ok((Form::Pattern(WITH_OFFSET.to_owned()), true));
+        }
         let mut fitting = self.fitting();
         let (has_time, first) = (fitting[0].1.has_time, fitting[0].1);
         let mut prefer = |is_better: &Preference<'_>| {
@@ -183,7 +197,9 @@ impl TimeProfile {
     ) -> anyhow::Result<Option<(Form, bool)>> {
         let Surroundings { name, has_other_times, is_declared, .. } = around;
         let said = if is_declared { Timeliness::Certain } else { timeliness(name) };
-        if has_other_times && said < Timeliness::Certain {
+        let is_second_time =
+            said > Timeliness::None && has_word(name, "time ts zeit") && (digits_max > 13 || !has_word(name, "us ns"));
+        if has_other_times && said < Timeliness::Certain && !is_second_time {
             return Ok(None);
         }
         let lies_in = |range: &Range<f64>, scale: f64| {

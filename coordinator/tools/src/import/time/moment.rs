@@ -50,8 +50,11 @@ const MONTHS: [&str; 12] = [
     "november novembre noviembre novembro",
     "december dezember décembre diciembre dicembre dezembro",
 ];
+/// What follows a clock of twelve hours, in English, German and Czech.
+const BEFORE_NOON: [&str; 6] = ["am", "a.m.", "a. m.", "a", "vorm.", "dop."];
+const AFTER_NOON: [&str; 6] = ["pm", "p.m.", "p. m.", "p", "nachm.", "odp."];
 const FILLERS: &str = "mon tue tues wed thu thur thurs fri sat sun monday tuesday wednesday thursday friday saturday sunday \
-    mo di mi do fr sa so montag dienstag mittwoch donnerstag freitag samstag sonntag at of um de";
+    mo di mi do fr sa so montag dienstag mittwoch donnerstag freitag samstag sonntag at of um de du";
 
 impl Moment {
     pub fn date_text(&self) -> String {
@@ -90,7 +93,8 @@ pub fn parse(text: &str, order: Order) -> Option<Moment> {
         text = text.replace(['年', '月'], "-").replace('日', " ");
     }
     point(&text, order).or_else(|| {
-        let (start, end) = [" - ", " to ", " bis ", " as of ", "/"].iter().find_map(|mark| text.split_once(mark))?;
+        let (start, end) =
+            [" - ", " to ", " bis ", " au ", " as of ", "/"].iter().find_map(|mark| text.split_once(mark))?;
         let start = point(start, order)?;
         let end_offset = point(end, order).map(|end| end.offset).or_else(|| clock(end, 0).map(|end| end.offset))?;
         Some(match (start.offset, end_offset) {
@@ -250,12 +254,12 @@ pub fn clock(text: &str, day_us: i64) -> Option<Moment> {
         rest.split_at_checked(word.len())
             .is_some_and(|(start, later)| start.eq_ignore_ascii_case(word) && !later.starts_with(char::is_alphabetic))
     };
-    if let Some(word) = ["am", "a.m.", "a. m.", "pm", "p.m.", "p. m.", "a", "p", "uhr"].into_iter().find(is_word) {
+    if let Some(word) = BEFORE_NOON.into_iter().chain(AFTER_NOON).chain(["uhr"]).find(is_word) {
         rest = rest[word.len()..].trim();
-        match (word.as_bytes()[0], hour) {
-            (b'a', 12) => hour = 0,
-            (b'a', 13..) => return None,
-            (b'p', ..12) => hour += 12,
+        match hour {
+            12 if BEFORE_NOON.contains(&word) => hour = 0,
+            13.. if BEFORE_NOON.contains(&word) => return None,
+            ..12 if AFTER_NOON.contains(&word) => hour += 12,
             _ => {}
         }
     }

@@ -2,10 +2,11 @@
 
 use super::form::by_pattern;
 use super::moment::{self, DAY_US, Offset};
-use crate::import::names::{HOURS, has_word, is_among, is_made_up, is_only_about_time};
+use crate::import::names::{HOURS, are_date_and_clock, has_word, is_among, is_made_up, is_only_about_time};
 use crate::import::options::ReadOptions;
 use crate::import::record::Record;
 use anyhow::bail;
+use std::collections::BTreeSet;
 
 const YEARS: &str = "year yr yy yyyy jahr année annee año ano anno jaar vuosi rok";
 const MONTHS: &str = "month mo mon mm m monat mois mes mese maand kk";
@@ -122,6 +123,9 @@ impl Sample<'_> {
             let is_local = |field: &str| moment::in_any_order(field).is_some_and(|time| time.offset == Offset::Missing);
             let whole =
                 whole.or(dates.first().copied().filter(|_| found.is_empty())).filter(|at| self.mostly(*at, is_local));
+            // Beside `created_at` or `last_login`, the zone is a user's setting.
+            let whole = whole
+                .filter(|at| is_only_about_time(&self.names[*at]) && !has_word(&self.names[*at], "created updated"));
             found.extend(
                 whole.map(|at| Combination { name: self.names[at].clone(), parts: vec![(at, Part::After(""))] }),
             );
@@ -158,7 +162,9 @@ impl Sample<'_> {
         match (number(MONTHS, 12), number(DAYS, 31), number(DAYS_OF_YEAR, 366)) {
             (Some(month), Some(day), _) => parts.extend([(month, Part::After("-")), (day, Part::After("-"))]),
             (_, _, Some(day)) => parts.push((day, Part::DayOfYear)),
-            (Some(month), ..) => return Some(self.combined(vec![(year, Part::Year), (month, Part::LastMonth)])),
+            (Some(month), ..) if year == 0 => {
+                return Some(self.combined(vec![(year, Part::Year), (month, Part::LastMonth)]));
+            }
             _ => return None,
         }
         let next = parts.iter().map(|(at, _)| at + 1).max()?;
@@ -190,7 +196,8 @@ impl Sample<'_> {
     /// The parts of a clock that begins in this column. `sunrise` and `duration` are none.
     fn clock(&self, at: usize) -> Option<Vec<(usize, Part)>> {
         let name = &self.names[at];
-        if !is_only_about_time(name) && !is_made_up(name) {
+        let is_paired = self.names[at.saturating_sub(2)..at].iter().any(|date| are_date_and_clock(date, name));
+        if !is_only_about_time(name) && !is_made_up(name) && !is_paired {
             return None;
         }
         let is_clock = |field: &str| {
@@ -210,7 +217,12 @@ impl Sample<'_> {
             return Some(vec![(at, part)]);
         }
         let is_hour = has_word(name, HOURS) || is_padded && self.divides_days(at) && self.rises(at);
-        if !is_hour || !self.counts_to(at, 24) {
+        // With one row for each date, the hours are a quantity.
+        let is_daily = at > 0
+            && self.rows.len() > 1
+            && self.is_date(at - 1)
+            && self.rows.iter().map(|row| row.get(at - 1)).collect::<BTreeSet<_>>().len() == self.rows.len();
+        if !is_hour || is_daily && !is_padded || !self.counts_to(at, 24) {
             return None;
         }
         let finer = (at + 1..).zip([MINUTES, "second sec ss sekunde"]);

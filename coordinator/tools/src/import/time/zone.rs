@@ -57,6 +57,11 @@ impl Zone {
         if (text.starts_with("(UTC") || text.starts_with("(GMT")) && text.contains(") ") {
             bail!(question(&text));
         }
+        // `Est. arrival` is an estimate.
+        let text = ["est_", "est ", "est.", "Est_", "Est ", "Est."]
+            .iter()
+            .find_map(|start| text.strip_prefix(*start))
+            .unwrap_or(&text);
         let text =
             text.to_uppercase().replace(" +", "+").replace("+ ", "+").replace("UTC -", "UTC-").replace("GMT -", "GMT-");
         let words = || text.split(|c: char| !c.is_alphanumeric() && !"+-:".contains(c));
