@@ -100,6 +100,8 @@ fn an_archive_gives_its_largest_table_and_those_like_it() {
     assert_eq!(found, ["id bigint|v bigint", "1|20", "id bigint|v bigint", "3|400"]);
     assert!(report.contains("\"about.txt\"; --rows-in"), "{report}");
     assert_eq!(read(&archive, "--rows-in about.txt").unwrap().1, ["x bigint|y bigint", "1|2"]);
+    let described = zipped(&[("a.csv", "x,y\n1,2\n"), ("readme.txt", "These are the readings\nof a station.\n")]);
+    assert_eq!(read(&described, "").unwrap().1, ["x bigint|y bigint", "1|2"]);
 }
 
 #[test]

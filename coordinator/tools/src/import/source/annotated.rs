@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 const BOOKKEEPING: [&str; 5] = ["", "result", "table", "_start", "_stop"];
 
 pub(super) fn begins(sample: &str) -> bool {
-    let mut comments = sample.lines().take_while(|line| line.starts_with('#'));
+    let mut comments = sample.lines().map(|line| line.trim_start_matches('"')).take_while(|line| line.starts_with('#'));
     sample.starts_with(",result,table,")
-        || comments.any(|line| line.starts_with("#datatype") || line.starts_with("#constant "))
+        || comments.any(|line| line.contains(',') && (line.starts_with("#datatype") || line.starts_with("#constant ")))
 }
 
 #[derive(Default)]

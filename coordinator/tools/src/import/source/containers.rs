@@ -3,8 +3,9 @@
 use super::{Source, has_table_ending, listed};
 use crate::import::options::ReadOptions;
 use crate::import::plan::Format;
+use crate::import::record::COLUMNS_MAX;
 use anyhow::{Context, ensure};
-use calamine::{Data, Reader, SheetType, SheetVisible};
+use calamine::{Data, Reader, SheetType, SheetVisible, Sheets};
 use std::fs::File;
 use std::io::{Cursor, Read, Write};
 use std::path::Path;
@@ -29,9 +30,12 @@ pub(super) fn open(file: Source, options: &ReadOptions) -> anyhow::Result<Vec<So
         Some(Container::Workbook) => sheets(&file, options.rows_in.as_deref(), &mut room_bytes)?,
         None => return Ok(vec![file.converted(options)?]),
     };
-    let size = |(_, table): &&Named| std::fs::metadata(&table.path).map_or(0, |file| file.len());
+    let size = |table: &Source| std::fs::metadata(&table.path).map_or(0, |file| file.len());
     let columns = |table: &Source| Format::of(table, options).ok().map(|(_, names, _)| names);
-    let wanted = columns(&tables.iter().max_by_key(size).context("there are no tables in it")?.1);
+    // A description has one column, and may be longer than the table.
+    let is_prose = |table: &Source| columns(table).is_some_and(|names| names.len() == 1);
+    let largest = tables.iter().map(|(_, table)| table).max_by_key(|table| (!is_prose(table), size(table)));
+    let wanted = columns(largest.context("there are no tables in it")?);
     let (mut taken, others) = tables.into_iter().partition::<Vec<Named>, _>(|(_, table)| columns(table) == wanted);
     if let Some((_, first)) = taken.first_mut().filter(|_| !others.is_empty()) {
         let others = listed(&others.into_iter().map(|(name, _)| name).collect::<Vec<_>>());
@@ -112,19 +116,62 @@ fn sheets(file: &Source, wanted: Option<&str>, room_bytes: &mut u64) -> anyhow::
     }
     let mut tables = Vec::new();
     for name in names {
-        let cells = workbook.worksheet_range(&name).with_context(|| format!("sheet {name}"))?;
-        let Some((rows_above, _)) = cells.start() else { continue };
-        let sheet = Source::temporary(format!("{}, sheet {name}", file.label), |out: &mut dyn Write| {
-            // Lines get the numbers of the sheet's rows.
-            out.write_all("\n".repeat(rows_above as usize).as_bytes())?;
-            for row in cells.rows() {
-                writeln!(out, "{}", row.iter().map(field).collect::<Vec<_>>().join(","))?;
-            }
+        let (mut left, mut right) = (usize::MAX, 0);
+        visit_cells(&mut workbook, &name, &mut |_, column, _| {
+            (left, right) = (left.min(column), right.max(column));
             Ok(())
+        })
+        .with_context(|| format!("sheet {name}"))?;
+        if left > right {
+            continue;
+        }
+        ensure!(
+            right - left < COLUMNS_MAX,
+            "sheet {name} has more than {COLUMNS_MAX} columns; --rows-in reads another"
+        );
+        let sheet = Source::temporary(format!("{}, sheet {name}", file.label), |out: &mut dyn Write| {
+            let (mut line, mut fields) = (0, vec![String::new(); right - left + 1]);
+            visit_cells(&mut workbook, &name, &mut |row, column, cell| {
+                ensure!(row >= line, "the rows of sheet {name} are out of order; save it again");
+                if row > line {
+                    out.write_all(fields.join(",").as_bytes())?;
+                    // Lines get the numbers of the sheet's rows.
+                    (line..row).try_for_each(|_| out.write_all(b"\n"))?;
+                    fields.fill(String::new());
+                    line = row;
+                }
+                fields[column - left] = field(cell);
+                Ok(())
+            })?;
+            Ok(writeln!(out, "{}", fields.join(","))?)
         })?;
         tables.push((name, Source { kind: Some("workbook"), separator: Some(b','), ..counted(sheet, room_bytes)? }));
     }
     Ok(tables)
+}
+
+/// Visits each filled cell with its row and column. An xlsx sheet is streamed, so that a stray cell far away costs no memory.
+fn visit_cells(
+    workbook: &mut Sheets<Cursor<&[u8]>>,
+    name: &str,
+    visit: &mut dyn FnMut(usize, usize, &Data) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    if let Sheets::Xlsx(workbook) = workbook {
+        let mut cells = workbook.worksheet_cells_reader(name)?;
+        while let Some(cell) = cells.next_cell()? {
+            let ((row, column), value) = (cell.get_position(), Data::from(cell.get_value().clone()));
+            if !matches!(value, Data::Empty) {
+                visit(row as usize, column as usize, &value)?;
+            }
+        }
+        return Ok(());
+    }
+    let cells = workbook.worksheet_range(name)?;
+    let rows_above = cells.start().map_or(0, |(row, _)| row as usize);
+    for (row, column, value) in cells.used_cells() {
+        visit(rows_above + row, column, value)?;
+    }
+    Ok(())
 }
 
 /// A cell as a field of CSV that can be read in one way only.

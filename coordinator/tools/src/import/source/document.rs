@@ -3,13 +3,17 @@
 
 use super::{Source, json_string, listed, write_object};
 use crate::import::objects::{self, OBJECT_BYTES_MAX, items, parts, string};
+use crate::import::record::COLUMNS_MAX;
 use crate::import::time::{moment, stated_zone};
 use anyhow::{Context, ensure};
 use std::io::{Read, Write};
+use std::rc::Rc;
 
 const DEPTH_MAX: usize = 8;
 /// So many series of an array are looked into.
 const SERIES_MAX: usize = 1000;
+/// The objects of a file are series, rather than rows with a list, if they hold this many rows on average.
+const SERIES_ROWS_MIN: usize = 10;
 
 type Members = Vec<(String, String)>;
 
@@ -25,7 +29,7 @@ struct Candidate<'a> {
     path: String,
     shape: Shape<'a>,
     /// What tells its series from the others.
-    labels: Members,
+    labels: Rc<Members>,
 }
 
 #[derive(Default)]
@@ -38,12 +42,12 @@ struct Search<'a> {
 pub(super) fn rows_of(file: &Source, wanted: Option<&str>) -> anyhow::Result<Option<Source>> {
     let mut bytes = Vec::new();
     file.text()?.take(OBJECT_BYTES_MAX as u64).read_to_end(&mut bytes)?;
-    let Some(text) = std::str::from_utf8(&bytes).ok().map(str::trim).filter(|text| objects::check(text).is_ok()) else {
+    let Some(text) = std::str::from_utf8(&bytes).ok().map(unwrapped).filter(|text| objects::check(text).is_ok()) else {
         ensure!(wanted.is_none(), "--rows-in needs a single JSON document of at most {} MiB", OBJECT_BYTES_MAX >> 20);
         return Ok(None);
     };
     let mut search = Search::default();
-    search.visit(text, "", &[], &[], 0);
+    search.visit(text, "", &[], &Rc::default(), 0);
     let mut sizes = std::collections::BTreeMap::<String, (bool, usize)>::new();
     for Candidate { path, shape, .. } in &search.candidates {
         sizes.entry(path.clone()).or_insert_with(|| (shape.has_times(), 0)).1 += shape.len();
@@ -68,7 +72,10 @@ pub(super) fn rows_of(file: &Source, wanted: Option<&str>) -> anyhow::Result<Opt
         && text.starts_with('{')
         && !first.shape.has_times()
         && parts(text).iter().any(|(_, value)| !is_nested(value));
-    if is_plain || is_detail || is_record {
+    let has_short_lists = wanted.is_none()
+        && path.starts_with("[]")
+        && sizes.get("").is_some_and(|(_, count)| sizes[&path].1 < SERIES_ROWS_MIN * count);
+    if is_plain || is_detail || has_short_lists || is_record {
         return Ok(None);
     }
     let mut rows =
@@ -82,13 +89,22 @@ pub(super) fn rows_of(file: &Source, wanted: Option<&str>) -> anyhow::Result<Opt
     Ok(Some(Source { kind: Some("JSON"), stated_zone: search.zone, ..rows }))
 }
 
+/// Without the comments above it, and the fence that chats put around it.
+fn unwrapped(text: &str) -> &str {
+    let mut text = text.trim().trim_end_matches('`');
+    while text.starts_with(['#', '/', '`']) {
+        text = text.split_once('\n').map_or("", |(_, rest)| rest.trim_start());
+    }
+    text.trim_end()
+}
+
 impl<'a> Search<'a> {
     /// `names` are those that the enclosing object gives to columns.
-    fn visit(&mut self, value: &'a str, path: &str, names: &[String], labels: &[(String, String)], depth: usize) {
+    fn visit(&mut self, value: &'a str, path: &str, names: &[String], labels: &Rc<Members>, depth: usize) {
         if depth > DEPTH_MAX || !is_nested(value) {
             return;
         }
-        let candidate = |shape: Shape<'a>| Candidate { path: path.to_owned(), shape, labels: labels.to_vec() };
+        let candidate = |shape: Shape<'a>| Candidate { path: path.to_owned(), shape, labels: Rc::clone(labels) };
         if value.starts_with('[') {
             let rows = items(value);
             if rows.is_empty() || !rows.iter().all(|row| is_nested(row)) {
@@ -108,7 +124,7 @@ impl<'a> Search<'a> {
                         .cloned()
                         .chain(own.map(|(name, value)| (name, value.to_owned())))
                         .collect::<Members>();
-                    self.visit(series, &format!("{path}[]"), &[], &labels, depth + 1);
+                    self.visit(series, &format!("{path}[]"), &[], &Rc::new(labels), depth + 1);
                 }
             }
             return self.candidates.push(candidate(Shape::Rows(rows, names.to_vec())));
@@ -116,6 +132,9 @@ impl<'a> Search<'a> {
         let members = parts(value);
         if members.len() > 1 && members.iter().all(|(key, _)| is_time(key)) {
             return self.candidates.push(candidate(Shape::Keyed(members)));
+        }
+        if members.len() > COLUMNS_MAX {
+            return;
         }
         let mut columns = Vec::new();
         lists_in(value, DEPTH_MAX / 2, &mut columns);
@@ -224,7 +243,7 @@ impl Candidate<'_> {
     fn write(&self, out: &mut dyn Write) -> anyhow::Result<()> {
         for at in 0..self.shape.len() {
             let (mut row, mut taken) =
-                ([self.shape.row(at), self.labels.clone()].concat(), std::collections::HashSet::new());
+                ([self.shape.row(at), self.labels.to_vec()].concat(), std::collections::HashSet::new());
             for (place, (name, value)) in row.iter_mut().enumerate() {
                 if !taken.insert(name.clone()) {
                     *name = format!("{name}_{}", place + 1);
