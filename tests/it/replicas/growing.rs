@@ -114,11 +114,11 @@ async fn servers_without_data_vote_when_chosen_and_the_leader_can_leave() {
     let session = machines.until(3, "SELECT ping_data_node('dn5')").await;
     readings(&session, 100).await;
     assert_eq!(session.code("SELECT seriatim.remove_server(5)").await, "TS170");
-    session.run("SELECT seriatim.set_voters(ARRAY[1, 2, 3, 4, 5])").await;
+    machines.until(3, "SELECT seriatim.set_voters(ARRAY[1, 2, 3, 4, 5])::text = ''").await;
     until_servers(&machines, 3, "1v 2v 3v 4v 5v").await;
     session.run("SELECT seriatim.remove_server(1)").await;
     assert!(machines.take(0).wait().success());
-    session.run("SELECT seriatim.set_voters(ARRAY[2, 3, 5])").await;
+    machines.until(3, "SELECT seriatim.set_voters(ARRAY[2, 3, 5])::text = ''").await;
     until_servers(&machines, 3, "2v 3v 4 5v").await;
 
     // A former voter finds the leader although the server in its --join is gone.

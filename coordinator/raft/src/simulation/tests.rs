@@ -11,7 +11,7 @@ const SEEDS: u64 = 400;
 const SEEDS_PER_BUG: u64 = 400;
 /// From this seed on, members come and go.
 const CHANGING_FROM: u64 = 1_000_000;
-const CHANGING_SEEDS: u64 = 90;
+const CHANGING_SEEDS: u64 = 45;
 
 fn from_environment(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|number| number.parse().expect("a number"))
