@@ -27,7 +27,7 @@ pub use binary::{BinaryParser, BinaryWriter};
 pub use lines::{Block, LineSplitter, RECORD_BYTES_MAX};
 pub use options::{CopyDirection, CopyForm, CopyFormat, CopyOptions, Forced, HeaderLine};
 pub use parallel::ParallelParser;
-pub use parquet_file::{Convert, ParquetReader, ParquetTarget, ParquetWriter};
+pub use parquet_file::{Convert, ParquetLimits, ParquetReader, ParquetTarget, ParquetWriter};
 pub use parse::BlockParser;
 pub use parser::CopyParser;
 pub use writer::CopyWriter;

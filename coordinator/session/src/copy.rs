@@ -199,7 +199,7 @@ async fn copy_in(
         CopyForm::Parquet => {
             let table = target.table.name.clone();
             let wanted = ParquetTarget { table, columns: typed, is_listed, context, convert: exec::client::incoming };
-            Input::Parquet(Upload::new(wanted, session.spool()))
+            Input::Parquet(Upload::new(wanted, session.spool(), session.engine().memory("pages of a Parquet file")))
         }
         CopyForm::Binary => Input::Binary(BinaryParser::new(&typed, context, &target.table.name)),
     });

@@ -1,11 +1,12 @@
 //! COPY with `FORMAT parquet`. A file that comes in is kept whole before it is read, on disk unless it is small.
 
-use ::copy::{ParquetReader, ParquetTarget, ParquetWriter};
+use ::copy::{ParquetLimits, ParquetReader, ParquetTarget, ParquetWriter};
 use bytes::Bytes;
 use exec::client::{Forms, outgoing};
 use futures::{StreamExt, TryStreamExt, stream};
+use planner::Memory;
 use proto::Result;
-use resources::interrupt::blocking;
+use resources::interrupt::{self, blocking};
 use resources::spool::{ScratchFile, Spool};
 use service::{CopyBlock, CopyStream, OutputColumn, RowStream};
 
@@ -34,14 +35,15 @@ pub(super) struct Upload {
     target: ParquetTarget,
     /// It stays empty, and only lends its limits.
     spool: Spool,
+    memory: Memory,
     file: Option<ScratchFile>,
     /// The bytes after those of the file.
     tail: Vec<u8>,
 }
 
 impl Upload {
-    pub fn new(target: ParquetTarget, spool: Spool) -> Upload {
-        Upload { target, spool, file: None, tail: Vec::new() }
+    pub fn new(target: ParquetTarget, spool: Spool, memory: Memory) -> Upload {
+        Upload { target, spool, memory, file: None, tail: Vec::new() }
     }
 
     pub fn push(&mut self, bytes: &[u8]) -> Result<()> {
@@ -56,9 +58,15 @@ impl Upload {
     /// All bytes have come. The upload must outlive the reader.
     pub fn reader(&mut self) -> Result<ParquetReader> {
         let (tail, target) = (std::mem::take(&mut self.tail), self.target.clone());
+        let reserve = |bytes: usize| self.memory.grow(bytes);
+        let limits = ParquetLimits {
+            reserve: &reserve,
+            batch_bytes: self.spool.portion_bytes(),
+            check_interrupt: interrupt::check,
+        };
         blocking(|| match &mut self.file {
-            Some(file) => ParquetReader::open(file.append(&tail).and_then(|()| file.open())?, target),
-            None => ParquetReader::open(Bytes::from(tail), target),
+            Some(file) => ParquetReader::open(file.append(&tail).and_then(|()| file.open())?, target, &limits),
+            None => ParquetReader::open(Bytes::from(tail), target, &limits),
         })
     }
 }

@@ -1,7 +1,9 @@
 //! `seriatim export`, and COPY with `FORMAT parquet`.
 
 use super::{Home, assert_has};
-use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray, TimestampNanosecondArray};
+use arrow::array::{
+    ArrayRef, Date32Array, Int32Builder, Int64Array, ListBuilder, RecordBatch, StringArray, TimestampNanosecondArray,
+};
 use arrow::datatypes::{DataType, TimeUnit};
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
@@ -48,11 +50,17 @@ fn exported_rows_come_back_as_they_were() {
 #[test]
 fn a_foreign_parquet_file_is_converted_or_refused() {
     let home = Home::new();
-    let columns: [(&str, ArrayRef); 4] = [
+    let mut ragged = ListBuilder::new(ListBuilder::new(Int32Builder::new()));
+    ragged.values().append_value([Some(1)]);
+    ragged.values().append_value([Some(2), Some(3)]);
+    ragged.append(true);
+    let columns: [(&str, ArrayRef); 6] = [
         ("Time", Arc::new(TimestampNanosecondArray::from(vec![1_999]).with_timezone("Asia/Tokyo"))),
         ("n", Arc::new(Int64Array::from(vec![100_000]))),
         ("word", Arc::new(StringArray::from(vec!["long"]))),
         ("zero", Arc::new(StringArray::from(vec!["a\0"]))),
+        ("far", Arc::new(Date32Array::from(vec![i32::MAX - 1]))),
+        ("ragged", Arc::new(ragged.finish())),
     ];
     let rows = RecordBatch::try_from_iter(columns).unwrap();
     let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), None).unwrap();
@@ -75,6 +83,8 @@ fn a_foreign_parquet_file_is_converted_or_refused() {
         ("n int CHECK (n < 0)", "(n)", "23514"),
         ("word varchar(2)", "(word)", "22001"),
         ("zero text", "(zero)", "22021"),
+        ("far date", "(far)", "22008"),
+        ("ragged int[][]", "(ragged)", "2202E"),
     ] {
         assert_has(&load(&whole, definition, listed).unwrap_err(), &[code]);
     }
@@ -86,4 +96,11 @@ fn a_foreign_parquet_file_is_converted_or_refused() {
     let header = [0x15, 4, 0x15, 0xfe, 0xff, 0xff, 0xff, 0x0f, 0x15, 22, 0];
     inflated[4..4 + header.len()].copy_from_slice(&header);
     assert_has(&load(&inflated, "time timestamptz", "(time)").unwrap_err(), &["54000"]);
+
+    // One page is larger than the server's query memory.
+    let long: ArrayRef = Arc::new(StringArray::from(vec!["x".repeat(17 << 20)]));
+    let rows = RecordBatch::try_from_iter([("long", long)]).unwrap();
+    let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), None).unwrap();
+    writer.write(&rows).unwrap();
+    assert_has(&load(&writer.into_inner().unwrap(), "long text", "").unwrap_err(), &["53200"]);
 }

@@ -1,10 +1,13 @@
 //! The rows of a Parquet file, as columns of a table. Columns are matched by name.
 
-use super::{Convert, internal, invalid, limits};
+use super::{Convert, ParquetLimits, internal, invalid};
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, new_null_array};
 use arrow::buffer::OffsetBuffer;
-use arrow::compute::cast;
-use arrow::datatypes::{DataType, Decimal128Type, Field, Fields, Schema, TimeUnit};
+use arrow::compute::{cast, concat_batches};
+use arrow::datatypes::{
+    DataType, Date32Type, Decimal128Type, Field, Fields, Schema, Time64MicrosecondType, TimeUnit,
+    TimestampMicrosecondType,
+};
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
@@ -16,10 +19,13 @@ use proto::{Error, Result, SqlState};
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use types::calendar::{DATE_MAX, DATE_MIN, TIMESTAMP_MIN, US_PER_DAY};
 use types::{ColumnBuilder, PgType, TimeContext};
 
 /// Of the rows that are converted at once.
 const BATCH_BYTES_MAX: usize = 4 << 20;
+/// Fewer rows are joined with the next ones.
+const BATCH_ROWS_MIN: usize = 1024;
 
 /// What a file is read for.
 #[derive(Clone)]
@@ -38,40 +44,68 @@ pub struct ParquetReader {
     /// Where each column of the target is in a batch.
     positions: Vec<usize>,
     ready: VecDeque<RecordBatch>,
+    /// According to the footer.
+    rows_left: i128,
 }
 
 impl ParquetReader {
     /// Blocks while it reads, as does [`ParquetReader::next_batch`].
     ///
     /// # Errors
-    /// `22P04` for a damaged file or one with other columns, `54000` for one that needs too much memory.
-    pub fn open(file: impl ChunkReader + 'static, target: ParquetTarget) -> Result<ParquetReader> {
+    /// `22P04` for a damaged file or one with other columns, `53200` or `54000` for one that needs too much memory.
+    pub fn open(
+        file: impl ChunkReader + 'static,
+        target: ParquetTarget,
+        limits: &ParquetLimits<'_>,
+    ) -> Result<ParquetReader> {
         without_panic(|| {
-            limits::check_footer(&file)?;
+            limits.admit_footer(&file)?;
             let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
             let found = ArrowReaderMetadata::load(&file, options).map_err(invalid)?;
             let roots = target.find_in(found.schema().fields())?;
             let mask = ProjectionMask::roots(found.parquet_schema(), roots.iter().copied());
-            let batch_rows = limits::batch_rows(&file, found.metadata(), &mask)?;
+            let file = Arc::new(file);
+            let batch_rows = limits.admit_pages(&file, found.metadata(), &mask)?;
+            let file = Arc::into_inner(file).expect("the pages have been checked");
+            let rows_left =
+                found.metadata().row_groups().iter().map(|group| i128::from(group.num_rows())).sum::<i128>();
             let options = ArrowReaderOptions::new().with_schema(Arc::new(read_schema(&found)));
             let metadata = ArrowReaderMetadata::try_new(Arc::clone(found.metadata()), options).map_err(invalid)?;
             let builder = ParquetRecordBatchReaderBuilder::new_with_metadata(file, metadata);
             let batches = builder.with_projection(mask).with_batch_size(batch_rows).build().map_err(invalid)?;
             let positions = roots.iter().map(|root| roots.iter().filter(|other| *other < root).count()).collect();
-            Ok(ParquetReader { target, batches, positions, ready: VecDeque::new() })
+            Ok(ParquetReader { target, batches, positions, ready: VecDeque::new(), rows_left })
         })
     }
 
     /// # Errors
     /// Also `42804` for a column of the wrong type, and those of a value that does not fit.
     pub fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
+        let (mut parts, mut rows_count, mut bytes) = (Vec::new(), 0, 0);
+        while rows_count < BATCH_ROWS_MIN
+            && bytes < BATCH_BYTES_MAX
+            && let Some(part) = self.next_part()?
+        {
+            rows_count += part.num_rows();
+            bytes += bytes_of(&part);
+            parts.push(part);
+        }
+        parts.first().map(|first| concat_batches(first.schema_ref(), &parts).map_err(internal)).transpose()
+    }
+
+    fn next_part(&mut self) -> Result<Option<RecordBatch>> {
         let rows = loop {
             if let Some(rows) = self.ready.pop_front() {
                 break rows;
             }
             let Some(batch) = without_panic(|| self.batches.next().transpose().map_err(invalid))? else {
-                return Ok(None);
+                return if self.rows_left == 0 {
+                    Ok(None)
+                } else {
+                    Err(invalid("its pages and its footer count different rows"))
+                };
             };
+            self.rows_left -= batch.num_rows() as i128;
             self.ready = slices(batch, BATCH_BYTES_MAX).into();
         };
         if bytes_of(&rows) > crate::RECORD_BYTES_MAX {
@@ -80,9 +114,9 @@ impl ParquetReader {
         let mut columns = Vec::new();
         for ((name, ty), at) in self.target.columns.iter().zip(&self.positions) {
             let placed = |error: Error| error.context(format!("COPY {}, column {name}", self.target.table));
-            columns.push((name, self.target.column(rows.column(*at), ty).map_err(placed)?));
+            columns.push((name, self.target.column(rows.column(*at), ty).map_err(placed)?, true));
         }
-        RecordBatch::try_from_iter(columns).map(Some).map_err(internal)
+        RecordBatch::try_from_iter_with_nullable(columns).map(Some).map_err(internal)
     }
 }
 
@@ -119,7 +153,14 @@ impl ParquetTarget {
                 let (start, end) = (lists.value_offsets()[0] as usize, lists.value_offsets()[lists.len()] as usize);
                 let values = self.column(&lists.values().slice(start, end - start), element)?;
                 let offsets = OffsetBuffer::<i32>::from_lengths(lists.offsets().lengths());
-                Ok(Arc::new(ListArray::try_new(item, offsets, values, lists.nulls().cloned()).map_err(internal)?))
+                let lists = ListArray::try_new(item, offsets, values, lists.nulls().cloned()).map_err(internal)?;
+                if matches!(lists.value_type(), DataType::List(_))
+                    && !lists.iter().flatten().all(|row| is_rectangular(&row))
+                {
+                    let text = "multidimensional arrays must have sub-arrays with matching dimensions";
+                    return Err(Error::new(SqlState::new("2202E"), text));
+                }
+                Ok(Arc::new(lists))
             }
             (DataType::Utf8View, ..) => self.parsed(array.as_string_view().iter(), ty),
             (DataType::BinaryView, PgType::Bytea, wanted) => cast(array, &wanted).map_err(internal),
@@ -139,7 +180,11 @@ impl ParquetTarget {
                 if let DataType::Decimal128(precision, _) = given {
                     array.as_primitive::<Decimal128Type>().validate_decimal_precision(*precision).map_err(invalid)?;
                 }
-                (self.convert)(array, ty, &self.context)
+                let values = (self.convert)(array, ty, &self.context)?;
+                match has_valid_times(&values) {
+                    true => Ok(values),
+                    false => Err(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, format!("{ty} out of range"))),
+                }
             }
         }
     }
@@ -154,6 +199,28 @@ impl ParquetTarget {
             }
         }
         Ok(builder.finish())
+    }
+}
+
+/// Parquet's lists within a list may be null, or differ in length.
+fn is_rectangular(elements: &ArrayRef) -> bool {
+    let Some(lists) = elements.as_list_opt::<i32>().filter(|lists| !lists.is_empty()) else { return true };
+    let (start, length) = (lists.value_offsets()[0] as usize, lists.value_length(0) as usize);
+    lists.null_count() == 0
+        && lists.offsets().lengths().all(|other| other == length)
+        && is_rectangular(&lists.values().slice(start, length * lists.len()))
+}
+
+/// Parquet allows any integer. The smallest and the largest stand for infinity.
+fn has_valid_times(values: &ArrayRef) -> bool {
+    if let Some(days) = values.as_primitive_opt::<Date32Type>() {
+        days.iter().flatten().all(|day| matches!(day, i32::MIN | DATE_MIN..=DATE_MAX | i32::MAX))
+    } else if let Some(times) = values.as_primitive_opt::<Time64MicrosecondType>() {
+        times.iter().flatten().all(|us| (0..=US_PER_DAY).contains(&us))
+    } else if let Some(times) = values.as_primitive_opt::<TimestampMicrosecondType>() {
+        times.iter().flatten().all(|us| us >= TIMESTAMP_MIN || us == i64::MIN)
+    } else {
+        true
     }
 }
 
