@@ -193,7 +193,11 @@ impl Login {
         };
         let (database, user) = (config.get_dbname().unwrap_or_default(), config.get_user().unwrap_or_default());
         let mut failure = None::<anyhow::Error>;
-        for (host, port) in addresses(&parameters)? {
+        let addresses = addresses(&parameters)?;
+        for (later_count, (host, port)) in (0..addresses.len()).rev().zip(addresses) {
+            // The client library limits only the wait for TCP, which a frozen server still answers.
+            let is_limited = later_count > 0 || parameters.contains_key("connect_timeout");
+            let limit = config.get_connect_timeout().copied().filter(|_| is_limited).unwrap_or(Duration::MAX);
             let (mut config, place) = (config.clone(), format!("{host}:{port}"));
             config.host(&host).port(port);
             // Options that a command has set come last, and so win.
@@ -209,7 +213,9 @@ impl Login {
                 if let Some(password) = password.as_ref().or(self.typed.get()) {
                     config.password(password);
                 }
-                match client_tls::negotiate(&config, mode, ca_file, &place, attempt).await {
+                let connecting = client_tls::negotiate(&config, mode, ca_file, &place, attempt);
+                let connected = tokio::time::timeout(limit, connecting).await;
+                match connected.unwrap_or_else(|_| Err(anyhow!("cannot connect to {place}: timed out"))) {
                     Ok(connected) => return Ok(connected),
                     Err(error) if lacks_password(&error) && self.ask_for_password()? => {}
                     Err(error) => break error,
