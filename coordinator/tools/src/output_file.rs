@@ -10,12 +10,16 @@ use tempfile::TempPath;
 pub struct OutputFile {
     writer: BufWriter<File>,
     path: PathBuf,
-    /// `None` for a device, a pipe or a link, which is written in place.
+    /// `None` for a device or a pipe, which is written in place.
     temporary: Option<TempPath>,
 }
 
 impl OutputFile {
     pub fn create(path: &Path) -> anyhow::Result<OutputFile> {
+        // The target of a link is replaced, unless the link stands for an open file, as /dev/stdout does.
+        let is_open = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|name| path.starts_with(name));
+        let target = path.canonicalize().ok().filter(|_| !is_open);
+        let path = target.as_deref().unwrap_or(path);
         let created = match path.symlink_metadata() {
             Ok(found) if !found.is_file() => File::create(path).map(|file| (file, None)),
             found => tempfile::Builder::new()

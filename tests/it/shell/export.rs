@@ -25,6 +25,7 @@ fn exported_rows_come_back_as_they_were() {
     let home = Home::new();
     home.script("csv", TABLES).unwrap();
     let rows = home.script("csv", "TABLE t ORDER BY id").unwrap();
+    std::os::unix::fs::symlink("target.csv", home.path("t.csv")).unwrap();
     for (file, options) in [("t.parquet", "(FORMAT parquet)"), ("t.csv", "CSV HEADER")] {
         home.run(&["export", file, "--table", "t"]).unwrap();
         assert_has(&home.run(&["export", file, "--query", "SELECT 1 / (id - 2) FROM t;"]).unwrap_err(), &["22012"]);
