@@ -84,6 +84,7 @@ fn scripts_print_whole_values_in_each_format() {
     let error = home.script("table", "SELECT 1,\n  '東', nope FROM t; DROP TABLE t").unwrap_err();
     assert_has(&error, &["[42703]\nLINE 2:   '東', nope FROM t\n                ^"]);
     assert_has(&home.script("table", "SHOW TABLES").unwrap_err(), &["\\dt"]);
+    assert_has(&home.script("table", "\u{feff}SELECT 1;\r\n\r\nSELECT 1 / 0").unwrap_err(), &["line 3: ", "22012"]);
     let piped = output(
         home.within(binary()).args(["sql", "-c", "\\x", "-c", "COPY t FROM STDIN; SELECT count(*) FROM t"]),
         "5\te\n",
@@ -123,6 +124,10 @@ fn client_commands_connect_as_libpq_does() {
         assert!(!error.contains("%3A") && !error.contains(PASSWORD), "{error}");
     }
     assert_has(&home.run(&["sql", "-p", &closed.port().to_string()]).unwrap_err(), &[&closed.port().to_string()]);
+
+    let frozen = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("postgres://{},{closed}?connect_timeout=1", frozen.local_addr().unwrap());
+    assert_has(&home.run(&["backup", "backups", "-d", &url]).unwrap_err(), &["timed out", &closed.to_string()]);
 
     let file = home.path(".pgpass");
     std::fs::write(&file, format!("*:1:*:*:wrong\n127.0.0.1:{port}:*:postgres:p\\:a@s/s\n")).unwrap();

@@ -16,7 +16,10 @@ const HISTORY_ENTRIES_MAX: usize = 2000;
 
 pub enum Input {
     Terminal(Box<Terminal>),
-    Script(Box<dyn BufRead>),
+    Script {
+        text: Box<dyn BufRead>,
+        lines_count: u64,
+    },
     /// That of `--command`, which leaves standard input to COPY.
     Command(Cursor<String>),
 }
@@ -29,6 +32,18 @@ pub enum Line {
 }
 
 impl Input {
+    pub fn script(text: impl BufRead + 'static) -> Input {
+        Input::Script { text: Box::new(text), lines_count: 0 }
+    }
+
+    /// Adds the line that a script has reached.
+    pub fn placed(&self, error: anyhow::Error) -> anyhow::Error {
+        match self {
+            Input::Script { lines_count, .. } => error.context(format!("line {lines_count}")),
+            _ => error,
+        }
+    }
+
     pub fn is_terminal(&self) -> bool {
         matches!(self, Input::Terminal(_))
     }
@@ -37,7 +52,15 @@ impl Input {
         let mut line = String::new();
         let read = match self {
             Input::Terminal(terminal) => return terminal.line(prompt),
-            Input::Script(script) => script.read_line(&mut line),
+            Input::Script { text, lines_count } => {
+                let read = text.read_line(&mut line);
+                // Editors on Windows begin a file with a byte order mark.
+                if *lines_count == 0 && line.starts_with('\u{feff}') {
+                    line.remove(0);
+                }
+                *lines_count += u64::from(!matches!(read, Ok(0)));
+                read
+            }
             Input::Command(text) => text.read_line(&mut line),
         };
         Ok(if read.context("cannot read the script")? == 0 { Line::End } else { Line::Text(line) })
@@ -58,8 +81,8 @@ impl Input {
 }
 
 pub struct Terminal {
-    config: Config,
-    history: FileHistory,
+    /// It also keeps the keys that were typed ahead.
+    editor: Editor<Completion, FileHistory>,
     history_file: Option<PathBuf>,
     /// The lines of the present statement, which are recalled together.
     entry: String,
@@ -69,6 +92,7 @@ pub struct Terminal {
 }
 
 impl Terminal {
+    /// The editor replaces the handler of SIGINT, so listen for interrupts only afterwards.
     pub fn new() -> anyhow::Result<Terminal> {
         let config = Config::builder().max_history_size(HISTORY_ENTRIES_MAX)?.history_ignore_space(true);
         let config = config.completion_type(CompletionType::List).behavior(Behavior::PreferTerm).build();
@@ -77,8 +101,7 @@ impl Terminal {
         // The shell works without the file.
         let _ = history_file.as_ref().map(|path| history.load(path));
         Ok(Terminal {
-            config,
-            history,
+            editor: Editor::with_history(config, history)?,
             history_file,
             entry: String::new(),
             pasted: VecDeque::new(),
@@ -88,12 +111,8 @@ impl Terminal {
 
     fn line(&mut self, prompt: &str) -> anyhow::Result<Line> {
         if self.pasted.is_empty() {
-            // An editor takes over SIGINT for as long as it lives, so each line gets a new one.
-            let mut editor = Editor::with_history(self.config.clone(), std::mem::take(&mut self.history))?;
-            editor.set_helper(Some(Completion { names: Rc::clone(&self.names), earlier: self.entry.clone() }));
-            let typed = editor.readline(prompt);
-            self.history = std::mem::take(editor.history_mut());
-            match typed {
+            self.editor.set_helper(Some(Completion { names: Rc::clone(&self.names), earlier: self.entry.clone() }));
+            match self.editor.readline(prompt) {
                 Ok(text) => self.pasted = text.split('\n').map(|line| format!("{line}\n")).collect(),
                 Err(ReadlineError::Interrupted) => return Ok(Line::Interrupted),
                 Err(ReadlineError::Eof) => return Ok(Line::End),
@@ -109,8 +128,8 @@ impl Terminal {
     pub fn remember(&mut self) {
         let entry = std::mem::take(&mut self.entry);
         let is_secret = entry.to_lowercase().contains("password") || entry.contains("://") && entry.contains('@');
-        if !is_secret && self.history.add(entry.trim_end()).unwrap_or(false) {
-            let _ = self.history_file.as_ref().map(|path| self.history.append(path));
+        if !is_secret && self.editor.history_mut().add(entry.trim_end()).unwrap_or(false) {
+            let _ = self.history_file.as_ref().map(|path| self.editor.append_history(path));
         }
     }
 

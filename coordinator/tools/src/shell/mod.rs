@@ -70,18 +70,19 @@ pub async fn run(args: SqlClient) -> anyhow::Result<()> {
         Some(database) => args.login.switched(database, None)?,
         None => args.login,
     };
+    let connection = login.open(APPLICATION).await?;
     let mut commands = args.command.into_iter().map(|text| Input::Command(Cursor::new(text)));
     let input = match (commands.next(), &args.file) {
         (Some(command), _) => command,
-        (None, Some(path)) => {
+        (None, Some(path)) if path.as_os_str() != "-" => {
             let file = std::fs::File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
-            Input::Script(Box::new(BufReader::new(file)))
+            Input::script(BufReader::new(file))
         }
         _ if std::io::stdin().is_terminal() => Input::Terminal(Box::new(Terminal::new()?)),
-        _ => Input::Script(Box::new(std::io::stdin().lock())),
+        _ => Input::script(std::io::stdin().lock()),
     };
     let mut shell = Shell {
-        connection: login.open(APPLICATION).await?,
+        connection,
         login,
         interrupts: Interrupts::listen(input.is_terminal())?,
         input,
@@ -95,7 +96,7 @@ pub async fn run(args: SqlClient) -> anyhow::Result<()> {
         shell.tell_connection();
         tell("Statements end with a semicolon. \\d lists the tables, \\? shows help, and \\q exits.");
     }
-    shell.read_all().await?;
+    shell.read_all().await.map_err(|error| shell.input.placed(error))?;
     for command in commands {
         shell.input = command;
         shell.read_all().await?;
