@@ -43,6 +43,8 @@ pub struct TimeProfile {
     pub first: String,
     written: [Reading; 3],
     patterned: Reading,
+    /// The values as whole numbers.
+    counted: Reading,
     /// The values that fit a pattern with a year of two digits.
     short_count: u64,
     /// The values that fit `WITH_OFFSET`, and how many of them could be intervals.
@@ -102,6 +104,8 @@ impl TimeProfile {
             self.offset_count += 1;
             self.interval_count += u64::from(field.split(' ').nth(1).and_then(moment::start_of_interval).is_some());
         }
+        let whole = field.parse::<i64>().ok().filter(|whole| *whole > 0);
+        self.counted.note(whole.map(|local_us| Moment { local_us, has_time: true, offset: Offset::Missing }));
         self.count += 1;
         let mut is_time = false;
         let in_all_orders = (moment::digits(field).0.len() >= 4).then(|| moment::parse(field, Order::Ymd));
@@ -239,9 +243,16 @@ impl TimeProfile {
         }
         // Quantities differ more from each other than the times of a file do.
         let is_narrow = bounds.is_some_and(|(min, max)| max < min * 1.25);
+        // Prices of several decades are told from quantities by their order.
+        let is_series = self.counted.is_sorted() && self.counted.rises + self.counted.falls >= 4;
         match (unit_in(&LIKELY_SECONDS), unit_in(&POSSIBLE_SECONDS)) {
             (Some(unit), _) if said == Timeliness::Certain || is_narrow => Ok(Some((Form::Unix(unit), true))),
             _ if said < Timeliness::Likely => Ok(None),
+            (_, Some(unit))
+                if is_declared || is_series && bounds.is_some_and(|(_, max)| max >= LIKELY_SECONDS.start) =>
+            {
+                Ok(Some((Form::Unix(unit), true)))
+            }
             (_, Some(unit)) => ask(UNIX_UNITS[unit].0),
             _ if lies_in(&LIKELY_DAYS, 1.0) && (said == Timeliness::Certain || digits_max >= 10) => {
                 Ok(Some((Form::Spreadsheet, true)))
