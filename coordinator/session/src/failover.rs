@@ -2,12 +2,12 @@
 //! the old one runs again if nobody can tell.
 //!
 //! Invariants
-//! - A transaction uses one lease only.
+//! - A transaction writes and locks under one lease only.
 //! - A statement runs again only if it began its transaction, has sent no row, and has done nothing that outlasts a rollback.
 //! - The end of a lease never interrupts a commit, which finds out its own outcome.
 
 use super::Session;
-use super::block::State;
+use super::block::{Isolation, State};
 use super::dispatch::{Plan, leaves_failed_block};
 use cluster::txn::locks::{Mode, Object, Term, Wanted};
 use cluster::txn::{Cluster, Transaction};
@@ -109,8 +109,14 @@ impl Session {
         if self.presence.is_pinned() {
             return Err(self.terminate("its advisory locks and notifications were lost with the leader"));
         }
-        if self.transaction.is_some() {
-            return Err(lease_lost());
+        if let Some(transaction) = self.transaction.clone() {
+            // A pool resets a session with several statements, and its caller takes their error for that of its own write.
+            let may_begin_anew =
+                self.block.state == State::Implicit && self.block.characteristics.isolation == Isolation::ReadCommitted;
+            if !may_begin_anew || !transaction.lock().await.holds_nothing() {
+                return Err(lease_lost());
+            }
+            self.transaction = None;
         }
         let next = self.server.gateway.synced().await?;
         // DROP DATABASE does not see the sessions of a server that has no lease.

@@ -100,7 +100,8 @@ async fn signal(session: &mut Session, args: &Arguments, signal: Signal) -> Resu
 /// `pg_advisory_lock` and its family. Their names say what each does.
 async fn advisory_lock(session: &mut Session, args: &Arguments) -> Result<Row> {
     let (name, owner, locks) = (args.function.name, session.lock_owner(), session.cluster().locks().clone());
-    session.failover.is_repeatable &= !name.starts_with("pg_advisory_unlock");
+    session.failover.is_repeatable &=
+        !name.starts_with("pg_advisory_unlock") || session.failover.advisory_locks_count == 0;
     let key = match args.given.iter().filter_map(|key| key.value.as_int()).collect::<Vec<_>>()[..] {
         [whole] => AdvisoryKey::Whole(whole),
         [first, second] => AdvisoryKey::Pair(first as i32, second as i32),

@@ -188,6 +188,12 @@ impl Transaction {
         !self.changes.is_empty() || self.staging.holds_changes()
     }
 
+    /// Whether it has only read, and has taken no lock.
+    pub fn holds_nothing(&self) -> bool {
+        let running = self.cluster.running.lock();
+        !self.has_changes() && running.open.get(&self.id.number).is_some_and(|open| !open.is_announced)
+    }
+
     /// A new snapshot and catalog, for the next statement of a READ COMMITTED transaction.
     ///
     /// # Errors
