@@ -2,7 +2,7 @@
 
 use super::servers::THREE_UP;
 use super::*;
-use crate::cluster::{Machines, connect, error_of};
+use crate::cluster::{Machines, RawClient, connect, error_of};
 use crate::flight::client::Client;
 use bytes::Bytes;
 use futures::SinkExt;
@@ -10,9 +10,9 @@ use tokio::net::TcpStream;
 use tokio_postgres::NoTls;
 
 /// With the leader's machine first.
-async fn three() -> (Machines, [usize; 3]) {
+async fn three(flags: &[&str]) -> (Machines, [usize; 3]) {
     // A busy machine must not cause an election.
-    let mut machines = Machines::on_loopback(&["--election-timeout", "1500ms"]);
+    let mut machines = Machines::on_loopback(&[&["--election-timeout", "1500ms"][..], flags].concat());
     (0..3).for_each(|machine| machines.start(machine));
     for machine in 0..3 {
         machines.until(machine, THREE_UP).await;
@@ -58,7 +58,7 @@ async fn checks_see_late_commits(session: &Session, other: &Session) {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn sessions_of_different_servers_see_and_reach_each_other() {
-    let (machines, [leader, here, there]) = three().await;
+    let (machines, [leader, here, there]) = three(&[]).await;
     let a =
         after(&machines, here, "CREATE TABLE t (n serial PRIMARY KEY); CREATE TABLE child (n int REFERENCES t)").await;
     let b = after(&machines, there, "CREATE ROLE app LOGIN PASSWORD 'old' CONNECTION LIMIT 1").await;
@@ -127,7 +127,7 @@ async fn sessions_of_different_servers_see_and_reach_each_other() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn sessions_outlive_the_leader_and_their_transactions_do_not() {
-    let (mut machines, [leader, here, there]) = three().await;
+    let (mut machines, [leader, here, there]) = three(&["--trust"]).await;
     let idle = after(&machines, here, "CREATE TABLE t (what text); CREATE TEMP TABLE own AS SELECT 7 AS n").await;
     idle.run("SET work_mem = '9MB'; DECLARE held CURSOR WITH HOLD FOR SELECT n FROM own").await;
     idle.run("SELECT pg_advisory_lock(3); SELECT pg_advisory_unlock(3)").await;
@@ -143,6 +143,16 @@ async fn sessions_outlive_the_leader_and_their_transactions_do_not() {
     let copier = after(&machines, there, "SELECT 1").await;
     let mut copy = Box::pin(copier.client.copy_in::<_, Bytes>("COPY t FROM STDIN").await.unwrap());
     copy.send(Bytes::from("copy\n")).await.unwrap();
+
+    let pipelines = ["pg_advisory_unlock_all()", "pg_advisory_xact_lock(4)"].map(|call| {
+        let (mut raw, _) = RawClient::login(machines.sql_addr(there), "postgres", "postgres");
+        raw.parse("", &format!("SELECT {call}"), &[]);
+        raw.bind("", "", &[], false);
+        raw.execute("", 0);
+        raw.flush();
+        raw.read_until('C');
+        raw
+    });
 
     let (single, partial) = (after(&machines, here, "SELECT 1").await, after(&machines, here, "SELECT 1").await);
     let kill = async {
@@ -168,6 +178,12 @@ async fn sessions_outlive_the_leader_and_their_transactions_do_not() {
     assert_eq!(error_of(&copy.as_mut().finish().await.unwrap_err()).code().code(), "40001");
     for session in [&block, &committer, &partial] {
         assert_eq!(session.lines("SELECT what FROM t ORDER BY 1").await, ["again", "once"]);
+    }
+    // An implicit transaction goes on only if it has lost nothing.
+    for (mut raw, expected) in pipelines.into_iter().zip([None, Some("40001")]) {
+        raw.query("CLOSE ALL; UNLISTEN *; RESET ALL");
+        let error = raw.read_until('Z').into_iter().find(|message| message.tag == 'E');
+        assert_eq!(error.and_then(|error| error.field('C')).as_deref(), expected);
     }
     for session in [&listener, &holder] {
         assert!(session.try_rows("SELECT 1").await.is_err());
