@@ -52,6 +52,13 @@ impl Problems {
                 let reason = member.error.as_deref().unwrap_or("it has not answered yet");
                 self.warn(format!("member {number} is down: {reason}"), "Start it, or check its log and the network.");
             }
+            if let Some(name) = &member.data_node
+                && member.up
+                && status.nodes.iter().all(|node| node.name != *name)
+            {
+                let remedy = "Check that server's --advertise and its firewall. The leader's log has the reason.";
+                self.warn(format!("data node {name} of member {number} has not been added"), remedy);
+            }
             if let Some(problem) = &member.disk_problem {
                 self.warn(format!("member {number}: {problem}"), DISK_REMEDY);
             }
@@ -189,5 +196,13 @@ mod tests {
         ] {
             assert_eq!(found, [Health::Critical]);
         }
+    }
+
+    #[test]
+    fn a_server_whose_data_node_was_never_reached_is_a_problem() {
+        let data_node = Some("dn4".to_owned());
+        let member = cluster::txn::status::MemberReport { member: 4, up: true, data_node, ..Default::default() };
+        let status = ClusterStatus { members: vec![member], ..ClusterStatus::default() };
+        assert_eq!(of(&status, None)[0].message, "data node dn4 of member 4 has not been added");
     }
 }

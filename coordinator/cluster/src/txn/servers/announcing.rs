@@ -102,6 +102,12 @@ impl ServerIdentity {
                             known.extend(servers.filter(|server| server.is_voter).map(|server| server.address.clone()));
                         }
                         Err(error) if error.code == SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE => return Err(error),
+                        Err(error) if error.code == SqlState::DATA_NODE_INVALID_CONFIG => {
+                            failure = error.hint(
+                                "--join needs the port on which servers reach each other, normally 5434, a cluster \
+                                 that runs this release, and with --tls a server's certificate.",
+                            );
+                        }
                         Err(error) => failure = error,
                     }
                 }
