@@ -114,7 +114,7 @@ impl Scanner {
     fn step_in_code(&mut self, text: &str) -> (usize, bool) {
         let is_letter = |c: char| c.is_ascii_alphanumeric() || c == '_' || !c.is_ascii();
         let (length, within) = match text.as_bytes() {
-            [b'-', b'-', ..] => return (text.find('\n').unwrap_or(text.len()), true),
+            [b'-', b'-', ..] => return (text.find(['\n', '\r']).unwrap_or(text.len()), true),
             [blank, ..] if blank.is_ascii_whitespace() => return (1, true),
             [b'/', b'*', ..] => (2, Within::Comments(1)),
             [b'e' | b'E', b'\'', ..] => (2, Within::EscapeString),
@@ -170,6 +170,7 @@ mod tests {
             "SELECT 1 -- ;\n /* ; /* ;\n */ ; */ + 1",
             "CREATE RULE r AS ON INSERT TO t DO (SELECT 1; SELECT 2)",
             "CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT CASE WHEN true THEN 1 END; SELECT 2; END",
+            "SELECT 1 -- ;\r + 1",
             "BEGIN",
         ] {
             let (mut scanner, script) = (Scanner::default(), format!("/* a */ ;\n{sql}; \\x on\n -- the end"));
