@@ -145,10 +145,15 @@ impl<R: BufRead> Records<R> {
     }
 
     pub fn skip_to(&mut self, line: u64) -> anyhow::Result<()> {
+        let mut line_bytes = 0;
         while self.line < line
             && let Some(byte) = self.next()?
         {
             self.line += u64::from(byte == b'\n');
+            line_bytes = if byte == b'\n' { 0 } else { line_bytes + 1 };
+            if line_bytes > RECORD_BYTES_MAX {
+                bail!("line {}: a row of more than {} MiB", self.line, RECORD_BYTES_MAX >> 20);
+            }
         }
         Ok(())
     }
