@@ -25,6 +25,8 @@ pub struct Start {
     /// `None`: it cannot be taken back alone.
     place: Option<Savepoint>,
     races: u32,
+    /// The latest races in a row that ended with a duplicate key.
+    duplicates: u32,
     deadlocks: u32,
 }
 
@@ -55,11 +57,11 @@ impl Start {
         let transaction = session.transaction();
         let mut transaction = transaction.lock().await;
         let place = match transaction.has_changes() {
-            true if unseen => return Ok(Start { place: None, races: 0, deadlocks: 0 }),
+            true if unseen => return Ok(Start { place: None, races: 0, duplicates: 0, deadlocks: 0 }),
             true => transaction.savepoint().await?,
             false => Savepoint::START,
         };
-        Ok(Start { place: Some(place), races: 0, deadlocks: 0 })
+        Ok(Start { place: Some(place), races: 0, duplicates: 0, deadlocks: 0 })
     }
 
     /// Takes back what the statement did, when another run may end otherwise than with this error.
@@ -74,7 +76,7 @@ impl Start {
         let lost = match error.code {
             SqlState::SERIALIZATION_FAILURE => may_look_anew && self.races < RACES_MAX,
             SqlState::UNIQUE_VIOLATION | SqlState::EXCLUSION_VIOLATION => {
-                upserts && may_look_anew && self.races < DUPLICATES_MAX
+                upserts && may_look_anew && self.duplicates < DUPLICATES_MAX
             }
             SqlState::DEADLOCK_DETECTED if self.place == Some(Savepoint::START) => self.deadlocks < OWN_DEADLOCKS_MAX,
             SqlState::DEADLOCK_DETECTED => self.deadlocks < DEADLOCKS_MAX,
@@ -83,7 +85,8 @@ impl Start {
         let (Some(place), true) = (self.place, lost) else { return Err(error) };
         match error.code {
             SqlState::DEADLOCK_DETECTED => self.deadlocks += 1,
-            _ => self.races += 1,
+            SqlState::SERIALIZATION_FAILURE => (self.races, self.duplicates) = (self.races + 1, 0),
+            _ => (self.races, self.duplicates) = (self.races + 1, self.duplicates + 1),
         }
         let transaction = session.transaction();
         transaction.lock().await.rollback_to(place).await?;
