@@ -135,8 +135,6 @@ impl Cluster {
         };
         let server =
             Arc::new(SqlServer::new(engine, clock.clone(), rng, serve_options.cancels.clone(), server_options));
-        let refusing = Arc::clone(&coordinator);
-        let gate = Arc::new(Gate::new(Arc::clone(&server), move || refusal(&refusing)));
         let grantor = Grantor::new(Arc::clone(&coordinator));
         let granting = tokio::spawn(Arc::clone(&grantor).run(applying));
         let alone = options.group.is_none();
@@ -158,6 +156,12 @@ impl Cluster {
         }
         let condition =
             Arc::new(Standing { coordinator: Arc::clone(&coordinator), grantor, server, attached: attached.clone() });
+        let (refusing, standing) = (Arc::clone(&coordinator), Arc::clone(&condition));
+        let gate = Arc::new(Gate::new(
+            Arc::clone(&condition.server),
+            move || refusal(&refusing),
+            move || standing.check_reaches_nodes(),
+        ));
         let endpoints = Http::new(HttpOptions {
             front: gate.clone(),
             cancels: serve_options.cancels.clone(),

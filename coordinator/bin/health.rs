@@ -13,6 +13,8 @@ use tokio::sync::watch;
 
 /// By then the leader has taken a dead node down. A node that is still up is out of reach for this server alone.
 const UNREACHABLE_MAX: Duration = Duration::from_secs(5);
+/// Logins go elsewhere sooner, because a mistake costs the client only one more attempt.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(1);
 
 /// A coordinator, as monitoring sees it.
 pub struct Standing {
@@ -20,6 +22,25 @@ pub struct Standing {
     pub grantor: Arc<Grantor>,
     pub server: Arc<SqlServer>,
     pub attached: watch::Receiver<Weak<Cluster>>,
+}
+
+impl Standing {
+    /// Without this, a client with several hosts would keep choosing a server on which nearly every write fails.
+    ///
+    /// # Errors
+    /// `57P03` on a follower that cannot reach most of the data nodes.
+    pub fn check_reaches_nodes(&self) -> proto::Result<()> {
+        let is_cut_off = |cluster: Arc<Cluster>| {
+            self.coordinator.is_cut_off()
+                || 2 * cluster.unreachable_nodes(CUT_OFF_AFTER).len() > cluster.catalog().nodes().count()
+        };
+        let cluster = self.attached.borrow().upgrade();
+        if self.leads() || !cluster.is_some_and(is_cut_off) {
+            return Ok(());
+        }
+        Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "this server cannot reach most of the data nodes")
+            .hint("Connect to another server, and check the network and the firewall of this one."))
+    }
 }
 
 impl Condition for Standing {

@@ -7,35 +7,43 @@ use proto::{Error, Result};
 use service::{Authentication, Connector, SqlSession, Startup, input};
 use std::sync::Arc;
 
-pub struct Gate(Arc<SqlServer>);
+pub struct Gate {
+    server: Arc<SqlServer>,
+    check_fit: Box<dyn Fn() -> Result<()> + Send + Sync>,
+}
 
 impl Gate {
-    /// `refusal` says why the server has no lease. Clients that know several servers try the next one on its `57P03`.
-    pub fn new(server: Arc<SqlServer>, refusal: impl Fn() -> Error + Send + Sync + 'static) -> Gate {
+    /// `refusal` says why the server has no lease, and `check_fit` why it takes no logins although it has one. Clients that know
+    /// several servers try the next one on their `57P03`.
+    pub fn new(
+        server: Arc<SqlServer>,
+        refusal: impl Fn() -> Error + Send + Sync + 'static,
+        check_fit: impl Fn() -> Result<()> + Send + Sync + 'static,
+    ) -> Gate {
         server.shared.gateway.refuse_with(refusal);
-        Gate(server)
+        Gate { server, check_fit: Box::new(check_fit) }
     }
 }
 
 #[deny(clippy::missing_trait_methods, reason = "a default method would hide the server's own")]
 impl Connector for Gate {
     fn refresh(&self) -> BoxFuture<'_, Result<()>> {
-        self.0.refresh()
+        Box::pin(async { self.server.refresh().await.and_then(|()| (self.check_fit)()) })
     }
 
     fn forward_cancel<'a>(&'a self, pid: i32, secret: &'a [u8]) -> BoxFuture<'a, ()> {
-        self.0.forward_cancel(pid, secret)
+        self.server.forward_cancel(pid, secret)
     }
 
     fn note_password<'a>(&'a self, user: &'a str, origin: &'a Origin, right: bool) -> BoxFuture<'a, ()> {
-        self.0.note_password(user, origin, right)
+        self.server.note_password(user, origin, right)
     }
 
     fn authentication(&self, user: &str, database: &str, origin: &Origin) -> Authentication {
-        self.0.authentication(user, database, origin)
+        self.server.authentication(user, database, origin)
     }
 
     fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn SqlSession>>> {
-        Box::pin(input::connect(&*self.0, startup))
+        Box::pin(input::connect(&*self.server, startup))
     }
 }

@@ -107,9 +107,11 @@ async fn a_leader_that_cannot_reach_the_data_ports_makes_way() {
     assert!(rule(&machines, leader, "delete"));
     machines.until_http(leader, "/readyz", "ready").await;
 
-    // As a follower, it tells the load balancer instead.
+    // As a follower, it tells the load balancer and new clients instead.
     assert!(rule(&machines, leader, "add"));
     machines.until_http(leader, "/readyz", "not ready: it cannot reach data node").await;
+    let refused = machines.config(leader).connect(tokio_postgres::NoTls).await.map(drop).unwrap_err();
+    assert_eq!(refused.code().map(|code| code.code()), Some("57P03"), "{refused:?}");
     machines.until(other, WRITE).await;
     assert!(rule(&machines, leader, "delete"));
     machines.until_http(leader, "/readyz", "ready").await;

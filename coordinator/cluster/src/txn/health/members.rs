@@ -115,6 +115,11 @@ impl Coordinator {
             .or(self.leader())
     }
 
+    /// Whether it has lost most data nodes while it led, and still cannot reach them.
+    pub fn is_cut_off(&self) -> bool {
+        self.health.state.lock().handicap == Some(Handicap::CutOff)
+    }
+
     /// The other members that have not answered within the last second.
     pub(super) fn missing_members(&self) -> Vec<u64> {
         let (heard, me, votes) = (self.recent_reports(), self.driver.member(), self.votes());
