@@ -92,7 +92,6 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// The editor replaces the handler of SIGINT, so listen for interrupts only afterwards.
     pub fn new() -> anyhow::Result<Terminal> {
         let config = Config::builder().max_history_size(HISTORY_ENTRIES_MAX)?.history_ignore_space(true);
         let config = config.completion_type(CompletionType::List).behavior(Behavior::PreferTerm).build();
@@ -100,13 +99,12 @@ impl Terminal {
         let history_file = std::env::home_dir().map(|home| home.join(HISTORY_FILE));
         // The shell works without the file.
         let _ = history_file.as_ref().map(|path| history.load(path));
-        Ok(Terminal {
-            editor: Editor::with_history(config, history)?,
-            history_file,
-            entry: String::new(),
-            pasted: VecDeque::new(),
-            names: Rc::default(),
-        })
+        // An editor handles SIGINT for as long as it lives, and would apply a statement's Ctrl-C to a later line. Dropping an older
+        // editor restores the handlers from before both. The cost is that a new window size counts only from the next line.
+        let older = Editor::<(), FileHistory>::with_config(config.clone())?;
+        let editor = Editor::with_history(config, history)?;
+        drop(older);
+        Ok(Terminal { editor, history_file, entry: String::new(), pasted: VecDeque::new(), names: Rc::default() })
     }
 
     fn line(&mut self, prompt: &str) -> anyhow::Result<Line> {
