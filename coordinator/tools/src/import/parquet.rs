@@ -2,7 +2,7 @@
 
 use super::profile::Profile;
 use super::record::{Reader, Record};
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType;
@@ -76,20 +76,29 @@ pub struct Rows {
     batches: ParquetRecordBatchReader,
     ready: VecDeque<Record>,
     read: u64,
+    announced: u64,
 }
 
 impl Rows {
     /// # Errors
     /// Of opening the file.
     pub fn new(path: &Path) -> anyhow::Result<Rows> {
-        Ok(Rows { batches: opened(path)?.build()?, ready: VecDeque::new(), read: 0 })
+        Ok(Rows { batches: opened(path)?.build()?, ready: VecDeque::new(), read: 0, announced: rows_count(path)? })
     }
 }
 
 impl Reader for Rows {
     fn read(&mut self) -> anyhow::Result<Option<Record>> {
         while self.ready.is_empty() {
-            let Some(batch) = self.batches.next() else { return Ok(None) };
+            let Some(batch) = self.batches.next() else {
+                ensure!(
+                    self.read == self.announced,
+                    "the file is damaged: it announces {} rows and gives {}",
+                    self.announced,
+                    self.read
+                );
+                return Ok(None);
+            };
             let batch = batch.with_context(|| format!("behind row {}", self.read))?;
             self.ready = records(&batch, self.read)?;
             self.read += batch.num_rows() as u64;
