@@ -80,6 +80,9 @@ fn a_person_edits_completes_recalls_and_cancels() {
     terminal.enter("temperature int); INSERT INTO conditions VALUES (4321); -- one", READY);
     assert_has(&terminal.enter("SEL\t tempe\t FROM cond\t;", READY), &["4321"]);
     assert_has(&terminal.enter(&format!("{UP}\x1b[D WHERE false"), READY), &["(0 rows)"]);
+    // A line that is typed ahead is not lost.
+    terminal.enter("SELECT 6\r* 7;", "postgres-> ");
+    assert_has(&terminal.prompted(READY), &["42"]);
     terminal.enter("DO $$ BEGIN RAISE NOTICE '%', 6 * 7;", "postgres$> ");
     assert_has(&terminal.enter("END $$;", READY), &["\nNOTICE: 42"]);
 
