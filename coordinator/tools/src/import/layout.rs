@@ -216,13 +216,16 @@ impl<'a> Table<'a> {
             usual.filter(|class| count(at, *class) > 0).unwrap_or(Class::Empty)
         };
         let dated = (0..split.width).max_by_key(|at| (count(*at, Class::Moment), Reverse(*at)));
+        let anchor = dated.filter(|at| 2 * count(*at, Class::Moment) >= rows.len());
+        // A spreadsheet pads all lines to one width, so those without the date may belong to a wider table.
+        let own_rows = rows.iter().filter(|row| anchor.is_none_or(|at| row.class(at) == Class::Moment));
         let mut counts = rows.iter().map(|row| row.values_count()).collect::<Vec<_>>();
         counts.sort_unstable();
         Some(Table {
             split,
             classes: (0..split.width).map(class).collect(),
-            used: rows.iter().map(|row| row.record.filled_len()).max()?,
-            anchor: dated.filter(|at| 2 * count(*at, Class::Moment) >= rows.len()),
+            used: own_rows.map(|row| row.record.filled_len()).max()?,
+            anchor,
             values_count: counts[(counts.len() - 1) / 2],
         })
     }

@@ -134,6 +134,7 @@ impl Plan {
         if !matches!(self.format, Format::Parquet) || self.options.time_column.is_some() {
             let sample = self.rows()?.take(SAMPLE_ROWS).collect::<anyhow::Result<Vec<_>>>()?;
             self.combinations = parts::find(names, &sample, &self.options)?;
+            self.notes.extend(self.combinations.iter().filter_map(|own| own.century_warning(&sample)));
         }
         let is_given = |own: &&Combination| {
             self.options.time_column.as_ref().is_some_and(|given| self.options.means(given, &own.name))

@@ -137,3 +137,11 @@ fn accents_are_combined_and_too_many_columns_are_refused_at_once() {
     assert!(format!("{:#}", read("1,".repeat(2000).as_bytes(), "").unwrap_err()).contains("at most 1600"));
     assert!(format!("{:#}", read(b"", "").unwrap_err()).contains("no rows"));
 }
+
+#[test]
+fn a_small_workbook_that_expands_to_gigabytes_is_refused() {
+    let content = r#"<table:table table:name="a"><table:table-row table:number-rows-repeated="90000">
+        <table:table-cell table:number-columns-repeated="1000" office:value="1"/></table:table-row></table:table>"#;
+    let error = read(&zipped(&[("content.xml", content)]), "").unwrap_err();
+    assert!(format!("{error:#}").contains("too many cells"), "{error:#}");
+}

@@ -5,7 +5,7 @@ use crate::import::options::ReadOptions;
 use crate::import::plan::Format;
 use crate::import::record::COLUMNS_MAX;
 use anyhow::{Context, ensure};
-use calamine::{Data, Reader, SheetType, SheetVisible, Sheets};
+use calamine::{Cell, Data, DataRef, Reader, SheetType, SheetVisible, Sheets};
 use std::fs::File;
 use std::io::{Cursor, Read, Write};
 use std::path::Path;
@@ -105,9 +105,7 @@ fn sheets(file: &Source, wanted: Option<&str>, room_bytes: &mut u64) -> anyhow::
         WORKBOOK_BYTES_MAX >> 20
     );
     let bytes = std::fs::read(&file.path)?;
-    let workbook = calamine::open_workbook_auto_from_rs(Cursor::new(&bytes[..]));
-    let mut workbook =
-        workbook.ok().context("it is not a workbook that can be read; it may be damaged or have a password")?;
+    let mut workbook = super::workbook::open(&bytes)?;
     let all = workbook.sheets_metadata().iter().filter(|sheet| sheet.typ == SheetType::WorkSheet);
     let shown = all.filter(|sheet| wanted.is_some() || sheet.visible == SheetVisible::Visible);
     let mut names = shown.map(|sheet| sheet.name.clone()).collect::<Vec<_>>();
@@ -150,19 +148,27 @@ fn sheets(file: &Source, wanted: Option<&str>, room_bytes: &mut u64) -> anyhow::
     Ok(tables)
 }
 
-/// Visits each filled cell with its row and column. An xlsx sheet is streamed, so that a stray cell far away costs no memory.
+/// Visits each filled cell with its row and column. Sheets of xlsx and xlsb are streamed, so a stray cell far away costs no memory.
 fn visit_cells(
     workbook: &mut Sheets<Cursor<&[u8]>>,
     name: &str,
     visit: &mut dyn FnMut(usize, usize, &Data) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
+    let mut streamed = |cell: Cell<DataRef<'_>>| {
+        let ((row, column), value) = (cell.get_position(), Data::from(cell.get_value().clone()));
+        if matches!(value, Data::Empty) { Ok(()) } else { visit(row as usize, column as usize, &value) }
+    };
     if let Sheets::Xlsx(workbook) = workbook {
         let mut cells = workbook.worksheet_cells_reader(name)?;
         while let Some(cell) = cells.next_cell()? {
-            let ((row, column), value) = (cell.get_position(), Data::from(cell.get_value().clone()));
-            if !matches!(value, Data::Empty) {
-                visit(row as usize, column as usize, &value)?;
-            }
+            streamed(cell)?;
+        }
+        return Ok(());
+    }
+    if let Sheets::Xlsb(workbook) = workbook {
+        let mut cells = workbook.worksheet_cells_reader(name)?;
+        while let Some(cell) = cells.next_cell()? {
+            streamed(cell)?;
         }
         return Ok(());
     }

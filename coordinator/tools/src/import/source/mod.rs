@@ -4,6 +4,7 @@
 mod annotated;
 mod containers;
 mod document;
+mod workbook;
 
 use super::encoding::{self, Contents};
 use super::objects;

@@ -15,7 +15,7 @@ const WITH_OFFSET: &str = "%Y-%m-%d %H:%M%z";
 const LIKELY_SECONDS: Range<f64> = 631_152_000.0..2_208_988_800.0;
 const POSSIBLE_SECONDS: Range<f64> = 100_000_000.0..4_102_444_800.0;
 /// 1970 to 2040, and to 2100, as days of a spreadsheet.
-const LIKELY_DAYS: Range<f64> = 25569.0..51136.0;
+pub(super) const LIKELY_DAYS: Range<f64> = 25569.0..51136.0;
 const POSSIBLE_DAYS: Range<f64> = 25569.0..73051.0;
 /// So many different counts of seconds do not all look like a date and an hour by chance.
 const CONVINCING_STEPS: u64 = 30;
@@ -50,6 +50,34 @@ pub struct TimeProfile {
     /// The values that fit `WITH_OFFSET`, and how many of them could be intervals.
     offset_count: u64,
     interval_count: u64,
+    periods: Periods,
+}
+
+/// The values that end as `08:00-11:00` does, which is a period or a clock with an offset.
+#[derive(Debug, Clone, Default)]
+struct Periods {
+    count: u64,
+    /// Some would last more than an hour.
+    has_long: bool,
+    /// Some would end on the next day.
+    has_overnight: bool,
+    /// Some end is not the offset of any inhabited place.
+    is_certain: bool,
+    first_end_us: Option<i64>,
+    /// The ends differ by more than summer time explains.
+    has_varied_ends: bool,
+}
+
+impl Periods {
+    fn note(&mut self, field: &str) {
+        const HOUR_US: i64 = DAY_US / 24;
+        let Some((_, start_us, end_us)) = moment::period(field) else { return };
+        self.count += 1;
+        self.has_long |= (end_us - start_us).rem_euclid(DAY_US) > HOUR_US;
+        self.has_overnight |= end_us <= start_us;
+        self.is_certain |= end_us >= 12 * HOUR_US || end_us % (HOUR_US / 2) != 0;
+        self.has_varied_ends |= (end_us - *self.first_end_us.get_or_insert(end_us)).abs() > HOUR_US;
+    }
 }
 
 /// What the rest of the file and the flags say about a column.
@@ -104,6 +132,7 @@ impl TimeProfile {
             self.offset_count += 1;
             self.interval_count += u64::from(field.split(' ').nth(1).and_then(moment::start_of_interval).is_some());
         }
+        self.periods.note(field);
         let whole = field.parse::<i64>().ok().filter(|whole| *whole > 0);
         self.counted.note(whole.map(|local_us| Moment { local_us, has_time: true, offset: Offset::Missing }));
         self.count += 1;
@@ -152,7 +181,17 @@ impl TimeProfile {
 
     /// The form of times that are written out, and whether they have clocks.
     pub fn written_form(&self, around: Surroundings<'_>) -> anyhow::Result<(Form, bool)> {
-        if self.offset_count == self.count && (1..self.count).contains(&self.interval_count) {
+        let Periods { count, has_long, has_overnight, is_certain, has_varied_ends, .. } = self.periods;
+        // Beside values such as `08:00+01:00`, all have offsets.
+        let are_periods = has_long && is_certain && (count == self.count || self.offset_count < self.count);
+        if has_long && !is_certain && count == self.count && (has_varied_ends || !has_overnight) {
+            bail!(
+                "is {:?} a period, or a time with an offset? Say --time-format with a pattern such as \
+                 '%Y-%m-%d %H:%M-%H:%M' or '{WITH_OFFSET}'",
+                self.first
+            );
+        }
+        if !are_periods && self.offset_count == self.count && (1..self.count).contains(&self.interval_count) {
             return Ok((Form::Pattern(WITH_OFFSET.to_owned()), true));
         }
         let mut fitting = self.fitting();
@@ -186,7 +225,8 @@ impl TimeProfile {
             bail!("its dates do not fit --date-order");
         }
         if fitting.iter().all(|(_, reading)| *reading == fitting[0].1) {
-            return Ok((Form::Written(fitting[0].0), has_time));
+            let order = fitting[0].0;
+            return Ok((if are_periods { Form::Period(order) } else { Form::Written(order) }, has_time));
         }
         let orders = fitting.iter().map(|(order, _)| format!("{order:?}").to_lowercase()).collect::<Vec<_>>();
         bail!("which part of {:?} is the day? Say --date-order {}", self.first, orders.join(" or "))

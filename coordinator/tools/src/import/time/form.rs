@@ -16,6 +16,8 @@ const FIELDS: &str = "YymdejHIMSfpbBaAzZ";
 pub enum Form {
     /// With marks between the parts, or the name of a month.
     Written(Order),
+    /// Written with two clocks, of which the first is kept.
+    Period(Order),
     /// As for `strptime`.
     Pattern(String),
     /// Since 1970, in the unit at this place of `UNIX_UNITS`.
@@ -45,6 +47,9 @@ impl Form {
     pub fn read(&self, text: &str) -> Option<Moment> {
         let (local_us, offset) = match self {
             Form::Written(order) => return moment::parse(text, *order),
+            Form::Period(order) => {
+                return moment::parse(moment::period(text).map_or(text, |(start, ..)| start), *order);
+            }
             Form::Pattern(pattern) => return by_pattern(text, pattern),
             Form::Unix(unit) => (unix_us(text, *unit)?, Offset::Seconds(0)),
             Form::Spreadsheet => (spreadsheet_us(text)?, Offset::Missing),
@@ -58,6 +63,7 @@ impl Form {
             Form::Written(Order::Ymd) => String::new(),
             Form::Written(Order::Dmy) => "day first".to_owned(),
             Form::Written(Order::Mdy) => "month first".to_owned(),
+            Form::Period(_) => "the start of each period".to_owned(),
             Form::Pattern(pattern) => format!("as {pattern}"),
             Form::Unix(unit) => format!("{} since 1970", UNIX_UNITS[*unit].1),
             Form::Spreadsheet => "days of a spreadsheet".to_owned(),
@@ -87,7 +93,7 @@ fn spreadsheet_us(text: &str) -> Option<i64> {
 pub fn by_pattern(text: &str, pattern: &str) -> Option<Moment> {
     let (mut rest, mut pattern) = (text.trim(), pattern.chars());
     let (mut year, mut month, mut day, mut day_of_year) = (0, 1, 1, 1);
-    let (mut hour, mut minute, mut second, mut micros) = (None, 0, 0, 0);
+    let (mut hour, mut minute, mut second, mut micros) = (None::<i64>, None::<i64>, 0, 0);
     let (mut half, mut zone) = (None, "");
     while let Some(literal) = pattern.next() {
         if literal != '%' {
@@ -111,8 +117,9 @@ pub fn by_pattern(text: &str, pattern: &str) -> Option<Moment> {
             'b' | 'B' => month = moment::month_named(part)?,
             'd' | 'e' => day = part.parse::<u32>().ok()?,
             'j' => day_of_year = part.parse::<i64>().ok()?,
-            'H' | 'I' => hour = Some(part.parse::<i64>().ok()?),
-            'M' => minute = part.parse::<i64>().ok()?,
+            // A second clock is the end of a period.
+            'H' | 'I' => hour = hour.or(Some(part.parse::<i64>().ok()?)),
+            'M' => minute = minute.or(Some(part.parse::<i64>().ok()?)),
             'S' => second = part.parse::<i64>().ok()?,
             'f' => micros = moment::fraction_us(part)?,
             'p' => half = Some(["am", "pm"].iter().position(|half| part.eq_ignore_ascii_case(half))? as i64),
@@ -125,6 +132,6 @@ pub fn by_pattern(text: &str, pattern: &str) -> Option<Moment> {
     }
     let hours = half.map_or(hour.unwrap_or(0), |half| hour.unwrap_or(0) % 12 + 12 * half);
     let day_us = moment::day_us(year, month, day)? + (day_of_year - 1) * DAY_US;
-    let local_us = day_us + moment::clock_us(hours, minute, second)? + micros;
+    let local_us = day_us + moment::clock_us(hours, minute.unwrap_or(0), second)? + micros;
     Some(Moment { local_us, has_time: hour.is_some(), offset: moment::offset(zone, local_us)? })
 }

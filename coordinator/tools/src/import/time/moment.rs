@@ -92,7 +92,7 @@ pub fn parse(text: &str, order: Order) -> Option<Moment> {
     if !text.is_ascii() {
         text = text.replace(['年', '月'], "-").replace('日', " ");
     }
-    point(&text, order).or_else(|| {
+    point(&text, order).or_else(|| point(period(&text)?.0, order)).or_else(|| {
         let (start, end) =
             [" - ", " to ", " bis ", " au ", " as of ", "/"].iter().find_map(|mark| text.split_once(mark))?;
         let start = point(start, order)?;
@@ -134,6 +134,20 @@ pub fn start_of_interval(text: &str) -> Option<&str> {
     let (start, end) = text.split_once('-').map(|(start, end)| (start.trim(), end.trim()))?;
     let read = |text: &str| (text.len() <= 5 && text.contains(':')).then(|| clock(text, 0)).flatten();
     ((read(end)?.local_us - read(start)?.local_us).rem_euclid(DAY_US) <= DAY_US / 24).then_some(start)
+}
+
+/// Splits a text such as `2024-01-05 08:00-12:00` into its start and its two clocks. The second may also be an offset.
+pub fn period(text: &str) -> Option<(&str, i64, i64)> {
+    let (start, end) = text.rsplit_once(['-', '–'])?;
+    let read = |text: &str| (text.len() <= 5 && text.contains(':')).then(|| clock(text, 0)).flatten();
+    Some((start, read(start.rsplit_once(' ')?.1)?.local_us, read(end)?.local_us))
+}
+
+/// A warning if the text has two digits for a year that may well be a century earlier.
+pub fn century_warning(year: i64, text: &str) -> Option<String> {
+    ((2040..2070).contains(&year) && !text.contains(&year.to_string())).then(|| {
+        format!("warning: the year of {text:?} is read as {year}; if it is {}, write it with four digits", year - 100)
+    })
 }
 
 /// The digits at the start, and the rest.

@@ -1,8 +1,11 @@
 //! Times that are spread over several columns: a date and a clock, or a year, a month, a day and so on.
 
-use super::form::by_pattern;
+use super::detection::LIKELY_DAYS;
+use super::form::{Form, by_pattern};
 use super::moment::{self, DAY_US, Offset};
-use crate::import::names::{HOURS, are_date_and_clock, has_word, is_among, is_made_up, is_only_about_time};
+use crate::import::names::{
+    HOURS, Timeliness, are_date_and_clock, has_word, is_among, is_made_up, is_only_about_time, timeliness,
+};
 use crate::import::options::ReadOptions;
 use crate::import::record::Record;
 use anyhow::bail;
@@ -22,6 +25,10 @@ enum Part {
     After(&'static str),
     /// The field without the midnight that a spreadsheet adds to a date.
     Date,
+    /// A date as the number that a spreadsheet stores.
+    Serial,
+    /// A clock as a fraction of the day.
+    Fraction,
     Year,
     /// Of a year that has no days.
     LastMonth,
@@ -46,6 +53,13 @@ impl Combination {
         self.parts.iter().map(|(at, _)| *at)
     }
 
+    pub fn century_warning(&self, rows: &[Record]) -> Option<String> {
+        let (at, _) = self.parts.iter().find(|(_, part)| *part == Part::Year)?;
+        rows.iter()
+            .map(|row| row.get(*at).trim())
+            .find_map(|field| moment::century_warning(moment::year(field)?, field))
+    }
+
     pub fn text(&self, row: &Record) -> String {
         let mut text = String::new();
         for (at, part) in &self.parts {
@@ -55,6 +69,8 @@ impl Combination {
                 Part::After(":") => format!("{text}:{field:0>2}"),
                 Part::After(mark) => text + mark + field,
                 Part::Date => MIDNIGHTS.iter().find_map(|end| field.strip_suffix(end)).unwrap_or(field).to_owned(),
+                Part::Serial => serial_date(field).unwrap_or_else(|| field.to_owned()),
+                Part::Fraction => format!("{text} {}", fraction_clock(field).unwrap_or_else(|| format!("({field})"))),
                 Part::Year => moment::year(field).map_or_else(|| field.to_owned(), |year| year.to_string()),
                 Part::LastMonth => format!("{text}-{field}-1"),
                 Part::DayOfYear => {
@@ -66,6 +82,20 @@ impl Combination {
         }
         text.trim_start().to_owned()
     }
+}
+
+fn serial_date(field: &str) -> Option<String> {
+    field.parse::<f64>().ok().filter(|days| days.fract() == 0.0 && LIKELY_DAYS.contains(days))?;
+    Form::Spreadsheet.read(field).map(|day| day.date_text())
+}
+
+fn fraction_clock(field: &str) -> Option<String> {
+    let time_us = Form::Spreadsheet.read(field)?.local_us.checked_sub(Form::Spreadsheet.read("0")?.local_us)?;
+    let (seconds, micros) = (time_us / moment::SECOND_US, time_us % moment::SECOND_US);
+    let fraction = if micros == 0 { String::new() } else { format!(".{micros:06}") };
+    (0..=DAY_US)
+        .contains(&time_us)
+        .then(|| format!("{:02}:{:02}:{:02}{fraction}", seconds / 3600, seconds / 60 % 60, seconds % 60))
 }
 
 const MIDNIGHTS: [&str; 6] = [" 00:00:00", "T00:00:00", "T00:00:00.000", " 00:00", " 0:00", " 12:00:00 AM"];
@@ -112,10 +142,10 @@ impl Sample<'_> {
             let mut near = near.filter(|at| places.contains(at) && is_free(at) && self.belong_together(*date, *at));
             let clock = near.find_map(|at| self.clock(at)).filter(|_| whole.is_none());
             if let Some(clock) = clock {
-                found.push(self.combined([vec![(*date, Part::Date)], clock].concat()));
+                found.push(self.combined([vec![self.date(*date)], clock].concat()));
             }
         }
-        if dates.is_empty() && whole.is_none() {
+        if found.is_empty() && dates.iter().all(|at| self.is_serial(*at)) && whole.is_none() {
             found.extend(self.calendar());
         }
         let is_zone = |field: &str| moment::offset(field, 0).is_some();
@@ -175,7 +205,7 @@ impl Sample<'_> {
     fn given(&self, places: &[usize], has_format: bool) -> anyhow::Result<Combination> {
         let (mut parts, rest) = match places {
             _ if has_format => (places.iter().map(|at| (*at, Part::After(" "))).collect::<Vec<_>>(), &[][..]),
-            [date, rest @ ..] if self.is_date(*date) => (vec![(*date, Part::Date)], rest),
+            [date, rest @ ..] if self.is_date(*date) => (vec![self.date(*date)], rest),
             [year, month, day, rest @ ..] => {
                 (vec![(*year, Part::Year), (*month, Part::After("-")), (*day, Part::After("-"))], rest)
             }
@@ -183,6 +213,7 @@ impl Sample<'_> {
         };
         for (number, at) in rest.iter().enumerate() {
             let part = match number {
+                0 if self.is_fraction(*at) => Part::Fraction,
                 0 => {
                     self.digits(*at).unwrap_or(if self.counts_to(*at, 24) { Part::Digits(2) } else { Part::After(" ") })
                 }
@@ -208,6 +239,14 @@ impl Sample<'_> {
         };
         if self.mostly(at, is_clock) && !self.is_date(at) {
             return Some(vec![(at, Part::After(" "))]);
+        }
+        if at > 0
+            && self.is_serial(at - 1)
+            && !has_word(name, HOURS)
+            && timeliness(name) > Timeliness::None
+            && self.is_fraction(at)
+        {
+            return Some(vec![(at, Part::Fraction)]);
         }
         let is_padded = self.rows.iter().any(|row| row.get(at).len() > 1 && row.get(at).starts_with('0'));
         let is_named = has_word(name, HOURS) || has_word(name, "time zeit uhrzeit hhmm hhmmss hrmn mst pst cst est");
@@ -257,7 +296,7 @@ impl Sample<'_> {
 
     /// It is called as its clock is, or else `time` or `date`.
     fn combined(&self, parts: Vec<(usize, Part)>) -> Combination {
-        let clock = parts.iter().rfind(|(_, part)| matches!(part, Part::After(" ") | Part::Digits(_)));
+        let clock = parts.iter().rfind(|(_, part)| matches!(part, Part::After(" ") | Part::Digits(_) | Part::Fraction));
         let mut name = match clock.map(|(at, _)| &self.names[*at]) {
             Some(name) if parts.len() == 2 && !is_made_up(name) && !has_word(name, HOURS) => name.clone(),
             Some(_) => "time".to_owned(),
@@ -279,7 +318,20 @@ impl Sample<'_> {
             Some(time) => time.local_us % DAY_US == 0 && time.offset == Offset::Missing,
             None => field.len() == 8 && ("1700".."2101").contains(&field) && by_pattern(field, "%Y%m%d").is_some(),
         };
-        self.mostly(at, is_midnight)
+        self.mostly(at, is_midnight) || self.is_serial(at)
+    }
+
+    fn is_serial(&self, at: usize) -> bool {
+        self.mostly(at, |field| serial_date(field).is_some()) && timeliness(&self.names[at]) == Timeliness::Certain
+    }
+
+    fn is_fraction(&self, at: usize) -> bool {
+        self.mostly(at, |field| fraction_clock(field).is_some())
+            && self.rows.iter().any(|row| row.get(at).contains(['.', ',']))
+    }
+
+    fn date(&self, at: usize) -> (usize, Part) {
+        (at, if self.is_serial(at) { Part::Serial } else { Part::Date })
     }
 
     fn counts_to(&self, at: usize, max: u32) -> bool {

@@ -4,12 +4,13 @@
 //! the second pass begins. A run that shows no such step, and a time that the clocks have skipped, need `--clock-change`.
 
 use super::form::Form;
-use super::moment::{DAY_US, Moment, Offset, SECOND_US};
+use super::moment::{DAY_US, Moment, Offset, SECOND_US, century_warning};
 use super::zone::Zone;
 use crate::import::options::{ReadOptions, Side};
 use anyhow::{Context, bail};
 use std::ops::Range;
 use types::TimeZone;
+use types::calendar::civil_from_days;
 
 /// The times of one column, after all of them were read.
 #[derive(Debug, Clone)]
@@ -25,6 +26,7 @@ pub struct Timeline {
     /// The first line without a time.
     pub empty_line: Option<u64>,
     notes: Vec<String>,
+    century_warning: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -83,7 +85,7 @@ impl Timeline {
             None if has_offsets => lines.push("zone  as each value says".to_owned()),
             None => {}
         }
-        lines.extend(self.notes.iter().cloned());
+        lines.extend(self.notes.iter().chain(&self.century_warning).cloned());
         lines
     }
 }
@@ -120,6 +122,7 @@ impl<'a> Survey<'a> {
             bounds_us: None,
             empty_line: None,
             notes: Vec::new(),
+            century_warning: None,
         };
         Survey { timeline, options, zone_texts, current: None, previous: None, run: Vec::new(), has_offsets: false }
     }
@@ -141,6 +144,9 @@ impl<'a> Survey<'a> {
         timeline.ends[1] = Some((row, field.to_owned()));
         let (min, max) = timeline.bounds_us.unwrap_or((local_us, local_us));
         timeline.bounds_us = Some((min.min(local_us), max.max(local_us)));
+        if timeline.century_warning.is_none() && !matches!(timeline.form, Form::Unix(_) | Form::Spreadsheet) {
+            timeline.century_warning = century_warning(civil_from_days(local_us.div_euclid(DAY_US)).0, field);
+        }
         let Some((header, stated)) = self.zone_texts else { return Ok(true) };
         match offset {
             Offset::Seconds(seconds) => {

@@ -6,8 +6,8 @@ use anyhow::{Context, bail};
 use types::TimeZone;
 
 /// In a header, these are used both for standard time all year and for the local clock.
-const ABBREVIATIONS: &str =
-    "CET CEST MEZ MESZ EET EEST WET BST EST EDT CST CDT MST MDT PST PDT ET CT PT HST AKST AEST AEDT NZST NZDT IST";
+const ABBREVIATIONS: &str = "CET CEST MEZ MESZ EET EEST WET BST EST EDT CST CDT MST MDT PST PDT ET CT PT HST AKST AEST AEDT NZST NZDT IST \
+    AST ADT NST NDT AKDT HDT ACST ACDT AWST SAST MSK SGT HKT BRT";
 
 const AREAS: &str = "Africa America Antarctica Asia Atlantic Australia Canada Etc Europe Indian Pacific US";
 
@@ -88,7 +88,7 @@ fn question(stated: &str) -> String {
 /// The zone that a property of the file states, if it is about that. A number becomes an offset.
 pub fn stated_zone(key: &str, value: &str) -> Option<String> {
     let (key, value) = (plain_name(key).replace('_', ""), value.trim());
-    let keys = "timezone tz zeitzone utcoffset utcoffsetseconds utcoffsetmin gmtoffset";
+    let keys = "timezone tz zeitzone tijdzone fuseauhoraire zonahoraria fusoorario utcoffset utcoffsetseconds utcoffsetmin gmtoffset";
     if value.is_empty() || !is_among(key.trim_start_matches(char::is_numeric), keys) {
         return None;
     }
