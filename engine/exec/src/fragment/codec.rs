@@ -3,8 +3,8 @@
 //!
 //! ```text
 //! "PLAN"  wire version, u32 little-endian  DataFusion's encoding     only for a node of that version
-//! "SCAN"  a leaf                                                     a bare scan
-//! "SCN1"  a leaf                                                     a bare scan whose partitions are merged
+//! "SCAN"  length, u32 little-endian        a leaf                    a bare scan
+//! "SCN1"  length, u32 little-endian        a leaf                    a bare scan whose partitions are merged
 //! ```
 //! A bare scan names no operator and no function, so the previous and the next release read it too. Its header may only gain
 //! fields that they can ignore.
@@ -54,9 +54,9 @@ const MERGED_SCAN: [u8; 4] = *b"SCN1";
 /// When an operator or expression of the plan cannot travel.
 pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> proto::Result<Bytes> {
     if let Some((kind, scan)) = bare_scan(plan) {
-        let mut bytes = kind.to_vec();
-        ScanCodec.try_encode(Arc::clone(scan), &mut bytes, &NamedTypes).map_err(from_datafusion)?;
-        return Ok(bytes.into());
+        let mut leaf = Vec::new();
+        ScanCodec.try_encode(Arc::clone(scan), &mut leaf, &NamedTypes).map_err(from_datafusion)?;
+        return Ok([&kind[..], &(leaf.len() as u32).to_le_bytes(), &leaf].concat().into());
     }
     if plan.exists(|node| Ok(has_only_empty_grouping_sets(node))).map_err(from_datafusion)? {
         return Err(Error::unsupported("sending grouping sets without columns to a data node").hint(
@@ -90,7 +90,12 @@ fn has_only_empty_grouping_sets(node: &Arc<dyn ExecutionPlan>) -> bool {
 /// # Errors
 /// 40001 for a plan of another release, which was made before its coordinator knew this node's version.
 pub fn decode(bytes: &[u8], context: &TaskContext) -> proto::Result<Arc<dyn ExecutionPlan>> {
-    let scan = |leaf: &[u8]| ScanCodec.try_decode(leaf, &[], context, &NamedTypes).map_err(from_datafusion);
+    let scan = |rest: &[u8]| match rest.split_first_chunk() {
+        Some((length, leaf)) if u32::from_le_bytes(*length) as usize == leaf.len() => {
+            ScanCodec.try_decode(leaf, &[], context, &NamedTypes).map_err(from_datafusion)
+        }
+        _ => Err(from_datafusion(damaged("the scan has the wrong length"))),
+    };
     match bytes.split_first_chunk::<4>() {
         Some((&SCAN, leaf)) => scan(leaf),
         Some((&MERGED_SCAN, leaf)) => Ok(Arc::new(CoalescePartitionsExec::new(scan(leaf)?))),
