@@ -28,6 +28,7 @@
 //! | `ade5db7` | definitions as bound trees, overloaded functions |
 //! | `6e92f1e` | partitions, range types, exclusion constraints, transition tables, `uuid` hypertables |
 //! | `ad2b6ba` | spilled segments, edits of the manifest, backup policies, domains in routines |
+//! | `5f96ad8` | binary log entries, the cluster version, the list of servers |
 //!
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
@@ -48,9 +49,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
 
-const RELEASES: [&str; 17] = [
+const RELEASES: [&str; 18] = [
     "81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502", "84afa75", "92bcf52",
-    "828fa8b", "9065d92", "240a223", "dcef10c", "ade5db7", "6e92f1e", "ad2b6ba",
+    "828fa8b", "9065d92", "240a223", "dcef10c", "ade5db7", "6e92f1e", "ad2b6ba", "5f96ad8",
 ];
 
 const FIRST_WITH_BACKUP: usize = 8;
