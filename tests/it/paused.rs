@@ -42,7 +42,7 @@ async fn a_change_of_type_loses_no_row_whose_commit_is_not_visible_yet() {
     let held_up = begun(other, "INSERT INTO on_dn1 VALUES ('2024-01-01', 2)");
     until(&watcher, &format!("SELECT count(*) FROM {transactions} WHERE state = 'deciding'"), &["1"]).await;
     let committing = begun(writer, "COMMIT");
-    until(&watcher, &format!("SELECT count(*) FROM {transactions} WHERE txn = '{written}'"), &["0"]).await;
+    until(&watcher, &format!("SELECT state FROM {transactions} WHERE txn = '{written}'"), &["committing"]).await;
     assert_eq!(watcher.number("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'Commit'").await, 2);
     cluster.pause(Member::Node(0), false);
 

@@ -79,7 +79,7 @@ pub enum Phase {
     Preparing,
     /// Its record is on its way into the log, or its only node decides.
     Deciding,
-    /// It has happened; its nodes are being told.
+    /// It has happened. Its nodes are being told, or it waits for earlier commits to become visible.
     Committing,
     /// It does not happen; its nodes are being told.
     Aborting,

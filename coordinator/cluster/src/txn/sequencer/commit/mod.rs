@@ -294,7 +294,7 @@ impl Drop for Ending {
 /// Where a transaction is from this output on.
 fn phase_of(output: &Output) -> Option<Phase> {
     match output {
-        Output::Commit(_, _, CommitMode::Prepared) => Some(Phase::Committing),
+        Output::Commit(_, _, CommitMode::Prepared) | Output::Await(_) => Some(Phase::Committing),
         Output::Abort(_) => Some(Phase::Aborting),
         Output::Ask { .. } | Output::LogFailed(_) => Some(Phase::Unknown),
         _ => None,
