@@ -102,6 +102,7 @@ async fn a_leader_that_cannot_reach_the_data_ports_makes_way() {
     let machines = started(machines).await;
     let [leader, other, _] = roles(&machines).await;
     assert!(rule(&machines, leader, "add"));
+    machines.until_http(leader, "/leader", "not leader").await;
     machines.until(other, WRITE).await;
     assert!(!machines.leads(leader));
     assert!(rule(&machines, leader, "delete"));
