@@ -10,6 +10,7 @@ FROM debian:bookworm-slim
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /usr/local/bin/seriatim /usr/local/bin/
 COPY LICENSE /usr/share/doc/seriatim/copyright
+COPY coordinator/frontend/console/vendor/LICENSES.txt /usr/share/doc/seriatim/console-licenses.txt
 RUN useradd --uid 10001 --user-group --no-log-init --home-dir /var/lib/seriatim seriatim \
     && install -d -o seriatim -g seriatim /var/lib/seriatim /etc/seriatim
 USER 10001:10001
