@@ -4,13 +4,13 @@
 //! 1.50 equals 1.5.
 //! Values of different types are compared in the type of the rows to be added.
 
-use crate::decimals;
 use crate::error::{Result, StorageError};
 use arrow::array::{Array, ArrayRef, AsArray, BinaryViewArray, RecordBatch, make_comparator};
 use arrow::compute::{SortOptions, cast, max, min};
 use arrow::datatypes::{DataType, Float32Type, Float64Type, Int64Type};
 use arrow::row::{RowConverter, SortField};
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, UniqueKey};
+use segment::decimals;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
@@ -146,7 +146,7 @@ pub(crate) fn bounds(values: &ArrayRef) -> Result<Option<PredicateKind>> {
     use DataType::*;
     match values.data_type() {
         Int8 | Int16 | Int32 | Int64 | Date32 | Timestamp(..) | Time64(_)
-            if crate::segment::comparable(values.data_type()) =>
+            if segment::comparable(values.data_type()) =>
         {
             let integers = cast(values, &Int64)?;
             let integers = integers.as_primitive::<Int64Type>();

@@ -35,28 +35,25 @@
 //! - Rows are removed where they are, by position, instead of by key: the writer pays nothing while rows are read, and
 //!   a moved row is found out (40001). Would change: many conflicts between updates and sealing.
 
-pub mod error;
 pub mod failpoint;
 pub mod log;
 pub mod manifest;
 pub mod store;
 pub mod verify;
 
-mod decimals;
 mod deletes;
 mod delta;
 mod dump;
 mod keys;
-mod projection;
 mod reserve;
-mod segment;
 
 pub use dump::dump_segment;
 pub use error::{SYNC, StorageError};
 pub use keys::comparable;
 pub use log::{Log, LogOptions, Lsn};
-pub use projection::ScanColumn;
 pub use reserve::{RESERVE_BYTES, Reserve};
+pub use segment::error;
+pub use segment::projection::ScanColumn;
 pub use store::{ChunkScan, ExportHead, Frames, HintChunks, HintReplay, Import, ScanRequest, Store, StoreOptions};
 pub use verify::{Problem, verify};
 pub use vfs::{self, Fault, RealVfs, SimVfs, Vfs};

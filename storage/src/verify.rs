@@ -4,8 +4,6 @@ use crate::deletes::{self, DeletesRecord, Part, PartView};
 use crate::error::{Result, StorageError};
 use crate::log::{Log, Lsn};
 use crate::manifest::{ChunkRecord, Manifest};
-use crate::projection::{Projection, ScanColumn};
-use crate::segment::{OpenSegment, SEQ, SegmentRecord, SegmentScan, check_order, check_series, check_statistics};
 use crate::store::record::{Kind, decode};
 use crate::store::{LOG_DIR, SEGMENTS_DIR};
 use crate::vfs::Vfs;
@@ -14,6 +12,8 @@ use arrow::compute::concat;
 use arrow::datatypes::{DataType, Field};
 use bytes::Bytes;
 use proto::{ChunkLayout, CommitSeq, ReplicaId, TxnId};
+use segment::projection::{Projection, ScanColumn};
+use segment::{OpenSegment, SEQ, SegmentRecord, SegmentScan, check_order};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -117,9 +117,8 @@ fn verify_segment(
     let mut rows = 0;
     let starts = segment.group_starts().to_vec();
     let mut before: Option<Vec<ArrayRef>> = None;
-    check_statistics(&segment)?;
-    check_series(&segment)?;
-    for batch in SegmentScan::new(segment, view, projection, &[], CommitSeq::MAX, crate::segment::READ_ROWS)? {
+    segment.verify_metadata()?;
+    for batch in SegmentScan::new(segment, view, projection, &[], CommitSeq::MAX, segment::READ_ROWS)? {
         let batch = batch?;
         if let Some((low, high)) = crate::delta::bounds(batch.column(sorted))?
             && ((low as u64) < record.seq_min || high as u64 > record.seq_max)

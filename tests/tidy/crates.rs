@@ -14,7 +14,8 @@ pub const CRATES: &[Crate] = &[
     Crate { name: "proto", folder: "proto", edges: &[] },
     Crate { name: "vfs", folder: "storage/vfs", edges: &[] },
     Crate { name: "encodings", folder: "storage/encodings", edges: &[] },
-    Crate { name: "storage", folder: "storage", edges: &["proto", "vfs", "encodings"] },
+    Crate { name: "segment", folder: "storage/segment", edges: &["proto", "vfs", "encodings"] },
+    Crate { name: "storage", folder: "storage", edges: &["proto", "vfs", "segment"] },
     Crate { name: "types", folder: "engine/types", edges: &["proto"] },
     Crate { name: "syntax", folder: "engine/syntax", edges: &["proto", "types"] },
     Crate { name: "tree", folder: "engine/tree", edges: &["proto", "types"] },
@@ -209,7 +210,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("tonic", &["proto"]),
     ("prost", &["proto"]),
     ("pgwire", &["frontend"]),
-    ("parquet", &["encodings", "storage", "copy", "tools"]),
+    ("parquet", &["encodings", "segment", "storage", "copy", "tools"]),
 ];
 
 /// Widely used crates that some of ours must do without.
@@ -238,6 +239,7 @@ const WITHOUT_DATAFUSION: &[&str] = &[
     "proto",
     "vfs",
     "encodings",
+    "segment",
     "storage",
     "types",
     "syntax",

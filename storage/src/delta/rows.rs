@@ -4,7 +4,6 @@
 use crate::deletes::is_address;
 use crate::error::{Result, StorageError};
 use crate::keys::KeyRows;
-use crate::segment::{SEQ, comparable, storable};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::{cast, concat, filter, max, min};
 use arrow::datatypes::{DataType, Int64Type};
@@ -12,6 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::data_node::FIELD_ID;
 use proto::{ChunkLayout, ColumnId, ColumnPredicate, PredicateKind, Scalar};
+use segment::{SEQ, comparable, storable};
 use std::sync::Arc;
 
 /// What a batch costs beyond its body: schema, arrays, list entries.

@@ -4,14 +4,14 @@ use super::block::DeltaBlock;
 use super::lookup::KeyLookup;
 use crate::deletes::RowSet;
 use crate::error::Result;
-use crate::projection::Projection;
-use crate::segment::matches;
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::FilterBuilder;
 use arrow::datatypes::Int64Type;
 use proto::{ColumnPredicate, CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
+use segment::matches;
+use segment::projection::Projection;
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -14,6 +14,8 @@ mod recover;
 #[cfg(test)]
 mod tests;
 
+pub use segment::address::Lsn;
+
 use crate::error::{Result, SYNC, StorageError};
 use crate::failpoint;
 use crate::vfs::{Vfs, VfsFile};
@@ -29,10 +31,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Longest payload of one record: a whole wire message and room for its frame.
 pub const RECORD_BYTES_MAX: usize = 128 << 20;
-
-/// Where a record begins: its byte position in the log since the beginning of time.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
-pub struct Lsn(pub u64);
 
 #[derive(Debug, Clone)]
 pub struct LogOptions {

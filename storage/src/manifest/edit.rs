@@ -3,8 +3,8 @@
 use super::{ChunkRecord, Manifest};
 use crate::deletes::DeletesRecord;
 use crate::log::Lsn;
-use crate::segment::SegmentRecord;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, ReplicaId, TxnId};
+use segment::SegmentRecord;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -12,13 +12,13 @@
 use super::Core;
 use super::spill::Garbage;
 use crate::error::{Result, StorageError};
-use crate::segment::SegmentRecord;
 use crate::vfs::VfsFile;
 use arrow::datatypes::DataType;
 use bytes::{Buf, BufMut};
 use crc32c::crc32c;
 use proto::{ColumnId, ReplicaId};
 use roaring::RoaringBitmap;
+use segment::SegmentRecord;
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;

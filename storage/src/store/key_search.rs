@@ -9,13 +9,13 @@ use crate::deletes::{ChunkDeletes, Part, PartView};
 use crate::delta::DeltaRows;
 use crate::error::Result;
 use crate::keys::KeyRows;
-use crate::projection::{Projection, ScanColumn};
-use crate::segment::{READ_ROWS, Segment, SegmentScan, Selection, selected};
 use arrow::array::{AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type};
 use parking_lot::Mutex;
 use proto::data_node::KEY_LABEL;
 use proto::{ColumnId, CommitSeq, ScanTally, TxnId, UniqueKey};
+use segment::projection::{Projection, ScanColumn};
+use segment::{READ_ROWS, Segment, SegmentScan, Selection, selected};
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -23,10 +23,10 @@
 
 use crate::deletes::{Part, Removal, RowSet};
 use crate::log::Lsn;
-use crate::segment::SegmentRecord;
 use bytes::Bytes;
 use proto::{ChunkLayout, ChunkWrite, ClusterId, ColumnId, CommitSeq, ReplicaId, SubTxn, TableId, TxnId, WriteKind};
 use roaring::RoaringBitmap;
+use segment::SegmentRecord;
 use std::ops::Range;
 use std::sync::Arc;
 

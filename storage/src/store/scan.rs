@@ -6,8 +6,6 @@ use super::{Core, Store};
 use crate::deletes::{ChunkDeletes, Part, PartView, RowSet};
 use crate::delta::{DeltaRows, DeltaView, KeyLookup};
 use crate::error::{Result, StorageError};
-use crate::projection::{Projection, ScanColumn};
-use crate::segment::{OpenSegment, PAGE_ROWS, Segment, SegmentScan, Selection, last_rows, selected, tells_last};
 use arrow::array::RecordBatch;
 use arrow::compute::BatchCoalescer;
 use arrow::datatypes::SchemaRef;
@@ -16,6 +14,8 @@ use proto::{
     ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, ScanTally, SubTxn,
     TxnId,
 };
+use segment::projection::{Projection, ScanColumn};
+use segment::{OpenSegment, PAGE_ROWS, Segment, SegmentScan, Selection, last_rows, selected, tells_last};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -16,9 +16,9 @@ use crate::delta::DeltaBlock;
 use crate::error::{Result, SYNC, StorageError};
 use crate::log::Lsn;
 use crate::manifest::{ChunkEdit, Edit, Replaced};
-use crate::segment::{self, Segment, SegmentRecord, SegmentRows, Shape};
 use proto::metrics::METRICS;
 use proto::{ChunkLayout, ReplicaId};
+use segment::{Segment, SegmentRecord, SegmentRows, Shape};
 use std::path::PathBuf;
 use std::sync::Arc;
 

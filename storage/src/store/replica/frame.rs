@@ -9,9 +9,9 @@
 //! ```
 
 use crate::error::{Result, StorageError};
-use crate::segment::SegmentRecord;
 use bytes::{Buf, Bytes};
 use proto::{ChunkLayout, ColumnId, CommitSeq};
+use segment::SegmentRecord;
 use serde::{Deserialize, Serialize};
 
 /// What an export holds: the commits behind `after`, up to and with `until`.

@@ -3,14 +3,14 @@
 use crate::deletes::{Part, PartDeletes, PartView, Removal};
 use crate::delta::{DeltaBlock, KeyLookup, compact};
 use crate::error::{Result, StorageError};
-use crate::projection::{Projection, ScanColumn};
-use crate::segment::{OpenSegment, PAGE_ROWS, SEQ, SegmentRecord, SegmentScan, Selection, matches, selected};
 use crate::store::Core;
 use arrow::array::{AsArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, Int64Type};
 use proto::{ChunkLayout, ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally, TxnId, UniqueKey};
 use roaring::RoaringBitmap;
+use segment::projection::{Projection, ScanColumn};
+use segment::{OpenSegment, PAGE_ROWS, SEQ, SegmentRecord, SegmentScan, Selection, matches, selected};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 

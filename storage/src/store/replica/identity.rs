@@ -13,12 +13,12 @@
 use super::history::{Versions, overlaps};
 use crate::error::{Result, StorageError};
 use crate::keys::bounds;
-use crate::segment::SegmentRecord;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use bytes::{Buf, BufMut, Bytes};
 use proto::{ColumnId, ColumnPredicate, CommitSeq, PredicateKind, Scalar};
+use segment::SegmentRecord;
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
 use xxhash_rust::xxh3::xxh3_128;

@@ -4,9 +4,9 @@ use super::history::Run;
 use super::identity::identities;
 use crate::deletes;
 use crate::error::{Result, StorageError};
-use crate::segment::OpenSegment;
 use crate::store::{Core, Store};
 use proto::{CommitSeq, Digest, ReplicaId};
+use segment::OpenSegment;
 
 impl Store {
     /// Checks all files of the replica as the disk has them now, and sums up the rows that the snapshot shows.

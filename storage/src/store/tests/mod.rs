@@ -19,12 +19,12 @@ mod transactions;
 
 use super::*;
 use crate::manifest::Manifest;
-use crate::projection::ScanColumn;
 use crate::vfs::SimVfs;
 use arrow::array::{Array, AsArray, Float64Array, Int64Array, RecordBatch, StringArray, TimestampMicrosecondArray};
 use arrow::datatypes::{DataType, Field, Float64Type, Int64Type, Schema, TimeUnit, TimestampMicrosecondType};
 use proto::data_node::FIELD_ID;
 use proto::{ChunkLayout, ChunkWrite, ClusterId, ColumnId, ColumnPredicate, CommitMode, SubTxn, TableId, WriteKind};
+use segment::projection::ScanColumn;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 

@@ -9,7 +9,6 @@
 
 use super::SegmentRecord;
 use crate::error::{Result, StorageError};
-use crate::vfs::{Vfs, VfsFile};
 use bytes::{Buf, Bytes};
 use crc32c::{crc32c, crc32c_append};
 use parking_lot::Mutex;
@@ -22,6 +21,7 @@ use std::io::{self, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use vfs::{Vfs, VfsFile};
 
 const BLOCK_BYTES: u64 = 64 << 10;
 const BLOCKS_KEY: &str = "seriatim.blocks";

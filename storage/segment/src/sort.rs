@@ -26,7 +26,7 @@ pub(super) fn sorted_rows(columns: &[ArrayRef]) -> Result<Option<UInt32Array>> {
 }
 
 /// The number of the first row that is smaller than the one before it.
-pub(crate) fn check_order(columns: &[ArrayRef]) -> Result<Option<usize>> {
+pub fn check_order(columns: &[ArrayRef]) -> Result<Option<usize>> {
     let Some(first) = columns.first() else { return Ok(None) };
     let compare = arrow::compute::LexicographicalComparator::try_new(&sort_columns(columns))?;
     Ok((1..first.len()).find(|row| compare.compare(row - 1, *row).is_gt()))

@@ -9,7 +9,7 @@ use super::pages::ColumnPages;
 use super::prune::{Selection, select};
 use super::series;
 use super::{OpenSegment, SEQ};
-use crate::deletes::{PartView, positions_array};
+use crate::address::{PartView, positions_array};
 use crate::error::Result;
 use crate::projection::{Projection, is_coded};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, BooleanBufferBuilder, Int64Array, RecordBatch};
@@ -28,7 +28,7 @@ const NARROW_BELOW: usize = 4;
 /// Wanted rows that are closer than this are read in one go.
 const NARROW_GAP_ROWS: usize = 128;
 
-pub(crate) struct SegmentScan {
+pub struct SegmentScan {
     segment: Arc<OpenSegment>,
     view: PartView,
     projection: Projection,
@@ -56,9 +56,9 @@ struct Others {
 
 impl SegmentScan {
     /// A scan of long rows puts fewer of them into a batch, so that it has about this many bytes.
-    pub(crate) const BATCH_BYTES: usize = 4 << 20;
+    pub const BATCH_BYTES: usize = 4 << 20;
 
-    pub(crate) fn new(
+    pub fn new(
         segment: Arc<OpenSegment>,
         view: PartView,
         projection: Projection,
@@ -73,7 +73,7 @@ impl SegmentScan {
 
     /// Of the rows that were selected by these predicates.
     #[expect(clippy::too_many_arguments, reason = "`new` with what others have in hand already")]
-    pub(crate) fn of(
+    pub fn of(
         segment: Arc<OpenSegment>,
         view: PartView,
         projection: Projection,
@@ -138,7 +138,7 @@ impl SegmentScan {
     }
 
     /// The same, but rows may be left out that the bound excludes by the time they are read.
-    pub(crate) fn within(mut self, bound: Option<&MovingBound>) -> SegmentScan {
+    pub fn within(mut self, bound: Option<&MovingBound>) -> SegmentScan {
         let root = bound.and_then(|bound| self.segment.root(bound.column)).filter(|root| self.pages.contains_key(root));
         self.bound = root.zip(bound.cloned());
         self
@@ -272,7 +272,7 @@ impl SegmentScan {
 ///
 /// # Errors
 /// As a scan.
-pub(crate) fn selected(
+pub fn selected(
     segment: &Arc<OpenSegment>,
     predicates: &[ColumnPredicate],
     tally: &Arc<ScanTally>,
@@ -281,7 +281,7 @@ pub(crate) fn selected(
 }
 
 /// Whether the last rows of its series are all that `last_point` wants of the segment, and the reader sees it whole.
-pub(crate) fn tells_last(
+pub fn tells_last(
     segment: &OpenSegment,
     view: &PartView,
     projection: &Projection,
@@ -300,11 +300,7 @@ pub(crate) fn tells_last(
 ///
 /// # Errors
 /// When the directory of series cannot be read.
-pub(crate) fn last_rows(
-    segment: &OpenSegment,
-    projection: &Projection,
-    tally: &ScanTally,
-) -> Result<Option<RecordBatch>> {
+pub fn last_rows(segment: &OpenSegment, projection: &Projection, tally: &ScanTally) -> Result<Option<RecordBatch>> {
     let Some(entries) = segment.last_rows(tally)? else { return Ok(None) };
     tally.rows_read.add(entries.num_rows());
     tally.rows_skipped_by_last.add(segment.record.rows as usize - entries.num_rows());

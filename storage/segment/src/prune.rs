@@ -16,16 +16,16 @@ use std::ops::Range;
 
 /// What to read.
 #[derive(Clone)]
-pub(crate) struct Selection {
+pub struct Selection {
     /// Positions in the segment, ascending.
-    pub(crate) rows: Vec<Range<u32>>,
+    pub rows: Vec<Range<u32>>,
     /// Predicates that some of these rows may fail, by their place.
     pub(super) open: Vec<usize>,
 }
 
 impl Selection {
     /// Exactly these positions, which ascend.
-    pub(crate) fn at(positions: impl Iterator<Item = u32>) -> Selection {
+    pub fn at(positions: impl Iterator<Item = u32>) -> Selection {
         let mut rows = Vec::<Range<u32>>::new();
         for position in positions {
             match rows.last_mut().filter(|last| last.end == position) {
@@ -36,12 +36,12 @@ impl Selection {
         Selection { rows, open: Vec::new() }
     }
 
-    pub(crate) fn rows_count(&self) -> usize {
+    pub fn rows_count(&self) -> usize {
         self.rows.iter().map(|range| range.len()).sum()
     }
 
     /// Takes about the first `rows` of them away: pages stay whole.
-    pub(crate) fn take(&mut self, rows: usize) -> Selection {
+    pub fn take(&mut self, rows: usize) -> Selection {
         let (mut taken, mut left) = (Vec::new(), rows);
         let mut behind = std::mem::take(&mut self.rows).into_iter();
         for range in behind.by_ref() {

@@ -13,7 +13,7 @@ use proto::{PredicateKind, Scalar};
 const FILTER_WORDS: usize = 1 << 10;
 
 /// The rows that may match; `None` when nothing can be said about values of the type.
-pub(crate) fn matches(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
+pub fn matches(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
     match values.data_type() {
         DataType::Int8 => integers(kind, values.as_primitive::<Int8Type>()),
         DataType::Int16 => integers(kind, values.as_primitive::<Int16Type>()),

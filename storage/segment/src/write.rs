@@ -6,7 +6,6 @@ use super::slices::{Sliced, slice};
 use super::sort::sorted_rows;
 use super::{PAGE_ROWS, ROW_GROUP_ROWS, SEQ_COLUMN, SegmentRecord, file_name, parquet_error, series};
 use crate::error::{Result, StorageError};
-use crate::vfs::Vfs;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::{concat, max, min, take};
 use arrow::datatypes::{DataType, Field, Schema};
@@ -25,6 +24,7 @@ use proto::{ChunkLayout, ColumnId, ReplicaId};
 use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
+use vfs::Vfs;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Rows of a column that are looked at before it gets a bloom filter, and values they must have.
@@ -37,25 +37,25 @@ const DICTIONARY_BYTES_MAX: usize = 4 << 20;
 const REPEATS_SAMPLED: u64 = 16;
 
 /// Rows to seal. All batches have the same columns (ids and types), in the same order; at least one row in all.
-pub(crate) struct SegmentRows {
+pub struct SegmentRows {
     /// With the commit sequence of each row.
-    pub(crate) batches: Vec<(Int64Array, RecordBatch)>,
+    pub batches: Vec<(Int64Array, RecordBatch)>,
     /// One per column.
-    pub(crate) ids: Vec<ColumnId>,
+    pub ids: Vec<ColumnId>,
     /// Smallest and largest time, when the layout has a time column.
-    pub(crate) time: Option<(i64, i64)>,
+    pub time: Option<(i64, i64)>,
 }
 
 impl SegmentRows {
     /// Notes the smallest and largest time of rows that are added.
-    pub(crate) fn include_times(&mut self, times: Option<(i64, i64)>) {
+    pub fn include_times(&mut self, times: Option<(i64, i64)>) {
         self.time = self.time.into_iter().chain(times).reduce(|(low, high), (a, b)| (low.min(a), high.max(b)));
     }
 }
 
 /// The sequences of rows that were committed together.
 #[cfg(test)]
-pub(crate) fn same_seq(seq: CommitSeq, rows: usize) -> Int64Array {
+pub fn same_seq(seq: CommitSeq, rows: usize) -> Int64Array {
     vec![seq.0 as i64; rows].into()
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn same_seq(seq: CommitSeq, rows: usize) -> Int64Array {
 ///
 /// # Errors
 /// The disk's. The file may then be there in part; nobody lists it.
-pub(crate) fn write(
+pub fn write(
     vfs: &dyn Vfs,
     dir: &Path,
     chunk: ReplicaId,

@@ -11,7 +11,7 @@ use super::columns::{StoredColumn, restore};
 use super::matching::matches;
 use super::read::last_rows_of;
 use super::{OpenSegment, READ_ROWS, STORED_SEQ, SegmentScan};
-use crate::deletes::{Part, PartView};
+use crate::address::{Part, PartView};
 use crate::error::StorageError;
 use crate::projection::{Projection, ScanColumn};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch, UInt32Array};
@@ -115,7 +115,7 @@ pub(super) fn entries(bytes: Bytes) -> Result<RecordBatch> {
 ///
 /// # Errors
 /// `Damaged` with the row that disagrees; the disk's.
-pub(crate) fn check_series(segment: &Arc<OpenSegment>) -> Result<(), StorageError> {
+pub fn check_series(segment: &Arc<OpenSegment>) -> Result<(), StorageError> {
     let Some(entries) = segment.last_rows(&ScanTally::default())? else { return Ok(()) };
     let lie = |row: u64| {
         let reason = format!("the directory of series is wrong about row {row}");
@@ -232,10 +232,6 @@ mod tests {
     use super::super::blocks::BlockWriter;
     use super::super::{SegmentRecord, SegmentRows, check_statistics, same_seq};
     use super::*;
-    use crate::log::Lsn;
-    use crate::manifest::{ChunkRecord, Manifest};
-    use crate::store::SEGMENTS_DIR;
-    use crate::vfs::{SimVfs, Vfs};
     use arrow::array::{Array, StringArray, TimestampMicrosecondArray};
     use parquet::file::metadata::{
         FileMetaData, PageIndexPolicy, ParquetMetaDataBuilder, ParquetMetaDataReader, ParquetMetaDataWriter,
@@ -245,6 +241,7 @@ mod tests {
     use proto::{ChunkLayout, PredicateKind, Scalar, TableId};
     use std::io::Write;
     use std::path::{Path, PathBuf};
+    use vfs::{SimVfs, Vfs};
 
     const CHUNK: ReplicaId = ReplicaId(7);
     /// Rows of each host. The second ends where a reader of the whole segment ends a batch.
@@ -257,7 +254,7 @@ mod tests {
 
     /// Columns: 1 host, 2 time, 3 number, of that name. The last two rows of host `tied` have one time.
     fn sealed(vfs: &SimVfs, name: &str, tied: &str) -> (SegmentRecord, PathBuf) {
-        let dir = Path::new("/node").join(SEGMENTS_DIR);
+        let dir = Path::new("/node").join("segments");
         vfs.create_dir(Path::new("/node")).unwrap();
         vfs.create_dir(&dir).unwrap();
         let hosts = HOSTS.iter().flat_map(|(host, rows)| std::iter::repeat_n(*host, *rows));
@@ -332,7 +329,7 @@ mod tests {
         SegmentRecord { bytes, tail_offset, tail_crc, ..record.clone() }
     }
 
-    /// What is said of a segment whose directory was changed, by the check and by `verify` alike.
+    /// What is said of a segment whose directory was changed.
     fn told_of(change: impl FnOnce(RecordBatch) -> RecordBatch) -> Option<String> {
         told_of_rows("", change)
     }
@@ -345,23 +342,7 @@ mod tests {
         let segment = Arc::new(OpenSegment::open(&vfs, path, &record).unwrap());
         segment.verify_blocks().unwrap();
         check_statistics(&segment).unwrap();
-        let told = check_series(&segment).err().map(|error| error.to_string());
-
-        let mut manifest = Manifest::new(1);
-        let chunk = ChunkRecord {
-            caught_up: CommitSeq::ZERO,
-            layout: layout(),
-            sealed_before: Lsn(0),
-            segments: vec![record],
-            deletes: None,
-            horizon: CommitSeq::ZERO,
-        };
-        manifest.chunks.insert(CHUNK, chunk);
-        manifest.save(&vfs, Path::new("/node")).unwrap();
-        let problems = crate::verify(&vfs, Path::new("/node"));
-        let problems = problems.into_iter().filter(|problem| problem.path == *path).collect::<Vec<_>>();
-        assert_eq!(problems.first().map(|problem| problem.message.clone()), told);
-        told
+        segment.verify_metadata().err().map(|error| error.to_string())
     }
 
     /// The entries with another value in a column.

@@ -2,7 +2,6 @@
 
 use super::super::{SegmentRecord, SegmentRows, same_seq, write};
 use super::*;
-use crate::vfs::{SimVfs, Vfs};
 use arrow::array::*;
 use arrow::datatypes::{Field, IntervalMonthDayNano, Schema};
 use parquet::data_type::ByteArray;
@@ -17,6 +16,7 @@ use proto::data_node::FIELD_ID;
 use proto::{ChunkLayout, ColumnId, CommitSeq, ReplicaId, TableId};
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use vfs::{SimVfs, Vfs};
 
 const ROWS: i64 = 20_000;
 

@@ -13,7 +13,16 @@
 //! - `series` puts a directory of the series between row groups and page index,
 //! - `blocks` tells where the checksums are that every read is verified against.
 //!
-//! A segment is listed in the manifest by its [`SegmentRecord`]; a file nobody lists is not a segment.
+//! The crate knows nothing of transactions, the log or the manifest, which belong to `storage`.
+//!
+//! Invariants
+//! - A segment is listed in the manifest by its [`SegmentRecord`]; a file nobody lists is not a segment.
+//! - Every byte that is read was checksummed. Damage is an error that names the file, never missing rows.
+
+pub mod address;
+pub mod decimals;
+pub mod error;
+pub mod projection;
 
 mod blocks;
 mod columns;
@@ -30,20 +39,19 @@ mod tests;
 mod texts;
 mod write;
 
-pub(crate) use columns::{comparable, storable};
-pub(crate) use encodings::PAGE_ROWS;
-pub(crate) use matching::matches;
-pub(crate) use prune::Selection;
-pub(crate) use read::{SegmentScan, last_rows, selected, tells_last};
-pub(crate) use series::check_series;
-pub(crate) use sort::check_order;
-pub(crate) use statistics::check_statistics;
+pub use columns::{comparable, storable};
+pub use encodings::PAGE_ROWS;
+pub use matching::matches;
+pub use prune::Selection;
+pub use read::{SegmentScan, last_rows, selected, tells_last};
+use series::check_series;
+pub use sort::check_order;
+use statistics::check_statistics;
 #[cfg(test)]
-pub(crate) use write::same_seq;
-pub(crate) use write::{SegmentRows, write};
+use write::same_seq;
+pub use write::{SegmentRows, write};
 
 use crate::error::{Result, StorageError};
-use crate::vfs::Vfs;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{DataType, Field};
 use blocks::VerifiedFile;
@@ -60,22 +68,23 @@ use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
+use vfs::Vfs;
 
 /// Pages are found by their own index: row groups need not be small.
-pub(crate) const ROW_GROUP_ROWS: usize = 256 << 10;
+pub const ROW_GROUP_ROWS: usize = 256 << 10;
 /// Rows that go through memory at once when a whole segment is read.
-pub(crate) const READ_ROWS: usize = 64 << 10;
+pub const READ_ROWS: usize = 64 << 10;
 /// What a byte of metadata or directory becomes in memory, roughly.
 const DECODED_FACTOR: u64 = 4;
-pub(crate) const SEQ_COLUMN: &str = "__seq";
+pub const SEQ_COLUMN: &str = "__seq";
 
 /// Names the commit sequence in a projection. No table has the id.
-pub(crate) const SEQ: ColumnId = ColumnId(ColumnId::CHUNK.0 - 1);
+pub const SEQ: ColumnId = ColumnId(ColumnId::CHUNK.0 - 1);
 /// Names `__seq` as the file has it.
-pub(crate) const STORED_SEQ: ColumnId = ColumnId(ColumnId::TABLE_OID.0 - 1);
+pub const STORED_SEQ: ColumnId = ColumnId(ColumnId::TABLE_OID.0 - 1);
 
 /// Columns that rows need to have in common to share a segment.
-pub(crate) type Shape = Vec<(ColumnId, DataType)>;
+pub type Shape = Vec<(ColumnId, DataType)>;
 
 /// How the manifest lists a segment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,20 +116,20 @@ impl SegmentRecord {
     }
 }
 
-pub(crate) fn file_name(chunk: ReplicaId, number: u64) -> String {
+pub fn file_name(chunk: ReplicaId, number: u64) -> String {
     format!("{chunk}-{number}.parquet")
 }
 
 /// A listed segment. Cheap to hold; the file is opened by the first reader.
-pub(crate) struct Segment {
-    pub(crate) record: SegmentRecord,
+pub struct Segment {
+    pub record: SegmentRecord,
     path: PathBuf,
     opened: Mutex<Option<Arc<OpenSegment>>>,
 }
 
 /// The open file and its decoded metadata. Readers that hold it are not disturbed when the segment is dropped.
-pub(crate) struct OpenSegment {
-    pub(crate) record: SegmentRecord,
+pub struct OpenSegment {
+    pub record: SegmentRecord,
     file: VerifiedFile,
     metadata: ArrowReaderMetadata,
     /// In file order; `__seq` is the last.
@@ -134,28 +143,23 @@ pub(crate) struct OpenSegment {
 }
 
 impl Segment {
-    pub(crate) fn new(record: SegmentRecord, dir: &Path, chunk: ReplicaId) -> Arc<Segment> {
+    pub fn new(record: SegmentRecord, dir: &Path, chunk: ReplicaId) -> Arc<Segment> {
         let path = dir.join(record.file_name(chunk));
         Arc::new(Segment { record, path, opened: Mutex::new(None) })
     }
 
     /// A spilled segment as a commit adds it to its chunk.
-    pub(crate) fn committed(&self, seq: CommitSeq) -> Arc<Segment> {
+    pub fn committed(&self, seq: CommitSeq) -> Arc<Segment> {
         assert!(self.record.is_spilled, "other segments have their commits in the file");
         let record = SegmentRecord { seq_min: seq.0, seq_max: seq.0, ..self.record.clone() };
         Arc::new(Segment { record, path: self.path.clone(), opened: Mutex::new(None) })
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
-    pub(crate) fn open(
-        self: &Arc<Self>,
-        vfs: &dyn Vfs,
-        files: &OpenFiles,
-        tally: &ScanTally,
-    ) -> Result<Arc<OpenSegment>> {
+    pub fn open(self: &Arc<Self>, vfs: &dyn Vfs, files: &OpenFiles, tally: &ScanTally) -> Result<Arc<OpenSegment>> {
         let mut opened = self.opened.lock();
         let tail_bytes = (self.record.bytes - self.record.tail_offset) as usize;
         if let Some(open) = opened.as_ref() {
@@ -172,7 +176,7 @@ impl Segment {
 }
 
 impl OpenSegment {
-    pub(crate) fn open(vfs: &dyn Vfs, path: &Path, record: &SegmentRecord) -> Result<OpenSegment> {
+    pub fn open(vfs: &dyn Vfs, path: &Path, record: &SegmentRecord) -> Result<OpenSegment> {
         let (mut file, tail) = VerifiedFile::open(vfs, path, record)?;
         let mut reader = ParquetMetaDataReader::new().with_page_index_policy(PageIndexPolicy::Required);
         let parsed = reader.try_parse(&tail).and_then(|()| reader.finish());
@@ -194,7 +198,7 @@ impl OpenSegment {
         Ok(OpenSegment { record: record.clone(), file, metadata, columns, group_starts, series, dictionaries })
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         self.file.path()
     }
 
@@ -207,14 +211,14 @@ impl OpenSegment {
     }
 
     /// The column as readers see it.
-    pub(crate) fn field(&self, id: ColumnId) -> Option<Field> {
+    pub fn field(&self, id: ColumnId) -> Option<Field> {
         let at = self.root(id)?;
         let field = self.metadata.schema().field(at);
         Some(field.clone().with_data_type(columns::restored_type(self.columns[at].stored, field.data_type())))
     }
 
     /// Its columns but `__seq`, as readers see them.
-    pub(crate) fn shape(&self) -> Shape {
+    pub fn shape(&self) -> Shape {
         let columns = self.columns.iter().zip(self.metadata.schema().fields());
         let shape = columns
             .filter_map(|(column, field)| Some((column.id?, columns::restored_type(column.stored, field.data_type()))));
@@ -253,7 +257,7 @@ impl OpenSegment {
     }
 
     /// The first row of each row group.
-    pub(crate) fn group_starts(&self) -> &[u32] {
+    pub fn group_starts(&self) -> &[u32] {
         &self.group_starts
     }
 
@@ -274,7 +278,7 @@ impl OpenSegment {
     }
 
     /// The whole file, verified, in pieces of so many bytes; the tail is one piece.
-    pub(crate) fn file_bytes(self: Arc<Self>, piece_bytes: u64) -> impl Iterator<Item = Result<Bytes>> + Send {
+    pub fn file_bytes(self: Arc<Self>, piece_bytes: u64) -> impl Iterator<Item = Result<Bytes>> + Send {
         let body = self.record.tail_offset;
         (0..=body.div_ceil(piece_bytes)).map(move |number| match number * piece_bytes {
             start if start < body => self.file.read(start..body.min(start + piece_bytes)),
@@ -282,15 +286,21 @@ impl OpenSegment {
         })
     }
 
+    /// Checks that the statistics and the directory of series agree with the rows.
+    pub fn verify_metadata(self: &Arc<Self>) -> Result<()> {
+        check_statistics(self)?;
+        check_series(self)
+    }
+
     /// Reads every block.
-    pub(crate) fn verify_blocks(&self) -> Result<()> {
+    pub fn verify_blocks(&self) -> Result<()> {
         self.file.verify_blocks()
     }
 }
 
 /// Bounds the file handles that segments keep open between scans, and the memory of what was read of them; the first
 /// opened is the first closed.
-pub(crate) struct OpenFiles {
+pub struct OpenFiles {
     max: usize,
     bytes_max: u64,
     queue: Mutex<Queue>,
@@ -303,7 +313,7 @@ struct Queue {
 }
 
 impl OpenFiles {
-    pub(crate) fn new(max: usize, bytes_max: u64) -> OpenFiles {
+    pub fn new(max: usize, bytes_max: u64) -> OpenFiles {
         OpenFiles { max, bytes_max, queue: Mutex::default() }
     }
 

@@ -79,7 +79,7 @@ impl StoredColumn {
 }
 
 /// Whether a column of this type can be sealed.
-pub(crate) fn storable(data_type: &DataType) -> bool {
+pub fn storable(data_type: &DataType) -> bool {
     match data_type {
         DataType::Interval(unit) => *unit == IntervalUnit::MonthDayNano,
         DataType::List(element) if element.data_type().is_nested() => storable(element.data_type()),
@@ -99,7 +99,7 @@ fn storable_in_parquet(data_type: &DataType) -> bool {
 }
 
 /// Whether the stored values of the type are ordered and numbered as `proto::Scalar` has them.
-pub(crate) fn comparable(data_type: &DataType) -> bool {
+pub fn comparable(data_type: &DataType) -> bool {
     use DataType::*;
     match data_type {
         Timestamp(unit, _) | Time64(unit) => *unit == TimeUnit::Microsecond,

@@ -14,7 +14,7 @@ const NARROW_DIGITS: u8 = 18;
 const DIGITS_MAX: u8 = 38;
 
 /// As decimals, with the word for how they are kept; `None` when decimals would lose something.
-pub(crate) fn of_numerics(values: &BinaryViewArray) -> Option<(ArrayRef, String)> {
+pub fn of_numerics(values: &BinaryViewArray) -> Option<(ArrayRef, String)> {
     let numbers = values.iter().map(|value| value.map_or(Some(None), |bytes| numeric::read(bytes).map(Some)));
     let numbers = numbers.collect::<Option<Vec<_>>>()?;
     let places = || numbers.iter().flatten().map(|(_, scale)| *scale);
@@ -48,7 +48,7 @@ pub(crate) fn of_numerics(values: &BinaryViewArray) -> Option<(ArrayRef, String)
 }
 
 /// The inverse. With `trimmed`, zeros at the end belong to the column and not to its values.
-pub(crate) fn to_numerics(decimals: &ArrayRef, trimmed: bool) -> ArrayRef {
+pub fn to_numerics(decimals: &ArrayRef, trimmed: bool) -> ArrayRef {
     let (values, scale) = match decimals.data_type() {
         DataType::Decimal64(_, scale) => (numerics(decimals.as_primitive::<Decimal64Type>(), *scale, trimmed), *scale),
         DataType::Decimal128(_, scale) => {
@@ -85,7 +85,7 @@ fn numerics<T: ArrowPrimitiveType<Native: Into<i128>>>(
 }
 
 /// Arrow's cast, and that of decimals to the `numeric` that their column has become since they were written.
-pub(crate) fn cast(array: &ArrayRef, wanted: &DataType) -> Result<ArrayRef> {
+pub fn cast(array: &ArrayRef, wanted: &DataType) -> Result<ArrayRef> {
     Ok(match (array.data_type(), wanted) {
         (DataType::Decimal128(..), DataType::BinaryView) => to_numerics(array, true),
         (DataType::List(from), DataType::List(to)) if from.data_type() != to.data_type() => {

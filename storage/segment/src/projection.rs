@@ -1,8 +1,8 @@
 //! From the columns that are stored to the columns a reader wants: matched by `ColumnId`, cast to the wanted type,
 //! filled in where the stored rows are older than the column.
 
+use crate::address::is_address;
 use crate::decimals;
-use crate::deletes::is_address;
 use crate::error::Result;
 use arrow::array::{Array, ArrayRef, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array};
 use arrow::compute::{cast, take};
@@ -21,29 +21,29 @@ pub struct ScanColumn {
 }
 
 /// Whether texts are wanted as places in a dictionary. A column that has none is its own dictionary.
-pub(crate) fn is_coded(wanted: &DataType) -> bool {
+pub fn is_coded(wanted: &DataType) -> bool {
     matches!(wanted, DataType::Dictionary(..))
 }
 
 #[derive(Clone)]
-pub(crate) struct Projection {
-    pub(crate) schema: SchemaRef,
-    pub(crate) columns: Arc<Vec<ScanColumn>>,
+pub struct Projection {
+    pub schema: SchemaRef,
+    pub columns: Arc<Vec<ScanColumn>>,
 }
 
 impl Projection {
-    pub(crate) fn new(columns: Vec<ScanColumn>) -> Projection {
+    pub fn new(columns: Vec<ScanColumn>) -> Projection {
         let fields = columns.iter().map(|column| column.field.clone()).collect::<Vec<_>>();
         Projection { schema: Arc::new(Schema::new(fields)), columns: Arc::new(columns) }
     }
 
     /// Whether a column is part of the rows' addresses.
-    pub(crate) fn addresses(&self) -> bool {
+    pub fn addresses(&self) -> bool {
         self.columns.iter().any(|column| is_address(column.id))
     }
 
     /// `stored` gives the stored array of the n-th wanted column, if there is one.
-    pub(crate) fn batch(&self, rows: usize, stored: impl Fn(usize) -> Option<ArrayRef>) -> Result<RecordBatch> {
+    pub fn batch(&self, rows: usize, stored: impl Fn(usize) -> Option<ArrayRef>) -> Result<RecordBatch> {
         let arrays = self.columns.iter().enumerate().map(|(at, column)| -> Result<ArrayRef> {
             let wanted = column.field.data_type();
             match (stored(at), &column.missing) {

@@ -1,9 +1,8 @@
 //! Scans of random segments against the rows they were made of.
 
 use super::*;
-use crate::deletes::{Part, PartView};
+use crate::address::{Part, PartView};
 use crate::projection::{Projection, ScanColumn};
-use crate::vfs::SimVfs;
 use arrow::array::{
     Array, ArrayRef, BooleanArray, Date32Array, Float32Array, Float64Array, Int16Array, Int32Array, Int64Array,
     RecordBatch, StringArray, TimestampMicrosecondArray, UInt32Array,
@@ -13,6 +12,7 @@ use arrow::datatypes::Schema;
 use proto::data_node::FIELD_ID;
 use proto::{ChunkLayout, ColumnPredicate, CommitSeq, PredicateKind, Scalar, ScanTally, TableId};
 use roaring::RoaringBitmap;
+use vfs::SimVfs;
 
 const CHUNK: ReplicaId = ReplicaId(7);
 const COLUMNS: u32 = 11;
