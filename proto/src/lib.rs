@@ -53,7 +53,7 @@ pub use ids::{
     ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, OwnChanges, QueryId, ReplicaId, SubTxn, TableId, TxnId,
 };
 pub use peer::{Peer, PeerIdentity};
-pub use predicate::{ColumnPredicate, LastPoint, MovingBound, PredicateKind, Scalar};
+pub use predicate::{ColumnPredicate, JsonCondition, LastPoint, MovingBound, PredicateKind, Scalar, ValueTest};
 pub use shuffle::{FetchRequest, NodeAddress, Publisher, Publishers, Shuffle, ShuffledInput, Source};
 pub use slots::{SLOTS_COUNT, Slot, SlotSet};
 pub use tally::{ScanTally, ScanTotals};

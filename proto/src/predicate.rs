@@ -2,8 +2,11 @@
 //! do not satisfy them; it must never leave out one that does.
 
 use crate::ColumnId;
+use arrow::array::ArrayRef;
+use arrow::buffer::BooleanBuffer;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -20,6 +23,42 @@ pub enum PredicateKind {
     OneOf(Vec<Scalar>),
     /// Of values that are compared as `Scalar::Int`; NULL never qualifies.
     Within(crate::TimeRanges),
+    /// Any other condition; NULL never qualifies. A node makes it from the filters of its plan, so it is never sent.
+    #[serde(skip)]
+    Test(Arc<dyn ValueTest>),
+}
+
+/// A condition on the values of one column that the store cannot look into. It gives equal values the same answer, and has no
+/// effects. So it may be asked about the values of rows that the reader does not see.
+pub trait ValueTest: fmt::Debug + Send + Sync {
+    /// Which of the values may qualify. They have the column's own type, and are not dictionary-encoded. `None` if that is
+    /// unknown, for example because the condition fails on one of them.
+    fn matches(&self, values: &ArrayRef) -> Option<BooleanBuffer>;
+
+    /// As `matches`, for a value of each row. The reader tests the remaining rows again, so this may decline if most remain.
+    fn matches_rows(&self, values: &ArrayRef) -> Option<BooleanBuffer> {
+        self.matches(values)
+    }
+
+    /// What an index can look up of a condition on JSON.
+    fn json(&self) -> Option<&JsonCondition> {
+        None
+    }
+}
+
+impl PartialEq for dyn ValueTest {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::addr_eq(self, other)
+    }
+}
+
+/// A condition that every qualifying `jsonb` value meets.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum JsonCondition {
+    /// `value -> path[0] … ->> path[n]` is one of the texts.
+    Member { path: Vec<String>, texts: Vec<String> },
+    /// `value @> document`, which is in the stored form of `jsonb`.
+    Contains(String),
 }
 
 /// What the first rows of an order leave of a column: once they are found, others must come before the last of them. It gets

@@ -255,6 +255,7 @@ fn time_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPr
             // An empty list is satisfied by nothing: an empty bound.
             Some(inclusive(values.iter().min().copied().unwrap_or(1), values.iter().max().copied().unwrap_or(0)))
         }
+        PredicateKind::Test(_) => None,
         PredicateKind::Within(ranges) => {
             let units = |time| units(&Scalar::Int(time));
             ranges.iter().map(|range| TimeRange::new(units(range.start())?, units(range.end())?)).collect()
@@ -267,7 +268,7 @@ fn slot_bounds(hypertable: &Hypertable, predicates: &[ColumnPredicate]) -> Vec<S
     let Some(space) = &hypertable.space else { return Vec::new() };
     let slots = |predicate: &ColumnPredicate| match &predicate.kind {
         PredicateKind::OneOf(values) => Some(values.iter().map(slot_of_value).collect()),
-        PredicateKind::Range { .. } | PredicateKind::Within(_) => None,
+        PredicateKind::Range { .. } | PredicateKind::Within(_) | PredicateKind::Test(_) => None,
     };
     predicates.iter().filter(|p| p.column == space.column).filter_map(slots).collect()
 }

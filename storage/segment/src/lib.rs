@@ -41,7 +41,7 @@ mod write;
 
 pub use columns::{comparable, storable};
 pub use encodings::PAGE_ROWS;
-pub use matching::matches;
+pub use matching::{by_code, matches, matches_rows};
 pub use prune::Selection;
 pub use read::{SegmentScan, last_rows, selected, tells_last};
 use series::check_series;

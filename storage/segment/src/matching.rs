@@ -3,6 +3,7 @@
 
 use arrow::array::{Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, PrimitiveArray, UInt32Array};
 use arrow::buffer::BooleanBuffer;
+use arrow::compute::take;
 use arrow::datatypes::{
     DataType, Date32Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, Time64MicrosecondType,
     TimeUnit, TimestampMicrosecondType, UInt32Type,
@@ -15,6 +16,11 @@ const FILTER_WORDS: usize = 1 << 10;
 /// The rows that may match; `None` when nothing can be said about values of the type.
 pub fn matches(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
     match values.data_type() {
+        DataType::Dictionary(..) => {
+            let codes = values.as_dictionary_opt::<UInt32Type>()?;
+            Some(by_code(codes.keys(), matches(kind, codes.values())?.values()))
+        }
+        _ if let PredicateKind::Test(test) = kind => Some(without_nulls(test.matches(values)?, values)),
         DataType::Int8 => integers(kind, values.as_primitive::<Int8Type>()),
         DataType::Int16 => integers(kind, values.as_primitive::<Int16Type>()),
         DataType::Int32 => integers(kind, values.as_primitive::<Int32Type>()),
@@ -27,16 +33,25 @@ pub fn matches(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> 
         DataType::Float32 => floats(kind, values.as_primitive::<Float32Type>()),
         DataType::Float64 => floats(kind, values.as_primitive::<Float64Type>()),
         DataType::Utf8 => texts(kind, values),
-        DataType::Dictionary(..) => {
-            let codes = values.as_dictionary_opt::<UInt32Type>()?;
-            Some(by_code(codes.keys(), matches(kind, codes.values())?.values()))
-        }
         _ => None,
     }
 }
 
+/// As `matches`, for a value of each row rather than of each series or dictionary entry. A test that leaves most rows is not
+/// applied.
+pub fn matches_rows(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
+    match (kind, values.as_dictionary_opt::<UInt32Type>()) {
+        (_, Some(codes)) if codes.values().len() > codes.len() => {
+            matches_rows(kind, &take(codes.values(), codes.keys(), None).ok()?)
+        }
+        (_, Some(codes)) => Some(by_code(codes.keys(), matches_rows(kind, codes.values())?.values())),
+        (PredicateKind::Test(test), None) => Some(without_nulls(test.matches_rows(values)?, values)),
+        (_, None) => matches(kind, values),
+    }
+}
+
 /// The rows whose entry of a dictionary matches.
-pub(super) fn by_code(codes: &UInt32Array, entries: &BooleanBuffer) -> BooleanArray {
+pub fn by_code(codes: &UInt32Array, entries: &BooleanBuffer) -> BooleanArray {
     // What lies under a NULL may be no entry.
     each(codes, |code| (code as usize) < entries.len() && entries.value(code as usize))
 }
@@ -52,6 +67,7 @@ fn integers<T: ArrowPrimitiveType<Native: Into<i64>>>(
             let (min, max) = (bound(min, i64::MIN)?, bound(max, i64::MAX)?);
             Some(each(values, |value| (min <= value.into()) & (value.into() <= max)))
         }
+        PredicateKind::Test(_) => None,
         PredicateKind::Within(ranges) => {
             let mut contains = ranges.lookup();
             Some(each(values, |value| contains(value.into())))
@@ -91,7 +107,7 @@ fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(
                 !((value < min) | (value > max))
             }))
         }
-        PredicateKind::Within(_) => None,
+        PredicateKind::Within(_) | PredicateKind::Test(_) => None,
         PredicateKind::OneOf(wanted) => {
             let wanted = wanted.iter().map(float).collect::<Option<Vec<_>>>()?;
             Some(each(values, |value| {
@@ -121,7 +137,7 @@ fn texts(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
             };
             BooleanBuffer::collect_bool(values.len(), |at| within(bytes(at)))
         }
-        PredicateKind::Within(_) => return None,
+        PredicateKind::Within(_) | PredicateKind::Test(_) => return None,
         PredicateKind::OneOf(wanted) => {
             let mut wanted = wanted.iter().map(text).collect::<Option<Vec<_>>>()?;
             wanted.sort_unstable();

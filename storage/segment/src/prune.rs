@@ -290,6 +290,7 @@ fn may_match(kind: &PredicateKind, bounds: &Bounds) -> bool {
     let not_above = |value: &Scalar| compare(value, high) != Some(Ordering::Greater);
     match kind {
         PredicateKind::Range { min, max } => min.as_ref().is_none_or(not_above) && max.as_ref().is_none_or(not_below),
+        PredicateKind::Test(_) => true,
         PredicateKind::Within(ranges) => {
             !matches!((low, high), (Scalar::Int(low), Scalar::Int(high)) if !ranges.has_any_of(*low, *high))
         }
@@ -308,6 +309,7 @@ fn must_match(kind: &PredicateKind, bounds: &Bounds) -> bool {
             min.as_ref().is_none_or(|min| reaches(min, low, Ordering::Less))
                 && max.as_ref().is_none_or(|max| reaches(max, high, Ordering::Greater))
         }
+        PredicateKind::Test(_) => false,
         PredicateKind::Within(ranges) => {
             matches!((low, high), (Scalar::Int(low), Scalar::Int(high)) if ranges.has_all_of(*low, *high))
         }

@@ -126,6 +126,7 @@ impl DeltaRows {
                 PredicateKind::Range { min, max } => {
                     !min.as_ref().is_some_and(above) && !max.as_ref().is_some_and(below)
                 }
+                PredicateKind::Test(_) => true,
                 PredicateKind::Within(ranges) => ranges.has_any_of(low, high),
                 PredicateKind::OneOf(values) => !values.iter().all(|value| below(value) || above(value)),
             }

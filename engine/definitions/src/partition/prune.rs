@@ -78,6 +78,7 @@ impl Allowed {
                     ranges.iter().next().map(|first| Value::Int(first.start())),
                     ranges.iter().next_back().map(|last| Value::Int(last.end())),
                 ),
+                PredicateKind::Test(_) => continue,
                 PredicateKind::OneOf(scalars) => {
                     let Some(list) = scalars.iter().map(value).collect::<Option<Vec<_>>>() else { continue };
                     let list = allowed.list.insert(list);

@@ -201,7 +201,7 @@ fn range(kind: &PredicateKind) -> (i64, i64) {
             min.as_ref().map_or(i64::MIN, |min| us(min, i64::MIN)),
             max.as_ref().map_or(i64::MAX, |max| us(max, i64::MAX)),
         ),
-        PredicateKind::Within(_) => (i64::MIN, i64::MAX),
+        PredicateKind::Within(_) | PredicateKind::Test(_) => (i64::MIN, i64::MAX),
         PredicateKind::OneOf(values) => (
             values.iter().map(|value| us(value, i64::MIN)).min().unwrap_or(i64::MAX),
             values.iter().map(|value| us(value, i64::MAX)).max().unwrap_or(i64::MIN),

@@ -360,7 +360,7 @@ fn learnt(scan: &ChunkScan, remote: &RemoteExec, node: &mut PlanNode) {
             let column = name(learnt.predicate.column).unwrap_or_default();
             let values = match &learnt.predicate.kind {
                 PredicateKind::OneOf(values) => format!("{} values", values.len()),
-                PredicateKind::Range { .. } | PredicateKind::Within(_) => "a range".to_owned(),
+                _ => "a range".to_owned(),
             };
             let left = learnt.chunks_left;
             let told = format!("{column}, {values}; chunks left on all data nodes: {left}");
