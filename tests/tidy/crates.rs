@@ -21,6 +21,7 @@ pub const CRATES: &[Crate] = &[
     Crate { name: "tree", folder: "engine/tree", edges: &["proto", "types"] },
     Crate { name: "binder", folder: "engine/binder", edges: &["proto", "types", "syntax", "tree"] },
     Crate { name: "patterns", folder: "engine/patterns", edges: &["proto", "types"] },
+    Crate { name: "promql", folder: "engine/promql", edges: &["proto"] },
     Crate { name: "definitions", folder: "engine/definitions", edges: &["proto", "types", "tree"] },
     Crate { name: "resources", folder: "engine/resources", edges: &["proto"] },
     Crate {
@@ -77,7 +78,7 @@ pub const CRATES: &[Crate] = &[
     Crate {
         name: "frontend",
         folder: "coordinator/frontend",
-        edges: &["proto", "types", "functions", "exec", "service"],
+        edges: &["proto", "types", "promql", "functions", "exec", "service"],
     },
     Crate { name: "settings", folder: "coordinator/settings", edges: &["proto", "types", "service"] },
     Crate { name: "gateway", folder: "coordinator/gateway", edges: &["proto", "syntax", "cluster", "service"] },
@@ -206,6 +207,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("datafusion-proto", &["exec"]),
     // Others that route statements get the types of the tree from `syntax::ast`, and no parser.
     ("sqlparser", &["syntax", "binder", "planner", "ddl"]),
+    ("promql-parser", &["promql"]),
     ("raft", &["consensus"]),
     ("tonic", &["proto"]),
     ("prost", &["proto"]),
@@ -246,6 +248,7 @@ const WITHOUT_DATAFUSION: &[&str] = &[
     "tree",
     "binder",
     "patterns",
+    "promql",
     "definitions",
     "consensus",
     "catalog",

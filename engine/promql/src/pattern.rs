@@ -1,0 +1,288 @@
+//! The patterns of label matchers. They are written in the syntax of Go's `regexp`, and are translated for the `regex` crate.
+//!
+//! The two differ in what is a literal character, above all inside brackets. So a pattern is read by Go's rules, and each
+//! literal is written as its code point. Prometheus has compiled a pattern before it sends it: some that Go refuses pass here.
+
+use regex::{Regex, RegexBuilder};
+use std::collections::HashSet;
+
+/// Enough for a list of 30,000 hosts.
+const TEXT_BYTES_MAX: usize = 1 << 20;
+const GROUP: &str = "(?:";
+
+/// What a label's whole value must match.
+#[derive(Debug)]
+pub(super) enum Pattern {
+    /// Dashboards send lists of thousands of values.
+    Values(HashSet<String>),
+    Regex(Regex),
+}
+
+impl Pattern {
+    pub(super) fn equal_to(value: &str) -> Pattern {
+        Pattern::Values(HashSet::from([value.to_owned()]))
+    }
+
+    /// # Errors
+    /// What is wrong with the text, or that it compiles to more than `compiled_bytes_max`.
+    pub(super) fn parse(text: &str, compiled_bytes_max: usize) -> Result<Pattern, String> {
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(format!("it has more than {TEXT_BYTES_MAX} bytes"));
+        }
+        let pieces = Reader { rest: text }.pieces()?;
+        if let Some(values) = listed_values(&pieces) {
+            return Ok(Pattern::Values(values));
+        }
+        let translated = pieces.iter().map(Piece::translated).collect::<String>();
+        let built = RegexBuilder::new(&format!("^(?s:{translated})$")).size_limit(compiled_bytes_max).build();
+        // Of a syntax error the last line says what it is; the others show the translated text.
+        built.map(Pattern::Regex).map_err(|error| error.to_string().lines().last().unwrap_or_default().to_owned())
+    }
+
+    pub(super) fn matches(&self, value: &str) -> bool {
+        match self {
+            Pattern::Values(values) => values.contains(value),
+            Pattern::Regex(regex) => regex.is_match(value),
+        }
+    }
+}
+
+enum Piece {
+    Literal(char),
+    /// An operator or a class, as the `regex` crate writes it.
+    Syntax(String),
+}
+
+impl Piece {
+    fn translated(&self) -> String {
+        match self {
+            Piece::Literal(literal) => format!(r"\x{{{:x}}}", u32::from(*literal)),
+            Piece::Syntax(syntax) => syntax.clone(),
+        }
+    }
+
+    fn is(&self, wanted: &str) -> bool {
+        matches!(self, Piece::Syntax(syntax) if syntax == wanted)
+    }
+}
+
+/// The values of `a|b|c` or `(a|b|c)`; `None` for any other pattern.
+fn listed_values(pieces: &[Piece]) -> Option<HashSet<String>> {
+    let list = match pieces {
+        [first, list @ .., last] if first.is(GROUP) && last.is(")") => list,
+        list => list,
+    };
+    let literal = |piece: &Piece| if let Piece::Literal(literal) = piece { Some(*literal) } else { None };
+    list.split(|piece| piece.is("|")).map(|value| value.iter().map(literal).collect::<Option<String>>()).collect()
+}
+
+struct Reader<'a> {
+    rest: &'a str,
+}
+
+impl<'a> Reader<'a> {
+    fn pieces(mut self) -> Result<Vec<Piece>, &'static str> {
+        let mut pieces = Vec::new();
+        while let Some(first) = self.take_char() {
+            if first == '\\' && self.skip("Q") {
+                let (quoted, rest) = self.rest.split_once(r"\E").unwrap_or((self.rest, ""));
+                pieces.extend(quoted.chars().map(Piece::Literal));
+                self.rest = rest;
+                continue;
+            }
+            pieces.push(match first {
+                '\\' => self.escape()?,
+                '[' => Piece::Syntax(self.class()?),
+                '(' => Piece::Syntax(self.group()?),
+                '{' => self.repetition().map_or(Piece::Literal('{'), Piece::Syntax),
+                ')' | '|' | '.' | '^' | '$' | '*' | '+' | '?' => Piece::Syntax(first.to_string()),
+                literal => Piece::Literal(literal),
+            });
+        }
+        Ok(pieces)
+    }
+
+    /// After `(`. Groups capture nothing, so their names are left out.
+    fn group(&mut self) -> Result<String, &'static str> {
+        if self.skip("?P<") || self.skip("?<") {
+            let name = self.take_until(">").filter(|name| !name.starts_with(['=', '!']));
+            name.ok_or("invalid named capture")?;
+        } else if self.skip("?") {
+            let flags = self.take_while(usize::MAX, |flag| "imsU-".contains(flag));
+            let end = self.take_char().filter(|end| matches!(end, ':' | ')')).ok_or("invalid or unsupported flags")?;
+            return Ok(format!("(?{flags}{end}"));
+        }
+        Ok(GROUP.to_owned())
+    }
+
+    /// After `{`: the whole of `{2}`, `{2,}` or `{2,5}`. Before anything else the brace is a literal.
+    fn repetition(&mut self) -> Option<String> {
+        let is_count = |count: &str| count == "0" || (!count.starts_with('0') && count.parse::<u32>().is_ok());
+        let mut ahead = Reader { rest: self.rest };
+        let counts = ahead.take_while(usize::MAX, |next| next.is_ascii_digit() || next == ',');
+        let (least, most) = counts.split_once(',').unwrap_or((counts, ""));
+        if !(ahead.skip("}") && is_count(least) && (most.is_empty() || is_count(most))) {
+            return None;
+        }
+        self.rest = ahead.rest;
+        Some(format!("{{{counts}}}"))
+    }
+
+    /// After `[`. Go has neither nested classes nor operations on them, and takes `]` in the first place for a literal.
+    fn class(&mut self) -> Result<String, &'static str> {
+        let negation = if self.skip("^") { "^" } else { "" };
+        let mut items = String::new();
+        while items.is_empty() || !self.skip("]") {
+            let item = self.class_item()?;
+            items += &item.translated();
+            if matches!(item, Piece::Literal(_)) && !self.rest.starts_with("-]") && self.skip("-") {
+                items += "-";
+                items += &self.class_character()?.translated();
+            }
+        }
+        Ok(format!("[{negation}{items}]"))
+    }
+
+    fn class_item(&mut self) -> Result<Piece, &'static str> {
+        let mut ahead = Reader { rest: self.rest };
+        if ahead.skip("[:") {
+            let name = ahead.take_while(usize::MAX, |next| next.is_ascii_lowercase() || next == '^');
+            if ahead.skip(":]") {
+                self.rest = ahead.rest;
+                return Ok(Piece::Syntax(format!("[:{name}:]")));
+            }
+        }
+        self.class_character()
+    }
+
+    fn class_character(&mut self) -> Result<Piece, &'static str> {
+        match self.take_char().ok_or("missing closing ]")? {
+            '\\' => self.escape(),
+            literal => Ok(Piece::Literal(literal)),
+        }
+    }
+
+    /// After `\`. In Go, `\d`, `\s`, `\w` and `\b` know ASCII only.
+    fn escape(&mut self) -> Result<Piece, &'static str> {
+        let invalid = "invalid escape sequence";
+        let numbered = |digits: &str, radix: u32| {
+            u32::from_str_radix(digits, radix).ok().and_then(char::from_u32).map(Piece::Literal).ok_or(invalid)
+        };
+        let octal = self.take_while(3, |digit| digit.is_digit(8));
+        match octal {
+            "" => {}
+            // One digit other than 0 would be a back-reference.
+            _ if octal.len() == 1 && octal != "0" => return Err(invalid),
+            _ => return numbered(octal, 8),
+        }
+        let letter = self.take_char().ok_or("trailing backslash")?;
+        let negation = if letter.is_ascii_uppercase() { "^" } else { "" };
+        Ok(match letter {
+            'd' | 'D' => Piece::Syntax(format!("[{negation}0-9]")),
+            's' | 'S' => Piece::Syntax(format!(r"[{negation}\t\n\f\r ]")),
+            'w' | 'W' => Piece::Syntax(format!("[{negation}0-9A-Za-z_]")),
+            'b' | 'B' => Piece::Syntax(format!(r"(?-u:\{letter})")),
+            'A' | 'z' => Piece::Syntax(format!(r"\{letter}")),
+            'p' | 'P' => {
+                let name = self.argument(1).ok_or(invalid)?;
+                let is_negated = (letter == 'P') != name.starts_with('^');
+                Piece::Syntax(format!(r"\{}{{{}}}", if is_negated { 'P' } else { 'p' }, name.trim_start_matches('^')))
+            }
+            'x' => numbered(self.argument(2).ok_or(invalid)?, 16)?,
+            'a' => Piece::Literal('\x07'),
+            'f' => Piece::Literal('\x0c'),
+            'n' => Piece::Literal('\n'),
+            'r' => Piece::Literal('\r'),
+            't' => Piece::Literal('\t'),
+            'v' => Piece::Literal('\x0b'),
+            other if other.is_ascii_alphanumeric() => return Err(invalid),
+            literal => Piece::Literal(literal),
+        })
+    }
+
+    /// What stands in braces, or else the next `length` letters and digits.
+    fn argument(&mut self, length: usize) -> Option<&'a str> {
+        if self.skip("{") {
+            return self.take_until("}");
+        }
+        Some(self.take_while(length, |next| next.is_ascii_alphanumeric())).filter(|taken| taken.len() == length)
+    }
+
+    fn take_char(&mut self) -> Option<char> {
+        let first = self.rest.chars().next()?;
+        self.rest = &self.rest[first.len_utf8()..];
+        Some(first)
+    }
+
+    fn take_while(&mut self, count_max: usize, is_wanted: impl Fn(char) -> bool) -> &'a str {
+        let wanted = self.rest.chars().take(count_max).take_while(|next| is_wanted(*next));
+        let (taken, rest) = self.rest.split_at(wanted.map(char::len_utf8).sum());
+        self.rest = rest;
+        taken
+    }
+
+    /// What stands before `end`, which is skipped.
+    fn take_until(&mut self, end: &str) -> Option<&'a str> {
+        let (taken, rest) = self.rest.split_once(end)?;
+        self.rest = rest;
+        Some(taken)
+    }
+
+    fn skip(&mut self, text: &str) -> bool {
+        self.rest.strip_prefix(text).map(|rest| self.rest = rest).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BYTES_MAX: usize = 64 << 20;
+
+    /// By the syntax that Go documents in `regexp/syntax`.
+    #[test]
+    fn patterns_mean_what_they_mean_in_go() {
+        for (text, matching, other) in [
+            ("/users/{id}", "/users/{id}", "/users/7"),
+            ("a{,2}", "a{,2}", "aa"),
+            ("a{02}", "a{02}", "aa"),
+            ("a{2}b{1,}c{0,1}?", "aabbb", "abc"),
+            (r"\Qa.b\E+|\Q(", "a.bb", "axb"),
+            (r"\101\0\x41\x{e9}\n", "A\0Aé\n", "101"),
+            (r"\<\w+\:\d\>", "<a_b:1>", "<é:1>"),
+            (r"[^[]+", "abc", "a["),
+            ("[]a]+", "]a", "b"),
+            ("[a&&b]", "&", "c"),
+            ("[+--]", ",", "."),
+            ("[~~]", "~", "a"),
+            ("[a-]", "-", "b"),
+            (r"[\w-.]+", "a-b.c", "a,b"),
+            (r"[^\D]", "1", "a"),
+            ("[[:alpha:][:^ascii:]]+", "aé", "1"),
+            ("[:alpha:]", ":", "b"),
+            (r"\p{^Greek}\P{^Greek}\pL", "aβé", "βaé"),
+            ("(?i)AB", "ab", "abc"),
+            ("(?P<1st>a)(?<b>b)(?i:c)", "abC", "Abc"),
+            (r"\Aa\b.b\z", "a\nb", "axb"),
+            ("a|", "", "|"),
+            ("(a|b)", "b", "ab"),
+            ("(a)|(b)", "b", "a)"),
+            ("", "", "a"),
+        ] {
+            let pattern = Pattern::parse(text, BYTES_MAX).unwrap_or_else(|why| panic!("{text}: {why}"));
+            assert!(pattern.matches(matching) && !pattern.matches(other), "{text}");
+        }
+        for text in ["[a", "(a", r"a\", r"\1", r"\y", r"\x4", "(?=a)", "[b-a]", "*"] {
+            assert!(Pattern::parse(text, BYTES_MAX).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn lists_may_be_long() {
+        let hosts = |dot: &str| (0..3000).map(|n| format!("host-{n}{dot}example:9100")).collect::<Vec<_>>().join("|");
+        for (text, bytes_max) in [(format!("({})", hosts(r"\.")), 0), (hosts("."), BYTES_MAX)] {
+            let pattern = Pattern::parse(&text, bytes_max).unwrap();
+            assert!(pattern.matches("host-2999.example:9100") && !pattern.matches("host-3000.example:9100"));
+        }
+    }
+}
