@@ -18,7 +18,11 @@ pub enum Command {
     Tsbs(TsbsArgs),
     /// Visits of a web shop with text, ids, NULLs and a table of users: load, then 30 everyday queries.
     Events(EventsArgs),
-    /// One of them with more and more rows: how cost grows.
+    /// A fleet of devices, loaded in small commits and not compressed: 24 queries, then a dashboard while more rows arrive.
+    Live(LiveArgs),
+    /// Prometheus' remote write, and a dashboard in PromQL.
+    Metrics(MetricsArgs),
+    /// TSBS or the web events with more and more rows: how cost grows.
     Scale(ScaleArgs),
     /// Processor time of each server in seven workloads, and what follows for more machines.
     ScaleOut(ScaleOutArgs),
@@ -241,6 +245,29 @@ pub struct EventsArgs {
     pub rows: u64,
     #[command(flatten)]
     pub comparison: ComparisonArgs,
+}
+
+#[derive(Parser)]
+pub struct LiveArgs {
+    #[arg(long, default_value_t = 4_000_000, value_parser = clap::value_parser!(u64).range(1..))]
+    pub rows: u64,
+    #[command(flatten)]
+    pub comparison: ComparisonArgs,
+}
+
+#[derive(Parser)]
+pub struct MetricsArgs {
+    /// Series, one run for each number. A host has 250.
+    #[arg(long, value_delimiter = ',', default_value = "100000,1000000", value_parser = clap::value_parser!(u32).range(250..))]
+    pub series: Vec<u32>,
+    /// Samples of all series together, but at least ten of each.
+    #[arg(long, default_value_t = 6_000_000)]
+    pub samples: u32,
+    /// Also the programs prometheus and victoria-metrics, which are looked for in PATH.
+    #[arg(long)]
+    pub peers: bool,
+    #[command(flatten)]
+    pub place: PlaceArgs,
 }
 
 /// The data of TSBS.

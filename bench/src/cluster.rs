@@ -141,13 +141,7 @@ impl Cluster {
 
     /// The most memory each process has had resident so far, in MiB.
     pub fn peak_mib(&self) -> Vec<(String, u64)> {
-        let peak = |(name, process): &(String, Child)| {
-            let status = std::fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap_or_default();
-            let line = status.lines().find(|line| line.starts_with("VmHWM:"));
-            let kib = line.and_then(|line| line.split_whitespace().nth(1)).and_then(|kib| kib.parse::<u64>().ok());
-            (name.clone(), kib.unwrap_or(0) >> 10)
-        };
-        self.processes.iter().map(peak).collect()
+        self.processes().map(|(name, id)| (name.to_owned(), peak_mib(id))).collect()
     }
 
     /// Returns the addresses of the nodes, when they are processes. They keep those of an earlier start.
@@ -318,12 +312,20 @@ pub fn processor_time(id: u32) -> Result<Duration> {
     Ok(Duration::from_millis(ticks * 10))
 }
 
+/// The most memory that a process has had resident so far.
+pub fn peak_mib(id: u32) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();
+    let line = status.lines().find(|line| line.starts_with("VmHWM:"));
+    let kib = line.and_then(|line| line.split_whitespace().nth(1)).and_then(|kib| kib.parse::<u64>().ok());
+    kib.unwrap_or(0) >> 10
+}
+
 fn coordinator_name(coordinator: usize) -> String {
     format!("coordinator{}", coordinator + 1)
 }
 
 /// Free at the moment: coordinators are told of each other before any of them listens.
-fn free_addrs(count: u32) -> Result<Vec<String>> {
+pub fn free_addrs(count: u32) -> Result<Vec<String>> {
     let listeners = (0..count).map(|_| std::net::TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
     listeners.iter().map(|listener| Ok(listener.local_addr()?.to_string())).collect()
 }

@@ -71,7 +71,7 @@ pub async fn settle(url: &str, dialect: Dialect, workload: &Workload) -> Result<
     let client = connect(url).await?;
     let table = workload.main();
     let compress_s = match dialect {
-        Dialect::Timescale => Some(compress(&client, table).await?),
+        Dialect::Timescale if workload.live.is_none() => Some(compress(&client, table).await?),
         _ => None,
     };
     check_count(&client, table).await?;

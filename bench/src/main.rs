@@ -3,7 +3,7 @@
 //! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs,
 //! `pgbench` what writers that meet do, `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
 //! joins, `lines` ingest by line protocol, `foreign-keys` what such a key costs a row, `large` jobs larger than memory.
-//! `scale-out` shows how the work divides among servers.
+//! `scale-out` shows how the work divides among servers. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
 //!
 //! It is not a test and depends on none of our crates: it speaks what clients speak.
 //!
@@ -15,11 +15,13 @@ mod aggregates;
 mod args;
 mod cluster;
 mod commits;
+mod dashboard;
 mod flamegraph;
 mod foreign_keys;
 mod large;
 mod lines;
 mod load;
+mod metrics;
 mod peers;
 mod pgbench;
 mod profile;
@@ -30,7 +32,9 @@ mod timing;
 mod workload;
 
 use anyhow::{Context, Result};
-use args::{Args, Command, CommitsArgs, ComparisonArgs, EventsArgs, ProfileArgs, ScaleArgs, ServerArgs, TsbsArgs};
+use args::{
+    Args, Command, CommitsArgs, ComparisonArgs, EventsArgs, LiveArgs, ProfileArgs, ScaleArgs, ServerArgs, TsbsArgs,
+};
 use clap::Parser;
 use cluster::{Cluster, Mode};
 use profile::Watched;
@@ -45,6 +49,10 @@ fn main() -> Result<()> {
         Command::Tsbs(args) => runtime.block_on(tsbs(args)),
         Command::Events(args) => runtime.block_on(of_rows(args, events::generate)),
         Command::Ticks(args) => runtime.block_on(of_rows(args, workload::ticks::generate)),
+        Command::Live(LiveArgs { rows, comparison }) => {
+            runtime.block_on(of_rows(EventsArgs { rows, comparison }, workload::live::generate))
+        }
+        Command::Metrics(args) => runtime.block_on(metrics::run(&args)),
         Command::Lines(args) => runtime.block_on(lines::run(&args)),
         Command::ForeignKeys(args) => runtime.block_on(foreign_keys::run(&args)),
         Command::Large(args) => runtime.block_on(large::run(&args)),
@@ -217,6 +225,10 @@ async fn measure(
         peak_mib,
         restart,
         queries: timings,
+        dashboard: match workload.live {
+            Some(fleet) => dashboard::run(&url, fleet).await?,
+            None => Vec::new(),
+        },
     };
     Ok([Some(ours), over_flight].into_iter().flatten().collect())
 }

@@ -41,13 +41,14 @@ struct MeasuredQuery {
 /// When Python or the peer's package is missing, or the peer fails as a whole.
 pub fn measure(peer: &Peer, threads: u32, workload: &Workload, store: &Path) -> Result<EngineResult> {
     let statements = |of: &dyn Fn(&Table) -> Vec<String>| workload.tables.iter().flat_map(of).collect::<Vec<_>>();
+    let is_live = workload.live.is_some();
     let order = json!({
         "engine": peer.name,
         "store": store,
         "threads": threads,
         "create": statements(&|table| table.create(peer.dialect)),
-        "load": statements(&|table| table.load(peer.dialect)),
-        "settle": statements(&|table| table.settle(peer.dialect)),
+        "load": statements(&|table| table.load(peer.dialect, is_live)),
+        "settle": statements(&|table| if is_live { Vec::new() } else { table.settle(peer.dialect) }),
         "table": workload.main().name,
         "queries": listed(&(workload.kinds)(peer.dialect)),
     });
@@ -62,6 +63,7 @@ pub fn measure(peer: &Peer, threads: u32, workload: &Workload, store: &Path) -> 
         rows_per_s: (workload.main().rows as f64 / measured.load_s) as u64,
         peak_mib: Vec::new(),
         restart: None,
+        dashboard: Vec::new(),
         bytes_per_row: Some(measured.bytes as f64 / workload.main().rows as f64),
         queries,
     })
@@ -83,6 +85,7 @@ pub fn over_flight(address: SocketAddr, kinds: &[Kind], layout: &str) -> Result<
         rows_per_s: 0,
         peak_mib: Vec::new(),
         restart: None,
+        dashboard: Vec::new(),
         bytes_per_row: None,
         queries: timings(measured.queries),
     })

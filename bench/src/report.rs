@@ -35,6 +35,8 @@ pub struct EngineResult {
     pub peak_mib: Vec<(String, u64)>,
     pub restart: Option<Restart>,
     pub queries: Vec<Timing>,
+    /// Refreshes of a dashboard, at rest and while rows arrive.
+    pub dashboard: Vec<Timing>,
 }
 
 /// After all processes were killed right after the load.
@@ -144,6 +146,9 @@ impl Report {
         for (index, timing) in self.engines[0].queries.iter().enumerate() {
             self.write_row(text, &timing.label(), |engine| cell(&engine.queries[index], timing))?;
         }
+        for Timing { name, instances, p50_ms, p99_ms, .. } in &self.engines[0].dashboard {
+            writeln!(text, "\nA dashboard {name}: median {p50_ms:.1} ms, p99 {p99_ms:.1} ms of {instances} refreshes")?;
+        }
         for peer in &self.engines[1..] {
             if let Some(ratio) = self.engines[0].ratio(peer) {
                 writeln!(text, "\nGeometric mean of our times to those of {}: {ratio:.2}", peer.engine)?;
@@ -193,7 +198,7 @@ pub fn growth(reports: &[Report]) -> String {
 }
 
 /// The median, and a warning where an engine answered with another number of rows than the first.
-fn cell(timing: &Timing, first: &Timing) -> String {
+pub fn cell(timing: &Timing, first: &Timing) -> String {
     match &timing.error {
         Some(_) => "failed".to_owned(),
         None if first.error.is_none() && timing.rows != first.rows => {

@@ -1,11 +1,12 @@
 //! What is loaded and asked: tables, their files, and one list of queries for each engine's dialect.
 //!
-//! `devops` the data and queries of TSBS · `events` visits of a web site, as people ask about them · `ticks` trades and quotes · `schema` a table for
-//! each engine · `calendar` times as text.
+//! `devops` the data and queries of TSBS · `events` visits of a web site, as people ask about them · `live` a fleet of devices ·
+//! `ticks` trades and quotes · `schema` a table for each engine · `calendar` times as text.
 
 pub mod calendar;
 pub mod devops;
 pub mod events;
+pub mod live;
 mod schema;
 pub mod ticks;
 
@@ -44,6 +45,8 @@ pub struct Workload {
     /// The one that rows are counted of comes first.
     pub tables: Vec<Table>,
     pub kinds: Box<dyn Fn(Dialect) -> Vec<Kind>>,
+    /// With it, each file is a commit in every engine, nothing is compressed, and more rows arrive under a dashboard.
+    pub live: Option<live::Fleet>,
 }
 
 impl Workload {
@@ -54,6 +57,20 @@ impl Workload {
     pub fn bytes(&self) -> u64 {
         self.tables.iter().map(|table| table.bytes).sum()
     }
+}
+
+/// Replaces each `{word}` of a statement.
+fn fill(text: &str, mut value: impl FnMut(&str) -> String) -> String {
+    let mut statement = String::new();
+    let mut rest = text;
+    while let Some((before, (word, behind))) =
+        rest.split_once('{').and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
+    {
+        statement.push_str(before);
+        statement.push_str(&value(word));
+        rest = behind;
+    }
+    statement + rest
 }
 
 /// Writes one table's CSV files; each is loaded by one COPY.

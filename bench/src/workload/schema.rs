@@ -1,7 +1,7 @@
 //! A table as each engine is told to make it.
 
 use super::Dialect;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Type {
@@ -16,6 +16,10 @@ pub enum Type {
     Bool,
     /// Two decimal places.
     Money,
+    /// A `numeric` without limits. The peers have none, and keep three decimal places.
+    Number,
+    Uuid,
+    Json,
 }
 
 pub struct Column {
@@ -52,7 +56,10 @@ impl Table {
                 let distribute = format!(
                     "SELECT create_distributed_hypertable('{name}', '{time}', '{space}', chunk_time_interval => INTERVAL '{chunk}')"
                 );
-                vec![table, distribute]
+                // The peers get no index: it would slow their load, and their users seldom have one.
+                let ids = self.columns.iter().filter(|column| column.ty == Type::Uuid);
+                let indexes = ids.map(|column| format!("CREATE INDEX ON {name} ({})", column.name));
+                [table, distribute].into_iter().chain(indexes).collect()
             }
             (Dialect::ClickHouse, Some((time, space))) => {
                 vec![format!("{table} ENGINE = MergeTree PARTITION BY toYYYYMMDD({time}) ORDER BY ({space}, {time})")]
@@ -64,10 +71,15 @@ impl Table {
         }
     }
 
-    /// Statements of a peer that read all files at once.
-    pub fn load(&self, dialect: Dialect) -> Vec<String> {
-        let Some(dir) = self.parts.first().and_then(|part| part.parent()) else { return Vec::new() };
-        let files = dir.join(format!("{}_*.csv", self.name));
+    /// Statements of a peer that read the files one by one, or all at once.
+    pub fn load(&self, dialect: Dialect, one_by_one: bool) -> Vec<String> {
+        match self.parts.first().and_then(|part| part.parent()).filter(|_| !one_by_one) {
+            Some(dir) => vec![self.read(dialect, &dir.join(format!("{}_*.csv", self.name)))],
+            None => self.parts.iter().map(|part| self.read(dialect, part)).collect(),
+        }
+    }
+
+    fn read(&self, dialect: Dialect, files: &Path) -> String {
         let (name, files) = (self.name, files.display());
         match dialect {
             Dialect::ClickHouse => {
@@ -77,9 +89,9 @@ impl Table {
                     None => column,
                 });
                 let plain = plain.collect::<Vec<_>>().join(", ").replace('\'', "\\'");
-                vec![format!("INSERT INTO {name} SELECT * FROM file('{files}', CSV, '{plain}')")]
+                format!("INSERT INTO {name} SELECT * FROM file('{files}', CSV, '{plain}')")
             }
-            _ => vec![format!("COPY {name} FROM '{files}' (FORMAT csv, HEADER false)")],
+            _ => format!("COPY {name} FROM '{files}' (FORMAT csv, HEADER false, AUTO_DETECT false)"),
         }
     }
 
@@ -115,7 +127,9 @@ impl Column {
             let ty = match ty {
                 Type::Time => "DateTime64(6, 'UTC')",
                 Type::Date => "Date",
-                Type::Text | Type::Word => "String",
+                Type::Text | Type::Word | Type::Json => "String",
+                Type::Number => "Decimal(18, 3)",
+                Type::Uuid => "UUID",
                 Type::BigInt => "Int64",
                 Type::Int => "Int32",
                 Type::Float => "Float64",
@@ -139,6 +153,10 @@ impl Column {
             Type::Float => "double precision",
             Type::Bool => "boolean",
             Type::Money => "numeric(12, 2)",
+            Type::Number => "numeric",
+            Type::Uuid => "uuid",
+            Type::Json if dialect == Dialect::DuckDb => "json",
+            Type::Json => "jsonb",
         };
         format!("{name} {ty}{}", if *nullable { "" } else { " NOT NULL" })
     }

@@ -17,6 +17,7 @@ pub fn generate(dir: &Path, rows: u64, seed: u64, instances: u32) -> Result<Work
     Ok(Workload {
         title: format!("{rows} trades and as many quotes, seed {seed}"),
         tables: vec![table(dir, "trades", rows, &mut rng)?, table(dir, "quotes", rows, &mut rng)?],
+        live: None,
         kinds: Box::new(move |dialect| {
             queries(dialect).map(|(name, query)| Kind::new(name, instances as usize, || query.clone())).into()
         }),

@@ -19,6 +19,7 @@ pub fn generate(dir: &Path, hosts: u32, hours: u32, seed: u64, chunk: &str, inst
     Ok(Workload {
         title: format!("TSBS cpu-only, {hosts} hosts, {hours} hours, {} rows, seed {seed}", table.rows),
         tables: vec![table],
+        live: None,
         kinds: Box::new(move |dialect| queries::all(hosts, hours, instances, seed, dialect)),
     })
 }

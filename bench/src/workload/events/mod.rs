@@ -14,6 +14,7 @@ pub fn generate(dir: &Path, rows: u64, seed: u64, instances: u32) -> Result<Work
     Ok(Workload {
         title: format!("web events, {rows} rows, {} users, seed {seed}", tables[1].rows),
         tables,
+        live: None,
         kinds: Box::new(move |dialect| queries::all(instances, seed, dialect)),
     })
 }

@@ -1,7 +1,7 @@
 //! What people ask about visits. PostgreSQL's SQL, with another spelling for an engine where it has none.
 
 use super::super::calendar::time_text;
-use super::super::{Dialect, Kind};
+use super::super::{Dialect, Kind, fill};
 use super::data::{CATEGORIES, COUNTRIES, DAYS, START_S};
 use rand::rngs::StdRng;
 use rand::seq::index;
@@ -100,23 +100,10 @@ const STATEMENTS: [(&str, &str); 30] = [
 pub fn all(instances: u32, seed: u64, dialect: Dialect) -> Vec<Kind> {
     let mut maker = Maker { rng: StdRng::seed_from_u64(seed), dialect };
     let count = (instances as usize / 3).max(3);
-    STATEMENTS.iter().map(|(name, text)| Kind::new(name, count, || maker.fill(text))).collect()
+    STATEMENTS.iter().map(|(name, text)| Kind::new(name, count, || fill(text, |word| maker.word(word)))).collect()
 }
 
 impl Maker {
-    fn fill(&mut self, text: &str) -> String {
-        let mut statement = String::new();
-        let mut rest = text;
-        while let Some((before, (word, behind))) =
-            rest.split_once('{').and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
-        {
-            statement.push_str(before);
-            statement.push_str(&self.word(word));
-            rest = behind;
-        }
-        statement + rest
-    }
-
     fn word(&mut self, word: &str) -> String {
         let clickhouse = self.dialect == Dialect::ClickHouse;
         match word {

@@ -1,0 +1,47 @@
+//! The requests of a dashboard for node_exporter: its variables, panels of one host, and panels of all hosts.
+
+use super::http::Connection;
+use super::samples::{INTERVAL_S, Scrapes, instance};
+use crate::report::Timing;
+use anyhow::{Context, Result};
+use std::net::SocketAddr;
+use std::time::Instant;
+
+const INSTANCES: usize = 5;
+const RANGE: &str = "query_range?query";
+/// The name, the route with its parameter, and that parameter's value.
+const PANELS: [(&str, &str, &str); 12] = [
+    ("hosts", "label/instance/values?match[]", "node_load1"),
+    ("metric names", "label/__name__/values?limit", "40000"),
+    ("host: CPU", RANGE, "sum by (mode) (rate(node_cpu_seconds_total{HOST}[1m]))"),
+    ("host: memory", RANGE, "1 - node_memory_MemAvailable_bytes{HOST} / node_memory_MemTotal_bytes{HOST}"),
+    ("host: load", RANGE, "node_load1{HOST}"),
+    ("host: network", RANGE, r#"8 * irate(node_network_receive_bytes_total{HOST, device!="lo"}[1m])"#),
+    ("host: disks", RANGE, r#"rate(node_disk_written_bytes_total{HOST, device=~"sd.*|nvme.*"}[1m])"#),
+    ("host: file systems", "query?query", "node_filesystem_avail_bytes{HOST} / node_filesystem_size_bytes{HOST}"),
+    ("all: CPU", RANGE, r#"sum by (region) (rate(node_cpu_seconds_total{mode!="idle"}[1m]))"#),
+    ("all: network", RANGE, "sum(rate(node_network_transmit_bytes_total[1m]))"),
+    ("all: highest load", "query?query", "topk(5, avg_over_time(node_load1[5m]))"),
+    ("all: latency", RANGE, "histogram_quantile(0.99, sum by (le) (rate(http_request_duration_seconds_bucket[1m])))"),
+];
+
+/// Each panel runs once before the clock counts, and then for other hosts. Its rows are the series or values that it returned.
+pub async fn time(addr: SocketAddr, scrapes: &Scrapes) -> Result<Vec<Timing>> {
+    let (mut connection, mut timings) = (Connection::open(addr).await?, Vec::new());
+    let Scrapes { hosts, start_s, end_s, .. } = scrapes;
+    for (name, route, text) in PANELS {
+        let (mut times_ms, mut rows) = (Vec::new(), 0);
+        for number in 0..=INSTANCES {
+            let text = text.replace("HOST", &format!(r#"job="node", instance="{}""#, instance(number * 71 % hosts)));
+            let text = form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+            let target = format!("/api/v1/{route}={text}&start={start_s}&end={end_s}&time={end_s}&step={INTERVAL_S}");
+            let started = Instant::now();
+            let answer = connection.get(&target).await.context(name)?;
+            times_ms.push(started.elapsed().as_secs_f64() * 1e3);
+            let data = &serde_json::from_slice::<serde_json::Value>(&answer)?["data"];
+            rows += data.get("result").unwrap_or(data).as_array().context(name)?.len() as u64;
+        }
+        timings.push(Timing::new(name, times_ms.split_off(1), rows));
+    }
+    Ok(timings)
+}

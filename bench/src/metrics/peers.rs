@@ -1,0 +1,57 @@
+//! Prometheus and VictoriaMetrics as processes on loopback.
+
+use super::http::Connection;
+use crate::cluster::free_addrs;
+use anyhow::{Context, Result, bail};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+/// Programs and their arguments, of which the last takes the address. Nobody caches results.
+pub const ALL: [(&str, &str); 2] = [
+    (
+        "prometheus",
+        "--config.file=/dev/null --storage.tsdb.path=data --web.enable-remote-write-receiver --web.listen-address",
+    ),
+    (
+        "victoria-metrics",
+        "-storageDataPath=data -search.disableCache -search.maxUniqueTimeseries=100000000 -httpListenAddr",
+    ),
+];
+
+/// It is killed when dropped.
+pub struct Peer {
+    pub process: Child,
+    pub addr: SocketAddr,
+}
+
+impl Peer {
+    pub async fn start(program: &str, arguments: &str, dir: &Path) -> Result<Peer> {
+        let addr = free_addrs(1)?[0].parse()?;
+        let mut command = Command::new(program);
+        command
+            .args(format!("{arguments}={addr}").split(' '))
+            .current_dir(dir)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        let peer = Peer { process: command.spawn().with_context(|| program.to_owned())?, addr };
+        for _ in 0..300 {
+            if let Ok(mut connection) = Connection::open(addr).await
+                && connection.get("/api/v1/query?query=1").await.is_ok()
+            {
+                return Ok(peer);
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        bail!("{program} did not get ready")
+    }
+}
+
+impl Drop for Peer {
+    fn drop(&mut self) {
+        // Both fail only when it has ended already.
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
