@@ -28,6 +28,7 @@ pub mod health;
 pub mod ids;
 pub mod ipc;
 pub mod json;
+pub mod jsonb;
 pub mod metrics;
 pub mod numeric;
 pub mod peer;

@@ -4,15 +4,15 @@ use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::{Class, class, is_textual};
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, StringArray};
 use arrow::datatypes::{DataType, Field, FieldRef, Int64Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
 use types::{
-    PG_TYPE, PgType, Step, json_array_length, json_at_path, json_member, json_text, json_typeof, jsonb_concat,
-    jsonb_contains, jsonb_delete, jsonb_has_name, jsonb_key,
+    JsonbPart, PG_TYPE, PgType, Step, json_array_length, json_at_path, json_member, json_text, json_typeof,
+    jsonb_concat, jsonb_delete, jsonb_has_name, jsonb_key,
 };
 
 const TEXT: DataType = DataType::Utf8;
@@ -29,9 +29,9 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new("jsonb_extract_path", names_types, |call| at_names(call, false)).field(jsonb).udf(),
         Function::new("json_extract_path_text", names_types, |call| at_names(call, true)).udf(),
         Function::new("jsonb_extract_path_text", names_types, |call| at_names(call, true)).udf(),
-        Function::new("jsonb_exists", is_types, |call| has(call, Iterator::any)).operator("?").udf(),
-        Function::new("jsonb_exists_any", list_is_types, |call| has(call, Iterator::any)).operator("?|").udf(),
-        Function::new("jsonb_exists_all", list_is_types, |call| has(call, Iterator::all)).operator("?&").udf(),
+        Function::new("jsonb_exists", is_types, |call| has(call, false)).operator("?").udf(),
+        Function::new("jsonb_exists_any", list_is_types, |call| has(call, false)).operator("?|").udf(),
+        Function::new("jsonb_exists_all", list_is_types, |call| has(call, true)).operator("?&").udf(),
         Function::new("jsonb_contains", is_types, |call| contains(call, 0, 1)).operator("@>").udf(),
         Function::new("jsonb_contained", is_types, |call| contains(call, 1, 0)).operator("<@").udf(),
         Function::new("jsonb_delete", delete_types, delete).field(jsonb).operator("-").udf(),
@@ -132,6 +132,41 @@ fn concat(call: &Call) -> Result<ArrayRef> {
     output.texts()
 }
 
+/// An argument whose constant is not repeated for each row.
+struct Argument {
+    values: ArrayRef,
+    is_constant: bool,
+}
+
+impl Argument {
+    fn new(call: &Call, index: usize) -> Result<Argument> {
+        Ok(match call.scalar(index) {
+            Some(value) => Argument { values: value.to_array()?, is_constant: true },
+            None => Argument { values: call.array(index)?, is_constant: false },
+        })
+    }
+
+    /// Where the value of a row is among `values`.
+    fn place(&self, row: usize) -> usize {
+        if self.is_constant { 0 } else { row }
+    }
+
+    /// The texts of each value, which is an array of texts or a single one.
+    fn names(&self) -> Vec<Option<Vec<Option<&str>>>> {
+        let Some(lists) = self.values.as_list_opt::<i32>() else {
+            return self.values.as_string::<i32>().iter().map(|name| name.map(|name| vec![Some(name)])).collect();
+        };
+        let offsets = lists.value_offsets();
+        let names = |row: usize| (offsets[row]..offsets[row + 1]).map(|at| text_at(lists.values(), at as usize));
+        (0..lists.len()).map(|row| lists.is_valid(row).then(|| names(row).collect())).collect()
+    }
+}
+
+/// Whether the documents are known to be `jsonb`. Others may repeat a name or have a bad escape, and are read to their end.
+fn is_jsonb(call: &Call) -> bool {
+    call.fields.first().is_some_and(|field| PgType::from_field(field) == Some(PgType::Jsonb))
+}
+
 /// The parts of each row's document that `find` leads to, as JSON or as text.
 fn parts<'a>(
     call: &Call,
@@ -140,24 +175,32 @@ fn parts<'a>(
     find: impl Fn(&'a str, usize) -> Result<Option<&'a str>, Error>,
 ) -> Result<ArrayRef> {
     let mut output = Output::new(call);
-    for row in 0..call.rows {
-        let found = text_at(documents, row).map_or(Ok(None), |document| find(document, row)).map_err(raise)?;
-        match (found, as_text) {
-            (Some(found), true) => output.append_option(json_text(found).map_err(raise)?)?,
-            (found, _) => output.append_option(found)?,
+    for (row, document) in documents.as_string::<i32>().iter().enumerate() {
+        let found = document.map_or(Ok(None), |document| find(document, row)).map_err(raise)?;
+        match found {
+            Some(found) if as_text => match found.as_bytes() {
+                [b'"', text @ .., b'"'] if !text.contains(&b'\\') => output.append_option(Some(text))?,
+                [b'"', ..] | b"null" => output.append_option(json_text(found).map_err(raise)?)?,
+                written => output.append_option(Some(written))?,
+            },
+            found => output.append_option(found.map(str::as_bytes))?,
         }
     }
     output.texts()
 }
 
 fn at_step(call: &Call, as_text: bool) -> Result<ArrayRef> {
-    let (documents, steps) = (call.array(0)?, call.array(1)?);
-    let step = |row: usize| match steps.data_type() {
-        _ if steps.is_null(row) => None,
-        DataType::Int64 => Some(Step::Index(steps.as_primitive::<Int64Type>().value(row))),
-        _ => text_at(&steps, row).map(Step::Name),
+    let (documents, argument, is_jsonb) = (call.array(0)?, Argument::new(call, 1)?, is_jsonb(call));
+    let steps: Vec<Option<Step<'_>>> = match argument.values.as_primitive_opt::<Int64Type>() {
+        Some(indexes) => indexes.iter().map(|index| index.map(Step::Index)).collect(),
+        None => argument.values.as_string::<i32>().iter().map(|name| name.map(Step::Name)).collect(),
     };
-    parts(call, &documents, as_text, |document, row| step(row).map_or(Ok(None), |step| json_member(document, step)))
+    parts(call, &documents, as_text, |document, row| match steps[argument.place(row)] {
+        Some(Step::Name(name)) if is_jsonb => Ok(proto::jsonb::member(document, name)),
+        Some(Step::Index(index)) if is_jsonb => Ok(proto::jsonb::element(document, index)),
+        Some(step) => json_member(document, step),
+        None => Ok(None),
+    })
 }
 
 /// The texts of one row's array; `None` when it is NULL or has one.
@@ -168,45 +211,53 @@ fn names_at(lists: &ArrayRef, row: usize) -> Option<Vec<String>> {
 }
 
 fn at_path(call: &Call, as_text: bool) -> Result<ArrayRef> {
-    let (documents, paths) = (call.array(0)?, call.array(1)?);
-    parts(call, &documents, as_text, |document, row| match names_at(&paths, row) {
-        Some(path) => json_at_path(document, &path.iter().map(String::as_str).collect::<Vec<_>>()),
+    let argument = Argument::new(call, 1)?;
+    let paths: Vec<Option<Vec<&str>>> = argument.names().into_iter().map(|path| path?.into_iter().collect()).collect();
+    at_paths(call, &paths, as_text)
+}
+
+fn at_names(call: &Call, as_text: bool) -> Result<ArrayRef> {
+    let names = (1..call.args.len()).map(|index| Argument::new(call, index)).collect::<Result<Vec<_>>>()?;
+    let count = if names.iter().all(|name| name.is_constant) { 1 } else { call.rows };
+    let paths: Vec<Option<Vec<&str>>> =
+        (0..count).map(|row| names.iter().map(|name| text_at(&name.values, name.place(row))).collect()).collect();
+    at_paths(call, &paths, as_text)
+}
+
+/// There is a path for each row, or one for all.
+fn at_paths(call: &Call, paths: &[Option<Vec<&str>>], as_text: bool) -> Result<ArrayRef> {
+    let (documents, is_jsonb) = (call.array(0)?, is_jsonb(call));
+    parts(call, &documents, as_text, |document, row| match &paths[row.min(paths.len() - 1)] {
+        Some(path) if is_jsonb => Ok(proto::jsonb::at_path(document, path)),
+        Some(path) => json_at_path(document, path),
         None => Ok(None),
     })
 }
 
-fn at_names(call: &Call, as_text: bool) -> Result<ArrayRef> {
-    let documents = call.array(0)?;
-    let names = (1..call.args.len()).map(|index| call.array(index)).collect::<Result<Vec<_>>>()?;
-    parts(call, &documents, as_text, |document, row| {
-        let path: Option<Vec<&str>> = names.iter().map(|name| text_at(name, row)).collect();
-        path.map_or(Ok(None), |path| json_at_path(document, &path))
-    })
-}
-
-type Quantifier = fn(&mut std::vec::IntoIter<bool>, fn(bool) -> bool) -> bool;
-
-fn has(call: &Call, quantifier: Quantifier) -> Result<ArrayRef> {
-    let (documents, names) = (call.array(0)?, call.array(1)?);
-    let is = |row: usize| -> Result<Option<bool>, Error> {
-        let names = match names.data_type() {
-            DataType::List(_) => names_at(&names, row),
-            _ => text_at(&names, row).map(|name| vec![name.to_owned()]),
-        };
-        let Some((document, names)) = text_at(&documents, row).zip(names) else { return Ok(None) };
-        let found = names.iter().map(|name| jsonb_has_name(document, name)).collect::<Result<Vec<bool>, Error>>()?;
-        Ok(Some(quantifier(&mut found.into_iter(), |found| found)))
-    };
-    Ok(Arc::new((0..call.rows).map(is).collect::<Result<BooleanArray, Error>>().map_err(raise)?))
+/// NULLs in an array of names are ignored.
+fn has(call: &Call, needs_all: bool) -> Result<ArrayRef> {
+    let (documents, argument) = (call.array(0)?, Argument::new(call, 1)?);
+    let names = argument.names();
+    let results = documents.as_string::<i32>().iter().enumerate().map(|(row, document)| {
+        let (document, mut names) = (document?, names[argument.place(row)].as_ref()?.iter().flatten());
+        let has = |name: &&str| jsonb_has_name(document, name);
+        Some(if needs_all { names.all(has) } else { names.any(has) })
+    });
+    Ok(Arc::new(results.collect::<BooleanArray>()))
 }
 
 /// `whole` and `part` are the positions of these arguments.
 fn contains(call: &Call, whole: usize, part: usize) -> Result<ArrayRef> {
-    let (wholes, parts) = (call.array(whole)?, call.array(part)?);
-    let pairs = wholes.as_string::<i32>().iter().zip(parts.as_string::<i32>());
-    let contained =
-        pairs.map(|(whole, part)| whole.zip(part).map(|(whole, part)| jsonb_contains(whole, part)).transpose());
-    Ok(Arc::new(contained.collect::<Result<BooleanArray, Error>>().map_err(raise)?))
+    let (wholes, argument) = (call.array(whole)?, Argument::new(call, part)?);
+    let (wholes, parts): (&StringArray, &StringArray) = (wholes.as_string(), argument.values.as_string());
+    let mut parts = parts.iter().map(|part| part.map(JsonbPart::new));
+    let results: BooleanArray = if argument.is_constant {
+        let part = parts.next().flatten();
+        wholes.iter().map(|whole| Some(part.as_ref()?.is_in(whole?))).collect()
+    } else {
+        wholes.iter().zip(parts).map(|(whole, part)| Some(part?.is_in(whole?))).collect()
+    };
+    Ok(Arc::new(results))
 }
 
 fn delete(call: &Call) -> Result<ArrayRef> {
@@ -251,7 +302,7 @@ fn array_length(call: &Call) -> Result<ArrayRef> {
     let documents = call.array(0)?;
     let length = |document: Option<&str>| -> Result<Option<i32>, Error> {
         let Some(document) = document else { return Ok(None) };
-        match json_array_length(document)? {
+        match json_array_length(document) {
             Some(length) => Ok(Some(length as i32)),
             None => Err(Error::new(
                 SqlState::INVALID_PARAMETER_VALUE,

@@ -103,7 +103,9 @@ impl Output {
     /// As `reserve`.
     pub fn push(&mut self, bytes: impl AsRef<[u8]>) -> Result<()> {
         let bytes = bytes.as_ref();
-        self.reserve(bytes.len())?;
+        if bytes.len() > (self.bytes.capacity() - self.bytes.len()).min(UNCOUNTED_BYTES_MAX) {
+            self.reserve(bytes.len())?;
+        }
         self.bytes.extend_from_slice(bytes);
         Ok(())
     }
@@ -122,6 +124,7 @@ impl Output {
     }
 
     /// Ends the current value.
+    #[inline]
     pub fn end(&mut self) {
         self.offsets.push(self.bytes.len() as i32);
         self.nulls.append_non_null();

@@ -139,9 +139,5 @@ fn test_pairs(operator: &str, left: &ArrayRef, right: &ArrayRef) -> Result<Boole
 fn containing(outer: &ArrayRef, inner: &ArrayRef) -> Result<BooleanArray> {
     let (outer, inner) = (compute::cast(outer, &DataType::Utf8)?, compute::cast(inner, &DataType::Utf8)?);
     let pairs = outer.as_string::<i32>().iter().zip(inner.as_string::<i32>());
-    pairs
-        .map(|(outer, inner)| {
-            outer.zip(inner).map(|(outer, inner)| types::jsonb_contains(outer, inner).map_err(raise)).transpose()
-        })
-        .collect()
+    Ok(pairs.map(|(outer, inner)| Some(types::JsonbPart::new(inner?).is_in(outer?))).collect())
 }

@@ -52,6 +52,9 @@ pub fn check_json(text: &str) -> Result<()> {
 /// # Errors
 /// 22P02 for a text that is no JSON, 22P05 for `\u0000`, 22003 for a number beyond `numeric`.
 pub fn normalize_jsonb(text: &str) -> Result<String> {
+    if let Some(simple) = super::json_simple::normalized(text) {
+        return Ok(simple);
+    }
     let value = Parser::new(text).document()?;
     let mut out = String::with_capacity(text.len() + 16);
     write(&value, &mut out)?;

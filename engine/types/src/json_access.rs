@@ -1,8 +1,8 @@
 //! Values inside a JSON text: found by name, index or path, as the pieces of text that they are; and what a `jsonb` contains.
 
-use super::json::{Json, Parser};
-use super::jsonb::jsonb_key;
-use proto::Result;
+use super::json::Parser;
+use proto::{Result, jsonb};
+use std::borrow::Cow;
 
 /// One step into a document. An array takes a text for an index where it is a number.
 #[derive(Debug, Clone, Copy)]
@@ -12,32 +12,22 @@ pub enum Step<'a> {
     Index(i64),
 }
 
-/// The value that a step leads to; `None` when there is none.
+/// The value that a step leads to in a `json` or a `jsonb`; `None` when there is none.
 ///
 /// # Errors
-/// 22P02 for a text that is no JSON.
+/// 22P02 or 22P05 for a `json` with an escape that stands for no character.
 pub fn json_member<'a>(text: &'a str, step: Step<'_>) -> Result<Option<&'a str>> {
-    let mut parser = Parser::new(text);
-    match (parser.peek(), step) {
-        // Of equal names the last one counts.
-        (Some(b'{'), Step::Name(name)) => {
-            let mut found = None;
-            parser.members(|key, value| {
-                if key == Some(name) {
-                    found = Some(value);
-                }
-            })?;
-            Ok(found)
-        }
-        (Some(b'['), Step::Index(index)) => {
-            let mut elements = Vec::new();
-            parser.members(|_, value| elements.push(value))?;
-            let from_end = || index.checked_add(elements.len() as i64);
-            let index = if index < 0 { from_end() } else { Some(index) };
-            Ok(index.and_then(|index| usize::try_from(index).ok()).and_then(|index| elements.get(index)).copied())
-        }
-        _ => Ok(None),
+    if text.contains("\\u") {
+        Parser::new(text).document()?;
     }
+    Ok(match step {
+        // Of equal names the last one counts.
+        Step::Name(name) => {
+            let mut members = jsonb::members(text);
+            std::iter::from_fn(|| members.next_named(name)).last()
+        }
+        Step::Index(index) => jsonb::element(text, index),
+    })
 }
 
 /// The members of an object with their names, or the elements of an array, as they are written.
@@ -81,13 +71,10 @@ pub fn json_at_path<'a>(text: &'a str, path: &[&str]) -> Result<Option<&'a str>>
 /// As `json_member`.
 pub fn json_text(value: &str) -> Result<Option<String>> {
     let value = value.trim();
-    if !value.starts_with('"') {
-        return Ok((value != "null").then(|| value.to_owned()));
+    if value.starts_with('"') && value.contains("\\u") {
+        Parser::new(value).document()?;
     }
-    match Parser::new(value).document()? {
-        Json::Text(text) => Ok(Some(text)),
-        _ => unreachable!("what begins with a quote is a string"),
-    }
+    Ok(jsonb::text(value).map(Cow::into_owned))
 }
 
 /// `object`, `array`, `string`, `number`, `boolean` or `null`.
@@ -103,74 +90,123 @@ pub fn json_typeof(text: &str) -> &'static str {
 }
 
 /// Elements of an array; `None` for anything else.
-///
-/// # Errors
-/// As `json_member`.
-pub fn json_array_length(text: &str) -> Result<Option<usize>> {
-    let mut parser = Parser::new(text);
-    if parser.peek() != Some(b'[') {
-        return Ok(None);
-    }
-    let mut count = 0;
-    parser.members(|_, _| count += 1)?;
-    Ok(Some(count))
+pub fn json_array_length(text: &str) -> Option<usize> {
+    text.trim_start().starts_with('[').then(|| jsonb::elements(text).count())
 }
 
 /// Whether a name is a key of the object, an element of the array, or the string itself.
-///
-/// # Errors
-/// As `json_member`.
-pub fn jsonb_has_name(text: &str, name: &str) -> Result<bool> {
-    let is_name = |value: &Json<'_>| matches!(value, Json::Text(text) if text == name);
-    Ok(match Parser::new(text).document()? {
-        Json::Object(members) => members.iter().any(|(key, _)| key == name),
-        Json::Array(elements) => elements.iter().any(is_name),
-        scalar => is_name(&scalar),
-    })
-}
-
-/// `whole @> part`.
-///
-/// # Errors
-/// As `json_member`.
-pub fn jsonb_contains(whole: &str, part: &str) -> Result<bool> {
-    let (whole, part) = (Parser::new(whole).document()?, Parser::new(part).document()?);
-    // An array may contain a scalar that stands alone, and only there.
-    if let (Json::Array(elements), Json::Word(_) | Json::Number(_) | Json::Text(_)) = (&whole, &part) {
-        return Ok(elements.iter().any(|element| is_equal(element, &part)));
+pub fn jsonb_has_name(text: &str, name: &str) -> bool {
+    let is_name = |value: &str| value.starts_with('"') && jsonb::text(value).is_some_and(|text| text == name);
+    match text.as_bytes().first() {
+        Some(b'{') => jsonb::member(text, name).is_some(),
+        Some(b'[') => jsonb::elements(text).any(is_name),
+        _ => is_name(text),
     }
-    Ok(contains(&whole, &part))
 }
 
-fn contains(whole: &Json<'_>, part: &Json<'_>) -> bool {
-    match (whole, part) {
-        (Json::Object(_), Json::Object(parts)) => {
-            let members = whole.members();
-            let member = |name: &String| members.iter().find(|(key, _)| key == name);
-            parts.iter().all(|(name, part)| member(name).is_some_and(|(_, value)| contains(value, part)))
+/// The right side of `@>`, taken apart once for all the documents that are tested.
+pub enum JsonbPart<'a> {
+    Object(Vec<(Cow<'a, str>, JsonbPart<'a>)>),
+    Array(Vec<JsonbPart<'a>>),
+    /// Without zeros at the end of its fraction.
+    Number(&'a str),
+    /// A string or a word. `jsonb` has only one way to write each.
+    Other(&'a str),
+}
+
+impl<'a> JsonbPart<'a> {
+    pub fn new(text: &'a str) -> JsonbPart<'a> {
+        match text.as_bytes().first() {
+            Some(b'{') => {
+                let members = jsonb::members(text).map(|(name, value)| (jsonb::unescaped(name), JsonbPart::new(value)));
+                JsonbPart::Object(members.collect())
+            }
+            Some(b'[') => JsonbPart::Array(jsonb::elements(text).map(JsonbPart::new).collect()),
+            Some(b'-' | b'0'..=b'9') => JsonbPart::Number(without_zeros(text)),
+            _ => JsonbPart::Other(text),
         }
-        (Json::Array(elements), Json::Array(parts)) => {
-            parts.iter().all(|part| elements.iter().any(|element| contains(element, part)))
+    }
+
+    /// `whole @> self`.
+    pub fn is_in(&self, whole: &str) -> bool {
+        match self {
+            // An array contains a bare scalar only at the top level.
+            JsonbPart::Number(_) | JsonbPart::Other(_) if whole.starts_with('[') => {
+                jsonb::elements(whole).any(|element| self.matches(element))
+            }
+            _ => self.matches(whole),
         }
-        (Json::Object(_) | Json::Array(_), _) | (_, Json::Object(_) | Json::Array(_)) => false,
-        (whole, part) => is_equal(whole, part),
+    }
+
+    fn matches(&self, value: &str) -> bool {
+        match self {
+            // Both objects have their names in the same order, so one pass finds them all.
+            JsonbPart::Object(parts) if value.starts_with('{') => {
+                let mut members = jsonb::members(value);
+                parts.iter().all(|(name, part)| members.next_named(name).is_some_and(|value| part.matches(value)))
+            }
+            JsonbPart::Array(parts) if value.starts_with('[') => {
+                let elements: Vec<&str> = jsonb::elements(value).collect();
+                parts.iter().all(|part| elements.iter().any(|element| part.matches(element)))
+            }
+            JsonbPart::Object(_) | JsonbPart::Array(_) => false,
+            JsonbPart::Number(number) => value.starts_with(*number) && without_zeros(value) == *number,
+            JsonbPart::Other(text) => value == *text,
+        }
     }
 }
 
-fn is_equal(left: &Json<'_>, right: &Json<'_>) -> bool {
-    match (left, right) {
-        // Digits may differ where values do not.
-        (Json::Number(left), Json::Number(right)) => match (jsonb_key(left), jsonb_key(right)) {
-            (Ok(left), Ok(right)) => left == right,
-            _ => false,
-        },
-        (left, right) => left == right,
-    }
+fn without_zeros(number: &str) -> &str {
+    if number.contains('.') { number.trim_end_matches('0').trim_end_matches('.') } else { number }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::json_simple::tests::documents;
+    use crate::{JsonValue, normalize_jsonb};
+    use proptest::prelude::{ProptestConfig, prop_assert_eq, proptest};
+
+    /// Containment below the top level, on trees.
+    fn contains(whole: &JsonValue, part: &JsonValue) -> bool {
+        match (whole, part) {
+            (JsonValue::Object(members), JsonValue::Object(parts)) => {
+                parts.iter().all(|part| members.iter().any(|member| member.0 == part.0 && contains(&member.1, &part.1)))
+            }
+            (JsonValue::Array(elements), JsonValue::Array(parts)) => {
+                parts.iter().all(|part| elements.iter().any(|element| contains(element, part)))
+            }
+            _ => whole == part,
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(1000))]
+
+        #[test]
+        fn skipping_finds_what_the_parser_finds(json in documents()) {
+            for text in [normalize_jsonb(&json).unwrap(), json] {
+                let parsed = json_members(&text).unwrap();
+                for name in ["a", "", "é", "\"", "a rather long name"] {
+                    let expected = parsed.iter().rfind(|member| member.0.as_deref() == Some(name));
+                    prop_assert_eq!(json_member(&text, Step::Name(name)).unwrap(), expected.map(|member| member.1));
+                }
+                let elements: Vec<_> = parsed.iter().filter(|item| item.0.is_none()).map(|item| item.1).collect();
+                prop_assert_eq!(jsonb::element(&text, -1), elements.last().copied());
+                prop_assert_eq!(jsonb::elements(&text).collect::<Vec<_>>(), elements);
+            }
+        }
+
+        #[test]
+        fn texts_contain_what_their_trees_contain(left in documents(), right in documents()) {
+            let joined = crate::jsonb_concat(&left, &right).unwrap();
+            let part = normalize_jsonb(&left).unwrap();
+            for whole in [joined, normalize_jsonb(&right).unwrap()] {
+                let expected = contains(&JsonValue::parse(&whole).unwrap(), &JsonValue::parse(&part).unwrap());
+                prop_assert_eq!(JsonbPart::new(&part).matches(&whole), expected);
+            }
+        }
+    }
 
     #[test]
     fn members_are_found_by_name_index_and_path() {
@@ -197,7 +233,7 @@ mod tests {
             ("{}", "{}", true),
             (r#"{"a": [1]}"#, r#"{"a": 1}"#, false),
         ] {
-            assert_eq!(jsonb_contains(whole, part).unwrap(), expected, "{whole} @> {part}");
+            assert_eq!(JsonbPart::new(part).is_in(whole), expected, "{whole} @> {part}");
         }
     }
 }

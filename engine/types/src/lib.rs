@@ -4,7 +4,7 @@
 //! Out: `ColumnText` and `ColumnBinary` (`text`, `binary`), over a column that `values` has brought into one of few
 //! layouts. In: `ColumnBuilder` (`builder`). Below them, one file per family of
 //! types: `plain`, `float`, `decimal` and `numeric`, `datetime` (with `calendar` and `zone`), `interval`, `limits` (of the
-//! precision of times), `json` (with `json_access`, `json_edit` and `json_value`) and `jsonb`, `money`, `network`, `range`, `array_text`.
+//! precision of times), `json` (with `json_access`, `json_edit`, `json_simple` and `json_value`) and `jsonb`, `money`, `network`, `range`, `array_text`.
 //! `session_zone` is a zone together with the styles of a session, and `bucket` has the arithmetic of `time_bucket`.
 //!
 //! It knows no expressions, no DataFusion and no catalog: names behind `regclass` and the like are resolved elsewhere.
@@ -27,6 +27,7 @@ mod interval;
 mod json;
 mod json_access;
 mod json_edit;
+mod json_simple;
 mod json_value;
 mod jsonb;
 mod limits;
@@ -54,8 +55,7 @@ pub use identifier::quote_ident;
 pub use interval::{format_interval, parse_interval, parse_interval_as, write_interval};
 pub use json::{check_json, json_quoted, normalize_jsonb};
 pub use json_access::{
-    Step, json_array_length, json_at_path, json_member, json_members, json_text, json_typeof, jsonb_contains,
-    jsonb_has_name,
+    JsonbPart, Step, json_array_length, json_at_path, json_member, json_members, json_text, json_typeof, jsonb_has_name,
 };
 pub use json_edit::{Edit, json_without_nulls, jsonb_assigned, jsonb_edited, jsonb_indented};
 pub use json_value::JsonValue;
