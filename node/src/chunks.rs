@@ -10,12 +10,34 @@ pub(crate) struct Chunks(pub Arc<Store>);
 impl ChunkStore for Chunks {
     fn scan(&self, request: ChunkRequest, pieces: usize) -> Result<Vec<ChunkRows>> {
         let ChunkRequest {
-            chunk, query, snapshot, txn, columns, predicates, last_point, bound, batch_rows, tally, ..
+            chunk,
+            query,
+            snapshot,
+            txn,
+            columns,
+            predicates,
+            last_point,
+            bound,
+            shared,
+            batch_rows,
+            tally,
+            ..
         } = request;
         let columns =
             columns.into_iter().map(|c| ScanColumn { id: c.id, field: c.field, missing: c.missing }).collect();
-        let request =
-            ScanRequest { chunk, query, snapshot, txn, columns, predicates, last_point, bound, batch_rows, tally };
+        let request = ScanRequest {
+            chunk,
+            query,
+            snapshot,
+            txn,
+            columns,
+            predicates,
+            last_point,
+            bound,
+            shared,
+            batch_rows,
+            tally,
+        };
         let store = Arc::clone(&self.0);
         let failed = move |error| {
             store.note_damage(chunk, &error);

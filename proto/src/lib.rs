@@ -34,6 +34,7 @@ pub mod numeric;
 pub mod peer;
 pub mod predicate;
 pub mod raw_bytes;
+pub mod shared_scan;
 pub mod shuffle;
 pub mod slots;
 pub mod tally;
@@ -55,6 +56,7 @@ pub use ids::{
 };
 pub use peer::{Peer, PeerIdentity};
 pub use predicate::{ColumnPredicate, JsonCondition, LastPoint, MovingBound, PredicateKind, Scalar, ValueTest};
+pub use shared_scan::{ColumnMetadata, MetadataSink, PartsMetadata, SharedScan};
 pub use shuffle::{FetchRequest, NodeAddress, Publisher, Publishers, Shuffle, ShuffledInput, Source};
 pub use slots::{SLOTS_COUNT, Slot, SlotSet};
 pub use tally::{ScanTally, ScanTotals};

@@ -87,12 +87,15 @@ impl MovingBound {
 }
 
 /// Of rows that agree in all columns of `of`, only one with the largest `time` is wanted; with `ties`, all that have it. A
-/// hint as well: more rows may be returned.
+/// hint as well: more rows may be returned. Rows that fail a `Range` on the time do not count.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct LastPoint {
     pub of: Vec<ColumnId>,
     pub time: ColumnId,
     pub ties: bool,
+    /// The smallest time is wanted instead.
+    #[serde(default)]
+    pub earliest: bool,
 }
 
 /// A value as it is compared: dates as days, timestamps as microseconds, all integers as i64.

@@ -81,6 +81,8 @@ counters! {
     bytes_read,
     /// Parts of segments that earlier readers left in memory: footers, page indexes, directories.
     bytes_remembered,
+    /// Rows, sealed or not, whose metadata was aggregated in their place.
+    rows_from_metadata,
 }
 
 /// By what they are called, whether there was something to read in them. A scan may come to one several times.

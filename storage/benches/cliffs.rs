@@ -152,6 +152,7 @@ fn each(
         columns,
         predicates,
         last_point: None,
+        shared: None,
         bound: None,
         batch_rows,
         tally: Arc::default(),

@@ -86,6 +86,7 @@ fn scan(store: &Store, columns: &[ColumnId]) -> usize {
         columns,
         predicates: Vec::new(),
         last_point: None,
+        shared: None,
         bound: None,
         batch_rows: 8192,
         tally: Default::default(),

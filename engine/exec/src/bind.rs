@@ -26,7 +26,7 @@ use functions::error::to_datafusion;
 use futures::stream;
 use proto::{
     Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, OwnChanges, QueryId, ReplicaId,
-    ScanChunks, ScanTally, ScanTotals, SqlState,
+    ScanChunks, ScanTally, ScanTotals, SharedScan, SqlState,
 };
 use resources::admission::Admission;
 use std::collections::VecDeque;
@@ -92,6 +92,7 @@ pub(crate) struct BoundScan {
     /// Nobody above leaves rows out: those that are read count.
     counts: bool,
     queue: Arc<ChunkQueue>,
+    shared: Arc<SharedScan>,
     tally: Arc<ScanTally>,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
@@ -127,6 +128,7 @@ impl BoundScan {
             windows: None,
             counts: true,
             queue: Arc::new(ChunkQueue::new(chunks.chunks.iter().copied(), scan.partitions())),
+            shared: Arc::default(),
             tally: Arc::default(),
             // The same, so that operators above need not find out anew what they know of their rows.
             properties: Arc::clone(scan.properties()),
@@ -215,6 +217,7 @@ impl BoundScan {
             windows: self.windows.clone(),
             queue: Arc::clone(&self.queue),
             tally: Arc::clone(&self.tally),
+            shared: Arc::clone(&self.shared),
             admission: self.admission.clone(),
             properties: Arc::clone(&self.properties),
             metrics: ExecutionPlanMetricsSet::new(),
@@ -297,6 +300,7 @@ impl ExecutionPlan for BoundScan {
                 predicates: self.predicates.clone(),
                 last_point: self.last_point.clone(),
                 bound: self.bound.as_ref().map(|bound| bound.rows.clone()),
+                shared: Some(Arc::clone(&self.shared)),
                 batch_rows: context.session_config().batch_size(),
                 tally: Arc::clone(&self.tally),
             },

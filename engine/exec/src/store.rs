@@ -4,7 +4,7 @@ use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::Field;
 use proto::{
     ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, Result, ScanTally,
-    TxnId,
+    SharedScan, TxnId,
 };
 use std::sync::Arc;
 
@@ -35,6 +35,7 @@ pub struct ChunkRequest {
     pub last_point: Option<LastPoint>,
     /// And this one.
     pub bound: Option<MovingBound>,
+    pub shared: Option<Arc<SharedScan>>,
     pub batch_rows: usize,
     /// Where to count what it takes.
     pub tally: Arc<ScanTally>,

@@ -185,7 +185,7 @@ fn with_last_point(input: &Plan, aggregate: &AggregateExec) -> Option<Plan> {
     if of.contains(&time) || scan.limit.is_some() {
         return None;
     }
-    let last_point = LastPoint { of: of.into_iter().collect(), time, ties: false };
+    let last_point = LastPoint { of: of.into_iter().collect(), time, ties: false, earliest: false };
     let told: Plan = Arc::new(scan.clone().with_last_point(Some(last_point)));
     path.into_iter()
         .rev()

@@ -11,8 +11,8 @@ use arrow::compute::BatchCoalescer;
 use arrow::datatypes::SchemaRef;
 use parking_lot::MutexGuard;
 use proto::{
-    ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, ScanTally, SubTxn,
-    TxnId,
+    ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, ScanTally,
+    SharedScan, SubTxn, TxnId,
 };
 use segment::projection::{Projection, ScanColumn};
 use segment::{OpenSegment, PAGE_ROWS, Segment, SegmentScan, Selection, last_rows, selected, tells_last};
@@ -42,6 +42,7 @@ pub struct ScanRequest {
     pub last_point: Option<LastPoint>,
     /// Rows that it excludes by then may be left out, or not.
     pub bound: Option<MovingBound>,
+    pub shared: Option<Arc<SharedScan>>,
     /// Largest batch returned.
     pub batch_rows: usize,
     /// Where to count what it takes.

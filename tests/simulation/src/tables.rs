@@ -137,6 +137,7 @@ pub fn scan(store: &Store, chunk: ReplicaId, snapshot: CommitSeq) -> Result<Vec<
         columns: [ColumnId::CHUNK, ColumnId::PART, ColumnId::ROW, VALUE].map(column).into(),
         predicates: Vec::new(),
         last_point: None,
+        shared: None,
         bound: None,
         batch_rows: 8192,
         tally: Default::default(),

@@ -158,6 +158,7 @@ fn scan(store: &Store, chunk: ReplicaId, table: &TableDef) -> anyhow::Result<Chu
         columns,
         predicates: Vec::new(),
         last_point: None,
+        shared: None,
         bound: None,
         batch_rows: (BATCH_BYTES / row_bytes.max(1)).clamp(1, BATCH_ROWS_MAX) as usize,
         tally: Default::default(),

@@ -143,6 +143,7 @@ impl Resolver {
             table_oids: Arc::default(),
             predicates,
             last_point: None,
+            shared: None,
             bound: None,
             batch_rows: BATCH_ROWS,
             tally: Arc::default(),

@@ -31,7 +31,7 @@ fn compare(store: &Store, request: ScanRequest, context: &str) -> [usize; 2] {
     [false, true].map(|ties| {
         let mut left_out = 0;
         for of in [vec![HOST], vec![], vec![HOST, NUMBER]] {
-            let last_point = Some(LastPoint { of: of.clone(), time: TIME, ties });
+            let last_point = Some(LastPoint { of: of.clone(), time: TIME, ties, earliest: false });
             let scan = store.scan(ScanRequest { last_point, ..request.clone() }).unwrap();
             let pieces = scan.cut(if all.len().is_multiple_of(2) { 1 } else { 3 }, 10).unwrap();
             let last = pieces.into_iter().flat_map(|piece| rows_of(piece).unwrap()).collect::<Vec<_>>();
@@ -46,7 +46,7 @@ fn compare(store: &Store, request: ScanRequest, context: &str) -> [usize; 2] {
             }
             assert_eq!(found, expected, "{context}, of {of:?}, ties {ties}");
         }
-        let last_point = Some(LastPoint { of: vec![HOST], time: NUMBER, ties });
+        let last_point = Some(LastPoint { of: vec![HOST], time: NUMBER, ties, earliest: false });
         let other = rows_of(store.scan(ScanRequest { last_point, ..request.clone() }).unwrap()).unwrap();
         assert_eq!(other.len(), all.len(), "{context}: rows are not sorted by the number");
         left_out
@@ -111,7 +111,7 @@ fn last_rows_come_in_batches_as_wide_as_the_reader_wants() {
     let rows = (0..24_000).map(|i| row(i, &format!("host_{:04}", i % 1200), 1.0, i)).collect::<Vec<_>>();
     insert(&store, 1, 1, 1, &rows).unwrap();
     store.seal(ReplicaId(1)).unwrap();
-    let last_point = Some(LastPoint { of: vec![HOST], time: TIME, ties: true });
+    let last_point = Some(LastPoint { of: vec![HOST], time: TIME, ties: true, earliest: false });
     let last = rows_of(store.scan(ScanRequest { last_point, ..request(1, 1) }).unwrap()).unwrap();
     assert_eq!(last.len(), 1200);
     assert!(last.iter().all(|row| row.time >= 22_800));

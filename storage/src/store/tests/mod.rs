@@ -151,6 +151,7 @@ pub(super) fn request(chunk: u32, snapshot: u64) -> ScanRequest {
         columns: [NUMBER, TIME, HOST, VALUE].map(wanted).to_vec(),
         predicates: Vec::new(),
         last_point: None,
+        shared: None,
         bound: None,
         batch_rows: 1000,
         tally: Default::default(),
