@@ -51,6 +51,7 @@ mod tests;
 mod uniqueness;
 mod usage;
 mod vacuum;
+mod visible;
 mod write;
 
 pub use replica::{ExportHead, Frames, HintChunks, HintReplay, Import};

@@ -1,25 +1,22 @@
 //! Reading a chunk at a snapshot: its segments and its delta, each followed by the reader's own staged rows.
 
-use super::spill::{PrivateSegment, rows_under};
-use super::state::State;
-use super::{Core, Store};
-use crate::deletes::{ChunkDeletes, Part, PartView, RowSet};
-use crate::delta::{DeltaRows, DeltaView, KeyLookup};
+use super::Store;
+use super::spill::rows_under;
+use super::visible::Visible;
+use crate::deletes::{Part, PartView};
+use crate::delta::{DeltaView, KeyLookup};
 use crate::error::{Result, StorageError};
 use arrow::array::RecordBatch;
 use arrow::compute::BatchCoalescer;
 use arrow::datatypes::SchemaRef;
-use parking_lot::MutexGuard;
 use proto::{
-    ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, ScanTally,
-    SharedScan, SubTxn, TxnId,
+    ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, ScanTally, SharedScan, SubTxn,
 };
 use segment::projection::{Projection, ScanColumn};
-use segment::{OpenSegment, PAGE_ROWS, Segment, SegmentScan, Selection, last_rows, selected, tells_last};
+use segment::{OpenSegment, PAGE_ROWS, SegmentScan, Selection, last_rows, selected, tells_last};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 /// Smaller pieces of a chunk are not worth a reader each.
 const PIECE_ROWS_MIN: usize = 8 * PAGE_ROWS;
@@ -175,144 +172,6 @@ fn small(projection: &Projection, batch_rows: usize) -> Option<BatchCoalescer> {
         let limit = Some(batch_rows / 4);
         BatchCoalescer::new(Arc::clone(&projection.schema), batch_rows).with_biggest_coalesce_batch_size(limit)
     })
-}
-
-impl Store {
-    /// Whether a scan for addresses may have to wait for rows on their way into another segment.
-    pub fn moves_rows(&self) -> bool {
-        self.core.moves.load(Ordering::SeqCst) > 0
-    }
-
-    /// Between which times the rows lie that a scan of the chunk may return, both ends included; when there are none, the
-    /// first is above the second. `None`: only a scan can tell, or fail.
-    pub fn time_bounds(
-        &self,
-        chunk: ReplicaId,
-        time: ColumnId,
-        snapshot: CommitSeq,
-        txn: Option<TxnId>,
-    ) -> Option<(i64, i64)> {
-        let state = self.core.state.lock();
-        state.check_readable(chunk, txn).ok()?;
-        let mut bounds = (i64::MAX, i64::MIN);
-        let mut also =
-            |more: Option<(i64, i64)>| more.map(|(min, max)| bounds = (bounds.0.min(min), bounds.1.max(max)));
-        let of_rows = |rows: &DeltaRows| rows.time.filter(|_| rows.time_column == Some(time));
-        for block in txn.and_then(|txn| state.staged(txn, chunk)).into_iter().flat_map(|own| own.blocks()) {
-            also(of_rows(&block.rows))?;
-        }
-        for private in txn.and_then(|txn| state.staged(txn, chunk)).into_iter().flat_map(|own| own.segments()) {
-            also(private.segment.record.time.filter(|_| private.layout.time == Some(time)))?;
-        }
-        if let Some(chunk) = state.chunks.get(&chunk) {
-            if chunk.layout.time != Some(time) || snapshot < chunk.horizon {
-                return None;
-            }
-            for segment in chunk.segments.iter() {
-                also(segment.record.time)?;
-            }
-            for block in chunk.delta.blocks() {
-                also(of_rows(&block.rows))?;
-            }
-        }
-        Some(bounds)
-    }
-}
-
-struct Visible {
-    segments: Arc<Vec<Arc<Segment>>>,
-    private: Vec<PrivateSegment>,
-    delta: Vec<DeltaView>,
-    hidden: Hidden,
-    key: Option<KeyLookup>,
-    pin: Option<Arc<AtomicU64>>,
-}
-
-/// What a reader must not show of segments.
-struct Hidden {
-    chunk: ReplicaId,
-    snapshot: CommitSeq,
-    deletes: Arc<ChunkDeletes>,
-    /// What the reader's own transaction hides, there or in the delta.
-    own: Option<Arc<RowSet>>,
-}
-
-impl Hidden {
-    fn view(&self, part: Part) -> PartView {
-        let committed = self.deletes.get(&part).map(|deletes| deletes.hidden(self.snapshot));
-        let own = self.own.iter().filter_map(|own| own.get(&part));
-        let hidden = own.fold(committed, |hidden, rows| {
-            let mut hidden = hidden.unwrap_or_default();
-            *Arc::make_mut(&mut hidden) |= rows;
-            Some(hidden)
-        });
-        PartView { chunk: self.chunk, part, hidden: hidden.filter(|rows| !rows.is_empty()) }
-    }
-}
-
-impl Core {
-    /// The reader may come back with the addresses it sees: they are to stay true for a while.
-    pub(super) fn pin(&self, state: &mut MutexGuard<State>, id: ReplicaId) -> Result<()> {
-        let since = self.clock.elapsed();
-        while state.chunks.get(&id).is_some_and(|chunk| chunk.moves()) {
-            let left = self.options.lock_wait_max.saturating_sub(self.clock.elapsed().saturating_sub(since));
-            // Who waited in vain gets addresses that may be outdated when they are used, and is told so then.
-            if left == Duration::ZERO || self.changed.wait_for(state, left).timed_out() {
-                break;
-            }
-            self.check()?;
-        }
-        let until = self.clock.elapsed() + self.options.address_pin;
-        if let Some(chunk) = state.chunks.get_mut(&id) {
-            chunk.pinned_until = chunk.pinned_until.max(until);
-        }
-        Ok(())
-    }
-}
-
-impl Store {
-    /// What the reader sees now, in one look: segments, batches of the delta and of its own, and what is removed.
-    fn visible(&self, request: &ScanRequest, projection: &Projection) -> Result<Visible> {
-        let core = &self.core;
-        let mut state = core.state.lock();
-        if projection.addresses() {
-            core.pin(&mut state, request.chunk)?;
-        }
-        // A query that compares the addresses of two scans would take a row that has moved for another one.
-        let reads_ctids = request.columns.iter().any(|column| column.id == ColumnId::CTID);
-        if reads_ctids && state.chunks.get_mut(&request.chunk).is_some_and(|chunk| !chunk.keeps_ctids(request.query)) {
-            return Err(StorageError::Conflict(request.chunk));
-        }
-        let mut private = Vec::new();
-        if let Some(own) = request.txn
-            && let Some(staged) = state.txns.get_mut(&own.txn).and_then(|entry| entry.staged.get_mut(&request.chunk))
-        {
-            if reads_ctids && !staged.keeps_ctids(request.query, own.until) {
-                return Err(StorageError::Conflict(request.chunk));
-            }
-            if projection.addresses() {
-                staged.note_addressed(own.until);
-            }
-            private.extend(staged.segments_before(own.until).cloned());
-        }
-        state.check_readable(request.chunk, request.txn.map(|own| own.txn))?;
-        let staged = request.txn.and_then(|own| state.staged(own.txn, request.chunk));
-        let own = staged.zip(request.txn).map(|(staged, own)| staged.hidden(own.until));
-        let chunk = state.chunks.get(&request.chunk);
-        if chunk.is_some_and(|chunk| request.snapshot < chunk.horizon) {
-            return Err(StorageError::SnapshotTooOld { chunk: request.chunk, snapshot: request.snapshot });
-        }
-        let blocks = chunk.into_iter().flat_map(|chunk| chunk.delta.blocks());
-        let blocks = blocks.chain(staged.into_iter().flat_map(|staged| staged.blocks()));
-        let delta = blocks.filter_map(|block| DeltaView::at(block, request.snapshot)).collect::<Vec<_>>();
-        let segments = chunk.map(|chunk| Arc::clone(&chunk.segments)).unwrap_or_default();
-        let deletes = chunk.map(|chunk| Arc::clone(&chunk.deletes)).unwrap_or_default();
-        let layout = chunk.map(|chunk| &chunk.layout).or_else(|| staged?.layout());
-        let key = layout.and_then(|layout| KeyLookup::of(&layout.keys, &request.predicates));
-        let pin = chunk.filter(|_| projection.addresses()).map(|chunk| Arc::clone(&chunk.address_scans));
-        let hidden = Hidden { chunk: request.chunk, snapshot: request.snapshot, deletes, own };
-        Ok(Visible { segments, private, delta, hidden, key, pin })
-    }
 }
 
 impl ChunkScan {

@@ -1,0 +1,153 @@
+//! What a reader sees of a chunk, taken in one look under the state lock.
+
+use super::spill::PrivateSegment;
+use super::state::State;
+use super::{Core, ScanRequest, Store};
+use crate::deletes::{ChunkDeletes, Part, PartView, RowSet};
+use crate::delta::{DeltaRows, DeltaView, KeyLookup};
+use crate::error::{Result, StorageError};
+use parking_lot::MutexGuard;
+use proto::{ColumnId, CommitSeq, ReplicaId, TxnId};
+use segment::Segment;
+use segment::projection::Projection;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+impl Store {
+    /// Whether a scan for addresses may have to wait for rows on their way into another segment.
+    pub fn moves_rows(&self) -> bool {
+        self.core.moves.load(Ordering::SeqCst) > 0
+    }
+
+    /// Between which times the rows lie that a scan of the chunk may return, both ends included; when there are none, the
+    /// first is above the second. `None`: only a scan can tell, or fail.
+    pub fn time_bounds(
+        &self,
+        chunk: ReplicaId,
+        time: ColumnId,
+        snapshot: CommitSeq,
+        txn: Option<TxnId>,
+    ) -> Option<(i64, i64)> {
+        let state = self.core.state.lock();
+        state.check_readable(chunk, txn).ok()?;
+        let mut bounds = (i64::MAX, i64::MIN);
+        let mut also =
+            |more: Option<(i64, i64)>| more.map(|(min, max)| bounds = (bounds.0.min(min), bounds.1.max(max)));
+        let of_rows = |rows: &DeltaRows| rows.time.filter(|_| rows.time_column == Some(time));
+        for block in txn.and_then(|txn| state.staged(txn, chunk)).into_iter().flat_map(|own| own.blocks()) {
+            also(of_rows(&block.rows))?;
+        }
+        for private in txn.and_then(|txn| state.staged(txn, chunk)).into_iter().flat_map(|own| own.segments()) {
+            also(private.segment.record.time.filter(|_| private.layout.time == Some(time)))?;
+        }
+        if let Some(chunk) = state.chunks.get(&chunk) {
+            if chunk.layout.time != Some(time) || snapshot < chunk.horizon {
+                return None;
+            }
+            for segment in chunk.segments.iter() {
+                also(segment.record.time)?;
+            }
+            for block in chunk.delta.blocks() {
+                also(of_rows(&block.rows))?;
+            }
+        }
+        Some(bounds)
+    }
+}
+
+pub(super) struct Visible {
+    pub(super) segments: Arc<Vec<Arc<Segment>>>,
+    pub(super) private: Vec<PrivateSegment>,
+    pub(super) delta: Vec<DeltaView>,
+    pub(super) hidden: Hidden,
+    pub(super) key: Option<KeyLookup>,
+    pub(super) pin: Option<Arc<AtomicU64>>,
+}
+
+/// What a reader must not show of segments.
+pub(super) struct Hidden {
+    chunk: ReplicaId,
+    snapshot: CommitSeq,
+    deletes: Arc<ChunkDeletes>,
+    /// What the reader's own transaction hides, there or in the delta.
+    pub(super) own: Option<Arc<RowSet>>,
+}
+
+impl Hidden {
+    pub(super) fn view(&self, part: Part) -> PartView {
+        let committed = self.deletes.get(&part).map(|deletes| deletes.hidden(self.snapshot));
+        let own = self.own.iter().filter_map(|own| own.get(&part));
+        let hidden = own.fold(committed, |hidden, rows| {
+            let mut hidden = hidden.unwrap_or_default();
+            *Arc::make_mut(&mut hidden) |= rows;
+            Some(hidden)
+        });
+        PartView { chunk: self.chunk, part, hidden: hidden.filter(|rows| !rows.is_empty()) }
+    }
+}
+
+impl Core {
+    /// The reader may come back with the addresses it sees: they are to stay true for a while.
+    pub(super) fn pin(&self, state: &mut MutexGuard<State>, id: ReplicaId) -> Result<()> {
+        let since = self.clock.elapsed();
+        while state.chunks.get(&id).is_some_and(|chunk| chunk.moves()) {
+            let left = self.options.lock_wait_max.saturating_sub(self.clock.elapsed().saturating_sub(since));
+            // Who waited in vain gets addresses that may be outdated when they are used, and is told so then.
+            if left == Duration::ZERO || self.changed.wait_for(state, left).timed_out() {
+                break;
+            }
+            self.check()?;
+        }
+        let until = self.clock.elapsed() + self.options.address_pin;
+        if let Some(chunk) = state.chunks.get_mut(&id) {
+            chunk.pinned_until = chunk.pinned_until.max(until);
+        }
+        Ok(())
+    }
+}
+
+impl Store {
+    /// What the reader sees now, in one look: segments, batches of the delta and of its own, and what is removed.
+    pub(super) fn visible(&self, request: &ScanRequest, projection: &Projection) -> Result<Visible> {
+        let core = &self.core;
+        let mut state = core.state.lock();
+        if projection.addresses() {
+            core.pin(&mut state, request.chunk)?;
+        }
+        // A query that compares the addresses of two scans would take a row that has moved for another one.
+        let reads_ctids = request.columns.iter().any(|column| column.id == ColumnId::CTID);
+        if reads_ctids && state.chunks.get_mut(&request.chunk).is_some_and(|chunk| !chunk.keeps_ctids(request.query)) {
+            return Err(StorageError::Conflict(request.chunk));
+        }
+        let mut private = Vec::new();
+        if let Some(own) = request.txn
+            && let Some(staged) = state.txns.get_mut(&own.txn).and_then(|entry| entry.staged.get_mut(&request.chunk))
+        {
+            if reads_ctids && !staged.keeps_ctids(request.query, own.until) {
+                return Err(StorageError::Conflict(request.chunk));
+            }
+            if projection.addresses() {
+                staged.note_addressed(own.until);
+            }
+            private.extend(staged.segments_before(own.until).cloned());
+        }
+        state.check_readable(request.chunk, request.txn.map(|own| own.txn))?;
+        let staged = request.txn.and_then(|own| state.staged(own.txn, request.chunk));
+        let own = staged.zip(request.txn).map(|(staged, own)| staged.hidden(own.until));
+        let chunk = state.chunks.get(&request.chunk);
+        if chunk.is_some_and(|chunk| request.snapshot < chunk.horizon) {
+            return Err(StorageError::SnapshotTooOld { chunk: request.chunk, snapshot: request.snapshot });
+        }
+        let blocks = chunk.into_iter().flat_map(|chunk| chunk.delta.blocks());
+        let blocks = blocks.chain(staged.into_iter().flat_map(|staged| staged.blocks()));
+        let delta = blocks.filter_map(|block| DeltaView::at(block, request.snapshot)).collect::<Vec<_>>();
+        let segments = chunk.map(|chunk| Arc::clone(&chunk.segments)).unwrap_or_default();
+        let deletes = chunk.map(|chunk| Arc::clone(&chunk.deletes)).unwrap_or_default();
+        let layout = chunk.map(|chunk| &chunk.layout).or_else(|| staged?.layout());
+        let key = layout.and_then(|layout| KeyLookup::of(&layout.keys, &request.predicates));
+        let pin = chunk.filter(|_| projection.addresses()).map(|chunk| Arc::clone(&chunk.address_scans));
+        let hidden = Hidden { chunk: request.chunk, snapshot: request.snapshot, deletes, own };
+        Ok(Visible { segments, private, delta, hidden, key, pin })
+    }
+}
