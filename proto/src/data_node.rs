@@ -432,6 +432,15 @@ pub trait DataNode: Send + Sync + 'static {
     /// Chunks the node does not have are left out.
     async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>>;
 
+    /// The node builds and removes index files in the background until it has these. It forgets the list when it restarts.
+    async fn set_indexes(&self, _list: crate::IndexList) -> Result<()> {
+        Ok(())
+    }
+
+    async fn index_sizes(&self) -> Result<Vec<crate::IndexSize>> {
+        Ok(Vec::new())
+    }
+
     /// For each chunk, a commit after which none has added or removed a row. On return all commits so far are durable,
     /// asynchronous ones too.
     async fn last_commits(&self, _chunks: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {

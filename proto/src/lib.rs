@@ -26,6 +26,7 @@ pub mod footprint;
 pub mod frames;
 pub mod health;
 pub mod ids;
+pub mod index;
 pub mod ipc;
 pub mod json;
 pub mod jsonb;
@@ -41,6 +42,7 @@ pub mod tally;
 pub mod time;
 pub mod time_ranges;
 pub mod tls;
+pub mod verdicts;
 pub mod version;
 pub mod wire;
 
@@ -54,6 +56,7 @@ pub use error::{Error, Reaction, Result, SqlState};
 pub use ids::{
     ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, OwnChanges, QueryId, ReplicaId, SubTxn, TableId, TxnId,
 };
+pub use index::{IndexKey, IndexList, IndexSize, IndexTerms};
 pub use peer::{Peer, PeerIdentity};
 pub use predicate::{ColumnPredicate, JsonCondition, LastPoint, MovingBound, PredicateKind, Scalar, ValueTest};
 pub use shared_scan::{ColumnMetadata, MetadataSink, PartsMetadata, SharedScan};

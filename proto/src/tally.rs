@@ -68,6 +68,8 @@ counters! {
     rows_skipped_by_statistics,
     /// because the bloom filter of their row group does,
     rows_skipped_by_bloom,
+    /// because an index does,
+    rows_skipped_by_index,
     /// because the directory says where the wanted series lie,
     rows_skipped_by_series,
     /// or because it has the last rows of all series, and no others are wanted.

@@ -1,7 +1,7 @@
 //! What the catalog keeps of a relation, and what a statement inherits from its session.
 //!
 //! `table` has columns, keys and partitioning, and `computed_key` the unique indexes that are partial or over expressions.
-//! `partition` has declarative partitioning, and `trigger` has triggers.
+//! `partition` has declarative partitioning, and `trigger` has triggers. `index_keys` says what the nodes build for an index.
 //! `chunk` has chunks and their replicas, and `placement` says which hash slot a row belongs to. `view`, `policy` and
 //! `continuous` describe views, row-level policies and continuous aggregates. `settings` are those of a statement.
 //!
@@ -16,6 +16,7 @@ pub mod computed_key;
 pub mod continuous;
 mod date_parsing;
 mod exclusion;
+mod index_keys;
 pub mod partition;
 pub mod placement;
 pub mod policy;

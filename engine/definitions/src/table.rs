@@ -247,7 +247,7 @@ pub enum ReferenceAction {
     SetDefault,
 }
 
-/// An index that only has a name: chunks are kept sorted and carry statistics. For those who look for it or drop it.
+/// An index that is not unique. [`TableDef::index_keys`] says what the nodes build for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexDef {
     pub oid: u32,

@@ -309,6 +309,15 @@ impl DataNode for GrpcNode {
         Ok(reply.chunks.into_iter().map(convert::stats_from).collect())
     }
 
+    async fn set_indexes(&self, list: crate::IndexList) -> Result<()> {
+        self.client().set_indexes(convert::indexes_to(&list)).await.map_err(retry)?;
+        Ok(())
+    }
+
+    async fn index_sizes(&self) -> Result<Vec<crate::IndexSize>> {
+        convert::indexes_from(self.client().index_sizes(v1::Empty {}).await.map_err(retry)?.get_ref())
+    }
+
     async fn last_commits(&self, chunks: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {
         let request = v1::ChunksRequest { chunks: convert::chunks_to(chunks) };
         let reply = self.client().last_commits(request).await.map_err(retry)?.into_inner();

@@ -379,6 +379,14 @@ pub(super) fn chunks_from(chunks: Vec<u32>) -> Vec<ReplicaId> {
     chunks.into_iter().map(ReplicaId).collect()
 }
 
+pub(super) fn indexes_to(value: &impl serde::Serialize) -> v1::Indexes {
+    v1::Indexes { json: serde_json::to_vec(value).expect("numbers and strings always encode").into() }
+}
+
+pub(super) fn indexes_from<T: serde::de::DeserializeOwned>(message: &v1::Indexes) -> Result<T> {
+    serde_json::from_slice(&message.json).map_err(|error| missing(&format!("indexes ({error})")))
+}
+
 pub(super) fn stats_to(stats: ChunkStats) -> v1::ChunkStats {
     v1::ChunkStats {
         chunk: stats.chunk.0,

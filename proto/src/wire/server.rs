@@ -177,6 +177,15 @@ impl Service for Adapter<dyn DataNode> {
         Ok(Response::new(v1::ChunkStatsReply { chunks: stats.into_iter().map(convert::stats_to).collect() }))
     }
 
+    async fn set_indexes(&self, request: Request<v1::Indexes>) -> Reply<v1::Empty> {
+        let list = convert::indexes_from(request.get_ref()).map_err(error::to_status)?;
+        empty(self.node.set_indexes(list).await)
+    }
+
+    async fn index_sizes(&self, _: Request<v1::Empty>) -> Reply<v1::Indexes> {
+        Ok(Response::new(convert::indexes_to(&self.node.index_sizes().await.map_err(error::to_status)?)))
+    }
+
     async fn last_commits(&self, request: Request<v1::ChunksRequest>) -> Reply<v1::LastCommitsReply> {
         let chunks = convert::chunks_from(request.into_inner().chunks);
         let seqs = self.node.last_commits(chunks).await.map_err(error::to_status)?;

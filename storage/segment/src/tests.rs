@@ -92,6 +92,7 @@ fn holds(kind: &PredicateKind, value: Option<&Scalar>) -> bool {
         PredicateKind::Range { min, max } => {
             min.as_ref().is_none_or(|min| min <= value) && max.as_ref().is_none_or(|max| value <= max)
         }
+        PredicateKind::Test(_) => true,
         PredicateKind::OneOf(values) => values.contains(value),
         PredicateKind::Within(ranges) => ranges.iter().any(|range| {
             Scalar::Int(range.start()) <= *value && (*value < Scalar::Int(range.end()) || range.end() == i64::MAX)

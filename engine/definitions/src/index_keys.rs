@@ -1,0 +1,81 @@
+//! Which Bloom filters the nodes keep for a table's indexes and unique keys.
+//!
+//! Each column of an index gets filters of its own, over all rows, so indexes that share a column share its files. The time column
+//! and the first sort column need none, because the smallest and largest value of each page already find their rows.
+
+use crate::{IndexDef, IndexItem, KeyDef, TableDef};
+use proto::{ColumnId, IndexKey, IndexTerms};
+use std::collections::BTreeSet;
+use tree::{Constant, Expr, ExprKind, Stored};
+use types::PgType;
+
+impl TableDef {
+    /// The keys of the index with this oid, or of all indexes.
+    pub fn index_keys(&self, oid: Option<u32>) -> Vec<IndexKey> {
+        let is_wanted = |own: u32| oid.is_none_or(|oid| oid == own);
+        let unique = self.keys.iter().filter(|key| is_wanted(key.oid));
+        let computed = unique.clone().filter_map(KeyDef::index).collect::<Vec<_>>();
+        let columns = unique.flat_map(|key| &key.columns);
+        let mut keys = columns.filter_map(|column| self.value_key(*column)).collect::<BTreeSet<_>>();
+        for index in self.indexes.iter().filter(|index| is_wanted(index.oid)).chain(&computed) {
+            keys.extend(index.items.iter().filter_map(|item| self.item_key(index, item)));
+        }
+        keys.into_iter().collect()
+    }
+
+    /// Whether scans can skip pages by an item of the index, with Bloom filters or with the ranges that all segments have.
+    pub fn serves(&self, index: &IndexDef) -> bool {
+        let has_ranges = |item: &IndexItem| match item {
+            IndexItem::Column { column, .. } => self.column_by_id(*column).is_some_and(|column| {
+                use PgType::{Date, Float4, Float8, Time, Timestamp, Timestamptz};
+                is_hashed(&column.ty)
+                    || matches!(column.ty.unlimited(), Date | Float4 | Float8 | Time | Timestamp | Timestamptz)
+            }),
+            IndexItem::Expression(_) => false,
+        };
+        let compares = matches!(index.method.as_str(), "btree" | "hash" | "brin");
+        index.items.iter().any(|item| (compares && has_ranges(item)) || self.item_key(index, item).is_some())
+    }
+
+    fn item_key(&self, index: &IndexDef, item: &IndexItem) -> Option<IndexKey> {
+        match (index.method.as_str(), item) {
+            ("gin", IndexItem::Column { column, .. }) => self.jsonb_key(*column, IndexTerms::Scalars),
+            ("btree" | "hash" | "bloom", IndexItem::Column { column, .. }) => self.value_key(*column),
+            ("btree" | "hash" | "bloom", IndexItem::Expression(stored)) => {
+                let (column, path) = member(stored, stored.expr().ok()?, "json_get_text")?;
+                self.jsonb_key(column, IndexTerms::Member(path))
+            }
+            _ => None,
+        }
+    }
+
+    fn value_key(&self, column: ColumnId) -> Option<IndexKey> {
+        let is_sorted = self.stored_time() == Some(column) || self.layout().sort.first() == Some(&column);
+        (!is_sorted && is_hashed(&self.column_by_id(column)?.ty))
+            .then_some(IndexKey { column, terms: IndexTerms::Value })
+    }
+
+    fn jsonb_key(&self, column: ColumnId, terms: IndexTerms) -> Option<IndexKey> {
+        (self.column_by_id(column)?.ty == PgType::Jsonb).then_some(IndexKey { column, terms })
+    }
+}
+
+fn is_hashed(ty: &PgType) -> bool {
+    use PgType::{Bpchar, Enum, Inet, Int2, Int4, Int8, Macaddr, Name, Text, Uuid, Varchar};
+    matches!(ty, Int2 | Int4 | Int8 | Text | Varchar(_) | Bpchar(_) | Name | Uuid | Enum(_) | Inet | Macaddr)
+}
+
+/// The column and the names of `column -> 'a' ->> 'b'`. `function` implements the last operator.
+fn member(stored: &Stored, expr: &Expr, function: &str) -> Option<(ColumnId, Vec<String>)> {
+    let ExprKind::Call(call) = &expr.kind else { return None };
+    let [whole, Expr { kind: ExprKind::Constant(Constant::Text(name)), ty: PgType::Text }] = &call.args[..] else {
+        return None;
+    };
+    let (column, mut path) = match &whole.kind {
+        _ if call.function.implementation != function => return None,
+        ExprKind::Parameter(at) => (stored.columns().get(*at)?.id, Vec::new()),
+        _ => member(stored, whole, "json_get")?,
+    };
+    path.push(name.clone());
+    Some((column, path))
+}

@@ -1,0 +1,38 @@
+//! Indexes as a node knows them: without names, and one column at a time.
+
+use crate::{ColumnId, ReplicaId};
+use serde::{Deserialize, Serialize};
+
+/// What the Bloom filters of an index hold. Its JSON form is stored in index files.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct IndexKey {
+    pub column: ColumnId,
+    pub terms: IndexTerms,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum IndexTerms {
+    /// The integer or text itself.
+    Value,
+    /// The member of a `jsonb` value that these names lead to.
+    Member(Vec<String>),
+    /// All scalars of a `jsonb` value, each with the names that lead to it.
+    Scalars,
+}
+
+/// All indexes that a node is to have.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndexList {
+    /// The leader's epoch, and a number that grows within it. A node ignores a list that is older than the one it has.
+    pub version: (u64, u64),
+    /// The keys of each table, and its replicas on the node.
+    pub tables: Vec<(Vec<IndexKey>, Vec<ReplicaId>)>,
+}
+
+/// The size of a replica's files for one key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndexSize {
+    pub replica: ReplicaId,
+    pub key: IndexKey,
+    pub bytes: u64,
+}
