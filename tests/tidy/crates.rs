@@ -13,8 +13,9 @@ pub struct Crate {
 pub const CRATES: &[Crate] = &[
     Crate { name: "proto", folder: "proto", edges: &[] },
     Crate { name: "vfs", folder: "storage/vfs", edges: &[] },
-    Crate { name: "encodings", folder: "storage/encodings", edges: &[] },
-    Crate { name: "segment", folder: "storage/segment", edges: &["proto", "vfs", "encodings"] },
+    Crate { name: "kernels", folder: "storage/kernels", edges: &[] },
+    Crate { name: "encodings", folder: "storage/encodings", edges: &["kernels"] },
+    Crate { name: "segment", folder: "storage/segment", edges: &["kernels", "proto", "vfs", "encodings"] },
     Crate { name: "storage", folder: "storage", edges: &["proto", "vfs", "segment"] },
     Crate { name: "types", folder: "engine/types", edges: &["proto"] },
     Crate { name: "syntax", folder: "engine/syntax", edges: &["proto", "types"] },
@@ -42,7 +43,7 @@ pub const CRATES: &[Crate] = &[
     Crate {
         name: "exec",
         folder: "engine/exec",
-        edges: &["proto", "types", "tree", "definitions", "functions", "resources", "semantics", "lowering"],
+        edges: &["kernels", "proto", "types", "tree", "definitions", "functions", "resources", "semantics", "lowering"],
     },
     Crate {
         name: "planner",
@@ -123,7 +124,7 @@ pub const CRATES: &[Crate] = &[
             "pgcatalog",
         ],
     },
-    Crate { name: "copy", folder: "coordinator/copy", edges: &["proto", "types", "syntax"] },
+    Crate { name: "copy", folder: "coordinator/copy", edges: &["kernels", "proto", "types", "syntax"] },
     Crate {
         name: "plpgsql",
         folder: "coordinator/plpgsql",
@@ -168,7 +169,7 @@ pub const CRATES: &[Crate] = &[
         folder: "tests/simulation",
         edges: &["proto", "storage", "types", "definitions", "consensus", "catalog", "cluster", "lease"],
     },
-    Crate { name: "bench", folder: "bench", edges: &[] },
+    Crate { name: "bench", folder: "bench", edges: &["kernels"] },
 ];
 
 /// Edges for tests alone. They bind and plan real SQL, and talk to sessions through a real front end.
@@ -208,6 +209,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     // Others that route statements get the types of the tree from `syntax::ast`, and no parser.
     ("sqlparser", &["syntax", "binder", "planner", "ddl"]),
     ("promql-parser", &["promql"]),
+    ("fearless_simd", &["kernels"]),
     ("raft", &["consensus"]),
     ("tonic", &["proto"]),
     ("prost", &["proto"]),
@@ -240,6 +242,7 @@ pub fn crate_edges(tree: &Tree) -> Vec<String> {
 const WITHOUT_DATAFUSION: &[&str] = &[
     "proto",
     "vfs",
+    "kernels",
     "encodings",
     "segment",
     "storage",
