@@ -93,6 +93,9 @@ pub enum WriteKind {
     /// The body names one row by a unique key and says what becomes of it, in the engine's encoding: see [`DataNode::change`].
     /// Any other call takes it only as its sole write, and answers `SERIALIZATION_FAILURE` unless it changes a row.
     Change,
+    /// Rows for a chunk with one unique key, which replace the committed rows that have their keys: see `upsert`. Each replica
+    /// finds those rows by itself. Any row that it does not replace causes a `UNIQUE_VIOLATION`, as with an `Insert`.
+    Upsert,
 }
 
 /// What [`DataNode::change`] has done.

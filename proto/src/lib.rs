@@ -42,6 +42,7 @@ pub mod tally;
 pub mod time;
 pub mod time_ranges;
 pub mod tls;
+pub mod upsert;
 pub mod verdicts;
 pub mod version;
 pub mod wire;

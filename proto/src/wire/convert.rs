@@ -104,8 +104,8 @@ pub(super) fn attach_from(request: v1::AttachRequest) -> Result<NodeIdentity> {
     Ok(NodeIdentity { cluster: cluster_from(&request.cluster)?, name: NodeName(request.name) })
 }
 
-const KINDS: [WriteKind; 5] =
-    [WriteKind::Insert, WriteKind::Delete, WriteKind::Lock, WriteKind::Share, WriteKind::Change];
+const KINDS: [WriteKind; 6] =
+    [WriteKind::Insert, WriteKind::Delete, WriteKind::Lock, WriteKind::Share, WriteKind::Change, WriteKind::Upsert];
 
 /// What `DataNode::stage` is told.
 pub(super) struct Stage {

@@ -261,7 +261,7 @@ fn replay(
                         entry.change(chunk, |own| own.add_removal(staged));
                     }
                     WriteKind::Lock | WriteKind::Share => return Err(bad("a lock of rows".to_owned())),
-                    WriteKind::Change => return Err(bad("a change by key".to_owned())),
+                    WriteKind::Change | WriteKind::Upsert => return Err(bad("a change by key".to_owned())),
                 }
             }
             state.bytes = state.bytes + entry.bytes - before;

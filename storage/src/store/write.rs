@@ -375,7 +375,9 @@ fn decode(sub: SubTxn, writes: &[ChunkWrite]) -> Result<Staging> {
                 staging.bytes += removal.bytes;
                 staging.removals.push((write.chunk, removal));
             }
-            WriteKind::Change => return Err(StorageError::BadWrite("a change by key was not resolved".to_owned())),
+            WriteKind::Change | WriteKind::Upsert => {
+                return Err(StorageError::BadWrite("a change by key was not resolved".to_owned()));
+            }
             WriteKind::Lock | WriteKind::Share => {
                 let rows = Arc::new(Removal::decode(&write.body)?);
                 staging.bytes += rows.bytes;

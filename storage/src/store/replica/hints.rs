@@ -57,7 +57,9 @@ impl HintChunks {
                 Some(ChunkWrite { chunk: self.removals, layout, kind: WriteKind::Insert, body: as_rows(&write.body)? })
             }
             WriteKind::Lock | WriteKind::Share => None,
-            WriteKind::Change => return Err(StorageError::BadWrite("a change by key is no hint".to_owned())),
+            WriteKind::Change | WriteKind::Upsert => {
+                return Err(StorageError::BadWrite("a change by key is no hint".to_owned()));
+            }
         })
     }
 }

@@ -43,7 +43,7 @@ impl Waiter {
     /// rows by then, or looked at them in vain.
     pub(crate) fn turn(&self, txn: TxnId, writes: &[ChunkWrite]) -> Option<Wanted> {
         let mode = match writes.first()?.kind {
-            WriteKind::Insert | WriteKind::Change => return None,
+            WriteKind::Insert | WriteKind::Change | WriteKind::Upsert => return None,
             WriteKind::Delete | WriteKind::Lock => Mode::Exclusive,
             WriteKind::Share => Mode::Share,
         };
