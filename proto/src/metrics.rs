@@ -129,6 +129,8 @@ pub struct Metrics {
     pub bytes_sent: Counter,
     /// New rows, also those that take the place of others.
     pub rows_written: Counter,
+    /// Points that were left out because their role had reached its limit of new series.
+    pub points_over_limit: Counter,
     pub sessions: Gauge,
     /// Of transactions that changed something.
     pub commits: Durations,
@@ -155,6 +157,7 @@ impl Metrics {
             rows_sent: Counter::new(),
             bytes_sent: Counter::new(),
             rows_written: Counter::new(),
+            points_over_limit: Counter::new(),
             sessions: Gauge::new(),
             commits: Durations::new(),
             fragments: Durations::new(),
@@ -235,6 +238,11 @@ impl Metrics {
             ("seriatim_result_rows_total", &self.rows_sent, "Rows of results."),
             ("seriatim_result_bytes_total", &self.bytes_sent, "Their size as columns."),
             ("seriatim_written_rows_total", &self.rows_written, "Rows inserted, copied and updated."),
+            (
+                "seriatim_series_limit_dropped_points_total",
+                &self.points_over_limit,
+                "Points left out because of a role's limit of new series.",
+            ),
             (
                 "seriatim_node_calls_total",
                 &self.node_calls,

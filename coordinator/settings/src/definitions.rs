@@ -72,6 +72,9 @@ pub const FLIGHT_ENDPOINTS: &str = "seriatim.flight_endpoints";
 /// The query memory that the sessions of the login role share in each process. Only superusers set it.
 pub const QUERY_MEMORY_LIMIT: &str = "seriatim.query_memory_limit";
 
+/// How many series the login role may add over HTTP in an hour, on each server. Only superusers set it.
+pub const NEW_SERIES_PER_HOUR: &str = "seriatim.new_series_per_hour";
+
 /// `off`: sub-queries do not become joins.
 pub const UNNEST: &str = "seriatim.unnest";
 
@@ -160,6 +163,12 @@ const DEFINITIONS: &[Definition] = &[
         "auto",
         Kind::Choice(&["auto", "one", "nodes"]),
         "Sets whether Arrow Flight clients fetch large results from the data nodes.",
+    ),
+    var(
+        NEW_SERIES_PER_HOUR,
+        "-1",
+        Kind::Int { min: -1, max: i32::MAX as i64, unit: Unit::None },
+        "Sets the maximum number of series that a role adds over HTTP in an hour.",
     ),
     var(
         QUERY_MEMORY_LIMIT,

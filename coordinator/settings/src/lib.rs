@@ -19,8 +19,8 @@ mod zone;
 
 pub use check::is_on;
 pub use definitions::{
-    FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, QUERY_MEMORY_LIMIT, SERVER_VERSION, SHUFFLE, UNNEST, USE_AGGREGATES,
-    all_definitions,
+    FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, QUERY_MEMORY_LIMIT, SERVER_VERSION, SHUFFLE, UNNEST,
+    USE_AGGREGATES, all_definitions,
 };
 
 use check::{checked, fixed, is_custom, of_any_kind, unknown, with_unit};
@@ -347,7 +347,9 @@ pub fn spelled(name: &str) -> &str {
 /// Whether only superusers may set it.
 pub fn needs_superuser(name: &str) -> bool {
     let name = spelled(name);
-    name == QUERY_MEMORY_LIMIT || recorded::find(name).is_some_and(|it| it.context == "superuser")
+    name == QUERY_MEMORY_LIMIT
+        || name == NEW_SERIES_PER_HOUR
+        || recorded::find(name).is_some_and(|it| it.context == "superuser")
 }
 
 /// # Errors
