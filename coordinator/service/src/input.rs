@@ -6,7 +6,8 @@
 
 use super::{
     BatchSink, Connector, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings,
-    Prepared, SqlSession, Startup, Statement, Statements, TcpSettings, TransactionStatus,
+    PointTables, PointTarget, Prepared, RowStream, SeriesLimit, SeriesQuery, SqlSession, Startup, Statement,
+    Statements, TcpSettings, TransactionStatus,
 };
 use arrow::array::{Array, AsArray, RecordBatch};
 use datafusion::scalar::ScalarValue;
@@ -65,6 +66,37 @@ fn has_nul(array: &dyn Array) -> bool {
 /// A conversation that checks its input before it passes it on.
 struct Checked(Box<dyn SqlSession>);
 
+impl PointTables for Checked {
+    fn column_names<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            check_text(schema)?;
+            check_text(table)?;
+            self.0.points()?.column_names(schema, table).await
+        })
+    }
+
+    fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>> {
+        Box::pin(async move {
+            check_text(&target.table)?;
+            target.columns.iter().try_for_each(|name| check_text(name))?;
+            let sink = self.0.points()?.open_points(target).await?;
+            Ok(Box::new(CheckedSink(sink)) as Box<dyn BatchSink>)
+        })
+    }
+
+    fn series_limit(&mut self) -> Option<SeriesLimit> {
+        self.0.points().ok()?.series_limit()
+    }
+
+    fn stored_series(&mut self, wanted: SeriesQuery) -> BoxFuture<'_, Result<RowStream>> {
+        Box::pin(async move {
+            check_text(&wanted.table)?;
+            wanted.among.iter().flatten().try_for_each(|series| check_text(series))?;
+            self.0.points()?.stored_series(wanted).await
+        })
+    }
+}
+
 #[deny(clippy::missing_trait_methods, reason = "a default method would hide the session's own")]
 impl SqlSession for Checked {
     fn parse(&mut self, sql: &str) -> Result<Vec<Statement>> {
@@ -107,6 +139,10 @@ impl SqlSession for Checked {
 
     fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>> {
         self.0.prepare(statement, param_types)
+    }
+
+    fn points(&mut self) -> Result<&mut dyn PointTables> {
+        Ok(self)
     }
 
     fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {

@@ -25,6 +25,7 @@ pub mod login;
 mod notice;
 mod notification;
 mod outcome;
+mod points;
 pub mod scram;
 mod sql_session;
 mod statement;
@@ -38,6 +39,7 @@ pub use endpoints::{OfferRequest, OfferedRows};
 pub use notice::{Notice, Severity};
 pub use notification::{Inbox, Notification};
 pub use outcome::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, RowStream, Tag};
+pub use points::{PointTables, PointTarget, SeriesLimit, SeriesQuery};
 pub use resources::Spool;
 pub use sql_session::{
     Authentication, Connector, Gathered, OwnSettings, REPORTED_PARAMETERS, SqlSession, Startup, TcpSettings,

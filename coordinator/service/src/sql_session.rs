@@ -181,6 +181,12 @@ pub trait SqlSession: Send {
         })
     }
 
+    /// # Errors
+    /// `0A000` if this kind of session takes no points.
+    fn points(&mut self) -> Result<&mut dyn crate::PointTables> {
+        Err(Error::unsupported("writing points").hint("Write the rows with INSERT."))
+    }
+
     /// Ends the implicit transaction, if one is open: commits it, or rolls it back after `fail`.
     ///
     /// # Errors

@@ -1,0 +1,55 @@
+//! What the front ends of agents need of a session beyond SQL. A point is a row that is known by its series and its time.
+
+use crate::{BatchSink, RowStream};
+use futures::future::BoxFuture;
+use proto::Result;
+
+/// Each call runs in the session's transaction, as a statement does.
+pub trait PointTables: Send {
+    /// The names of a relation's columns, or none if it is no table. Every role may know them.
+    fn column_names<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<String>>>;
+
+    /// As `SqlSession::ingest`. Where the table and the role's privileges allow it, a row replaces the stored row with its key,
+    /// and keeps the stored value wherever it has none.
+    ///
+    /// # Errors
+    /// The sink gives `23505` for a row that it has not replaced. `ON CONFLICT` may still do that.
+    fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>>;
+
+    /// `None` if the role may add any number of series.
+    fn series_limit(&mut self) -> Option<SeriesLimit>;
+
+    /// The distinct series of a table, in one column of texts. It takes only the privilege to insert, so the result must not be
+    /// shown to the client.
+    ///
+    /// # Errors
+    /// Those of a COPY into the table, and of the nodes.
+    fn stored_series(&mut self, wanted: SeriesQuery) -> BoxFuture<'_, Result<RowStream>>;
+}
+
+pub struct PointTarget {
+    pub schema: &'static str,
+    pub table: String,
+    pub columns: Vec<String>,
+    /// Those of the columns that identify a point.
+    pub key: Vec<&'static str>,
+    /// A column of `jsonb` that the server itself has printed in the stored form. It is not parsed again.
+    pub normalized: Option<&'static str>,
+}
+
+pub struct SeriesLimit {
+    /// The login role.
+    pub role: String,
+    pub per_hour: u32,
+}
+
+pub struct SeriesQuery {
+    pub schema: &'static str,
+    pub table: String,
+    pub series_column: &'static str,
+    pub time_column: &'static str,
+    /// Earlier rows do not count.
+    pub since_us: i64,
+    /// `None` asks for all series.
+    pub among: Option<Vec<String>>,
+}
