@@ -21,8 +21,9 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use pgcatalog::privileges::HiddenKeys;
 use planner::{Bindable, ForClient};
+use proto::upsert::Overwrite;
 use proto::{Error, Result, SqlState};
-use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, RowStream};
+use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, PointTarget, RowStream};
 use std::sync::Arc;
 use syntax::ast::{CopySource, Expr, Statement};
 use syntax::parse::{CopySetting, fold};
@@ -172,12 +173,22 @@ pub(super) async fn columns_in(
     session: &mut Session,
     name: &(Option<String>, String),
     names: Vec<String>,
+    points: Option<&PointTarget>,
 ) -> Result<Box<dyn BatchSink>> {
-    let target = Target::open(session, name, names, None).await?;
+    let mut target = Target::open(session, name, names, None).await?;
+    let mut read_as = target.columns.clone();
+    if let Some(points) = points {
+        target.overwrite = session.overwrite_points(&target.table, &target.columns, &points.key).await?;
+        for column in &mut read_as {
+            if column.ty == PgType::Jsonb && points.normalized == Some(column.name.as_str()) {
+                column.ty = PgType::Text;
+            }
+        }
+    }
     let column = |column: &ColumnDef| OutputColumn::computed(column.name.clone(), column.ty.clone());
     let columns = target.columns.iter().map(column).collect();
     let context = session.times()?;
-    Ok(Box::new(ColumnSink { target, columns, context }))
+    Ok(Box::new(ColumnSink { target, columns, read_as, context }))
 }
 
 async fn copy_in(
@@ -248,6 +259,8 @@ struct Target {
     transaction: SharedTransaction,
     hidden_keys: HiddenKeys,
     scattered: ScatteredRows,
+    /// For rows that replace those with their keys.
+    overwrite: Option<Overwrite>,
     rows_count: u64,
 }
 
@@ -295,6 +308,7 @@ impl Target {
             context,
             transaction,
             hidden_keys,
+            overwrite: None,
             rows_count: 0,
         })
     }
@@ -324,7 +338,10 @@ impl Target {
         }
         // The session goes on without this.
         self.rules.as_ref().map_or(Ok(()), |rules| rules.written(None, Some(&batch), true))?;
-        let written = self.transaction.lock().await.write(&self.table, batch).await;
+        let written = match &self.overwrite {
+            Some(overwrite) => self.transaction.lock().await.upsert(&self.table, batch, overwrite).await,
+            None => self.transaction.lock().await.write(&self.table, batch).await,
+        };
         self.rows_count += written.map_err(|error| self.hidden_keys.conceal(error))?;
         Ok(())
     }
@@ -357,6 +374,8 @@ impl Target {
 struct ColumnSink {
     target: Target,
     columns: Vec<OutputColumn>,
+    /// The same columns, with `text` for one that comes in its stored form.
+    read_as: Vec<ColumnDef>,
     context: TimeContext,
 }
 
@@ -367,7 +386,7 @@ impl BatchSink for ColumnSink {
 
     fn write(&mut self, batch: RecordBatch) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let fitted = fitted(&self.target.columns, &batch, self.context)?;
+            let fitted = fitted(&self.read_as, &batch, self.context)?;
             self.target.store(&fitted).await
         })
     }

@@ -9,7 +9,7 @@
 //!
 //! - Queries: `query`, `explain`, `cursor` and `locking`. `relations`, `past` and `lookups` resolve their names, `restricted`
 //!   limits what a role sees, and `host` answers the calls of their plans.
-//! - Writes: `write/` and `copy`. Routines: `routines/` calls them, and `procedure/` runs PL/pgSQL.
+//! - Writes: `write/`, `copy` and `points`. Routines: `routines/` calls them, and `procedure/` runs PL/pgSQL.
 //! - The session's own state: `control`, `savepoint`, `snapshots`,
 //!   `setting_statements`, `prepared`, `notifications`, `sequences` and `temporary`.
 //! - For the crates below: `ddl_context` answers `ddl`, `system` answers `pgcatalog`, and `job` runs jobs.
@@ -53,6 +53,7 @@ mod nodes;
 mod notifications;
 mod parse_memory;
 mod past;
+mod points;
 mod prepared;
 mod procedure;
 mod query;

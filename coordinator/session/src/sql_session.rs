@@ -7,11 +7,11 @@ use super::measure::Measure;
 use super::parse_memory::{BLOCKING_BYTES_MIN, parse_counted, reserve};
 use super::setting_statements::check_carried;
 use super::statement_cache::{self, CacheKey, SharedPlan};
-use super::{Session, copy, temporary, write};
+use super::{Session, temporary, write};
 use datafusion::scalar::ScalarValue;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
-use gateway::failover::{explained, guarded_batches, is_lease_lost, unless_ended};
+use gateway::failover::{explained, is_lease_lost, unless_ended};
 use planner::Memory;
 use proto::{Error, Result, SqlState};
 use resources::interrupt;
@@ -81,21 +81,11 @@ impl SqlSession for Session {
         table: &'a str,
         columns: Vec<String>,
     ) -> BoxFuture<'a, Result<Box<dyn BatchSink>>> {
-        Box::pin(async move {
-            self.block.check_usable()?;
-            self.catch_up().await?;
-            self.refresh().await?;
-            self.enter();
-            let text = Arc::<str>::from(format!("COPY {} FROM STDIN (columns)", pgcatalog::quote_ident(table)));
-            self.note_activity(&text);
-            let execution = self.start_execution(&text);
-            let (cluster, name) = (Arc::clone(&self.cluster), (schema.map(str::to_owned), table.to_owned()));
-            let sink = guarded_batches(&cluster, unless_ended(&cluster, copy::columns_in(self, &name, columns)).await?);
-            Ok(match execution {
-                Some(execution) => execution.follow_batches(sink),
-                None => sink,
-            })
-        })
+        Box::pin(self.open_columns(schema, table, columns, None))
+    }
+
+    fn points(&mut self) -> Result<&mut dyn service::PointTables> {
+        Ok(self)
     }
 
     fn gather<'a>(

@@ -118,7 +118,7 @@ fn compiled(table: &TableDef, target: &Target, parts: Parts<'_>) -> Option<Keyed
 }
 
 /// Whether a row's successor needs nothing of the session before it is stored.
-fn is_plain(table: &TableDef) -> bool {
+pub(super) fn is_plain(table: &TableDef) -> bool {
     table.triggers.is_empty()
         && table.partition.is_empty()
         && !table.security.is_enabled
@@ -132,7 +132,7 @@ fn position(table: &TableDef, id: ColumnId) -> Option<usize> {
 }
 
 /// `None` unless equal values of all columns have equal bytes.
-fn positions(table: &TableDef, key: &KeyDef) -> Option<Vec<usize>> {
+pub(super) fn positions(table: &TableDef, key: &KeyDef) -> Option<Vec<usize>> {
     let is_exact = |at: &usize| {
         let ty = table.columns[*at].ty.unlimited();
         matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8 | PgType::Text | PgType::Varchar(_) | PgType::Uuid)

@@ -2,7 +2,8 @@
 //! computes the successor.
 //!
 //! A gateway makes a [`KeyedWrite`] of a bound statement (`compile`), and a [`KeyedRun`] for each execution (`request`). The node's
-//! [`Resolver`] turns that into an ordinary removal and an ordinary new row (`resolve`).
+//! [`Resolver`] turns that into an ordinary removal and an ordinary new row (`resolve`). Simple upserts of many rows need no
+//! evaluator either (`overwrite`).
 //!
 //! Invariants
 //! - No error of an expression or a constraint comes from here. The change is declined, and the statement's query reports it.
@@ -10,10 +11,12 @@
 //! - The work is small and bounded, since it can neither be cancelled nor wait for admission.
 
 mod compile;
+mod overwrite;
 mod request;
 mod resolve;
 
 pub use compile::KeyedWrite;
+pub use overwrite::{conflict_rules, point_rules};
 pub use request::{KeyedRun, RunOptions};
 pub use resolve::{Resolved, Resolver};
 

@@ -11,6 +11,7 @@ use arrow::array::RecordBatch;
 use catalog::CatalogChange;
 use definitions::{ChunkDef, TableDef};
 use proto::metrics::METRICS;
+use proto::upsert::{self, Overwrite};
 use proto::{ChunkWrite, DataNode, Error, NodeName, Reaction, ReplicaId, Result, SqlState, WriteKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,6 +31,28 @@ impl Transaction {
         let blocks = self.routed(table, batch, table.checks_keys()).await?;
         self.send(blocks).await?;
         Ok(rows)
+    }
+
+    /// Whether `upsert` may be called. Cursors follow rows by their addresses, which it does not learn.
+    pub fn can_upsert(&self, table: &TableDef) -> bool {
+        self.view.cluster_version() >= upsert::WIRE_MIN
+            && self.watches.is_empty()
+            && self.view.table_by_id(table.id).is_some_and(|now| now.next_column == table.next_column)
+    }
+
+    /// As `write`, but the rows replace the committed rows that have their keys.
+    ///
+    /// # Errors
+    /// As `write` and `remove`. 23505 for a row that a node has not replaced.
+    pub async fn upsert(&mut self, table: &TableDef, batch: RecordBatch, overwrite: &Overwrite) -> Result<u64> {
+        self.follow_replicas().await?;
+        let rows = batch.num_rows() as u64;
+        let mut blocks = self.routed(table, batch, true).await?;
+        for write in blocks.iter_mut().flat_map(|block| &mut block.writes) {
+            write.kind = WriteKind::Upsert;
+            write.body = overwrite.encode(std::mem::take(&mut write.body));
+        }
+        self.send(blocks).await.map(|()| rows)
     }
 
     async fn routed(&mut self, table: &TableDef, batch: RecordBatch, ranked: bool) -> Result<Vec<Block>> {

@@ -1,7 +1,8 @@
 //! ON CONFLICT: the incoming rows are numbered and spooled, and then joined with the table once for each key (`join`). A row that
 //! meets none is inserted; one that does is dropped, or becomes an `update` of the row it meets. The join reads only rows whose key
 //! columns lie where those of the incoming rows do. A sort finds the incoming rows that have the same key (`repeats`). The rows are
-//! then written in their order, a portion at a time.
+//! then written in their order, a portion at a time. An update that only chooses between new and stored values is first left to
+//! the nodes, which need no join.
 //!
 //! A concurrent transaction that adds an equal key in between is found by the nodes when the rows are staged; the
 //! statement then runs again (see `write::run`).
@@ -28,13 +29,14 @@ use binder::BoundWrite;
 use cluster::ingest::{self, RowSet};
 use datafusion::scalar::ScalarValue;
 use definitions::{ColumnSource, IndexDef, KeyDef, TableDef};
-use exec::change::KeyedWrite;
+use exec::change::{KeyedWrite, conflict_rules};
 use futures::TryStreamExt;
 use join::{Sides, only_if};
 use lowering::Evaluator;
 use planner::target::Narrowing;
 use planner::{PlanNode, Relation, Value};
-use proto::{ColumnId, Result};
+use proto::upsert::ColumnRule;
+use proto::{ColumnId, Result, SqlState};
 use repeats::Repeats;
 use resources::Spool;
 use service::RowStream;
@@ -63,6 +65,8 @@ pub struct Conflict {
     event: Event,
     /// For a single incoming row.
     by_key: Option<KeyedPlan>,
+    /// For an update that the nodes can do by themselves.
+    column_rules: Option<Vec<ColumnRule>>,
     /// Each incoming row is either inserted or updated.
     always_writes: bool,
 }
@@ -123,6 +127,7 @@ impl Conflict {
             sets_key,
             event,
             by_key,
+            column_rules: conflict_rules(table, &bound.write.target, conflict),
             always_writes,
         })
     }
@@ -198,6 +203,9 @@ impl Upsert<'_> {
         if let Some(rows_count) = Box::pin(self.run_by_key(session, returned)).await? {
             return Ok(rows_count);
         }
+        if !returned.is_wanted() && Box::pin(self.run_on_nodes(session)).await? {
+            return Ok(self.incoming.rows_count() as u64);
+        }
         match self.conflict.updates {
             true => Box::pin(update::run(session, self, returned)).await,
             false => Box::pin(self.insert_free(session, returned)).await,
@@ -221,6 +229,35 @@ impl Upsert<'_> {
             returned.push_inserted(written, |_| !outcome.is_inserted)?;
         }
         Ok(Some(outcome.rows_count))
+    }
+
+    /// `false`: nothing is written. The nodes replace no row of this transaction, and none that is newer than its snapshot.
+    async fn run_on_nodes(&self, session: &mut Session) -> Result<bool> {
+        let (Some(rules), [(_, query)]) = (&self.conflict.column_rules, &self.conflict.arbiters[..]) else {
+            return Ok(false);
+        };
+        let Some(overwrite) = session.overwrite(&self.target.table, rules.clone()).await? else { return Ok(false) };
+        session.functions.note_reads(query.prepared.dependencies());
+        session.functions.check_complete(query.prepared.dependencies())?;
+        let transaction = session.transaction();
+        let mut transaction = transaction.lock().await;
+        let before = transaction.savepoint().await?;
+        let written = async {
+            let mut portions = self.incoming.portions();
+            while let Some(portion) = portions.next().await? {
+                let rows = self.table_rows(&portion)?;
+                refer(self.rules.as_ref(), &rows)?;
+                transaction.upsert(&self.target.table, rows, &overwrite).await?;
+            }
+            transaction.flush().await
+        };
+        let written = written.await;
+        match written {
+            Err(error) if error.code == SqlState::UNIQUE_VIOLATION => {
+                transaction.rollback_to(before).await.map(|()| false)
+            }
+            written => written.map(|()| true),
+        }
     }
 
     /// DO NOTHING: inserts the rows that meet none in the table and none before them.

@@ -1,0 +1,142 @@
+//! Columns that come without a statement, and the tables of points that agents write to.
+
+use crate::relations::LocalRelations;
+use crate::{Session, copy, query, write};
+use arrow::array::{ArrayRef, StringArray};
+use binder::BoundQuery;
+use catalog::{Privilege, Relation};
+use datafusion::common::utils::SingleRowListArrayBuilder;
+use datafusion::scalar::ScalarValue;
+use definitions::{ColumnDef, TableDef};
+use futures::future::BoxFuture;
+use gateway::failover::{guarded_batches, unless_ended};
+use proto::upsert::{ColumnRule, Overwrite};
+use proto::{Error, Result, SqlState};
+use service::{BatchSink, PointTables, PointTarget, RowStream, SeriesLimit, SeriesQuery};
+use std::sync::Arc;
+use tree::{ArrayTest, Body, Builder, Coercion, Comparison, Distinct, Expr, ExprKind, FromItem, RelationName};
+use types::PgType;
+
+impl PointTables for Session {
+    fn column_names<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            self.begin_call().await?;
+            let catalog = self.catalog().await;
+            Ok(match self.find(&catalog, &(Some(schema.to_owned()), table.to_owned())) {
+                Some(Relation::Table(table)) => table.columns.iter().map(|column| column.name.clone()).collect(),
+                _ => Vec::new(),
+            })
+        })
+    }
+
+    fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>> {
+        Box::pin(async move {
+            self.open_columns(Some(target.schema), &target.table, target.columns.clone(), Some(&target)).await
+        })
+    }
+
+    fn series_limit(&mut self) -> Option<SeriesLimit> {
+        let per_hour = self.variables.raw(settings::NEW_SERIES_PER_HOUR).parse::<u32>().ok()?;
+        Some(SeriesLimit { role: self.login_user.clone(), per_hour })
+    }
+
+    fn stored_series(&mut self, wanted: SeriesQuery) -> BoxFuture<'_, Result<RowStream>> {
+        Box::pin(async move {
+            self.begin_call().await?;
+            let name = (Some(wanted.schema.to_owned()), wanted.table.clone());
+            let table = write::Target::of_copy(self, &name).await?.table;
+            let (bound, params) = series_query(&table, wanted)?;
+            let plan = query::prepare_bindable(self, Arc::new(bound), &LocalRelations::default()).await?;
+            Ok(query::rows(self, &plan, &params).await?.1)
+        })
+    }
+}
+
+impl Session {
+    async fn begin_call(&mut self) -> Result<()> {
+        self.block.check_usable()?;
+        self.catch_up().await?;
+        self.refresh().await?;
+        self.enter();
+        Ok(())
+    }
+
+    pub(crate) async fn open_columns(
+        &mut self,
+        schema: Option<&str>,
+        table: &str,
+        columns: Vec<String>,
+        points: Option<&PointTarget>,
+    ) -> Result<Box<dyn BatchSink>> {
+        self.begin_call().await?;
+        let text = Arc::<str>::from(format!("COPY {} FROM STDIN (columns)", pgcatalog::quote_ident(table)));
+        self.note_activity(&text);
+        let execution = self.start_execution(&text);
+        let (cluster, name) = (Arc::clone(&self.cluster), (schema.map(str::to_owned), table.to_owned()));
+        let sink = unless_ended(&cluster, copy::columns_in(self, &name, columns, points)).await?;
+        let sink = guarded_batches(&cluster, sink);
+        Ok(match execution {
+            Some(execution) => execution.follow_batches(sink),
+            None => sink,
+        })
+    }
+
+    /// `None` unless the nodes can overwrite these points, and the role has the privileges that `ON CONFLICT` would take.
+    pub(crate) async fn overwrite_points(
+        &mut self,
+        table: &TableDef,
+        given: &[ColumnDef],
+        key: &[&str],
+    ) -> Result<Option<Overwrite>> {
+        let catalog = self.catalog().await;
+        let ids = given.iter().map(|column| column.id).collect::<Vec<_>>();
+        let is_allowed = [Privilege::Select, Privilege::Update]
+            .into_iter()
+            .all(|privilege| catalog.may_with_columns(self.current_user(), table.id, privilege, &ids));
+        match exec::change::point_rules(table, given, key) {
+            Some(rules) if is_allowed => self.overwrite(table, rules).await,
+            _ => Ok(None),
+        }
+    }
+
+    /// `None` if the current statement must find the rows that it replaces with a query.
+    pub(crate) async fn overwrite(&mut self, table: &TableDef, rules: Vec<ColumnRule>) -> Result<Option<Overwrite>> {
+        let is_plain = self.settings().push_down && !self.parts.is_running() && self.unstored.is_empty();
+        if !is_plain || self.reads().await.is_some() {
+            return Ok(None);
+        }
+        let snapshot = self.snapshot().await?.0.seq();
+        let can_upsert = self.transaction().lock().await.can_upsert(table);
+        Ok(can_upsert.then_some(Overwrite { snapshot, rules }))
+    }
+}
+
+/// `SELECT DISTINCT series FROM table WHERE time >= $1 AND series = ANY ($2)`, and its parameters.
+fn series_query(table: &TableDef, wanted: SeriesQuery) -> Result<(BoundQuery, Vec<ScalarValue>)> {
+    let mut builder = Builder::default();
+    let row = table.columns.iter().map(|column| builder.column(&column.name, column.ty.clone())).collect::<Vec<_>>();
+    let read = |name: &str, ty: PgType| match row.iter().find(|column| column.name == name) {
+        Some(column) if column.ty.same_as(&ty) => Ok(column.read()),
+        Some(column) => Ok(Expr::new(ty, ExprKind::Cast(Box::new(column.read()), Coercion::Explicit))),
+        None => Err(Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"))),
+    };
+    let (series, time) = (read(wanted.series_column, PgType::Text)?, read(wanted.time_column, PgType::Timestamptz)?);
+    let mut parameters = vec![PgType::Timestamptz, PgType::Array(Box::new(PgType::Text))];
+    let parameter = |at: usize| Box::new(Expr::new(parameters[at].clone(), ExprKind::Parameter(at)));
+    let since = ScalarValue::from(wanted.since_us).cast_to(&PgType::Timestamptz.arrow());
+    let mut values = vec![since.map_err(::functions::error::to_error)?];
+    let mut conditions = vec![ExprKind::Compare { left: Box::new(time), op: Comparison::GtEq, right: parameter(0) }];
+    if let Some(among) = wanted.among {
+        let (value, op) = (Box::new(series.clone()), ArrayTest::Compare(Comparison::Eq));
+        conditions.push(ExprKind::Quantified { value, op, all: false, array: parameter(1) });
+        values.push(SingleRowListArrayBuilder::new(Arc::new(StringArray::from(among)) as ArrayRef).build_list_scalar());
+    }
+    let from = FromItem::relation(&table.name, RelationName::unchecked(table.id), row);
+    let filter = Expr::all(conditions.into_iter().map(Expr::condition).collect());
+    let mut query = builder.select(vec![series], Some(from), Some(filter));
+    if let Body::Select(select) = &mut query.body {
+        select.distinct = Distinct::All;
+    }
+    parameters.truncate(values.len());
+    Ok((BoundQuery { parameters, ..BoundQuery::of(query) }, values))
+}

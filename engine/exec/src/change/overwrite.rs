@@ -1,0 +1,56 @@
+//! Which upserts of many rows a node's store can do by itself (`proto::upsert`): those that only choose, for each column, between
+//! the new value and the stored one.
+
+use super::compile::{is_plain, positions};
+use definitions::{ColumnDef, TableDef};
+use proto::upsert::ColumnRule;
+use tree::{Column, Conflict, Expr, ExprKind, Target};
+
+/// The rules of `ON CONFLICT DO UPDATE`. `None` if it needs a query.
+pub fn conflict_rules(table: &TableDef, target: &Target, conflict: &Conflict) -> Option<Vec<ColumnRule>> {
+    let update = conflict.update.as_ref().filter(|update| update.condition.is_none() && target.views.is_empty())?;
+    let rule = |(at, column): (usize, &ColumnDef)| match update.set.iter().find(|(id, _)| *id == column.id) {
+        Some((_, value)) => rule_of(value, update.excluded.get(at)?, target.columns.get(at)?),
+        None => Some(ColumnRule::Stored),
+    };
+    checked(table, table.columns.iter().enumerate().map(rule).collect::<Option<_>>()?)
+}
+
+/// The rules for points that have the `given` columns. `None` if they need a query, or if the table has another key.
+pub fn point_rules(table: &TableDef, given: &[ColumnDef], key: &[&str]) -> Option<Vec<ColumnRule>> {
+    let own = &table.keys.first()?.columns;
+    table.columns.iter().all(|column| own.contains(&column.id) == key.contains(&column.name.as_str())).then_some(())?;
+    let rule = |column: &ColumnDef| match given.iter().any(|given| given.id == column.id) {
+        true => ColumnRule::NewUnlessNull,
+        false => ColumnRule::Stored,
+    };
+    checked(table, table.columns.iter().map(rule).collect())
+}
+
+fn rule_of(value: &Expr, new: &Column, stored: &Column) -> Option<ColumnRule> {
+    match &value.kind {
+        ExprKind::Column(id) if *id == new.id => Some(ColumnRule::New),
+        ExprKind::Column(id) if *id == stored.id => Some(ColumnRule::Stored),
+        ExprKind::Call(call) if call.function.routine().is_none() && call.function.name == "coalesce" => {
+            let read = call.args.iter().map(Expr::as_column);
+            read.eq([Some(new.id), Some(stored.id)]).then_some(ColumnRule::NewUnlessNull)
+        }
+        _ => None,
+    }
+}
+
+/// The rules, if the checks that the session makes of a new row also hold for the row that is stored in its place.
+fn checked(table: &TableDef, mut rules: Vec<ColumnRule>) -> Option<Vec<ColumnRule>> {
+    let key = table.valid_keys().next().filter(|_| table.keys.len() == 1)?;
+    for at in positions(table, key)? {
+        rules[at] = ColumnRule::New;
+    }
+    // A store does not know the value of a column that was added with a default.
+    let may_keep = |column: &ColumnDef| {
+        column.missing.is_none()
+            && table.checks.is_empty()
+            && !table.foreign_keys.iter().any(|key| key.columns.contains(&column.id))
+    };
+    let fits = table.columns.iter().zip(&rules).all(|(column, rule)| *rule == ColumnRule::New || may_keep(column));
+    (fits && is_plain(table) && table.referenced_by.is_empty()).then_some(rules)
+}
