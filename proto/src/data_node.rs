@@ -2,6 +2,8 @@
 //! the gRPC client; both must pass the same contract suite.
 
 use crate::health::DiskHealth;
+use crate::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
+pub use crate::statistics::{ChunkStats, Digest};
 use crate::{
     ClusterId, ColumnId, ColumnPredicate, CommitSeq, Error, NodeName, OwnChanges, QueryId, ReplicaId, Result, Shuffle,
     SubTxn, TableId, TxnId,
@@ -237,27 +239,6 @@ pub struct Traffic {
 /// Dropping it cancels the fragment.
 pub type FragmentStream = BoxStream<'static, Result<FragmentMessage>>;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChunkStats {
-    pub chunk: ReplicaId,
-    pub rows: u64,
-    pub disk_bytes: u64,
-    pub delta_bytes: u64,
-    pub segments: u32,
-    /// What the rows of the segments take in memory, neither encoded nor compressed.
-    pub raw_bytes: u64,
-    /// Up to which commit the last `import` went; 0 when there was none.
-    pub caught_up: CommitSeq,
-}
-
-/// The rows of a replica at one snapshot, whatever their order and their files: equal on all replicas of a chunk.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Digest {
-    pub rows: u64,
-    /// The sum of their hashes.
-    pub hash: u64,
-}
-
 /// Commits of a replica, in frames of the store's encoding. Each fits into a message; the last says that it is the last.
 pub type FrameStream = BoxStream<'static, Result<Bytes>>;
 
@@ -442,6 +423,16 @@ pub trait DataNode: Send + Sync + 'static {
 
     async fn index_sizes(&self) -> Result<Vec<crate::IndexSize>> {
         Ok(Vec::new())
+    }
+
+    /// Counts and samples rows for the planner. The work is bounded, however many rows there are.
+    async fn sample(&self, _request: SampleRequest) -> Result<Sample> {
+        Ok(Sample::default())
+    }
+
+    /// The answer covers every row that a later commit than `after` has added or removed.
+    async fn changed_series(&self, _request: ChangesRequest) -> Result<Vec<ChangedSeries>> {
+        Ok(ChangedSeries::unknown())
     }
 
     /// For each chunk, a commit after which none has added or removed a row. On return all commits so far are durable,

@@ -38,6 +38,7 @@ pub mod raw_bytes;
 pub mod shared_scan;
 pub mod shuffle;
 pub mod slots;
+pub mod statistics;
 pub mod tally;
 pub mod time;
 pub mod time_ranges;

@@ -15,6 +15,7 @@ use crate::data_node::{
 };
 use crate::health::DiskHealth;
 use crate::ipc::{BatchDecoder, decode_body};
+use crate::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use crate::tls::{Encryption, Member};
 use crate::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitSeq, DataNode, Error, FetchRequest, FragmentRequest,
@@ -316,6 +317,16 @@ impl DataNode for GrpcNode {
 
     async fn index_sizes(&self) -> Result<Vec<crate::IndexSize>> {
         convert::indexes_from(self.client().index_sizes(v1::Empty {}).await.map_err(retry)?.get_ref())
+    }
+
+    async fn sample(&self, request: SampleRequest) -> Result<Sample> {
+        let reply = self.client().sample(convert::json_to(&request)).await.map_err(retry)?;
+        convert::json_from(reply.get_ref())
+    }
+
+    async fn changed_series(&self, request: ChangesRequest) -> Result<Vec<ChangedSeries>> {
+        let reply = self.client().changed_series(convert::json_to(&request)).await.map_err(retry)?;
+        convert::json_from(reply.get_ref())
     }
 
     async fn last_commits(&self, chunks: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {

@@ -387,6 +387,14 @@ pub(super) fn indexes_from<T: serde::de::DeserializeOwned>(message: &v1::Indexes
     serde_json::from_slice(&message.json).map_err(|error| missing(&format!("indexes ({error})")))
 }
 
+pub(super) fn json_to(value: &impl serde::Serialize) -> v1::Json {
+    v1::Json { text: bytes::Bytes::from(serde_json::to_vec(value).expect("numbers and strings always encode")) }
+}
+
+pub(super) fn json_from<T: serde::de::DeserializeOwned>(json: &v1::Json) -> Result<T> {
+    serde_json::from_slice(&json.text).map_err(|error| missing(&format!("valid JSON ({error})")))
+}
+
 pub(super) fn stats_to(stats: ChunkStats) -> v1::ChunkStats {
     v1::ChunkStats {
         chunk: stats.chunk.0,

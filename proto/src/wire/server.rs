@@ -186,6 +186,16 @@ impl Service for Adapter<dyn DataNode> {
         Ok(Response::new(convert::indexes_to(&self.node.index_sizes().await.map_err(error::to_status)?)))
     }
 
+    async fn sample(&self, request: Request<v1::Json>) -> Reply<v1::Json> {
+        let request = convert::json_from(request.get_ref()).map_err(error::to_status)?;
+        Ok(Response::new(convert::json_to(&self.node.sample(request).await.map_err(error::to_status)?)))
+    }
+
+    async fn changed_series(&self, request: Request<v1::Json>) -> Reply<v1::Json> {
+        let request = convert::json_from(request.get_ref()).map_err(error::to_status)?;
+        Ok(Response::new(convert::json_to(&self.node.changed_series(request).await.map_err(error::to_status)?)))
+    }
+
     async fn last_commits(&self, request: Request<v1::ChunksRequest>) -> Reply<v1::LastCommitsReply> {
         let chunks = convert::chunks_from(request.into_inner().chunks);
         let seqs = self.node.last_commits(chunks).await.map_err(error::to_status)?;

@@ -7,6 +7,7 @@ use cluster::txn::NodeConnector;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use node::{Node, NodeOptions};
+use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error, FragmentRequest,
     FragmentStream, FrameStream, NodeAddress, NodeIdentity, NodeName, NodeStatus, Publisher, Publishers, Reaction,
@@ -240,6 +241,8 @@ calls! {
     Retry outcome(txn: TxnId) -> TxnOutcome;
     Retry advance_horizon(horizon: CommitSeq) -> ();
     Retry chunk_stats(chunks: Vec<ReplicaId>) -> Vec<ChunkStats>;
+    Retry sample(request: SampleRequest) -> Sample;
+    Retry changed_series(request: ChangesRequest) -> Vec<ChangedSeries>;
     Retry last_commits(chunks: Vec<ReplicaId>) -> Vec<CommitSeq>;
     Retry seal_chunks(chunks: Vec<ReplicaId>, layout: ChunkLayout) -> ();
     Retry drop_chunks(chunks: Vec<ReplicaId>) -> ();

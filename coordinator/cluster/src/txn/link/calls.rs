@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::StreamExt;
 use proto::health::DiskHealth;
+use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Digest, FragmentRequest,
     FragmentStream, FrameStream, NodeIdentity, NodeStatus, Offer, Reaction, ReplicaId, Result, SubTxn, TxnId,
@@ -127,6 +128,15 @@ impl DataNode for Link {
 
     async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {
         self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.chunk_stats(chunks).await })
+            .await
+    }
+
+    async fn sample(&self, request: SampleRequest) -> Result<Sample> {
+        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.sample(request).await }).await
+    }
+
+    async fn changed_series(&self, request: ChangesRequest) -> Result<Vec<ChangedSeries>> {
+        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.changed_series(request).await })
             .await
     }
 
