@@ -140,10 +140,13 @@ impl<'a> JsonbPart<'a> {
 
     fn matches(&self, value: &str) -> bool {
         match self {
-            // Both objects have their names in the same order, so one pass finds them all.
+            // Names are in the same order on both sides, so one pass finds them all. The system's own documents may be unsorted.
             JsonbPart::Object(parts) if value.starts_with('{') => {
                 let mut members = jsonb::members(value);
-                parts.iter().all(|(name, part)| members.next_named(name).is_some_and(|value| part.matches(value)))
+                parts.iter().enumerate().all(|(number, (name, part))| {
+                    let earlier = || if number == 0 { None } else { jsonb::member(value, name) };
+                    members.next_named(name).or_else(earlier).is_some_and(|value| part.matches(value))
+                })
             }
             JsonbPart::Array(parts) if value.starts_with('[') => {
                 let elements: Vec<&str> = jsonb::elements(value).collect();
