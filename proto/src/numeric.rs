@@ -7,6 +7,10 @@
 //! small exponents; beyond them three more bytes do. For negative numbers all bytes before the scale are inverted. Equal
 //! values have equal bytes but for their scale, the number of digits that are shown after the point.
 
+mod views;
+
+pub use views::{POWERS, VIEW_SCALE_MAX, ViewMaker, read_view, trimmed};
+
 pub const NEGATIVE_INFINITY: u8 = 0x00;
 pub const INFINITY: u8 = 0xfe;
 pub const NAN: u8 = 0xff;
@@ -99,9 +103,15 @@ pub fn write(digits: i128, scale: u16, out: &mut Vec<u8>) {
         rest /= 10;
     }
     while rest > u128::from(u64::MAX) {
-        start -= 1;
-        pairs[start] = (rest % 100) as u8;
-        rest /= 100;
+        // Dividing 128 bits is slow, so one division yields eight pairs.
+        let high = rest / u128::from(POWERS[16]);
+        let mut low = (rest - high * u128::from(POWERS[16])) as u64;
+        for _ in 0..8 {
+            start -= 1;
+            pairs[start] = (low % 100) as u8;
+            low /= 100;
+        }
+        rest = high;
     }
     let mut rest = rest as u64;
     while rest > 0 {
@@ -139,6 +149,7 @@ pub fn read(bytes: &[u8]) -> Option<(i128, u16)> {
     let digits = match number.missing_digits() {
         _ if number.pairs.is_empty() => 0,
         -1 => digits.checked_mul(10)?.checked_add(last / 10)?,
+        0 => digits.checked_mul(100)?.checked_add(last)?,
         missing => {
             let power = 10_i128.checked_pow(u32::try_from(missing).ok()?)?;
             digits.checked_mul(100)?.checked_add(last)?.checked_mul(power)?

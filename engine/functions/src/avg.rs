@@ -150,6 +150,7 @@ impl AggregateUDFImpl for Avg {
         match Way::of_call(&args) {
             Way::Float if args.is_distinct => self.inner.create_sliding_accumulator(args),
             Way::Float => Ok(Box::new(Sliding::new(float_moments::average))),
+            Way::Moments => Ok(moments::sliding_accumulator(Moment::Average, args.is_distinct)),
             _ => self.accumulator(args),
         }
     }

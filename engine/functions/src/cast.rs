@@ -5,21 +5,22 @@ use super::arithmetic::{float_out_of_range, out_of_range};
 use super::date_arithmetic::{DAY_US, midnights};
 use super::registry::call;
 use super::scalar::{Call, Function, Overload, raise, type_name};
-use super::types::{Class, INTERVAL, NUMERIC, TIME, TIMESTAMP, class, scale_of, timestamptz};
-use crate::{literal, text_form};
+use super::types::{Class, INTERVAL, NUMERIC, TIME, TIMESTAMP, class, timestamptz};
+use crate::{float_digits, literal, text_form};
 use arrow::array::{
-    Array, ArrayRef, AsArray, Float32Array, Float64Array, Int16Array, Int32Array, Int64Array, PrimitiveArray,
+    Array, ArrayRef, ArrowPrimitiveType, AsArray, Float32Array, Float64Array, Int16Array, Int32Array, Int64Array,
+    PrimitiveArray,
 };
 use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{
-    DataType, Date32Type, Decimal128Type, Field, FieldRef, Float32Type, Float64Type, IntervalMonthDayNano,
-    IntervalMonthDayNanoType, Time64MicrosecondType, TimestampMicrosecondType,
+    DataType, Date32Type, Field, FieldRef, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type,
+    IntervalMonthDayNano, IntervalMonthDayNanoType, Time64MicrosecondType, TimestampMicrosecondType,
 };
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Expr, ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::numeric::{Numbers, Numeric, NumericBuilder, to_decimals};
+use types::numeric::{Numbers, Numeric, NumericBuilder, Rounding, Word, to_decimals, to_free};
 use types::{PgType, Zone, is_finite};
 
 macro_rules! casts {
@@ -109,12 +110,9 @@ pub fn convert(value: &ArrayRef, to: &DataType, zone: Zone, now_us: i64) -> Resu
         (Class::Float, Class::Integer) => float_to_integer(value, to),
         (Class::Numeric, Class::Integer) => numeric_to_integer(value, to),
         (Class::Numeric, Class::Float) => numeric_to_float(value, to),
-        (Class::Float, Class::Numeric) if *to == NUMERIC => float_to_numeric(value),
-        (Class::Float, Class::Numeric) => to_decimals(&float_to_numeric(value)?, to).map_err(raise),
-        (Class::Integer | Class::Numeric, Class::Numeric) if *to == NUMERIC => {
-            let numbers = Numbers::new(value).map_err(raise)?;
-            numerics(value.len(), (0..value.len()).map(|row| numbers.get(row)))
-        }
+        (Class::Float, Class::Numeric) if *to == NUMERIC => float_digits::to_numeric(value),
+        (Class::Float, Class::Numeric) => float_digits::to_decimal(value, to),
+        (Class::Integer | Class::Numeric, Class::Numeric) if *to == NUMERIC => to_free(value).map_err(raise),
         (Class::Integer | Class::Numeric, Class::Numeric) => to_decimals(value, to).map_err(raise),
         (Class::Timestamptz, Class::Timestamp) => Ok(local_times(value, zone)?),
         (Class::Timestamptz, Class::Date | Class::Time) => Ok(date_or_clock(&local_times(value, zone)?, to)),
@@ -231,57 +229,39 @@ fn numerics(
 }
 
 fn numeric_to_integer(value: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
-    if let Some(decimals) = value.as_primitive_opt::<Decimal128Type>() {
-        let unit = 10i128.pow(u32::from(scale_of(value.data_type()).unsigned_abs()));
-        let round = |value: i128| {
-            let half = if value < 0 { -(unit / 2) } else { unit / 2 };
-            i64::try_from((value + half) / unit).ok()
-        };
-        return integer_array(decimals.iter().map(|value| value.map(round)), to);
+    match to {
+        DataType::Int16 => rounded_to::<Int16Type>(value),
+        DataType::Int32 => rounded_to::<Int32Type>(value),
+        _ => rounded_to::<Int64Type>(value),
     }
-    let numbers = Numbers::new(value).map_err(raise)?;
-    let mut integers = Vec::with_capacity(value.len());
-    for row in 0..value.len() {
-        let number = numbers.get(row).map_err(raise)?;
-        if let Some(number) = number.as_ref().filter(|number| !number.is_finite()) {
-            let what = if *number == Numeric::NaN { "NaN" } else { "infinity" };
-            let message = format!("cannot convert {what} to {}", type_name(to));
-            return Err(raise(
-                Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
-                    .hint("Replace such values first, for example with nullif or CASE."),
-            ));
+}
+
+fn rounded_to<T: ArrowPrimitiveType<Native: TryFrom<i128>>>(value: &ArrayRef) -> Result<ArrayRef> {
+    let narrow = |digits: Option<i128>| <T::Native as TryFrom<i128>>::try_from(digits?).ok();
+    let general = |number: Numeric| {
+        if !number.is_finite() {
+            let what = if number == Numeric::NaN { "NaN" } else { "infinity" };
+            let message = format!("cannot convert {what} to {}", type_name(&T::DATA_TYPE));
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                .hint("Replace such values first, for example with nullif or CASE."));
         }
-        integers.push(number.map(|number| number.to_i128().and_then(|value| i64::try_from(value).ok())));
-    }
-    integer_array(integers.into_iter(), to)
+        narrow(number.to_i128()).ok_or_else(|| out_of_range(&T::DATA_TYPE))
+    };
+    let integers = Numbers::map(value, |word| narrow(word.rounded(0, Rounding::HalfAway)), general).map_err(raise)?;
+    Ok(Arc::new(PrimitiveArray::<T>::new(integers.into(), value.logical_nulls())))
 }
 
 /// By the digits, rounded once.
 fn numeric_to_float(value: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
-    let numbers = Numbers::new(value).map_err(raise)?;
-    let rows = 0..value.len();
-    Ok(match to {
-        DataType::Float32 => {
-            let floats = rows.map(|row| numbers.get(row)?.map(|number| number.to_f32()).transpose());
-            Arc::new(floats.collect::<std::result::Result<Float32Array, Error>>().map_err(raise)?)
-        }
-        _ => {
-            let floats = rows.map(|row| numbers.get(row)?.map(|number| number.to_f64()).transpose());
-            Arc::new(floats.collect::<std::result::Result<Float64Array, Error>>().map_err(raise)?)
-        }
-    })
-}
-
-/// PostgreSQL keeps 15 significant digits of a float8, 6 of a float4.
-fn float_to_numeric(value: &ArrayRef) -> Result<ArrayRef> {
-    match value.as_primitive_opt::<Float32Type>() {
-        Some(floats) => numerics(value.len(), floats.iter().map(|value| Ok(value.map(Numeric::from_f32)))),
-        None => {
-            let floats = cast(value, &DataType::Float64)?;
-            let floats = floats.as_primitive::<Float64Type>();
-            numerics(value.len(), floats.iter().map(|value| Ok(value.map(Numeric::from_f64))))
-        }
+    if *to == DataType::Float32 {
+        // Within these limits both operands of the division are exact, and rounding its result twice changes nothing.
+        let is_exact = |word: Word| word.digits.unsigned_abs() <= 1 << 24 && word.scale <= 10;
+        let quick = |word: Word| word.to_f64().filter(|_| is_exact(word)).map(|double| double as f32);
+        let floats = Numbers::map(value, quick, |number| number.to_f32()).map_err(raise)?;
+        return Ok(Arc::new(Float32Array::new(floats.into(), value.logical_nulls())));
     }
+    let floats = Numbers::map(value, Word::to_f64, |number| number.to_f64()).map_err(raise)?;
+    Ok(Arc::new(Float64Array::new(floats.into(), value.logical_nulls())))
 }
 
 /// A constant, cast as PostgreSQL does.

@@ -14,11 +14,14 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::numeric::Numeric;
+use types::numeric::{Numeric, Rounding, Word};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Function::new("round", rounding, |call| round(call, Rounding::HalfAway)).field(rounded_field).udf(),
+        Function::new("round", rounding, |call| round(call, Rounding::HalfAway))
+            .field(rounded_field)
+            .simplify(super::float_digits::fuse)
+            .udf(),
         Function::new("trunc", rounding, |call| round(call, Rounding::Zero)).field(rounded_field).udf(),
         Function::new("ceil", whole, |call| round(call, Rounding::Up)).field(rounded_field).alias("ceiling").udf(),
         Function::new("floor", whole, |call| round(call, Rounding::Down)).field(rounded_field).udf(),
@@ -33,14 +36,6 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new("log", log_types, log).udf(),
         Function::new("width_bucket", super::width_bucket::types, super::width_bucket::evaluate).udf(),
     ]
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum Rounding {
-    HalfAway,
-    Zero,
-    Up,
-    Down,
 }
 
 /// One number, or a `numeric` and a count of digits.
@@ -86,12 +81,7 @@ fn rounded_field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
 
 fn round(call: &Call, rounding: Rounding) -> Result<ArrayRef> {
     if *call.result == NUMERIC {
-        return numeric::to_digits(call, |value, digits| match rounding {
-            Rounding::HalfAway => value.round(digits),
-            Rounding::Zero => value.trunc(digits),
-            Rounding::Up => value.ceil(),
-            Rounding::Down => value.floor(),
-        });
+        return numeric::rounded(call, rounding);
     }
     let values = call.array(0)?;
     if let DataType::Float64 = values.data_type() {
@@ -111,8 +101,14 @@ fn round(call: &Call, rounding: Rounding) -> Result<ArrayRef> {
         _ => 0,
     };
     let values = values.as_primitive::<Decimal128Type>();
-    let rounded =
-        |value| round_decimal(value, from, digits, to, rounding).ok_or_else(|| raise(out_of_range(call.result)));
+    let in_word = move |value: i128| {
+        let word = Word { digits: i64::try_from(value).ok()?, scale: u16::try_from(from).ok()? };
+        word.rounded(u16::try_from(digits).ok().filter(|_| digits == to)?, rounding)
+    };
+    let rounded = move |value| {
+        let rounded = in_word(value).or_else(|| round_decimal(value, from, digits, to, rounding));
+        rounded.ok_or_else(|| raise(out_of_range(call.result)))
+    };
     let results: Decimal128Array = values.try_unary(rounded)?;
     Ok(Arc::new(results.with_precision_and_scale(38, to as i8)?))
 }
@@ -168,7 +164,7 @@ fn abs(call: &Call) -> Result<ArrayRef> {
         DataType::Int64 => integers::<Int64Type>(call, i64::checked_abs),
         DataType::Float32 => Ok(Arc::new(values.as_primitive::<Float32Type>().unary::<_, Float32Type>(f32::abs))),
         DataType::Float64 => Ok(Arc::new(values.as_primitive::<Float64Type>().unary::<_, Float64Type>(f64::abs))),
-        &NUMERIC => numeric::unary(call, |value| Ok(value.abs())),
+        &NUMERIC => numeric::with_sign(call, i128::abs, Numeric::abs),
         _ => {
             let absolute: Decimal128Array = values.as_primitive::<Decimal128Type>().unary(i128::abs);
             Ok(Arc::new(absolute.with_data_type(call.result.clone())))
@@ -213,7 +209,7 @@ fn two_exact(types: &[DataType]) -> Option<Overload> {
 
 fn remainder(call: &Call) -> Result<ArrayRef> {
     if *call.result == NUMERIC {
-        return numeric::binary(call, Numeric::modulo);
+        return numeric::in_words(call, Word::modulo, Numeric::modulo);
     }
     let (left, right) = (call.array(0)?, call.array(1)?);
     let rest = arrow::compute::kernels::numeric::rem(&left, &right);

@@ -1,8 +1,9 @@
 //! `sum`, `avg`, variances and deviations of numerics whose scale the plan does not know, and the exact variances of all
 //! integers and numerics. What is added up is `types::numeric::Moments`; states are count, sum and sum of squares, so that
-//! they merge.
+//! they merge. Sums and averages that need neither DISTINCT nor a moving frame are left to `totals`.
 
 use super::scalar::raise;
+use super::totals::Totals;
 use super::types::NUMERIC;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, ListArray, UInt64Array};
 use arrow::buffer::OffsetBuffer;
@@ -42,6 +43,13 @@ pub fn state_fields(name: &str, is_distinct: bool) -> Vec<FieldRef> {
 }
 
 pub fn accumulator(moment: Moment, is_distinct: bool) -> Box<dyn Accumulator> {
+    match moment {
+        Moment::Sum | Moment::Average if !is_distinct => Box::new(Totals::new(moment, 1)),
+        _ => sliding_accumulator(moment, is_distinct),
+    }
+}
+
+pub fn sliding_accumulator(moment: Moment, is_distinct: bool) -> Box<dyn Accumulator> {
     match is_distinct {
         true => Box::new(Distinct { moment, keys: HashSet::new(), moments: Moments::default(), values: Vec::new() }),
         false => Box::new(One { moment, moments: Moments::default() }),
@@ -49,7 +57,10 @@ pub fn accumulator(moment: Moment, is_distinct: bool) -> Box<dyn Accumulator> {
 }
 
 pub fn groups_accumulator(moment: Moment) -> Box<dyn GroupsAccumulator> {
-    Box::new(Groups { moment, groups: Vec::new() })
+    match moment {
+        Moment::Sum | Moment::Average => Box::new(Totals::new(moment, 0)),
+        Moment::Spread(_) => Box::new(Groups { moment, groups: Vec::new() }),
+    }
 }
 
 /// Calls `each` with the values that are not null.
@@ -64,7 +75,7 @@ fn visit(array: &ArrayRef, mut each: impl FnMut(usize, &Numeric)) -> Result<()> 
 }
 
 /// Calls `merge` with the states that have counted something.
-fn visit_states(states: &[ArrayRef], mut merge: impl FnMut(usize, u64, &Numeric, &Numeric)) -> Result<()> {
+pub(super) fn visit_states(states: &[ArrayRef], mut merge: impl FnMut(usize, u64, &Numeric, &Numeric)) -> Result<()> {
     let counts = states[0].as_primitive::<UInt64Type>();
     let (sums, squares) = (Numbers::new(&states[1]).map_err(raise)?, Numbers::new(&states[2]).map_err(raise)?);
     for row in 0..counts.len() {
@@ -104,10 +115,7 @@ struct One {
 
 impl Accumulator for One {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        match values[0].as_binary_view_opt() {
-            Some(keys) => keys.iter().flatten().try_for_each(|key| self.moments.add_key(key)).map_err(raise),
-            None => visit(&values[0], |_, value| self.moments.add(value)),
-        }
+        visit(&values[0], |_, value| self.moments.add(value))
     }
 
     fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
@@ -200,11 +208,6 @@ impl GroupsAccumulator for Groups {
     ) -> Result<()> {
         self.groups.resize_with(total_num_groups, Moments::default);
         let wanted = |row: usize| opt_filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row));
-        if let Some(keys) = values[0].as_binary_view_opt() {
-            let keys = keys.iter().enumerate().filter(|(row, _)| wanted(*row));
-            let mut keys = keys.filter_map(|(row, key)| Some((row, key?)));
-            return keys.try_for_each(|(row, key)| self.groups[group_indices[row]].add_key(key)).map_err(raise);
-        }
         visit(&values[0], |row, value| {
             if wanted(row) {
                 self.groups[group_indices[row]].add(value);

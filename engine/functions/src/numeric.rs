@@ -4,24 +4,28 @@
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, NUMERIC, class, is_exact};
 use arrow::array::{Array, ArrayRef, AsArray, Int32Array};
-use arrow::datatypes::{DataType, Int32Type};
+use arrow::buffer::NullBuffer;
+use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarUDF};
 use proto::Error;
 use std::sync::Arc;
-use types::numeric::{Numbers, Numeric, NumericBuilder};
+use types::numeric::{Numbers, Numeric, Rounding, Scaled, Word, computed};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Function::new("numeric_add", two, |call| binary(call, Numeric::plus)).operator("+").udf(),
-        Function::new("numeric_sub", two, |call| binary(call, Numeric::minus)).operator("-").udf(),
-        Function::new("numeric_mul", two, |call| binary(call, Numeric::times)).operator("*").udf(),
-        Function::new("numeric_div", two, |call| binary(call, Numeric::divided_by)).operator("/").udf(),
-        Function::new("numeric_mod", two, |call| binary(call, Numeric::modulo)).operator("%").udf(),
+        Function::new("numeric_add", two, |call| in_words(call, Word::plus, Numeric::plus)).operator("+").udf(),
+        Function::new("numeric_sub", two, |call| in_words(call, Word::minus, Numeric::minus)).operator("-").udf(),
+        Function::new("numeric_mul", two, |call| in_words(call, Word::times, Numeric::times)).operator("*").udf(),
+        Function::new("numeric_div", two, |call| in_words(call, Word::divided_by, Numeric::divided_by))
+            .operator("/")
+            .udf(),
+        Function::new("numeric_mod", two, |call| in_words(call, Word::modulo, Numeric::modulo)).operator("%").udf(),
         Function::new("div", two, |call| binary(call, Numeric::whole_quotient)).udf(),
         Function::new("numeric_gcd", two, |call| binary(call, gcd)).udf(),
         Function::new("numeric_lcm", two, |call| binary(call, lcm)).udf(),
-        Function::new("numeric_neg", one, |call| unary(call, |value| Ok(value.negated()))).udf(),
+        Function::new("numeric_neg", one, |call| with_sign(call, |digits| -digits, Numeric::negated)).udf(),
+        super::float_digits::function(),
         Function::new("trim_scale", one, trim_scale).udf(),
         Function::new("scale", one_to_count, |call| digits(call, Numeric::scale)).udf(),
         Function::new("min_scale", one_to_count, |call| digits(call, Numeric::scale_min)).udf(),
@@ -51,52 +55,67 @@ fn one_to_count(types: &[DataType]) -> Option<Overload> {
 }
 
 /// An argument, read row by row; a constant is read once.
-enum Operand {
-    Constant(Option<Numeric>),
-    Column(Numbers),
+struct Operand {
+    numbers: Numbers,
+    nulls: Option<NullBuffer>,
+    constant: Option<(Option<Word>, Numeric)>,
 }
 
 impl Operand {
-    fn new(value: &ColumnarValue) -> Result<Operand> {
-        Ok(match value {
-            ColumnarValue::Array(array) => Operand::Column(Numbers::new(array).map_err(raise)?),
-            ColumnarValue::Scalar(value) => {
-                let numbers = Numbers::new(&value.to_array()?).map_err(raise)?;
-                Operand::Constant(numbers.get(0).map_err(raise)?)
-            }
-        })
+    fn new(value: &ColumnarValue, rows: usize) -> Result<Operand> {
+        let array = value.to_array(1)?;
+        let numbers = Numbers::new(&array).map_err(raise)?;
+        if let ColumnarValue::Array(_) = value {
+            return Ok(Operand { numbers, nulls: array.logical_nulls(), constant: None });
+        }
+        let value = numbers.get(0).map_err(raise)?;
+        let nulls = value.is_none().then(|| NullBuffer::new_null(rows));
+        Ok(Operand { constant: Some((numbers.word(0), value.unwrap_or(Numeric::NaN))), numbers, nulls })
     }
 
-    fn get(&self, row: usize) -> Result<Option<Numeric>> {
-        match self {
-            Operand::Constant(value) => Ok(value.clone()),
-            Operand::Column(numbers) => numbers.get(row).map_err(raise),
+    #[inline(always)]
+    fn word(&self, row: usize) -> Option<Word> {
+        match &self.constant {
+            Some((word, _)) => *word,
+            None => self.numbers.word(row),
+        }
+    }
+
+    /// NaN for NULL.
+    fn get(&self, row: usize) -> Result<Numeric, Error> {
+        match &self.constant {
+            Some((_, value)) => Ok(value.clone()),
+            None => Ok(self.numbers.get(row)?.unwrap_or(Numeric::NaN)),
         }
     }
 }
 
 pub fn unary(call: &Call, operation: impl Fn(&Numeric) -> Result<Numeric, Error>) -> Result<ArrayRef> {
-    let operand = Operand::new(&call.args[0])?;
-    let mut results = NumericBuilder::with_capacity(call.rows);
-    for row in 0..call.rows {
-        match operand.get(row)? {
-            Some(value) => results.append(&operation(&value).map_err(raise)?),
-            None => results.append_null(),
-        }
-    }
-    Ok(results.finish())
+    let operand = Operand::new(&call.args[0], call.rows)?;
+    computed(call.rows, operand.nulls.clone(), |_| None, |row| operation(&operand.get(row)?)).map_err(raise)
 }
 
-pub fn binary(call: &Call, operation: impl Fn(&Numeric, &Numeric) -> Result<Numeric, Error>) -> Result<ArrayRef> {
-    let (left, right) = (Operand::new(&call.args[0])?, Operand::new(&call.args[1])?);
-    let mut results = NumericBuilder::with_capacity(call.rows);
-    for row in 0..call.rows {
-        match (left.get(row)?, right.get(row)?) {
-            (Some(left), Some(right)) => results.append(&operation(&left, &right).map_err(raise)?),
-            _ => results.append_null(),
-        }
-    }
-    Ok(results.finish())
+/// `-x` and `abs(x)`, as they change the digits of a word and any other value.
+pub fn with_sign(call: &Call, quick: impl Fn(i128) -> i128, general: fn(&Numeric) -> Numeric) -> Result<ArrayRef> {
+    let operand = Operand::new(&call.args[0], call.rows)?;
+    let quick = |row| operand.word(row).map(|word| (quick(word.digits.into()), word.scale));
+    computed(call.rows, operand.nulls.clone(), quick, |row| Ok(general(&operand.get(row)?))).map_err(raise)
+}
+
+pub fn binary(call: &Call, operation: fn(&Numeric, &Numeric) -> Result<Numeric, Error>) -> Result<ArrayRef> {
+    in_words(call, |_, _| None, operation)
+}
+
+/// An operation of two arguments. `general` computes the rows for which `quick` has no result.
+pub fn in_words(
+    call: &Call,
+    quick: impl Fn(Word, Word) -> Option<Scaled>,
+    general: impl Fn(&Numeric, &Numeric) -> Result<Numeric, Error>,
+) -> Result<ArrayRef> {
+    let (left, right) = (Operand::new(&call.args[0], call.rows)?, Operand::new(&call.args[1], call.rows)?);
+    let nulls = NullBuffer::union(left.nulls.as_ref(), right.nulls.as_ref());
+    let quick = |row| quick(left.word(row)?, right.word(row)?);
+    computed(call.rows, nulls, quick, |row| general(&left.get(row)?, &right.get(row)?)).map_err(raise)
 }
 
 fn gcd(left: &Numeric, right: &Numeric) -> Result<Numeric, Error> {
@@ -120,43 +139,33 @@ fn lcm(left: &Numeric, right: &Numeric) -> Result<Numeric, Error> {
 
 /// What numerics are compared and grouped by, so that it works on their bytes.
 fn trim_scale(call: &Call) -> Result<ArrayRef> {
-    let ColumnarValue::Array(array) = &call.args[0] else { return unary(call, |value| Ok(value.trimmed())) };
-    let Some(values) = array.as_binary_view_opt() else { return unary(call, |value| Ok(value.trimmed())) };
-    let mut results = NumericBuilder::with_capacity(call.rows);
-    let mut key = Vec::new();
-    for value in values {
-        let Some(value) = value else {
-            results.append_null();
-            continue;
-        };
-        key.clear();
-        proto::numeric::write_trimmed(value, &mut key);
-        results.append_key(&key);
+    match call.array(0)?.as_binary_view_opt() {
+        Some(values) => Ok(Arc::new(proto::numeric::trimmed(values))),
+        None => unary(call, |value| Ok(value.trimmed())),
     }
-    Ok(results.finish())
 }
 
-/// `round(x, n)` and `trunc(x, n)`.
-pub fn to_digits(call: &Call, operation: impl Fn(&Numeric, i32) -> Result<Numeric, Error>) -> Result<ArrayRef> {
-    let operand = Operand::new(&call.args[0])?;
-    let places: ArrayRef =
-        if call.args.len() == 2 { call.array(1)? } else { Arc::new(Int32Array::from(vec![0; call.rows])) };
-    let places = places.as_primitive::<Int32Type>();
-    let mut results = NumericBuilder::with_capacity(call.rows);
-    for row in 0..call.rows {
-        match operand.get(row)? {
-            Some(value) if places.is_valid(row) => {
-                results.append(&operation(&value, places.value(row)).map_err(raise)?);
-            }
-            _ => results.append_null(),
+/// `round`, `trunc`, `ceil` and `floor`. The first two may have a number of places.
+pub fn rounded(call: &Call, rounding: Rounding) -> Result<ArrayRef> {
+    let places = call.args.get(1).cloned().unwrap_or_else(|| ColumnarValue::Scalar(0_i32.into()));
+    let quick = |value: Word, places: Word| {
+        let places = u16::try_from(places.digits).ok()?;
+        Some((value.rounded(places, rounding)?, places))
+    };
+    in_words(&Call { args: &[call.args[0].clone(), places], ..*call }, quick, |value, places| {
+        let places = places.to_i128().expect("the places are an integer") as i32;
+        match rounding {
+            Rounding::HalfAway => value.round(places),
+            Rounding::Zero => value.trunc(places),
+            Rounding::Up => value.ceil(),
+            Rounding::Down => value.floor(),
         }
-    }
-    Ok(results.finish())
+    })
 }
 
 /// `scale` and `min_scale`; NULL for NaN and infinities.
 fn digits(call: &Call, count: fn(&Numeric) -> Option<u32>) -> Result<ArrayRef> {
-    let operand = Operand::new(&call.args[0])?;
-    let counts = (0..call.rows).map(|row| Ok(operand.get(row)?.and_then(|value| count(&value)).map(|n| n as i32)));
+    let operand = Operand::new(&call.args[0], call.rows)?;
+    let counts = (0..call.rows).map(|row| Ok(count(&operand.get(row).map_err(raise)?).map(|n| n as i32)));
     Ok(Arc::new(counts.collect::<Result<Int32Array>>()?))
 }

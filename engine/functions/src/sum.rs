@@ -190,6 +190,7 @@ impl AggregateUDFImpl for Sum {
                 let inner = sum_udaf().create_sliding_accumulator(AccumulatorArgs { return_field, ..args })?;
                 Ok(Box::new(Wide { inner, argument, result }))
             }
+            Way::Moments => Ok(moments::sliding_accumulator(Moment::Sum, args.is_distinct)),
             _ => self.accumulator(args),
         }
     }

@@ -1,8 +1,8 @@
 //! PostgreSQL's binary form of values, big-endian throughout, as `typsend` writes it.
 
 use super::calendar::{PG_EPOCH_DAYS, PG_EPOCH_US, US_PER_DAY};
-use super::decimal::{write_decimal, write_decimal_binary, write_decimal256};
 use super::network;
+use super::numeric::Numeric;
 use super::plain::parse_uuid;
 use super::values::{Column, Values};
 use super::{PgType, TimeContext, TimeWithZone, parse_money};
@@ -54,16 +54,8 @@ fn write(column: &Column, row: usize, out: &mut Vec<u8>) -> Result<()> {
         Values::Oid(values) => out.extend_from_slice(&values.value(row).to_be_bytes()),
         Values::Float4(values) => out.extend_from_slice(&values.value(row).to_be_bytes()),
         Values::Float8(values) => out.extend_from_slice(&values.value(row).to_be_bytes()),
-        Values::Decimal(values) => {
-            let mut text = Vec::with_capacity(40);
-            write_decimal(values.value(row), values.scale(), &mut text);
-            write_decimal_binary(&text, out);
-        }
-        Values::Decimal256(values) => {
-            let mut text = Vec::with_capacity(80);
-            write_decimal256(values.value(row), values.scale(), &mut text);
-            write_decimal_binary(&text, out);
-        }
+        Values::Decimal(values) => Numeric::new(values.value(row), values.scale()).write_binary(out),
+        Values::Decimal256(values) => Numeric::from_i256(values.value(row), values.scale()).write_binary(out),
         Values::Numeric(values) => values[row].write_binary(out),
         Values::Text(values) => write_text(&column.ty, values.value(row), out)?,
         Values::Bytes(values) => out.extend_from_slice(values.value(row)),

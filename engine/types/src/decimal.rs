@@ -2,7 +2,8 @@
 //!
 //! What Arrow cannot hold is refused: NaN, and more than 38 digits.
 
-use super::digits::push_padded;
+use super::digits::push_fixed_point;
+use super::numeric::Word;
 use super::plain::trim;
 use arrow::datatypes::i256;
 use proto::{Error, Result, SqlState};
@@ -19,6 +20,9 @@ pub struct DecimalLimits {
 /// # Errors
 /// 22P02 for a text that is no number, 22003 for one that does not fit, 0A000 for NaN and the infinities.
 pub fn parse_decimal(text: &str, limits: DecimalLimits) -> Result<i128> {
+    if let Some(digits) = Word::parse(text.as_bytes()).and_then(|word| word.limited(limits.precision, limits.scale)) {
+        return Ok(digits);
+    }
     let syntax = || {
         Error::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("invalid input syntax for type numeric: \"{text}\""))
     };
@@ -97,13 +101,9 @@ pub(super) fn overflow(limits: DecimalLimits) -> Error {
 
 /// Appends the digits of `value * 10^-scale`.
 pub fn write_decimal(value: i128, scale: i8, out: &mut Vec<u8>) {
-    match u64::try_from(value.unsigned_abs()) {
-        Ok(magnitude) => {
-            let mut digits = Vec::with_capacity(20);
-            push_padded(magnitude, 1, &mut digits);
-            write_digits(value < 0, &digits, scale, out);
-        }
-        Err(_) => write_digits(value < 0, value.unsigned_abs().to_string().as_bytes(), scale, out),
+    match (i64::try_from(value), scale) {
+        (Ok(digits), 0..=18) => push_fixed_point(digits, scale as usize, out),
+        _ => write_digits(value < 0, value.unsigned_abs().to_string().as_bytes(), scale, out),
     }
 }
 
@@ -136,41 +136,6 @@ fn write_digits(negative: bool, digits: &[u8], scale: i8, out: &mut Vec<u8>) {
 
 const SIGN_NEGATIVE: u16 = 0x4000;
 
-/// PostgreSQL's binary form of a decimal text: `digits_count, weight, sign, scale` and digits of base 10,000, all
-/// 16-bit big-endian; the first digit counts `10000^weight`.
-pub(super) fn write_decimal_binary(text: &[u8], out: &mut Vec<u8>) {
-    let (sign, body) = match text.strip_prefix(b"-") {
-        Some(body) => (SIGN_NEGATIVE, body),
-        None => (0, text),
-    };
-    let point = body.iter().position(|b| *b == b'.').unwrap_or(body.len());
-    let (whole, fraction) = (&body[..point], body.get(point + 1..).unwrap_or_default());
-    let groups_before = whole.len().div_ceil(4);
-    let padding = groups_before * 4 - whole.len();
-    let digit_at = |at: usize| -> u16 {
-        let digit = match at.checked_sub(padding) {
-            Some(at) if at < whole.len() => Some(&whole[at]),
-            Some(at) => fraction.get(at - whole.len()),
-            None => None,
-        };
-        digit.map_or(0, |digit| u16::from(digit - b'0'))
-    };
-    let groups_count = groups_before + fraction.len().div_ceil(4);
-    let groups: Vec<u16> =
-        (0..groups_count).map(|group| (0..4).fold(0, |sum, i| sum * 10 + digit_at(group * 4 + i))).collect();
-    let first = groups.iter().position(|group| *group != 0).unwrap_or(groups.len());
-    let end = groups.iter().rposition(|group| *group != 0).map_or(first, |last| last + 1);
-    let is_zero = first == end;
-    let weight = if is_zero { 0 } else { groups_before as i16 - 1 - first as i16 };
-    out.extend_from_slice(&((end - first) as u16).to_be_bytes());
-    out.extend_from_slice(&weight.to_be_bytes());
-    out.extend_from_slice(&if is_zero { 0 } else { sign }.to_be_bytes());
-    out.extend_from_slice(&(fraction.len() as u16).to_be_bytes());
-    for group in &groups[first..end] {
-        out.extend_from_slice(&group.to_be_bytes());
-    }
-}
-
 /// # Errors
 /// 22P03 for bytes that are no numeric, otherwise as `parse_decimal`.
 pub(super) fn decimal_from_binary(bytes: &[u8], limits: DecimalLimits) -> Result<i128> {
@@ -187,6 +152,16 @@ pub(super) fn decimal_from_binary(bytes: &[u8], limits: DecimalLimits) -> Result
     }
     if bytes.len() != 8 + usize::from(count) * 2 {
         return Err(invalid());
+    }
+    if count <= 4
+        && let Ok(scale @ 0..=38) = u16::try_from((i32::from(count) - 1 - i32::from(weight as i16)) * 4)
+        && words.clone().all(|group| group <= 9_999)
+    {
+        let digits = words.clone().fold(0_i64, |sum, group| sum * 10_000 + i64::from(group));
+        let word = Word { digits: if sign == 0 { digits } else { -digits }, scale };
+        if let Some(digits) = word.limited(limits.precision, limits.scale) {
+            return Ok(digits);
+        }
     }
     let mut text = if sign == 0 { String::from("0") } else { String::from("-0") };
     for group in words {

@@ -1,6 +1,6 @@
 //! Floating point as text: the shortest digits that read back as the same value, in PostgreSQL's layout.
 
-use super::digits::push_padded;
+use super::digits::push_fixed_point;
 use super::plain::trim;
 use proto::{Error, Result, SqlState};
 use std::fmt::LowerExp;
@@ -46,27 +46,20 @@ pub fn write_float8(value: f64, out: &mut Vec<u8>) {
 /// Most measurements have few decimals, and then this is several times as quick. With at most fifteen digits no other
 /// decimal of as many reads back as the same float, and division rounds correctly.
 fn write_short(value: f64, out: &mut Vec<u8>) -> bool {
-    for (places, scale) in [(0, 1.0), (1, 10.0), (2, 100.0)] {
-        let scaled = value * scale;
-        let whole = (scaled + 0.5_f64.copysign(value)) as i64;
-        if whole as f64 / scale != value {
-            continue;
-        }
-        if whole.unsigned_abs() >= 1_000_000_000_000_000 || (whole == 0 && value.is_sign_negative()) {
-            return false;
-        }
-        if whole < 0 {
-            out.push(b'-');
-        }
-        let (units, scale) = (whole.unsigned_abs(), scale as u64);
-        push_padded(units / scale, 1, out);
-        if places > 0 {
-            out.push(b'.');
-            push_padded(units % scale, places, out);
-        }
-        return true;
+    write_places::<0>(value, out) || write_places::<1>(value, out) || write_places::<2>(value, out)
+}
+
+/// Whether so many places are enough for the value. It is written only if they are.
+#[inline(always)]
+fn write_places<const PLACES: usize>(value: f64, out: &mut Vec<u8>) -> bool {
+    let scale = proto::numeric::POWERS[PLACES] as f64;
+    let digits = (value * scale + 0.5_f64.copysign(value)) as i64;
+    // The bits tell a negative zero from a positive one.
+    let fits = (digits as f64 / scale).to_bits() == value.to_bits() && digits.unsigned_abs() < 1_000_000_000_000_000;
+    if fits {
+        push_fixed_point(digits, PLACES, out);
     }
-    false
+    fits
 }
 
 /// Appends what `float4out` prints: plain digits from 1e-4 up to below 1e6.

@@ -2,8 +2,8 @@
 
 use crate::error::Result;
 use arrow::array::{
-    Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryViewArray, BinaryViewBuilder, Decimal64Array, Decimal128Array,
-    ListArray, PrimitiveArray,
+    Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryViewArray, Decimal64Array, Decimal128Array, ListArray,
+    PrimitiveArray,
 };
 use arrow::datatypes::{DataType, Decimal64Type, Decimal128Type};
 use proto::numeric;
@@ -15,6 +15,9 @@ const DIGITS_MAX: u8 = 38;
 
 /// As decimals, with the word for how they are kept; `None` when decimals would lose something.
 pub fn of_numerics(values: &BinaryViewArray) -> Option<(ArrayRef, String)> {
+    if let Some((decimals, scale)) = of_one_scale(values) {
+        return Some((Arc::new(decimals), format!("numeric/{scale}")));
+    }
     let numbers = values.iter().map(|value| value.map_or(Some(None), |bytes| numeric::read(bytes).map(Some)));
     let numbers = numbers.collect::<Option<Vec<_>>>()?;
     let places = || numbers.iter().flatten().map(|(_, scale)| *scale);
@@ -47,7 +50,21 @@ pub fn of_numerics(values: &BinaryViewArray) -> Option<(ArrayRef, String)> {
     Some((array, format!("{word}/{scale}")))
 }
 
-/// The inverse. With `trimmed`, zeros at the end belong to the column and not to its values.
+/// The usual case: all values have the same scale and fit into a word.
+fn of_one_scale(values: &BinaryViewArray) -> Option<(Decimal64Array, u16)> {
+    let (mut all, mut common) = (vec![0; values.len()], None);
+    for (row, view) in values.views().iter().enumerate().filter(|(row, _)| values.is_valid(*row)) {
+        let (digits, scale) = numeric::read_view(*view)?;
+        if *common.get_or_insert(scale) != scale || digits.unsigned_abs() >= 10_u64.pow(NARROW_DIGITS.into()) {
+            return None;
+        }
+        all[row] = digits;
+    }
+    let decimals = Decimal64Array::new(all.into(), values.nulls().cloned());
+    Some((decimals.with_precision_and_scale(NARROW_DIGITS, common? as i8).ok()?, common?))
+}
+
+/// The inverse of [`of_numerics`]. With `trimmed`, zeros at the end belong to the column and not to its values.
 pub fn to_numerics(decimals: &ArrayRef, trimmed: bool) -> ArrayRef {
     let (values, scale) = match decimals.data_type() {
         DataType::Decimal64(_, scale) => (numerics(decimals.as_primitive::<Decimal64Type>(), *scale, trimmed), *scale),
@@ -65,23 +82,10 @@ fn numerics<T: ArrowPrimitiveType<Native: Into<i128>>>(
     scale: i8,
     trimmed: bool,
 ) -> ArrayRef {
-    let mut numerics = BinaryViewBuilder::with_capacity(values.len());
-    let mut bytes = Vec::new();
-    for value in values {
-        let Some(value) = value else {
-            numerics.append_null();
-            continue;
-        };
-        let (mut digits, mut places) = (value.into(), scale.max(0) as u16);
-        while trimmed && places > 0 && digits % 10 == 0 {
-            digits /= 10;
-            places -= 1;
-        }
-        bytes.clear();
-        numeric::write(digits, places, &mut bytes);
-        numerics.append_value(&bytes);
-    }
-    Arc::new(numerics.finish())
+    let (mut maker, scale) = (numeric::ViewMaker::default(), scale.max(0) as u16);
+    let views = values.values().iter().map(|digits| maker.of_digits((*digits).into(), scale)).collect();
+    let numerics = maker.finish(views, values.nulls().cloned());
+    Arc::new(if trimmed { numeric::trimmed(&numerics) } else { numerics })
 }
 
 /// Arrow's cast, and that of decimals to the `numeric` that their column has become since they were written.

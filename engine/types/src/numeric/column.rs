@@ -1,13 +1,14 @@
 //! Columns of exact numbers, in each of the Arrow forms that hold them, and the one form that holds every `numeric`.
 
-use super::{Numeric, out_of_range};
+use super::{Decimal, Integer, Numeric, Scaled, Word, out_of_range};
 use crate::PgType;
 use arrow::array::{
-    Array, ArrayRef, AsArray, BinaryViewArray, BinaryViewBuilder, Decimal128Array, Decimal128Builder, Decimal256Array,
-    Int64Array,
+    Array, ArrayRef, AsArray, BinaryViewArray, Decimal128Array, Decimal256Array, Int64Array, NullBufferBuilder,
 };
+use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Decimal128Type, Decimal256Type, Int64Type};
+use proto::numeric::{ViewMaker, read_view};
 use proto::{Error, Result};
 use std::sync::Arc;
 
@@ -51,6 +52,41 @@ impl Numbers {
         })
     }
 
+    /// `None` for a value that does not fit into a word. The answer for a NULL is arbitrary.
+    #[inline(always)]
+    pub fn word(&self, row: usize) -> Option<Word> {
+        let (digits, scale) = match self {
+            Numbers::Free(values) => read_view(values.views()[row])?,
+            Numbers::Decimals(values, scale @ 0..=38) => (i64::try_from(values.values()[row]).ok()?, *scale as u16),
+            Numbers::Integers(values) => (values.values()[row], 0),
+            _ => return None,
+        };
+        Some(Word { digits, scale })
+    }
+
+    /// A result for each row: from `quick` if it has one, and otherwise from `general`. That of a NULL is arbitrary.
+    ///
+    /// # Errors
+    /// Those of `general`, and internal for an array that holds no exact numbers.
+    #[inline]
+    pub fn map<T: Clone + Default>(
+        array: &ArrayRef,
+        quick: impl Fn(Word) -> Option<T>,
+        general: impl Fn(Numeric) -> Result<T>,
+    ) -> Result<Vec<T>> {
+        let (numbers, mut results) = (Numbers::new(array)?, vec![T::default(); array.len()]);
+        for (row, result) in results.iter_mut().enumerate() {
+            if let Some(word) = numbers.word(row)
+                && let Some(value) = quick(word)
+            {
+                *result = value;
+            } else if let Some(number) = numbers.get(row)? {
+                *result = general(number)?;
+            }
+        }
+        Ok(results)
+    }
+
     /// `None` for NULL.
     ///
     /// # Errors
@@ -60,7 +96,10 @@ impl Numbers {
             Numbers::Integers(values) => values.is_valid(row).then(|| Numeric::from_integer(values.value(row))),
             Numbers::Decimals(values, scale) => values.is_valid(row).then(|| Numeric::new(values.value(row), *scale)),
             Numbers::Wide(values, scale) => values.is_valid(row).then(|| Numeric::from_i256(values.value(row), *scale)),
-            Numbers::Free(values) if values.is_valid(row) => Some(Numeric::from_key(values.value(row))?),
+            Numbers::Free(values) if values.is_valid(row) => Some(match read_view(values.views()[row]) {
+                Some((digits, scale)) => Numeric::from((i128::from(digits), scale)),
+                None => Numeric::from_key(values.value(row))?,
+            }),
             Numbers::Free(_) | Numbers::Nulls => None,
         })
     }
@@ -68,33 +107,40 @@ impl Numbers {
 
 /// Makes a column of numerics of any scale.
 pub struct NumericBuilder {
-    values: BinaryViewBuilder,
-    /// The bytes of one value.
-    key: Vec<u8>,
+    maker: ViewMaker,
+    views: Vec<u128>,
+    nulls: NullBufferBuilder,
 }
 
 impl NumericBuilder {
     pub fn with_capacity(capacity: usize) -> NumericBuilder {
-        NumericBuilder { values: BinaryViewBuilder::with_capacity(capacity), key: Vec::new() }
+        let (views, nulls) = (Vec::with_capacity(capacity), NullBufferBuilder::new(capacity));
+        NumericBuilder { maker: ViewMaker::default(), views, nulls }
     }
 
     pub fn append(&mut self, value: &Numeric) {
-        self.key.clear();
-        value.write_key(&mut self.key);
-        self.values.append_value(&self.key);
+        self.views.push(match value {
+            Numeric::Finite(Decimal { digits: Integer::Small(digits), scale }) => {
+                self.maker.of_digits(*digits, *scale as u16)
+            }
+            _ => self.maker.of_written(|out| value.write_key(out)),
+        });
+        self.nulls.append_non_null();
     }
 
     /// A value as such a column holds it.
     pub fn append_key(&mut self, key: &[u8]) {
-        self.values.append_value(key);
+        self.views.push(self.maker.of_bytes(key));
+        self.nulls.append_non_null();
     }
 
     pub fn append_null(&mut self) {
-        self.values.append_null();
+        self.views.push(0);
+        self.nulls.append_null();
     }
 
     pub fn len(&self) -> usize {
-        arrow::array::ArrayBuilder::len(&self.values)
+        self.views.len()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -109,8 +155,31 @@ impl NumericBuilder {
     }
 
     pub fn finish(&mut self) -> ArrayRef {
-        Arc::new(self.values.finish())
+        Arc::new(std::mem::take(&mut self.maker).finish(std::mem::take(&mut self.views), self.nulls.finish()))
     }
+}
+
+/// A column of numerics. Each row that is not NULL comes from `quick` if that has a result, and otherwise from `general`.
+///
+/// # Errors
+/// Those of `general`.
+#[inline]
+pub fn computed(
+    rows_count: usize,
+    nulls: Option<NullBuffer>,
+    quick: impl Fn(usize) -> Option<Scaled>,
+    general: impl Fn(usize) -> Result<Numeric>,
+) -> Result<ArrayRef> {
+    let (mut maker, mut views) = (ViewMaker::default(), vec![0; rows_count]);
+    for (row, view) in views.iter_mut().enumerate() {
+        if let Some((digits, scale)) = quick(row) {
+            *view = maker.of_digits(digits, scale);
+        } else if nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)) {
+            let value = general(row)?;
+            *view = maker.of_written(|out| value.write_key(out));
+        }
+    }
+    Ok(Arc::new(maker.finish(views, nulls)))
 }
 
 /// Brings free numerics to the limits of a type that no Arrow decimal has room for.
@@ -133,11 +202,8 @@ pub fn limited(column: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
 /// Internal for an array that holds no exact numbers.
 pub fn to_free(array: &ArrayRef) -> Result<ArrayRef> {
     let numbers = Numbers::new(array)?;
-    let mut free = NumericBuilder::with_capacity(array.len());
-    for row in 0..array.len() {
-        free.append_option(numbers.get(row)?.as_ref());
-    }
-    Ok(free.finish())
+    let general = |row| Ok(numbers.get(row)?.unwrap_or(Numeric::ZERO));
+    computed(array.len(), array.logical_nulls(), |row| numbers.word(row).map(Word::scaled), general)
 }
 
 /// Brings numbers to a column of `numeric(p,s)`.
@@ -148,21 +214,12 @@ pub fn to_decimals(array: &ArrayRef, ty: &DataType) -> Result<ArrayRef> {
     let DataType::Decimal128(precision, scale) = ty else {
         return Err(Error::internal(format!("{ty} is no decimal type")));
     };
-    let numbers = Numbers::new(array)?;
-    let mut decimals = Decimal128Builder::with_capacity(array.len()).with_data_type(ty.clone());
-    for row in 0..array.len() {
-        let Some(number) = numbers.get(row)? else {
-            decimals.append_null();
-            continue;
-        };
-        let limited = match number {
-            Numeric::NaN => {
-                return Err(Error::unsupported(format!("NaN in a column of type numeric({precision},{scale})"))
-                    .hint("Use numeric without a precision, or store NULL instead."));
-            }
-            number => number.limited((*precision).into(), (*scale).into())?,
-        };
-        decimals.append_value(limited.to_scaled(*scale).ok_or_else(out_of_range)?);
-    }
-    Ok(Arc::new(decimals.finish()))
+    let (precision, scale) = (*precision, *scale);
+    let general = |number: Numeric| match number {
+        Numeric::NaN => Err(Error::unsupported(format!("NaN in a column of type numeric({precision},{scale})"))
+            .hint("Use numeric without a precision, or store NULL instead.")),
+        number => number.limited(precision.into(), scale.into())?.to_scaled(scale).ok_or_else(out_of_range),
+    };
+    let digits = Numbers::map(array, |word| word.limited(precision, scale), general)?;
+    Ok(Arc::new(Decimal128Array::new(digits.into(), array.logical_nulls()).with_data_type(ty.clone())))
 }

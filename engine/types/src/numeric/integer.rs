@@ -16,7 +16,7 @@ impl Default for Integer {
     }
 }
 
-const POWERS: [i128; 39] = {
+pub(super) const POWERS: [i128; 39] = {
     let mut powers = [1; 39];
     let mut at = 1;
     while at < 39 {
@@ -68,6 +68,7 @@ impl Integer {
         if self.signum() < 0 { self.negated() } else { self.clone() }
     }
 
+    #[inline(always)]
     fn combined(
         &self,
         other: &Integer,

@@ -3,7 +3,7 @@
 //!
 //! `column` has the Arrow forms of such values. `integer` holds the digits; here are sums, products, quotients and rounding;
 //! `functions` has roots, logarithms and powers, `moments` sums and variances, `text` the text and binary forms and floats,
-//! `key` the bytes that columns hold.
+//! `key` the bytes that columns hold. `word` computes the same results faster for values that fit into a machine word.
 //!
 //! How many digits a result has follows PostgreSQL 15: a quotient has 16 significant digits or
 //! more, counted in groups of four.
@@ -17,15 +17,17 @@ mod integer;
 mod key;
 mod moments;
 mod text;
+mod word;
 
 #[cfg(test)]
 mod laws;
 #[cfg(test)]
 mod tests;
 
-pub use column::{FREE, Numbers, NumericBuilder, as_decimal, limited, to_decimals, to_free};
+pub use column::{FREE, Numbers, NumericBuilder, as_decimal, computed, limited, to_decimals, to_free};
 pub use integer::Integer;
 pub use moments::{Moments, Spread};
+pub use word::{Rounding, Scaled, Word};
 
 use super::PgType;
 use arrow::datatypes::i256;
@@ -119,7 +121,8 @@ impl Decimal {
     }
 
     fn checked(self) -> Result<Numeric> {
-        if self.scale > SCALE_MAX || self.magnitude() >= WHOLE_DIGITS_MAX as i32 {
+        let is_large = matches!(self.digits, Integer::Large(_));
+        if self.scale > SCALE_MAX || (is_large && self.magnitude() >= WHOLE_DIGITS_MAX as i32) {
             return Err(out_of_range());
         }
         Ok(Numeric::Finite(self))
@@ -392,7 +395,7 @@ impl Numeric {
     pub fn limited(&self, precision: u16, scale: i16) -> Result<Numeric> {
         let overflow =
             |detail: String| Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "numeric field overflow").detail(detail);
-        let field = format!("A field with precision {precision}, scale {scale}");
+        let field = || format!("A field with precision {precision}, scale {scale}");
         match self {
             Numeric::NaN => Ok(Numeric::NaN),
             Numeric::Finite(decimal) => {
@@ -400,11 +403,11 @@ impl Numeric {
                 let room = i32::from(precision) - i32::from(scale);
                 if !rounded.digits.is_zero() && rounded.magnitude() >= room {
                     let bound = if room == 0 { "1".to_owned() } else { format!("10^{room}") };
-                    return Err(overflow(format!("{field} must round to an absolute value less than {bound}.")));
+                    return Err(overflow(format!("{} must round to an absolute value less than {bound}.", field())));
                 }
                 Ok(Numeric::Finite(rounded))
             }
-            _ => Err(overflow(format!("{field} cannot hold an infinite value."))),
+            _ => Err(overflow(format!("{} cannot hold an infinite value.", field()))),
         }
     }
 

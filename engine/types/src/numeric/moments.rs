@@ -32,6 +32,11 @@ impl Moments {
     }
 
     pub fn add(&mut self, value: &Numeric) {
+        if let Numeric::Finite(Decimal { digits: Integer::Small(digits), scale }) = value
+            && self.add_alike(*digits, *scale)
+        {
+            return;
+        }
         self.count += 1;
         match value {
             Numeric::NaN => self.not_numbers += 1,
@@ -44,18 +49,6 @@ impl Moments {
                 self.note_scale(decimal.scale, 1);
             }
         }
-    }
-
-    /// As `add`, for a value as a column holds it.
-    ///
-    /// # Errors
-    /// Internal for bytes that hold no numeric.
-    pub fn add_key(&mut self, key: &[u8]) -> Result<()> {
-        let added = proto::numeric::read(key).is_some_and(|(digits, scale)| self.add_alike(digits, scale.into()));
-        if !added {
-            self.add(&Numeric::from_key(key)?);
-        }
-        Ok(())
     }
 
     /// The usual case: a value of the scale that all had, for which there is room. Whether it is one.

@@ -1,6 +1,7 @@
 //! The text and binary forms of a `numeric`, and the way to floats and back.
 
-use super::{Decimal, Integer, Numeric, SCALE_MAX, WHOLE_DIGITS_MAX, out_of_range};
+use super::{Decimal, Integer, Numeric, SCALE_MAX, WHOLE_DIGITS_MAX, Word, out_of_range};
+use crate::decimal::write_decimal;
 use crate::float::{parse_float4, parse_float8};
 use crate::plain::trim;
 use proto::{Error, Result, SqlState};
@@ -17,6 +18,9 @@ impl Numeric {
     /// # Errors
     /// 22P02 for a text that is no number, 22003 for one with too many digits.
     pub fn parse(text: &str) -> Result<Numeric> {
+        if let Some(word) = Word::parse(text.as_bytes()) {
+            return Ok(word.scaled().into());
+        }
         let syntax = || {
             let message = format!("invalid input syntax for type numeric: \"{text}\"");
             Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message)
@@ -74,6 +78,9 @@ impl Numeric {
             Numeric::NaN => return out.extend_from_slice(b"NaN"),
             Numeric::Infinity => return out.extend_from_slice(b"Infinity"),
             Numeric::NegativeInfinity => return out.extend_from_slice(b"-Infinity"),
+            Numeric::Finite(Decimal { digits: Integer::Small(digits), scale: scale @ 0..=127 }) => {
+                return write_decimal(*digits, *scale as i8, out);
+            }
             Numeric::Finite(decimal) => decimal,
         };
         if decimal.digits.signum() < 0 {
@@ -133,14 +140,18 @@ impl Numeric {
         Numeric::from_float(value.into(), 6)
     }
 
-    fn from_float(value: f64, digits: usize) -> Numeric {
+    /// With so many significant digits, from 1 to 15.
+    pub fn from_float(value: f64, digits: u16) -> Numeric {
+        if let Some(word) = Word::from_float(value, digits) {
+            return word.scaled().into();
+        }
         if value.is_nan() {
             return Numeric::NaN;
         }
         if value.is_infinite() {
             return Numeric::infinity(value < 0.0);
         }
-        let text = format!("{value:.*e}", digits - 1);
+        let text = format!("{value:.*e}", usize::from(digits) - 1);
         Numeric::parse(&text).expect("a float has few digits").trimmed()
     }
 
@@ -160,18 +171,23 @@ impl Numeric {
         }
         // Groups are counted from the point: zeros fill up the last one.
         let padding = (4 - decimal.scale % 4) % 4;
-        let digits = decimal.digits.scaled_up(padding).digits();
+        let digits = decimal.digits.scaled_up(padding);
         let groups_after = ((decimal.scale + padding) / 4) as i32;
-        let first = digits.len() % 4;
-        let mut groups: Vec<u16> = Vec::with_capacity(digits.len() / 4 + 1);
-        let group = |digits: &[u8]| digits.iter().fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0'));
-        if first > 0 {
-            groups.push(group(&digits.as_bytes()[..first]));
-        }
-        groups.extend(digits.as_bytes()[first..].chunks(4).map(group));
+        let (few, many): ([u16; 5], Vec<u16>);
+        let mut groups = match digits.to_i128().and_then(|digits| u64::try_from(digits.unsigned_abs()).ok()) {
+            Some(word) => {
+                few = std::array::from_fn(|at| (word / proto::numeric::POWERS[16 - 4 * at] % 10_000) as u16);
+                &few[few.iter().take_while(|group| **group == 0).count()..]
+            }
+            None => {
+                let group = |digits: &[u8]| digits.iter().fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0'));
+                many = digits.digits().as_bytes().rchunks(4).rev().map(group).collect();
+                &many[..]
+            }
+        };
         let place = groups.len() as i32 - groups_after - 1;
-        while groups.last() == Some(&0) {
-            groups.pop();
+        while let [before @ .., 0] = groups {
+            groups = before;
         }
         let sign = if decimal.digits.signum() < 0 { NEGATIVE } else { POSITIVE };
         header([groups.len() as u16, place as i16 as u16, sign, decimal.scale as u16]);
@@ -202,8 +218,12 @@ impl Numeric {
         if groups.iter().any(|group| *group > 9_999) {
             return Err(invalid("digit"));
         }
-        let digits: Vec<u8> = groups.iter().flat_map(|group| format!("{group:04}").into_bytes()).collect();
-        let digits = Integer::from_digits(&digits);
+        let digits = if groups.len() <= 9 {
+            Integer::Small(groups.iter().fold(0, |sum, group| sum * 10_000 + i128::from(*group)))
+        } else {
+            let digits: Vec<u8> = groups.iter().flat_map(|group| format!("{group:04}").into_bytes()).collect();
+            Integer::from_digits(&digits)
+        };
         let digits = if *sign == NEGATIVE { digits.negated() } else { digits };
         let places = (i32::from(*place as i16) + 1 - i32::from(*count)) * 4;
         let value = match u32::try_from(places) {
