@@ -18,6 +18,8 @@ use std::collections::VecDeque;
 const SCHEMAS_MAX: usize = 8;
 /// Of the bodies after which they do: what writes and reads a larger one keeps memory like it.
 const REMEMBERED_BYTES_MAX: usize = 64 << 10;
+/// A batch of this many rows is measured first, so that its body is not copied as it grows.
+const MEASURED_ROWS_MIN: usize = 256;
 /// Behind the last batch: no further message.
 const END: [u8; 8] = [0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0];
 
@@ -60,6 +62,11 @@ pub fn encode_body(batch: &RecordBatch) -> Result<Bytes, Error> {
             KnownWriter { schema: SchemaRef::clone(schema), head, encoder }
         }
     };
+    if batch.num_rows() >= MEASURED_ROWS_MIN {
+        // Each column adds a bitmap of NULLs, padding and its part of the header.
+        let added_bytes = batch.num_columns() * (batch.num_rows() / 8 + 512);
+        writer.encoder.writer.get_mut().reserve(writer.head.len() + crate::footprint::bytes_of(batch) + added_bytes);
+    }
     writer.encoder.writer.get_mut().extend_from_slice(&writer.head);
     writer.encoder.writer.write(with_own_views(batch)?.as_ref()).map_err(|e| Error::internal(e.to_string()))?;
     let mut bytes = std::mem::take(writer.encoder.writer.get_mut());

@@ -1,7 +1,8 @@
-//! The fields of a block, one after another. A field that is its own bytes is found with one search and not copied;
-//! quotes and escapes are decoded aside.
+//! The fields of a block, one after another. One pass of vector instructions marks the bytes at which a field may end. A field
+//! that is its own bytes is not copied; quotes and escapes are decoded aside.
 
 use super::{Block, CopyFormat, CopyOptions};
+use kernels::Kernels;
 use proto::{Error, Result, SqlState};
 use std::ops::Range;
 use types::utf8;
@@ -13,6 +14,8 @@ pub(crate) struct Fields<'a> {
     special: u8,
     crlf: bool,
     has_cr: bool,
+    /// A bit for each delimiter, line feed, carriage return and special byte.
+    stops: Vec<u64>,
     at: usize,
     decoded: String,
 }
@@ -31,7 +34,8 @@ impl<'a> Fields<'a> {
     pub(crate) fn new(text: &'a str, block: &Block, options: &'a CopyOptions) -> Fields<'a> {
         let special = if options.format == CopyFormat::Csv { options.quote } else { b'\\' };
         let has_cr = memchr::memchr(b'\r', text.as_bytes()).is_some();
-        Fields { text, options, special, crlf: block.crlf, has_cr, at: 0, decoded: String::new() }
+        let stops = Kernels::best().find_bytes(text.as_bytes(), [options.delimiter, b'\n', b'\r', special]);
+        Fields { text, options, special, crlf: block.crlf, has_cr, stops, at: 0, decoded: String::new() }
     }
 
     /// True when every record has been read.
@@ -61,6 +65,34 @@ impl<'a> Fields<'a> {
 
     pub(crate) fn is_null(&self, field: &Field) -> bool {
         !field.is_quoted && self.raw(field) == self.options.null
+    }
+
+    /// Reads the next field if it has no quotes and no escapes, and ends its record exactly if it `is_last`.
+    #[inline(always)]
+    pub(crate) fn next_plain(&mut self, is_last: bool) -> Option<&'a str> {
+        let (bytes, start) = (self.text.as_bytes(), self.at);
+        let end = self.next_stop(start)?;
+        self.at = match (is_last, self.crlf) {
+            (false, _) if bytes[end] == self.options.delimiter => end + 1,
+            (true, false) if bytes[end] == b'\n' => end + 1,
+            (true, true) if bytes[end..].starts_with(b"\r\n") => end + 2,
+            _ => return None,
+        };
+        Some(&self.text[start..end])
+    }
+
+    #[inline(always)]
+    fn next_stop(&self, start: usize) -> Option<usize> {
+        let mut at = start;
+        loop {
+            // The 64 bits from `at` on: where a word ends cannot be predicted.
+            let (low, high) = (*self.stops.get(at / 64)?, *self.stops.get(at / 64 + 1).unwrap_or(&0));
+            let bits = ((u128::from(high) << 64 | u128::from(low)) >> (at % 64)) as u64;
+            if bits != 0 {
+                return Some(at + bits.trailing_zeros() as usize);
+            }
+            at += 64;
+        }
     }
 
     /// Reads the next field of this record.
@@ -115,6 +147,11 @@ impl<'a> Fields<'a> {
     /// Text format from the first backslash on.
     fn escaped(&mut self, start: usize, first: usize) -> Result<Field> {
         let bytes = self.text.as_bytes();
+        let null_end = start + 2;
+        let is_alone = bytes.get(null_end).is_some_and(|next| *next == self.options.delimiter || *next == b'\n');
+        if is_alone && bytes[start..null_end] == *b"\\N" && self.options.null == "\\N" {
+            return self.field(start, null_end, false, false);
+        }
         let mut value = bytes[start..first].to_vec();
         let mut at = first;
         while at < bytes.len() && bytes[at] == b'\\' {

@@ -74,7 +74,10 @@ impl LineSplitter {
         };
         self.scanned = self.pending.len();
         let block = end.map(|end| {
-            let rest = self.pending.split_off(end);
+            // The next block will be about as large.
+            let mut rest = Vec::with_capacity(self.block_bytes_min + bytes.len().min(self.block_bytes_min));
+            rest.extend_from_slice(&self.pending[end..]);
+            self.pending.truncate(end);
             let bytes = std::mem::replace(&mut self.pending, rest);
             self.scanned = self.pending.len();
             self.block(bytes)

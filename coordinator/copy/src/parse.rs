@@ -1,9 +1,9 @@
-//! A block of records to columns. The hot path of loading: for each field one search for its end and one append to its
+//! A block of records to columns. The hot path of loading: for each field one look-up of its end and one append to its
 //! column; line numbers are counted only when something is wrong.
 
 use super::fields::{Field, Fields};
 use super::{Block, CopyOptions, HeaderLine};
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{Schema, SchemaRef};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -12,8 +12,6 @@ use types::{ColumnBuilder, PgType, TimeContext, utf8};
 /// A batch is closed at whichever comes first.
 const BATCH_ROWS_MAX: usize = 64 << 10;
 const BATCH_BYTES_MAX: usize = 8 << 20;
-/// Rows that builders make room for at once.
-const ROWS_GUESS: usize = 8 << 10;
 /// Characters of the data shown in an error's context.
 const SHOWN_BYTES_MAX: usize = 100;
 
@@ -30,6 +28,8 @@ pub struct BlockParser {
 struct Column {
     name: String,
     builder: ColumnBuilder,
+    /// The part of the last batch's input that went into this column, if it has texts.
+    text_share: Option<f64>,
     force_null: bool,
     force_not_null: bool,
 }
@@ -54,7 +54,8 @@ impl BlockParser {
         let fields: Vec<_> = columns.iter().map(|(name, ty)| ty.field(name, true)).collect();
         let columns = columns.iter().map(|(name, ty)| Column {
             name: name.clone(),
-            builder: ColumnBuilder::new(ty, context, ROWS_GUESS),
+            builder: ColumnBuilder::new(ty, context, 0),
+            text_share: None,
             force_null: options.force_null.contains(name),
             force_not_null: options.force_not_null.contains(name),
         });
@@ -85,6 +86,9 @@ impl BlockParser {
         }
         while !fields.is_done() {
             let start = fields.position();
+            if self.rows_count == 0 {
+                self.make_room(&block.bytes[start..]);
+            }
             self.record(&mut fields, block)?;
             self.rows_count += 1;
             self.bytes_count += fields.position() - start;
@@ -101,14 +105,30 @@ impl BlockParser {
     /// Internal, if the columns do not make a batch.
     pub fn take(&mut self) -> Result<Option<RecordBatch>> {
         let rows_count = std::mem::take(&mut self.rows_count);
-        self.bytes_count = 0;
+        let bytes_count = std::mem::take(&mut self.bytes_count);
         if rows_count == 0 {
             return Ok(None);
         }
         let columns: Vec<ArrayRef> = self.columns.iter_mut().map(|column| column.builder.finish()).collect();
+        for (column, values) in self.columns.iter_mut().zip(&columns) {
+            column.text_share =
+                values.as_string_opt::<i32>().map(|texts| texts.value_data().len() as f64 / bytes_count as f64);
+        }
         let shape = RecordBatchOptions::new().with_row_count(Some(rows_count));
         let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &shape);
         batch.map(Some).map_err(|error| Error::internal(error.to_string()))
+    }
+
+    /// Sizes the columns for a batch from `input`, so that they are not copied as they grow.
+    fn make_room(&mut self, input: &[u8]) {
+        let input = &input[..input.len().min(BATCH_BYTES_MAX)];
+        // A record may have many lines, but has at least a byte for each field.
+        let records = memchr::memchr_iter(b'\n', input).count().min(input.len() / self.columns.len().max(1)) + 1;
+        let rows = records.min(BATCH_ROWS_MAX);
+        let bytes = 1.05 * (input.len() * rows / records) as f64;
+        for column in &mut self.columns {
+            column.builder.make_room(rows, column.text_share.map(|share| (share.min(1.0) * bytes) as usize));
+        }
     }
 
     fn record(&mut self, fields: &mut Fields<'_>, block: &Block) -> Result<()> {
@@ -120,6 +140,18 @@ impl BlockParser {
                 let error = malformed(format!("missing data for column \"{name}\""));
                 return Err(self.at_line(error, block, start, fields.position()));
             }
+            ended = index + 1 == self.columns.len();
+            if let Some(text) = fields.next_plain(ended) {
+                let (column, null) = (&mut self.columns[index], fields.null());
+                // Most fields differ in their first byte, which saves a call.
+                let is_null = text.as_bytes().first() == null.as_bytes().first() && text == null;
+                if is_null && !column.force_not_null {
+                    column.builder.append_null();
+                } else if let Err(error) = column.builder.append_field(text) {
+                    return Err(self.at_column(error, self.place(block, start, fields.position()), index, text));
+                }
+                continue;
+            }
             let field = match fields.next() {
                 Ok(field) => field,
                 Err(error) => return Err(self.at_line_or_quote(error, block, start, fields.position())),
@@ -127,8 +159,12 @@ impl BlockParser {
             ended = field.ends_record;
             let column = &mut self.columns[index];
             if let Err(error) = column.append(fields, &field) {
-                let place = format!(", column {}: \"{}\"", self.columns[index].name, shown(fields.value(&field)));
-                return Err(error.context(self.place(block, start, fields.position()) + &place));
+                return Err(self.at_column(
+                    error,
+                    self.place(block, start, fields.position()),
+                    index,
+                    fields.value(&field),
+                ));
             }
         }
         if !ended {
@@ -180,6 +216,10 @@ impl BlockParser {
         let is_whole = end > start && block.bytes[end - 1] == b'\n';
         let line = block.first_line + line_ends - u64::from(is_whole);
         format!("COPY {}, line {line}", self.table)
+    }
+
+    fn at_column(&self, error: Error, place: String, index: usize, value: &str) -> Error {
+        error.context(format!("{place}, column {}: \"{}\"", self.columns[index].name, shown(value)))
     }
 
     fn at_line(&self, error: Error, block: &Block, start: usize, position: usize) -> Error {

@@ -26,6 +26,7 @@ use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
+mod common;
 mod from_binary;
 mod from_datum;
 

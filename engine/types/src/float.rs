@@ -138,7 +138,8 @@ pub fn parse_float8(text: &str) -> Result<f64> {
 
 /// Up to 15 digits with a point: both the digits and the power of ten are exact, so one division rounds right
 /// (W. Clinger, "How to read floating point numbers accurately"). Most of what is loaded looks like this.
-fn short_decimal(bytes: &[u8]) -> Option<f64> {
+#[inline(always)]
+pub(crate) fn short_decimal(bytes: &[u8]) -> Option<f64> {
     const POWERS: [f64; 16] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15];
     let (negative, digits) = match bytes {
         [b'-', digits @ ..] => (true, digits),
@@ -161,7 +162,7 @@ fn short_decimal(bytes: &[u8]) -> Option<f64> {
         None if digits.len() > 15 => return None,
         None => 0,
     };
-    let value = mantissa as f64 / POWERS[decimals];
+    let value = mantissa as i64 as f64 / POWERS[decimals];
     Some(if negative { -value } else { value })
 }
 
