@@ -59,6 +59,7 @@ mod rights;
 mod role;
 pub mod routines;
 mod sequence;
+mod series_refresh;
 mod table;
 mod table_action;
 mod table_options;

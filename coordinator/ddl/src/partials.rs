@@ -7,8 +7,8 @@ use arrow::datatypes::Int64Type;
 use catalog::{CatalogChange, CatalogState};
 use cluster::ingest::Addresses;
 use cluster::txn::locks::Mode;
-use definitions::TableDef;
 use definitions::continuous::{ContinuousDef, Coverage, RANGES_MAX, times_of};
+use definitions::{ChunkDef, TableDef};
 use futures::TryStreamExt;
 use planner::{Layout, Maintenance};
 use proto::{Error, Result, TableId, TimeRange, TimeRanges};
@@ -21,6 +21,10 @@ pub struct Partials {
     pub table: Arc<TableDef>,
     /// As it will be. At first its refresh point is the statement's snapshot, and all that is dirty there is stale.
     pub coverage: Coverage,
+    /// The chunks that other transactions have changed since the last refresh.
+    pub(crate) changed: Vec<Arc<ChunkDef>>,
+    /// The spans in which this transaction has changed rows.
+    pub(crate) own: TimeRanges,
 }
 
 impl Partials {
@@ -52,11 +56,12 @@ impl Partials {
         let aggregate = Arc::clone(catalog.aggregate(view)?);
         let former_rule = Partials::outdated(session, &catalog, &aggregate).await?;
         let mut transaction = transaction.lock().await;
-        transaction.secure_changes(&aggregate).await?;
+        let changed = transaction.secure_changes(&aggregate).await?;
+        let own = aggregate.spans_of(&transaction.change_view().own_times(&catalog, &aggregate)).coarsened(RANGES_MAX);
         let dirty = transaction.change_view().dirty(&catalog, &aggregate).union(&former_rule);
         let stale = dirty.intersection(&aggregate.coverage.kept());
         let coverage = Coverage { refreshed: snapshot.seq(), stale, former_rule, ..aggregate.coverage.clone() };
-        Ok(Partials { table: Arc::clone(catalog.partials_of(&aggregate)), aggregate, coverage })
+        Ok(Partials { table: Arc::clone(catalog.partials_of(&aggregate)), aggregate, coverage, changed, own })
     }
 
     /// `Layout::outdated`. The definition is planned only until a refresh has recorded the answer.
@@ -95,16 +100,21 @@ impl Partials {
 
     /// Removes the live partials of `spans`, and the history of those among them that `history` has. The caller adds new partials.
     pub async fn clear(&mut self, session: &mut dyn Context, spans: &TimeRanges, history: &TimeRanges) -> Result<()> {
-        let mut rows =
-            self.query(session, Maintenance::Locate { live: spans.clone(), history: history.clone() }).await?;
-        let transaction = session.transaction();
-        while let Some(batch) = rows.try_next().await? {
-            transaction.lock().await.remove(&self.table, &Addresses::of(&batch)?).await?;
-        }
+        self.remove(session, Maintenance::Locate { live: spans.clone(), history: history.clone() }).await?;
         self.coverage.archived = self.coverage.archived.without(history);
         self.coverage.split = self.coverage.split.without(history);
         self.coverage.stale = self.coverage.stale.without(spans);
         self.coverage.former_rule = self.coverage.former_rule.without(spans);
+        Ok(())
+    }
+
+    /// Removes what a `Maintenance::Locate` finds.
+    pub(crate) async fn remove(&self, session: &mut dyn Context, locate: Maintenance) -> Result<()> {
+        let mut rows = self.query(session, locate).await?;
+        let transaction = session.transaction();
+        while let Some(batch) = rows.try_next().await? {
+            transaction.lock().await.remove(&self.table, &Addresses::of(&batch)?).await?;
+        }
         Ok(())
     }
 
@@ -128,6 +138,8 @@ impl Partials {
 
     /// Records the coverage, in the place of what this transaction's drops of chunks have made of it.
     pub async fn close(mut self, session: &mut dyn Context) -> Result<()> {
+        // The partials count rows that this transaction may yet remove, and no node would then report their series as changed.
+        self.coverage.stale = self.coverage.stale.union(&self.own);
         if has_bug("refresh-point-is-newest") {
             self.coverage.refreshed = session.cluster().snapshot();
         } else if has_bug("refresh-point-without-partials") {

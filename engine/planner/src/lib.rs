@@ -79,7 +79,7 @@ mod tests;
 pub use bindable::{Bindable, ForClient};
 pub use catalog_table::{CatalogTable, Key};
 pub use context::{Nodes, QueryContext, Relation, Relations};
-pub use continuous::{Aggregates, Layout, Maintenance};
+pub use continuous::{Aggregates, Layout, Maintenance, Series, SeriesKey};
 pub use dependencies::Dependencies;
 pub use direct::Direct;
 pub use engine::{Engine, Prepared, QueryResult};

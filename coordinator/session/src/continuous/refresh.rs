@@ -102,9 +102,13 @@ impl Session {
         } else {
             TimeRanges::default()
         };
-        let due = partials.coverage.stale.union(&forced).intersection(&refresh.window);
+        let mut due = partials.coverage.stale.union(&forced).intersection(&refresh.window);
         if due.is_empty() {
             return Ok(None);
+        }
+        if !refresh.force {
+            Box::pin(partials.refresh_series(self, &due)).await?;
+            due = due.intersection(&partials.coverage.stale);
         }
         let slice =
             catalog.chunks(aggregate.hypertable).slices().map(|slice| slice.time.length()).max().unwrap_or(u64::MAX);
@@ -128,8 +132,10 @@ impl Session {
                 .hint("Refresh one window with a start, which replaces all history in it."));
         }
         partials.coverage.split = partials.coverage.split.union(&with_rows.intersection(&late));
-        partials.clear(self, &spans, &history).await?;
-        partials.add(self, Maintenance::Compute { times: spans, chunks: None, late }).await?;
+        if !spans.is_empty() {
+            partials.clear(self, &spans, &history).await?;
+            partials.add(self, Maintenance::Compute { times: spans, chunks: None, late }).await?;
+        }
         let added = partials.coverage.partials_count - aggregate.coverage.partials_count;
         partials.close(self).await?;
         refresh.window = left;

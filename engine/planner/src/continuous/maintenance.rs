@@ -3,11 +3,12 @@
 use super::Rewriter;
 use super::answer::{filtered, grouped, numbered, projected};
 use super::layout::{Layout, derive_in};
+use super::series::Series;
 use crate::context::Scope;
 use crate::provider::HypertableProvider;
 use crate::subquery::Seal;
 use crate::target::ADDRESS;
-use datafusion::common::Result;
+use datafusion::common::{Result, internal_err};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, ident};
 use datafusion::optimizer::AnalyzerRule;
@@ -31,6 +32,8 @@ pub enum Maintenance {
     Locate { live: TimeRanges, history: TimeRanges },
     /// All columns of all history.
     History,
+    /// A `Compute` or a `Locate` for these series only.
+    Only(Series, Box<Maintenance>),
 }
 
 impl Maintenance {
@@ -38,9 +41,16 @@ impl Maintenance {
     pub(crate) fn plan(&self, aggregate: &ContinuousDef, state: &SessionState, scope: &Scope) -> Result<LogicalPlan> {
         let (rewriter, none) = (Rewriter::new(state, scope)?, TimeRanges::default());
         let (layout, source) = rewriter.stored_layout(aggregate)?;
-        match self {
+        let (query, series) = match self {
+            Maintenance::Only(series, query) => (&**query, Some(series)),
+            query => (query, None),
+        };
+        match query {
             Maintenance::Compute { times, chunks, late } => {
-                let conditions = [vec![in_ranges(layout.time.clone(), times)], layout.filters.clone()].concat();
+                let mut conditions = [vec![in_ranges(layout.time.clone(), times)], layout.filters.clone()].concat();
+                if let Some(series) = series {
+                    conditions.push(series.condition(layout.keys[series.key.position].clone(), &layout)?);
+                }
                 // Joined tables are read as a query of the view would read them.
                 let source = match aggregate.has_untracked_source(rewriter.aggregates.all()) {
                     true => derive_in(aggregate.view, aggregate.source, state, scope)?.1,
@@ -50,10 +60,15 @@ impl Maintenance {
                 Seal.analyze(computed(rows, &layout, late)?, state.config_options())
             }
             Maintenance::Locate { live, history } => {
-                let partials =
+                let mut partials =
                     rewriter.partials(aggregate, &layout, (live, history), HypertableProvider::with_addresses)?;
+                if let Some(series) = series {
+                    let key = ident(&layout.columns[Layout::FIRST_KEY + series.key.position].0);
+                    partials = filtered(partials, vec![series.condition(key, &layout)?])?;
+                }
                 projected(partials, ADDRESS.iter().map(|(name, _)| ident(*name)).collect())
             }
+            Maintenance::Only(..) => internal_err!("a query of a refresh is limited twice"),
             Maintenance::History => {
                 rewriter.partials(aggregate, &layout, (&none, &aggregate.coverage.archived), HypertableProvider::new)
             }

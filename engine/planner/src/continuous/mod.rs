@@ -7,7 +7,8 @@
 //!
 //! `calls` says what is stored for each aggregate function, with `joined` and `collected` for those that have no states of their own.
 //!
-//! `basis` says how long such a plan is right · `immutable` says what may be stored · `maintenance` has the plans of a refresh · `unions` keeps aggregation on the nodes.
+//! `basis` says how long such a plan is right · `immutable` says what may be stored · `maintenance` has the plans of a refresh,
+//! and `series` limits them · `unions` keeps aggregation on the nodes.
 
 mod answer;
 mod basis;
@@ -19,11 +20,13 @@ mod joined;
 mod layout;
 mod maintenance;
 mod matching;
+mod series;
 mod unions;
 
 pub(super) use basis::{Basis, Window};
 pub use layout::Layout;
 pub use maintenance::Maintenance;
+pub use series::{Series, SeriesKey};
 pub(super) use unions::aggregated_apart;
 
 use crate::Relation;

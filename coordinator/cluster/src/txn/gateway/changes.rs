@@ -26,7 +26,15 @@ impl ChangeView {
             return catalog.extent(aggregate).union(&coverage.stale);
         }
         let committed = wait(self.cluster.changed(catalog, aggregate));
-        let mut changed = committed.values().flat_map(TimeRanges::iter).collect::<Vec<_>>();
+        let own = self.own_times(catalog, aggregate);
+        let changed = committed.values().flat_map(TimeRanges::iter).chain(own.iter()).collect();
+        let spans = if has_bug("cells-for-buckets") { changed } else { aggregate.spans_of(&changed) };
+        spans.union(&coverage.stale).coarsened(RANGES_MAX)
+    }
+
+    /// The times at which the transaction itself has changed the aggregate's hypertable.
+    pub fn own_times(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> TimeRanges {
+        let mut changed = Vec::new();
         for chunk in catalog.chunks(aggregate.hypertable).iter() {
             match self.own.get(&chunk.id).filter(|_| !has_bug("own-rows-missed")) {
                 None => {}
@@ -36,9 +44,7 @@ impl ChangeView {
                 }
             }
         }
-        let changed = changed.into_iter().collect();
-        let spans = if has_bug("cells-for-buckets") { changed } else { aggregate.spans_of(&changed) };
-        spans.union(&coverage.stale).coarsened(RANGES_MAX)
+        changed.into_iter().collect()
     }
 }
 
@@ -91,16 +97,18 @@ impl Transaction {
     }
 
     /// Before a refresh: its snapshot's commits become durable, for a crash must not take back rows that partials count.
+    /// Returns the chunks that have changed, each preferring the replica to read.
     ///
     /// # Errors
     /// Of the nodes that have changed chunks.
-    pub async fn secure_changes(&mut self, aggregate: &ContinuousDef) -> Result<()> {
+    pub async fn secure_changes(&mut self, aggregate: &ContinuousDef) -> Result<Vec<Arc<ChunkDef>>> {
         let times = self.cluster.changed(&self.base, aggregate).await;
         let has_changed = |chunk: &&Arc<ChunkDef>| times.contains_key(&chunk.id);
         let mut changed =
             Arc::new(self.base.chunks(aggregate.hypertable).iter().filter(has_changed).cloned().collect::<Vec<_>>());
         self.replica_choice().await?.apply(None, &mut changed);
-        self.cluster.leader.call(Request::SecureChanges(Arc::unwrap_or_clone(changed))).await.map(drop)
+        self.cluster.leader.call(Request::SecureChanges(changed.to_vec())).await?;
+        Ok(Arc::unwrap_or_clone(changed))
     }
 }
 
