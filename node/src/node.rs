@@ -325,6 +325,15 @@ impl DataNode for Node {
         self.stored(move |store| store.chunk_stats(&chunks)).await
     }
 
+    async fn set_indexes(&self, list: proto::IndexList) -> Result<()> {
+        self.store.set_indexes(list);
+        Ok(())
+    }
+
+    async fn index_sizes(&self) -> Result<Vec<proto::IndexSize>> {
+        self.stored(|store| Ok(store.index_sizes())).await
+    }
+
     async fn last_commits(&self, chunks: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {
         self.stored(move |store| store.last_commits(&chunks)).await
     }

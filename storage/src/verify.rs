@@ -4,6 +4,7 @@ use crate::deletes::{self, DeletesRecord, Part, PartView};
 use crate::error::{Result, StorageError};
 use crate::log::{Log, Lsn};
 use crate::manifest::{ChunkRecord, Manifest};
+use crate::store::indexes::index_files;
 use crate::store::record::{Kind, decode};
 use crate::store::{LOG_DIR, SEGMENTS_DIR};
 use crate::vfs::Vfs;
@@ -25,7 +26,7 @@ pub struct Problem {
 }
 
 /// Checksums of manifest, log, segments and deletes files; row counts, order, time and commit bounds of segments against
-/// the manifest, their statistics against their values; that removed rows exist.
+/// the manifest, their statistics against their values; that removed rows exist; that indexes match their segments.
 pub fn verify(vfs: &dyn Vfs, dir: &Path) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut note = |path: &Path, outcome: Result<()>| {
@@ -53,6 +54,10 @@ pub fn verify(vfs: &dyn Vfs, dir: &Path) -> Vec<Problem> {
                     let path = dir.join(SEGMENTS_DIR).join(record.file_name(*id));
                     note(&path, verify_segment(vfs, &path, *id, layout, record));
                 }
+            }
+            match index_files(vfs, dir) {
+                Ok(files) => files.iter().for_each(|path| note(path, verify_index(vfs, dir, path, &manifest))),
+                Err(error) => note(dir, Err(error)),
             }
             for (id, chunk) in &manifest.chunks {
                 for record in &chunk.segments {
@@ -168,6 +173,21 @@ fn unsorted(columns: &[ArrayRef], first: u32, starts: &[u32]) -> Result<Option<u
 fn meeting(last: &[ArrayRef], next: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
     let pairs = last.iter().zip(next).map(|(last, next)| Ok(concat(&[last.as_ref(), next.slice(0, 1).as_ref()])?));
     pairs.collect()
+}
+
+/// A file whose segment has gone is no problem, because the store removes it. A damaged segment is reported by itself.
+fn verify_index(vfs: &dyn Vfs, dir: &Path, path: &Path, manifest: &Manifest) -> Result<()> {
+    let open = || {
+        let mut parts = path.file_name()?.to_str()?.split('-');
+        let (id, number) = (ReplicaId(parts.next()?.parse().ok()?), parts.next()?.parse::<u64>().ok()?);
+        let record = manifest.chunks.get(&id)?.segments.iter().find(|record| record.number == number)?;
+        let segment = OpenSegment::open(vfs, &dir.join(SEGMENTS_DIR).join(record.file_name(id)), record).ok()?;
+        Some((id, Arc::new(segment)))
+    };
+    match open().map(|(id, segment)| segment::check_index(vfs, path, id, &segment)) {
+        Some(Err(StorageError::Damaged { path: other, .. })) if other != path => Ok(()),
+        checked => checked.unwrap_or(Ok(())),
+    }
 }
 
 fn verify_deletes(vfs: &dyn Vfs, dir: &Path, id: ReplicaId, chunk: &ChunkRecord, record: &DeletesRecord) -> Result<()> {

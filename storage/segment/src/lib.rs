@@ -13,6 +13,8 @@
 //! - `series` puts a directory of the series between row groups and page index,
 //! - `blocks` tells where the checksums are that every read is verified against.
 //!
+//! `index` keeps Bloom filters of its pages in other files.
+//!
 //! The crate knows nothing of transactions, the log or the manifest, which belong to `storage`.
 //!
 //! Invariants
@@ -26,11 +28,13 @@ pub mod projection;
 
 mod blocks;
 mod columns;
+mod index;
 mod matching;
 mod pages;
 mod prune;
 mod read;
 mod series;
+mod series_search;
 mod slices;
 mod sort;
 mod statistics;
@@ -41,6 +45,7 @@ mod write;
 
 pub use columns::{comparable, storable};
 pub use encodings::PAGE_ROWS;
+pub use index::{PageIndex, ValueFilter, build_index, check_index, index_file_name};
 pub use matching::{by_code, matches, matches_rows};
 pub use prune::Selection;
 pub use read::{SegmentScan, last_rows, selected, tells_last};
@@ -63,7 +68,7 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 use proto::{ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally};
 use serde::{Deserialize, Serialize};
-use series::Series;
+use series_search::Series;
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -125,6 +130,8 @@ pub struct Segment {
     pub record: SegmentRecord,
     path: PathBuf,
     opened: Mutex<Option<Arc<OpenSegment>>>,
+    /// The indexes that scans use. The store adds and removes them.
+    pub indexes: Arc<Mutex<Vec<Arc<PageIndex>>>>,
 }
 
 /// The open file and its decoded metadata. Readers that hold it are not disturbed when the segment is dropped.
@@ -136,6 +143,8 @@ pub struct OpenSegment {
     columns: Vec<StoredColumn>,
     /// The first row of each row group.
     group_starts: Vec<u32>,
+    /// Shared with the listed segment.
+    indexes: Arc<Mutex<Vec<Arc<PageIndex>>>>,
     /// Read by the first who asks for a series.
     series: OnceLock<Arc<Series>>,
     /// Dictionaries of texts by row group and column: each read by the first who asks for it.
@@ -145,14 +154,14 @@ pub struct OpenSegment {
 impl Segment {
     pub fn new(record: SegmentRecord, dir: &Path, chunk: ReplicaId) -> Arc<Segment> {
         let path = dir.join(record.file_name(chunk));
-        Arc::new(Segment { record, path, opened: Mutex::new(None) })
+        Arc::new(Segment { record, path, indexes: Arc::default(), opened: Mutex::new(None) })
     }
 
     /// A spilled segment as a commit adds it to its chunk.
     pub fn committed(&self, seq: CommitSeq) -> Arc<Segment> {
         assert!(self.record.is_spilled, "other segments have their commits in the file");
         let record = SegmentRecord { seq_min: seq.0, seq_max: seq.0, ..self.record.clone() };
-        Arc::new(Segment { record, path: self.path.clone(), opened: Mutex::new(None) })
+        Arc::new(Segment { record, path: self.path.clone(), indexes: Arc::default(), opened: Mutex::new(None) })
     }
 
     pub fn path(&self) -> &Path {
@@ -167,7 +176,8 @@ impl Segment {
             return Ok(Arc::clone(open));
         }
         tally.bytes_read.add(tail_bytes);
-        let open = Arc::new(OpenSegment::open(vfs, &self.path, &self.record)?);
+        let indexes = Arc::clone(&self.indexes);
+        let open = Arc::new(OpenSegment { indexes, ..OpenSegment::open(vfs, &self.path, &self.record)? });
         *opened = Some(Arc::clone(&open));
         drop(opened);
         files.opened(self, open.weight());
@@ -195,7 +205,16 @@ impl OpenSegment {
         let group_starts = groups.scan(0, |next, group| Some(std::mem::replace(next, *next + group.num_rows() as u32)));
         let group_starts = group_starts.collect();
         let (series, dictionaries) = (OnceLock::new(), Mutex::default());
-        Ok(OpenSegment { record: record.clone(), file, metadata, columns, group_starts, series, dictionaries })
+        Ok(OpenSegment {
+            record: record.clone(),
+            indexes: Arc::default(),
+            file,
+            metadata,
+            columns,
+            group_starts,
+            series,
+            dictionaries,
+        })
     }
 
     pub fn path(&self) -> &Path {

@@ -118,31 +118,45 @@ fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(
     }
 }
 
+pub(super) fn bytes_of(scalar: &Scalar) -> Option<&[u8]> {
+    match scalar {
+        Scalar::Text(text) => Some(text.as_bytes()),
+        Scalar::Bytes(bytes) => Some(bytes),
+        _ => None,
+    }
+}
+
+/// A cheap hash of 16 bits. Most texts differ in their length, their first eight bytes or their last eight.
+fn fingerprint(text: &[u8]) -> usize {
+    let ends = match (text.first_chunk::<8>(), text.last_chunk::<8>()) {
+        (Some(first), Some(last)) => u64::from_le_bytes(*first).wrapping_add(u64::from_be_bytes(*last)),
+        _ => text.iter().fold(0, |word, byte| (word << 8) | u64::from(*byte)),
+    };
+    ((ends ^ text.len() as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48) as usize
+}
+
 fn texts(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
     let values = values.as_string::<i32>();
-    let text = |scalar: &Scalar| match scalar {
-        Scalar::Text(text) => Some(text.clone().into_bytes()),
-        Scalar::Bytes(bytes) => Some(bytes.clone()),
-        _ => None,
-    };
     let bytes = |at: usize| values.value(at).as_bytes();
     let found = match kind {
         PredicateKind::Range { min, max } => {
-            let (min, max) = (min.as_ref().map(text), max.as_ref().map(text));
-            let (min, max) =
-                (min.map_or(Some(None), |min| min.map(Some))?, max.map_or(Some(None), |max| max.map(Some))?);
-            let within = |value: &[u8]| {
-                min.as_ref().is_none_or(|min| min.as_slice() <= value)
-                    && max.as_ref().is_none_or(|max| value <= max.as_slice())
-            };
+            let (min, max) = (min.as_ref().and_then(bytes_of), max.as_ref().and_then(bytes_of));
+            let within = |value: &[u8]| min.is_none_or(|min| min <= value) && max.is_none_or(|max| value <= max);
             BooleanBuffer::collect_bool(values.len(), |at| within(bytes(at)))
         }
         PredicateKind::Within(_) | PredicateKind::Test(_) => return None,
         PredicateKind::OneOf(wanted) => {
-            let mut wanted = wanted.iter().map(text).collect::<Option<Vec<_>>>()?;
-            wanted.sort_unstable();
-            let found = |value: &[u8]| wanted.binary_search_by(|wanted| wanted.as_slice().cmp(value)).is_ok();
-            BooleanBuffer::collect_bool(values.len(), |at| found(bytes(at)))
+            let (mut set, mut filter) = (foldhash::HashSet::<&[u8]>::default(), [0u64; 1 << 10]);
+            set.reserve(wanted.len());
+            for text in wanted {
+                let text = bytes_of(text)?;
+                set.insert(text);
+                filter[fingerprint(text) / 64] |= 1 << (fingerprint(text) % 64);
+            }
+            BooleanBuffer::collect_bool(values.len(), |at| {
+                let bit = fingerprint(bytes(at));
+                filter[bit / 64] & (1 << (bit % 64)) != 0 && set.contains(bytes(at))
+            })
         }
     };
     Some(without_nulls(found, values))

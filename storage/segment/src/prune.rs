@@ -1,8 +1,9 @@
-//! Which rows of a segment a scan can skip, from statistics, bloom filters and the directory of series. Skips only what
-//! certainly fails a predicate.
+//! Which rows of a segment a scan can skip, from statistics, indexes, bloom filters and the directory of series. Skips only
+//! what certainly fails a predicate.
 
 use super::blocks::BlockReader;
 use super::columns::{Stored, comparable, restored_type, unscale};
+use super::index::{Lookup, PageIndex};
 use super::{OpenSegment, PAGE_ROWS, StoredColumn};
 use crate::error::Result;
 use parquet::bloom_filter::Sbbf;
@@ -13,6 +14,7 @@ use proto::{ColumnPredicate, PredicateKind, Scalar};
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// What to read.
 #[derive(Clone)]
@@ -90,7 +92,7 @@ pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[C
     let usable = usable.collect::<Vec<_>>();
     let mut certain = usable.iter().map(|(at, ..)| *at).collect::<BTreeSet<_>>();
     let tally = &input.tally;
-    let series = segment.series(predicates, tally)?.and_then(|series| series.select(predicates));
+    let lookups = lookups(segment, predicates);
     let mut selected = Vec::new();
     for (number, group) in parquet.row_groups().iter().enumerate() {
         let rows = group.num_rows() as usize;
@@ -106,15 +108,25 @@ pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[C
             tally.rows_skipped_by_statistics.add(rows);
             continue;
         }
-        if !filters_match(input, group, &usable)? {
-            tally.rows_skipped_by_bloom.add(rows);
+        let start = segment.group_starts[number];
+        let (mut kept, mut indexed) = (whole(rows), Vec::new());
+        for (at, index, lookup) in &lookups {
+            let Some(found) = index.select(start..start + rows as u32, lookup, tally) else { continue };
+            let found = found.iter().map(|rows| (rows.start - start) as usize..(rows.end - start) as usize);
+            kept = intersect(&kept, &found.collect::<Vec<_>>());
+            indexed.push(*at);
+        }
+        let left = rows_in(&kept);
+        tally.rows_skipped_by_index.add(rows - left);
+        // A row group's own filters are large, and tell less than an index.
+        if left == 0 || !filters_match(input, group, usable.iter().filter(|(at, ..)| !indexed.contains(at)))? {
+            tally.rows_skipped_by_bloom.add(left);
             continue;
         }
-        let mut kept = whole(rows);
         for (_, predicate, leaf, root) in &usable {
             kept = intersect(&kept, &pages(segment, number, rows, predicate, *leaf, *root));
         }
-        tally.rows_skipped_by_statistics.add(rows - rows_in(&kept));
+        tally.rows_skipped_by_statistics.add(left - rows_in(&kept));
         if kept.is_empty() {
             continue;
         }
@@ -123,20 +135,37 @@ pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[C
                 certain.remove(at);
             }
         }
-        let start = segment.group_starts[number];
         selected.extend(kept.iter().map(|range| start + range.start as u32..start + range.end as u32));
     }
-    if let Some((rows, decided)) = series {
+    if !selected.is_empty()
+        && let Some(series) = segment.series(predicates, tally)?
+    {
+        let (rows, decided) = series.select(predicates, &selected);
         let before = selected.iter().map(|range| range.len()).sum::<usize>();
-        selected = intersect(&selected, &rows);
+        selected = rows;
         tally.rows_skipped_by_series.add(before - selected.iter().map(|range| range.len()).sum::<usize>());
         certain.extend(decided);
     }
     let groups_read = groups_of(segment, &selected);
     tally.row_groups_read.add(groups_read);
     tally.row_groups_skipped.add(segment.group_starts.len() - groups_read);
-    let open = (0..predicates.len()).filter(|at| !certain.contains(at)).collect();
+    let mut open = (0..predicates.len()).filter(|at| !certain.contains(at)).collect::<Vec<_>>();
+    open.sort_by_key(|at| matches!(predicates[*at].kind, PredicateKind::Test(_)));
     Ok(Selection { rows: selected, open })
+}
+
+/// What the segment's indexes can look up, each with the position of its predicate.
+fn lookups(segment: &OpenSegment, predicates: &[ColumnPredicate]) -> Vec<(usize, Arc<PageIndex>, Lookup)> {
+    let (indexes, mut lookups) = (segment.indexes.lock().clone(), Vec::new());
+    for index in indexes.iter().filter(|index| !index.is_damaged()) {
+        let key = index.key();
+        for (at, predicate) in predicates.iter().enumerate().filter(|(_, predicate)| predicate.column == key.column) {
+            let lookup =
+                segment.field(key.column).and_then(|field| Lookup::of(&key.terms, field.data_type(), &predicate.kind));
+            lookups.extend(lookup.map(|lookup| (at, Arc::clone(index), lookup)));
+        }
+    }
+    lookups
 }
 
 fn rows_in(ranges: &[Range<usize>]) -> usize {
@@ -158,7 +187,11 @@ fn groups_of(segment: &OpenSegment, rows: &[Range<u32>]) -> usize {
 type Usable<'a> = (usize, &'a ColumnPredicate, usize, usize);
 
 /// Whether the bloom filters of a row group leave any value of each predicate that names some.
-fn filters_match(input: &BlockReader, group: &RowGroupMetaData, predicates: &[Usable<'_>]) -> Result<bool> {
+fn filters_match<'a>(
+    input: &BlockReader,
+    group: &RowGroupMetaData,
+    predicates: impl Iterator<Item = &'a Usable<'a>>,
+) -> Result<bool> {
     for (_, predicate, leaf, _) in predicates {
         let PredicateKind::OneOf(values) = &predicate.kind else { continue };
         let filter = Sbbf::read_from_column_chunk(group.column(*leaf), input).map_err(|error| input.failure(error))?;
@@ -207,8 +240,17 @@ fn whole(rows: usize) -> Vec<Range<usize>> {
     std::iter::once(0..rows).collect()
 }
 
+/// Adds a range that starts no earlier than the last one.
+pub(super) fn append(ranges: &mut Vec<Range<u32>>, range: Range<u32>) {
+    match ranges.last_mut() {
+        _ if range.start >= range.end => {}
+        Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
+        _ => ranges.push(range),
+    }
+}
+
 /// What two ascending lists of ranges have in common.
-fn intersect<T: Copy + Ord>(a: &[Range<T>], b: &[Range<T>]) -> Vec<Range<T>> {
+pub(super) fn intersect<T: Copy + Ord>(a: &[Range<T>], b: &[Range<T>]) -> Vec<Range<T>> {
     let (mut both, mut i, mut j) = (Vec::new(), 0, 0);
     while let (Some(left), Some(right)) = (a.get(i), b.get(j)) {
         let common = left.start.max(right.start)..left.end.min(right.end);

@@ -7,24 +7,23 @@
 //! order, in the stored form of the segment; a further column, `__end`, counts the rows up to and with each. The footer
 //! has a `seriatim.series.untied` when no other row of a series has the time of its last one.
 
-use super::columns::{StoredColumn, restore};
-use super::matching::matches;
 use super::read::last_rows_of;
+use super::series_search::Series;
 use super::{OpenSegment, READ_ROWS, STORED_SEQ, SegmentScan};
 use crate::address::{Part, PartView};
 use crate::error::StorageError;
 use crate::projection::{Projection, ScanColumn};
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch, UInt32Array};
+use arrow::array::{Array, ArrayRef, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::kernels::cmp::eq;
-use arrow::compute::{and, concat_batches, partition, take, take_record_batch};
-use arrow::datatypes::{DataType, Field, Int64Type, Schema};
+use arrow::compute::{concat_batches, partition, take, take_record_batch};
+use arrow::datatypes::{DataType, Field, Schema};
 use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
-use parquet::errors::{ParquetError, Result};
+use parquet::errors::Result;
 use parquet::file::metadata::{KeyValue, ParquetMetaData};
 use parquet::file::properties::WriterProperties;
-use proto::{ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally};
+use proto::{CommitSeq, ReplicaId, ScanTally};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -170,75 +169,19 @@ pub fn check_series(segment: &Arc<OpenSegment>) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// A directory in memory.
-pub(super) struct Series {
-    /// The keys of the series, as readers see them.
-    keys: Vec<(ColumnId, ArrayRef)>,
-    ends: Int64Array,
-}
-
-impl Series {
-    /// # Errors
-    /// For bytes that are no directory of `rows` rows.
-    pub(super) fn read(bytes: Bytes, keys: &[ColumnId], rows: u64) -> Result<Series> {
-        Series::of(&entries(bytes)?, keys, rows)
-    }
-
-    fn of(entries: &RecordBatch, keys: &[ColumnId], rows: u64) -> Result<Series> {
-        let schema = entries.schema();
-        let wrong = |reason: &str| ParquetError::General(format!("the directory of series {reason}"));
-        let stored = schema.fields().iter().map(|field| StoredColumn::of(field)).collect::<Result<Vec<_>, String>>();
-        let stored = stored.map_err(ParquetError::General)?;
-        let key = |id: &ColumnId| {
-            let at = stored.iter().position(|column| column.id == Some(*id)).ok_or_else(|| wrong("lacks a key"))?;
-            Ok((*id, restore(stored[at].stored, Arc::clone(entries.column(at)))))
-        };
-        let keys = keys.iter().map(key).collect::<Result<Vec<_>>>()?;
-        // By its place: a column of the table may have its name.
-        let ends = entries.columns().last().ok_or_else(|| wrong("lacks its ends"))?;
-        let ends = ends.as_primitive_opt::<Int64Type>().ok_or_else(|| wrong("has ends of another type"))?.clone();
-        let ascending = ends.values().windows(2).all(|pair| pair[0] < pair[1]);
-        let whole = ends.values().last().is_some_and(|end| *end as u64 == rows) && ends.value(0) > 0;
-        if !ascending || !whole {
-            return Err(wrong("does not cover the rows"));
-        }
-        Ok(Series { keys, ends })
-    }
-
-    /// The rows of the series that may match, and the predicates, by their place, that all of these rows satisfy. `None`
-    /// when no predicate is about the keys.
-    pub(super) fn select(&self, predicates: &[ColumnPredicate]) -> Option<(Vec<Range<u32>>, Vec<usize>)> {
-        let mut wanted: Option<BooleanArray> = None;
-        let mut decided = Vec::new();
-        for (at, predicate) in predicates.iter().enumerate() {
-            let Some((_, keys)) = self.keys.iter().find(|(id, _)| *id == predicate.column) else { continue };
-            let Some(found) = matches(&predicate.kind, keys) else { continue };
-            wanted = Some(match &wanted {
-                Some(wanted) => and(wanted, &found).expect("there is an answer for each series"),
-                None => found,
-            });
-            decided.push(at);
-        }
-        let wanted = wanted?;
-        let start = |series: usize| series.checked_sub(1).map_or(0, |before| self.ends.value(before) as u32);
-        let runs = wanted.values().set_slices();
-        let rows = runs.map(|(first, end)| start(first)..self.ends.value(end - 1) as u32).collect();
-        Some((rows, decided))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::blocks::BlockWriter;
     use super::super::{SegmentRecord, SegmentRows, check_statistics, same_seq};
     use super::*;
-    use arrow::array::{Array, StringArray, TimestampMicrosecondArray};
+    use arrow::array::{Array, AsArray, StringArray, TimestampMicrosecondArray};
+    use arrow::datatypes::Int64Type;
     use parquet::file::metadata::{
         FileMetaData, PageIndexPolicy, ParquetMetaDataBuilder, ParquetMetaDataReader, ParquetMetaDataWriter,
     };
     use parquet::file::writer::TrackedWrite;
     use proto::data_node::FIELD_ID;
-    use proto::{ChunkLayout, PredicateKind, Scalar, TableId};
+    use proto::{ChunkLayout, ColumnId, ColumnPredicate, PredicateKind, Scalar, TableId};
     use std::io::Write;
     use std::path::{Path, PathBuf};
     use vfs::{SimVfs, Vfs};
@@ -401,7 +344,7 @@ mod tests {
         let predicates = [ColumnPredicate { column: ColumnId(1), kind }];
         let series = segment.series(&predicates, &ScanTally::default()).unwrap().unwrap();
         let start = READ_ROWS as u32;
-        let (rows, decided) = series.select(&predicates).unwrap();
+        let (rows, decided) = series.select(&predicates, std::slice::from_ref(&(0..record.rows as u32)));
         assert_eq!((rows.len(), &rows[0], decided), (1, &(start..start + 50), vec![0]));
     }
 }

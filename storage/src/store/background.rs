@@ -1,5 +1,5 @@
 //! The store's own threads: one spills, and seals what is due by size, by age, or for memory; one merges; one makes
-//! commits durable that nobody waited for.
+//! commits durable that nobody waited for; one builds indexes.
 
 use super::seal::Cause;
 use super::state::{Chunk, State};
@@ -18,6 +18,8 @@ use std::time::Duration;
 
 /// How often the thread looks for chunks that have come of age.
 const TICK: Duration = Duration::from_secs(1);
+/// How often index files that have failed are looked for.
+const INDEX_TICK: Duration = Duration::from_secs(10);
 /// How long an asynchronous commit may wait for its fsync to begin: PostgreSQL's `wal_writer_delay`.
 const SYNC_DELAY: Duration = Duration::from_millis(200);
 /// Beyond this part of the memory unsealed rows count as much, however little is left.
@@ -43,13 +45,14 @@ impl Store {
     }
 }
 
-/// Three threads, as merging takes long, sealing must not wait for it, and neither may hold up an fsync. `woken` wakes
-/// the sealing one; when the sender of `stopped` goes, the others end.
+/// Merging and indexing take long, sealing must not wait for them, and none may hold up an fsync. `woken` wakes
+/// the sealing one; when the sender of `stopped` goes, the syncing and the merging one end.
 pub(super) fn start(core: &Arc<Core>, woken: Receiver<()>, stopped: Receiver<()>) -> Result<Vec<JoinHandle<()>>> {
     let sealing = thread(core, "seriatim-seal", Core::seal_due, woken, TICK)?;
     let syncing = thread(core, "seriatim-sync", |core| core.sync_committed().map(|()| 0), stopped.clone(), SYNC_DELAY)?;
     let merging = thread(core, "seriatim-merge", Core::merge_due, stopped, TICK)?;
-    Ok(vec![sealing, syncing, merging])
+    let indexing = thread(core, "seriatim-index", Core::index_due, core.indexing.woken.clone(), INDEX_TICK)?;
+    Ok(vec![sealing, syncing, indexing, merging])
 }
 
 fn thread(

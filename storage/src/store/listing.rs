@@ -26,6 +26,7 @@ impl Core {
                 self.poison(error.to_string());
             }
         })?;
+        self.indexing.wake();
         // Not the disk's own error: the manifest is durable, so nobody may take back the files it lists.
         self.log.truncate_before(durable.log_needed).map_err(|error| {
             self.poison(error.to_string());

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! <dir>/LOCK  FORMAT  MANIFEST  VERSION-<version>  log/<start>.log  segments/<chunk>-<number>.parquet  segments/<chunk>-<number>.deletes
+//!       indexes/<chunk>-<number>-<hash>.index
 //! ```
 //! Invariants
 //! - A committed row is in exactly one place: in a segment when its commit record lies before the chunk's
@@ -29,6 +30,7 @@ mod commit;
 mod conflicts;
 mod discard;
 mod format;
+pub(crate) mod indexes;
 mod key_index;
 mod key_search;
 mod listing;
@@ -150,6 +152,7 @@ struct Core {
     log: Log,
     reserve: Mutex<Reserve>,
     files: OpenFiles,
+    indexing: indexes::Indexing,
     merging: Mutex<()>,
     sealing: Mutex<()>,
     /// One spill at a time, as each needs a second copy of its rows.
@@ -245,6 +248,7 @@ impl Store {
         }
         self.core.wake.try_send(()).ok();
         self.core.changed.notify_all();
+        self.core.indexing.wake();
         self.core.stopping.lock().take();
         self.threads.lock().drain(..).for_each(|thread| drop(thread.join()));
         match self.core.poison.get() {

@@ -67,6 +67,7 @@ pub(super) fn open(
         dir: dir.to_owned(),
         options,
         log,
+        indexing: super::indexes::Indexing::new(),
         merging: Mutex::new(()),
         sealing: Mutex::new(()),
         spilling: Mutex::new(()),

@@ -1,0 +1,120 @@
+//! The hashes that an index keeps of a value, and those that it looks up for a predicate. They are part of the file format.
+//!
+//! A scalar of JSON is hashed as `->>` gives it, seeded with the names that lead to it. Arrays add nothing to that path. So an index
+//! of one member and an index of all scalars both serve `->>` and `@>`.
+
+use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Int64Type};
+use proto::{IndexTerms, JsonCondition, PredicateKind, Scalar, jsonb};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+/// Each hash costs a read for each row group. Scanning is cheaper than looking up more.
+const LOOKUP_HASHES_MAX: usize = 256;
+/// Scalars inside more objects and arrays are neither kept nor looked up.
+const DEPTH_MAX: usize = 8;
+
+/// A page can only have a matching row if its filter has any, or all, of the hashes.
+pub(crate) enum Lookup {
+    Any(Vec<u64>),
+    All(Vec<u64>),
+}
+
+impl Lookup {
+    /// `None` if an index of a column of this type knows nothing about the predicate.
+    pub(crate) fn of(terms: &IndexTerms, data_type: &DataType, kind: &PredicateKind) -> Option<Lookup> {
+        let of_scalar = |scalar: &Scalar| match scalar {
+            Scalar::Int(value) if data_type.is_signed_integer() => Some(of_integer(*value)),
+            Scalar::Text(text) if *data_type == DataType::Utf8 => Some(xxh3_64(text.as_bytes())),
+            _ => None,
+        };
+        match (terms, kind) {
+            (IndexTerms::Value, PredicateKind::OneOf(values)) if values.len() <= LOOKUP_HASHES_MAX => {
+                values.iter().map(of_scalar).collect::<Option<Vec<_>>>().map(Lookup::Any)
+            }
+            (IndexTerms::Value, PredicateKind::Range { min: Some(min), max: Some(max) }) if min == max => {
+                Some(Lookup::Any(vec![of_scalar(min)?]))
+            }
+            (_, PredicateKind::Test(test)) => Lookup::of_json(terms, test.json()?),
+            _ => None,
+        }
+    }
+
+    fn of_json(terms: &IndexTerms, condition: &JsonCondition) -> Option<Lookup> {
+        let is_scalar = |text: &str| !text.starts_with(['{', '[']);
+        match (terms, condition) {
+            (IndexTerms::Value, _) => None,
+            (_, JsonCondition::Member { path, texts }) => {
+                let is_kept = match terms {
+                    IndexTerms::Member(own) => own == path,
+                    _ => path.len() <= DEPTH_MAX && texts.iter().all(|text| is_scalar(text)),
+                };
+                let hashes = texts.iter().map(|text| of_json_text(seed_of(path), text));
+                (is_kept && texts.len() <= LOOKUP_HASHES_MAX).then(|| Lookup::Any(hashes.collect()))
+            }
+            (IndexTerms::Member(path), JsonCondition::Contains(document)) => {
+                let text = jsonb::text(member(document, path).filter(|value| is_scalar(value))?)?;
+                Some(Lookup::All(vec![of_json_text(seed_of(path), &text)]))
+            }
+            (IndexTerms::Scalars, JsonCondition::Contains(document)) => {
+                let mut hashes = Vec::new();
+                of_scalars(document, 0, 0, &mut |hash| hashes.push(hash));
+                hashes.truncate(LOOKUP_HASHES_MAX);
+                Some(Lookup::All(hashes))
+            }
+        }
+    }
+}
+
+/// Passes the hashes of the values to `add`. `None` for a type that has none.
+pub(super) fn of_values(terms: &IndexTerms, values: &ArrayRef, add: &mut impl FnMut(u64)) -> Option<()> {
+    if *terms == IndexTerms::Value && values.data_type().is_signed_integer() {
+        let values = cast(values, &DataType::Int64).ok()?;
+        values.as_primitive::<Int64Type>().iter().flatten().map(of_integer).for_each(add);
+        return Some(());
+    }
+    let texts = values.as_string_opt::<i32>()?.iter().flatten();
+    match terms {
+        IndexTerms::Value => texts.for_each(|text| add(xxh3_64(text.as_bytes()))),
+        IndexTerms::Member(path) => {
+            let seed = seed_of(path);
+            texts
+                .filter_map(|document| jsonb::text(member(document, path)?))
+                .for_each(|text| add(of_json_text(seed, &text)));
+        }
+        IndexTerms::Scalars => texts.for_each(|document| of_scalars(document, 0, 0, add)),
+    }
+    Some(())
+}
+
+fn of_integer(value: i64) -> u64 {
+    xxh3_64(&value.to_le_bytes())
+}
+
+fn member<'a>(document: &'a str, path: &[String]) -> Option<&'a str> {
+    path.iter().try_fold(document, |value, name| jsonb::member(value, name))
+}
+
+fn seed_of(path: &[String]) -> u64 {
+    path.iter().fold(0, |seed, name| xxh3_64_with_seed(name.as_bytes(), seed))
+}
+
+/// To `@>`, 1.50 equals 1.5 and 2.0 equals 2. A `jsonb` has no exponents.
+fn of_json_text(seed: u64, text: &str) -> u64 {
+    let has_padding = text.ends_with('0') && text.contains('.');
+    let text = if has_padding { text.trim_end_matches('0').trim_end_matches('.') } else { text };
+    xxh3_64_with_seed(text.as_bytes(), seed)
+}
+
+fn of_scalars(value: &str, seed: u64, depth: usize, add: &mut impl FnMut(u64)) {
+    match value.as_bytes().first() {
+        Some(b'{' | b'[') if depth == DEPTH_MAX => {}
+        Some(b'{') => {
+            for (name, inner) in jsonb::members(value) {
+                of_scalars(inner, xxh3_64_with_seed(jsonb::unescaped(name).as_bytes(), seed), depth + 1, add);
+            }
+        }
+        Some(b'[') => jsonb::elements(value).for_each(|inner| of_scalars(inner, seed, depth + 1, add)),
+        _ => add(of_json_text(seed, jsonb::text(value).as_deref().unwrap_or(value))),
+    }
+}

@@ -1,0 +1,146 @@
+//! Finds the series that meet predicates in a segment's directory. Ranges and lists of the first key are found by binary search.
+//! Each further predicate sees only the series that are left.
+
+use super::columns::{StoredColumn, restore};
+use super::matching::{bytes_of, matches};
+use super::prune::{append, intersect};
+use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, RecordBatchReader, StringArray, UInt32Array};
+use arrow::compute::{concat_batches, take};
+use arrow::datatypes::Int64Type;
+use bytes::Bytes;
+use parquet::arrow::ProjectionMask;
+use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
+use parquet::errors::{ParquetError, Result};
+use proto::{ColumnId, ColumnPredicate, PredicateKind};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// A binary search costs as much as looking this many keys up in a hash table.
+const SEARCH_COST: usize = 16;
+
+/// A directory in memory.
+pub(super) struct Series {
+    /// The keys of the series, as readers see them.
+    keys: Vec<(ColumnId, ArrayRef)>,
+    pub(super) ends: Int64Array,
+    /// If the first key is a text: the entries in which it ascends and is not NULL. Each slice of time has one such run.
+    runs: Vec<Range<u32>>,
+}
+
+impl Series {
+    /// # Errors
+    /// For bytes that are no directory of `rows` rows.
+    pub(super) fn read(bytes: Bytes, keys: &[ColumnId], rows: u64) -> Result<Series> {
+        let builder = ParquetRecordBatchReaderBuilder::try_new(bytes)?;
+        let fields = builder.schema().fields().clone();
+        let is_key = |at: usize| {
+            StoredColumn::of(&fields[at]).is_ok_and(|column| column.id.is_some_and(|id| keys.contains(&id)))
+        };
+        let roots = (0..fields.len()).filter(|at| at + 1 == fields.len() || is_key(*at));
+        let mask = ProjectionMask::roots(builder.parquet_schema(), roots);
+        let reader = builder.with_projection(mask).with_batch_size(rows as usize).build()?;
+        let schema = reader.schema();
+        Series::of(&concat_batches(&schema, &reader.collect::<Result<Vec<_>, _>>()?)?, keys, rows)
+    }
+
+    pub(super) fn of(entries: &RecordBatch, keys: &[ColumnId], rows: u64) -> Result<Series> {
+        let schema = entries.schema();
+        let wrong = |reason: &str| ParquetError::General(format!("the directory of series {reason}"));
+        let stored = schema.fields().iter().map(|field| StoredColumn::of(field)).collect::<Result<Vec<_>, String>>();
+        let stored = stored.map_err(ParquetError::General)?;
+        let key = |id: &ColumnId| {
+            let at = stored.iter().position(|column| column.id == Some(*id)).ok_or_else(|| wrong("lacks a key"))?;
+            Ok((*id, restore(stored[at].stored, Arc::clone(entries.column(at)))))
+        };
+        let keys = keys.iter().map(key).collect::<Result<Vec<_>>>()?;
+        // By its place: a column of the table may have its name.
+        let ends = entries.columns().last().ok_or_else(|| wrong("lacks its ends"))?;
+        let ends = ends.as_primitive_opt::<Int64Type>().ok_or_else(|| wrong("has ends of another type"))?.clone();
+        let ascending = ends.values().windows(2).all(|pair| pair[0] < pair[1]);
+        let whole = ends.values().last().is_some_and(|end| *end as u64 == rows) && ends.value(0) > 0;
+        if !ascending || !whole {
+            return Err(wrong("does not cover the rows"));
+        }
+        let runs =
+            keys.first().and_then(|(_, first)| first.as_string_opt::<i32>()).map(ascending_runs).unwrap_or_default();
+        Ok(Series { keys, ends, runs })
+    }
+
+    /// Those of `rows` whose series may match, and the positions of the predicates that all of them satisfy.
+    pub(super) fn select(&self, predicates: &[ColumnPredicate], rows: &[Range<u32>]) -> (Vec<Range<u32>>, Vec<usize>) {
+        let series_of = |row: u32| self.ends.values().partition_point(|end| *end <= i64::from(row)) as u32;
+        let (mut left, mut decided) = (Vec::new(), Vec::new());
+        rows.iter().for_each(|rows| append(&mut left, series_of(rows.start)..series_of(rows.end - 1) + 1));
+        let mut order = (0..predicates.len()).collect::<Vec<_>>();
+        order.sort_by_key(|at| matches!(predicates[*at].kind, PredicateKind::Test(_)));
+        for at in order {
+            let ColumnPredicate { column, kind } = &predicates[at];
+            let Some(key) = self.keys.iter().position(|(id, _)| id == column) else { continue };
+            let searched = if key == 0 { self.search(kind) } else { None };
+            let found =
+                searched.map(|found| intersect(&left, &found)).or_else(|| tested(kind, &self.keys[key].1, &left));
+            if let Some(found) = found {
+                left = found;
+                decided.push(at);
+            }
+        }
+        let start = |series: u32| series.checked_sub(1).map_or(0, |before| self.ends.value(before as usize) as u32);
+        let found = left.iter().map(|series| start(series.start)..start(series.end)).collect::<Vec<_>>();
+        (intersect(rows, &found), decided)
+    }
+
+    /// The series whose first key matches. `None` unless binary search is the way to find them.
+    fn search(&self, kind: &PredicateKind) -> Option<Vec<Range<u32>>> {
+        let keys = self.keys[0].1.as_string_opt::<i32>()?;
+        let mut bounds = match kind {
+            PredicateKind::Range { min, max } => {
+                vec![(min.as_ref().and_then(bytes_of), max.as_ref().and_then(bytes_of))]
+            }
+            PredicateKind::OneOf(values) if values.len() * self.runs.len() * SEARCH_COST <= keys.len() => {
+                values.iter().map(|value| (bytes_of(value), bytes_of(value))).collect()
+            }
+            _ => return None,
+        };
+        bounds.sort_unstable();
+        let (key, mut found) = (|at: u32| keys.value(at as usize).as_bytes(), Vec::new());
+        for run in &self.runs {
+            for (min, max) in &bounds {
+                let start = partition_point(run.clone(), |at| min.is_some_and(|min| key(at) < min));
+                append(&mut found, start..partition_point(start..run.end, |at| max.is_none_or(|max| key(at) <= max)));
+            }
+        }
+        Some(found)
+    }
+}
+
+/// Those of the series whose key matches.
+fn tested(kind: &PredicateKind, keys: &ArrayRef, series: &[Range<u32>]) -> Option<Vec<Range<u32>>> {
+    if let [only] = series {
+        let found = matches(kind, &keys.slice(only.start as usize, only.len()))?;
+        let runs = found.values().set_slices().map(|(start, end)| only.start + start as u32..only.start + end as u32);
+        return Some(runs.collect());
+    }
+    let (series, mut left) = (UInt32Array::from(series.iter().cloned().flatten().collect::<Vec<u32>>()), Vec::new());
+    let found = matches(kind, &take(keys, &series, None).ok()?)?;
+    found.values().set_indices().for_each(|at| append(&mut left, series.value(at)..series.value(at) + 1));
+    Some(left)
+}
+
+fn ascending_runs(keys: &StringArray) -> Vec<Range<u32>> {
+    let mut runs = Vec::<Range<u32>>::new();
+    for at in (0..keys.len()).filter(|at| keys.is_valid(*at)) {
+        match runs.last_mut() {
+            Some(run) if run.end as usize == at && keys.value(at - 1) <= keys.value(at) => run.end += 1,
+            _ => runs.push(at as u32..at as u32 + 1),
+        }
+    }
+    runs
+}
+
+fn partition_point(mut range: Range<u32>, is_before: impl Fn(u32) -> bool) -> u32 {
+    while range.start < range.end {
+        let middle = range.start.midpoint(range.end);
+        if is_before(middle) { range.start = middle + 1 } else { range.end = middle }
+    }
+    range.start
+}
