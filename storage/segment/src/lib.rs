@@ -27,6 +27,7 @@ pub mod error;
 pub mod projection;
 
 mod blocks;
+mod check;
 mod columns;
 mod index;
 mod matching;

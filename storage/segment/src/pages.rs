@@ -4,12 +4,12 @@
 
 use super::OpenSegment;
 use super::blocks::BlockReader;
+use super::check::Check;
 use super::columns::{Stored, restore, restored_type, unscale};
-use super::matching::{by_code, matches};
 use super::texts::{Page, joined, plain_texts, texts_of};
 use crate::error::{Result, StorageError};
 use arrow::array::{ArrayData, ArrayRef, BooleanArray, BooleanBufferBuilder, make_array};
-use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
+use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::{ArrowNativeType, DataType, TimeUnit};
 use encodings::hybrid;
 use encodings::packed::{self, SLACK_BYTES};
@@ -17,7 +17,6 @@ use encodings::page::{self, Kind};
 use parquet::basic::{Encoding, Type};
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::reader::ChunkReader;
-use proto::PredicateKind;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
@@ -47,8 +46,6 @@ pub(super) struct ColumnPages {
     group: Option<Group>,
     /// Those that were read last, with their rows: predicates and the reader mostly want the same.
     pages: VecDeque<(Range<u32>, Page)>,
-    /// What predicates say of the texts of a dictionary, by their number.
-    verdicts: Vec<(usize, ArrayRef, BooleanBuffer)>,
     padded: Vec<u8>,
 }
 
@@ -99,7 +96,6 @@ impl ColumnPages {
             coded,
             group: None,
             pages: VecDeque::with_capacity(PAGES_KEPT),
-            verdicts: Vec::new(),
             padded: Vec::new(),
         })
     }
@@ -123,8 +119,8 @@ impl ColumnPages {
     pub(super) fn matching(
         &mut self,
         rows: &[Range<u32>],
-        predicate: usize,
-        kind: &PredicateKind,
+        check: &mut Check,
+        wanted: Option<&BooleanArray>,
     ) -> Result<Option<BooleanArray>> {
         if self.form != Form::Text {
             return Ok(None);
@@ -132,17 +128,8 @@ impl ColumnPages {
         let mut found = BooleanBufferBuilder::new(rows.iter().map(|range| range.len()).sum());
         for part in self.parts(rows, |_, part| Ok(part))? {
             let Page::Codes { codes, texts } = part else { return Ok(None) };
-            let known = self.verdicts.iter().find(|(of, about, _)| *of == predicate && Arc::ptr_eq(about, &texts));
-            let verdicts = match known {
-                Some((_, _, verdicts)) => verdicts.clone(),
-                None => {
-                    let Some(verdicts) = matches(kind, &texts) else { return Ok(None) };
-                    self.verdicts.retain(|(of, _, _)| *of != predicate);
-                    self.verdicts.push((predicate, texts, verdicts.values().clone()));
-                    verdicts.values().clone()
-                }
-            };
-            found.append_buffer(by_code(&codes, &verdicts).values());
+            let wanted = wanted.map(|wanted| wanted.values().slice(found.len(), codes.len()));
+            found.append_buffer(&check.of_codes(&codes, &texts, wanted.as_ref()));
         }
         Ok(Some(BooleanArray::new(found.finish(), None)))
     }

@@ -3,6 +3,7 @@
 //! undone here.
 
 use super::blocks::BlockReader;
+use super::check::Check;
 use super::columns::restore;
 use super::matching::matches;
 use super::pages::ColumnPages;
@@ -18,7 +19,7 @@ use arrow::compute::{and, concat, filter, is_null, or};
 use arrow::datatypes::Int64Type;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder, RowSelection};
-use proto::{ColumnPredicate, CommitSeq, LastPoint, MovingBound, PredicateKind, ScanTally};
+use proto::{ColumnPredicate, CommitSeq, LastPoint, MovingBound, ScanTally};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
@@ -37,9 +38,8 @@ pub struct SegmentScan {
     batch_rows: usize,
     /// Rows of the segment that are still to be read.
     rows: VecDeque<Range<u32>>,
-    /// What is to be held against values, with the column's place in the file.
-    checks: Vec<(usize, PredicateKind)>,
-    /// The same, but it moves.
+    checks: Vec<Check>,
+    /// With its column's position in the file.
     bound: Option<(usize, MovingBound)>,
     /// For each wanted column its place in the file.
     roots: Vec<Option<usize>>,
@@ -107,7 +107,8 @@ impl SegmentScan {
         }
         let checks = selection.open.iter().filter_map(|at| {
             let root = segment.columns.iter().position(|column| column.id == Some(predicates[*at].column))?;
-            pages.contains_key(&root).then(|| (root, predicates[*at].kind.clone()))
+            let is_sorted = segment.record.sort.first() == Some(&predicates[*at].column);
+            pages.contains_key(&root).then(|| Check::new(root, predicates[*at].kind.clone(), is_sorted))
         });
         let checks = checks.collect();
         if !others.roots.is_empty() {
@@ -250,14 +251,11 @@ impl SegmentScan {
                 }
             }
         }
-        for (number, (root, kind)) in self.checks.iter().enumerate() {
-            let by_codes = match whole.contains_key(root) {
-                true => None,
-                false => self.pages.get_mut(root).expect("it is read in pages").matching(ranges, number, kind)?,
-            };
-            let found = match by_codes {
+        for check in &mut self.checks {
+            let pages = self.pages.get_mut(&check.root).expect("it is read in pages");
+            let found = match pages.matching(ranges, check, shown.as_ref())? {
                 Some(found) => Some(found),
-                None => matches(kind, &read(&mut self.pages, *root, whole)?),
+                None => check.of_values(&read(&mut self.pages, check.root, whole)?, shown.as_ref()),
             };
             let Some(found) = found else { continue };
             if !also(&mut shown, found)? {
@@ -380,7 +378,7 @@ fn take_ranges(positions: &mut VecDeque<Range<u32>>, rows: usize) -> Vec<Range<u
 impl Iterator for SegmentScan {
     type Item = Result<RecordBatch>;
 
-    /// Batches are not empty.
+    /// A batch is empty only if a test has rejected its rows. Tests can be slow, and the reader must be able to stop.
     fn next(&mut self) -> Option<Result<RecordBatch>> {
         loop {
             let others = match self.others.reader.as_mut().map(|reader| reader.next()) {
@@ -401,6 +399,9 @@ impl Iterator for SegmentScan {
             tally.rows_filtered.add(rows - shown);
             if batch.is_some() {
                 return batch;
+            }
+            if self.checks.iter().any(Check::is_test) {
+                return Some(Ok(RecordBatch::new_empty(Arc::clone(&self.projection.schema))));
             }
         }
     }

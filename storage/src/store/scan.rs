@@ -333,12 +333,13 @@ impl ChunkScan {
 impl Iterator for ChunkScan {
     type Item = Result<RecordBatch, StorageError>;
 
-    /// Batches are never empty. After an error the scan is over.
+    /// Batches are empty only under a `PredicateKind::Test`. After an error the scan is over.
     fn next(&mut self) -> Option<Self::Item> {
+        let has_test = self.predicates.iter().any(|predicate| matches!(predicate.kind, proto::PredicateKind::Test(_)));
         loop {
             let batch = self.next_segment_batch().or_else(|| self.next_delta_batch())?;
             match &batch {
-                Ok(rows) if rows.num_rows() == 0 => continue,
+                Ok(rows) if rows.num_rows() == 0 && !has_test => continue,
                 Ok(rows) => {
                     self.rows_returned += rows.num_rows();
                     if let Some(pin) = self.pin.as_ref().filter(|_| self.rows_returned >= MANY_ADDRESSES) {
