@@ -198,6 +198,14 @@ impl BoundScan {
         Some(BoundScan { bound, ..self.again() })
     }
 
+    /// The same, but the store may leave out rows that fail `condition`. `None` if it would learn nothing new.
+    pub(crate) fn below_filter(&self, condition: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn ExecutionPlan>> {
+        let more = operators::scan_predicates(condition, &self.columns, &self.predicates);
+        let mut scan = (self.limit.is_none() && !more.is_empty()).then(|| self.again())?;
+        scan.predicates.extend(more);
+        Some(Arc::new(scan))
+    }
+
     /// The same without windows.
     pub(crate) fn at_once(&self) -> BoundScan {
         let queue = ChunkQueue::new(self.chunks.iter().copied(), self.queue.partitions);

@@ -192,9 +192,6 @@ fn step(cursor: &mut Cursor) -> Result<Option<RecordBatch>> {
                     Some((window, time_at)) => within(batch, *window, *time_at)?,
                     None => batch,
                 };
-                if batch.num_rows() == 0 {
-                    continue;
-                }
                 let batch = batch.slice(0, batch.num_rows().min(cursor.rows_left));
                 cursor.rows_left -= batch.num_rows();
                 let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));

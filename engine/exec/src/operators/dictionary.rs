@@ -4,7 +4,8 @@
 use super::{Plan, SieveExec, SubstituteExec};
 use crate::bind::BoundScan;
 use arrow::array::{
-    Array, ArrayRef, AsArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array,
+    Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array,
+    new_null_array,
 };
 use arrow::compute::{concat, take};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef, UInt32Type};
@@ -18,6 +19,7 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::projection::ProjectionExec;
 use parking_lot::Mutex;
+use proto::verdicts::Verdicts;
 use std::collections::VecDeque;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -28,6 +30,9 @@ const DICTIONARIES_MAX: usize = 16;
 
 /// All entries of a dictionary are answered once rows for one in so many have asked: a scan of most rows has more to come.
 const ENTRIES_PER_ROW_MAX: usize = 8;
+
+/// For so few entries, it does not pay to find out which are in use.
+const SMALL_ENTRIES_MAX: usize = 256;
 
 /// Texts as codes.
 pub(crate) fn coded_type() -> DataType {
@@ -130,6 +135,8 @@ pub(super) struct OfEntries {
     /// Its answers are texts, and leave as codes.
     as_codes: bool,
     known: Mutex<VecDeque<Known>>,
+    /// A condition keeps these for large dictionaries, of which the scan may have left few entries in use.
+    verdicts: Option<Mutex<VecDeque<(ArrayRef, Verdicts)>>>,
 }
 
 /// What is known of a dictionary.
@@ -158,7 +165,8 @@ impl OfEntries {
         });
         let expr = expr.data()?;
         let as_codes = as_codes && expr.data_type(&alone)? == DataType::Utf8;
-        Ok(OfEntries { column, expr, alone, as_codes, known: Mutex::default() })
+        let verdicts = (expr.data_type(&alone)? == DataType::Boolean).then(Mutex::default);
+        Ok(OfEntries { column, expr, alone, as_codes, verdicts, known: Mutex::default() })
     }
 
     fn of(&self, texts: ArrayRef) -> Result<ArrayRef> {
@@ -175,6 +183,26 @@ impl OfEntries {
         }
         let places = UInt32Array::from_iter_values(0..answers.len() as u32);
         Ok(Arc::new(DictionaryArray::try_new(places, answers)?))
+    }
+
+    /// The answers of a condition, from only those entries that rows refer to. `None` if one is NULL or an error.
+    fn of_used_entries(&self, codes: &DictionaryArray<UInt32Type>) -> Option<ArrayRef> {
+        let entries = codes.values();
+        let is_suitable = entries.len() > SMALL_ENTRIES_MAX && codes.null_count() == 0 && !is_each_once(codes);
+        let all = self.verdicts.as_ref().filter(|_| is_suitable)?;
+        let known = {
+            let mut all = all.lock();
+            all.truncate(DICTIONARIES_MAX);
+            let at = all.iter().position(|(known, _)| is_same(known, entries));
+            at.and_then(|at| all.remove(at))
+        };
+        let mut verdicts = known.map_or_else(|| Verdicts::new(entries), |(_, verdicts)| verdicts);
+        let found = verdicts.of_rows(codes.keys(), None, |new| {
+            let answers = self.of(Arc::clone(new)).ok().filter(|answers| answers.null_count() == 0)?;
+            Some(answers.as_boolean_opt()?.values().clone())
+        });
+        all.lock().push_front((Arc::clone(entries), verdicts));
+        Some(Arc::new(BooleanArray::new(found?, None)))
     }
 
     /// The answers of a dictionary that is worth it.
@@ -224,6 +252,9 @@ impl PhysicalExpr for OfEntries {
         let codes = column.as_dictionary::<UInt32Type>();
         if self.expr.is::<Column>() {
             return Ok(ColumnarValue::Array(texts(column)?));
+        }
+        if let Some(answers) = self.of_used_entries(codes) {
+            return Ok(ColumnarValue::Array(answers));
         }
         let answers = if is_each_once(codes) { None } else { self.of_entries(codes.values(), codes.len()) };
         let Some(answers) = answers else { return Ok(ColumnarValue::Array(self.of_rows(column)?)) };

@@ -9,6 +9,7 @@
 //! operators · `window_functions` · `projection` · `dictionary` texts by their places in a
 //! dictionary · `sieve` filters, `in_turn` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
+//! `scan_predicates` passes the conditions of a filter to the store.
 
 mod aggregate;
 mod buckets;
@@ -22,6 +23,7 @@ mod join;
 mod keys;
 mod overflow;
 mod projection;
+mod scan_predicates;
 mod sequence;
 mod sieve;
 mod sort;
@@ -32,6 +34,7 @@ mod window_functions;
 mod windows;
 
 pub(crate) use dictionary::coded_type;
+pub(crate) use scan_predicates::scan_predicates;
 pub(crate) use sequence::{SequenceExec, stretches};
 pub(crate) use sieve::with_schema;
 pub use substitute::SubstituteExec;
@@ -67,9 +70,14 @@ type Plan = Arc<dyn ExecutionPlan>;
 pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
     if let Some(filter) = node.downcast_ref::<FilterExec>() {
         let predicate = parameter::with_values(filter.predicate(), &filter.input().schema(), values)?;
+        let scan = filter.input().downcast_ref::<BoundScan>().and_then(|scan| scan.below_filter(&predicate));
         return Ok(match SieveExec::of(filter, Arc::clone(&predicate)) {
+            Some(sieve) if let Some(scan) = &scan => Arc::new(sieve.over(Arc::clone(scan))),
             Some(sieve) => Arc::new(sieve),
-            None => Arc::new(FilterExecBuilder::from(filter).with_predicate(in_turn(&predicate)).build()?),
+            None => {
+                let input = scan.unwrap_or_else(|| Arc::clone(filter.input()));
+                Arc::new(FilterExecBuilder::from(filter).with_input(input).with_predicate(in_turn(&predicate)).build()?)
+            }
         });
     }
     let projection = node.downcast_ref::<ProjectionExec>().filter(|_| parameter::has_any(node.as_ref()));

@@ -1,0 +1,193 @@
+//! Passes a filter's conditions on single columns to the scan below it. The store evaluates them once for each series or dictionary
+//! entry, and decodes the other columns only for the rows that are left.
+//!
+//! The filter stays, and it alone reports errors: the store also has values that the statement does not see. Only the filter right
+//! above the scan is used, so a query's own conditions never pass the filter of a row-level policy.
+
+use crate::store::ScanColumn;
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, new_null_array};
+use arrow::buffer::BooleanBuffer;
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::expressions::{
+    BinaryExpr, Column, DynamicFilterPhysicalExpr, InListExpr, IsNotNullExpr, LikeExpr, Literal,
+};
+use datafusion::physical_expr::utils::collect_columns;
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
+use functions::first_of_group::FIRST_OF_GROUP;
+use lowering::routine::RoutineFunction;
+use proto::{ColumnPredicate, JsonCondition, PredicateKind, Scalar, ValueTest};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+type Expr = Arc<dyn PhysicalExpr>;
+
+/// Rows that pass are tested again by the filter. If more than one in so many does, the store's test pauses.
+const PASSING_ONE_IN: usize = 4;
+/// It then lets so many rows through for each one that it has just tested.
+const PAUSE_FACTOR: usize = 16;
+
+/// What `condition` adds to the `known` predicates of a scan of these columns. Tests come last.
+pub(crate) fn scan_predicates(
+    condition: &Expr,
+    columns: &[ScanColumn],
+    known: &[ColumnPredicate],
+) -> Vec<ColumnPredicate> {
+    let (mut ranges, mut tests) = (Vec::new(), Vec::new());
+    for part in split_conjunction(condition).into_iter().filter(|part| !is_trivial(part)) {
+        let mut read = collect_columns(part).into_iter();
+        let (Some(column), None) = (read.next().and_then(|column| columns.get(column.index())), read.next()) else {
+            continue;
+        };
+        let is_listed =
+            known.iter().any(|known| known.column == column.id && matches!(known.kind, PredicateKind::OneOf(_)));
+        let ty = column.field.data_type();
+        if is_listed || !(*ty == DataType::Utf8 || ty.is_signed_integer()) {
+            continue;
+        }
+        let predicate = |kind| ColumnPredicate { column: column.id, kind };
+        ranges.extend(prefix(part).and_then(starting_with).map(predicate));
+        tests.extend(Condition::new(part, &column.field).map(|test| predicate(PredicateKind::Test(Arc::new(test)))));
+    }
+    ranges.append(&mut tests);
+    ranges
+}
+
+/// The planner has made a predicate of it already, or it excludes too little.
+fn is_trivial(part: &Expr) -> bool {
+    use Operator::{Eq, Gt, GtEq, Lt, LtEq};
+    let compares =
+        part.downcast_ref::<BinaryExpr>().is_some_and(|part| matches!(part.op(), Eq | Lt | LtEq | Gt | GtEq));
+    (compares || part.is::<IsNotNullExpr>()) && part.children().into_iter().all(is_operand)
+}
+
+fn is_operand(expr: &Expr) -> bool {
+    expr.is::<Column>() || expr.is::<Literal>()
+}
+
+#[derive(Debug)]
+struct Condition {
+    /// Over a batch of its column alone.
+    expr: Expr,
+    schema: SchemaRef,
+    json: Option<JsonCondition>,
+    pause_rows: AtomicUsize,
+}
+
+impl Condition {
+    /// `None` unless it depends on the value alone, and rejects NULL.
+    fn new(expr: &Expr, field: &Field) -> Option<Condition> {
+        if expr.exists(|part| Ok(needs_filter(part))).ok()? {
+            return None;
+        }
+        let alone = Arc::clone(expr).transform_down(|part| match part.downcast_ref::<Column>() {
+            Some(column) => Ok(Transformed::yes(Arc::new(Column::new(column.name(), 0)) as Expr)),
+            None => Ok(Transformed::no(part)),
+        });
+        let schema = Arc::new(Schema::new(vec![field.clone().with_nullable(true)]));
+        let condition = Condition { expr: alone.ok()?.data, schema, json: json(expr), pause_rows: AtomicUsize::new(0) };
+        let accepts_null = field.is_nullable() && condition.matches(&new_null_array(field.data_type(), 1))?.value(0);
+        (!accepts_null).then_some(condition)
+    }
+}
+
+/// Whether only the filter may evaluate it. PL/pgSQL could loop for ever on the value of a removed row.
+fn needs_filter(part: &Expr) -> bool {
+    let call = part.downcast_ref::<ScalarFunctionExpr>();
+    part.is_volatile_node()
+        || part.is::<DynamicFilterPhysicalExpr>()
+        || (part.children().is_empty() && !is_operand(part))
+        || call.is_some_and(|call| call.name() == FIRST_OF_GROUP || RoutineFunction::program_of(call.fun()).is_some())
+}
+
+impl ValueTest for Condition {
+    fn matches(&self, values: &ArrayRef) -> Option<BooleanBuffer> {
+        let batch = RecordBatch::try_new(Arc::clone(&self.schema), vec![Arc::clone(values)]).ok()?;
+        let answers = self.expr.evaluate(&batch).ok()?.into_array(values.len()).ok()?;
+        let answers = answers.as_boolean_opt()?;
+        Some(answers.nulls().map_or_else(|| answers.values().clone(), |nulls| answers.values() & nulls.inner()))
+    }
+
+    fn matches_rows(&self, values: &ArrayRef) -> Option<BooleanBuffer> {
+        // Partitions may overwrite each other's count, which only moves the end of a pause.
+        if let Some(left) = self.pause_rows.load(Ordering::Relaxed).checked_sub(values.len()) {
+            self.pause_rows.store(left, Ordering::Relaxed);
+            return None;
+        }
+        let found = self.matches(values);
+        let pays = found.as_ref().is_some_and(|found| found.count_set_bits() * PASSING_ONE_IN <= values.len());
+        self.pause_rows.store(if pays { 0 } else { values.len() * PAUSE_FACTOR }, Ordering::Relaxed);
+        found
+    }
+
+    fn json(&self) -> Option<&JsonCondition> {
+        self.json.as_ref()
+    }
+}
+
+fn text(expr: &Expr) -> Option<&str> {
+    expr.downcast_ref::<Literal>()?.value().try_as_str()?
+}
+
+/// The arguments of `function(value, 'text')`.
+fn call_with_text<'a>(expr: &'a Expr, function: &str) -> Option<(&'a Expr, &'a str)> {
+    let [value, constant] = expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == function)?.args()
+    else {
+        return None;
+    };
+    Some((value, text(constant)?))
+}
+
+/// What the column must start with.
+fn prefix(part: &Expr) -> Option<String> {
+    let (value, prefix) = if let Some(like) = part.downcast_ref::<LikeExpr>() {
+        let mut pattern = text(like.pattern()).filter(|_| !like.negated() && !like.case_insensitive())?.chars();
+        let literal = std::iter::from_fn(|| match pattern.next()? {
+            '%' | '_' => None,
+            '\\' => pattern.next(),
+            other => Some(other),
+        });
+        (like.expr(), literal.collect::<String>())
+    } else if let Some((value, pattern)) = call_with_text(part, "regexp_is_match") {
+        let pattern = pattern.strip_prefix('^').filter(|pattern| !pattern.contains('|'))?;
+        let mut literal =
+            pattern.chars().take_while(|c| c.is_alphanumeric() || "_-/:".contains(*c)).collect::<String>();
+        // A quantifier may follow the last character.
+        literal.pop();
+        (value, literal)
+    } else {
+        call_with_text(part, "starts_with").map(|(value, prefix)| (value, prefix.to_owned()))?
+    };
+    value.is::<Column>().then_some(prefix)
+}
+
+fn starting_with(prefix: String) -> Option<PredicateKind> {
+    let mut above = prefix.clone();
+    let next = (above.pop()?..=char::MAX).nth(1)?;
+    above.push(next);
+    Some(PredicateKind::Range { min: Some(Scalar::Text(prefix)), max: Some(Scalar::Text(above)) })
+}
+
+fn json(part: &Expr) -> Option<JsonCondition> {
+    if let Some((whole, document)) = call_with_text(part, "jsonb_contains") {
+        return whole.is::<Column>().then(|| JsonCondition::Contains(document.to_owned()));
+    }
+    let (member, items) = match part.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
+        Some(list) => (list.expr(), list.list()),
+        None => match part.downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Eq)? {
+            equal if equal.left().is::<Literal>() => (equal.right(), std::slice::from_ref(equal.left())),
+            equal => (equal.left(), std::slice::from_ref(equal.right())),
+        },
+    };
+    let texts = items.iter().map(|item| text(item).map(str::to_owned)).collect::<Option<Vec<_>>>()?;
+    Some(JsonCondition::Member { path: path(member, "json_get_text")?, texts })
+}
+
+/// The names of `column -> 'a' ->> 'b'`. `function` implements the last operator.
+fn path(expr: &Expr, function: &str) -> Option<Vec<String>> {
+    let (whole, name) = call_with_text(expr, function)?;
+    let mut names = if whole.is::<Column>() { Vec::new() } else { path(whole, "json_get")? };
+    names.push(name.to_owned());
+    Some(names)
+}
