@@ -1,5 +1,5 @@
-//! CREATE INDEX and DROP INDEX. A unique index is a key of its table; any other index would be of no use, since chunks are
-//! kept sorted and carry statistics, and has a name only.
+//! CREATE INDEX and DROP INDEX. A unique index is a key of its table. Only the catalog changes here: the nodes build and remove the
+//! files of indexes in the background.
 
 use super::columns::{checked_name, unserved};
 use super::definition::{bind, of_table};
@@ -56,11 +56,12 @@ pub async fn create(session: &mut dyn Context, create: &CreateIndex) -> Result<&
     let index =
         IndexDef { oid: session.new_oid(), name: checked_name(name)?, method, items, condition, exclusion: Vec::new() };
     if !create.unique {
+        let notice = (!table.serves(&index)).then(|| format!("queries will not use index \"{}\"", index.name));
         session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
-        session.notice(
-            Notice::notice(format!("no index was built on \"{}\"", table.name))
-                .detail("Chunks are kept sorted by their space column and time, with statistics for everything else."),
-        );
+        if let Some(notice) = notice {
+            let detail = "Indexes serve columns of integers, floats, times, uuid and text, (column ->> 'name') of jsonb, and GIN over jsonb.";
+            session.notice(Notice::notice(notice).detail(detail));
+        }
     } else if computed_key::is_needed_for(&index) {
         computed_key::add(session, &table, index).await?;
     } else {
@@ -94,7 +95,7 @@ fn check_unique(create: &CreateIndex) -> Result<()> {
     unserved_parts.iter().find(|(given, ..)| *given).map_or(Ok(()), |(_, what, hint)| Err(unserved(what).hint(*hint)))
 }
 
-/// An index that is only a name may use functions, operators and types that do not exist here, such as `to_tsvector`. Such an
+/// An index that is not unique may use functions, operators and types that do not exist here, such as `to_tsvector`. Such an
 /// expression is kept as text, to be shown.
 async fn bound(
     session: &mut dyn Context,

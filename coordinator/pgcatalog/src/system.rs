@@ -143,6 +143,18 @@ pub struct Bytes {
     pub index: u64,
 }
 
+impl Bytes {
+    pub fn total(self) -> u64 {
+        self.table + self.index
+    }
+}
+
+impl std::iter::Sum for Bytes {
+    fn sum<I: Iterator<Item = Bytes>>(parts: I) -> Bytes {
+        parts.fold(Bytes::default(), |sum, part| Bytes { table: sum.table + part.table, index: sum.index + part.index })
+    }
+}
+
 /// What exists in the session's database and cluster, and who asks.
 pub trait SystemCatalog: Send + Sync {
     fn tables(&self) -> Vec<Arc<TableDef>>;
@@ -204,6 +216,9 @@ pub trait SystemCatalog: Send + Sync {
 
     fn table_bytes(&self, table: TableId) -> Bytes;
     fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes;
+    fn index_bytes(&self, _table: TableId, _oid: u32) -> u64 {
+        0
+    }
     fn database_bytes(&self, name: &str) -> u64;
     /// The sessions of all servers.
     fn activity(&self) -> Vec<Activity>;

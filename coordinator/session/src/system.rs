@@ -358,17 +358,22 @@ impl SystemCatalog for System {
     }
 
     fn table_bytes(&self, table: TableId) -> Bytes {
-        let chunks = self.catalog.chunks(table).iter();
-        let table = chunks.filter_map(|chunk| self.statistics.chunk_stats(chunk)).map(bytes_of).sum();
-        Bytes { table, index: 0 }
+        self.catalog.chunks(table).iter().map(|chunk| self.chunk_bytes(chunk)).sum()
+    }
+
+    fn index_bytes(&self, table: TableId, oid: u32) -> u64 {
+        self.catalog.chunks(table).iter().map(|chunk| self.statistics.chunk_index_bytes(chunk, Some(oid))).sum()
     }
 
     fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes {
-        Bytes { table: self.statistics.chunk_stats(chunk).map_or(0, bytes_of), index: 0 }
+        Bytes {
+            table: self.statistics.chunk_stats(chunk).map_or(0, bytes_of),
+            index: self.statistics.chunk_index_bytes(chunk, None),
+        }
     }
 
     fn database_bytes(&self, name: &str) -> u64 {
-        if name == self.database { self.statistics.stats().values().map(bytes_of).sum() } else { 0 }
+        if name == self.database { self.statistics.database_bytes() } else { 0 }
     }
 
     fn locks(&self) -> Vec<ListedLock> {

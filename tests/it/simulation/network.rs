@@ -243,6 +243,8 @@ calls! {
     Retry chunk_stats(chunks: Vec<ReplicaId>) -> Vec<ChunkStats>;
     Retry sample(request: SampleRequest) -> Sample;
     Retry changed_series(request: ChangesRequest) -> Vec<ChangedSeries>;
+    Retry set_indexes(list: proto::IndexList) -> ();
+    Retry index_sizes() -> Vec<proto::IndexSize>;
     Retry last_commits(chunks: Vec<ReplicaId>) -> Vec<CommitSeq>;
     Retry seal_chunks(chunks: Vec<ReplicaId>, layout: ChunkLayout) -> ();
     Retry drop_chunks(chunks: Vec<ReplicaId>) -> ();

@@ -93,6 +93,13 @@ impl Nodes {
         join_all(answers).await.into_iter().flatten().flatten().map(|stats| (stats.chunk, stats)).collect()
     }
 
+    /// Those of a node that is down are missing.
+    pub async fn index_sizes(&self) -> Vec<proto::IndexSize> {
+        let mut links = self.all();
+        links.retain(|link| link.protocol() >= proto::PROTOCOL);
+        join_all(links.iter().map(Link::index_sizes)).await.into_iter().flatten().flatten().collect()
+    }
+
     /// Seals the replicas that are in sync, in the order of the layout. One whose node is down seals by itself later.
     ///
     /// # Errors

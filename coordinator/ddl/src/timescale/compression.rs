@@ -35,7 +35,7 @@ impl CompressionOptions {
     pub(crate) fn sparse_index_notice(options: &TimescaleOptions) -> Option<service::Notice> {
         options.text(OptionKey::SparseIndex).ok().flatten().filter(|list| !list.trim().is_empty())?;
         let detail = "Segments choose their own sparse indexes: minimums and maximums, and bloom filters for text columns with many values.";
-        let hint = "To skip more rows by a column, name it in timescaledb.segmentby or timescaledb.orderby.";
+        let hint = "To skip more rows by a column, use CREATE INDEX, or name it in timescaledb.segmentby or timescaledb.orderby.";
         Some(service::Notice::notice("the option sparse_index has no effect").detail(detail).hint(hint))
     }
 

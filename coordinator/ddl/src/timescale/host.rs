@@ -167,7 +167,7 @@ impl Host<'_> {
             "delete_job" => jobs::delete(self, args),
             "run_job" => jobs::run(self, args),
             "hypertable_size" => sizes::hypertable(self, args),
-            "hypertable_index_size" => sizes::index(),
+            "hypertable_index_size" => sizes::index(self, args),
             "hypertable_detailed_size" => sizes::detailed(self, args),
             "hypertable_approximate_detailed_size" => sizes::approximate_detailed(self, args),
             "hypertable_data_node_relation_size" => sizes::by_node(self, args),

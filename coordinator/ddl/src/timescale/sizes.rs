@@ -1,25 +1,26 @@
-//! What hypertables weigh: the bytes and rows their nodes report. Segments carry their own statistics, so indexes and
-//! TOAST weigh nothing.
+//! What hypertables weigh: the bytes and rows their nodes report. There is no TOAST.
 
 use super::arguments::Arguments;
 use super::host::Host;
 use crate::timescale::bytes_of;
 use definitions::ChunkDef;
 use functions::size_pretty;
-use pgcatalog::{Row, Value};
+use pgcatalog::{Bytes, Row, Value};
 use proto::{NodeName, Result};
 use service::Notice;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Of each replica, with its node.
-fn replica_bytes<'a>(host: &Host<'_>, chunk: &'a ChunkDef) -> Vec<(&'a NodeName, u64)> {
+fn replica_bytes<'a>(host: &Host<'_>, chunk: &'a ChunkDef) -> Vec<(&'a NodeName, Bytes)> {
     let stats = host.statistics.stats();
-    chunk.replicas.iter().map(|replica| (&replica.node, stats.get(&replica.id).map_or(0, bytes_of))).collect()
+    let bytes =
+        |id| Bytes { index: host.statistics.index_bytes(chunk, id, None), table: stats.get(&id).map_or(0, bytes_of) };
+    chunk.replicas.iter().map(|replica| (&replica.node, bytes(replica.id))).collect()
 }
 
 /// Of all replicas together.
-fn total_bytes(host: &Host<'_>, chunks: &[Arc<ChunkDef>]) -> u64 {
+fn total_bytes(host: &Host<'_>, chunks: &[Arc<ChunkDef>]) -> Bytes {
     chunks.iter().flat_map(|chunk| replica_bytes(host, chunk)).map(|(_, bytes)| bytes).sum()
 }
 
@@ -33,28 +34,36 @@ fn number(bytes: u64) -> Value {
 }
 
 /// table, index, toast, total.
-fn four(bytes: u64) -> [Value; 4] {
-    [number(bytes), number(0), number(0), number(bytes)]
+fn four(bytes: Bytes) -> [Value; 4] {
+    [bytes.table, bytes.index, 0, bytes.total()].map(number)
 }
 
 pub fn hypertable(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let chunks = chunks_of(host, args.oid("hypertable"))?;
-    Ok(vec![vec![number(total_bytes(host, &chunks))]])
+    Ok(vec![vec![number(total_bytes(host, &chunks).total())]])
 }
 
-pub fn index() -> Result<Vec<Row>> {
-    Ok(vec![vec![number(0)]])
+pub fn index(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (catalog, oid, mut bytes) = (host.catalog(), args.oid("index_name"), 0);
+    let tables = catalog.tables().filter(|table| oid.is_some() && table.database == host.session.database());
+    for table in tables.filter(|table| !table.index_keys(oid).is_empty()) {
+        for chunk in catalog.chunks(table.id).iter() {
+            bytes +=
+                chunk.replicas.iter().map(|replica| host.statistics.index_bytes(chunk, replica.id, oid)).sum::<u64>();
+        }
+    }
+    Ok(vec![vec![number(bytes)]])
 }
 
 /// Bytes and chunks per node, every node of the hypertable included.
-fn per_node(host: &mut Host<'_>, oid: Option<u32>) -> Result<BTreeMap<NodeName, (u64, i64)>> {
+fn per_node(host: &mut Host<'_>, oid: Option<u32>) -> Result<BTreeMap<NodeName, (Bytes, i64)>> {
     let (_, hypertable) = host.hypertable(oid)?;
-    let mut nodes: BTreeMap<NodeName, (u64, i64)> = BTreeMap::new();
-    hypertable.data_nodes.into_iter().for_each(|node| nodes.extend([(node, (0, 0))]));
+    let mut nodes: BTreeMap<NodeName, (Bytes, i64)> = BTreeMap::new();
+    hypertable.data_nodes.into_iter().for_each(|node| nodes.extend([(node, (Bytes::default(), 0))]));
     for chunk in chunks_of(host, oid)? {
         for (node, bytes) in replica_bytes(host, &chunk) {
             let own = nodes.entry(node.clone()).or_default();
-            *own = (own.0 + bytes, own.1 + 1);
+            *own = ([own.0, bytes].into_iter().sum(), own.1 + 1);
         }
     }
     Ok(nodes)
@@ -69,7 +78,7 @@ pub fn detailed(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     }
     let nodes = per_node(host, oid)?;
     let rows = nodes.into_iter().map(|(node, (bytes, _))| (bytes, Value::text(node.as_str())));
-    let rows = rows.chain([(0, Value::Null)]);
+    let rows = rows.chain([(Bytes::default(), Value::Null)]);
     Ok(rows.map(|(bytes, node)| four(bytes).into_iter().chain([node]).collect()).collect())
 }
 
@@ -95,7 +104,8 @@ pub fn by_node(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let nodes = per_node(host, oid)?.into_iter();
     Ok(nodes
         .map(|(node, (bytes, chunks))| {
-            vec![Value::text(node.as_str()), Value::Int(chunks), pretty(bytes), Value::Null, Value::Null, pretty(bytes)]
+            let sizes = [bytes.table, bytes.index, 0, bytes.total()].map(pretty);
+            [Value::text(node.as_str()), Value::Int(chunks)].into_iter().chain(sizes).collect()
         })
         .collect())
 }
@@ -106,7 +116,7 @@ pub fn chunks(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for chunk in chunks_of(host, oid)? {
         let replicas = replica_bytes(host, &chunk).into_iter();
-        let parts: Vec<(Value, u64)> = match hypertable.reports_by_node() {
+        let parts: Vec<(Value, Bytes)> = match hypertable.reports_by_node() {
             true => replicas.map(|(node, bytes)| (Value::text(node.as_str()), bytes)).collect(),
             false => vec![(Value::Null, replicas.map(|(_, bytes)| bytes).sum())],
         };

@@ -3,7 +3,7 @@
 use catalog::CatalogState;
 use cluster::txn::Cluster;
 use definitions::ChunkDef;
-use proto::{ChunkStats, ReplicaId};
+use proto::{ChunkStats, IndexSize, ReplicaId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
@@ -12,11 +12,13 @@ pub struct Statistics {
     catalog: Arc<CatalogState>,
     database: String,
     stats: OnceLock<BTreeMap<ReplicaId, ChunkStats>>,
+    /// Sorted by replica.
+    index_sizes: OnceLock<Vec<IndexSize>>,
 }
 
 impl Statistics {
     pub fn new(cluster: Arc<Cluster>, catalog: Arc<CatalogState>, database: String) -> Statistics {
-        Statistics { cluster, catalog, database, stats: OnceLock::new() }
+        Statistics { cluster, catalog, database, stats: OnceLock::new(), index_sizes: OnceLock::new() }
     }
 
     /// What the nodes say of this database's chunks; those of a node that is down are missing.
@@ -27,6 +29,39 @@ impl Statistics {
             let chunks = tables.flat_map(|table| self.catalog.chunks(table.id).iter()).collect();
             tokio::task::block_in_place(|| runtime.block_on(self.cluster.nodes().stats(chunks)))
         })
+    }
+
+    /// The bytes that the index with this oid, or all indexes, take for one of the chunk's replicas.
+    pub fn index_bytes(&self, chunk: &ChunkDef, replica: ReplicaId, oid: Option<u32>) -> u64 {
+        let keys = self.catalog.table_by_id(chunk.table).map(|table| table.index_keys(oid)).unwrap_or_default();
+        if keys.is_empty() {
+            return 0;
+        }
+        let sizes = self.index_sizes.get_or_init(|| {
+            let runtime = tokio::runtime::Handle::current();
+            let mut sizes = tokio::task::block_in_place(|| runtime.block_on(self.cluster.nodes().index_sizes()));
+            sizes.sort_by_key(|size| size.replica);
+            sizes
+        });
+        let own = sizes[sizes.partition_point(|size| size.replica < replica)..].iter();
+        own.take_while(|size| size.replica == replica)
+            .filter(|size| keys.contains(&size.key))
+            .map(|size| size.bytes)
+            .sum()
+    }
+
+    /// The same for one of its replicas that are in sync.
+    pub fn chunk_index_bytes(&self, chunk: &ChunkDef, oid: Option<u32>) -> u64 {
+        chunk.in_sync().map(|replica| self.index_bytes(chunk, replica.id, oid)).max().unwrap_or(0)
+    }
+
+    /// Of all replicas and their indexes.
+    pub fn database_bytes(&self) -> u64 {
+        let tables = self.catalog.tables().filter(|table| table.database == self.database);
+        let chunks = tables.flat_map(|table| self.catalog.chunks(table.id).iter());
+        let indexes = chunks
+            .flat_map(|chunk| chunk.replicas.iter().map(move |replica| self.index_bytes(chunk, replica.id, None)));
+        self.stats().values().map(bytes_of).chain(indexes).sum()
     }
 
     /// Of one of its replicas that are in sync.

@@ -75,7 +75,7 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("pg_table_size", |catalogs, args| size(catalogs, &args[0], |bytes| bytes.table)),
     ("pg_relation_size", |catalogs, args| size(catalogs, &args[0], |bytes| bytes.table)),
     ("pg_indexes_size", |catalogs, args| size(catalogs, &args[0], |bytes| bytes.index)),
-    ("pg_total_relation_size", |catalogs, args| size(catalogs, &args[0], |bytes| bytes.table + bytes.index)),
+    ("pg_total_relation_size", |catalogs, args| size(catalogs, &args[0], Bytes::total)),
     ("pg_tablespace_location", |_, _| Ok(Value::text(""))),
     ("pg_tablespace_size", |_, _| Ok(Value::Null)),
     ("to_regclass", |catalogs, args| found(catalogs, &PgType::Regclass, &args[0])),
@@ -153,6 +153,12 @@ fn size(catalogs: &Catalogs, oid: &Value, part: fn(Bytes) -> u64) -> Result<Valu
     for table in tables_with_partials(catalogs.system()) {
         if table.id.0 as i64 == oid {
             return Ok(Value::Int(part(catalogs.system().table_bytes(table.id)) as i64));
+        }
+        let mut indexes = table.indexes.iter().map(|index| index.oid).chain(table.keys.iter().map(|key| key.oid));
+        if let Some(index) = indexes.find(|index| i64::from(*index) == oid) {
+            return Ok(Value::Int(
+                part(Bytes { table: catalogs.system().index_bytes(table.id, index), index: 0 }) as i64
+            ));
         }
         if let Some(chunk) = catalogs.system().chunks(table.id).iter().find(|chunk| oids::chunk(chunk.id) as i64 == oid)
         {

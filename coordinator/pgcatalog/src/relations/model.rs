@@ -29,7 +29,7 @@ pub(super) enum What {
     Sequence,
 }
 
-/// A unique key, one of the indexes `create_hypertable` shows, or another that only has a name.
+/// A unique key, one of the indexes `create_hypertable` shows, or another that is not unique.
 #[derive(Clone)]
 pub(crate) struct Index {
     pub oid: u32,

@@ -265,6 +265,7 @@ impl Walk<'_> {
             node.tell("Rows decoded", Value::Count(read.rows_read));
             let rows = [
                 ("by statistics", once(read.rows_skipped_by_statistics)),
+                ("by indexes", once(read.rows_skipped_by_index)),
                 ("by bloom filters", once(read.rows_skipped_by_bloom)),
                 ("by the directory of series", once(read.rows_skipped_by_series)),
                 ("by their series' last row", once(read.rows_skipped_by_last)),

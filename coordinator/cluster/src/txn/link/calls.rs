@@ -126,6 +126,14 @@ impl DataNode for Link {
         self.call(limit, Reaction::Retry, |node| async move { node.advance_horizon(horizon).await }).await
     }
 
+    async fn set_indexes(&self, list: proto::IndexList) -> Result<()> {
+        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.set_indexes(list).await }).await
+    }
+
+    async fn index_sizes(&self) -> Result<Vec<proto::IndexSize>> {
+        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.index_sizes().await }).await
+    }
+
     async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {
         self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.chunk_stats(chunks).await })
             .await

@@ -105,6 +105,7 @@ impl Sequencer {
         let sequencer = Arc::new(Sequencer::new(clock, options, log, machine, epoch, connector));
         let checked = sequencer.watch();
         sequencer.advance_horizon();
+        sequencer.announce_indexes();
         sequencer.watch_disks();
         sequencer.keep_replicas();
         sequencer.keep_markers();
