@@ -10,7 +10,7 @@ type Index = HashMap<&'static str, Vec<Signature>>;
 pub(super) const OPERATOR_FILE: &str = include_str!("operators.txt");
 const EXTENSION_FILE: &str = include_str!("extensions.txt");
 
-pub(super) const FUNCTION_FILES: [&str; 16] = [
+pub(super) const FUNCTION_FILES: [&str; 17] = [
     include_str!("math.txt"),
     include_str!("text.txt"),
     include_str!("times.txt"),
@@ -23,6 +23,7 @@ pub(super) const FUNCTION_FILES: [&str; 16] = [
     include_str!("rows.txt"),
     include_str!("timescale.txt"),
     include_str!("hyperfunctions.txt"),
+    include_str!("prometheus.txt"),
     include_str!("admin.txt"),
     include_str!("session.txt"),
     include_str!("catalog.txt"),
