@@ -34,6 +34,8 @@ pub struct Grid {
     pub start_ms: i64,
     pub step_ms: i64,
     pub count: usize,
+    /// How far the end of a range query lies beyond its last step. Only `@ end()` can tell.
+    pub rest_ms: i64,
 }
 
 impl Grid {
@@ -50,13 +52,18 @@ impl Grid {
         } else if length_ms / step_ms > STEPS_MAX {
             "exceeded maximum resolution of 11,000 points per timeseries. Try decreasing the query resolution (?step=XX)"
         } else {
-            return Ok(Grid { start_ms, step_ms, count: (length_ms / step_ms) as usize + 1 });
+            return Ok(Grid {
+                start_ms,
+                step_ms,
+                count: (length_ms / step_ms) as usize + 1,
+                rest_ms: length_ms % step_ms,
+            });
         };
         Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message))
     }
 
     pub fn single(time_ms: i64) -> Grid {
-        Grid { start_ms: time_ms, step_ms: 1, count: 1 }
+        Grid { start_ms: time_ms, step_ms: 1, count: 1, rest_ms: 0 }
     }
 
     pub fn time_ms(&self, step: usize) -> i64 {
@@ -65,6 +72,11 @@ impl Grid {
 
     pub fn last_ms(&self) -> i64 {
         self.time_ms(self.count.saturating_sub(1))
+    }
+
+    /// The end that [`Grid::between`] was given.
+    pub fn end_ms(&self) -> i64 {
+        self.last_ms() + self.rest_ms
     }
 
     /// How many steps lie at or before a time.
@@ -159,6 +171,23 @@ pub enum RangeFunction {
         rank_bits: u64,
     },
     OverTime(Fold),
+}
+
+impl RangeFunction {
+    /// Whether the result is one of the samples, and so still belongs to the metric.
+    pub(crate) fn keeps_name(self) -> bool {
+        matches!(self, RangeFunction::Instant | RangeFunction::First | RangeFunction::Last)
+    }
+
+    pub(crate) fn with_parameter(self, value: f64, offset_ms: i64) -> RangeFunction {
+        match self {
+            RangeFunction::Quantile { .. } => RangeFunction::Quantile { rank_bits: value.to_bits() },
+            RangeFunction::PredictLinear { .. } => {
+                RangeFunction::PredictLinear { seconds_bits: value.to_bits(), offset_ms }
+            }
+            other => other,
+        }
+    }
 }
 
 /// An aggregate with a small state that can be merged.

@@ -6,8 +6,8 @@ use proto::{Error, Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The compiled patterns of one filter have equal shares of this memory.
-const PATTERNS_BYTES_MAX: usize = 200 << 20;
+/// The compiled patterns of one filter, or of one query, have equal shares of this memory.
+pub(crate) const PATTERNS_BYTES_MAX: usize = 200 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Comparison {
@@ -51,12 +51,14 @@ impl Filter {
     /// # Errors
     /// A pattern is invalid or too large.
     pub fn new(matchers: &[Matcher]) -> Result<Filter> {
+        Filter::within(matchers, PATTERNS_BYTES_MAX / matchers.len().max(1))
+    }
+
+    pub(crate) fn within(matchers: &[Matcher], pattern_bytes_max: usize) -> Result<Filter> {
         let compile = |Matcher { name, comparison, value }: &Matcher| -> Result<Condition> {
             let pattern = match comparison {
                 Comparison::Equal | Comparison::Unequal => Ok(Pattern::equal_to(value)),
-                Comparison::Matching | Comparison::NotMatching => {
-                    Pattern::parse(value, PATTERNS_BYTES_MAX / matchers.len())
-                }
+                Comparison::Matching | Comparison::NotMatching => Pattern::parse(value, pattern_bytes_max),
             };
             let pattern = pattern.map_err(|why| {
                 Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid pattern for label \"{name}\": {why}"))

@@ -1,7 +1,7 @@
-//! The patterns of label matchers. They are written in the syntax of Go's `regexp`, and are translated for the `regex` crate.
+//! The patterns of label matchers and `label_replace`. They have the syntax of Go's `regexp`, and are translated for the `regex` crate.
 //!
 //! The two differ in what is a literal character, above all inside brackets. So a pattern is read by Go's rules, and each
-//! literal is written as its code point. Prometheus has compiled a pattern before it sends it: some that Go refuses pass here.
+//! literal is written as its code point. Some patterns that Go refuses pass here.
 
 use regex::{Regex, RegexBuilder};
 use std::collections::HashSet;
@@ -33,10 +33,7 @@ impl Pattern {
         if let Some(values) = listed_values(&pieces) {
             return Ok(Pattern::Values(values));
         }
-        let translated = pieces.iter().map(Piece::translated).collect::<String>();
-        let built = RegexBuilder::new(&format!("^(?s:{translated})$")).size_limit(compiled_bytes_max).build();
-        // Of a syntax error the last line says what it is; the others show the translated text.
-        built.map(Pattern::Regex).map_err(|error| error.to_string().lines().last().unwrap_or_default().to_owned())
+        compile(pieces.iter().map(Piece::translated), compiled_bytes_max).map(Pattern::Regex)
     }
 
     pub(super) fn matches(&self, value: &str) -> bool {
@@ -47,7 +44,26 @@ impl Pattern {
     }
 }
 
+/// As [`Pattern::parse`], with groups that capture.
+pub(super) fn capturing(text: &str, compiled_bytes_max: usize) -> Result<Regex, String> {
+    let pieces = Reader { rest: text }.pieces()?;
+    let translated = pieces.iter().map(|piece| match piece {
+        Piece::Capture(Some(name)) => format!("(?P<{name}>"),
+        Piece::Capture(None) => "(".to_owned(),
+        other => other.translated(),
+    });
+    compile(translated, compiled_bytes_max)
+}
+
+fn compile(translated: impl Iterator<Item = String>, bytes_max: usize) -> Result<Regex, String> {
+    let built = RegexBuilder::new(&format!("^(?s:{})$", translated.collect::<String>())).size_limit(bytes_max).build();
+    // The last line of a syntax error says what it is; the others show the translated text.
+    built.map_err(|error| error.to_string().lines().last().unwrap_or_default().to_owned())
+}
+
 enum Piece {
+    /// The start of a capturing group, with its name.
+    Capture(Option<String>),
     Literal(char),
     /// An operator or a class, as the `regex` crate writes it.
     Syntax(String),
@@ -58,6 +74,7 @@ impl Piece {
         match self {
             Piece::Literal(literal) => format!(r"\x{{{:x}}}", u32::from(*literal)),
             Piece::Syntax(syntax) => syntax.clone(),
+            Piece::Capture(_) => GROUP.to_owned(),
         }
     }
 
@@ -69,7 +86,7 @@ impl Piece {
 /// The values of `a|b|c` or `(a|b|c)`; `None` for any other pattern.
 fn listed_values(pieces: &[Piece]) -> Option<HashSet<String>> {
     let list = match pieces {
-        [first, list @ .., last] if first.is(GROUP) && last.is(")") => list,
+        [first, list @ .., last] if first.translated() == GROUP && last.is(")") => list,
         list => list,
     };
     let literal = |piece: &Piece| if let Piece::Literal(literal) = piece { Some(*literal) } else { None };
@@ -93,7 +110,7 @@ impl<'a> Reader<'a> {
             pieces.push(match first {
                 '\\' => self.escape()?,
                 '[' => Piece::Syntax(self.class()?),
-                '(' => Piece::Syntax(self.group()?),
+                '(' => self.group()?,
                 '{' => self.repetition().map_or(Piece::Literal('{'), Piece::Syntax),
                 ')' | '|' | '.' | '^' | '$' | '*' | '+' | '?' => Piece::Syntax(first.to_string()),
                 literal => Piece::Literal(literal),
@@ -102,17 +119,18 @@ impl<'a> Reader<'a> {
         Ok(pieces)
     }
 
-    /// After `(`. Groups capture nothing, so their names are left out.
-    fn group(&mut self) -> Result<String, &'static str> {
+    /// After `(`.
+    fn group(&mut self) -> Result<Piece, &'static str> {
         if self.skip("?P<") || self.skip("?<") {
             let name = self.take_until(">").filter(|name| !name.starts_with(['=', '!']));
-            name.ok_or("invalid named capture")?;
-        } else if self.skip("?") {
+            return Ok(Piece::Capture(Some(name.ok_or("invalid named capture")?.to_owned())));
+        }
+        if self.skip("?") {
             let flags = self.take_while(usize::MAX, |flag| "imsU-".contains(flag));
             let end = self.take_char().filter(|end| matches!(end, ':' | ')')).ok_or("invalid or unsupported flags")?;
-            return Ok(format!("(?{flags}{end}"));
+            return Ok(Piece::Syntax(format!("(?{flags}{end}")));
         }
-        Ok(GROUP.to_owned())
+        Ok(Piece::Capture(None))
     }
 
     /// After `{`: the whole of `{2}`, `{2,}` or `{2,5}`. Before anything else the brace is a literal.

@@ -1,0 +1,142 @@
+//! Classic histograms: series that differ only in the label `le`, each of which counts the observations up to that bound.
+//! Observations are taken to be spread evenly within a bucket.
+
+use super::context::Context;
+use super::vector::{Series, Vector, groups};
+use crate::fold::quantile_out_of_range;
+use crate::labels::NAME;
+use crate::leaf::{STALE, is_present};
+use proto::Result;
+
+const BOUND: &str = "le";
+/// Counts that differ by less than this share of their sum differ only by rounding.
+const ROUNDING: f64 = 1e-12;
+
+#[derive(Clone, Copy)]
+struct Bucket {
+    bound: f64,
+    count: f64,
+}
+
+/// Where the first bucket starts, if its bound is positive.
+const ORIGIN: Bucket = Bucket { bound: 0.0, count: 0.0 };
+
+pub(super) fn quantile(vector: Vector, ranks: &[f64], context: &mut Context) -> Result<Vector> {
+    context.warn_of_ranks(ranks);
+    let mut was_repaired = false;
+    let results = per_histogram(vector, ranks.len(), context, |step, buckets| {
+        quantile_out_of_range(ranks[step]).unwrap_or_else(|| {
+            was_repaired |= make_monotonic(buckets);
+            total(buckets).map_or(f64::NAN, |total| bound_of(ranks[step] * total, buckets))
+        })
+    })?;
+    if was_repaired {
+        context.inform(
+            "input to histogram_quantile needed to be fixed for monotonicity \
+             (see https://prometheus.io/docs/prometheus/latest/querying/functions/#histogram_quantile)",
+        );
+    }
+    Ok(results)
+}
+
+pub(super) fn fraction(vector: Vector, bounds: &[(f64, f64)], context: &mut Context) -> Result<Vector> {
+    per_histogram(vector, bounds.len(), context, |step, buckets| match (total(buckets), bounds[step]) {
+        (Some(_), (lower, upper)) if lower >= upper => 0.0,
+        (Some(total), (lower, upper)) if lower < upper => {
+            let counts = [lower, upper].map(|bound| count_up_to(bound, buckets));
+            let [below, within] = counts.map(|count| if count > total { total } else { count });
+            (within - below) / total
+        }
+        _ => f64::NAN,
+    })
+}
+
+/// `compute` gets a step and at least one bucket. The bounds ascend strictly.
+fn per_histogram(
+    vector: Vector,
+    steps_count: usize,
+    context: &mut Context,
+    mut compute: impl FnMut(usize, &mut [Bucket]) -> f64,
+) -> Result<Vector> {
+    let (mut buckets, mut results) = (Vec::<Bucket>::new(), Vector::new());
+    for (labels, members) in groups(vector, context, |name| name != BOUND)? {
+        context.check()?;
+        let bounded = members.iter().filter_map(|member| Some((parse_bound(member, context)?, member)));
+        let mut bounded = bounded.collect::<Vec<_>>();
+        bounded.sort_by(|a, b| a.0.total_cmp(&b.0));
+        let values = (0..steps_count).map(|step| {
+            buckets.clear();
+            for &(bound, member) in bounded.iter().filter(|(_, member)| is_present(member.values[step])) {
+                match buckets.last_mut() {
+                    // A bound may be spelled in several ways, such as `1` and `1.0`.
+                    Some(last) if last.bound == bound => last.count += member.values[step],
+                    _ => buckets.push(Bucket { bound, count: member.values[step] }),
+                }
+            }
+            if buckets.is_empty() { STALE } else { compute(step, &mut buckets) }
+        });
+        results.push(Series { labels, values: values.collect(), loses_name: true });
+    }
+    Ok(results)
+}
+
+fn parse_bound(series: &Series, context: &mut Context) -> Option<f64> {
+    let text = series.labels.get(BOUND);
+    let bound = text.parse::<f64>().ok();
+    if bound.is_none() {
+        let metric = match series.labels.get(NAME) {
+            "" => String::new(),
+            name => format!(" for metric name {name:?}"),
+        };
+        context.warn(&format!("bucket label \"le\" is missing or has a malformed value of {text:?}{metric}"));
+    }
+    bound
+}
+
+/// The number of all observations, if it is known and there are any.
+fn total(buckets: &[Bucket]) -> Option<f64> {
+    buckets.last().filter(|last| last.bound == f64::INFINITY && last.count != 0.0).map(|last| last.count)
+}
+
+/// Returns whether a count was lower than the one before by more than rounding explains.
+fn make_monotonic(buckets: &mut [Bucket]) -> bool {
+    let (mut highest, mut has_dropped) = (buckets[0].count, false);
+    for Bucket { count, .. } in buckets {
+        let is_rounding = (*count - highest).abs() < ROUNDING * (count.abs() + highest.abs());
+        has_dropped |= *count < highest && !is_rounding;
+        if is_rounding || *count < highest {
+            *count = highest;
+        }
+        highest = *count;
+    }
+    has_dropped
+}
+
+/// The value up to which there are `count` observations. A bucket without an end yields the end that it has.
+fn bound_of(count: f64, buckets: &[Bucket]) -> f64 {
+    let finite = &buckets[..buckets.len() - 1];
+    let (below, above) = match finite.iter().position(|bucket| bucket.count >= count) {
+        None => return finite.last().map_or(f64::NAN, |last| last.bound),
+        Some(0) if finite[0].bound <= 0.0 => return finite[0].bound,
+        Some(0) => (ORIGIN, finite[0]),
+        Some(at) => (finite[at - 1], finite[at]),
+    };
+    below.bound + (above.bound - below.bound) * ((count - below.count) / (above.count - below.count))
+}
+
+/// The inverse of [`bound_of`]. The observations of a bucket without an end count as infinitely far out.
+fn count_up_to(bound: f64, buckets: &[Bucket]) -> f64 {
+    let (below, above) = match buckets.iter().position(|bucket| bucket.bound > bound) {
+        None => return buckets[buckets.len() - 1].count,
+        Some(0) if buckets[0].bound <= 0.0 => (Bucket { bound: f64::NEG_INFINITY, count: 0.0 }, buckets[0]),
+        Some(0) => (ORIGIN, buckets[0]),
+        Some(at) => (buckets[at - 1], buckets[at]),
+    };
+    if bound <= below.bound {
+        below.count
+    } else if below.bound == f64::NEG_INFINITY {
+        above.count
+    } else {
+        below.count + (above.count - below.count) * (bound - below.bound) / (above.bound - below.bound)
+    }
+}
