@@ -1,7 +1,7 @@
 //! Inner loops in vector instructions, which are chosen at run time: SSE2 to AVX-512 on x86-64, and NEON on AArch64.
 //!
 //! A kernel is a method of [`Kernels`] over plain slices. Its vector loop takes whole vectors from the start, and its scalar twin takes
-//! the rest. With [`Kernels::SCALAR`] the twin takes everything. The crate knows nothing of Arrow, Parquet or NULL.
+//! the rest. With [`Kernels::SCALAR`] the twin takes everything. Only the optional module `arrays` knows of Arrow and NULL.
 //!
 //! Invariants
 //! - A kernel gives the same result with every instruction set, so an answer does not depend on the machine.
@@ -20,6 +20,8 @@ macro_rules! vectors {
     };
 }
 
+#[cfg(feature = "arrow")]
+pub mod arrays;
 mod compare;
 mod decode;
 mod filter;
