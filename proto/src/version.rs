@@ -7,8 +7,8 @@
 use crate::{Error, Result, SqlState};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// 22 is the first version that works with another.
-pub const WIRE: Window = Window { previous: 22, current: 22 };
+/// Releases up to `ab3e325` work with no other version, so the window is still closed.
+pub const WIRE: Window = Window { previous: 23, current: 23 };
 
 static POSES_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
 
