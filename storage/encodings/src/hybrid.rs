@@ -8,6 +8,7 @@
 use crate::packed::put_varint;
 use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
+use kernels::Kernels;
 
 /// Bytes of eight equal bits each that are worth a run of their own.
 const RUN_BYTES_MIN: usize = 4;
@@ -15,7 +16,7 @@ const RUN_BYTES_MIN: usize = 4;
 const VALUES_MAX: usize = 1 << 24;
 
 /// A stretch of values.
-pub enum Run<'a> {
+enum Run<'a> {
     Repeated {
         value: u32,
         count: usize,
@@ -32,7 +33,7 @@ pub enum Run<'a> {
 /// # Errors
 /// What is wrong with the bytes.
 #[inline]
-pub fn decode(
+fn decode(
     mut bytes: &[u8],
     width: usize,
     count: usize,
@@ -71,47 +72,27 @@ pub fn decode(
     Ok(())
 }
 
-/// The value at a place among packed ones.
-#[inline]
-pub fn packed_value(bytes: &[u8], width: usize, at: usize) -> u32 {
-    let bit = at * width;
-    let last = bytes.len().min(bit / 8 + 5);
-    let word = bytes[bit / 8..last].iter().rev().fold(0u64, |word, byte| word << 8 | u64::from(*byte));
-    (word >> (bit % 8) & ((1 << width) - 1)) as u32
-}
-
-/// Fills `out` with the values of a width that `bytes` begin with. Quickest when eight more bytes follow them.
-pub fn unpack(bytes: &[u8], width: usize, out: &mut [u32]) {
-    macro_rules! by_width {
-        ($($width:literal)*) => {
-            match width {
-                $($width => unpack_groups::<$width>(bytes, out),)*
-                _ => 0,
+/// The first `count` values. Quickest when `packed::SLACK_BYTES` follow them.
+///
+/// # Errors
+/// What is wrong with the bytes.
+pub fn decode_codes(bytes: &[u8], width: usize, count: usize) -> Result<Vec<u32>, String> {
+    let (kernels, mut codes) = (Kernels::best(), Vec::with_capacity(count.min(VALUES_MAX)));
+    decode(bytes, width, count, |run| {
+        let start = codes.len();
+        match run {
+            Run::Repeated { value, count } => codes.resize(start + count, value),
+            Run::Packed { bytes, count } => {
+                codes.resize(start + count, 0);
+                kernels.unpack(bytes, width, &mut codes[start..]);
             }
-        };
-    }
-    if width == 0 {
-        return out.fill(0);
-    }
-    let done = by_width!(1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31 32);
-    out.iter_mut().enumerate().skip(done).for_each(|(at, value)| *value = packed_value(bytes, width, at));
+        }
+        Ok(())
+    })?;
+    Ok(codes)
 }
 
-/// Eight values at a time, where all places and shifts are constants; how many it has made.
-fn unpack_groups<const WIDTH: usize>(bytes: &[u8], out: &mut [u32]) -> usize {
-    let mut done = 0;
-    for (group, out) in bytes.windows(WIDTH + 8).step_by(WIDTH).zip(out.as_chunks_mut::<8>().0) {
-        let group = &group[..WIDTH + 8];
-        *out = std::array::from_fn(|at| {
-            let word = group[at * WIDTH / 8..][..8].try_into().expect("eight bytes");
-            (u64::from_le_bytes(word) >> (at * WIDTH % 8) & ((1 << WIDTH) - 1)) as u32
-        });
-        done += 8;
-    }
-    done
-}
-
-/// Definition levels of a column that may be NULL and has no other levels: which values are there.
+/// Definition levels of a column that may be NULL and has no other levels: which values are there. Booleans are written alike.
 pub fn decode_validity(bytes: &[u8], count: usize) -> Result<BooleanBuffer, String> {
     let mut valid = BooleanBufferBuilder::new(count);
     decode(bytes, 1, count, |run| {
@@ -186,31 +167,16 @@ mod tests {
         }
 
         #[test]
-        fn values_that_are_unpacked_together_are_those_of_their_places(bytes in prop::collection::vec(any::<u8>(), 0..200), width in 0usize..33) {
-            let mut values = vec![7; bytes.len() * 8 / width.max(1)];
-            unpack(&bytes, width, &mut values);
-            let bit = |at: usize| u32::from(bytes[at / 8] >> (at % 8) & 1);
-            let wanted = (0..values.len()).map(|value| (0..width).map(|at| bit(value * width + at) << at).sum::<u32>());
-            prop_assert_eq!(wanted.collect::<Vec<_>>(), values);
-        }
-
-        #[test]
         fn any_bytes_are_values_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..100), width in 0usize..34) {
-            let _ = decode(&bytes, width, 500, |run| {
-                if let Run::Packed { bytes, count } = run {
-                    let largest = (0..count).map(|at| packed_value(bytes, width, at)).max().unwrap();
-                    assert!(u64::from(largest) < 1 << width);
-                }
-                Ok(())
-            });
+            let _ = decode_codes(&bytes, width, 500);
         }
     }
 
     #[test]
     fn packed_values_are_found_by_their_place() {
         // 0, 1, … 7 in three bits each, the example of Parquet's documentation.
-        let bytes = [0b1000_1000, 0b1100_0110, 0b1111_1010];
-        let values = (0..8).map(|at| packed_value(&bytes, 3, at)).collect::<Vec<_>>();
+        let bytes = [3, 0b1000_1000, 0b1100_0110, 0b1111_1010];
+        let values = decode_codes(&bytes, 3, 8).unwrap();
         assert_eq!(values, [0, 1, 2, 3, 4, 5, 6, 7]);
     }
 }

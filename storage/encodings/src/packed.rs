@@ -9,8 +9,10 @@
 //! difference for a page: larger before compression, but zstd sees symbols where the bits would hide them, and comes
 //! close to the entropy (TSBS: 0.32 bytes for a metric instead of 0.41). Which one is better is tried per column.
 
-/// A page ends in so many bytes that are not part of it, so that it can be read in whole words.
-pub const SLACK_BYTES: usize = 16;
+use kernels::Kernels;
+
+/// A page ends in so many bytes that are not part of it, so that it can be read in whole vectors.
+pub const SLACK_BYTES: usize = 32;
 const MINI_BLOCKS: usize = 4;
 /// Values of a mini-block; short pages take the shorter, not to be mostly padding.
 const MINI_LONG: usize = 256;
@@ -91,12 +93,11 @@ fn pack(values: impl Iterator<Item = u64>, width: usize, count: usize, out: &mut
     out.resize(end, 0);
 }
 
-/// The values of a page, which `SLACK_BYTES` follow in `padded`, as `value` makes them. Of narrow values only the lower 32
-/// bits count.
+/// The values of a page, which `SLACK_BYTES` follow in `padded`. Of narrow values only the lower 32 bits count.
 ///
 /// # Errors
 /// What is wrong with the bytes.
-pub fn decode<T: Copy + Default>(padded: &[u8], value: impl Fn(i64) -> T + Copy) -> Result<Vec<T>, String> {
+pub fn decode(padded: &[u8]) -> Result<Vec<i64>, String> {
     let mut input = Input { padded, at: 0 };
     let (block, minis) = (input.varint()?, input.varint()?);
     let (count, first) = (input.varint()?, unzigzag(input.varint()?));
@@ -104,52 +105,29 @@ pub fn decode<T: Copy + Default>(padded: &[u8], value: impl Fn(i64) -> T + Copy)
     if mini == 0 || mini % 32 != 0 || mini * minis != block || count > VALUES_MAX || block > VALUES_MAX {
         return Err(format!("{count} values in blocks of {block} with {minis} parts"));
     }
-    let mut out = Vec::with_capacity(count as usize);
-    if count == 0 {
-        return Ok(out);
-    }
-    out.push(value(first));
-    let (mut left, mut last) = (count as usize - 1, first);
-    while left > 0 {
+    let (kernels, count, mini) = (Kernels::best(), count as usize, mini as usize);
+    let mut out = Vec::with_capacity(count);
+    out.extend((count > 0).then_some(first));
+    while out.len() < count {
         let smallest = unzigzag(input.varint()?);
-        for width in input.take(minis as usize)?.iter().copied() {
-            let values = left.min(mini as usize);
+        // Mini-blocks of one width follow each other without a gap.
+        for same in input.take(minis as usize)?.chunk_by(|a, b| a == b) {
+            let (width, start) = (usize::from(same[0]), out.len());
+            // Some writers leave out the padding of the last mini-block.
+            let values = (count - start).min(same.len() * mini);
             if values == 0 {
                 break;
             }
-            let sum = Sum { smallest, last, value };
-            let start = out.len();
-            out.resize(start + values, T::default());
-            last = input.unpack(width as usize, mini as usize, sum, &mut out[start..])?;
-            left -= values;
+            if width > 64 {
+                return Err(format!("a width of {width} bits"));
+            }
+            let (packed, last) = (&padded[input.at..], out[start - 1]);
+            input.take((values * width).div_ceil(8))?;
+            out.resize(start + values, 0);
+            kernels.unpack_sums(packed, width, smallest, last, &mut out[start..]);
         }
     }
     Ok(out)
-}
-
-/// What differences are added to, and what becomes of it.
-#[derive(Clone, Copy)]
-struct Sum<F> {
-    smallest: i64,
-    last: i64,
-    value: F,
-}
-
-impl<F> Sum<F> {
-    /// Makes `out` of the sums of the differences; the last of them. A loop over places that are there keeps all it needs in
-    /// registers; one that appends does not.
-    #[inline(always)]
-    fn add_up<T>(self, above: impl Iterator<Item = u64>, out: &mut [T]) -> i64
-    where
-        F: Fn(i64) -> T,
-    {
-        let Sum { smallest, last: mut sum, value } = self;
-        for (out, above) in out.iter_mut().zip(above) {
-            sum = sum.wrapping_add(smallest.wrapping_add(above as i64));
-            *out = value(sum);
-        }
-        sum
-    }
 }
 
 struct Input<'a> {
@@ -178,63 +156,6 @@ impl<'a> Input<'a> {
             }
         }
         Err("a number has more than ten bytes".to_owned())
-    }
-
-    /// Adds up the first values of a mini-block of `mini`; the last sum.
-    fn unpack<T, F: Fn(i64) -> T>(
-        &mut self,
-        width: usize,
-        mini: usize,
-        sum: Sum<F>,
-        out: &mut [T],
-    ) -> Result<i64, String> {
-        let (start, values) = (self.at, out.len());
-        // Some writers leave out the padding of the last mini-block.
-        let whole = mini * width / 8;
-        let packed = match self.take(whole) {
-            Ok(packed) => packed,
-            Err(_) => {
-                let packed = self.take((values * width).div_ceil(8))?;
-                self.at = self.padded.len() - SLACK_BYTES;
-                packed
-            }
-        };
-        let words = |bytes: usize| packed.chunks_exact(bytes).take(values);
-        let bits = |value: usize| (start + value * width / 8, value * width % 8);
-        let last = match width {
-            0 => sum.add_up(std::iter::repeat_n(0, values), out),
-            8 => sum.add_up(packed[..values].iter().map(|byte| u64::from(*byte)), out),
-            16 => sum.add_up(words(2).map(|word| u64::from(u16::from_le_bytes([word[0], word[1]]))), out),
-            24 | 32 | 40 | 48 | 56 => {
-                let (bytes, mask) = (width / 8, (1 << width) - 1);
-                let packed = &self.padded[start..];
-                let word = |at: usize| u64::from_le_bytes(packed[at * bytes..][..8].try_into().expect("eight bytes"));
-                sum.add_up((0..values).map(|at| word(at) & mask), out)
-            }
-            1..=31 if values <= MINI_LONG => {
-                let mut above = [0; MINI_LONG];
-                crate::hybrid::unpack(&self.padded[start..], width, &mut above[..values]);
-                sum.add_up(above.iter().map(|above| u64::from(*above)), out)
-            }
-            1..=57 => {
-                let mask = (1 << width) - 1;
-                let value = |(byte, bit): (usize, usize)| {
-                    let word = self.padded[byte..][..8].try_into().expect("eight bytes");
-                    u64::from_le_bytes(word) >> bit & mask
-                };
-                sum.add_up((0..values).map(|at| value(bits(at))), out)
-            }
-            58..=64 => {
-                let mask = u64::MAX >> (64 - width);
-                let value = |(byte, bit): (usize, usize)| {
-                    let word = self.padded[byte..][..16].try_into().expect("sixteen bytes");
-                    (u128::from_le_bytes(word) >> bit) as u64 & mask
-                };
-                sum.add_up((0..values).map(|at| value(bits(at))), out)
-            }
-            _ => return Err(format!("a width of {width} bits")),
-        };
-        Ok(last)
     }
 }
 
@@ -268,7 +189,8 @@ mod tests {
         for packing in [Packing::Bits, Packing::Bytes] {
             let mut bytes = Vec::new();
             encode(values, narrow, packing, &mut bytes);
-            let back = decode(&padded(bytes), |value| if narrow { i64::from(value as i32) } else { value }).unwrap();
+            let back = decode(&padded(bytes)).unwrap().into_iter();
+            let back = back.map(|value| if narrow { i64::from(value as i32) } else { value }).collect::<Vec<_>>();
             assert_eq!(back, values, "{packing:?}");
         }
     }
@@ -298,7 +220,7 @@ mod tests {
 
         #[test]
         fn any_bytes_are_values_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-            let _ = decode(&padded(bytes), |value| value);
+            let _ = decode(&padded(bytes));
         }
     }
 }

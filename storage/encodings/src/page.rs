@@ -2,8 +2,10 @@
 //! The parquet crate makes a decompressor for every column of every reader, which costs short scans more than their pages;
 //! here a thread has one. Files were written by us and their blocks are verified: this is no reader of foreign files.
 
+use crate::packed::SLACK_BYTES;
 use parquet::basic::{Compression, Encoding};
 use std::cell::RefCell;
+use std::io::Cursor;
 use zstd::bulk::Decompressor;
 
 type Decoded<T> = Result<T, String>;
@@ -34,7 +36,7 @@ struct Header {
 /// The numbers of a structure by their id: none that we need has a larger one.
 type Fields = [Option<i64>; 9];
 
-/// The page that `bytes` begin with.
+/// The page that `bytes` begin with. Its buffer has room for `SLACK_BYTES` more.
 ///
 /// # Errors
 /// What is wrong with it.
@@ -75,6 +77,7 @@ pub fn read(bytes: &[u8], compression: Compression) -> Decoded<(Kind, Vec<u8>)> 
 fn encoding(number: Option<i64>) -> Decoded<Encoding> {
     Ok(match number {
         Some(0) => Encoding::PLAIN,
+        Some(3) => Encoding::RLE,
         Some(5) => Encoding::DELTA_BINARY_PACKED,
         Some(8) => Encoding::RLE_DICTIONARY,
         Some(9) => Encoding::BYTE_STREAM_SPLIT,
@@ -89,23 +92,29 @@ thread_local! {
 /// `before` as it is, and `stored` without compression: together `plain` bytes.
 fn decompressed(before: &[u8], stored: &[u8], plain: usize, compression: Compression) -> Decoded<Vec<u8>> {
     let wanted = plain - before.len();
-    let values = match compression {
+    let mut page = Vec::with_capacity(plain + SLACK_BYTES);
+    page.extend_from_slice(before);
+    match compression {
         // Nothing may be stored as nothing.
-        _ if wanted == 0 => Vec::new(),
-        Compression::UNCOMPRESSED => stored.to_vec(),
+        _ if wanted == 0 => {}
+        Compression::UNCOMPRESSED => page.extend_from_slice(stored),
         Compression::ZSTD(_) => ZSTD.with_borrow_mut(|own| {
             let own = match own {
                 Some(own) => own,
                 none => none.insert(Decompressor::new().map_err(|error| error.to_string())?),
             };
-            own.decompress(stored, wanted).map_err(|error| format!("a page does not decompress: {error}"))
+            let mut behind = Cursor::new(&mut page);
+            behind.set_position(before.len() as u64);
+            own.decompress_to_buffer(stored, &mut behind)
+                .map(drop)
+                .map_err(|error| format!("a page does not decompress: {error}"))
         })?,
         other => return Err(format!("a page in {other}")),
-    };
-    if values.len() != wanted {
-        return Err(format!("a page has {} bytes in place of {wanted}", values.len()));
     }
-    Ok(if before.is_empty() { values } else { [before, &values].concat() })
+    if page.len() != plain {
+        return Err(format!("a page has {} bytes in place of {plain}", page.len()));
+    }
+    Ok(page)
 }
 
 struct Thrift<'a>(&'a [u8]);

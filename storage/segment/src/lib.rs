@@ -31,6 +31,7 @@ mod check;
 mod columns;
 mod index;
 mod matching;
+mod page_cache;
 mod pages;
 mod prune;
 mod read;
@@ -63,6 +64,7 @@ use arrow::datatypes::{DataType, Field};
 use blocks::VerifiedFile;
 use bytes::Bytes;
 use columns::StoredColumn;
+use page_cache::{PageCache, SegmentPages};
 use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::ParquetError;
@@ -146,6 +148,8 @@ pub struct OpenSegment {
     group_starts: Vec<u32>,
     /// Shared with the listed segment.
     indexes: Arc<Mutex<Vec<Arc<PageIndex>>>>,
+    /// `None` for a segment that is opened to be checked.
+    pages: Option<SegmentPages>,
     /// Read by the first who asks for a series.
     series: OnceLock<Arc<Series>>,
     /// Dictionaries of texts by row group and column: each read by the first who asks for it.
@@ -178,7 +182,11 @@ impl Segment {
         }
         tally.bytes_read.add(tail_bytes);
         let indexes = Arc::clone(&self.indexes);
-        let open = Arc::new(OpenSegment { indexes, ..OpenSegment::open(vfs, &self.path, &self.record)? });
+        let open = Arc::new(OpenSegment {
+            indexes,
+            pages: Some(files.pages.for_segment()),
+            ..OpenSegment::open(vfs, &self.path, &self.record)?
+        });
         *opened = Some(Arc::clone(&open));
         drop(opened);
         files.opened(self, open.weight());
@@ -208,6 +216,7 @@ impl OpenSegment {
         let (series, dictionaries) = (OnceLock::new(), Mutex::default());
         Ok(OpenSegment {
             record: record.clone(),
+            pages: None,
             indexes: Arc::default(),
             file,
             metadata,
@@ -324,6 +333,8 @@ pub struct OpenFiles {
     max: usize,
     bytes_max: u64,
     queue: Mutex<Queue>,
+    /// It may take `bytes_max` again.
+    pages: Arc<PageCache>,
 }
 
 #[derive(Default)]
@@ -334,7 +345,7 @@ struct Queue {
 
 impl OpenFiles {
     pub fn new(max: usize, bytes_max: u64) -> OpenFiles {
-        OpenFiles { max, bytes_max, queue: Mutex::default() }
+        OpenFiles { max, bytes_max, queue: Mutex::default(), pages: PageCache::new(bytes_max as usize) }
     }
 
     fn opened(&self, segment: &Arc<Segment>, weight: u64) {

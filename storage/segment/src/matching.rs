@@ -8,6 +8,7 @@ use arrow::datatypes::{
     DataType, Date32Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, Time64MicrosecondType,
     TimeUnit, TimestampMicrosecondType, UInt32Type,
 };
+use kernels::Kernels;
 use proto::{PredicateKind, Scalar};
 
 /// Integers are first looked for by their lowest 16 bits, in so many words.
@@ -52,6 +53,10 @@ pub fn matches_rows(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanAr
 
 /// The rows whose entry of a dictionary matches.
 pub fn by_code(codes: &UInt32Array, entries: &BooleanBuffer) -> BooleanArray {
+    if entries.len() <= 64 {
+        let members = entries.bit_chunks().iter_padded().next().unwrap_or(0);
+        return of_mask(Kernels::best().among(codes.values(), members), codes);
+    }
     // What lies under a NULL may be no entry.
     each(codes, |code| (code as usize) < entries.len() && entries.value(code as usize))
 }
@@ -65,7 +70,7 @@ fn integers<T: ArrowPrimitiveType<Native: Into<i64>>>(
     match kind {
         PredicateKind::Range { min, max } => {
             let (min, max) = (bound(min, i64::MIN)?, bound(max, i64::MAX)?);
-            Some(each(values, |value| (min <= value.into()) & (value.into() <= max)))
+            Some(between(values, min, max))
         }
         PredicateKind::Test(_) => None,
         PredicateKind::Within(ranges) => {
@@ -76,7 +81,7 @@ fn integers<T: ArrowPrimitiveType<Native: Into<i64>>>(
             let mut wanted = wanted.iter().map(integer).collect::<Option<Vec<_>>>()?;
             wanted.sort_unstable();
             if let [only] = wanted[..] {
-                return Some(each(values, |value| value.into() == only));
+                return Some(between(values, only, only));
             }
             // The keys of a join are many, and mostly close together: then the filter is exact.
             let place = |value: i64| (value as u16 as usize / 64, 1u64 << (value as u64 % 64));
@@ -92,6 +97,18 @@ fn integers<T: ArrowPrimitiveType<Native: Into<i64>>>(
     }
 }
 
+fn between<T: ArrowPrimitiveType<Native: Into<i64>>>(values: &PrimitiveArray<T>, min: i64, max: i64) -> BooleanArray {
+    let buffer = values.values().inner();
+    let narrow = (i32::try_from(min.max(i32::MIN.into())), i32::try_from(max.min(i32::MAX.into())));
+    match (size_of::<T::Native>(), narrow) {
+        (8, _) => of_mask(Kernels::best().between_i64(buffer.typed_data(), min, max), values),
+        (4, (Ok(min), Ok(max))) if T::DATA_TYPE != DataType::UInt32 => {
+            of_mask(Kernels::best().between_i32(buffer.typed_data(), min, max), values)
+        }
+        _ => each(values, |value| (min <= value.into()) & (value.into() <= max)),
+    }
+}
+
 fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(
     kind: &PredicateKind,
     values: &PrimitiveArray<T>,
@@ -102,6 +119,12 @@ fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(
     match kind {
         PredicateKind::Range { min, max } => {
             let (min, max) = (bound(min, f64::NEG_INFINITY)?, bound(max, f64::INFINITY)?);
+            if T::DATA_TYPE == DataType::Float64 {
+                return Some(of_mask(
+                    Kernels::best().between_f64(values.values().inner().typed_data(), min, max),
+                    values,
+                ));
+            }
             Some(each(values, |value| {
                 let value = value.into();
                 !((value < min) | (value > max))
@@ -170,7 +193,11 @@ fn each<T: ArrowPrimitiveType>(values: &PrimitiveArray<T>, mut matches: impl FnM
         let bits = |bytes: &[u8; 8]| (u64::from_le_bytes(*bytes).wrapping_mul(0x0102_0408_1020_4080) >> 56) as u8;
         u64::from_ne_bytes(std::array::from_fn(|at| bits(&found.as_chunks().0[at])))
     });
-    without_nulls(BooleanBuffer::new(words.collect::<Vec<_>>().into(), 0, values.len()), values)
+    of_mask(words.collect(), values)
+}
+
+fn of_mask(mask: Vec<u64>, values: &dyn Array) -> BooleanArray {
+    without_nulls(BooleanBuffer::new(mask.into(), 0, values.len()), values)
 }
 
 /// NULL never qualifies.

@@ -5,8 +5,9 @@
 use super::OpenSegment;
 use super::blocks::BlockReader;
 use super::check::Check;
-use super::columns::{Stored, restore, restored_type, unscale};
-use super::texts::{Page, joined, plain_texts, texts_of};
+use super::columns::{POWERS, Stored, restore, restored_type, unscale};
+use super::page_cache::CachedPage;
+use super::texts::{Page, joined, plain_texts, spread, texts_of};
 use crate::error::{Result, StorageError};
 use arrow::array::{ArrayData, ArrayRef, BooleanArray, BooleanBufferBuilder, make_array};
 use arrow::buffer::{Buffer, NullBuffer};
@@ -14,8 +15,10 @@ use arrow::datatypes::{ArrowNativeType, DataType, TimeUnit};
 use encodings::hybrid;
 use encodings::packed::{self, SLACK_BYTES};
 use encodings::page::{self, Kind};
+use kernels::Kernels;
 use parquet::basic::{Encoding, Type};
 use parquet::file::metadata::ParquetMetaData;
+use parquet::file::page_index::offset_index::PageLocation;
 use parquet::file::reader::ChunkReader;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -31,6 +34,7 @@ enum Form {
     Floats {
         bytes: usize,
     },
+    Booleans,
     Text,
 }
 
@@ -46,7 +50,8 @@ pub(super) struct ColumnPages {
     group: Option<Group>,
     /// Those that were read last, with their rows: predicates and the reader mostly want the same.
     pages: VecDeque<(Range<u32>, Page)>,
-    padded: Vec<u8>,
+    /// Whether it uses the store's page cache.
+    pub(super) is_cached: bool,
 }
 
 /// The row group in work.
@@ -57,6 +62,8 @@ struct Group {
 
 /// Pages kept: a batch of a page's length touches two when it begins within one.
 const PAGES_KEPT: usize = 2;
+/// Bit-packed values are cached decoded if that takes at most so many times the memory.
+const DECODED_FACTOR_MAX: usize = 4;
 
 type Decoded<T> = std::result::Result<T, String>;
 
@@ -79,6 +86,7 @@ impl ColumnPages {
         let readable = |encoding| match form {
             Form::Packed { .. } => encoding == Encoding::DELTA_BINARY_PACKED,
             Form::Floats { .. } => matches!(encoding, Encoding::PLAIN | Encoding::BYTE_STREAM_SPLIT),
+            Form::Booleans => encoding == Encoding::RLE,
             Form::Text => matches!(encoding, Encoding::PLAIN | Encoding::RLE_DICTIONARY),
         };
         let groups = segment.parquet().row_groups();
@@ -96,7 +104,7 @@ impl ColumnPages {
             coded,
             group: None,
             pages: VecDeque::with_capacity(PAGES_KEPT),
-            padded: Vec::new(),
+            is_cached: true,
         })
     }
 
@@ -182,10 +190,37 @@ impl ColumnPages {
             Some(group) if group.number == number => group,
             _ => self.open_group(number)?,
         };
-        let (kind, bytes) = self.page_at(number, location.offset, i64::from(location.compressed_page_size))?;
-        let values = self.decode(&kind, &bytes, rows.len(), group.dictionary.as_ref());
+        let page = self.cached_or_read(&group, location, rows.len())?;
         self.group = Some(group);
-        Ok((rows, values.map_err(|reason| self.damaged(reason))?))
+        Ok((rows, page))
+    }
+
+    fn cached_or_read(&self, group: &Group, location: &PageLocation, rows: usize) -> Result<Page> {
+        let cache = self.segment.pages.as_ref().filter(|_| self.is_cached);
+        let decode = |kind: &Kind, padded: &[u8]| {
+            self.decode(kind, padded, rows, group.dictionary.as_ref()).map_err(|reason| self.damaged(reason))
+        };
+        if let Some(cached) = cache.and_then(|cache| cache.get(location.offset)) {
+            self.input.tally.bytes_remembered.add(location.compressed_page_size as usize);
+            return match cached {
+                CachedPage::Encoded(kind, padded) => decode(&kind, &padded),
+                CachedPage::Decoded(values) => Ok(Page::Values(values)),
+            };
+        }
+        let (kind, mut padded) =
+            self.page_at(group.number, location.offset, i64::from(location.compressed_page_size))?;
+        padded.resize(padded.len() + SLACK_BYTES, 0);
+        let page = decode(&kind, &padded)?;
+        if let Some(cache) = cache {
+            let cached = match &page {
+                Page::Values(values) if values.get_buffer_memory_size() <= DECODED_FACTOR_MAX * padded.len() => {
+                    CachedPage::Decoded(Arc::clone(values))
+                }
+                _ => CachedPage::Encoded(kind, Arc::new(padded)),
+            };
+            cache.offer(location.offset, cached);
+        }
+        Ok(page)
     }
 
     fn open_group(&self, number: usize) -> Result<Group> {
@@ -211,7 +246,8 @@ impl ColumnPages {
         page::read(&bytes, compression).map_err(|reason| self.damaged(reason))
     }
 
-    fn decode(&mut self, kind: &Kind, page: &[u8], rows: usize, texts: Option<&ArrayRef>) -> Decoded<Page> {
+    /// `page` ends in `SLACK_BYTES` that are not its own.
+    fn decode(&self, kind: &Kind, page: &[u8], rows: usize, texts: Option<&ArrayRef>) -> Decoded<Page> {
         let Kind::Data { rows: told, nulls: null_count, encoding, levels } = *kind else {
             return Err("a page of rows is missing".to_owned());
         };
@@ -219,10 +255,11 @@ impl ColumnPages {
             return Err(format!("a page has {told} rows in place of {rows}"));
         }
         let levels = if self.nullable { levels } else { 0 };
-        if levels > page.len() || null_count > rows {
+        if levels + SLACK_BYTES > page.len() || null_count > rows {
             return Err("a page is shorter than its levels".to_owned());
         }
-        let (levels, values) = page.split_at(levels);
+        let (levels, padded) = page.split_at(levels);
+        let values = &padded[..padded.len() - SLACK_BYTES];
         let nulls = match null_count {
             0 => None,
             _ => Some(NullBuffer::new(hybrid::decode_validity(levels, rows)?)),
@@ -232,34 +269,43 @@ impl ColumnPages {
         }
         let there = rows - null_count;
         match self.form {
-            Form::Packed { narrow } => self.packed(values, narrow, there, nulls).map(Page::Values),
+            Form::Packed { narrow } => self.packed(padded, narrow, there, nulls).map(Page::Values),
             Form::Floats { bytes } => self.floats(values, encoding, bytes, there, nulls).map(Page::Values),
-            Form::Text => texts_of(values, encoding, texts, there, nulls, self.coded),
+            Form::Booleans => booleans(values, there, nulls).map(Page::Values),
+            Form::Text => {
+                texts_of(if encoding == Encoding::PLAIN { values } else { padded }, encoding, texts, there, nulls)
+            }
         }
     }
 
-    fn packed(&mut self, bytes: &[u8], narrow: bool, there: usize, nulls: Option<NullBuffer>) -> Decoded<ArrayRef> {
-        self.padded.clear();
-        self.padded.extend_from_slice(bytes);
-        self.padded.resize(bytes.len() + SLACK_BYTES, 0);
+    fn packed(&self, padded: &[u8], narrow: bool, there: usize, nulls: Option<NullBuffer>) -> Decoded<ArrayRef> {
+        fn mapped<T>(values: &[i64], value: impl Fn(i64) -> T) -> Vec<T> {
+            values.iter().copied().map(value).collect()
+        }
+        let mut values = packed::decode(padded)?;
+        if values.len() != there {
+            return Err(format!("a page has {} values in place of {there}", values.len()));
+        }
         let data_type = self.segment.metadata.schema().field(self.root).data_type();
         let stored = self.segment.columns[self.root].stored;
-        let wanted = restored_type(stored, data_type);
-        if let Stored::Numeric { .. } = stored {
-            let page = PackedPage { padded: &self.padded, there, nulls, wanted: data_type };
-            return Ok(restore(stored, page.array(|value| value)?));
-        }
-        let page = PackedPage { padded: &self.padded, there, nulls, wanted: &wanted };
+        let wanted = &restored_type(stored, data_type);
         match (stored, data_type) {
-            (Stored::Float64 { scale: 0 }, _) => page.array(|value| value as f64),
-            (Stored::Float64 { scale }, _) => page.array(|value| unscale(value, scale)),
-            (Stored::Float32 { scale }, _) => page.array(|value| unscale(value, scale) as f32),
-            (_, DataType::Decimal128(..)) if narrow => page.array(|value| i128::from(value as i32)),
-            (_, DataType::Decimal128(..)) => page.array(i128::from),
-            (_, DataType::Int8) => page.array(|value| value as i8),
-            (_, DataType::Int16) => page.array(|value| value as i16),
-            _ if narrow => page.array(|value| value as i32),
-            _ => page.array(|value| value),
+            (Stored::Numeric { .. }, _) => Ok(restore(stored, primitive(values, nulls, data_type)?)),
+            (Stored::Float64 { scale }, _) => {
+                Kernels::best().unscale(&mut values, POWERS[usize::from(scale)]);
+                primitive(values, nulls, wanted)
+            }
+            (Stored::Float32 { scale }, _) => {
+                primitive(mapped(&values, |value| unscale(value, scale) as f32), nulls, wanted)
+            }
+            (_, DataType::Decimal128(..)) if narrow => {
+                primitive(mapped(&values, |value| i128::from(value as i32)), nulls, wanted)
+            }
+            (_, DataType::Decimal128(..)) => primitive(mapped(&values, i128::from), nulls, wanted),
+            (_, DataType::Int8) => primitive(mapped(&values, |value| value as i8), nulls, wanted),
+            (_, DataType::Int16) => primitive(mapped(&values, |value| value as i16), nulls, wanted),
+            _ if narrow => primitive(mapped(&values, |value| value as i32), nulls, wanted),
+            _ => primitive(values, nulls, wanted),
         }
     }
 
@@ -325,21 +371,13 @@ pub(super) fn check_index(metadata: &ParquetMetaData) -> Decoded<()> {
     Ok(())
 }
 
-struct PackedPage<'a> {
-    padded: &'a [u8],
-    there: usize,
-    nulls: Option<NullBuffer>,
-    wanted: &'a DataType,
-}
-
-impl PackedPage<'_> {
-    fn array<T: ArrowNativeType>(self, value: impl Fn(i64) -> T + Copy) -> Decoded<ArrayRef> {
-        let values = packed::decode(self.padded, value)?;
-        if values.len() != self.there {
-            return Err(format!("a page has {} values in place of {}", values.len(), self.there));
-        }
-        primitive(values, self.nulls, self.wanted)
+/// The runs follow their length, which has four bytes.
+fn booleans(bytes: &[u8], there: usize, nulls: Option<NullBuffer>) -> Decoded<ArrayRef> {
+    let mut values = hybrid::decode_validity(bytes.get(4..).unwrap_or_default(), there)?;
+    if nulls.is_some() {
+        values = spread(values.iter().collect(), nulls.as_ref()).into();
     }
+    Ok(Arc::new(BooleanArray::new(values, nulls)))
 }
 
 fn form(segment: &OpenSegment, root: usize, physical: Type) -> Option<Form> {
@@ -356,6 +394,7 @@ fn form(segment: &OpenSegment, root: usize, physical: Type) -> Option<Form> {
         Int8 | Int16 | Int32 | Date32 => Some(Form::Packed { narrow: true }),
         Float64 => Some(Form::Floats { bytes: 8 }),
         Float32 => Some(Form::Floats { bytes: 4 }),
+        Boolean => Some(Form::Booleans),
         Utf8 => Some(Form::Text),
         _ => None,
     }
@@ -363,14 +402,7 @@ fn form(segment: &OpenSegment, root: usize, physical: Type) -> Option<Form> {
 
 /// An array of the values, with NULLs where there are none.
 fn primitive<T: ArrowNativeType>(values: Vec<T>, nulls: Option<NullBuffer>, data_type: &DataType) -> Decoded<ArrayRef> {
-    let values = match &nulls {
-        None => values,
-        Some(nulls) => {
-            let mut spread = vec![T::default(); nulls.len()];
-            nulls.valid_indices().zip(values).for_each(|(at, value)| spread[at] = value);
-            spread
-        }
-    };
+    let values = spread(values, nulls.as_ref());
     let data =
         ArrayData::builder(data_type.clone()).len(values.len()).nulls(nulls).add_buffer(Buffer::from_vec(values));
     data.build().map(make_array).map_err(|error| error.to_string())

@@ -15,8 +15,10 @@ use crate::error::Result;
 use crate::projection::{Projection, is_coded};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, BooleanBufferBuilder, Int64Array, RecordBatch};
 use arrow::buffer::BooleanBuffer;
-use arrow::compute::{and, concat, filter, is_null, or};
+use arrow::compute::{and, concat, is_null, or};
 use arrow::datatypes::Int64Type;
+use encodings::PAGE_ROWS;
+use kernels::arrays::filter;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder, RowSelection};
 use proto::{ColumnPredicate, CommitSeq, LastPoint, MovingBound, ScanTally};
@@ -25,7 +27,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// When fewer than one row in so many is wanted, the others are left out while columns are read.
-const NARROW_BELOW: usize = 4;
+const NARROW_BELOW: usize = 32;
 /// Wanted rows that are closer than this are read in one go.
 const NARROW_GAP_ROWS: usize = 128;
 
@@ -58,6 +60,7 @@ impl SegmentScan {
     /// A scan of long rows puts fewer of them into a batch, so that it has about this many bytes.
     pub const BATCH_BYTES: usize = 4 << 20;
 
+    /// For maintenance, which reads a segment once: it bypasses the page cache.
     pub fn new(
         segment: Arc<OpenSegment>,
         view: PartView,
@@ -68,7 +71,9 @@ impl SegmentScan {
     ) -> Result<SegmentScan> {
         let tally = Arc::default();
         let selection = selected(&segment, predicates, &tally)?;
-        SegmentScan::of(segment, view, projection, predicates, selection, snapshot, batch_rows, tally)
+        let mut scan = SegmentScan::of(segment, view, projection, predicates, selection, snapshot, batch_rows, tally)?;
+        scan.pages.values_mut().for_each(|column| column.is_cached = false);
+        Ok(scan)
     }
 
     /// Of the rows that were selected by these predicates.
@@ -145,6 +150,23 @@ impl SegmentScan {
         self
     }
 
+    /// A batch ends with its page, so that nothing is copied. Where pages have few wanted rows, it ends with its row group at the
+    /// latest, so that its texts have one dictionary.
+    fn next_batch_rows(&self) -> usize {
+        let Some(first) = self.rows.front().filter(|_| !self.pages.is_empty()) else { return self.batch_rows };
+        let starts = &self.segment.group_starts;
+        let next_group = starts.partition_point(|start| *start <= first.start);
+        let group_end = starts.get(next_group).copied().unwrap_or(u32::MAX);
+        let page_start = first.start - (first.start - starts[next_group - 1]) % PAGE_ROWS as u32;
+        let rows_before = |end: u32| {
+            let ranges = self.rows.iter().take_while(|range| range.start < end);
+            ranges.map(|range| (range.start..range.end.min(end)).len()).sum::<usize>()
+        };
+        let in_page = rows_before(page_start.saturating_add(PAGE_ROWS as u32).min(group_end));
+        let is_dense = in_page >= PAGE_ROWS / 4 || first.len() >= PAGE_ROWS;
+        self.batch_rows.min(if is_dense { in_page } else { rows_before(group_end) }).max(1)
+    }
+
     /// The wanted ones of these rows; `others` holds the columns of the parquet crate. `None` when there are none.
     fn batch(&mut self, ranges: &[Range<u32>], others: Option<RecordBatch>) -> Result<Option<RecordBatch>> {
         let mut whole = BTreeMap::new();
@@ -160,7 +182,8 @@ impl SegmentScan {
         let shown = shown.filter(|shown| shown.true_count() < shown.len());
         let count = ranges.iter().map(|range| range.len()).sum::<usize>();
         // In a sorted segment the shown rows mostly follow each other.
-        let stretches = shown.as_ref().map_or(0, |shown| shown.values().set_slices().count());
+        let stretches =
+            shown.as_ref().map_or(0, |shown| shown.values().set_slices().take(count / NARROW_GAP_ROWS + 1).count());
         let long = stretches * NARROW_GAP_ROWS < count;
         let narrow = match &shown {
             Some(shown) if long || shown.true_count() * NARROW_BELOW < count => narrowed(ranges, shown.values()),
@@ -387,7 +410,7 @@ impl Iterator for SegmentScan {
                 Some(Some(Ok(others))) => Some(others),
                 Some(Some(Err(error))) => return Some(Err(self.input.failure(error.into()))),
             };
-            let rows = others.as_ref().map_or(self.batch_rows, |others| others.num_rows());
+            let rows = others.as_ref().map_or_else(|| self.next_batch_rows(), |others| others.num_rows());
             let ranges = take_ranges(&mut self.rows, rows);
             if ranges.is_empty() {
                 return None;

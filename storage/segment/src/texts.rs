@@ -4,13 +4,14 @@
 use crate::error::Result;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, StringArray, UInt32Array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
-use arrow::compute::{concat, filter, take};
-use encodings::hybrid::{self, Run};
+use arrow::compute::{concat, take};
+use encodings::hybrid;
+use kernels::arrays::filter;
 use parquet::basic::Encoding;
 use std::sync::Arc;
 
-/// Texts that follow themselves less often than this on average stay codes.
-const CODED_RUN_ROWS: usize = 8;
+/// Texts that follow themselves at least this often on average are copied run by run.
+const RUN_ROWS_MIN: usize = 8;
 
 type Decoded<T> = std::result::Result<T, String>;
 
@@ -47,7 +48,10 @@ impl Page {
     fn values(self) -> Result<ArrayRef> {
         match self {
             Page::Values(values) => Ok(values),
-            Page::Codes { codes, texts } => Ok(take(&texts, &codes, None)?),
+            Page::Codes { codes, texts } => match of_runs(&codes, texts.as_string()) {
+                Some(texts) => Ok(Arc::new(texts)),
+                None => Ok(take(&texts, &codes, None)?),
+            },
         }
     }
 }
@@ -85,26 +89,13 @@ pub(super) fn texts_of(
     dictionary: Option<&ArrayRef>,
     there: usize,
     nulls: Option<NullBuffer>,
-    coded: bool,
 ) -> Decoded<Page> {
-    let dense = match encoding {
-        Encoding::PLAIN => plain_texts(bytes, there)?,
-        _ => {
-            let texts = dictionary.ok_or("a page without its dictionary")?;
-            if let Some(codes) = codes_of(bytes, texts.len(), there, coded)? {
-                let codes = match nulls {
-                    None => codes.into(),
-                    Some(nulls) => {
-                        let mut spread = vec![0; nulls.len()];
-                        nulls.valid_indices().zip(codes).for_each(|(row, code)| spread[row] = code);
-                        UInt32Array::new(spread.into(), Some(nulls))
-                    }
-                };
-                return Ok(Page::Codes { codes, texts: Arc::clone(texts) });
-            }
-            dictionary_texts(bytes, texts.as_string(), there)?
-        }
-    };
+    if encoding != Encoding::PLAIN {
+        let texts = dictionary.ok_or("a page without its dictionary")?;
+        let codes = spread(codes_of(bytes, texts.len(), there)?, nulls.as_ref());
+        return Ok(Page::Codes { codes: UInt32Array::new(codes.into(), nulls), texts: Arc::clone(texts) });
+    }
+    let dense = plain_texts(bytes, there)?;
     let Some(nulls) = nulls else { return Ok(Page::Values(Arc::new(dense))) };
     let (ends, bytes, _) = dense.into_parts();
     let mut texts_before = 0;
@@ -116,36 +107,23 @@ pub(super) fn texts_of(
     Ok(Page::Values(Arc::new(spread.map_err(|error| error.to_string())?)))
 }
 
-/// The places of a page's texts in their dictionary; `None` when most follow themselves many times: then the texts are
-/// quicker made at once, unless somebody wants the `coded` ones.
-fn codes_of(bytes: &[u8], entries: usize, count: usize, coded: bool) -> Decoded<Option<Vec<u32>>> {
+/// The values in the places of their rows, with zeros for NULLs.
+pub(super) fn spread<T: Copy + Default>(values: Vec<T>, nulls: Option<&NullBuffer>) -> Vec<T> {
+    let Some(nulls) = nulls else { return values };
+    let mut spread = vec![T::default(); nulls.len()];
+    nulls.valid_indices().zip(values).for_each(|(row, value)| spread[row] = value);
+    spread
+}
+
+/// The places of a page's texts in their dictionary.
+fn codes_of(bytes: &[u8], entries: usize, count: usize) -> Decoded<Vec<u32>> {
     let (width, runs) = bytes.split_first().ok_or("an empty page of a dictionary")?;
-    let (width, mut changes) = (usize::from(*width), 0);
-    if !coded {
-        hybrid::decode(runs, width, count, |run| {
-            changes += if let Run::Packed { count, .. } = run { count } else { 1 };
-            Ok(())
-        })?;
-        if changes * CODED_RUN_ROWS <= count {
-            return Ok(None);
-        }
-    }
-    let (mut codes, mut done) = (vec![0; count], 0);
-    hybrid::decode(runs, width, count, |run| {
-        let (Run::Repeated { count, .. } | Run::Packed { count, .. }) = run;
-        let out = &mut codes[done..done + count];
-        match run {
-            Run::Repeated { value, .. } => out.fill(value),
-            Run::Packed { bytes, .. } => hybrid::unpack(bytes, width, out),
-        }
-        done += count;
-        Ok(())
-    })?;
+    let codes = hybrid::decode_codes(runs, usize::from(*width), count)?;
     let limit = u32::try_from(entries).unwrap_or(u32::MAX);
     if codes.iter().fold(false, |any, code| any | (*code >= limit)) {
         return Err(format!("an entry beyond a dictionary of {entries}"));
     }
-    Ok(Some(codes))
+    Ok(codes)
 }
 
 pub(super) fn plain_texts(bytes: &[u8], count: usize) -> Decoded<StringArray> {
@@ -165,29 +143,19 @@ pub(super) fn plain_texts(bytes: &[u8], count: usize) -> Decoded<StringArray> {
     StringArray::try_new(OffsetBuffer::new(offsets.into()), texts.into(), None).map_err(|error| error.to_string())
 }
 
-fn dictionary_texts(bytes: &[u8], dictionary: &StringArray, count: usize) -> Decoded<StringArray> {
-    let (width, runs) = bytes.split_first().ok_or("an empty page of a dictionary")?;
-    let width = usize::from(*width);
-    let outside = |index: u32| format!("entry {index} of a dictionary of {}", dictionary.len());
-    let entry = |index: u32| {
-        let there = (index as usize) < dictionary.len();
-        if there { Ok(dictionary.value(index as usize)) } else { Err(outside(index)) }
-    };
-    let mut texts = Texts { bytes: Vec::with_capacity(count * 8), offsets: Vec::with_capacity(count + 1) };
+/// The texts of codes that come in long runs and without NULLs.
+fn of_runs(codes: &UInt32Array, dictionary: &StringArray) -> Option<StringArray> {
+    let changes = codes.values().windows(2).filter(|pair| pair[0] != pair[1]).count();
+    if codes.null_count() > 0 || changes * RUN_ROWS_MIN > codes.len() {
+        return None;
+    }
+    let bytes = codes.len() * (dictionary.value_data().len() / dictionary.len().max(1) + 1).min(256);
+    let mut texts = Texts { bytes: Vec::with_capacity(bytes), offsets: Vec::with_capacity(codes.len() + 1) };
     texts.offsets.push(0);
-    hybrid::decode(runs, width, count, |run| {
-        match run {
-            Run::Repeated { value, count } => texts.repeat(entry(value)?, count)?,
-            Run::Packed { bytes, count } => {
-                for at in 0..count {
-                    texts.repeat(entry(hybrid::packed_value(bytes, width, at))?, 1)?;
-                }
-            }
-        }
-        Ok(())
-    })?;
-    let offsets = OffsetBuffer::new(texts.offsets.into());
-    StringArray::try_new(offsets, texts.bytes.into(), None).map_err(|error| error.to_string())
+    for run in codes.values().chunk_by(|a, b| a == b) {
+        texts.repeat(dictionary.value(run[0] as usize), run.len())?;
+    }
+    StringArray::try_new(OffsetBuffer::new(texts.offsets.into()), texts.bytes.into(), None).ok()
 }
 
 /// The parts of an array of texts. In a sorted segment one follows itself thousands of times.
@@ -197,16 +165,17 @@ struct Texts {
 }
 
 impl Texts {
-    fn repeat(&mut self, text: &str, count: usize) -> Decoded<()> {
+    /// `None` when it is more than an array holds.
+    fn repeat(&mut self, text: &str, count: usize) -> Option<()> {
         let (start, length) = (self.bytes.len(), text.len());
         let end = length.checked_mul(count).and_then(|more| start.checked_add(more));
-        let end = end.filter(|end| *end <= i32::MAX as usize).ok_or("a page of more text than an array holds")?;
+        let end = end.filter(|end| *end <= i32::MAX as usize)?;
         self.bytes.extend_from_slice(&text.as_bytes()[..length.min(end - start)]);
         while self.bytes.len() < end {
             let twice = (self.bytes.len() - start).min(end - self.bytes.len());
             self.bytes.extend_from_within(start..start + twice);
         }
         self.offsets.extend((1..=count).map(|n| (start + n * length) as i32));
-        Ok(())
+        Some(())
     }
 }
