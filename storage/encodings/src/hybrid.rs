@@ -5,13 +5,15 @@
 //! varint n, odd:  n / 2 groups of eight values, packed
 //! ```
 
-use crate::packed::put_varint;
+use crate::packed::{pack, put_varint};
 use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
 use kernels::Kernels;
 
 /// Bytes of eight equal bits each that are worth a run of their own.
 const RUN_BYTES_MIN: usize = 4;
+/// Equal codes that are worth a run of their own.
+const RUN_CODES_MIN: usize = 16;
 /// No page has more; beyond it is damage.
 const VALUES_MAX: usize = 1 << 24;
 
@@ -92,6 +94,23 @@ pub fn decode_codes(bytes: &[u8], width: usize, count: usize) -> Result<Vec<u32>
     Ok(codes)
 }
 
+/// The inverse of `decode_codes`.
+pub(crate) fn encode(mut codes: &[u32], width: usize, out: &mut Vec<u8>) {
+    let begins_run = |codes: &[u32]| codes.first_chunk().is_some_and(|first| *first == [codes[0]; RUN_CODES_MIN]);
+    while let Some(first) = codes.first() {
+        let mut count = (0..codes.len()).step_by(8).find(|at| begins_run(&codes[*at..])).unwrap_or(codes.len());
+        if count == 0 {
+            count = codes.iter().take_while(|code| *code == first).count();
+            put_varint(out, (count as u64) << 1);
+            out.extend_from_slice(&first.to_le_bytes()[..width.div_ceil(8)]);
+        } else {
+            put_varint(out, (count.div_ceil(8) as u64) << 1 | 1);
+            pack(codes[..count].iter().map(|code| u64::from(*code)), width, count.next_multiple_of(8), out);
+        }
+        codes = &codes[count..];
+    }
+}
+
 /// Definition levels of a column that may be NULL and has no other levels: which values are there. Booleans are written alike.
 pub fn decode_validity(bytes: &[u8], count: usize) -> Result<BooleanBuffer, String> {
     let mut valid = BooleanBufferBuilder::new(count);
@@ -164,6 +183,14 @@ mod tests {
             let mut bytes = Vec::new();
             encode_validity(&valid, &mut bytes);
             prop_assert_eq!(decode_validity(&bytes, valid.len()).unwrap(), valid);
+        }
+
+        #[test]
+        fn codes_come_back(runs in prop::collection::vec((any::<u32>(), 1usize..30), 0..20), width in 1usize..33) {
+            let codes = runs.iter().flat_map(|(code, count)| std::iter::repeat_n(*code >> (32 - width), *count));
+            let (codes, mut bytes) = (codes.collect::<Vec<_>>(), Vec::new());
+            encode(&codes, width, &mut bytes);
+            prop_assert_eq!(decode_codes(&bytes, width, codes.len()).unwrap(), codes);
         }
 
         #[test]

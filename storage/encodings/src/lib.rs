@@ -6,10 +6,12 @@
 //! - What it writes is plain Parquet, which any reader can decode.
 //! - Malformed bytes give an error, never a panic.
 
+mod chunk;
 pub mod hybrid;
 pub mod packed;
 pub mod packed_column;
 pub mod page;
+mod text_column;
 
 /// The rows of a full page.
 pub const PAGE_ROWS: usize = 8 << 10;

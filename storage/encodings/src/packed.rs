@@ -45,11 +45,13 @@ pub fn encode(values: &[i64], narrow: bool, packing: Packing, out: &mut Vec<u8>)
     let bits = |values: &[i64], smallest: i64| {
         values.iter().fold(0, |bits, value| bits | above(*value, smallest)).checked_ilog2().map_or(0, |log| log + 1)
     };
-    let whole = differences.iter().copied().min().unwrap_or(0);
+    let least = |values: &[i64]| Kernels::best().bounds_i64(values).map_or(0, |(min, _)| min);
+    let whole = least(&differences);
     let bytes = bits(&differences, whole).div_ceil(8);
+    out.reserve(values.len() * bytes as usize + mini);
     for block in differences.chunks(mini * MINI_BLOCKS) {
         let smallest = match packing {
-            Packing::Bits => block.iter().copied().min().expect("a chunk is not empty"),
+            Packing::Bits => least(block),
             Packing::Bytes => whole,
         };
         put_varint(out, zigzag(smallest));
@@ -67,28 +69,24 @@ pub fn encode(values: &[i64], narrow: bool, packing: Packing, out: &mut Vec<u8>)
 }
 
 /// Appends `count` values of `width` bits, the missing ones as zeros.
-fn pack(values: impl Iterator<Item = u64>, width: usize, count: usize, out: &mut Vec<u8>) {
+pub(crate) fn pack(values: impl Iterator<Item = u64>, width: usize, count: usize, out: &mut Vec<u8>) {
     let end = out.len() + count * width / 8;
-    if width.is_multiple_of(8) {
-        match width {
-            8 => out.extend(values.map(|value| value as u8)),
-            _ => values.for_each(|value| out.extend_from_slice(&value.to_le_bytes()[..width / 8])),
+    match width {
+        0 => {}
+        8 => out.extend(values.map(|value| value as u8)),
+        _ => {
+            let (mut word, mut filled) = (0u64, 0);
+            for value in values {
+                word |= value << filled;
+                filled += width;
+                if filled >= 64 {
+                    out.extend_from_slice(&word.to_le_bytes());
+                    filled -= 64;
+                    word = value.unbounded_shr((width - filled) as u32);
+                }
+            }
+            out.extend_from_slice(&word.to_le_bytes());
         }
-        out.resize(end, 0);
-        return;
-    }
-    let (mut word, mut filled) = (0u128, 0);
-    for value in values {
-        word |= u128::from(value) << filled;
-        filled += width;
-        while filled >= 8 {
-            out.push(word as u8);
-            word >>= 8;
-            filled -= 8;
-        }
-    }
-    if filled > 0 {
-        out.push(word as u8);
     }
     out.resize(end, 0);
 }

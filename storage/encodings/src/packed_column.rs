@@ -2,19 +2,16 @@
 //! would write, but packed as `packed` chooses and compressed for symbols instead of repetitions.
 
 use crate::PAGE_ROWS;
-use crate::hybrid::encode_validity;
+use crate::chunk::{ColumnChunk, Payload};
 use crate::packed::{Packing, encode};
 use arrow::array::{Array, ArrayRef};
-use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::DataType;
 use bytes::Bytes;
-use parquet::basic::{Compression, Encoding, Type, ZstdLevel};
-use parquet::column::page::{CompressedPage, Page, PageWriter};
+use kernels::Kernels;
+use parquet::basic::{Encoding, Type};
 use parquet::column::writer::ColumnCloseResult;
-use parquet::errors::{ParquetError, Result};
-use parquet::file::metadata::{ColumnChunkMetaData, ColumnIndexBuilder, OffsetIndexBuilder};
+use parquet::errors::Result;
 use parquet::file::statistics::Statistics;
-use parquet::file::writer::{SerializedPageWriter, TrackedWrite};
 use parquet::schema::types::ColumnDescPtr;
 use std::io;
 use zstd::bulk::Compressor;
@@ -25,11 +22,15 @@ const MATCH_BYTES_MIN: u32 = 7;
 /// How many repetitions are looked for: hardly any, because differences of measurements do not repeat; or many.
 const HASH_LOG_SYMBOLS: u32 = 6;
 const HASH_LOG_REPETITIONS: u32 = 13;
+/// After a page that compression did not help, it is tried only on every so many pages.
+const RETRY_PAGES: usize = 8;
 
 /// Packs columns one after another, with the same compressors.
 pub struct ColumnPacker {
     symbols: Compressor<'static>,
-    repetitions: Compressor<'static>,
+    pub(crate) repetitions: Compressor<'static>,
+    /// For texts.
+    pub(crate) words: Compressor<'static>,
 }
 
 /// How the pages of a column are written.
@@ -52,18 +53,9 @@ pub fn packable(data_type: &DataType) -> bool {
         Int8 | Int16 | Int32 | Int64 | Date32 | Time64(_) | Timestamp(..) => true,
         // Narrower ones are kept in 32 bits, or in bytes.
         Decimal64(precision, _) => *precision > 9,
+        Decimal128(precision, _) => *precision <= 18,
         _ => false,
     }
-}
-
-/// What the pages of one column add up to.
-struct Pages {
-    bytes: Vec<u8>,
-    uncompressed: usize,
-    range: Option<(i64, i64)>,
-    nulls: usize,
-    column_index: ColumnIndexBuilder,
-    offset_index: OffsetIndexBuilder,
 }
 
 impl ColumnPacker {
@@ -77,133 +69,55 @@ impl ColumnPacker {
             compressor.set_parameter(CParameter::HashLog(hash_log))?;
             Ok(compressor)
         };
-        Ok(ColumnPacker { symbols: compressor(HASH_LOG_SYMBOLS)?, repetitions: compressor(HASH_LOG_REPETITIONS)? })
+        Ok(ColumnPacker {
+            symbols: compressor(HASH_LOG_SYMBOLS)?,
+            repetitions: compressor(HASH_LOG_REPETITIONS)?,
+            words: Compressor::new(1)?,
+        })
     }
 
     /// The rows of one row group.
     pub fn column(&mut self, description: &ColumnDescPtr, array: &ArrayRef) -> Result<(Bytes, ColumnCloseResult)> {
         let narrow = description.physical_type() == Type::INT32;
-        let mut pages = Pages {
-            bytes: Vec::new(),
-            uncompressed: 0,
-            range: None,
-            nulls: 0,
-            column_index: ColumnIndexBuilder::new(description.physical_type()),
-            offset_index: OffsetIndexBuilder::new(),
-        };
-        let mut manner = None;
-        for start in (0..array.len()).step_by(PAGE_ROWS) {
+        let bytes = |value: i64| value.to_le_bytes()[..if narrow { 4 } else { 8 }].to_vec();
+        let mut chunk = ColumnChunk::new(description, Encoding::DELTA_BINARY_PACKED);
+        let (mut chosen, mut all_bounds) = (None, Vec::new());
+        for (number, start) in (0..array.len()).step_by(PAGE_ROWS).enumerate() {
             let rows = array.slice(start, PAGE_ROWS.min(array.len() - start));
             let values = integers(&rows);
-            let manner = match manner {
-                Some(manner) => manner,
-                None => *manner.insert(self.best_manner(&values, narrow)?),
+            let (manner, payload) = match chosen {
+                Some(manner) => (manner, self.pack(&values, narrow, manner)?),
+                None if number.is_multiple_of(RETRY_PAGES) => self.cheapest(&values, narrow)?,
+                None => (MANNERS[0], Payload::new(encoded(&values, narrow, Packing::Bits), None)?),
             };
-            let page = self.pack(&values, narrow, manner)?;
-            add_page(&mut pages, description, &rows, &values, page)?;
+            chosen = payload.is_compressed.then_some(manner);
+            let bounds = Kernels::best().bounds_i64(&values);
+            chunk.add_page(&rows, payload, bounds.map(|(min, max)| (bytes(min), bytes(max))))?;
+            all_bounds.extend(bounds.into_iter().flat_map(|(min, max)| [min, max]));
         }
-        let statistics = match pages.range {
-            _ if narrow => {
-                let range = pages.range.map(|(min, max)| (min as i32, max as i32));
-                Statistics::int32(range.map(|r| r.0), range.map(|r| r.1), None, Some(pages.nulls as u64), false)
-            }
-            range => Statistics::int64(range.map(|r| r.0), range.map(|r| r.1), None, Some(pages.nulls as u64), false),
-        };
-        let metadata = ColumnChunkMetaData::builder(description.clone())
-            .set_encodings(vec![Encoding::RLE, Encoding::DELTA_BINARY_PACKED])
-            .set_compression(Compression::ZSTD(ZstdLevel::default()))
-            .set_num_values(array.len() as i64)
-            .set_total_compressed_size(pages.bytes.len() as i64)
-            .set_total_uncompressed_size(pages.uncompressed as i64)
-            .set_data_page_offset(0)
-            .set_statistics(statistics)
-            .build()?;
-        let close = ColumnCloseResult {
-            bytes_written: pages.bytes.len() as u64,
-            rows_written: array.len() as u64,
-            metadata,
-            bloom_filter: None,
-            column_index: Some(pages.column_index.build()?),
-            offset_index: Some(pages.offset_index.build()),
-        };
-        Ok((pages.bytes.into(), close))
+        let ((min, max), nulls) = (Kernels::best().bounds_i64(&all_bounds).unzip(), Some(array.null_count() as u64));
+        chunk.finish(match narrow {
+            true => Statistics::int32(min.map(|min| min as i32), max.map(|max| max as i32), None, nulls, false),
+            false => Statistics::int64(min, max, None, nulls, false),
+        })
     }
 
-    /// The one that takes the fewest bytes for these values.
-    fn best_manner(&mut self, values: &[i64], narrow: bool) -> Result<Manner> {
-        let mut best = (usize::MAX, MANNERS[0]);
-        for manner in MANNERS {
-            let bytes = self.pack(values, narrow, manner)?.bytes.len();
-            if bytes < best.0 {
-                best = (bytes, manner);
-            }
-        }
-        Ok(best.1)
+    fn cheapest(&mut self, values: &[i64], narrow: bool) -> Result<(Manner, Payload)> {
+        let tried = MANNERS.into_iter().map(|manner| Ok((manner, self.pack(values, narrow, manner)?)));
+        let tried = tried.collect::<Result<Vec<_>>>()?;
+        Ok(tried.into_iter().min_by_key(|(_, payload)| payload.cost()).expect("there are manners"))
     }
 
-    fn pack(&mut self, values: &[i64], narrow: bool, manner: Manner) -> Result<PackedValues> {
-        let mut packed = Vec::new();
-        encode(values, narrow, manner.packing, &mut packed);
+    fn pack(&mut self, values: &[i64], narrow: bool, manner: Manner) -> Result<Payload> {
         let compressor = if manner.repeats { &mut self.repetitions } else { &mut self.symbols };
-        let external = |error| ParquetError::External(Box::new(error));
-        let compressed = compressor.compress(&packed).map_err(external)?;
-        let uncompressed = packed.len();
-        let is_compressed = compressed.len() < uncompressed;
-        Ok(PackedValues { bytes: if is_compressed { compressed } else { packed }, uncompressed, is_compressed })
+        Payload::new(encoded(values, narrow, manner.packing), Some(compressor))
     }
 }
 
-struct PackedValues {
-    bytes: Vec<u8>,
-    uncompressed: usize,
-    is_compressed: bool,
-}
-
-fn add_page(
-    pages: &mut Pages,
-    description: &ColumnDescPtr,
-    rows: &ArrayRef,
-    values: &[i64],
-    packed: PackedValues,
-) -> Result<()> {
-    let mut buffer = Vec::new();
-    if description.max_def_level() > 0 {
-        let all = || BooleanBuffer::new_set(rows.len());
-        encode_validity(&rows.nulls().map_or_else(all, |nulls| nulls.inner().clone()), &mut buffer);
-    }
-    let (levels, uncompressed) = (buffer.len(), buffer.len() + packed.uncompressed);
-    buffer.extend_from_slice(&packed.bytes);
-    let page = Page::DataPageV2 {
-        buf: buffer.into(),
-        num_values: rows.len() as u32,
-        encoding: Encoding::DELTA_BINARY_PACKED,
-        num_nulls: rows.null_count() as u32,
-        num_rows: rows.len() as u32,
-        def_levels_byte_len: levels as u32,
-        rep_levels_byte_len: 0,
-        is_compressed: packed.is_compressed,
-        statistics: None,
-    };
-    let offset = pages.bytes.len();
-    let mut sink = TrackedWrite::new(&mut pages.bytes);
-    let written = SerializedPageWriter::new(&mut sink).write_page(CompressedPage::new(page, uncompressed))?;
-    sink.into_inner()?;
-    pages.uncompressed += written.uncompressed_size;
-    pages.nulls += rows.null_count();
-    pages.offset_index.append_offset_and_size(offset as i64, written.compressed_size as i32);
-    pages.offset_index.append_row_count(rows.len() as i64);
-    let range = values.iter().min().zip(values.iter().max()).map(|(min, max)| (*min, *max));
-    let bytes = |value: i64| match description.physical_type() {
-        Type::INT32 => (value as i32).to_le_bytes().to_vec(),
-        _ => value.to_le_bytes().to_vec(),
-    };
-    let (min, max) = range.map_or_else(Default::default, |(min, max)| (bytes(min), bytes(max)));
-    pages.column_index.append(range.is_none(), min, max, rows.null_count() as i64, None);
-    pages.range = match (pages.range, range) {
-        (Some((a, b)), Some((c, d))) => Some((a.min(c), b.max(d))),
-        (one, other) => one.or(other),
-    };
-    Ok(())
+fn encoded(values: &[i64], narrow: bool, packing: Packing) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encode(values, narrow, packing, &mut bytes);
+    bytes
 }
 
 /// The values that are there.
@@ -214,6 +128,7 @@ fn integers(array: &ArrayRef) -> Vec<i64> {
         Some(1) => buffer.typed_data::<i8>()[range].iter().map(|value| i64::from(*value)).collect::<Vec<_>>(),
         Some(2) => buffer.typed_data::<i16>()[range].iter().map(|value| i64::from(*value)).collect(),
         Some(4) => buffer.typed_data::<i32>()[range].iter().map(|value| i64::from(*value)).collect(),
+        Some(16) => buffer.typed_data::<i128>()[range].iter().map(|value| *value as i64).collect(),
         _ => buffer.typed_data::<i64>()[range].to_vec(),
     };
     match array.nulls().filter(|nulls| nulls.null_count() > 0) {

@@ -16,12 +16,14 @@
 use crate::decimals;
 use crate::error::Result;
 use arrow::array::{
-    Array, ArrayRef, AsArray, Decimal64Array, FixedSizeBinaryArray, FixedSizeBinaryBuilder, IntervalMonthDayNanoArray,
+    Array, ArrayRef, AsArray, Decimal64Array, FixedSizeBinaryArray, FixedSizeBinaryBuilder, Float64Array,
+    IntervalMonthDayNanoArray,
 };
 use arrow::datatypes::{
     DataType, Decimal64Type, Field, Float32Type, Float64Type, IntervalMonthDayNano, IntervalMonthDayNanoType,
     IntervalUnit, Schema, TimeUnit,
 };
+use kernels::Kernels;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::file::properties::{EnabledStatistics, WriterPropertiesBuilder};
 use parquet::schema::types::ColumnPath;
@@ -115,8 +117,8 @@ pub(super) fn store(field: &Field, array: &ArrayRef) -> (Field, ArrayRef) {
     let (text, array) = match field.data_type() {
         DataType::Float64 => {
             let values = array.as_primitive::<Float64Type>();
-            match scaled(values.iter().flatten(), |v, k| (unscale(k.0, k.1)).to_bits() == v.to_bits()) {
-                Some(k) => (Some(format!("f64/{k}")), to_decimal(values.iter(), k)),
+            match as_decimals(values) {
+                Some((k, decimals)) => (Some(format!("f64/{k}")), decimals),
                 None => (values.iter().flatten().any(f64::is_nan).then(|| "nan".to_owned()), Arc::clone(array)),
             }
         }
@@ -231,6 +233,16 @@ pub(super) fn set_properties(properties: WriterPropertiesBuilder, field: &Field)
     .set_column_compression(path(), Compression::ZSTD(ZstdLevel::default()))
 }
 
+/// As `scaled` and `to_decimal` together, for doubles.
+fn as_decimals(values: &Float64Array) -> Option<(u8, ArrayRef)> {
+    // Anything may lie under a NULL.
+    let filled = (values.null_count() > 0).then(|| values.iter().map(|value| value.unwrap_or(0.0)).collect::<Vec<_>>());
+    let (floats, mut integers) = (filled.as_deref().unwrap_or(values.values()), vec![0i64; values.len()]);
+    let scale = POWERS.iter().position(|power| Kernels::best().scale(floats, *power, &mut integers))?;
+    let decimals = Decimal64Array::new(integers.into(), values.nulls().cloned());
+    Some((scale as u8, Arc::new(decimals.with_data_type(DataType::Decimal64(DECIMAL_PRECISION, scale as i8)))))
+}
+
 /// The fewest decimal places at which every value is a whole number that turns back into the same bits.
 fn scaled(values: impl Iterator<Item = f64> + Clone, same: impl Fn(f64, (i64, u8)) -> bool) -> Option<u8> {
     let fits = |value: f64, scale: u8| {
@@ -285,7 +297,7 @@ fn intervals(bytes: &FixedSizeBinaryArray) -> IntervalMonthDayNanoArray {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use arrow::array::{Float32Array, Float64Array};
+    use arrow::array::Float32Array;
 
     fn round_trip(values: Vec<Option<f64>>) -> Stored {
         let field = Field::new("v", DataType::Float64, true);

@@ -2,7 +2,8 @@
 //!
 //! What is ours inside it (all else is plain Parquet):
 //! - the rows of a row group are sorted by the chunk's layout, NULLs last, and so are those of the segment, unless `slices`
-//!   cut it by time first; row groups of at most `ROW_GROUP_ROWS`, pages of `PAGE_ROWS`, statistics for both, zstd,
+//!   cut it by time first; row groups of at most `ROW_GROUP_ROWS`, pages of `PAGE_ROWS`, statistics for both, and
+//!   zstd for the pages that it shrinks by a tenth,
 //! - the last column, `__seq`, is the commit sequence of each row; readers skip rows younger than their snapshot, and
 //!   do not even read the column when the whole segment is older, or was spilled (`SegmentRecord::is_spilled`),
 //! - each Arrow field keeps its `PARQUET:field_id`; columns are found by it, never by name. `columns` tells how columns
@@ -29,6 +30,7 @@ pub mod projection;
 mod blocks;
 mod check;
 mod columns;
+mod dictionary;
 mod index;
 mod matching;
 mod page_cache;
@@ -300,10 +302,12 @@ impl OpenSegment {
         let columns = self.parquet().row_groups().iter().flat_map(|group| group.columns());
         let dictionary = |column: &ColumnChunkMetaData| {
             let start = column.dictionary_page_offset()?;
-            u64::try_from(column.data_page_offset() - start).ok()
+            // Its own size without compression is not in the footer, but it is at most this.
+            u64::try_from(column.data_page_offset() - start + column.uncompressed_size() - column.compressed_size())
+                .ok()
         };
         let dictionaries = columns.filter_map(dictionary).sum::<u64>();
-        DECODED_FACTOR * (self.record.bytes - self.record.tail_offset + directory + dictionaries)
+        DECODED_FACTOR * (self.record.bytes - self.record.tail_offset + directory) + dictionaries
     }
 
     /// The whole file, verified, in pieces of so many bytes; the tail is one piece.

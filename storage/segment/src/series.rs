@@ -11,6 +11,7 @@ use super::read::last_rows_of;
 use super::series_search::Series;
 use super::{OpenSegment, READ_ROWS, STORED_SEQ, SegmentScan};
 use crate::address::{Part, PartView};
+use crate::dictionary::{codes_or_values, expanded, expanded_schema};
 use crate::error::StorageError;
 use crate::projection::{Projection, ScanColumn};
 use arrow::array::{Array, ArrayRef, Int64Array, RecordBatch, UInt32Array};
@@ -49,7 +50,7 @@ pub(super) fn write(
     if keys.is_empty() || rows.num_rows() == 0 {
         return Ok(None);
     }
-    let columns = keys.iter().map(|key| Arc::clone(rows.column(*key))).collect::<Vec<_>>();
+    let columns = keys.iter().map(|key| codes_or_values(rows.column(*key))).collect::<Vec<_>>();
     let ends = partition(&columns)?.ranges().into_iter().map(|range| range.end).collect::<Vec<_>>();
     if ends.len() * SERIES_ROWS_MIN > rows.num_rows() {
         return Ok(None);
@@ -57,10 +58,10 @@ pub(super) fn write(
     let untied = !is_tied(rows.column(time), &ends)?;
     let last = ends.iter().map(|end| *end as u32 - 1).collect::<UInt32Array>();
     let last = take_record_batch(rows, &last)?;
-    let mut fields = last.schema().fields().to_vec();
+    let mut fields = expanded_schema(&last.schema()).fields().to_vec();
     fields.push(Arc::new(Field::new(END_COLUMN, DataType::Int64, false)));
     let ends: ArrayRef = Arc::new(ends.iter().map(|end| *end as i64).collect::<Int64Array>());
-    let arrays = last.columns().iter().cloned().chain([ends]).collect();
+    let arrays = last.columns().iter().chain([&ends]).map(expanded).collect::<Result<_, _>>()?;
     let entries = RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays)?;
     let mut writer = ArrowWriter::try_new(Vec::new(), entries.schema(), Some(properties))?;
     writer.write(&entries)?;

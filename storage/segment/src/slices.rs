@@ -7,6 +7,7 @@
 
 use super::PAGE_ROWS;
 use super::series::SERIES_ROWS_MIN;
+use super::sort::counting_sort;
 use crate::error::Result;
 use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
 use arrow::compute::{cast, partition, take};
@@ -40,23 +41,11 @@ pub(super) fn slice(order: Option<UInt32Array>, keys: &[ArrayRef], time: &ArrayR
     let times = times.as_primitive::<Int64Type>();
     let time_of = |row: usize| if times.is_null(row) { i64::MAX } else { times.value(row) };
     let starts = slice_starts(count, rows, time_of);
-    let slice_of = |row: u32| starts.partition_point(|start| *start <= time_of(row as usize));
-    let sorted = |at: usize| order.as_ref().map_or(at as u32, |order| order.value(at));
-
-    let mut ends = vec![0; starts.len() + 1];
-    (0..rows).for_each(|row| ends[slice_of(row as u32)] += 1);
-    let mut next = Vec::with_capacity(ends.len());
-    ends.iter_mut().fold(0, |before, end| {
-        next.push(before);
-        *end += before;
-        *end
-    });
-    let mut placed = vec![0; rows];
-    for row in (0..rows).map(sorted) {
-        let place = &mut next[slice_of(row)];
-        placed[*place] = row;
-        *place += 1;
-    }
+    let slices =
+        (0..rows).map(time_of).map(|time| starts.partition_point(|start| *start <= time) as u8).collect::<Vec<_>>();
+    let mut placed = order.map_or_else(|| (0..rows as u32).collect(), |order| order.values().to_vec());
+    let ends = counting_sort(&mut placed, starts.len() + 1, |row| slices[*row as usize].into());
+    let ends = ends.into_iter().map(|end| end as usize).collect();
     Ok(Sliced { order: Some(placed.into()), ends })
 }
 

@@ -4,25 +4,20 @@ use crate::error::Result;
 use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
 use arrow::compute::{SortColumn, SortOptions, cast, lexsort_to_indices};
 use arrow::datatypes::{DataType, Int64Type};
-use std::collections::HashMap;
 
 const ORDER: SortOptions = SortOptions { descending: false, nulls_first: false };
 
 /// The row numbers in sorted order; `None` when the rows are sorted as they are. Equal rows keep their order where the
-/// columns have keys (see `keys`).
+/// columns have keys (see `keys`). Texts are sorted quickest as the codes that `dictionary::united` gives them.
 pub(super) fn sorted_rows(columns: &[ArrayRef]) -> Result<Option<UInt32Array>> {
     let Some(first) = columns.first() else { return Ok(None) };
     let rows = u32::try_from(first.len()).expect("a segment has fewer than 2^32 rows");
-    let keys = columns.iter().take(3).map(keys).collect::<Result<Option<Vec<_>>>>()?;
-    let order = match keys.as_deref() {
-        Some([a]) => sort_by(rows, |row| a[row as usize]),
-        Some([a, b]) => sort_by(rows, |row| (a[row as usize], b[row as usize])),
-        Some([a, b, c]) if columns.len() == 3 => {
-            sort_by(rows, |row| (a[row as usize], b[row as usize], c[row as usize]))
-        }
-        _ => Some(lexsort_to_indices(&sort_columns(columns), None)?),
+    let Some(keys) = columns.iter().map(keys).collect::<Result<Option<Vec<_>>>>()? else {
+        return Ok(Some(lexsort_to_indices(&sort_columns(columns), None)?));
     };
-    Ok(order)
+    let mut order = (0..rows).collect::<Vec<_>>();
+    sort(&mut order, &keys);
+    Ok((!order.is_sorted()).then(|| order.into()))
 }
 
 /// The number of the first row that is smaller than the one before it.
@@ -36,14 +31,37 @@ fn sort_columns(columns: &[ArrayRef]) -> Vec<SortColumn> {
     columns.iter().map(|values| SortColumn { values: values.clone(), options: Some(ORDER) }).collect()
 }
 
-/// Sorts row numbers by a key that is cheap to compare; many times quicker than comparing the columns.
-fn sort_by<K: Ord + Copy>(rows: u32, key: impl Fn(u32) -> K) -> Option<UInt32Array> {
-    if (1..rows).all(|row| key(row - 1) <= key(row)) {
-        return None;
+/// A stable sort by the first key, and of equal rows by the others. Rows mostly arrive in order of time, so after they are dealt out
+/// to their series nothing is left to do.
+fn sort(rows: &mut [u32], keys: &[Vec<u64>]) {
+    let Some((first, others)) = keys.split_first().filter(|_| rows.len() > 1) else { return };
+    let key = |row: &u32| first[*row as usize];
+    if !rows.is_sorted_by_key(key) {
+        let (min, max) = rows.iter().map(key).fold((u64::MAX, 0), |(min, max), key| (min.min(key), max.max(key)));
+        if max - min < 4 * rows.len() as u64 {
+            counting_sort(rows, (max - min) as usize + 1, |row| (key(row) - min) as usize);
+        } else {
+            let mut keyed = rows.iter().map(|row| (key(row), *row)).collect::<Vec<_>>();
+            keyed.sort_by_key(|(key, _)| *key);
+            rows.iter_mut().zip(keyed).for_each(|(row, (_, sorted))| *row = sorted);
+        }
     }
-    let mut keyed = (0..rows).map(|row| (key(row), row)).collect::<Vec<_>>();
-    keyed.sort_unstable();
-    Some(keyed.into_iter().map(|(_, row)| row).collect::<Vec<_>>().into())
+    if !others.is_empty() {
+        rows.chunk_by_mut(|a, b| key(a) == key(b)).for_each(|equal| sort(equal, others));
+    }
+}
+
+/// A stable sort by buckets, of which there are `count`. Returns where each ends.
+pub(super) fn counting_sort(rows: &mut [u32], count: usize, bucket: impl Fn(&u32) -> usize) -> Vec<u32> {
+    let (unsorted, mut next) = (rows.to_vec(), vec![0u32; count]);
+    unsorted.iter().for_each(|row| next[bucket(row)] += 1);
+    next.iter_mut().fold(0, |before, next| before + std::mem::replace(next, before));
+    for row in unsorted {
+        let place = &mut next[bucket(&row)];
+        rows[*place as usize] = row;
+        *place += 1;
+    }
+    next
 }
 
 /// Numbers that are ordered as the values are; `None` where there are none.
@@ -51,7 +69,7 @@ fn keys(column: &ArrayRef) -> Result<Option<Vec<u64>>> {
     match column.data_type() {
         DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 => integer_keys(column),
         DataType::Timestamp(..) | DataType::Date32 | DataType::Time64(_) => integer_keys(column),
-        DataType::Utf8 => Ok(Some(text_keys(column))),
+        DataType::UInt32 => integer_keys(column),
         _ => Ok(None),
     }
 }
@@ -70,37 +88,10 @@ fn integer_keys(column: &ArrayRef) -> Result<Option<Vec<u64>>> {
     }
 }
 
-/// The rank of each text among the distinct ones.
-fn text_keys(column: &ArrayRef) -> Vec<u64> {
-    let texts = column.as_string::<i32>();
-    let mut numbers: HashMap<&str, u32> = HashMap::new();
-    let mut distinct: Vec<&str> = Vec::new();
-    let mut before: Option<(&str, u32)> = None;
-    let numbered = texts.iter().map(|text| {
-        let text = text?;
-        if let Some((same, number)) = before
-            && same == text
-        {
-            return Some(number);
-        }
-        let number = *numbers.entry(text).or_insert_with(|| {
-            distinct.push(text);
-            distinct.len() as u32 - 1
-        });
-        before = Some((text, number));
-        Some(number)
-    });
-    let numbered = numbered.collect::<Vec<_>>();
-    let mut order = (0..distinct.len() as u32).collect::<Vec<_>>();
-    order.sort_unstable_by_key(|number| distinct[*number as usize]);
-    let mut ranks = vec![0u64; distinct.len()];
-    order.iter().zip(0..).for_each(|(number, rank)| ranks[*number as usize] = rank);
-    numbered.into_iter().map(|number| number.map_or(u64::MAX, |number| ranks[number as usize])).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::dictionary::{codes_or_values, is_text, united};
     use arrow::array::{Int64Array, StringArray};
     use arrow::compute::take;
     use std::sync::Arc;
@@ -120,7 +111,11 @@ mod tests {
             let times = (0..rows).map(|_| Some(below(7)).filter(|n| *n < 6).map(|n| extremes[n as usize]));
             let times: ArrayRef = Arc::new(times.collect::<Int64Array>());
             for columns in [vec![texts.clone()], vec![texts.clone(), times.clone()], vec![times, texts]] {
-                let sorted = match sorted_rows(&columns).unwrap() {
+                let key = |column: &ArrayRef| match is_text(column.data_type()) {
+                    true => codes_or_values(&united(&[column], true).unwrap()),
+                    false => Arc::clone(column),
+                };
+                let sorted = match sorted_rows(&columns.iter().map(key).collect::<Vec<_>>()).unwrap() {
                     Some(order) => columns.iter().map(|c| take(c, &order, None).unwrap()).collect(),
                     None => columns,
                 };

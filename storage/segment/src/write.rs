@@ -2,22 +2,22 @@
 
 use super::blocks::BlockWriter;
 use super::columns::{set_properties, store, told_schema};
+use super::dictionary::{codes_or_values, expanded_bytes, expanded_schema, is_diverse, is_text, united};
 use super::slices::{Sliced, slice};
 use super::sort::sorted_rows;
 use super::{PAGE_ROWS, ROW_GROUP_ROWS, SEQ_COLUMN, SegmentRecord, file_name, parquet_error, series};
 use crate::error::{Result, StorageError};
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, UInt32Array};
+use arrow::array::{Array, ArrayRef, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::{concat, max, min, take};
 use arrow::datatypes::{DataType, Field, Schema};
 use encodings::packed_column::{ColumnPacker, packable};
 use parquet::arrow::arrow_writer::{ArrowRowGroupWriterFactory, ArrowWriterOptions, compute_leaves};
 use parquet::arrow::{ARROW_SCHEMA_META_KEY, ArrowWriter, encode_arrow_schema};
-use parquet::basic::{Compression, Encoding, ZstdLevel};
+use parquet::basic::{Compression, ZstdLevel};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{KeyValue, SortingColumn};
 use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesBuilder, WriterVersion};
 use parquet::file::writer::SerializedFileWriter;
-use parquet::schema::types::ColumnPath;
 #[cfg(test)]
 use proto::CommitSeq;
 use proto::{ChunkLayout, ColumnId, ReplicaId};
@@ -25,18 +25,9 @@ use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 use vfs::Vfs;
-use xxhash_rust::xxh3::xxh3_64;
-
-/// Rows of a column that are looked at before it gets a bloom filter, and values they must have.
-const DIVERSE_SAMPLE_ROWS: usize = 4096;
-const DIVERSE_VALUES_MIN: usize = 512;
-
-/// A column of texts has a dictionary where each is there twice on average, and all of them together are no longer than this.
-const DICTIONARY_BYTES_MAX: usize = 4 << 20;
-/// One in so many texts tells how often they repeat.
-const REPEATS_SAMPLED: u64 = 16;
 
 /// Rows to seal. All batches have the same columns (ids and types), in the same order; at least one row in all.
+/// Any batch may have a text column as `Dictionary(UInt32, Utf8)`.
 pub struct SegmentRows {
     /// With the commit sequence of each row.
     pub batches: Vec<(Int64Array, RecordBatch)>,
@@ -75,7 +66,7 @@ pub fn write(
     let seqs = rows.batches.iter().flat_map(|(seqs, _)| min(seqs).into_iter().chain(max(seqs)));
     let (seq_min, seq_max) = seqs.fold((u64::MAX, 0), |(min, max), seq| (min.min(seq as u64), max.max(seq as u64)));
     let columns = rows.batches.iter().flat_map(|(_, batch)| batch.columns());
-    let raw_bytes = columns.map(|column| proto::footprint::array_bytes(column.as_ref()) as u64).sum();
+    let raw_bytes = columns.map(|column| expanded_bytes(column) as u64).sum();
     let positions =
         layout.sort.iter().map(|id| rows.ids.iter().position(|other| other == id)).collect::<Option<Vec<_>>>();
     // A chunk whose batch lacks a sort column (it was added later) is not sorted: every row counts as NULL there.
@@ -89,28 +80,12 @@ pub fn write(
     let (batch, Sliced { order, ends }) = stored_batch(rows, &positions, series_keys)?;
     let starts = std::iter::once(0).chain(ends.iter().copied());
     let slices = starts.zip(&ends).map(|(start, end)| start..*end).collect::<Vec<_>>();
-    let group_rows = slices.iter().map(|slice| slice.len()).max().unwrap_or(0).min(ROW_GROUP_ROWS);
+    let schema = expanded_schema(&batch.schema());
 
     let path = dir.join(file_name(chunk, number));
-    let series_properties = properties(&batch.schema(), &[]).set_statistics_enabled(EnabledStatistics::None).build();
-    let diverse = (0..batch.num_columns()).filter(|at| !positions.contains(at) && is_diverse(batch.column(*at)));
-    let properties = diverse.fold(properties(&batch.schema(), &positions), |properties, at| {
-        let path = || ColumnPath::new(vec![batch.schema().field(at).name().clone()]);
-        let properties = properties.set_column_bloom_filter_enabled(path(), true);
-        properties.set_column_bloom_filter_max_ndv(path(), group_rows as u64)
-    });
-    let texts = (0..batch.num_columns()).filter(|at| *batch.schema().field(*at).data_type() == DataType::Utf8);
-    let properties = texts.fold(properties, |properties, at| {
-        let path = || ColumnPath::new(vec![batch.schema().field(at).name().clone()]);
-        // Plain texts can be read page by page, and compress as well as any.
-        match repeats(&batch.column(at).slice(0, group_rows)) {
-            true => properties.set_column_dictionary_page_size_limit(path(), 2 * DICTIONARY_BYTES_MAX),
-            false => {
-                properties.set_column_dictionary_enabled(path(), false).set_column_encoding(path(), Encoding::PLAIN)
-            }
-        }
-    });
-    let properties = properties.build();
+    let series_properties = properties(&schema, &[]).set_statistics_enabled(EnabledStatistics::None).build();
+    let diverse = (0..batch.num_columns()).map(|at| !positions.contains(&at) && is_diverse(batch.column(at)));
+    let (diverse, properties) = (diverse.collect::<Vec<_>>(), properties(&schema, &positions).build());
     // Numbers are given again when an earlier try failed before the manifest listed it.
     if vfs.exists(&path).map_err(StorageError::io("look for", &path))? {
         vfs.remove(&path).map_err(StorageError::io("remove", &path))?;
@@ -118,13 +93,14 @@ pub fn write(
     let file = vfs.create(&path).map_err(StorageError::io("create", &path))?;
     let failed = |error| parquet_error(&path, error);
     let options = ArrowWriterOptions::new().with_properties(properties).with_skip_arrow_metadata(true);
-    let writer = ArrowWriter::try_new_with_options(BlockWriter::new(file), batch.schema(), options).map_err(failed)?;
+    let writer =
+        ArrowWriter::try_new_with_options(BlockWriter::new(file), Arc::clone(&schema), options).map_err(failed)?;
     let (mut writer, others) = writer.into_serialized_writer().map_err(failed)?;
     let mut packer = ColumnPacker::new().map_err(StorageError::io("compress", &path))?;
     for slice in slices {
         for start in slice.clone().step_by(ROW_GROUP_ROWS) {
             let rows = batch.slice(start, ROW_GROUP_ROWS.min(slice.end - start));
-            write_row_group(&mut writer, &others, &mut packer, &rows).map_err(failed)?;
+            write_row_group(&mut writer, &others, &mut packer, &rows, &diverse).map_err(failed)?;
         }
     }
     let keys = &positions[..series_keys];
@@ -137,7 +113,7 @@ pub fn write(
     writer.flush().map_err(StorageError::io("write", &path))?;
     let blocks = writer.inner_mut().end_body();
     writer.append_key_value_metadata(blocks);
-    let schema = encode_arrow_schema(&told_schema(&batch.schema()));
+    let schema = encode_arrow_schema(&told_schema(&schema));
     writer.append_key_value_metadata(KeyValue::new(ARROW_SCHEMA_META_KEY.to_owned(), schema));
     let writer = writer.into_inner().map_err(failed)?;
     let (bytes, tail_offset, tail_crc) = writer.finish().map_err(StorageError::io("write", &path))?;
@@ -158,18 +134,24 @@ pub fn write(
     Ok((record, order))
 }
 
-/// Integers in our packing, all other columns as the parquet crate writes them.
+/// Integers and texts are encoded by `encodings`, all other columns by the parquet crate. `diverse` columns get bloom filters.
 fn write_row_group(
     writer: &mut SerializedFileWriter<BlockWriter>,
     others: &ArrowRowGroupWriterFactory,
     packer: &mut ColumnPacker,
     rows: &RecordBatch,
+    diverse: &[bool],
 ) -> Result<(), ParquetError> {
     let leaves = writer.schema_descr().columns().to_vec();
     let mut leaves = leaves.iter().zip(others.create_column_writers(writer.flushed_row_groups().len())?);
     let mut next = || leaves.next().expect("every array has its leaves in the schema");
     let mut group = writer.next_row_group()?;
-    for (field, array) in rows.schema().fields().iter().zip(rows.columns()) {
+    for ((field, array), is_diverse) in rows.schema().fields().iter().zip(rows.columns()).zip(diverse) {
+        if is_text(field.data_type()) {
+            let (bytes, close) = packer.texts(next().0, array, *is_diverse)?;
+            group.append_column(&bytes, close)?;
+            continue;
+        }
         if packable(field.data_type()) {
             let (bytes, close) = packer.column(next().0, array)?;
             group.append_column(&bytes, close)?;
@@ -189,10 +171,14 @@ fn write_row_group(
 fn stored_batch(rows: SegmentRows, sort: &[usize], series_keys: usize) -> Result<(RecordBatch, Sliced)> {
     let schema = rows.batches[0].1.schema();
     let whole = |column: usize| -> Result<ArrayRef> {
-        let parts = rows.batches.iter().map(|(_, batch)| batch.column(column).as_ref()).collect::<Vec<_>>();
-        Ok(if let [_] = parts[..] { Arc::clone(rows.batches[0].1.column(column)) } else { concat(&parts)? })
+        let parts = rows.batches.iter().map(|(_, batch)| batch.column(column)).collect::<Vec<_>>();
+        Ok(match is_text(parts[0].data_type()) {
+            true => united(&parts, sort.contains(&column))?,
+            false => concat(&parts.iter().map(|part| part.as_ref()).collect::<Vec<_>>())?,
+        })
     };
-    let keys = sort.iter().map(|column| whole(*column)).collect::<Result<Vec<_>>>()?;
+    let sort_columns = sort.iter().map(|column| whole(*column)).collect::<Result<Vec<_>>>()?;
+    let keys = sort_columns.iter().map(codes_or_values).collect::<Vec<_>>();
     let order = sorted_rows(&keys)?;
     let sliced = match keys.last() {
         Some(time) if series_keys > 0 => slice(order, &keys[..series_keys], time)?,
@@ -205,7 +191,9 @@ fn stored_batch(rows: SegmentRows, sort: &[usize], series_keys: usize) -> Result
     let mut names = HashSet::from([SEQ_COLUMN.to_owned()]);
     let (mut fields, mut arrays) = (Vec::new(), Vec::new());
     for (column, id) in rows.ids.iter().enumerate() {
-        let (mut field, array) = store(schema.field(column), &ordered(whole(column)?, order)?);
+        let key = sort.iter().position(|key| *key == column);
+        let unsorted = key.map_or_else(|| whole(column), |key| Ok(Arc::clone(&sort_columns[key])))?;
+        let (mut field, array) = store(schema.field(column), &ordered(unsorted, order)?);
         // A column that some of the rows were written to when it could not be NULL may have lost that constraint since.
         field.set_nullable(rows.batches.iter().any(|(_, batch)| batch.schema_ref().field(column).is_nullable()));
         if !names.insert(field.name().clone()) {
@@ -219,28 +207,6 @@ fn stored_batch(rows: SegmentRows, sort: &[usize], series_keys: usize) -> Result
     fields.push(Field::new(SEQ_COLUMN, DataType::Int64, false));
     arrays.push(ordered(seqs, order)?);
     Ok((RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays)?, sliced))
-}
-
-/// Whether a column of texts has so many values that statistics do not find one among them: a bloom filter does.
-fn is_diverse(array: &ArrayRef) -> bool {
-    let Some(texts) = array.as_string_opt::<i32>() else { return false };
-    let sample = texts.len().min(DIVERSE_SAMPLE_ROWS);
-    let distinct = texts.iter().take(sample).flatten().collect::<HashSet<_>>().len();
-    distinct >= DIVERSE_VALUES_MIN && distinct * 2 > sample
-}
-
-/// Whether a dictionary of a row group's texts is worth it. Looks at those with certain hashes: all that are equal.
-fn repeats(texts: &ArrayRef) -> bool {
-    let share = if texts.len() > DIVERSE_SAMPLE_ROWS { REPEATS_SAMPLED } else { 1 };
-    let (mut rows, mut bytes, mut seen) = (0, 0, HashSet::new());
-    for text in texts.as_string::<i32>().iter().flatten() {
-        let hash = xxh3_64(text.as_bytes());
-        if hash.is_multiple_of(share) {
-            rows += 1;
-            bytes += if seen.insert(hash) { text.len() + size_of::<u32>() } else { 0 };
-        }
-    }
-    seen.len() * 2 <= rows && bytes * share as usize <= DICTIONARY_BYTES_MAX
 }
 
 fn properties(schema: &Schema, sort: &[usize]) -> WriterPropertiesBuilder {
