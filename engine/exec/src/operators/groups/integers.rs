@@ -1,7 +1,7 @@
 //! Numbers for keys of up to 64 bits. While the keys lie near each other, as those of devices and users do, a key is found by
 //! its place in an array; else by open addressing with linear probing.
 
-use super::{PREFETCH_ROWS, SLOTS_PER_KEY_MIN, slots_count, validity};
+use super::{CACHED_KEYS, PREFETCH_ROWS, slots_count, slots_min, validity};
 use arrow::array::{Array, ArrayData, ArrayRef, AsArray, BooleanArray, make_array};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
 use arrow::datatypes::DataType;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// An array may have so many cells for each row that was looked up, within these bounds: it has to be cleared and cached.
 const CELLS_PER_ROW: usize = 32;
 const CELLS_MIN: usize = 1 << 10;
-const CELLS_MAX: usize = 2 << 20;
+const CELLS_MAX: usize = 4 << 20;
 /// Flipping it makes unsigned keys of signed ones, in the same order.
 const SIGN: u64 = 1 << 63;
 
@@ -93,44 +93,13 @@ fn keys_of(values: &ArrayRef) -> Vec<u64> {
     }
 }
 
-/// The combinations of two numbers.
-#[derive(Default)]
-pub(super) struct Pairs(Table);
-
-impl Pairs {
-    /// Each side comes with how many different numbers it has so far.
-    pub fn numbers(&mut self, (left, lefts): (&[u32], usize), (right, rights): (&[u32], usize)) -> Vec<u32> {
-        let keys = left.iter().zip(right).map(|(left, right)| u64::from(*left) << 32 | u64::from(*right));
-        let (lefts, rights) = (lefts.next_power_of_two(), rights.next_power_of_two());
-        let layout = lefts.checked_mul(rights).map(|cells| Layout { least: 0, low_bits: rights.ilog2(), cells });
-        self.0.numbers(&keys.collect::<Vec<_>>(), None, layout)
-    }
-
-    pub fn len(&self) -> usize {
-        self.0.keys.len()
-    }
-
-    pub fn size_bytes(&self) -> usize {
-        self.0.size_bytes()
-    }
-
-    /// The left and right numbers of the wanted pairs; `None`: of all.
-    pub fn halves(self, wanted: Option<&[u32]>) -> (Vec<u32>, Vec<u32>) {
-        let (keys, halves) = (self.0.keys, |key: u64| ((key >> 32) as u32, key as u32));
-        match wanted {
-            Some(wanted) => wanted.iter().map(|number| halves(keys[*number as usize])).unzip(),
-            None => keys.into_iter().map(halves).unzip(),
-        }
-    }
-}
-
 /// Where a key lies in an array.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Layout {
-    least: u64,
+pub(super) struct Layout {
+    pub least: u64,
     /// Bits that the lower half of a pair needs. A single key is all in the lower half.
-    low_bits: u32,
-    cells: usize,
+    pub low_bits: u32,
+    pub cells: usize,
 }
 
 impl Layout {
@@ -141,9 +110,9 @@ impl Layout {
 }
 
 #[derive(Default)]
-struct Table {
+pub(super) struct Table {
     /// By number; anything for NULL.
-    keys: Vec<u64>,
+    pub keys: Vec<u64>,
     null: Option<u32>,
     index: Index,
     rows_count: usize,
@@ -169,7 +138,7 @@ impl Table {
         }
     }
 
-    fn size_bytes(&self) -> usize {
+    pub fn size_bytes(&self) -> usize {
         let index = match &self.index {
             Index::Array(_, cells) => size_of_val(&cells[..]),
             Index::Hash(slots) => size_of_val(&slots[..]),
@@ -178,7 +147,7 @@ impl Table {
     }
 
     /// `layout` has a place for all keys, these and earlier ones.
-    fn numbers(&mut self, keys: &[u64], nulls: Option<&NullBuffer>, layout: Option<Layout>) -> Vec<u32> {
+    pub fn numbers(&mut self, keys: &[u64], nulls: Option<&NullBuffer>, layout: Option<Layout>) -> Vec<u32> {
         self.rows_count = self.rows_count.saturating_add(keys.len());
         let cells_max = self.rows_count.saturating_mul(CELLS_PER_ROW).clamp(CELLS_MIN, CELLS_MAX);
         match layout.filter(|layout| layout.cells <= cells_max) {
@@ -228,11 +197,13 @@ impl Table {
         }
         for (keys, numbers) in keys.chunks(PREFETCH_ROWS).zip(numbers.chunks_mut(PREFETCH_ROWS)) {
             let wanted = self.keys.len() + keys.len();
-            if !matches!(&self.index, Index::Hash(slots) if slots.len() >= wanted * SLOTS_PER_KEY_MIN) {
+            if !matches!(&self.index, Index::Hash(slots) if slots.len() >= slots_min(wanted)) {
                 self.index = self.hash(slots_count(wanted));
             }
             let Index::Hash(slots) = &mut self.index else { unreachable!("it was made above") };
-            black_box(keys.iter().fold(0, |any, key| any | slots[home(*key, slots.len())].1));
+            if wanted > CACHED_KEYS {
+                black_box(keys.iter().fold(0, |any, key| any | slots[home(*key, slots.len())].1));
+            }
             for (key, number) in keys.iter().zip(numbers) {
                 let slot = slot_of(slots, *key);
                 if slot.1 == 0 {

@@ -5,6 +5,7 @@
 //! each, and a text is hashed once for each entry of its dictionary.
 
 mod integers;
+mod pairs;
 #[cfg(test)]
 mod tests;
 mod texts;
@@ -17,7 +18,8 @@ use datafusion::common::Result;
 use datafusion::logical_expr::EmitTo;
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
 use datafusion::physical_plan::aggregates::order::GroupClustering;
-use integers::{Integers, Pairs};
+use integers::Integers;
+use pairs::Pairs;
 use std::sync::Arc;
 use texts::Texts;
 
@@ -25,8 +27,8 @@ use texts::Texts;
 const PAIRED_KEYS_MAX: usize = 4;
 /// Rows whose slots are loaded before the first of them is looked up, so that their cache misses overlap.
 const PREFETCH_ROWS: usize = 128;
-/// A hash table grows before it is fuller than one slot in so many.
-const SLOTS_PER_KEY_MIN: usize = 2;
+/// A hash table of so many keys stays in the cache.
+const CACHED_KEYS: usize = 1024;
 
 pub(super) struct Groups {
     /// Of the keys as they leave.
@@ -181,9 +183,14 @@ fn theirs(types: &[DataType]) -> Result<Box<dyn GroupValues>> {
     new_group_values(Arc::new(Schema::new(fields.collect::<Vec<_>>())), &GroupClustering::None)
 }
 
+/// A hash table grows before it has fewer slots. In the cache a collision costs more than anything else, so small tables are sparse.
+fn slots_min(keys: usize) -> usize {
+    (8 * keys.min(CACHED_KEYS)).max(2 * keys)
+}
+
 /// Slots for so many keys, a power of two. Small tables grow in larger steps: each step moves all keys.
 fn slots_count(keys: usize) -> usize {
-    let needed = (keys * SLOTS_PER_KEY_MIN).next_power_of_two().max(16);
+    let needed = slots_min(keys).next_power_of_two().max(16);
     if needed <= 1 << 16 { 2 * needed } else { needed }
 }
 

@@ -1,7 +1,7 @@
 //! Numbers for texts, by open addressing with linear probing. An entry of a dictionary is looked up when a row first has it.
 
 use super::super::dictionary::{is_each_once, is_same};
-use super::{PREFETCH_ROWS, SLOTS_PER_KEY_MIN, slots_count, validity};
+use super::{CACHED_KEYS, PREFETCH_ROWS, slots_count, slots_min, validity};
 use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt32Array};
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::UInt32Type;
@@ -120,7 +120,7 @@ impl Texts {
 
     /// The slots, then the texts that they point to.
     fn prefetch(&self, block: &[(Option<&[u8]>, u32)]) {
-        if self.len() > PREFETCH_ROWS {
+        if self.len() > CACHED_KEYS {
             let slots = block.iter().map(|(_, hash)| &self.slots[home(*hash, self.slots.len())]);
             black_box(slots.clone().fold(0, |any, slot| any | slot.stored));
             black_box(slots.fold(0, |any, slot| any | self.bytes.get(slot.start as usize).copied().unwrap_or(0)));
@@ -157,7 +157,7 @@ impl Texts {
 
     fn make_room(&mut self, more: usize) {
         let wanted = self.len() + more;
-        if self.slots.len() >= wanted * SLOTS_PER_KEY_MIN {
+        if self.slots.len() >= slots_min(wanted) {
             return;
         }
         let mut slots = vec![Slot::default(); slots_count(wanted)];
