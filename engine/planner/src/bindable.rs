@@ -2,6 +2,7 @@
 
 use crate::expansion::expressions_count;
 use binder::{BoundQuery, Environment, bind_query};
+use datafusion::logical_expr::LogicalPlan;
 use proto::{Error, Result};
 use sqlparser::ast::Statement;
 use std::sync::Arc;
@@ -12,6 +13,14 @@ pub trait Bindable: Send + Sync {
     /// # Errors
     /// What PostgreSQL reports when it analyzes a query.
     fn bind(&self, environment: &Environment) -> Result<BoundQuery>;
+
+    /// Adds operators that SQL cannot express to the lowered query.
+    ///
+    /// # Errors
+    /// When they do not fit the plan.
+    fn above(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        Ok(plan)
+    }
 
     /// Whether its rows go to a client, which gets records and objects as texts. Otherwise values keep their types.
     fn is_for_client(&self) -> bool {

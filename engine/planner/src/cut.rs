@@ -140,6 +140,7 @@ pub(crate) const TRAVELLING: &[&str] = &[
     "PlaceholderRowExec",
     "ProjectionExec",
     "RepartitionExec",
+    "SeriesExec",
     "SortExec",
     "SortPreservingMergeExec",
     "UnionExec",
@@ -197,6 +198,9 @@ impl<'a> Cutter<'a> {
         }
         if let Some(join) = plan.downcast_ref() {
             return self.place_as_of(&plan, &Join::as_of(join));
+        }
+        if let Some(series) = plan.downcast_ref::<samples::SeriesExec>() {
+            return Ok(crate::prometheus::placed(series, self.place(Arc::clone(&series.input))?));
         }
         if let Some(rows) = plan.downcast_ref::<ShuffledRows>() {
             let shards = rows.from.as_ref().map(|from| from.shards.clone());

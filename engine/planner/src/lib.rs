@@ -21,7 +21,7 @@
 //! `subquery` makes joins of sub-queries, or runs them for each outer row. `restricted` stands for a relation with hidden rows or
 //! columns, and `row_by_row` feeds the operators that call the session.
 //!
-//! A GROUP BY may be answered from a `continuous` aggregate.
+//! A GROUP BY may be answered from a `continuous` aggregate. `prometheus` evaluates PromQL.
 //!
 //! Memory plays no part in a plan: an operator that finds none spills where it runs (`exec::operators`).
 //!
@@ -56,6 +56,7 @@ mod lookups;
 mod output;
 mod plan_cache;
 mod prepare;
+mod prometheus;
 mod provider;
 mod ranked_rows;
 mod references;

@@ -32,7 +32,7 @@ impl Planner<'_> {
     }
 
     /// Asks the session's catalog. The plan is good only while the question gets the same answer. `key` tells questions apart.
-    fn asked<T, Q>(&self, key: String, question: Q) -> T
+    pub(crate) fn asked<T, Q>(&self, key: String, question: Q) -> T
     where
         T: Clone + PartialEq + Send + Sync + 'static,
         Q: Fn(&dyn Catalog) -> T + Send + Sync + 'static,

@@ -99,7 +99,7 @@ impl<'a> Planner<'a> {
     pub fn plan(&self, query: &dyn Bindable) -> Result<Planned> {
         let config = self.state.config_options();
         let bound = query.bind(&self.environment())?;
-        let (mut plan, mut params) = (self.lowered(&bound)?, bound.parameters.clone());
+        let (mut plan, mut params) = (query.above(self.lowered(&bound)?)?, bound.parameters.clone());
         if query.is_for_client() {
             plan = for_client(plan, &bound.query, self, config).map_err(from_datafusion)?;
             params = params.iter().map(PgType::external).collect();
@@ -220,6 +220,10 @@ impl<'a> Planner<'a> {
 impl lower::Relations for Planner<'_> {
     fn plan(&self, name: &RelationName) -> datafusion::common::Result<LogicalPlan> {
         self.source(name).map(|source| source.plan.clone()).map_err(to_datafusion)
+    }
+
+    fn promql(&self, function: &str, arguments: LogicalPlan) -> datafusion::common::Result<LogicalPlan> {
+        self.promql_call(function, arguments).map_err(to_datafusion)
     }
 
     fn parameter(&self, id: &str) -> Option<ScalarValue> {

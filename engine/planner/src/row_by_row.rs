@@ -1,5 +1,6 @@
 //! The operators of a cut plan that call the session: they take one row at a time.
 
+use crate::prometheus::PromqlExec;
 use crate::subquery::ApplyExec;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
@@ -38,6 +39,7 @@ pub(crate) fn row_by_row(plan: Plan) -> Result<Plan> {
 /// Whether a plan that went through [`row_by_row`] calls the session.
 pub(crate) fn waits_for_session(plan: &Plan) -> bool {
     is_row_by_row(plan)
+        || scans_call_session(plan)
         || plan.downcast_ref::<ApplyExec>().is_some_and(|apply| waits_for_session(&apply.inner()))
         || plan.children().into_iter().any(waits_for_session)
 }
@@ -46,13 +48,20 @@ pub(crate) fn waits_for_session(plan: &Plan) -> bool {
 pub(crate) fn only_calls_first(plan: &Plan) -> bool {
     match (plan.downcast_ref::<ScalarSubqueryExec>(), &plan.children()[..]) {
         (Some(first), _) => !waits_for_session(first.input()) && !has_effects(plan),
-        (None, [only]) => !is_row_by_row(plan) && !plan.is::<ApplyExec>() && only_calls_first(only),
+        (None, [only]) => {
+            !is_row_by_row(plan) && !plan.is::<ApplyExec>() && !scans_call_session(plan) && only_calls_first(only)
+        }
         (None, _) => false,
     }
 }
 
+fn scans_call_session(plan: &Plan) -> bool {
+    plan.downcast_ref::<PromqlExec>().is_some_and(PromqlExec::calls_session)
+}
+
 fn has_effects(plan: &Plan) -> bool {
     plan.is::<ApplyExec>()
+        || scans_call_session(plan)
         || makes_call(plan, HostFunction::has_effects)
         || plan.children().into_iter().any(has_effects)
 }

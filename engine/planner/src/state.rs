@@ -2,6 +2,7 @@
 //!
 //! It has no file formats, no table factories and no object stores: no statement can reach a file or an address.
 
+use crate::prometheus::PromqlPlanner;
 use crate::subquery::{ApplyPlanner, Lift, Seal};
 use chrono::DateTime;
 use datafusion::catalog::Session;
@@ -129,6 +130,7 @@ fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session) -> BoxFuture<'a,
             Arc::new(ApplyPlanner),
             Arc::new(AsOfPlanner),
             Arc::new(BarrierPlanner),
+            Arc::new(PromqlPlanner),
         ]);
         without_barriers(planner.create_physical_plan(with_own_nodes(plan)?.as_ref(), session).await?)
     })

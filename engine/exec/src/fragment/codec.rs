@@ -1,4 +1,4 @@
-//! A fragment's plan as bytes. DataFusion encodes its own operators; this file adds our leaves, `GapFillExec` and `AsOfMergeExec`, told
+//! A fragment's plan as bytes. DataFusion encodes its own operators; this file adds our leaves and operators, told
 //! apart by how many inputs they have, and `Slot`. `function_codec` says how functions travel.
 //!
 //! ```text
@@ -12,7 +12,7 @@
 //! A leaf on the wire: `u32` length (little-endian) of a JSON header, the header, then an Arrow IPC body with one
 //! row, whose fields are the leaf's (made nullable) and whose values are the columns' `missing` values for `ChunkScan`, NULL
 //! for `ShuffledRows`.
-//! `GapFillExec` on the wire: its `Filling` as JSON; `AsOfMergeExec`: its `Matching`.
+//! An operator with one input on the wire: a `Unary` as JSON; `AsOfMergeExec`: its `Matching`.
 
 use crate::fragment::function_codec;
 use crate::fragment::parameter::Slot;
@@ -21,12 +21,13 @@ use crate::fragment::scan::{ChunkScan, ScannedColumn};
 use crate::fragment::shuffled_rows::ShuffledRows;
 use crate::fragment::time_limit::TimeLimit;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
-use arrow::datatypes::{Field, Schema};
+use arrow::datatypes::{DataType, Field, Schema};
 use bytes::Bytes;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
+use datafusion::physical_expr::expressions::lit;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::{
     proto_decode::PhysicalExprDecodeCtx, proto_encode::PhysicalExprEncodeCtx,
@@ -41,6 +42,7 @@ use datafusion_proto::physical_plan::{
 use datafusion_proto::protobuf::{PhysicalExprNode, PhysicalPlanNode};
 use functions::error::{from_datafusion, to_datafusion};
 use proto::{ColumnId, Error, LastPoint, SqlState, ipc, version};
+use samples::{Mode, SeriesExec};
 use semantics::as_of::AsOfMergeExec;
 use semantics::gapfill::GapFillExec;
 use serde::{Deserialize, Serialize};
@@ -163,6 +165,19 @@ impl PhysicalProtoConverterExtension for NamedTypes {
 #[derive(Debug)]
 struct ScanCodec;
 
+#[derive(Serialize, Deserialize)]
+enum Unary<F> {
+    /// A `Filling`, or a reference to one.
+    GapFill(F),
+    Series(Mode, Text),
+}
+
+#[derive(Serialize, Deserialize)]
+enum Text {
+    Literal(String),
+    Slot(usize),
+}
+
 /// What the leaf is.
 #[derive(Serialize, Deserialize)]
 enum Leaf {
@@ -210,7 +225,16 @@ impl PhysicalExtensionCodec for ScanCodec {
         _: &dyn PhysicalProtoConverterExtension,
     ) -> Result<()> {
         if let Some(gaps) = plan.downcast_ref::<GapFillExec>() {
-            return serde_json::to_writer(buffer, gaps.filling()).map_err(damaged);
+            return serde_json::to_writer(buffer, &Unary::GapFill(gaps.filling())).map_err(damaged);
+        }
+        if let Some(series) = plan.downcast_ref::<SeriesExec>() {
+            let task = match series.task.downcast_ref::<Slot>() {
+                Some(slot) => Text::Slot(slot.number),
+                None => {
+                    Text::Literal(series.task_text().ok_or_else(|| damaged("its task is not constant"))?.to_owned())
+                }
+            };
+            return serde_json::to_writer(buffer, &Unary::<()>::Series(series.mode, task)).map_err(damaged);
         }
         if let Some(join) = plan.downcast_ref::<AsOfMergeExec>() {
             return serde_json::to_writer(buffer, &join.matching).map_err(damaged);
@@ -255,8 +279,15 @@ impl PhysicalExtensionCodec for ScanCodec {
             return AsOfMergeExec::over(inputs, serde_json::from_slice(buffer).map_err(damaged)?);
         }
         if let [input] = inputs {
-            let filling = serde_json::from_slice(buffer).map_err(damaged)?;
-            return Ok(Arc::new(GapFillExec::new(Arc::clone(input), filling)?));
+            let input = Arc::clone(input);
+            return Ok(match serde_json::from_slice::<Unary<_>>(buffer).map_err(damaged)? {
+                Unary::GapFill(filling) => Arc::new(GapFillExec::new(input, filling)?),
+                Unary::Series(mode, Text::Literal(task)) => SeriesExec::plan(input, lit(task), mode),
+                Unary::Series(mode, Text::Slot(number)) => {
+                    let field = Arc::new(Field::new("", DataType::Utf8, false));
+                    SeriesExec::plan(input, Arc::new(Slot { number, field }), mode)
+                }
+            });
         }
         let (length, rest) = buffer.split_first_chunk::<4>().ok_or_else(|| damaged("too short"))?;
         let (json, body) = rest.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or_else(|| damaged("cut"))?;

@@ -22,6 +22,8 @@ enum ScalarDefinition<P> {
     Partials(P),
     /// A `tree::Program`.
     Routine(serde_json::Value),
+    /// One of `samples::conditions`, which its name identifies.
+    Samples,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -48,6 +50,7 @@ pub(super) fn encode_scalar(function: &ScalarUDF, buffer: &mut Vec<u8>) -> Resul
             return set.encode().map(|values| buffer.extend_from_slice(&values));
         }
         None if FUNCTIONS.scalar(function.name()).is_some() => return Ok(()),
+        None if samples::conditions::function(function.name()).is_some() => ScalarDefinition::Samples,
         None => return Err(cannot_travel(function.name())),
     };
     serde_json::to_writer(buffer, &definition).map_err(damaged)
@@ -59,6 +62,7 @@ pub(super) fn decode_scalar(name: &str, buffer: &[u8]) -> Result<Arc<ScalarUDF>>
         Ok(ScalarDefinition::Routine(program)) => {
             routine::function(&Arc::new(json::decode(&program).map_err(damaged)?))
         }
+        Ok(ScalarDefinition::Samples) => return samples::conditions::function(name).ok_or_else(|| damaged(name)),
         Err(_) if name.starts_with(in_set::NAME) => InSet::decode(buffer)?.into(),
         Err(error) => return Err(damaged(error)),
     }))

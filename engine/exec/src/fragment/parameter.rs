@@ -1,7 +1,7 @@
 //! Parameters of a physical plan that is used again. A [`Slot`] stands for a value that each run brings, in the coordinator's
 //! templates, on the wire and in the plans that a node keeps. The values travel beside the plan, so its bytes are the same for all.
 //!
-//! Only filters and projections have slots; `plan::plan_cache::template` sees to that.
+//! Only filters, projections and `SeriesExec` have slots; `plan::plan_cache::template` sees to that.
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, TimeUnit};
@@ -17,6 +17,7 @@ use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use functions::error::to_datafusion;
 use proto::{Error, Scalar, ipc};
+use samples::SeriesExec;
 use std::fmt;
 use std::sync::Arc;
 
@@ -54,7 +55,7 @@ fn replaced(expr: &Expr, schema: &Schema, with: &Replace<'_>) -> Result<Transfor
     })
 }
 
-/// A filter or a projection with parts of its expressions replaced. Other operators stay as they are.
+/// An operator that may have slots, with parts of its expressions replaced. Other operators stay as they are.
 pub fn replaced_in(plan: Plan, with: &Replace<'_>) -> Result<Transformed<Plan>> {
     if let Some(filter) = plan.downcast_ref::<FilterExec>() {
         let predicate = replaced(filter.predicate(), &filter.input().schema(), with)?;
@@ -75,6 +76,11 @@ pub fn replaced_in(plan: Plan, with: &Replace<'_>) -> Result<Transformed<Plan>> 
             let projection = ProjectionExec::try_new_with_schema_metadata(columns, Arc::clone(input), &plan.schema())?;
             return Ok(Transformed::yes(Arc::new(projection)));
         }
+    }
+    if let Some(series) = plan.downcast_ref::<SeriesExec>()
+        && let Some(task) = with(&series.task)?
+    {
+        return Ok(Transformed::yes(SeriesExec::plan(Arc::clone(&series.input), task, series.mode)));
     }
     Ok(Transformed::no(plan))
 }

@@ -58,6 +58,7 @@ use in_turn::in_turn;
 use join::SpillingJoinExec;
 use projection::Projection;
 use resources::cooperative::interruptible;
+use samples::SeriesExec;
 use sieve::{Sieve, SieveExec};
 use sort::Sort;
 use std::sync::Arc;
@@ -79,6 +80,10 @@ pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
                 Arc::new(FilterExecBuilder::from(filter).with_input(input).with_predicate(in_turn(&predicate)).build()?)
             }
         });
+    }
+    if let Some(series) = node.downcast_ref::<SeriesExec>() {
+        let task = parameter::with_values(&series.task, &series.input.schema(), values)?;
+        return Ok(SeriesExec::plan(Arc::clone(&series.input), task, series.mode));
     }
     let projection = node.downcast_ref::<ProjectionExec>().filter(|_| parameter::has_any(node.as_ref()));
     let Some(projection) = projection else { return Ok(node) };
@@ -170,6 +175,9 @@ fn substitute(node: &Plan) -> Result<Option<Plan>> {
             Some(own) => SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own),
             None => replace_children_if_necessary(Arc::clone(node), vec![input])?,
         }));
+    }
+    if node.is::<SeriesExec>() {
+        return coded(input)?.map(|input| replace_children_if_necessary(Arc::clone(node), vec![input])).transpose();
     }
     if let Some(sort) = node.downcast_ref::<SortExec>() {
         return Ok(Sort::of(sort)?.map(|own| SubstituteExec::plan(node, Arc::clone(input), own)));

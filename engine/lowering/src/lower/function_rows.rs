@@ -5,7 +5,7 @@ use super::context::{Around, Columns, Context, Input};
 use super::names::Names;
 use super::set_returning::{self, List};
 use super::value::Value;
-use super::{host, nodes, routines, scalar};
+use super::{host, nodes, prometheus, routines, scalar};
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, NullHandling, Result, UnnestOptions};
 use datafusion::logical_expr::{Expr, LogicalPlan, Unnest, cast};
@@ -18,7 +18,11 @@ use tree::{ColumnRef, ExprKind, SetCall};
 pub(super) fn source(calls: &[SetCall], ordinality: bool, around: Around) -> Result<(Vec<Expr>, LogicalPlan)> {
     let one = Input::new(nodes::one_row(), []);
     let context = around.over(&one);
-    let stream = if let [call] = calls { set_returning::stream(call, &context)? } else { None };
+    let stream = match calls {
+        [call] if prometheus::evaluates(call) => Some(prometheus::rows(call, &context, around)?),
+        [call] => set_returning::stream(call, &context)?,
+        _ => None,
+    };
     let (mut exprs, mut plan) = match stream {
         Some(plan) => (nodes::columns_of(&plan), plan),
         None if calls.iter().all(is_scalar) => {
@@ -77,6 +81,9 @@ pub(super) fn unnested(input: Input, calls: &[SetCall], kept: &HashSet<ColumnRef
 fn lists(call: &SetCall, context: &Context) -> Result<Vec<List>> {
     if let Some(target) = routines::target(&call.call) {
         return host::lists(target, scalar::expressions(&call.call.args, context)?, &call.columns);
+    }
+    if prometheus::evaluates(call) {
+        return Err(prometheus::misplaced());
     }
     if !is_scalar(call) {
         return set_returning::lists(call, context);

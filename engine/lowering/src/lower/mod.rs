@@ -35,6 +35,7 @@ mod names;
 mod nodes;
 mod objects;
 mod operators;
+mod prometheus;
 mod query;
 mod ranges;
 mod routines;
@@ -52,6 +53,7 @@ mod windows;
 mod with;
 
 pub use names::{numbered_name, without_numbers};
+pub use prometheus::PROMQL_REQUEST;
 
 use context::{Context, Statement};
 use datafusion::common::Result;
@@ -64,6 +66,11 @@ use types::PgType;
 pub trait Relations {
     /// A scan, or the plan of a view. Its columns are those that the binder saw, in the same order.
     fn plan(&self, name: &tree::RelationName) -> Result<LogicalPlan>;
+
+    /// The rows of a function that evaluates PromQL, given the one row of its arguments.
+    fn promql(&self, _function: &str, _arguments: LogicalPlan) -> Result<LogicalPlan> {
+        Err(prometheus::misplaced())
+    }
 
     /// The value of `$1` or another parameter, if the plan is made for one run.
     fn parameter(&self, _id: &str) -> Option<datafusion::common::ScalarValue> {

@@ -11,6 +11,7 @@ use crate::continuous::Maintenance;
 use crate::direct::Direct;
 use crate::explain::{self, Analyzed, ExplainOptions, Explained};
 use crate::output::{OutputColumn, with_record_fields};
+use crate::prometheus::{Scans, show_scans};
 use crate::row_by_row::{only_calls_first, waits_for_session};
 use crate::statement_memory::{Memory, StatementMemory};
 use arrow::array::RecordBatch;
@@ -49,6 +50,7 @@ pub struct Engine {
     runtime: Arc<RuntimeEnv>,
     quotas: Arc<Quotas>,
     statements: Arc<StatementMemory>,
+    pub(crate) scans: Arc<Scans>,
     clock: Arc<dyn Clock>,
     /// `None`: queries are computed where their rows are asked for.
     workers: Option<Arc<Workers>>,
@@ -58,7 +60,14 @@ impl Engine {
     pub fn new(options: &EngineOptions, clock: Arc<dyn Clock>) -> Engine {
         let statements = Arc::new(StatementMemory::new(options.memory_bytes));
         let runtime = runtime(options);
-        Engine { quotas: Arc::new(Quotas::new(&runtime.memory_pool)), runtime, statements, clock, workers: None }
+        Engine {
+            quotas: Arc::new(Quotas::new(&runtime.memory_pool)),
+            runtime,
+            statements,
+            scans: Arc::default(),
+            clock,
+            workers: None,
+        }
     }
 
     /// Queries are computed on `workers`.
@@ -165,6 +174,7 @@ impl Engine {
         let planned = with_large_stack_async(engine.plan(prepared, params, context)).await?;
         let planned = planned.interruptible()?;
         let plan = Arc::clone(&planned.plan);
+        show_scans(&plan, &planned.task, options.analyze).await?;
         let planning = self.clock.elapsed() - started;
         let notes = planned.task.session_config().get_extension::<Scope>().map_or_else(Vec::new, |scope| scope.notes());
         let mut analyzed = None;

@@ -21,6 +21,7 @@ use exec::executor::{PARTITIONS_MAX, task};
 use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Error, Result, SqlState};
 use resources::workers::Rows;
@@ -95,6 +96,24 @@ impl Engine {
             }
         }
         with_large_stack_async(self.plan(prepared, params, context)).await
+    }
+
+    /// The plan and the rows of a statement that an operator of another one runs. EXPLAIN needs a plan `with_literals`.
+    pub(crate) fn nested<'a>(
+        &'a self,
+        prepared: &'a Prepared,
+        params: &'a [ScalarValue],
+        context: &'a QueryContext,
+        with_literals: bool,
+    ) -> BoxFuture<'a, Result<(Plan, Rows)>> {
+        Box::pin(async move {
+            let planned = match with_literals {
+                true => with_large_stack_async(Box::pin(self.plan(prepared, params, context))).await?,
+                false => self.planned(prepared, params, context).await?,
+            };
+            let planned = planned.interruptible()?;
+            Ok((Arc::clone(&planned.plan), planned.rows()))
+        })
     }
 
     /// A plan for these values alone.
@@ -181,7 +200,8 @@ impl Engine {
         Ok(self.ready(Instance { plan: plan.map_err(from_datafusion)?, small: false }, state.config().clone()))
     }
 
-    fn ready(&self, Instance { plan, small }: Instance, config: SessionConfig) -> Planned {
+    fn ready(&self, Instance { plan, small }: Instance, mut config: SessionConfig) -> Planned {
+        config.set_extension(Arc::new(self.clone()));
         Planned { plan, task: task(config, &self.runtime, self.scheduling()), small }
     }
 }
@@ -218,7 +238,10 @@ async fn physical(optimized: &LogicalPlan, reads_partials: bool, state: &Session
 /// Tells scans and nodes which rows they may leave out.
 fn marked(plan: Plan, state: &SessionState, scope: &Scope) -> datafusion::common::Result<Plan> {
     match scope.context.settings.push_down {
-        true => ranked_rows::mark(plan, state.config_options()).and_then(last_point::mark).and_then(time_limit::mark),
+        true => ranked_rows::mark(plan, state.config_options())
+            .and_then(last_point::mark)
+            .and_then(crate::prometheus::mark_newest)
+            .and_then(time_limit::mark),
         false => Ok(plan),
     }
 }

@@ -66,7 +66,7 @@ impl Prepared {
     pub fn calls_session(&self) -> bool {
         let mut found = false;
         let _ = self.plan.apply_with_subqueries(|node| {
-            found |= node.expressions().iter().any(host::calls_session);
+            found |= node.expressions().iter().any(host::calls_session) || crate::prometheus::calls_session(node);
             Ok(TreeNodeRecursion::Continue)
         });
         found

@@ -9,6 +9,7 @@ use super::words::{details, operator, plumbing, rows_of, shown, silent, unwrappe
 use crate::broadcast::SentRows;
 use crate::build_side::{BYTES_MAX, CollectedExec, Seen};
 use crate::exchange::{NodePart, RemoteExec};
+use crate::prometheus::PromqlExec;
 use crate::runtime_inputs::Outcome;
 use crate::shuffle::ExchangeInput;
 use crate::subquery::{ApplyExec, OuterRowExec};
@@ -78,6 +79,12 @@ impl Walk<'_> {
         }
         let shown = children.iter().filter(|child| !child.is::<OuterRowExec>());
         node.children.extend(shown.map(|child| self.coordinator(child.as_ref())));
+        if let Some(call) = plan.downcast_ref::<PromqlExec>() {
+            if call.constants().is_some() {
+                node.children.clear();
+            }
+            node.children.extend(call.scans().iter().map(|scan| self.coordinator(scan.as_ref())));
+        }
         if let Some(apply) = plan.downcast_ref::<ApplyExec>() {
             node.tell_text("Not a join", apply.why());
             if self.analyzed {

@@ -77,6 +77,8 @@ pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
         "RecursiveQueryExec" => "Recursive Union",
         "UnnestExec" => "ProjectSet",
         "WorkTableExec" => "WorkTable Scan",
+        "PromqlExec" => return Title::custom("PromQL"),
+        "SeriesExec" => return Title::custom("Series"),
         "ApplyExec" => return Title::custom("Apply"),
         "GapFillExec" | "LocalGapFillExec" => return Title::custom("GapFill"),
         "GlobalLimitExec" | "LocalLimitExec" => "Limit",
@@ -123,6 +125,7 @@ pub(crate) fn details(plan: &dyn ExecutionPlan) -> Vec<(&'static str, Value)> {
         });
         details.push(("Sort Key", Value::List(keys.collect())));
     }
+    details.extend(plan.downcast_ref().and_then(crate::prometheus::details));
     if let Some(rows) = plan.fetch() {
         details.push(("Limit", Value::Count(rows as u64)));
     }

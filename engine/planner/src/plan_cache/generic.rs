@@ -169,6 +169,7 @@ fn needs_its_run(plan: &LogicalPlan) -> bool {
         || any_part(plan, |node, part, schema| match (node, part) {
             // The filter above has the same expressions.
             (LogicalPlan::TableScan(_), _) => false,
+            (node, Expr::Placeholder(_)) if crate::prometheus::is_own(node) => false,
             (node, Expr::Placeholder(_)) => !matches!(node, LogicalPlan::Filter(_) | LogicalPlan::Projection(_)),
             _ => part.is_volatile_node() || is_stable_call(part, schema),
         })

@@ -42,7 +42,7 @@ const OPERATORS_MAX: usize = 200;
 const GROWTH_MAX: usize = 4;
 const FEW_ROWS: usize = 1_000;
 /// Beside those that travel to nodes, the operators of which `reset_state` gives a copy that shares nothing with other runs.
-const COPIED: [&str; 4] = ["ChunkScan", "DataSourceExec", "InOrderExec", "RowsScan"];
+const COPIED: [&str; 5] = ["ChunkScan", "DataSourceExec", "InOrderExec", "PromqlExec", "RowsScan"];
 
 pub(crate) struct Template {
     /// Not cut yet.

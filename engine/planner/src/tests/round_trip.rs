@@ -10,7 +10,7 @@ use crate::state::session_state;
 use arrow::compute::{SortOptions, concat_batches};
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::execution::SessionState;
-use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::expressions::{Column, lit};
 use datafusion::physical_expr::{LexOrdering, PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode, PhysicalGroupBy};
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
@@ -26,6 +26,7 @@ use datafusion::physical_plan::{ExecutionPlan, Partitioning, collect, displayabl
 use definitions::Settings;
 use exec::fragment::codec::{decode, encode};
 use functions::options::QueryMemory;
+use samples::{Goal, Identity, Listing, Mode, Selection, SeriesExec, Task};
 use semantics::as_of::{AsOfMergeExec, Columns, Matching};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -138,6 +139,10 @@ async fn each_operator_that_travels_is_the_same_when_it_is_decoded() {
     for plan in built(&planned("SELECT * FROM $m", &state).await) {
         compare(plan, &state, &mut operators).await;
     }
+    let keys = planned("SELECT 'up{}' AS _series", &state).await;
+    let task = Task { selection: Selection { matchers: Vec::new(), share: None }, goal: Goal::List(Listing::Names) };
+    let mode = Mode { identity: Identity::Key, is_newest_only: true, has_whole_series: false };
+    compare(SeriesExec::plan(keys, lit(task.encode()), mode), &state, &mut operators).await;
     let untried = TRAVELLING.iter().filter(|name| !operators.contains(**name)).collect::<Vec<_>>();
     assert!(untried.is_empty(), "no plan of this test has {untried:?}");
 }

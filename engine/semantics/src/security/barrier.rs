@@ -19,6 +19,7 @@ use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceC
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
 use functions::raise;
+use functions::scalar::Function;
 use futures::future::{BoxFuture, ready};
 use proto::Error;
 use std::fmt;
@@ -27,6 +28,8 @@ use std::sync::Arc;
 type Plan = Arc<dyn ExecutionPlan>;
 
 const NAME: &str = "SecurityBarrier";
+/// The functions that apply PromQL's matchers. They are leakproof, too.
+pub const SERIES_CONDITIONS: [&str; 3] = ["series_matches", "metric_matches", "labels_match"];
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Hash)]
 struct Barrier(LogicalPlan);
@@ -111,6 +114,9 @@ fn is_leakproof(condition: &Expr) -> bool {
             Expr::BinaryExpr(both) => matches!(both.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | And | Or),
             Expr::Column(_) | Expr::Literal(..) | Expr::Placeholder(_) | Expr::InList(_) | Expr::Between(_) => true,
             Expr::Not(_) | Expr::IsNull(_) | Expr::IsNotNull(_) => true,
+            Expr::ScalarFunction(call) => {
+                call.func.inner().is::<Function>() && SERIES_CONDITIONS.contains(&call.name())
+            }
             _ => false,
         })
     });

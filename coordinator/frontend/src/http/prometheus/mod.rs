@@ -1,7 +1,7 @@
 //! Prometheus' remote `write` and remote `read`, over one `table` with a row for each sample.
 
-mod pattern;
 mod read;
+mod source;
 mod table;
 mod write;
 

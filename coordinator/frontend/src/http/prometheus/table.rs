@@ -9,8 +9,8 @@ use crate::http::points::{NANOS, SCHEMA, SERIES};
 use proto::Result;
 use service::OutputColumn;
 
-const USUAL: &str = "prometheus";
-const FALLBACK: &str = "prometheus_samples";
+const USUAL: &str = samples::TABLES[0];
+const FALLBACK: &str = samples::TABLES[1];
 
 /// Whether line protocol made the table with these columns.
 pub(super) fn holds_lines(columns: &[OutputColumn]) -> bool {
@@ -26,15 +26,12 @@ pub(super) async fn find_for_writing(client: &mut Client) -> Result<&'static str
 }
 
 /// The table's name; it may not exist yet. The catalog is asked, which takes no right on the table of lines.
-pub(super) async fn find(client: &mut Client) -> Result<&'static str> {
+async fn find(client: &mut Client) -> Result<&'static str> {
     let sql = format!(
         "SELECT c.relname::text || '.' || a.attname::text FROM pg_catalog.pg_class c \
          JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid \
          WHERE n.nspname = '{SCHEMA}' AND c.relname IN ('{USUAL}', '{FALLBACK}') AND a.attname IN ('{SERIES}', '{NANOS}')"
     );
     let columns = client.texts(&sql).await?;
-    let has = |table: &str, column: &str| columns.contains(&format!("{table}.{column}"));
-    let holds_samples = |table: &str| has(table, SERIES) && !has(table, NANOS);
-    let is_displaced = has(USUAL, NANOS) || (holds_samples(FALLBACK) && !holds_samples(USUAL));
-    Ok(if is_displaced { FALLBACK } else { USUAL })
+    Ok(samples::table_name(|table, column| columns.contains(&format!("{table}.{column}"))))
 }

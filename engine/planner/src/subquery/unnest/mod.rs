@@ -231,6 +231,7 @@ pub fn obstacle(plan: &LogicalPlan, outer: &DFSchema) -> Result<&'static str> {
             LogicalPlan::Distinct(_) => "the sub-query has a DISTINCT over rows that are found by more than equations",
             LogicalPlan::Window(_) => "the sub-query has window functions",
             LogicalPlan::Union(_) => "the sub-query has a set operation",
+            LogicalPlan::Extension(_) if crate::prometheus::is_own(node) => "the sub-query evaluates PromQL",
             LogicalPlan::Extension(_) => "the sub-query has one of its own that is run for each row",
             _ => "",
         };

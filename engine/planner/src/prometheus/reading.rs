@@ -1,0 +1,195 @@
+//! Runs the scans of one call, and merges what they return.
+//!
+//! A scan starts again in two cases. If it meets a key that remote write did not make, series are identified by their metric and
+//! labels instead. If its samples do not fit into memory, the series are read in shares, one after another.
+
+use super::scan::Scan;
+use super::table::Table;
+use crate::context::Scope;
+use crate::engine::Engine;
+use datafusion::execution::TaskContext;
+use datafusion::physical_plan::ExecutionPlan;
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
+use promql::{Answer, Budget, Labels, Leaf, Matcher, NAME, Partial, Query};
+use proto::{Error, Result, SqlState};
+use resources::interrupt;
+use resources::workers::Rows;
+use samples::{Account, Collector, Compiled, Goal, Identity, Listing, Part, Selection, Share, Task, read_parts};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+/// How many selectors of a query are read at a time.
+const SCANS_AT_ONCE: usize = 4;
+/// The number of shares grows by this factor, up to the maximum.
+const SHARES_FACTOR: u64 = 4;
+const SHARES_MAX: u64 = 256;
+/// Evaluating more than this takes milliseconds, during which the thread's other tasks move elsewhere.
+const QUICK_BYTES_MAX: usize = 4 << 20;
+const SHOWN_MAX: usize = 32;
+
+/// The plans of the scans so far. `None` unless EXPLAIN wants them.
+pub(super) type Shown = Arc<Mutex<Option<Vec<Arc<dyn ExecutionPlan>>>>>;
+
+pub(super) struct Reading {
+    pub table: Option<Table>,
+    pub context: Arc<TaskContext>,
+    pub shown: Shown,
+}
+
+/// The merged results of a selector.
+struct Merged {
+    /// `None` for a listing.
+    partial: Option<Partial>,
+    items: Collector,
+    account: Account,
+}
+
+/// Why a selector's results are not complete.
+enum Stop {
+    ForeignKey,
+    /// Fewer series at a time might help.
+    Scan(Error),
+    Merge(Error),
+}
+
+impl Reading {
+    /// The account holds the memory of the answer.
+    pub async fn evaluate(&self, query: &Query) -> Result<(Answer, Account)> {
+        let mut scans: Vec<BoxFuture<'_, Result<Merged>>> = Vec::new();
+        for leaf in query.leaves() {
+            scans.push(self.merged(task_of(leaf), leaf.times_ms()).boxed());
+        }
+        let merged = in_turn(scans).await?;
+        let partials = merged.into_iter().filter_map(|merged| merged.partial).collect::<Vec<_>>();
+        let (account, bytes) = (Account::new(&self.context), partials.iter().map(Partial::bytes).sum::<usize>());
+        let evaluate = || query.evaluate(partials, &account);
+        let answer = if bytes <= QUICK_BYTES_MAX { evaluate() } else { interrupt::blocking(evaluate) }?;
+        Ok((answer, account))
+    }
+
+    /// Plans the scans of a query without running them.
+    pub async fn plan(&self, query: &Query) -> Result<()> {
+        for leaf in query.leaves() {
+            drop(self.scan(&task_of(leaf), self.identity(&leaf.matchers), &leaf.times_ms()).await?);
+        }
+        Ok(())
+    }
+
+    pub async fn list(
+        &self,
+        listing: Listing,
+        selectors: Vec<Vec<Matcher>>,
+        times_ms: RangeInclusive<i64>,
+    ) -> Result<(Collector, Account)> {
+        let (mut items, account) = (Collector::default(), Account::new(&self.context));
+        for matchers in selectors {
+            let task = Task { selection: Selection { matchers, share: None }, goal: Goal::List(listing.clone()) };
+            items.merge(self.merged(task, times_ms.clone()).await?.items);
+            account.resize(items.bytes())?;
+        }
+        Ok((items, account))
+    }
+
+    /// Remote read never relies on keys: it returns every row whose metric and labels match, whoever wrote it.
+    pub async fn read(&self, matchers: Vec<Matcher>, times_ms: RangeInclusive<i64>) -> Result<Rows> {
+        let task = Task { selection: Selection { matchers, share: None }, goal: Goal::Samples };
+        self.scan(&task, Identity::MetricAndLabels, &times_ms).await
+    }
+
+    fn identity(&self, matchers: &[Matcher]) -> Identity {
+        // In a key, the name ends at the first brace.
+        let has_brace = matchers.iter().any(|matcher| matcher.name == NAME && matcher.value.contains('{'));
+        self.table.as_ref().filter(|_| !has_brace).map_or(Identity::MetricAndLabels, |table| table.identity)
+    }
+
+    async fn merged(&self, mut task: Task, times_ms: RangeInclusive<i64>) -> Result<Merged> {
+        let (mut identity, mut count) = (self.identity(&task.selection.matchers), 1);
+        'again: loop {
+            let partial = if let Goal::Leaf(leaf) = &task.goal { Some(Partial::new(leaf)) } else { None };
+            let mut merged = Merged { partial, items: Collector::default(), account: Account::new(&self.context) };
+            for number in 0..count {
+                task.selection.share = (count > 1).then_some(Share { number, count });
+                let parts = self.scan(&task, identity, &times_ms).await?;
+                match merged.add(parts, Account::new(&self.context)).await {
+                    Ok(()) => continue,
+                    Err(Stop::ForeignKey) => identity = Identity::MetricAndLabels,
+                    Err(Stop::Scan(error)) if error.code == SqlState::OUT_OF_MEMORY && count < SHARES_MAX => {
+                        count *= SHARES_FACTOR
+                    }
+                    Err(Stop::Scan(error) | Stop::Merge(error)) => return Err(error),
+                }
+                continue 'again;
+            }
+            return Ok(merged);
+        }
+    }
+
+    /// Plans a scan. It starts when its first batch is asked for.
+    async fn scan(&self, task: &Task, identity: Identity, times_ms: &RangeInclusive<i64>) -> Result<Rows> {
+        let Some(table) = &self.table else { return Ok(stream::empty().boxed()) };
+        let config = self.context.session_config();
+        let scope = config.get_extension::<Scope>().expect("the engine executes with its scope in the config");
+        let engine = config.get_extension::<Engine>().expect("the engine puts itself into the config");
+        let compiled = Compiled::of(&task.selection.encode())?;
+        let (scan, params) = Scan::new(&table.name, identity, task, &compiled, times_ms);
+        let prepared = engine.scans.prepared(scan, &engine, &scope.context)?;
+        let is_shown = self.shown.lock().as_ref().is_some_and(|shown| shown.len() < SHOWN_MAX);
+        let (plan, parts) = engine.nested(&prepared, &params, &scope.context, is_shown).await?;
+        if is_shown {
+            self.shown.lock().get_or_insert_default().push(plan);
+        }
+        Ok(holding(parts, compiled))
+    }
+}
+
+impl Merged {
+    /// Adds the parts of one scan. `for_samples` holds the series that no node could compute alone.
+    async fn add(&mut self, mut parts: Rows, for_samples: Account) -> Result<(), Stop> {
+        let mut series = Collector::default();
+        while let Some(batch) = parts.try_next().await.map_err(Stop::Scan)? {
+            for part in read_parts(&batch).map_err(Stop::Merge)? {
+                if matches!(part, Part::ForeignKey) {
+                    return Err(Stop::ForeignKey);
+                }
+                self.take(part, &mut series).map_err(Stop::Merge)?;
+            }
+            for_samples.resize(series.bytes()).map_err(Stop::Scan)?;
+            let reserved = self.account.resize(self.items.bytes() + self.partial.as_ref().map_or(0, Partial::bytes));
+            reserved.map_err(Stop::Merge)?;
+        }
+        match &mut self.partial {
+            Some(partial) => series.compute(partial, &self.account).await.map_err(Stop::Scan),
+            None => Ok(()),
+        }
+    }
+
+    fn take(&mut self, part: Part, series: &mut Collector) -> Result<()> {
+        match (part, &mut self.partial) {
+            (Part::State { labels, state }, Some(partial)) => partial.merge(Labels::from_encoded(&labels)?, &state)?,
+            (Part::Samples { labels, times_us, values }, Some(_)) => {
+                series.add_samples(Labels::from_encoded(&labels)?, &times_us, &values);
+            }
+            (Part::Item(item), None) => self.items.list(&item),
+            _ => return Err(Error::internal("a scan of samples has answered another task")),
+        }
+        Ok(())
+    }
+}
+
+fn task_of(leaf: &Leaf) -> Task {
+    Task { selection: Selection { matchers: leaf.matchers.clone(), share: None }, goal: Goal::Leaf(leaf.clone()) }
+}
+
+fn in_turn<'a>(scans: Vec<BoxFuture<'a, Result<Merged>>>) -> BoxFuture<'a, Result<Vec<Merged>>> {
+    stream::iter(scans).buffered(SCANS_AT_ONCE).try_collect::<Vec<_>>().boxed()
+}
+
+/// Keeps `held` until the rows are dropped.
+pub(super) fn holding(rows: Rows, held: impl Send + 'static) -> Rows {
+    let rows = rows.inspect(move |_| {
+        let _kept = &held;
+    });
+    rows.boxed()
+}

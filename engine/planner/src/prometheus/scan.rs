@@ -1,0 +1,155 @@
+//! The statement that reads the samples of one selector. In SQL it would be:
+//!
+//! ```text
+//! SELECT time, value, _series FROM prometheus
+//! WHERE time BETWEEN $1 AND $2 AND _series BETWEEN $3 AND $4 AND series_matches(_series, $5)
+//! ```
+//! Above that, a `SeriesExec` computes the task `$6`.
+
+use super::node::{Node, Operation};
+use crate::bindable::Bindable;
+use crate::context::QueryContext;
+use crate::engine::{Engine, Prepared};
+use binder::{BoundQuery, Environment};
+use datafusion::common::ScalarValue;
+use datafusion::logical_expr::expr::Placeholder;
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
+use functions::error::from_datafusion;
+use lru::LruCache;
+use parking_lot::Mutex;
+use promql::{Comparison, NAME};
+use proto::{Error, Result, SqlState};
+use samples::conditions::{self, KEY_MATCHES, LABELS_MATCH, METRIC_MATCHES};
+use samples::{Compiled, Identity, KEY, LABELS, METRIC, Mode, TIME, Task, VALUE};
+use std::num::NonZeroUsize;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use tree::{Body, Builder, Coercion, Computed, ExprKind, FromItem, Query, RelationName, Select};
+use types::PgType;
+
+/// A role uses about eight in a database.
+const SCANS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
+/// Times within this distance from 1970 can be subtracted as microseconds.
+const TIME_MS_MAX: i64 = 1 << 51;
+const PARAMETERS: [PgType; 6] =
+    [PgType::Timestamptz, PgType::Timestamptz, PgType::Text, PgType::Text, PgType::Text, PgType::Text];
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct Scan {
+    table: RelationName,
+    mode: Mode,
+    /// The names of the metrics give a range.
+    has_range: bool,
+    /// A label must have one value. A plan is run as its last runs suggest, so scans of few series get a plan of their own.
+    is_selective: bool,
+}
+
+impl Scan {
+    /// Also returns the values of its parameters.
+    pub fn new(
+        table: &RelationName,
+        identity: Identity,
+        task: &Task,
+        compiled: &Compiled,
+        times_ms: &RangeInclusive<i64>,
+    ) -> (Scan, Vec<ScalarValue>) {
+        let metrics = compiled.metrics().unwrap_or_default();
+        // The keys of a metric begin with its name and a brace, and `|` is the next character.
+        let [first, last] = if identity == Identity::Key { ["{", "|"] } else { ["", ""] };
+        let min = metrics.iter().map(|name| format!("{name}{first}")).min().unwrap_or_default();
+        let max = metrics.iter().map(|name| format!("{name}{last}")).max().unwrap_or_default();
+        let us = |ms: i64| ms.clamp(-TIME_MS_MAX, TIME_MS_MAX) * 1000;
+        let times = [us(*times_ms.start()), us(*times_ms.end()) + 999].map(ScalarValue::from);
+        let texts = [min, max, task.selection.encode(), task.encode()].map(ScalarValue::from);
+        let mode = Mode { identity, is_newest_only: task.goal.needs_newest_only(), has_whole_series: true };
+        let is_selective =
+            task.selection.matchers.iter().any(|it| it.name != NAME && it.comparison == Comparison::Equal);
+        let scan = Scan { table: table.clone(), mode, has_range: !metrics.is_empty(), is_selective };
+        (scan, times.into_iter().chain(texts).collect())
+    }
+}
+
+impl Bindable for Scan {
+    fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
+        let relation = environment.catalog.relation(&self.table)?;
+        let relation = relation.ok_or_else(|| Error::internal("the table of samples has gone during a statement"))?;
+        let mut wanted = vec![(TIME, PgType::Timestamptz), (VALUE, PgType::Float8)];
+        match self.mode.identity {
+            Identity::Key => wanted.push((KEY, PgType::Text)),
+            Identity::MetricAndLabels => wanted.extend([(METRIC, PgType::Text), (LABELS, PgType::Jsonb)]),
+        }
+        let mut builder = Builder::default();
+        let row = relation.columns.into_iter().map(|column| builder.column(column.name, column.ty)).collect::<Vec<_>>();
+        // In the table's order, the columns need no projection.
+        let mut outputs = Vec::new();
+        for column in &row {
+            let Some(position) = wanted.iter().position(|(name, _)| *name == column.name) else { continue };
+            let (name, ty) = wanted.remove(position);
+            let value = match column.ty.same_as(&ty) {
+                true => column.read(),
+                false => tree::Expr::new(ty.clone(), ExprKind::Cast(Box::new(column.read()), Coercion::Explicit)),
+            };
+            outputs.push(Computed { column: builder.column(name, ty), value });
+        }
+        if let Some((name, _)) = wanted.first() {
+            return Err(Error::new(
+                SqlState::UNDEFINED_COLUMN,
+                format!("the table of samples has no column \"{name}\""),
+            ));
+        }
+        let columns = outputs.iter().map(|output| output.column.clone()).collect();
+        let from = Some(FromItem::relation("samples", self.table.clone(), row));
+        let query = Query::new(Body::Select(Box::new(Select { from, outputs, ..Select::default() })), columns);
+        Ok(BoundQuery { parameters: PARAMETERS.to_vec(), ..BoundQuery::of(query) })
+    }
+
+    fn above(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        let parameter = |number: usize| {
+            let field = Arc::new(PARAMETERS[number - 1].field("", true));
+            Expr::Placeholder(Placeholder::new_with_field(format!("${number}"), Some(field)))
+        };
+        let between =
+            |name: &str, first: usize| ident(name).gt_eq(parameter(first)).and(ident(name).lt_eq(parameter(first + 1)));
+        let tests: &[(&str, &str)] = match self.mode.identity {
+            Identity::Key => &[(KEY, KEY_MATCHES)],
+            Identity::MetricAndLabels => &[(METRIC, METRIC_MATCHES), (LABELS, LABELS_MATCH)],
+        };
+        let mut condition = between(TIME, 1);
+        if self.has_range {
+            condition = condition.and(between(tests[0].0, 3));
+        }
+        for (column, name) in tests {
+            let function = conditions::function(name).expect("the names are those of its functions");
+            condition = condition.and(function.call(vec![ident(*column), parameter(5)]));
+        }
+        let rows = LogicalPlanBuilder::from(plan).filter(condition).and_then(LogicalPlanBuilder::build);
+        rows.and_then(|rows| Node::plan(Operation::Series(self.mode), rows, vec![parameter(6)]))
+            .map_err(from_datafusion)
+    }
+}
+
+/// The database, the role and the scan.
+type Key = (String, String, Scan);
+
+/// The prepared scans of a process.
+pub(crate) struct Scans(Mutex<LruCache<Key, Arc<Prepared>>>);
+
+impl Default for Scans {
+    fn default() -> Scans {
+        Scans(Mutex::new(LruCache::new(SCANS_MAX)))
+    }
+}
+
+impl Scans {
+    pub(super) fn prepared(&self, scan: Scan, engine: &Engine, context: &QueryContext) -> Result<Arc<Prepared>> {
+        let key = (context.settings.database.clone(), context.settings.user.clone(), scan);
+        let known = self.0.lock().get(&key).cloned();
+        if let Some(known) = known.filter(|known| known.is_current(context)) {
+            return Ok(known);
+        }
+        let prepared = engine.prepare_bindable(Arc::new(key.2.clone()), context)?;
+        let prepared = Arc::new(prepared.shared().expect("it was prepared under the session's own settings"));
+        self.0.lock().put(key, Arc::clone(&prepared));
+        Ok(prepared)
+    }
+}

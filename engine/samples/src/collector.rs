@@ -1,0 +1,335 @@
+//! Puts rows together as series. Rows may come in any order; runs of one series and dictionary-encoded texts make it faster.
+
+use crate::account::Account;
+use crate::key::{Members, labels_of_columns, labels_of_key};
+use crate::parts::Part;
+use crate::task::{Identity, Listing};
+use crate::{KEY, LABELS, METRIC, TIME, VALUE};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringArray};
+use arrow::datatypes::{Float64Type, TimestampMicrosecondType, UInt32Type};
+use foldhash::{HashMap, HashSet};
+use promql::{Budget, Labels, NAME, Partial, STALE};
+use proto::{Error, Result};
+use std::borrow::Cow;
+use std::sync::Arc;
+
+/// What a series takes beside its texts and samples, with its entries in the hash tables.
+const SERIES_BYTES: usize = 200;
+const SAMPLE_BYTES: usize = 16;
+/// A part must fit into a message.
+const PART_SAMPLES_MAX: usize = 16_384;
+/// Other queries get the thread after this many series.
+const SERIES_PER_TURN: usize = 512;
+
+struct Series {
+    labels: Labels,
+    times_us: Vec<i64>,
+    values: Vec<f64>,
+}
+
+#[derive(Default)]
+pub struct Collector {
+    series: Vec<Series>,
+    by_labels: HashMap<Labels, usize>,
+    by_key: HashMap<Box<str>, usize>,
+    /// The series by their codes in `dictionaries`, which are those of the last batch.
+    by_codes: HashMap<[u32; 2], usize>,
+    dictionaries: Option<[ArrayRef; 2]>,
+    /// A listing keeps these instead of series.
+    items: HashSet<String>,
+    bytes: usize,
+    pub(crate) has_foreign_key: bool,
+}
+
+impl Collector {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn add_rows(&mut self, rows: &RecordBatch, identity: Identity) -> Result<()> {
+        let names = Names::of(rows, identity)?;
+        let times_us = column(rows, TIME)?.as_primitive::<TimestampMicrosecondType>().values();
+        let values = column(rows, VALUE)?.as_primitive::<Float64Type>();
+        let values: Cow<[f64]> = match values.null_count() {
+            0 => Cow::Borrowed(&values.values()[..]),
+            _ => values.iter().map(|value| value.unwrap_or(STALE)).collect(),
+        };
+        self.enter(&names);
+        let mut start = 0;
+        while start < rows.num_rows() {
+            let (end, codes) = (names.run_end(start), names.codes(start));
+            let Some(number) = self.by_codes.get(&codes).copied().or_else(|| self.look_up(&names, start)) else {
+                self.has_foreign_key = true;
+                return Ok(());
+            };
+            self.append(number, &times_us[start..end], &values[start..end]);
+            start = end;
+        }
+        Ok(())
+    }
+
+    pub fn add_samples(&mut self, labels: Labels, times_us: &[i64], values: &[f64]) {
+        let number = self.number_of(labels);
+        self.append(number, times_us, values);
+    }
+
+    /// Forgets the codes of other dictionaries.
+    fn enter(&mut self, names: &Names<'_>) {
+        let now = [names.first.dictionary, names.second.as_ref().unwrap_or(&names.first).dictionary];
+        if !self.dictionaries.as_ref().is_some_and(|known| known.iter().zip(now).all(|(a, b)| Arc::ptr_eq(a, b))) {
+            self.dictionaries = Some(now.map(Arc::clone));
+            self.by_codes.clear();
+        }
+    }
+
+    fn look_up(&mut self, names: &Names<'_>, row: usize) -> Option<usize> {
+        let key = names.key(row);
+        let number = match key.and_then(|key| self.by_key.get(key)) {
+            Some(number) => *number,
+            None => {
+                let number = self.number_of(names.labels(row)?);
+                self.by_key.extend(key.map(|key| (Box::<str>::from(key), number)));
+                number
+            }
+        };
+        self.by_codes.insert(names.codes(row), number);
+        Some(number)
+    }
+
+    fn number_of(&mut self, labels: Labels) -> usize {
+        *self.by_labels.entry(labels).or_insert_with_key(|labels| {
+            self.bytes += SERIES_BYTES + 2 * labels.encoded().len();
+            self.series.push(Series { labels: labels.clone(), times_us: Vec::new(), values: Vec::new() });
+            self.series.len() - 1
+        })
+    }
+
+    #[inline]
+    fn append(&mut self, number: usize, times_us: &[i64], values: &[f64]) {
+        let series = &mut self.series[number];
+        let capacity = series.values.capacity();
+        if let ([time_us], [value]) = (times_us, values) {
+            series.times_us.push(*time_us);
+            series.values.push(*value);
+        } else {
+            series.times_us.extend_from_slice(times_us);
+            series.values.extend_from_slice(values);
+        }
+        self.bytes += (series.values.capacity() - capacity) * SAMPLE_BYTES;
+    }
+
+    pub(crate) fn list_rows(&mut self, rows: &RecordBatch, identity: Identity, listing: &Listing) -> Result<()> {
+        let names = Names::of(rows, identity)?;
+        self.enter(&names);
+        let (mut next, mut known) = (0, None::<&str>);
+        while next < rows.num_rows() && !self.has_foreign_key {
+            let row = next;
+            next = names.run_end(row);
+            let key = names.key(row);
+            if key.zip(known).is_some_and(|(key, known)| key.starts_with(known))
+                || self.by_codes.insert(names.codes(row), 0).is_some()
+            {
+                continue;
+            }
+            match key.and_then(|key| self.list_key(key, listing)) {
+                Some(read) => known = Some(read),
+                None => self.list_labels(names.labels(row), listing),
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists names or a value without making a label set. Returns the start of the key that decides them, if it could.
+    fn list_key<'a>(&mut self, key: &'a str, listing: &Listing) -> Option<&'a str> {
+        let (metric, mut members) = Members::of_key(key)?;
+        match listing {
+            Listing::Series => return None,
+            Listing::Values(wanted) if wanted == NAME => {
+                self.list(metric);
+                return Some(&key[..metric.len() + 2]);
+            }
+            Listing::Values(wanted) => {
+                if let Some((_, value)) = members.find(|(name, _)| name == wanted) {
+                    self.list(&value);
+                    return Some(&key[..key.len() - members.rest.len()]);
+                }
+            }
+            Listing::Names => {
+                self.list(NAME);
+                members.by_ref().for_each(|(name, _)| self.list(&name));
+            }
+        }
+        members.is_complete().then_some(key)
+    }
+
+    fn list_labels(&mut self, labels: Option<Labels>, listing: &Listing) {
+        match (labels, listing) {
+            (None, _) => self.has_foreign_key = true,
+            (Some(labels), Listing::Series) => self.list(labels.encoded()),
+            (Some(labels), Listing::Names) => labels.iter().for_each(|(name, _)| self.list(name)),
+            (Some(labels), Listing::Values(name)) => self.list(labels.get(name)),
+        }
+    }
+
+    /// Adds an item of a listing.
+    pub fn list(&mut self, item: &str) {
+        if !item.is_empty() && !self.items.contains(item) {
+            self.bytes += item.len() + 2 * size_of::<String>();
+            self.items.insert(item.to_owned());
+        }
+    }
+
+    /// Takes over what another has collected.
+    pub fn merge(&mut self, other: Collector) {
+        self.has_foreign_key |= other.has_foreign_key;
+        other.items.into_iter().for_each(|item| self.list(&item));
+        for series in other.series {
+            let number = self.number_of(series.labels.clone());
+            if self.series[number].values.is_empty() {
+                self.bytes += series.values.capacity() * SAMPLE_BYTES;
+                self.series[number] = series;
+            } else {
+                self.append(number, &series.times_us, &series.values);
+            }
+        }
+    }
+
+    /// Divides the series among at most `count` collectors, which take no more rows.
+    pub(crate) fn split(mut self, count: usize) -> Vec<Collector> {
+        let size = self.series.len().div_ceil(count).max(SERIES_PER_TURN);
+        let mut shares = Vec::new();
+        while !self.series.is_empty() {
+            let series = self.series.split_off(self.series.len().saturating_sub(size));
+            shares.push(Collector { series, ..Collector::default() });
+        }
+        shares
+    }
+
+    /// Adds all series to a leaf's result, for which `account` reserves the memory.
+    ///
+    /// # Errors
+    /// The result is too large, or the query was cancelled.
+    pub async fn compute(self, partial: &mut Partial, account: &Account) -> Result<()> {
+        for (number, Series { labels, times_us, values }) in self.series.into_iter().enumerate() {
+            let (times_ms, values) = in_order(times_us, values);
+            partial.add(&labels, &times_ms, &values, account)?;
+            account.resize(partial.bytes())?;
+            if (number + 1).is_multiple_of(SERIES_PER_TURN) {
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// The items and the samples as they are.
+    pub fn into_parts(self) -> impl Iterator<Item = Part> + Send {
+        let samples = self.series.into_iter().flat_map(|Series { labels, times_us, values }| {
+            let pieces = times_us.chunks(PART_SAMPLES_MAX).zip(values.chunks(PART_SAMPLES_MAX));
+            let parts = pieces.map(|(times_us, values)| Part::Samples {
+                labels: labels.encoded().to_owned(),
+                times_us: times_us.to_vec(),
+                values: values.to_vec(),
+            });
+            parts.collect::<Vec<_>>()
+        });
+        self.items.into_iter().map(Part::Item).chain(samples)
+    }
+}
+
+/// Sorts samples and converts their times to milliseconds. Of several in one millisecond, the last counts.
+fn in_order(mut times: Vec<i64>, mut values: Vec<f64>) -> (Vec<i64>, Vec<f64>) {
+    if !times.is_sorted_by(|earlier, later| later - earlier >= 1000) {
+        let mut samples = times.into_iter().zip(values).collect::<Vec<_>>();
+        samples.sort_by_key(|(time_us, value)| (*time_us, value.to_bits()));
+        let milliseconds = samples.chunk_by(|a, b| a.0.div_euclid(1000) == b.0.div_euclid(1000));
+        (times, values) = milliseconds.map(|same| same[same.len() - 1]).unzip();
+    }
+    times.iter_mut().for_each(|time| *time = time.div_euclid(1000));
+    (times, values)
+}
+
+fn column<'a>(rows: &'a RecordBatch, name: &str) -> Result<&'a ArrayRef> {
+    rows.column_by_name(name).ok_or_else(|| Error::internal(format!("samples lack the column \"{name}\"")))
+}
+
+/// The columns of a batch that name its series: the key alone, or the labels and the metric.
+struct Names<'a> {
+    first: Texts<'a>,
+    second: Option<Texts<'a>>,
+}
+
+impl<'a> Names<'a> {
+    fn of(rows: &'a RecordBatch, identity: Identity) -> Result<Names<'a>> {
+        let texts = |name| column(rows, name).map(Texts::of);
+        Ok(match identity {
+            Identity::Key => Names { first: texts(KEY)?, second: None },
+            Identity::MetricAndLabels => Names { first: texts(LABELS)?, second: Some(texts(METRIC)?) },
+        })
+    }
+
+    #[inline]
+    fn codes(&self, row: usize) -> [u32; 2] {
+        [self.first.codes[row], self.second.as_ref().map_or(0, |second| second.codes[row])]
+    }
+
+    /// The first row after `start` that has other codes.
+    #[inline]
+    fn run_end(&self, start: usize) -> usize {
+        let length = |codes: &[u32]| codes.iter().take_while(|code| **code == codes[0]).count();
+        match &self.second {
+            None => start + length(&self.first.codes[start..]),
+            Some(_) => {
+                start + (start..self.first.codes.len()).take_while(|row| self.codes(*row) == self.codes(start)).count()
+            }
+        }
+    }
+
+    fn key(&self, row: usize) -> Option<&'a str> {
+        self.second.is_none().then(|| self.first.text(row))
+    }
+
+    /// `None` for a foreign key.
+    fn labels(&self, row: usize) -> Option<Labels> {
+        match &self.second {
+            None => labels_of_key(self.first.text(row)),
+            Some(metrics) => Some(labels_of_columns(metrics.text(row), self.first.text(row))),
+        }
+    }
+}
+
+/// A text column as codes. A plain column is its own dictionary, and a row that repeats the one before it gets the same code.
+struct Texts<'a> {
+    codes: Cow<'a, [u32]>,
+    dictionary: &'a ArrayRef,
+    entries: &'a StringArray,
+}
+
+impl<'a> Texts<'a> {
+    const NULL: u32 = u32::MAX;
+
+    fn of(column: &'a ArrayRef) -> Texts<'a> {
+        let coded = column.as_dictionary_opt::<UInt32Type>();
+        let dictionary = coded.map_or(column, |coded| coded.values());
+        let codes = match coded.map(|coded| coded.keys()) {
+            Some(keys) if keys.null_count() == 0 => Cow::Borrowed(&keys.values()[..]),
+            Some(keys) => keys.iter().map(|key| key.unwrap_or(Self::NULL)).collect(),
+            None => (0..column.len() as u32).collect(),
+        };
+        let mut texts = Texts { codes, dictionary, entries: dictionary.as_string() };
+        if dictionary.len() == column.len() {
+            for row in 1..column.len() {
+                if texts.text(row) == texts.text(row - 1) {
+                    let code = texts.codes[row - 1];
+                    texts.codes.to_mut()[row] = code;
+                }
+            }
+        }
+        texts
+    }
+
+    /// NULL is an empty text.
+    fn text(&self, row: usize) -> &'a str {
+        let code = self.codes[row];
+        if code == Self::NULL || self.entries.is_null(code as usize) { "" } else { self.entries.value(code as usize) }
+    }
+}

@@ -1,0 +1,123 @@
+//! Scalar functions over the stored forms of a series. Each condition takes one column and an encoded [`Selection`].
+//!
+//! [`Selection`]: crate::Selection
+
+use crate::key::{key_of, labels_of_columns};
+use crate::selection::{Compiled, Verdict};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, StringArray};
+use arrow::buffer::BooleanBuffer;
+use arrow::datatypes::DataType;
+use datafusion::common::Result;
+use datafusion::logical_expr::ScalarUDF;
+use functions::scalar::{Call, Function, Overload, raise};
+use proto::Error;
+use semantics::security::SERIES_CONDITIONS;
+use std::sync::Arc;
+
+pub const KEY_MATCHES: &str = SERIES_CONDITIONS[0];
+pub const METRIC_MATCHES: &str = SERIES_CONDITIONS[1];
+pub const LABELS_MATCH: &str = SERIES_CONDITIONS[2];
+/// The SQL function that makes a key.
+pub const KEY_OF: &str = "prometheus_series";
+
+/// `None` for any other name than those above.
+pub fn function(name: &str) -> Option<Arc<ScalarUDF>> {
+    fn condition(_: &[DataType]) -> Option<Overload> {
+        Some(Overload::new([DataType::Utf8, DataType::Utf8], DataType::Boolean))
+    }
+    let function = match name {
+        KEY_MATCHES => Function::new(KEY_MATCHES, condition, key_matches),
+        METRIC_MATCHES => Function::new(METRIC_MATCHES, condition, metric_matches),
+        LABELS_MATCH => Function::new(LABELS_MATCH, condition, labels_match),
+        KEY_OF => {
+            Function::new(KEY_OF, |_| Some(Overload::new([DataType::Utf8, DataType::Utf8], DataType::Utf8)), keys)
+        }
+        _ => return None,
+    };
+    Some(function.udf())
+}
+
+fn key_matches(call: &Call) -> Result<ArrayRef> {
+    let (keys, selection) = (call.array(0)?, selection(call)?);
+    let mut accepted = None;
+    Ok(judged(keys.as_string(), true, |key| selection.judge_key(key, &mut accepted)))
+}
+
+/// Rows without a metric came by line protocol, for a measurement with the table's name.
+fn metric_matches(call: &Call) -> Result<ArrayRef> {
+    let (metrics, selection) = (call.array(0)?, selection(call)?);
+    Ok(judged(metrics.as_string(), false, |metric| selection.judge_metric(metric)))
+}
+
+fn labels_match(call: &Call) -> Result<ArrayRef> {
+    let (labels, selection) = (call.array(0)?, selection(call)?);
+    let keeps_null = matches!(selection.judge_labels("{}"), Verdict::Kept);
+    Ok(judged(labels.as_string(), keeps_null, |labels| selection.judge_labels(labels)))
+}
+
+fn selection(call: &Call) -> Result<Arc<Compiled>> {
+    let text = call.scalar(1).and_then(|text| text.try_as_str()).flatten();
+    text.ok_or_else(|| Error::internal("the matchers of a scan are not constant")).and_then(Compiled::of).map_err(raise)
+}
+
+/// Neighbours are often equal or begin alike, so most are decided by one comparison.
+fn judged<'a>(texts: &'a StringArray, keeps_null: bool, mut judge: impl FnMut(&'a str) -> Verdict) -> ArrayRef {
+    let mut last: Option<(&str, Verdict)> = None;
+    let kept = BooleanBuffer::collect_bool(texts.len(), |row| {
+        if texts.is_null(row) {
+            return keeps_null;
+        }
+        let text = texts.value(row);
+        let is_known = last.as_ref().is_some_and(|(other, verdict)| match verdict {
+            Verdict::RejectedBy(length) => text.as_bytes().starts_with(&other.as_bytes()[..*length]),
+            Verdict::Kept | Verdict::Rejected => text == *other,
+        });
+        if !is_known {
+            last = Some((text, judge(text)));
+        }
+        matches!(last, Some((_, Verdict::Kept)))
+    });
+    Arc::new(BooleanArray::new(kept, None))
+}
+
+fn keys(call: &Call) -> Result<ArrayRef> {
+    let (metrics, labels) = (call.array(0)?, call.array(1)?);
+    let rows = metrics.as_string::<i32>().iter().zip(labels.as_string::<i32>());
+    let keys = rows.map(|(metric, labels)| Some(key_of(&labels_of_columns(metric?, labels?))));
+    Ok(Arc::new(keys.collect::<StringArray>()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Selection;
+    use promql::Comparison::{Equal, Matching, NotMatching, Unequal};
+    use promql::{Filter, Labels, Matcher, NAME};
+
+    #[test]
+    fn keys_match_as_their_label_sets_do() {
+        let values = ["", "x", "x y", "xx", "\",\"b\":\"x"];
+        let pairs = values.into_iter().flat_map(|a| values.map(|b| (a, b)));
+        let sets = pairs.flat_map(|(a, b)| ["x", "xx"].map(|name| Labels::new([(NAME, name), ("a", a), ("b", b)])));
+        let mut sets = sets.collect::<Vec<_>>();
+        sets.sort_by_key(key_of);
+        let keys = StringArray::from_iter_values(sets.iter().map(key_of));
+        let tests =
+            [(Equal, "x"), (Equal, ""), (Equal, values[4]), (Unequal, "x"), (Matching, "|xx"), (NotMatching, "x.*")];
+        let matchers = [NAME, "a", "b"]
+            .map(|name| tests.map(|(comparison, value)| Matcher { name: name.into(), comparison, value: value.into() }))
+            .concat();
+        for pair in matchers.iter().flat_map(|first| matchers.iter().map(|second| vec![first.clone(), second.clone()]))
+        {
+            let filter = Filter::new(&pair).unwrap();
+            let expected = BooleanArray::from(sets.iter().map(|labels| filter.matches(labels)).collect::<Vec<_>>());
+            let text = Selection { matchers: pair, share: None }.encode();
+            let (selection, mut accepted) = (Compiled::of(&text).unwrap(), None);
+            assert_eq!(
+                judged(&keys, true, |key| selection.judge_key(key, &mut accepted)).as_boolean(),
+                &expected,
+                "{text}"
+            );
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Prometheus' samples as rows of a table: what runs between a scan of that table and the evaluator of PromQL.
+//!
+//! 1. A [`Selection`] has the matchers of one selector. The functions of `conditions` hold them against a column in an ordinary
+//!    filter, so a store tests each series once.
+//! 2. [`SeriesExec`] puts the remaining rows together as series (`collector`), and computes a [`Task`] of them.
+//! 3. Its results are [`Part`]s, which the planner merges and evaluates. The HTTP API gets its answers in the same form.
+//!
+//! A series is identified by its `key`, the column `_series`, or by the columns `metric` and `labels` ([`Identity`]). Rows are sorted
+//! and placed by the key, so that is much faster. The price is that it trusts whoever writes rows with SQL to keep the key right.
+//!
+//! It knows no tables, roles or nodes: the planner puts it above the same scans that SQL uses.
+//!
+//! Invariants
+//! - A function of a series is computed only where all its samples are.
+//! - The conditions never fail because of a row's value, so they may be tested before a row-level policy.
+
+mod account;
+mod collector;
+pub mod conditions;
+mod key;
+mod operator;
+mod parts;
+mod rows;
+mod selection;
+mod task;
+
+pub use account::Account;
+pub use collector::Collector;
+pub use operator::{Mode, SeriesExec};
+pub use parts::{Part, PartWriter, answer_of, parts_schema, read_parts, write_answer};
+pub use rows::{PointRows, points_schema};
+pub use selection::{Compiled, Selection, Share};
+pub use task::{Goal, Identity, Listing, Request, Task};
+
+/// The columns of the table.
+pub const TIME: &str = "time";
+pub const METRIC: &str = "metric";
+pub const LABELS: &str = "labels";
+pub const VALUE: &str = "value";
+pub const KEY: &str = "_series";
+
+/// The table is in the schema `public`. It has the second name if line protocol took the first.
+pub const TABLES: [&str; 2] = ["prometheus", "prometheus_samples"];
+
+/// Chooses among [`TABLES`]. `has` tells whether a table exists and has a column.
+pub fn table_name(has: impl Fn(&str, &str) -> bool) -> &'static str {
+    let [usual, fallback] = TABLES;
+    let holds_lines = |table: &str| has(table, "_nanos");
+    let holds_samples = |table: &str| has(table, KEY) && !holds_lines(table);
+    if holds_lines(usual) || (holds_samples(fallback) && !holds_samples(usual)) { fallback } else { usual }
+}

@@ -1,0 +1,202 @@
+//! The operator above a scan of samples. It reads all partitions of its input side by side, and returns one stream of parts.
+//!
+//! It does not spill. If it runs out of memory, the planner reads the series again in smaller shares.
+
+use crate::account::Account;
+use crate::collector::Collector;
+use crate::parts::{Part, PartWriter, parts_schema};
+use crate::selection::Compiled;
+use crate::task::{Goal, Identity, Task};
+use datafusion::common::Result;
+use datafusion::common::runtime::SpawnedTask;
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::execution::TaskContext;
+use datafusion::physical_expr::expressions::Literal;
+use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
+use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, ReplaceChildrenOptions};
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet, Time};
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::{
+    DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, Partitioning, PlanProperties,
+    SendableRecordBatchStream,
+};
+use functions::error::{from_datafusion, to_datafusion};
+use futures::future::{BoxFuture, try_join_all};
+use futures::{FutureExt, TryFutureExt, TryStreamExt, stream};
+use promql::{Budget, Leaf, Partial};
+use proto::{Error, SqlState};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::sync::Arc;
+
+type Plan = Arc<dyn ExecutionPlan>;
+/// Results, and the memory that they hold.
+type Output = (Box<dyn Iterator<Item = Part> + Send>, Vec<Account>);
+
+/// Remote read could not return this much, so there is no point in reading on.
+const SAMPLES_BYTES_MAX: usize = 256 << 20;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Mode {
+    pub identity: Identity,
+    /// The task needs only the newest row of each series.
+    pub is_newest_only: bool,
+    /// The input has all samples of its series. Otherwise a leaf is not computed here, and the samples are passed on.
+    pub has_whole_series: bool,
+}
+
+#[derive(Debug)]
+pub struct SeriesExec {
+    pub input: Plan,
+    /// An encoded [`Task`]: a literal, or a parameter until the plan runs.
+    pub task: Arc<dyn PhysicalExpr>,
+    pub mode: Mode,
+    properties: Arc<PlanProperties>,
+    metrics: ExecutionPlanMetricsSet,
+}
+
+impl SeriesExec {
+    pub fn plan(input: Plan, task: Arc<dyn PhysicalExpr>, mode: Mode) -> Plan {
+        let (columns, one) = (EquivalenceProperties::new(parts_schema()), Partitioning::UnknownPartitioning(1));
+        let properties = Arc::new(PlanProperties::new(columns, one, EmissionType::Final, Boundedness::Bounded));
+        Arc::new(SeriesExec { input, task, mode, properties, metrics: ExecutionPlanMetricsSet::new() })
+    }
+
+    /// `None` while the task is a parameter.
+    pub fn task_text(&self) -> Option<&str> {
+        self.task.downcast_ref::<Literal>()?.value().try_as_str()?
+    }
+
+    /// `None` while the task is a parameter.
+    pub fn decoded_task(&self) -> Option<Task> {
+        serde_json::from_str(self.task_text()?).ok()
+    }
+}
+
+impl DisplayAs for SeriesExec {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SeriesExec: {:?}, {}", self.mode, self.task)
+    }
+}
+
+impl ExecutionPlan for SeriesExec {
+    fn name(&self) -> &str {
+        "SeriesExec"
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        &self.properties
+    }
+
+    fn children(&self) -> Vec<&Plan> {
+        vec![&self.input]
+    }
+
+    fn benefits_from_input_partitioning(&self) -> Vec<bool> {
+        vec![false]
+    }
+
+    fn apply_expressions(
+        &self,
+        look: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
+    ) -> Result<TreeNodeRecursion> {
+        look(&self.task)
+    }
+
+    fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
+        Ok(SeriesExec::plan(children.swap_remove(0), Arc::clone(&self.task), self.mode))
+    }
+
+    fn with_new_children(self: Arc<Self>, mut children: Vec<Plan>) -> Result<Plan> {
+        Ok(SeriesExec::plan(children.swap_remove(0), Arc::clone(&self.task), self.mode))
+    }
+
+    fn metrics(&self) -> Option<MetricsSet> {
+        Some(self.metrics.clone_inner())
+    }
+
+    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let task =
+            self.decoded_task().ok_or_else(|| to_datafusion(Error::internal("a scan of samples has no task")))?;
+        let partitions = 0..self.input.output_partitioning().partition_count();
+        let inputs = partitions.map(|own| self.input.execute(own, Arc::clone(&context))).collect::<Result<Vec<_>>>()?;
+        let metrics = BaselineMetrics::new(&self.metrics, partition);
+        let run = Arc::new(Run { task, mode: self.mode, context, busy: metrics.elapsed_compute().clone() });
+        let batches = run.output(inputs).map_err(to_datafusion).map_ok(move |(parts, accounts)| {
+            stream::iter(PartWriter(parts).map(move |batch| -> Result<_> {
+                let _held = &accounts;
+                metrics.record_output(batch.num_rows());
+                Ok(batch)
+            }))
+        });
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches.try_flatten_stream())))
+    }
+}
+
+struct Run {
+    task: Task,
+    mode: Mode,
+    context: Arc<TaskContext>,
+    busy: Time,
+}
+
+impl Run {
+    async fn output(self: Arc<Self>, inputs: Vec<SendableRecordBatchStream>) -> proto::Result<Output> {
+        // The filter below finds the matchers compiled for as long as they are held here.
+        let _compiled = Compiled::of(&self.task.selection.encode())?;
+        let (threads_count, mut jobs) = (inputs.len(), Vec::new());
+        for input in inputs {
+            jobs.push(Arc::clone(&self).collected(input).boxed());
+        }
+        let (mut collectors, accounts): (Vec<_>, Vec<_>) = side_by_side(jobs).await?.into_iter().unzip();
+        let mut all = collectors.pop().unwrap_or_default();
+        collectors.into_iter().for_each(|other| all.merge(other));
+        if all.has_foreign_key {
+            return Ok((Box::new([Part::ForeignKey].into_iter()), Vec::new()));
+        }
+        let (Goal::Leaf(leaf), true) = (&self.task.goal, self.mode.has_whole_series) else {
+            return Ok((Box::new(all.into_parts()), accounts));
+        };
+        let mut jobs = Vec::new();
+        for share in all.split(threads_count.max(1)) {
+            jobs.push(Arc::clone(&self).computed(share, leaf.clone()).boxed());
+        }
+        let (partials, accounts): (Vec<_>, Vec<_>) = side_by_side(jobs).await?.into_iter().unzip();
+        let rows = partials.into_iter().flat_map(Partial::into_rows);
+        Ok((Box::new(rows.map(|(labels, state)| Part::State { labels: labels.encoded().to_owned(), state })), accounts))
+    }
+
+    async fn collected(self: Arc<Self>, mut input: SendableRecordBatchStream) -> proto::Result<(Collector, Account)> {
+        let (mut collector, account) = (Collector::default(), Account::new(&self.context));
+        while !collector.has_foreign_key
+            && let Some(rows) = input.try_next().await.map_err(from_datafusion)?
+        {
+            let _busy = self.busy.timer();
+            match &self.task.goal {
+                Goal::List(listing) => collector.list_rows(&rows, self.mode.identity, listing)?,
+                Goal::Samples if collector.bytes() > SAMPLES_BYTES_MAX => {
+                    return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the read selects too many samples"));
+                }
+                Goal::Samples | Goal::Leaf(_) => collector.add_rows(&rows, self.mode.identity)?,
+            }
+            account.resize(collector.bytes())?;
+        }
+        Ok((collector, account))
+    }
+
+    async fn computed(self: Arc<Self>, series: Collector, leaf: Leaf) -> proto::Result<(Partial, Account)> {
+        let (mut partial, account) = (Partial::new(&leaf), Account::new(&self.context));
+        let _busy = self.busy.timer();
+        series.compute(&mut partial, &account).await?;
+        Ok((partial, account))
+    }
+}
+
+/// Runs the first job here and the others as tasks. An error ends them all.
+async fn side_by_side<T: Send + 'static>(mut jobs: Vec<BoxFuture<'static, proto::Result<T>>>) -> proto::Result<Vec<T>> {
+    for job in jobs.split_off(jobs.len().min(1)) {
+        let stopped = |_| Err(Error::new(SqlState::ADMIN_SHUTDOWN, "the process that ran the query is shutting down"));
+        jobs.push(SpawnedTask::spawn(job).join_unwind().unwrap_or_else(stopped).boxed());
+    }
+    try_join_all(jobs).await
+}

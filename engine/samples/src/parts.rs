@@ -1,0 +1,106 @@
+//! Results on their way from a node to the planner, and from there to the HTTP API: one `bytea` column, with a [`Part`] in each row.
+
+use arrow::array::{ArrayBuilder, ArrayRef, AsArray, BinaryBuilder, RecordBatch};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use promql::{Answer, Labels, Samples, Value};
+use proto::{Error, Result};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+const BATCH_BYTES: usize = 256 << 10;
+
+/// Label sets are in their encoded form.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Part {
+    /// A row of a leaf's partial result.
+    State { labels: String, state: Vec<f64> },
+    /// Some stored samples of a series, in any order.
+    Samples { labels: String, times_us: Vec<i64>, values: Vec<f64> },
+    /// An item of a listing.
+    Item(String),
+    /// A key had another form than ours, so the other parts of this scan are of no use.
+    ForeignKey,
+    /// The first part of an answer.
+    Head { kind: Kind, warnings: Vec<String>, infos: Vec<String> },
+    /// A series of an answer.
+    Points { labels: String, times_ms: Vec<i64>, values: Vec<f64> },
+}
+
+/// The value of an answer, without its series.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Kind {
+    Scalar(i64, f64),
+    Text(i64, String),
+    Vector,
+    Matrix,
+}
+
+pub fn parts_schema() -> SchemaRef {
+    Arc::new(Schema::new(vec![Field::new("part", DataType::Binary, true)]))
+}
+
+/// Encodes parts as batches of a moderate size, as these are asked for.
+pub struct PartWriter<I>(pub I);
+
+impl<I: Iterator<Item = Part>> Iterator for PartWriter<I> {
+    type Item = RecordBatch;
+
+    fn next(&mut self) -> Option<RecordBatch> {
+        let (mut column, mut bytes) = (BinaryBuilder::with_capacity(0, 0), Vec::new());
+        while column.values_slice().len() < BATCH_BYTES
+            && let Some(part) = self.0.next()
+        {
+            bytes.clear();
+            bytes = postcard::to_extend(&part, bytes).expect("numbers and strings always encode");
+            column.append_value(&bytes);
+        }
+        let column = (!column.is_empty()).then(|| Arc::new(column.finish()) as ArrayRef)?;
+        Some(RecordBatch::try_new(parts_schema(), vec![column]).expect("the column has the schema's type"))
+    }
+}
+
+/// # Errors
+/// The batch was not made by a [`PartWriter`].
+pub fn read_parts(batch: &RecordBatch) -> Result<Vec<Part>> {
+    let column = batch.columns().first().and_then(|column| column.as_binary_opt::<i32>()).ok_or_else(malformed)?;
+    column.iter().map(|bytes| postcard::from_bytes(bytes.unwrap_or_default()).map_err(|_| malformed())).collect()
+}
+
+pub fn write_answer(Answer { value, warnings, infos }: Answer) -> impl Iterator<Item = RecordBatch> + Send {
+    let (kind, series) = match value {
+        Value::Scalar(time_ms, value) => (Kind::Scalar(time_ms, value), Vec::new()),
+        Value::Text(time_ms, text) => (Kind::Text(time_ms, text), Vec::new()),
+        Value::Vector(series) => (Kind::Vector, series),
+        Value::Matrix(series) => (Kind::Matrix, series),
+    };
+    let series = series.into_iter().map(|Samples { labels, times_ms, values }| Part::Points {
+        labels: labels.encoded().to_owned(),
+        times_ms,
+        values,
+    });
+    PartWriter([Part::Head { kind, warnings, infos }].into_iter().chain(series))
+}
+
+/// # Errors
+/// The parts were not made by [`write_answer`].
+pub fn answer_of(parts: Vec<Part>) -> Result<Answer> {
+    let mut parts = parts.into_iter();
+    let Some(Part::Head { kind, warnings, infos }) = parts.next() else { return Err(malformed()) };
+    let series = parts.map(|part| match part {
+        Part::Points { labels, times_ms, values } => {
+            Ok(Samples { labels: Labels::from_encoded(&labels)?, times_ms, values })
+        }
+        _ => Err(malformed()),
+    });
+    let value = match kind {
+        Kind::Scalar(time_ms, value) => Value::Scalar(time_ms, value),
+        Kind::Text(time_ms, text) => Value::Text(time_ms, text),
+        Kind::Vector => Value::Vector(series.collect::<Result<_>>()?),
+        Kind::Matrix => Value::Matrix(series.collect::<Result<_>>()?),
+    };
+    Ok(Answer { value, warnings, infos })
+}
+
+fn malformed() -> Error {
+    Error::internal("a part of a PromQL result is malformed")
+}

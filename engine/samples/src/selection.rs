@@ -1,0 +1,165 @@
+//! The series that a scan is for, and how they are recognized in stored texts.
+
+use crate::key::{Members, labels_of_columns};
+use parking_lot::Mutex;
+use promql::{Comparison, Filter, Matcher, NAME};
+use proto::{Error, Result};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, LazyLock, Weak};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Shares must not follow the hash that places rows, or each would lie on one node.
+const SHARE_SEED: u64 = 1;
+
+/// The selections of running scans, by their texts. A condition is called for each batch, and must not compile its patterns again.
+static RUNNING: LazyLock<Mutex<HashMap<String, Weak<Compiled>>>> = LazyLock::new(Mutex::default);
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Selection {
+    pub matchers: Vec<Matcher>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share: Option<Share>,
+}
+
+/// One of `count` disjoint sets of series. They are read one after another if their samples do not fit into memory together.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Share {
+    pub number: u64,
+    pub count: u64,
+}
+
+impl Selection {
+    pub fn encode(&self) -> String {
+        serde_json::to_string(self).expect("numbers and strings always encode")
+    }
+}
+
+pub struct Compiled {
+    metric: Filter,
+    labels: Vec<Condition>,
+    /// How many of `labels` a series cannot meet without having the label.
+    required_count: usize,
+    share: Option<Share>,
+}
+
+/// All matchers of one label.
+struct Condition {
+    name: String,
+    filter: Filter,
+    /// The value of a sole `=`, which needs no hashing.
+    equal_to: Option<String>,
+    is_required: bool,
+}
+
+impl Condition {
+    fn matches(&self, value: &str) -> bool {
+        self.equal_to.as_ref().map_or_else(|| self.filter.matches_with(|_| value), |wanted| wanted == value)
+    }
+}
+
+pub(crate) enum Verdict {
+    Kept,
+    Rejected,
+    /// Every text that begins with the same bytes is rejected, too. This is their number.
+    RejectedBy(usize),
+}
+
+impl Verdict {
+    fn of(is_kept: bool) -> Verdict {
+        if is_kept { Verdict::Kept } else { Verdict::Rejected }
+    }
+}
+
+impl Compiled {
+    /// Compiles an encoded [`Selection`], unless somebody still holds the result of that.
+    ///
+    /// # Errors
+    /// A pattern is invalid or too large.
+    pub fn of(text: &str) -> Result<Arc<Compiled>> {
+        if let Some(known) = RUNNING.lock().get(text).and_then(Weak::upgrade) {
+            return Ok(known);
+        }
+        let selection = serde_json::from_str(text).map_err(|error| Error::internal(error.to_string()))?;
+        let compiled = Arc::new(Compiled::new(selection)?);
+        let mut running = RUNNING.lock();
+        running.retain(|_, other| other.strong_count() > 0);
+        let entry = running.entry(text.to_owned()).or_default();
+        let compiled = entry.upgrade().unwrap_or(compiled);
+        *entry = Arc::downgrade(&compiled);
+        Ok(compiled)
+    }
+
+    fn new(Selection { matchers, share }: Selection) -> Result<Compiled> {
+        let mut by_name = BTreeMap::<String, Vec<Matcher>>::new();
+        for matcher in matchers {
+            by_name.entry(matcher.name.clone()).or_default().push(matcher);
+        }
+        let metric = Filter::new(&by_name.remove(NAME).unwrap_or_default())?;
+        let mut labels = Vec::new();
+        for (name, matchers) in by_name {
+            let filter = Filter::new(&matchers)?;
+            let equal_to = match &matchers[..] {
+                [Matcher { comparison: Comparison::Equal, value, .. }] => Some(value.clone()),
+                _ => None,
+            };
+            labels.push(Condition { name, is_required: !filter.matches_with(|_| ""), filter, equal_to });
+        }
+        let required_count = labels.iter().filter(|condition| condition.is_required).count();
+        Ok(Compiled { metric, labels, required_count, share })
+    }
+
+    /// The names that the metric can have, if the matchers list them.
+    pub fn metrics(&self) -> Option<Vec<&str>> {
+        self.metric.values_of(NAME)
+    }
+
+    /// A foreign key is kept, for the operator to notice it. `accepted` is the last metric that matched.
+    pub(crate) fn judge_key<'a>(&self, key: &'a str, accepted: &mut Option<&'a str>) -> Verdict {
+        let Some((metric, members)) = Members::of_key(key) else { return Verdict::Kept };
+        if *accepted != Some(metric) && !self.metric.matches_with(|_| metric) {
+            return Verdict::RejectedBy(metric.len() + 2);
+        }
+        *accepted = Some(metric);
+        match self.judge_members(members, key.len()) {
+            Some(Verdict::Kept) => Verdict::of(self.is_in_share(key)),
+            other => other.unwrap_or(Verdict::Kept),
+        }
+    }
+
+    pub(crate) fn judge_metric(&self, metric: &str) -> Verdict {
+        Verdict::of(self.metric.matches_with(|_| metric))
+    }
+
+    pub(crate) fn judge_labels(&self, text: &str) -> Verdict {
+        match self.judge_members(Members::of_jsonb(text), text.len()) {
+            Some(verdict) if self.share.is_none() || !matches!(verdict, Verdict::Kept) => verdict,
+            _ => {
+                let labels = labels_of_columns("", text);
+                let matches = self.labels.iter().all(|condition| condition.matches(labels.get(&condition.name)));
+                Verdict::of(matches && self.is_in_share(labels.encoded()))
+            }
+        }
+    }
+
+    /// Reads no further than it must. `None` if the text, which has `length` bytes, has another form up to there.
+    fn judge_members(&self, mut members: Members<'_>, length: usize) -> Option<Verdict> {
+        let (mut met_count, mut required_count) = (0, 0);
+        while met_count < self.labels.len() {
+            let Some((name, value)) = members.next() else {
+                return members.is_complete().then(|| Verdict::of(required_count == self.required_count));
+            };
+            let Some(condition) = self.labels.iter().find(|condition| condition.name == name) else { continue };
+            if !condition.matches(&value) {
+                return Some(Verdict::RejectedBy(length - members.rest.len()));
+            }
+            met_count += 1;
+            required_count += usize::from(condition.is_required);
+        }
+        Some(Verdict::Kept)
+    }
+
+    fn is_in_share(&self, series: &str) -> bool {
+        self.share.is_none_or(|share| xxh3_64_with_seed(series.as_bytes(), SHARE_SEED) % share.count == share.number)
+    }
+}
