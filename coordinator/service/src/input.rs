@@ -6,8 +6,8 @@
 
 use super::{
     BatchSink, Connector, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings,
-    PointTables, PointTarget, Prepared, RowStream, SeriesLimit, SeriesQuery, SqlSession, Startup, Statement,
-    Statements, TcpSettings, TransactionStatus,
+    PointTables, PointTarget, Prepared, RowStream, SeriesQuery, SqlSession, Startup, Statement, Statements,
+    TcpSettings, TransactionStatus,
 };
 use arrow::array::{Array, AsArray, RecordBatch};
 use datafusion::scalar::ScalarValue;
@@ -84,8 +84,8 @@ impl PointTables for Checked {
         })
     }
 
-    fn series_limit(&mut self) -> Option<SeriesLimit> {
-        self.0.points().ok()?.series_limit()
+    fn new_series_per_hour(&mut self) -> Option<u32> {
+        self.0.points().ok()?.new_series_per_hour()
     }
 
     fn stored_series(&mut self, wanted: SeriesQuery) -> BoxFuture<'_, Result<RowStream>> {

@@ -16,8 +16,8 @@ pub trait PointTables: Send {
     /// The sink gives `23505` for a row that it has not replaced. `ON CONFLICT` may still do that.
     fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>>;
 
-    /// `None` if the role may add any number of series.
-    fn series_limit(&mut self) -> Option<SeriesLimit>;
+    /// The limit of the login role. `None` if it may add any number of series.
+    fn new_series_per_hour(&mut self) -> Option<u32>;
 
     /// The distinct series of a table, in one column of texts. It takes only the privilege to insert, so the result must not be
     /// shown to the client.
@@ -35,12 +35,6 @@ pub struct PointTarget {
     pub key: Vec<&'static str>,
     /// A column of `jsonb` that the server itself has printed in the stored form. It is not parsed again.
     pub normalized: Option<&'static str>,
-}
-
-pub struct SeriesLimit {
-    /// The login role.
-    pub role: String,
-    pub per_hour: u32,
 }
 
 pub struct SeriesQuery {

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use gateway::failover::{guarded_batches, unless_ended};
 use proto::upsert::{ColumnRule, Overwrite};
 use proto::{Error, Result, SqlState};
-use service::{BatchSink, PointTables, PointTarget, RowStream, SeriesLimit, SeriesQuery};
+use service::{BatchSink, PointTables, PointTarget, RowStream, SeriesQuery};
 use std::sync::Arc;
 use tree::{ArrayTest, Body, Builder, Coercion, Comparison, Distinct, Expr, ExprKind, FromItem, RelationName};
 use types::PgType;
@@ -35,9 +35,8 @@ impl PointTables for Session {
         })
     }
 
-    fn series_limit(&mut self) -> Option<SeriesLimit> {
-        let per_hour = self.variables.raw(settings::NEW_SERIES_PER_HOUR).parse::<u32>().ok()?;
-        Some(SeriesLimit { role: self.login_user.clone(), per_hour })
+    fn new_series_per_hour(&mut self) -> Option<u32> {
+        self.variables.raw(settings::NEW_SERIES_PER_HOUR).parse().ok()
     }
 
     fn stored_series(&mut self, wanted: SeriesQuery) -> BoxFuture<'_, Result<RowStream>> {

@@ -1,7 +1,8 @@
 //! HTTP over `service`: what agents write, what Prometheus reads back, and the console.
 //!
 //! `server` connections · `request` credentials, parameters and bodies · `client` a request's
-//! session · `answer` errors as statuses. The endpoints: `influx`, `prometheus` and `console`; `points` stores what the first two bring.
+//! session · `answer` errors as statuses. The endpoints: `influx`, `prometheus` and `console`; `points` stores what the first two bring,
+//! within the `series_limit` of their role.
 //!
 //! Invariants
 //! - Each request has a session of its own, as its role and under the access rules. No body is read before its sender is known.
@@ -15,6 +16,7 @@ mod influx;
 mod points;
 mod prometheus;
 mod request;
+mod series_limit;
 mod server;
 
 pub use console::{Process, ReadUpload, Upload, UploadReader, UploadedRows};
@@ -28,6 +30,7 @@ use axum::response::Response;
 use axum::routing::{any, get, post};
 use client::Client;
 use console::{Call, Samples, TOKEN_HEADER, Tokens};
+use points::{WriteContext, WriteState};
 use proto::tls::Origin;
 use proto::{Clock, Error, Result, Rng, SqlState};
 use request::{BODY_BYTES_MAX, Request};
@@ -59,6 +62,7 @@ pub struct HttpOptions {
 enum Endpoint {
     Lines(influx::Api),
     RemoteWrite,
+    Otlp,
     RemoteRead,
     Console(Call),
 }
@@ -68,6 +72,7 @@ pub struct Http {
     logins: Logins,
     tokens: Tokens,
     samples: Samples,
+    writes: WriteState,
     seats: Arc<Semaphore>,
     /// Bytes of the bodies that are being taken apart, which needs many times as much.
     room: Arc<Semaphore>,
@@ -81,6 +86,7 @@ impl Http {
             logins: Logins::default(),
             tokens: Tokens::default(),
             samples: Samples::default(),
+            writes: WriteState::default(),
             seats,
             room,
         })
@@ -119,6 +125,8 @@ impl Http {
             .route("/query", any(influx::query))
             .route("/api/v2/query", any(influx::query))
             .route("/api/v1/write", to(Endpoint::RemoteWrite))
+            .route("/v1/metrics", to(Endpoint::Otlp))
+            .route("/api/v1/otlp/v1/metrics", to(Endpoint::Otlp))
             .route("/api/v1/read", to(Endpoint::RemoteRead))
     }
 
@@ -143,11 +151,12 @@ impl Http {
             let work = async {
                 let body = request.body(body).await?;
                 let room = waited_for(&self.room, body.len()).await?;
+                let (state, clock) = (&self.writes, &*self.options.clock);
+                let context = WriteContext { request: &request, role: login.user(), database: &database, state, clock };
                 match endpoint {
-                    Endpoint::Lines(api) => {
-                        influx::write(&mut client, api, &request, &body, self.options.clock.now_us()).await
-                    }
-                    Endpoint::RemoteWrite => prometheus::write(&mut client, &request, &body).await,
+                    Endpoint::Lines(api) => influx::write(&mut client, api, &context, &body).await,
+                    Endpoint::RemoteWrite => prometheus::write(&mut client, &context, &body).await,
+                    Endpoint::Otlp => prometheus::export(&mut client, &context, &body).await,
                     Endpoint::RemoteRead => prometheus::read(&mut client, &body).await,
                     Endpoint::Console(Call::Sql) => {
                         console::run(&mut client, &request, &body, &*self.options.process, lines).await

@@ -1,13 +1,18 @@
 //! Tables of points: hypertables that are made and widened as agents write. A point is known by its series and its time, and writing
-//! it again replaces the values that it brings, so that a request may be repeated.
+//! it again replaces the values that it brings, so that a request may be repeated. The nodes do that as they check the keys. Where
+//! they cannot, as for a table with triggers, the request is written again with `ON CONFLICT`.
 
 use super::client::Client;
+use super::prometheus::{RecentDescriptions, SeriesCache};
+use super::request::Request;
+use super::series_limit::SeriesLimits;
 use crate::quoted;
 use arrow::array::{ArrayRef, RecordBatch};
 use datafusion::common::utils::SingleRowListArrayBuilder;
 use exec::client::incoming;
-use proto::{Error, Result, SqlState};
-use service::OutputColumn;
+use parking_lot::RwLock;
+use proto::{Clock, Error, Result, SqlState};
+use service::{OutputColumn, PointTarget};
 use types::PgType;
 
 pub const SCHEMA: &str = "public";
@@ -27,6 +32,25 @@ const UPSERT_ROWS_MAX: usize = 16_384;
 pub struct Points {
     pub table: String,
     pub columns: Vec<(OutputColumn, ArrayRef)>,
+    /// As `PointTarget::normalized`.
+    pub normalized: Option<&'static str>,
+}
+
+/// What a server remembers from one write to the next.
+#[derive(Default)]
+pub struct WriteState {
+    pub series: RwLock<SeriesCache>,
+    pub descriptions: RecentDescriptions,
+    pub limits: SeriesLimits,
+}
+
+/// A request that writes points, and who has sent it.
+pub struct WriteContext<'a> {
+    pub request: &'a Request,
+    pub role: &'a str,
+    pub database: &'a str,
+    pub state: &'a WriteState,
+    pub clock: &'a dyn Clock,
 }
 
 pub fn qualified(table: &str) -> String {
@@ -37,7 +61,7 @@ pub fn literal(text: &str) -> String {
     format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
-fn is_race(error: &Error) -> bool {
+pub fn is_race(error: &Error) -> bool {
     matches!(error.code.as_str(), "40001" | "40P01" | "42P07" | "42701")
 }
 
@@ -131,7 +155,7 @@ pub async fn store(client: &mut Client, tables: &[Points], idempotency_key: Opti
             for points in tables {
                 match has_known && points.columns.iter().any(|(column, _)| column.name == SERIES) {
                     true => points.upsert(client).await?,
-                    false => points.append(client).await?,
+                    false => points.write(client).await?,
                 }
             }
             Ok(())
@@ -151,12 +175,16 @@ pub async fn store(client: &mut Client, tables: &[Points], idempotency_key: Opti
 }
 
 impl Points {
-    async fn append(&self, client: &mut Client) -> Result<()> {
+    async fn write(&self, client: &mut Client) -> Result<()> {
         let (mut watch, sql_session) = (client.worker.watch(&client.gone), client.worker.sql_session());
-        let (names, context) =
-            (self.columns.iter().map(|(column, _)| column.name.clone()).collect(), sql_session.time_context());
+        let columns = self.columns.iter().map(|(column, _)| column.name.clone()).collect::<Vec<_>>();
+        let has = |key: &str| columns.iter().any(|name| name == key);
+        let key = KEY.into_iter().filter(|key| has(key) && has(SERIES)).collect();
+        let target =
+            PointTarget { schema: SCHEMA, table: self.table.clone(), columns, key, normalized: self.normalized };
+        let context = sql_session.time_context();
         let written = async {
-            let mut sink = sql_session.ingest(Some(SCHEMA), &self.table, names).await?;
+            let mut sink = sql_session.points()?.open_points(target).await?;
             let mut arrays = Vec::new();
             for ((_, values), column) in self.columns.iter().zip(sink.columns()) {
                 arrays.push((column.name.clone(), incoming(values, &column.ty, &context)?));

@@ -3,13 +3,15 @@
 use super::Rejected;
 use super::lines::{KEYS_MAX, Line, NAME_BYTES_MAX, Result, Value};
 use crate::http::points::{KEY, NANOS, Points, SERIES, TIME};
+use crate::http::series_limit::{PointKey, Refusal};
 use arrow::array::{
     ArrayRef, BooleanArray, Decimal128Array, Float64Array, Int16Array, Int64Array, StringArray,
     TimestampMicrosecondArray,
 };
+use foldhash::{HashMap, HashMapExt, HashSet};
+use proto::metrics::METRICS;
 use service::OutputColumn;
 use std::borrow::Cow;
-use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 use types::PgType;
@@ -77,6 +79,10 @@ impl<'a> Measurement<'a> {
         self.points.iter().map(|point| point.line)
     }
 
+    pub fn keys(&self) -> Vec<PointKey<'_>> {
+        self.points.iter().map(|point| (&self.series[point.series.clone()], point.time_ns.div_euclid(1000))).collect()
+    }
+
     pub fn cells_count(&self) -> usize {
         self.points.len() * self.columns.len()
     }
@@ -92,9 +98,24 @@ impl<'a> Measurement<'a> {
     }
 
     /// For a table with these columns. Lines of one series and time become one row, in which later values count.
-    pub fn points(&self, table: &str, columns: &[OutputColumn], rejected: &mut Rejected) -> Option<Points> {
+    pub fn points(
+        &self,
+        table: &str,
+        columns: &[OutputColumn],
+        refusal: Option<Refusal<'_>>,
+        rejected: &mut Rejected,
+    ) -> Option<Points> {
         let own = |column: &OutputColumn| self.positions.get(column.name.as_str()).map(|at| &self.columns[*at]);
         let mut fits = vec![true; self.points.len()];
+        if let Some(Refusal { series, reason, .. }) = &refusal {
+            for (point, fits) in self.points.iter().zip(&mut fits) {
+                if series.contains(&self.series[point.series.clone()]) {
+                    *fits = false;
+                    rejected.add(point.line, reason);
+                    METRICS.points_over_limit.add(1);
+                }
+            }
+        }
         for (column, Column { name, values }) in columns.iter().filter_map(|column| Some((column, own(column)?))) {
             for (point, value) in values.iter().filter(|(_, value)| !is_of(value, &column.ty)) {
                 if std::mem::take(&mut fits[*point]) {
@@ -127,7 +148,7 @@ impl<'a> Measurement<'a> {
             })
         };
         let columns = columns.iter().filter_map(|column| Some((column.clone(), array(column)?))).collect();
-        (!keys.is_empty()).then(|| Points { table: table.to_owned(), columns })
+        (!keys.is_empty()).then(|| Points { table: table.to_owned(), columns, normalized: None })
     }
 }
 

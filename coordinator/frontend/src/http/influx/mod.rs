@@ -6,8 +6,8 @@ mod measurement;
 
 use super::answer::{failure, in_json, invalid, too_large};
 use super::client::Client;
-use super::points;
-use super::request::Request;
+use super::points::{self, SERIES, WriteContext};
+use super::series_limit;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use lines::{Line, Lines};
@@ -77,7 +77,8 @@ fn unit_ns(api: Api, precision: Option<&str>) -> Result<Option<i64>> {
     }))
 }
 
-pub async fn write(client: &mut Client, api: Api, request: &Request, body: &[u8], now_us: i64) -> Result<Response> {
+pub async fn write(client: &mut Client, api: Api, context: &WriteContext<'_>, body: &[u8]) -> Result<Response> {
+    let request = context.request;
     let unit_ns = unit_ns(api, request.parameter("precision").as_deref())?;
     let accepts_partial = match request.parameter("accept_partial").filter(|_| api == Api::V3).as_deref() {
         None | Some("true") => true,
@@ -85,11 +86,16 @@ pub async fn write(client: &mut Client, api: Api, request: &Request, body: &[u8]
         Some(other) => return Err(invalid(format!("invalid accept_partial \"{other}\": use true or false"))),
     };
     let (mut rejected, mut tables) = (Rejected::default(), Vec::new());
-    let now_ns = now_us.saturating_mul(1000);
+    let now_ns = context.clock.now_us().saturating_mul(1000);
     let lines = Lines::new(body, unit_ns, now_ns - now_ns % unit_ns.unwrap_or(1));
     for (name, measurement) in block_in_place(|| measurements(lines, &mut rejected))? {
         match points::defined(client, &name, &measurement.wanted()).await {
-            Ok(columns) => tables.extend(block_in_place(|| measurement.points(&name, &columns, &mut rejected))),
+            Ok(columns) => {
+                let has_series = columns.iter().any(|column| column.name == SERIES);
+                let keys = || if has_series { measurement.keys() } else { Vec::new() };
+                let refusal = series_limit::admit(client, context, &name, keys).await?;
+                tables.extend(block_in_place(|| measurement.points(&name, &columns, refusal, &mut rejected)));
+            }
             // It is no table, or has too many columns.
             Err(error) if matches!(error.code.as_str(), "42809" | "42P07" | "54011") => {
                 measurement.lines().for_each(|line| rejected.add(line, &error.message))

@@ -1,11 +1,21 @@
 //! Prometheus' remote `write` and remote `read`, over one `table` with a row for each sample.
+//!
+//! `write` and `otlp` read `protobuf` in place, and collect `samples` with their `series_texts` and `metadata`.
 
+mod metadata;
+mod otlp;
+mod protobuf;
 mod read;
+mod samples;
+mod series_texts;
 mod source;
 mod table;
 mod write;
 
+pub use metadata::RecentDescriptions;
+pub use otlp::export;
 pub use read::read;
+pub use series_texts::SeriesCache;
 pub use write::write;
 
 use super::answer::invalid;

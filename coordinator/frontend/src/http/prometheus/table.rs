@@ -3,35 +3,53 @@
 //! It is `prometheus`, unless line protocol took that name first: Telegraf gives it to all metrics that it scrapes. The samples
 //! are then in `prometheus_samples`, and stay there when the other table is dropped.
 
+use super::samples::COLUMNS;
 use crate::http::client::Client;
 use crate::http::points;
 use crate::http::points::{NANOS, SCHEMA, SERIES};
-use proto::Result;
-use service::OutputColumn;
+use proto::{Error, Result, SqlState};
 
 const USUAL: &str = samples::TABLES[0];
 const FALLBACK: &str = samples::TABLES[1];
 
-/// Whether line protocol made the table with these columns.
-pub(super) fn holds_lines(columns: &[OutputColumn]) -> bool {
-    columns.iter().any(|column| column.name == NANOS)
+/// The table's name; it may not exist yet.
+pub(super) async fn find(client: &mut Client) -> Result<&'static str> {
+    Ok(with_columns(client).await?.0)
 }
 
-/// As [`find`], but without a query in the usual case.
-pub(super) async fn find_for_writing(client: &mut Client) -> Result<&'static str> {
-    match points::columns(client, USUAL).await {
-        Ok(columns) if !holds_lines(&columns) => Ok(USUAL),
-        _ => find(client).await,
+/// The table's name, once it exists and has all columns.
+pub(super) async fn defined(client: &mut Client) -> Result<&'static str> {
+    let (name, columns) = with_columns(client).await?;
+    if holds_samples(&columns) && COLUMNS.iter().all(|(wanted, _)| has(&columns, wanted)) {
+        return Ok(name);
     }
+    if points::defined(client, name, &COLUMNS).await?.iter().any(|column| column.name == NANOS) {
+        // It was made since the look above, and the next try will pass it over.
+        let text = format!("table \"{name}\" holds points of line protocol");
+        return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
+    }
+    Ok(name)
 }
 
-/// The table's name; it may not exist yet. The catalog is asked, which takes no right on the table of lines.
-async fn find(client: &mut Client) -> Result<&'static str> {
-    let sql = format!(
-        "SELECT c.relname::text || '.' || a.attname::text FROM pg_catalog.pg_class c \
-         JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid \
-         WHERE n.nspname = '{SCHEMA}' AND c.relname IN ('{USUAL}', '{FALLBACK}') AND a.attname IN ('{SERIES}', '{NANOS}')"
-    );
-    let columns = client.texts(&sql).await?;
-    Ok(samples::table_name(|table, column| columns.contains(&format!("{table}.{column}"))))
+/// It takes no privilege on the table of lines.
+async fn with_columns(client: &mut Client) -> Result<(&'static str, Vec<String>)> {
+    let usual = column_names(client, USUAL).await?;
+    if holds_samples(&usual) {
+        return Ok((USUAL, usual));
+    }
+    let fallback = column_names(client, FALLBACK).await?;
+    Ok(if has(&usual, NANOS) || holds_samples(&fallback) { (FALLBACK, fallback) } else { (USUAL, usual) })
+}
+
+async fn column_names(client: &mut Client, table: &str) -> Result<Vec<String>> {
+    let names = client.worker.sql_session().points()?.column_names(SCHEMA, table).await;
+    client.end(names).await
+}
+
+fn holds_samples(columns: &[String]) -> bool {
+    has(columns, SERIES) && !has(columns, NANOS)
+}
+
+fn has(columns: &[String], wanted: &str) -> bool {
+    columns.iter().any(|name| name == wanted)
 }

@@ -1,158 +1,224 @@
-//! Remote write, 1.0 and 2.0. Samples are stored; exemplars and metadata are not.
+//! Remote write, 1.0 and 2.0. Samples and metadata are stored; exemplars are not.
+//!
+//! ```text
+//! 1.0  request  1 series, 3 metadata               2.0  request  4 symbol, 5 series
+//!      series   1 label, 2 sample, 4 histogram          series   1 symbols of labels, 2 sample, 3 histogram, 5 metadata
+//!      metadata 1 type, 2 metric, 4 help, 5 unit        metadata 1 type, 3 symbol of help, 4 symbol of unit
+//!      label    1 name, 2 value                    both sample   1 value, 2 milliseconds
+//! ```
 
-use super::{NAME, STALE_BITS, TIMES_MS, decoded, table};
-use crate::http::answer::{UNKNOWN_MEDIA, failure, invalid, too_large};
+use super::metadata::type_name;
+use super::protobuf::{Decoded, Fields, Malformed, Value};
+use super::samples::{Limited, Sample, Samples};
+use super::series_texts::{CachedSeries, SeriesCache};
+use crate::http::answer::{UNKNOWN_MEDIA, failure, invalid};
 use crate::http::client::Client;
-use crate::http::points;
-use crate::http::points::{Points, SERIES, TIME};
-use crate::http::request::Request;
-use arrow::array::{ArrayRef, Float64Array, StringArray, TimestampMicrosecondArray};
+use crate::http::points::WriteContext;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use proto::wire::prometheus::{Sample, WriteRequest, WriteRequestV2};
-use proto::{Error, Result, SqlState};
-use service::OutputColumn;
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use types::PgType;
+use parking_lot::RwLock;
+use proto::{Error, Result};
+use std::time::Duration;
 
-const COLUMNS: [(&str, PgType); 5] = [
-    (TIME, PgType::Timestamptz),
-    ("metric", PgType::Text),
-    ("labels", PgType::Jsonb),
-    ("value", PgType::Float8),
-    (SERIES, PgType::Text),
-];
-/// Each sample counts the labels of its series.
-const LABEL_BYTES_MAX: usize = 50_000_000;
+const HISTOGRAMS: &str = "native histograms, which are not supported";
+const NO_SYMBOL: Malformed = Malformed("a label is not among the symbols");
+/// For the requests that are reading the cache. What is not added now is added at the next scrape.
+const CACHE_WAIT_MAX: Duration = Duration::from_millis(1);
 
-#[derive(Default)]
-struct Samples {
-    /// By metric and other labels, and by time.
-    series: BTreeMap<(String, String), BTreeMap<i64, f64>>,
-    label_bytes: usize,
-    count: usize,
-    /// How many were left out, by the reason.
-    rejected: BTreeMap<&'static str, usize>,
-}
-
-pub async fn write(client: &mut Client, request: &Request, body: &[u8]) -> Result<Response> {
-    let message = request
-        .header("content-type")
-        .unwrap_or_default()
-        .split(';')
-        .find_map(|part| part.trim().strip_prefix("proto="));
-    let samples = tokio::task::block_in_place(|| Samples::of(message, body))?;
-    if samples.count > 0 {
-        let name = table::find_for_writing(client).await?;
-        if table::holds_lines(&points::defined(client, name, &COLUMNS).await?) {
-            // It was made since the look above, and the next try will pass it over.
-            let text = format!("table \"{name}\" holds points of line protocol");
-            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
-        }
-        points::store(client, &[samples.points(name)], request.header("idempotency-key")).await?;
+pub async fn write(client: &mut Client, context: &WriteContext<'_>, body: &[u8]) -> Result<Response> {
+    let media = context.request.header("content-type").unwrap_or_default();
+    let message = media.split(';').find_map(|part| part.trim().strip_prefix("proto="));
+    let samples = tokio::task::block_in_place(|| match message {
+        None | Some("prometheus.WriteRequest") => read_v1(body, &context.state.series),
+        Some("io.prometheus.write.v2.Request") => read_v2(body),
+        Some(other) => Err(Error::new(UNKNOWN_MEDIA, format!("message \"{other}\" is not supported"))),
+    })?;
+    let mut reasons = samples.rejected.iter().map(|(why, count)| format!("{count} {why}")).collect::<Vec<_>>();
+    let mut count = samples.count;
+    if let Some(Limited { kept, reason }) = samples.store(client, context).await? {
+        count = kept.true_count();
+        reasons.push(format!("{} because {reason}", kept.false_count()));
     }
-    let reasons = samples.rejected.iter().map(|(why, count)| format!("{count} {why}")).collect::<Vec<_>>().join(", ");
-    let status = match reasons.is_empty() {
-        true => StatusCode::NO_CONTENT.into_response(),
-        false => {
-            failure(&invalid(format!("partial write: {} samples were stored; left out: {reasons}", samples.count)))
-        }
+    let status = match reasons.join(", ").as_str() {
+        "" => StatusCode::NO_CONTENT.into_response(),
+        reasons => failure(&invalid(format!("partial write: {count} samples were stored; left out: {reasons}"))),
     };
-    let written = [("samples", samples.count), ("histograms", 0), ("exemplars", 0)];
+    let written = [("samples", count), ("histograms", 0), ("exemplars", 0)];
     Ok((written.map(|(kind, count)| (format!("x-prometheus-remote-write-{kind}-written"), count)), status)
         .into_response())
 }
 
-impl Samples {
-    fn of(message: Option<&str>, body: &[u8]) -> Result<Samples> {
-        let mut all = Samples::default();
-        match message {
-            None | Some("prometheus.WriteRequest") => {
-                for series in decoded::<WriteRequest>(body)?.series {
-                    let labels = series.labels.iter().map(|label| (label.name.as_str(), label.value.as_str()));
-                    all.add(labels.collect(), &series.samples, series.histograms.len())?;
+fn read_v1(body: &[u8], shared: &RwLock<SeriesCache>) -> Result<Samples> {
+    let (mut all, mut request, cache) = (Samples::new(body.len()), Fields(body), shared.read());
+    let (mut labels, mut samples, mut buffer) = (Vec::new(), Vec::new(), String::new());
+    let (mut new, mut misses_count, has_room) = (Vec::new(), 0, cache.has_room());
+    while let Some((number, value)) = request.read()? {
+        if number == 3 {
+            // Samples are not refused for their metadata.
+            describe_v1(value, &mut all).ok();
+        }
+        if number != 1 {
+            continue;
+        }
+        let sent = split_v1(value.bytes()?, &mut samples, &mut all)?;
+        if let Some(texts) = cache.get(sent) {
+            all.count_labels(sent.len().min(texts.series().len()), &samples)?;
+            all.add(texts, &samples);
+            continue;
+        }
+        labels_v1(Fields(sent), &mut labels)?;
+        let texts = all.add_labelled(&mut labels, &samples, &mut buffer)?;
+        new.extend(texts.filter(|_| has_room).map(|texts| CachedSeries::new(sent, texts)));
+        misses_count += 1;
+    }
+    drop(cache);
+    let wait = if has_room { CACHE_WAIT_MAX } else { Duration::ZERO };
+    if misses_count > 0
+        && let Some(mut cache) = shared.try_write_for(wait)
+    {
+        cache.add(misses_count, new);
+    }
+    Ok(all)
+}
+
+/// Reads the samples of a series, and returns its bytes from the first label to the last.
+fn split_v1<'a>(series: &'a [u8], samples: &mut Vec<Sample>, all: &mut Samples) -> Decoded<&'a [u8]> {
+    let (mut fields, mut start, mut end) = (Fields(series), 0, 0);
+    samples.clear();
+    while let Some((number, value)) = fields.read()? {
+        let position = series.len() - fields.0.len();
+        match number {
+            1 => end = position,
+            2 => samples.push(sample(value.fields()?)?),
+            4 => all.reject(HISTOGRAMS, 1),
+            _ => {}
+        }
+        if end == 0 {
+            start = position;
+        }
+    }
+    Ok(&series[start.min(end)..end])
+}
+
+fn labels_v1<'a>(mut series: Fields<'a>, labels: &mut Vec<(&'a str, &'a str)>) -> Decoded<()> {
+    labels.clear();
+    while let Some((number, value)) = series.read()? {
+        if number == 1 {
+            let (mut fields, mut label) = (value.fields()?, ("", ""));
+            while let Some((number, value)) = fields.read()? {
+                match number {
+                    1 => label.0 = value.text()?,
+                    2 => label.1 = value.text()?,
+                    _ => {}
                 }
             }
-            Some("io.prometheus.write.v2.Request") => {
-                let WriteRequestV2 { symbols, series } = decoded(body)?;
-                let symbol = |at: Option<&u32>| symbols.get(*at? as usize).map(String::as_str);
-                for series in series {
-                    let labels = series
-                        .labels
-                        .chunks(2)
-                        .map(|pair| symbol(pair.first()).zip(symbol(pair.get(1))))
-                        .collect::<Option<_>>();
-                    all.add(
-                        labels.ok_or_else(|| invalid("a label is not among the symbols"))?,
-                        &series.samples,
-                        series.histograms.len(),
-                    )?;
+            labels.push(label);
+        }
+    }
+    Ok(())
+}
+
+fn describe_v1(metadata: Value<'_>, all: &mut Samples) -> Decoded<()> {
+    let (mut fields, mut kind, [mut metric, mut help, mut unit]) = (metadata.fields()?, 0, [""; 3]);
+    while let Some((number, value)) = fields.read()? {
+        match number {
+            1 => kind = value.varint()?,
+            2 => metric = value.text()?,
+            4 => help = value.text()?,
+            5 => unit = value.text()?,
+            _ => {}
+        }
+    }
+    all.descriptions.add(metric, type_name(kind), help, unit);
+    Ok(())
+}
+
+fn read_v2(body: &[u8]) -> Result<Samples> {
+    let (mut symbols, mut request) = (Vec::<&str>::new(), Fields(body));
+    while let Some((number, value)) = request.read()? {
+        if number == 4 {
+            symbols.push(value.text()?);
+        }
+    }
+    let (mut all, mut request, mut buffer) = (Samples::new(body.len()), Fields(body), String::new());
+    let (mut references, mut labels, mut samples) = (Vec::<u64>::new(), Vec::new(), Vec::new());
+    while let Some((number, value)) = request.read()? {
+        if number != 5 {
+            continue;
+        }
+        let metadata = split_v2(value.fields()?, &mut references, &mut samples, &mut all)?;
+        labels.clear();
+        for pair in references.chunks(2) {
+            labels.push((symbol(&symbols, pair[0])?, symbol(&symbols, *pair.get(1).ok_or(NO_SYMBOL)?)?));
+        }
+        if let Some((texts, metadata)) = all.add_labelled(&mut labels, &samples, &mut buffer)?.zip(metadata) {
+            describe_v2(texts.metric(), metadata, &symbols, &mut all).ok();
+        }
+    }
+    Ok(all)
+}
+
+/// Reads the samples of a series and the symbols of its labels, and returns its metadata.
+fn split_v2<'a>(
+    mut series: Fields<'a>,
+    references: &mut Vec<u64>,
+    samples: &mut Vec<Sample>,
+    all: &mut Samples,
+) -> Decoded<Option<Value<'a>>> {
+    let mut metadata = None;
+    references.clear();
+    samples.clear();
+    while let Some(field) = series.read()? {
+        match field {
+            (1, Value::Bytes(packed)) => {
+                let mut packed = Fields(packed);
+                while !packed.0.is_empty() {
+                    references.push(packed.varint()?);
                 }
             }
-            Some(other) => return Err(Error::new(UNKNOWN_MEDIA, format!("message \"{other}\" is not supported"))),
+            (1, value) => references.push(value.varint()?),
+            (2, value) => samples.push(sample(value.fields()?)?),
+            (3, _) => all.reject(HISTOGRAMS, 1),
+            (5, value) => metadata = Some(value),
+            _ => {}
         }
-        Ok(all)
     }
+    Ok(metadata)
+}
 
-    fn add(&mut self, mut labels: Vec<(&str, &str)>, samples: &[Sample], histograms_count: usize) -> Result<()> {
-        self.label_bytes +=
-            labels.iter().map(|(name, value)| name.len() + value.len() + 6).sum::<usize>() * samples.len().max(1);
-        if self.label_bytes > LABEL_BYTES_MAX {
-            return Err(too_large(LABEL_BYTES_MAX, "bytes of labels, counted for each sample"));
+fn describe_v2(metric: &str, metadata: Value<'_>, symbols: &[&str], all: &mut Samples) -> Decoded<()> {
+    let (mut fields, mut kind, mut help, mut unit) = (metadata.fields()?, type_name(0), "", "");
+    while let Some((number, value)) = fields.read()? {
+        match number {
+            1 => kind = type_name(value.varint()?),
+            3 => help = symbol(symbols, value.varint()?)?,
+            4 => unit = symbol(symbols, value.varint()?)?,
+            _ => {}
         }
-        let mut reject = |why, count| {
-            if count > 0 {
-                *self.rejected.entry(why).or_default() += count;
-            }
-        };
-        reject("native histograms, which are not supported", histograms_count);
-        labels.retain(|(_, value)| !value.is_empty());
-        let is_text = |(name, value): &(&str, &str)| !name.contains('\0') && !value.contains('\0');
-        let mut by_name = labels.iter().copied().filter(is_text).collect::<BTreeMap<_, _>>();
-        let Some(metric) = by_name.remove(NAME).filter(|_| by_name.len() + 1 == labels.len()) else {
-            reject("without a name, with a label twice or with a NUL character", samples.len());
-            return Ok(());
-        };
-        let others = serde_json::to_string(&by_name).map_err(|error| Error::internal(error.to_string()))?;
-        let values = self.series.entry((metric.to_owned(), others)).or_default();
-        for sample in samples {
-            if TIMES_MS.contains(&sample.time_ms) {
-                values.insert(sample.time_ms * 1000, sample.value());
-                self.count += 1;
-            } else {
-                reject("outside the years 1 to 9999", 1);
-            }
-        }
-        Ok(())
     }
+    let family = match (kind, metric.rsplit_once('_')) {
+        (
+            "histogram" | "gaugehistogram" | "summary",
+            Some((family, "bucket" | "sum" | "count" | "gsum" | "gcount")),
+        ) => family,
+        _ => metric,
+    };
+    all.descriptions.add(family, kind, help, unit);
+    Ok(())
+}
 
-    fn points(&self, table: &str) -> Points {
-        let rows = self
-            .series
-            .iter()
-            .flat_map(|(series, values)| values.iter().map(move |(time, value)| (series, *time, *value)))
-            .collect::<Vec<_>>();
-        let arrays: [ArrayRef; 5] = [
-            Arc::new(
-                TimestampMicrosecondArray::from_iter_values(rows.iter().map(|(_, time, _)| *time))
-                    .with_data_type(PgType::Timestamptz.arrow()),
-            ),
-            Arc::new(StringArray::from_iter_values(rows.iter().map(|((metric, _), ..)| metric))),
-            Arc::new(StringArray::from_iter_values(rows.iter().map(|((_, labels), ..)| labels))),
-            Arc::new(
-                rows.iter()
-                    .map(|(.., value)| Some(*value).filter(|value| value.to_bits() != STALE_BITS))
-                    .collect::<Float64Array>(),
-            ),
-            // Stored rows depend on this form.
-            Arc::new(StringArray::from_iter_values(
-                rows.iter().map(|((metric, labels), ..)| format!("{metric}{labels}")),
-            )),
-        ];
-        Points {
-            table: table.to_owned(),
-            columns: COLUMNS.map(|(name, ty)| OutputColumn::computed(name, ty)).into_iter().zip(arrays).collect(),
+fn symbol<'a>(symbols: &[&'a str], at: u64) -> Decoded<&'a str> {
+    symbols.get(at as usize).copied().ok_or(NO_SYMBOL)
+}
+
+fn sample(mut fields: Fields<'_>) -> Decoded<Sample> {
+    let mut sample = (0, 0.0);
+    while let Some((number, value)) = fields.read()? {
+        match number {
+            1 => sample.1 = value.double()?,
+            2 => sample.0 = value.varint()?.cast_signed(),
+            _ => {}
         }
     }
+    Ok(sample)
 }

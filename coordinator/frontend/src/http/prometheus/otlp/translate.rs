@@ -1,0 +1,233 @@
+//! From an `ExportMetricsServiceRequest` to samples. The fields are those of OpenTelemetry's `metrics.proto`.
+
+use super::attributes::{self, Labels};
+use super::message::{Field, Node};
+use super::names;
+use crate::http::answer::too_large;
+use crate::http::prometheus::samples::{Sample, Samples};
+use crate::http::prometheus::{NAME, STALE_BITS};
+use proto::Result;
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+const CUMULATIVE: u64 = 2;
+/// A flag of a data point that ends its series.
+const NO_RECORDED_VALUE: u64 = 1;
+const TARGET_INFO: &str = "target_info";
+/// Half of the time for which PromQL looks back, so that each point finds a sample of `target_info`.
+const TARGET_INFO_STEP_MS: i64 = 150_000;
+const PARTS_MAX: usize = 10_000;
+const REASONS_MAX: usize = 100;
+const BAD_ATTRIBUTE: &str = "an attribute has a NUL character, or a key without letters and digits";
+
+#[derive(Clone, Copy, PartialEq)]
+enum Kind {
+    Gauge,
+    Sum,
+    Histogram,
+    ExponentialHistogram,
+    Summary,
+}
+
+const KINDS: [(Field, Kind); 5] = [
+    ((5, "gauge"), Kind::Gauge),
+    ((7, "sum"), Kind::Sum),
+    ((9, "histogram"), Kind::Histogram),
+    ((10, "exponentialHistogram"), Kind::ExponentialHistogram),
+    ((11, "summary"), Kind::Summary),
+];
+
+#[derive(Default)]
+pub struct Translation {
+    pub samples: Samples,
+    /// The rows of each data point.
+    pub point_rows: Vec<Range<usize>>,
+    /// Data points that were left out.
+    pub rejected_count: usize,
+    pub reasons: Vec<String>,
+    /// `job` and `instance` of the current resource, and the times of its points.
+    target: Labels,
+    times_ms: BTreeSet<i64>,
+    buffer: String,
+}
+
+/// One sample of a data point: what it adds to the metric's name and to the labels, and its value.
+struct Part {
+    suffix: &'static str,
+    label: Option<(&'static str, f64)>,
+    value: f64,
+}
+
+impl Translation {
+    /// # Errors
+    /// `22P02` for a malformed message, `54000` for one that is too large.
+    pub fn of(request: Node<'_>) -> Result<Translation> {
+        let mut all = Translation::default();
+        request.each((1, "resourceMetrics"), |resource| all.add_resource(resource))?;
+        Ok(all)
+    }
+
+    fn add_resource(&mut self, message: Node<'_>) -> Result<()> {
+        let resource = message.get((1, "resource"))?.map(|resource| attributes::read(resource, (1, "attributes")));
+        let mut others = resource.transpose()?.unwrap_or_default();
+        let [namespace, service, instance] =
+            ["service.namespace", "service.name", "service.instance.id"].map(|key| others.remove(key));
+        let job = match (namespace, service) {
+            (Some(namespace), Some(service)) => format!("{namespace}/{service}"),
+            (_, service) => service.unwrap_or_default().into_owned(),
+        };
+        self.target =
+            [("job".to_owned(), job), ("instance".to_owned(), instance.unwrap_or_default().into_owned())].into();
+        self.target.retain(|_, value| !value.is_empty());
+        message.each((2, "scopeMetrics"), |scope| scope.each((2, "metrics"), |metric| self.add_metric(metric)))?;
+
+        let times_ms = std::mem::take(&mut self.times_ms);
+        let (Some(&first), Some(&last), false) = (times_ms.first(), times_ms.last(), others.is_empty()) else {
+            return Ok(());
+        };
+        match attributes::labels(&others) {
+            Some(labels)
+                if !self.target.is_empty() || labels.contains_key("job") || labels.contains_key("instance") =>
+            {
+                let steps = times_ms.iter().map(|time| time - (time - first) % TARGET_INFO_STEP_MS);
+                let mut samples = steps.chain([last]).map(|time| (time, 1.0)).collect::<Vec<Sample>>();
+                samples.dedup();
+                self.add_series(&[(NAME, TARGET_INFO)], &labels, &samples)?;
+                self.samples.descriptions.add(TARGET_INFO, "gauge", "Target metadata", "");
+            }
+            Some(_) => {}
+            None => self.report(TARGET_INFO, BAD_ATTRIBUTE),
+        }
+        Ok(())
+    }
+
+    fn add_metric(&mut self, metric: Node<'_>) -> Result<()> {
+        let sent_name = metric.read((1, "name"), Node::text)?;
+        for (field, kind) in KINDS {
+            if let Some(data) = metric.get(field)? {
+                return self.add_data(metric, &sent_name, kind, data);
+            }
+        }
+        self.report(&sent_name, "its type is not supported");
+        Ok(())
+    }
+
+    fn add_data(&mut self, metric: Node<'_>, sent_name: &str, kind: Kind, data: Node<'_>) -> Result<()> {
+        let unit = metric.read((3, "unit"), Node::text)?;
+        let (type_name, ending) = match kind {
+            Kind::Sum if data.read((3, "isMonotonic"), Node::integer)? != 0 => ("counter", Some("total")),
+            Kind::Gauge if unit == "1" => ("gauge", Some("ratio")),
+            Kind::Gauge | Kind::Sum => ("gauge", None),
+            Kind::Histogram | Kind::ExponentialHistogram => ("histogram", None),
+            Kind::Summary => ("summary", None),
+        };
+        let units = names::unit_suffixes(&unit);
+        let name = match kind {
+            Kind::ExponentialHistogram => Err("exponential histograms are not supported"),
+            Kind::Sum | Kind::Histogram if data.read((2, "aggregationTemporality"), Node::integer)? != CUMULATIVE => {
+                Err("delta temporality is not supported")
+            }
+            _ => names::metric(sent_name, &units, ending).ok_or("its name has no letter and no digit"),
+        };
+        let mut problem = None;
+        data.each((1, "dataPoints"), |point| {
+            let why = match &name {
+                Ok(name) => self.add_point(name, kind, point)?,
+                Err(why) => Some(*why),
+            };
+            self.rejected_count += usize::from(why.is_some());
+            problem = problem.or(why);
+            Ok(())
+        })?;
+        if let Some(why) = problem {
+            self.report(sent_name, why);
+        }
+        if let Ok(name) = name {
+            let help = metric.read((2, "description"), Node::text)?;
+            self.samples.descriptions.add(&name, type_name, &help, &units.join("_"));
+        }
+        Ok(())
+    }
+
+    /// Returns the reason if it is left out.
+    fn add_point(&mut self, name: &str, kind: Kind, point: Node<'_>) -> Result<Option<&'static str>> {
+        let (attributes_field, flags_field) = if kind == Kind::Histogram { (9, 10) } else { (7, 8) };
+        let Some(labels) = attributes::labels(&attributes::read(point, (attributes_field, "attributes"))?) else {
+            return Ok(Some(BAD_ATTRIBUTE));
+        };
+        let is_stale = point.read((flags_field, "flags"), Node::integer)? & NO_RECORDED_VALUE != 0;
+        let time_ms = point.read((3, "timeUnixNano"), Node::integer)?.cast_signed() / 1_000_000;
+        let first_row = self.samples.rows_count();
+        for Part { suffix, label, value } in parts(kind, point)? {
+            let (name, label) = (format!("{name}{suffix}"), label.map(|(name, bound)| (name, shown_bound(bound))));
+            let mut own = vec![(NAME, name.as_str())];
+            own.extend(label.as_ref().map(|(name, bound)| (*name, bound.as_str())));
+            let value = if is_stale { f64::from_bits(STALE_BITS) } else { value };
+            if !self.add_series(&own, &labels, &[(time_ms, value)])? {
+                return Ok(Some(BAD_ATTRIBUTE));
+            }
+        }
+        self.point_rows.push(first_row..self.samples.rows_count());
+        self.times_ms.insert(time_ms);
+        Ok(None)
+    }
+
+    /// The series' `own` labels and those of the target replace `others` of the same names. Returns whether they are valid.
+    fn add_series(&mut self, own: &[(&str, &str)], others: &Labels, samples: &[Sample]) -> Result<bool> {
+        let is_free = |name: &str| !self.target.contains_key(name) && own.iter().all(|own| own.0 != name);
+        let all = others.iter().filter(|(name, _)| is_free(name.as_str())).chain(&self.target);
+        let mut labels = own.to_vec();
+        labels.extend(all.map(|(name, value)| (name.as_str(), value.as_str())));
+        Ok(self.samples.add_labelled(&mut labels, samples, &mut self.buffer)?.is_some())
+    }
+
+    fn report(&mut self, metric: &str, why: &str) {
+        let reason = format!("metric \"{metric:.255}\": {why}");
+        if self.reasons.len() < REASONS_MAX && !self.reasons.contains(&reason) {
+            self.reasons.push(reason);
+        }
+    }
+}
+
+fn parts(kind: Kind, point: Node<'_>) -> Result<Vec<Part>> {
+    let plain = |suffix: &'static str, value: f64| Part { suffix, label: None, value };
+    if matches!(kind, Kind::Gauge | Kind::Sum) {
+        let value = match point.get((6, "asInt"))? {
+            Some(integer) => integer.integer()?.cast_signed() as f64,
+            None => point.read((4, "asDouble"), Node::double)?,
+        };
+        return Ok(vec![plain("", value)]);
+    }
+    let count = point.read((4, "count"), Node::integer)? as f64;
+    let sum = point.get((5, "sum"))?.map(Node::double).transpose()?;
+    let mut parts = vec![plain("_count", count)];
+    if kind == Kind::Summary {
+        parts.push(plain("_sum", sum.unwrap_or_default()));
+        point.each((6, "quantileValues"), |pair| {
+            if parts.len() > PARTS_MAX {
+                return Err(too_large(PARTS_MAX, "quantiles in a data point"));
+            }
+            let label = Some(("quantile", pair.read((1, "quantile"), Node::double)?));
+            parts.push(Part { suffix: "", label, value: pair.read((2, "value"), Node::double)? });
+            Ok(())
+        })?;
+        return Ok(parts);
+    }
+    parts.extend(sum.map(|sum| plain("_sum", sum)));
+    let bucket = |bound: f64, value: f64| Part { suffix: "_bucket", label: Some(("le", bound)), value };
+    let (bounds, mut total) = (point.numbers((7, "explicitBounds"), Node::double)?, 0_u64);
+    for (bound, count) in bounds.into_iter().zip(point.numbers((6, "bucketCounts"), Node::integer)?) {
+        total = total.saturating_add(count);
+        parts.push(bucket(bound, total as f64));
+    }
+    parts.push(bucket(f64::INFINITY, count));
+    Ok(parts)
+}
+
+fn shown_bound(bound: f64) -> String {
+    match bound {
+        f64::INFINITY => "+Inf".to_owned(),
+        f64::NEG_INFINITY => "-Inf".to_owned(),
+        _ => bound.to_string(),
+    }
+}

@@ -1,0 +1,153 @@
+//! The three texts that a row has of its series, and a cache of them by the bytes in which remote write sends the labels.
+
+use super::NAME;
+use foldhash::fast::RandomState;
+use hashbrown::HashTable;
+use std::hash::BuildHasher;
+
+/// A full cache starts over after so many misses for each of its entries. Scrapes go round all series, so evicting the oldest entry
+/// at each miss would leave no hits.
+const MISSES_PER_ENTRY_MAX: usize = 64;
+
+/// The column `_series`, which begins with `metric`, and then the column `labels`.
+#[derive(Clone, Copy)]
+pub struct SeriesTexts<'a> {
+    all: &'a str,
+    metric_end: u32,
+    series_end: u32,
+}
+
+impl<'a> SeriesTexts<'a> {
+    /// Prints into `out`. `None` for labels without a name, with a label twice or with a NUL character.
+    pub fn print(labels: &mut Vec<(&str, &str)>, out: &'a mut String) -> Option<SeriesTexts<'a>> {
+        labels.retain(|(_, value)| !value.is_empty());
+        if !labels.is_sorted_by(|a, b| a.0 < b.0) {
+            labels.sort_unstable_by_key(|label| label.0);
+            labels.is_sorted_by(|a, b| a.0 < b.0).then_some(())?;
+        }
+        out.clear();
+        out.extend(labels.iter().flat_map(|(name, value)| [*name, *value]));
+        let escapes = out.bytes().fold(false, |found, byte| found | (byte < b' ') | (byte == b'"') | (byte == b'\\'));
+        if escapes && out.contains('\0') {
+            return None;
+        }
+        let (_, metric) = labels.remove(labels.iter().position(|(name, _)| *name == NAME)?);
+        // Stored rows depend on this form.
+        metric.clone_into(out);
+        push_object(out, labels, escapes, [":", ","]);
+        let series_end = out.len() as u32;
+        // The stored form of `jsonb`.
+        labels.sort_by_key(|(name, _)| name.len());
+        push_object(out, labels, escapes, [": ", ", "]);
+        Some(SeriesTexts { all: out, metric_end: metric.len() as u32, series_end })
+    }
+
+    pub fn metric(self) -> &'a str {
+        &self.all[..self.metric_end as usize]
+    }
+
+    pub fn series(self) -> &'a str {
+        &self.all[..self.series_end as usize]
+    }
+
+    pub fn labels(self) -> &'a str {
+        &self.all[self.series_end as usize..]
+    }
+}
+
+#[inline(always)]
+fn push_object(out: &mut String, labels: &[(&str, &str)], escapes: bool, [colon, comma]: [&str; 2]) {
+    let push_quoted = |text: &str, out: &mut String| {
+        if escapes {
+            return types::json_quoted(text, out);
+        }
+        out.push('"');
+        out.push_str(text);
+        out.push('"');
+    };
+    out.push('{');
+    for (at, &(name, value)) in labels.iter().enumerate() {
+        if at > 0 {
+            out.push_str(comma);
+        }
+        push_quoted(name, out);
+        out.push_str(colon);
+        push_quoted(value, out);
+    }
+    out.push('}');
+}
+
+#[derive(Default)]
+pub struct SeriesCache {
+    hasher: RandomState,
+    /// Positions in `entries`.
+    index: HashTable<u32>,
+    entries: Vec<CachedSeries>,
+    bytes: usize,
+    misses_count: usize,
+}
+
+pub struct CachedSeries {
+    sent: Box<[u8]>,
+    texts: Box<str>,
+    metric_end: u32,
+    series_end: u32,
+}
+
+impl CachedSeries {
+    pub fn new(sent: &[u8], texts: SeriesTexts<'_>) -> CachedSeries {
+        let SeriesTexts { all, metric_end, series_end } = texts;
+        CachedSeries { sent: sent.into(), texts: all.into(), metric_end, series_end }
+    }
+}
+
+impl SeriesCache {
+    pub fn get(&self, sent: &[u8]) -> Option<SeriesTexts<'_>> {
+        let at = self.index.find(self.hasher.hash_one(sent), |at| *self.entries[*at as usize].sent == *sent)?;
+        let CachedSeries { texts, metric_end, series_end, .. } = &self.entries[*at as usize];
+        Some(SeriesTexts { all: texts, metric_end: *metric_end, series_end: *series_end })
+    }
+
+    pub fn has_room(&self) -> bool {
+        self.bytes < proto::budget::share(64, 1 << 20..=48 << 20)
+    }
+
+    /// Notes the misses of a request, and adds as many of their series as there is room for.
+    pub fn add(&mut self, misses_count: usize, new: Vec<CachedSeries>) {
+        self.misses_count += misses_count;
+        if self.misses_count > self.entries.len() * MISSES_PER_ENTRY_MAX && !self.has_room() {
+            *self = SeriesCache::default();
+        }
+        for series in new {
+            if self.has_room() && self.get(&series.sent).is_none() {
+                self.bytes += series.sent.len() + series.texts.len() + size_of::<CachedSeries>();
+                let at = self.entries.len() as u32;
+                self.entries.push(series);
+                let hash = |at: &u32| self.hasher.hash_one(&*self.entries[*at as usize].sent);
+                self.index.insert_unique(hash(&at), at, hash);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn texts_are_those_of_a_json_printer_and_of_jsonb() {
+        for odd in (1..=0x100).filter_map(char::from_u32).map(|character| format!("{character}x")) {
+            let others = [("job", "a"), ("z", odd.as_str()), (odd.as_str(), "b"), ("instance", "c"), ("mm", "d")];
+            let (mut labels, mut out) = ([&others[..], &[(NAME, "up"), ("job", "")]].concat(), String::new());
+            let texts = SeriesTexts::print(&mut labels, &mut out).unwrap();
+            let json = serde_json::to_string(&BTreeMap::from(others)).unwrap();
+            assert_eq!(texts.metric(), "up");
+            assert_eq!(texts.series(), format!("up{json}"));
+            assert_eq!(texts.labels(), types::normalize_jsonb(&json).unwrap());
+        }
+        for wrong in [[(NAME, ""), ("a", "b")], [(NAME, "a"), (NAME, "a")], [(NAME, "a"), ("b", "\0")]] {
+            assert!(SeriesTexts::print(&mut wrong.to_vec(), &mut String::new()).is_none());
+        }
+    }
+}
