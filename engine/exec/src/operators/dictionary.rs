@@ -68,6 +68,15 @@ pub(super) fn coded(plan: &Plan) -> Result<Option<Plan>> {
     Ok(Some(Arc::new(ProjectionExec::try_new(exprs, input)?)))
 }
 
+/// Whether one of the expressions computes something from a text column.
+pub(super) fn computes_on_texts<'a>(
+    exprs: impl IntoIterator<Item = &'a Arc<dyn PhysicalExpr>>,
+    input: &Schema,
+) -> bool {
+    let mut columns = exprs.into_iter().filter(|expr| !expr.is::<Column>()).flat_map(collect_columns);
+    columns.any(|column| *input.field(column.index()).data_type() == DataType::Utf8)
+}
+
 /// `expr` for an input that has codes in place of some texts. `as_codes`: a text it makes may be one of them.
 pub(super) fn over_codes(
     expr: &Arc<dyn PhysicalExpr>,

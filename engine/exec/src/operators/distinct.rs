@@ -2,24 +2,17 @@
 //! memory, or a message. Here such states are taken apart, and `overflow` puts the results together.
 
 use super::aggregate::{accumulator, add_empty_groups};
-use super::buckets::{Batches, HELD_BYTES_MIN, deferred, listed, with_columns};
-use super::overflow::{merged, states_schema};
-use super::substitute::{Operator, Run};
+use super::buckets::{Batches, listed, with_columns};
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, UInt32Array};
 use arrow::buffer::OffsetBuffer;
-use arrow::compute::{filter_record_batch, interleave, take};
+use arrow::compute::{interleave, take};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use datafusion::common::Result;
 use datafusion::execution::SendableRecordBatchStream;
-use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::logical_expr::{Accumulator, EmitTo};
-use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_expr::expressions::Column;
-use datafusion::physical_plan::aggregates::{
-    AggregateExec, AggregateInputMode, AggregateOutputMode, aggregate_expressions,
-};
-use datafusion::physical_plan::metrics::BaselineMetrics;
+use datafusion::physical_plan::aggregates::AggregateExec;
 use futures::{StreamExt, TryStreamExt, stream};
 use std::sync::Arc;
 use types::numeric::FREE as NUMERIC;
@@ -147,104 +140,6 @@ fn empty_states(aggregate: &AggregateExec) -> Result<Vec<ArrayRef>> {
     Ok(states)
 }
 
-fn state_of(accumulator: &mut dyn Accumulator) -> Result<Vec<ArrayRef>> {
+pub(super) fn state_of(accumulator: &mut dyn Accumulator) -> Result<Vec<ArrayRef>> {
     accumulator.state()?.iter().map(|value| value.to_array()).collect()
-}
-
-/// An aggregate without GROUP BY. Unlike DataFusion's, it passes its states on when it runs out of memory.
-pub(super) struct Ungrouped(pub Arc<AggregateExec>);
-
-impl Operator for Ungrouped {
-    fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
-        let (aggregate, schema, metrics) = (Arc::clone(&self.0), Arc::clone(&run.schema), run.metrics.clone());
-        let consumer = MemoryConsumer::new(format!("Aggregate[{}]", run.partition)).with_can_spill(true);
-        let mut work = Work {
-            arguments: aggregate_expressions(aggregate.aggr_expr(), aggregate.mode(), 0)?,
-            aggregate: Arc::clone(&aggregate),
-            input: Some(input),
-            accumulators: Vec::new(),
-            memory: consumer.register(run.context.memory_pool()),
-            busy: metrics.clone(),
-        };
-        let rows = deferred(async move {
-            work.fill().await?;
-            if aggregate.mode().output_mode() == AggregateOutputMode::Partial {
-                return Ok(with_short_lists(work.states(Arc::clone(&run.schema)).boxed(), aggregate));
-            }
-            if work.input.is_some() {
-                return Ok(merged(&aggregate, work.states(states_schema(&aggregate)?), &run));
-            }
-            let values = work.accumulators.iter_mut().map(|accumulator| accumulator.evaluate()?.to_array());
-            Ok(listed(vec![RecordBatch::try_new(Arc::clone(&run.schema), values.collect::<Result<_>>()?)?]))
-        });
-        Ok(with_columns(schema, rows.inspect_ok(move |batch| metrics.record_output(batch.num_rows()))))
-    }
-}
-
-struct Work {
-    aggregate: Arc<AggregateExec>,
-    arguments: Vec<Vec<Arc<dyn PhysicalExpr>>>,
-    /// `None` once it has ended.
-    input: Option<SendableRecordBatchStream>,
-    /// Empty once their states have left.
-    accumulators: Vec<Box<dyn Accumulator>>,
-    memory: MemoryReservation,
-    busy: BaselineMetrics,
-}
-
-impl Work {
-    /// Gives rows to new accumulators, until the input or the memory ends.
-    async fn fill(&mut self) -> Result<()> {
-        for function in self.aggregate.aggr_expr() {
-            self.accumulators.push(function.create_accumulator()?);
-        }
-        while let Some(input) = &mut self.input {
-            let Some(batch) = input.try_next().await? else { break };
-            let bytes = self.add(&batch)?;
-            if self.memory.try_resize(bytes).is_err() && bytes > HELD_BYTES_MIN {
-                return Ok(());
-            }
-        }
-        self.input = None;
-        Ok(())
-    }
-
-    /// Returns the size of the accumulators.
-    fn add(&mut self, batch: &RecordBatch) -> Result<usize> {
-        let _busy = self.busy.elapsed_compute().timer();
-        let merges = self.aggregate.mode().input_mode() == AggregateInputMode::Partial;
-        let inputs = self.arguments.iter().zip(self.aggregate.filter_expr());
-        for (accumulator, (arguments, filter)) in self.accumulators.iter_mut().zip(inputs) {
-            let rows = match filter.as_ref().filter(|_| !merges) {
-                Some(filter) => {
-                    filter_record_batch(batch, filter.evaluate(batch)?.into_array(batch.num_rows())?.as_boolean())?
-                }
-                None => batch.clone(),
-            };
-            let values = arguments.iter().map(|argument| argument.evaluate(&rows)?.into_array(rows.num_rows()));
-            let values = values.collect::<Result<Vec<_>>>()?;
-            if merges { accumulator.merge_batch(&values)? } else { accumulator.update_batch(&values)? }
-        }
-        Ok(self.accumulators.iter().map(|accumulator| accumulator.size()).sum())
-    }
-
-    /// One row for each time that the memory is full, and one at the end.
-    fn states(self, schema: SchemaRef) -> SendableRecordBatchStream {
-        with_columns(Arc::clone(&schema), stream::try_unfold(self, move |work| work.next_state(Arc::clone(&schema))))
-    }
-
-    async fn next_state(mut self, schema: SchemaRef) -> Result<Option<(RecordBatch, Work)>> {
-        if self.accumulators.is_empty() {
-            if self.input.is_none() {
-                return Ok(None);
-            }
-            self.fill().await?;
-        }
-        let mut columns = Vec::new();
-        for mut accumulator in self.accumulators.drain(..) {
-            columns.extend(state_of(accumulator.as_mut())?);
-        }
-        self.memory.free();
-        Ok(Some((RecordBatch::try_new(schema, columns)?, self)))
-    }
 }

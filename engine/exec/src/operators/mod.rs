@@ -6,7 +6,7 @@
 //!
 //! `substitute` puts an operator into another's place · `aggregate` groups rows, with `keys`, `groups` and `states` · `sort` ·
 //! `join` · `buckets` are the spill files of joins, and of aggregates in `overflow` and `distinct` · `feed` hands rows to DataFusion's
-//! operators · `window_functions` · `projection` · `dictionary` texts by their places in a
+//! operators · `ungrouped` · `window_functions` · `projection` · `dictionary` texts by their places in a
 //! dictionary · `sieve` filters, `in_turn` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
 //! `scan_predicates` passes the conditions of a filter to the store.
@@ -30,6 +30,7 @@ mod sort;
 mod states;
 mod substitute;
 mod top_rows;
+mod ungrouped;
 mod window_functions;
 mod windows;
 
@@ -52,7 +53,7 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use dictionary::coded;
-use distinct::{Ungrouped, has_lists};
+use distinct::has_lists;
 use first_of_group::FirstOfGroup;
 use in_turn::in_turn;
 use join::SpillingJoinExec;
@@ -62,6 +63,7 @@ use samples::SeriesExec;
 use sieve::{Sieve, SieveExec};
 use sort::Sort;
 use std::sync::Arc;
+use ungrouped::Ungrouped;
 use window_functions::WindowFunctions;
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -109,6 +111,7 @@ pub(crate) fn on_node(plan: Plan) -> Result<Plan> {
                 .map(|input| sieve.in_texts(input))
                 .transpose()?
                 .map(|sieve| Arc::new(sieve) as Plan),
+            None if node.is::<ProjectionExec>() => Projection::over_codes(&node)?,
             _ => substitute(&node)?,
         };
         Ok(own.map_or(Transformed::no(node), Transformed::yes))
@@ -173,6 +176,9 @@ fn substitute(node: &Plan) -> Result<Option<Plan>> {
         let input = streaming(input)?;
         return Ok(Some(match Aggregation::of(aggregate) {
             Some(own) => SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own),
+            None if let Some(input) = Ungrouped::coded_input(aggregate, &input)? => {
+                SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
+            }
             None => replace_children_if_necessary(Arc::clone(node), vec![input])?,
         }));
     }

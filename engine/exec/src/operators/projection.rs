@@ -1,15 +1,32 @@
-//! A projection with this run's constants. Making a `ProjectionExec` anew takes longer than computing a few rows.
+//! A projection with this run's constants, or over codes. Making a `ProjectionExec` anew takes longer than computing a few rows.
 
-use super::substitute::{Operator, Run};
+use super::Plan;
+use super::dictionary::{coded, computes_on_texts, over_codes};
+use super::substitute::{Operator, Run, SubstituteExec};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::common::Result;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::StreamExt;
 use std::sync::Arc;
 
 pub(super) struct Projection(pub Arc<[Arc<dyn PhysicalExpr>]>);
+
+impl Projection {
+    /// In the place of a projection that computes something from the texts of a scan.
+    pub fn over_codes(node: &Plan) -> Result<Option<Plan>> {
+        let Some(own) = node.downcast_ref::<ProjectionExec>().filter(|_| !SubstituteExec::is(node)) else {
+            return Ok(None);
+        };
+        let exprs = own.expr().iter().map(|column| &column.expr);
+        let input = if computes_on_texts(exprs.clone(), &own.input().schema()) { coded(own.input())? } else { None };
+        let Some(input) = input else { return Ok(None) };
+        let exprs = exprs.map(|expr| over_codes(expr, &input.schema(), false)).collect::<Result<_>>()?;
+        Ok(Some(SubstituteExec::plan(node, input, Projection(exprs))))
+    }
+}
 
 impl Operator for Projection {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
