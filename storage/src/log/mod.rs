@@ -56,6 +56,8 @@ pub struct Log {
     truncating: Mutex<()>,
     /// The last answer of `bytes`.
     known_bytes: AtomicU64,
+    /// A copy of `State::end`. The store asks for it under its own lock, and must not wait for a write then.
+    end: AtomicU64,
 }
 
 struct State {
@@ -151,7 +153,7 @@ impl Log {
 
     /// The position behind the last record; the next one begins there, or behind a file header.
     pub fn end(&self) -> Lsn {
-        Lsn(self.state.lock().end)
+        Lsn(self.end.load(Ordering::SeqCst))
     }
 
     /// The size of its files. Never waits: while the log is being written, it repeats its last answer.
@@ -215,6 +217,7 @@ impl Log {
         }
         METRICS.log_bytes.add(framed);
         state.end += framed;
+        self.end.store(state.end, Ordering::SeqCst);
         state.chain = chain;
         Ok(Lsn(lsn))
     }
@@ -243,6 +246,7 @@ impl Log {
             Ok(file) => {
                 state.files.push_back(state.end);
                 state.end += FILE_HEADER_BYTES;
+                self.end.store(state.end, Ordering::SeqCst);
                 state.synced = state.end;
                 state.file = file;
                 Ok(())

@@ -67,6 +67,7 @@ pub(super) fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: LogOptions, visit: Vi
         truncating: Mutex::new(()),
         sync_ended: Condvar::new(),
         known_bytes: 0.into(),
+        end: end.into(),
     })
 }
 
