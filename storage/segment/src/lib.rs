@@ -33,6 +33,7 @@ mod columns;
 mod dictionary;
 mod index;
 mod matching;
+mod metadata;
 mod page_cache;
 mod pages;
 mod prune;

@@ -1,0 +1,108 @@
+//! What the footer and the directory of series tell about rows, for readers that want that in place of the rows.
+
+use super::columns::{Stored, comparable, restore};
+use super::read::last_rows_of;
+use super::{OpenSegment, Selection, series};
+use crate::address::PartView;
+use crate::error::Result;
+use crate::projection::{Projection, ScanColumn};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, UInt64Array, new_null_array};
+use arrow::compute::{cast, nullif};
+use arrow::datatypes::{DataType, Float64Type, Int64Type};
+use parquet::arrow::arrow_reader::statistics::StatisticsConverter;
+use proto::{ColumnMetadata, MetadataSink, PartsMetadata, ScanTally};
+use std::ops::Range;
+
+impl OpenSegment {
+    /// Offers the row groups to the sink, and returns the rows of those that it declines. The reader's snapshot has all commits of
+    /// the segment.
+    pub fn offer(
+        &self,
+        sink: &dyn MetadataSink,
+        view: &PartView,
+        projection: &Projection,
+        tally: &ScanTally,
+    ) -> Vec<Range<u32>> {
+        let groups = self.group_starts.iter().zip(self.parquet().row_groups());
+        let groups = groups.map(|(start, group)| *start..start + group.num_rows() as u32).collect::<Vec<_>>();
+        let hidden =
+            |rows: &Range<u32>| view.hidden.as_ref().map_or(0, |hidden| hidden.range_cardinality(rows.clone()));
+        let column = |wanted: &ScanColumn| {
+            self.described(wanted).unwrap_or_else(|| {
+                let unknown = new_null_array(wanted.field.data_type(), groups.len());
+                ColumnMetadata { nulls: UInt64Array::new_null(groups.len()), mins: unknown.clone(), maxes: unknown }
+            })
+        };
+        let parts = PartsMetadata {
+            chunk: view.chunk,
+            rows: groups.iter().map(|rows| rows.len() as u64).collect(),
+            hidden: groups.iter().map(hidden).collect(),
+            columns: projection.columns.iter().map(column).collect(),
+        };
+        let mut declined = Vec::new();
+        for (at, is_taken) in sink.offer(&parts).into_iter().enumerate() {
+            match is_taken {
+                true => tally.rows_from_metadata.add((parts.rows[at] - parts.hidden[at]) as usize),
+                false => declined.push(groups[at].clone()),
+            }
+        }
+        declined
+    }
+
+    fn described(&self, wanted: &ScanColumn) -> Option<ColumnMetadata> {
+        let (root, ty) = (self.root(wanted.id)?, wanted.field.data_type());
+        let field = self.field(wanted.id).filter(|field| field.data_type() == ty && !ty.is_nested())?;
+        let (groups, stored) = (self.parquet().row_groups(), self.columns[root].stored);
+        let told = StatisticsConverter::try_new(field.name(), self.metadata.schema(), self.metadata.parquet_schema());
+        let told = told.ok()?.with_missing_null_counts_as_zero(false);
+        let bound = |values: Option<ArrayRef>, is_exact: Option<BooleanArray>| {
+            let values = values.filter(|_| comparable(ty) && stored != Stored::FloatWithNan);
+            let values = values.filter(|values| values.data_type() == self.metadata.schema().field(root).data_type());
+            let values = values.zip(is_exact).and_then(|(values, is_exact)| exact(&values, &is_exact));
+            values.map_or_else(|| new_null_array(ty, groups.len()), |values| restore(stored, values))
+        };
+        Some(ColumnMetadata {
+            nulls: told.row_group_null_counts(groups).ok()?,
+            mins: bound(told.row_group_mins(groups).ok(), told.row_group_is_min_value_exact(groups).ok()),
+            maxes: bound(told.row_group_maxes(groups).ok(), told.row_group_is_max_value_exact(groups).ok()),
+        })
+    }
+
+    /// The last row of each series in each slice of time, and the position of each. `None` without a directory of series.
+    ///
+    /// # Errors
+    /// When the directory cannot be read.
+    pub fn last_positions(
+        &self,
+        projection: &Projection,
+        tally: &ScanTally,
+    ) -> Result<Option<(RecordBatch, Vec<u32>)>> {
+        let Some(entries) = self.last_rows(tally)? else { return Ok(None) };
+        let Some(ends) = entries.columns().last().and_then(|ends| ends.as_primitive_opt::<Int64Type>()) else {
+            return Ok(None);
+        };
+        let positions = ends.values().iter().map(|end| (end - 1) as u32).collect();
+        Ok(Some((last_rows_of(self, &entries, projection)?, positions)))
+    }
+
+    /// Whether each row of `last_positions` is known to be the only one of its series with its time.
+    pub fn is_untied(&self) -> bool {
+        series::is_untied(self.parquet())
+    }
+}
+
+/// NULL for bounds that no row may have: shortened texts, and zeros, which Parquet gives a sign of its own.
+fn exact(bounds: &ArrayRef, is_exact: &BooleanArray) -> Option<ArrayRef> {
+    let floats = bounds.data_type().is_floating().then(|| cast(bounds, &DataType::Float64)).transpose().ok()?;
+    let is_zero =
+        |at: usize| floats.as_ref().is_some_and(|floats| floats.as_primitive::<Float64Type>().value(at) == 0.0);
+    let is_unknown = is_exact.iter().enumerate().map(|(at, is_exact)| is_exact != Some(true) || is_zero(at));
+    nullif(bounds.as_ref(), &BooleanArray::from(is_unknown.collect::<Vec<_>>())).ok()
+}
+
+impl Selection {
+    /// Keeps only the rows in these ascending ranges.
+    pub fn restrict(&mut self, rows: &[Range<u32>]) {
+        self.rows = super::prune::intersect(&self.rows, rows);
+    }
+}
