@@ -28,7 +28,7 @@ pub const CRATES: &[Crate] = &[
     Crate {
         name: "functions",
         folder: "engine/functions",
-        edges: &["proto", "types", "tree", "patterns", "definitions", "resources"],
+        edges: &["kernels", "proto", "types", "tree", "patterns", "definitions", "resources"],
     },
     Crate {
         name: "semantics",

@@ -83,9 +83,13 @@ type Kernel = fn(&dyn Datum, &dyn Datum) -> Result<ArrayRef, ArrowError>;
 fn float(call: &Call, kernel: Kernel, verdict: fn(f64, f64, f64) -> Result<(), Error>) -> Result<ArrayRef> {
     let (left, right) = (datum(&call.args[0])?, datum(&call.args[1])?);
     let result = kernel(left.as_ref(), right.as_ref())?;
+    // No branch for each value, so that the loop is vectorized.
+    let is_usual = |value: f64| (value.abs() < f64::INFINITY) & (value != 0.0);
     let fine = match call.result {
-        DataType::Float32 => result.as_primitive::<Float32Type>().values().iter().all(|v| v.is_finite() && *v != 0.0),
-        _ => result.as_primitive::<Float64Type>().values().iter().all(|v| v.is_finite() && *v != 0.0),
+        DataType::Float32 => {
+            result.as_primitive::<Float32Type>().values().iter().fold(true, |all, v| all & is_usual(f64::from(*v)))
+        }
+        _ => result.as_primitive::<Float64Type>().values().iter().fold(true, |all, v| all & is_usual(*v)),
     };
     if fine {
         return Ok(result);
@@ -94,7 +98,7 @@ fn float(call: &Call, kernel: Kernel, verdict: fn(f64, f64, f64) -> Result<(), E
     let arrays = [double(call.array(0)?)?, double(call.array(1)?)?, double(Arc::clone(&result))?];
     let [left, right, results] = arrays.each_ref().map(|array| array.as_primitive::<Float64Type>());
     for (row, value) in results.iter().enumerate() {
-        if let Some(value) = value {
+        if let Some(value) = value.filter(|value| !is_usual(*value)) {
             verdict(left.value(row), right.value(row), value).map_err(raise)?;
         }
     }

@@ -12,6 +12,7 @@ use arrow::datatypes::{
 };
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
+use kernels::Kernels;
 use proto::{Error, SqlState};
 use std::sync::Arc;
 use types::numeric::{Numeric, Rounding, Word};
@@ -85,13 +86,15 @@ fn round(call: &Call, rounding: Rounding) -> Result<ArrayRef> {
     }
     let values = call.array(0)?;
     if let DataType::Float64 = values.data_type() {
-        let rounded: Float64Array = values.as_primitive::<Float64Type>().unary(|value| match rounding {
-            Rounding::HalfAway => value.round_ties_even(),
-            Rounding::Zero => value.trunc(),
-            Rounding::Up => value.ceil(),
-            Rounding::Down => value.floor(),
-        });
-        return Ok(Arc::new(rounded));
+        let floats = values.as_primitive::<Float64Type>();
+        let (kernels, mut rounded) = (Kernels::best(), floats.values().to_vec());
+        match rounding {
+            Rounding::HalfAway => kernels.round_ties_even(&mut rounded),
+            Rounding::Zero => kernels.trunc(&mut rounded),
+            Rounding::Up => kernels.ceil(&mut rounded),
+            Rounding::Down => kernels.floor(&mut rounded),
+        }
+        return Ok(Arc::new(Float64Array::new(rounded.into(), values.nulls().cloned())));
     }
     let from = i32::from(scale_of(values.data_type()));
     let to = i32::from(scale_of(call.result));

@@ -26,6 +26,7 @@ mod compare;
 mod decode;
 mod filter;
 mod hash;
+mod round;
 mod sum;
 #[cfg(test)]
 mod tests;

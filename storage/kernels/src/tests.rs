@@ -91,6 +91,19 @@ fn floats_are_scaled_only_if_they_come_back() {
 }
 
 #[test]
+fn roundings_agree_bit_for_bit() {
+    for words in samples() {
+        for round in [Kernels::floor, Kernels::ceil, Kernels::trunc, Kernels::round_ties_even] {
+            agreed(|kernels| {
+                let mut values = floats(&words);
+                round(kernels, &mut values);
+                values.into_iter().map(f64::to_bits).collect::<Vec<_>>()
+            });
+        }
+    }
+}
+
+#[test]
 fn comparisons_give_the_same_masks() {
     for words in samples().skip(2) {
         let (longs, ints, floats) =

@@ -168,6 +168,10 @@ fn passed(batch: RecordBatch, predicate: &Arc<dyn PhysicalExpr>, projection: Opt
     let answer = if answer.null_count() > 0 { prep_null_mask_filter(answer) } else { answer.clone() };
     match answer.true_count() == batch.num_rows() {
         true => Ok(batch),
+        false if kernels::arrays::is_dense(&answer) && batch.num_columns() > 0 => {
+            let columns = batch.columns().iter().map(|column| kernels::arrays::filter(column, &answer));
+            Ok(RecordBatch::try_new(batch.schema(), columns.collect::<Result<_, _>>()?)?)
+        }
         false => Ok(filter_record_batch(&batch, &answer)?),
     }
 }

@@ -11,6 +11,7 @@ use arrow::datatypes::{
     Int32Type, Int64Type, Schema, Time64MicrosecondType, TimeUnit, TimestampMicrosecondType, i256,
 };
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use kernels::Kernels;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -38,18 +39,22 @@ pub(crate) fn fold(function: &AggregateFunctionExpr, input: &Schema) -> Option<F
     use DataType::*;
     let fold: Fold = match (function.fun().name(), &argument, &states[..]) {
         ("count", _, [Int64]) => |values, _, runs| Some(vec![counts(values.len(), runs)]),
-        ("sum", Int32, [Int64]) => |values, ty, runs| sums::<Int32Type, Int64Type>(values, ty, runs, sum_of),
+        ("sum", Int32, [Int64]) => {
+            |values, ty, runs| sums::<Int32Type, Int64Type>(values, ty, runs, |run| Kernels::best().sum_i32(run))
+        }
         ("sum", Float32, [Float64]) => |values, ty, runs| sums::<Float32Type, Float64Type>(values, ty, runs, sum_of),
-        ("sum", Float64, [Float64]) => |values, ty, runs| sums::<Float64Type, Float64Type>(values, ty, runs, sum_of),
+        ("sum", Float64, [Float64]) => {
+            |values, ty, runs| sums::<Float64Type, Float64Type>(values, ty, runs, |run| Kernels::best().sum_f64(run))
+        }
         ("sum", Decimal128(..), [Decimal128(..)]) => {
             |values, ty, runs| sums::<Decimal128Type, Decimal128Type>(values, ty, runs, sum_of)
         }
         ("sum", Decimal128(..), [Decimal256(..)]) => {
             |values, ty, runs| sums::<Decimal128Type, Decimal256Type>(values, ty, runs, wide_sum_of)
         }
-        ("avg", Float64, [UInt64, Float64]) => {
-            |values, ty, runs| averages::<Float64Type, Float64Type>(values, ty, runs, sum_of)
-        }
+        ("avg", Float64, [UInt64, Float64]) => |values, ty, runs| {
+            averages::<Float64Type, Float64Type>(values, ty, runs, |run| Kernels::best().sum_f64(run))
+        },
         ("avg", Decimal128(..), [UInt64, Decimal128(..)]) => {
             |values, ty, runs| averages::<Decimal128Type, Decimal128Type>(values, ty, runs, sum_of)
         }
@@ -67,22 +72,25 @@ pub(crate) fn fold(function: &AggregateFunctionExpr, input: &Schema) -> Option<F
 fn extreme(ty: &DataType, greatest: bool) -> Option<Fold> {
     macro_rules! of {
         ($type:ty) => {
+            of!($type, bounds_of)
+        };
+        ($type:ty, $bounds:expr) => {
             match greatest {
-                true => |values, ty, runs| extremes::<$type>(values, ty, runs, |a, b| if b > a { b } else { a }),
-                false => |values, ty, runs| extremes::<$type>(values, ty, runs, |a, b| if b < a { b } else { a }),
+                true => |values, ty, runs| extremes::<$type>(values, ty, runs, $bounds, greater),
+                false => |values, ty, runs| extremes::<$type>(values, ty, runs, $bounds, lesser),
             }
         };
     }
     Some(match ty {
         DataType::Int16 => of!(Int16Type),
         DataType::Int32 => of!(Int32Type),
-        DataType::Int64 => of!(Int64Type),
+        DataType::Int64 => of!(Int64Type, Kernels::bounds_i64),
         DataType::Float32 => of!(Float32Type),
-        DataType::Float64 => of!(Float64Type),
+        DataType::Float64 => of!(Float64Type, Kernels::bounds_f64),
         DataType::Date32 => of!(Date32Type),
         DataType::Decimal128(..) => of!(Decimal128Type),
-        DataType::Time64(TimeUnit::Microsecond) => of!(Time64MicrosecondType),
-        DataType::Timestamp(TimeUnit::Microsecond, _) => of!(TimestampMicrosecondType),
+        DataType::Time64(TimeUnit::Microsecond) => of!(Time64MicrosecondType, Kernels::bounds_i64),
+        DataType::Timestamp(TimeUnit::Microsecond, _) => of!(TimestampMicrosecondType, Kernels::bounds_i64),
         _ => return None,
     })
 }
@@ -195,15 +203,16 @@ fn extremes<T: ArrowPrimitiveType>(
     values: &ArrayRef,
     state: &DataType,
     runs: &Runs<'_>,
+    bounds: impl Fn(Kernels, &[T::Native]) -> Option<(T::Native, T::Native)>,
     pick: impl Fn(T::Native, T::Native) -> T::Native + Copy,
 ) -> Option<Vec<ArrayRef>> {
     let values = values.as_primitive::<T>().values();
     let (mut found, mut counts) = (Vec::with_capacity(runs.ends.len()), Vec::with_capacity(runs.ends.len()));
     let mut ordered = true;
     let visit = |best: &mut Option<T::Native>, rows: Range<usize>| {
-        let (picked, comparable) = extreme_of(&values[rows], pick);
-        ordered &= comparable;
-        *best = Some(best.map_or(picked, |best| pick(best, picked)));
+        let picked = bounds(Kernels::best(), &values[rows]).map(|(min, max)| pick(min, max));
+        ordered &= picked.is_some();
+        *best = best.iter().copied().chain(picked).reduce(pick);
     };
     runs.walk(visit, |best| {
         counts.push(best.is_some().into());
@@ -213,25 +222,23 @@ fn extremes<T: ArrowPrimitiveType>(
     ordered.then(|| vec![Arc::new(found) as ArrayRef])
 }
 
-/// The picked value, and whether all of them equal themselves.
+/// As `Kernels::bounds_f64`, for the types that have no kernel.
 #[expect(clippy::eq_op, reason = "a NaN differs from itself")]
-fn extreme_of<N: Copy + PartialEq>(values: &[N], pick: impl Fn(N, N) -> N) -> (N, bool) {
-    let mut lanes = [values[0]; LANES];
-    let mut comparable = [true; LANES];
-    let chunks = values.chunks_exact(LANES);
-    let rest = chunks.remainder();
-    for chunk in chunks {
-        for lane in 0..LANES {
-            lanes[lane] = pick(lanes[lane], chunk[lane]);
-            comparable[lane] &= chunk[lane] == chunk[lane];
-        }
+fn bounds_of<N: Copy + PartialOrd>(_: Kernels, values: &[N]) -> Option<(N, N)> {
+    let (mut min, mut max, mut comparable) = (*values.first()?, values[0], true);
+    for value in values {
+        (min, max) = (lesser(min, *value), greater(max, *value));
+        comparable &= *value == *value;
     }
-    for (lane, value) in rest.iter().enumerate() {
-        lanes[lane] = pick(lanes[lane], *value);
-        comparable[lane] &= *value == *value;
-    }
-    let best = lanes.into_iter().reduce(pick).expect("there are lanes");
-    (best, comparable.into_iter().all(|comparable| comparable))
+    comparable.then_some((min, max))
+}
+
+fn lesser<N: PartialOrd>(a: N, b: N) -> N {
+    if b < a { b } else { a }
+}
+
+fn greater<N: PartialOrd>(a: N, b: N) -> N {
+    if b > a { b } else { a }
 }
 
 #[cfg(test)]

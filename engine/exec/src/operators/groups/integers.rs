@@ -7,6 +7,7 @@ use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::common::float_semantics::normalize_floats;
+use kernels::Kernels;
 use std::hint::black_box;
 use std::sync::Arc;
 
@@ -195,6 +196,8 @@ impl Table {
             }
             return;
         }
+        // Each key's hash waits in the place of its number.
+        Kernels::best().hashes(keys, numbers);
         for (keys, numbers) in keys.chunks(PREFETCH_ROWS).zip(numbers.chunks_mut(PREFETCH_ROWS)) {
             let wanted = self.keys.len() + keys.len();
             if !matches!(&self.index, Index::Hash(slots) if slots.len() >= slots_min(wanted)) {
@@ -202,10 +205,10 @@ impl Table {
             }
             let Index::Hash(slots) = &mut self.index else { unreachable!("it was made above") };
             if wanted > CACHED_KEYS {
-                black_box(keys.iter().fold(0, |any, key| any | slots[home(*key, slots.len())].1));
+                black_box(numbers.iter().fold(0, |any, hash| any | slots[home(*hash, slots.len())].1));
             }
             for (key, number) in keys.iter().zip(numbers) {
-                let slot = slot_of(slots, *key);
+                let slot = slot_of(slots, *key, *number);
                 if slot.1 == 0 {
                     self.keys.push(*key);
                     *slot = (*key, self.keys.len() as u32);
@@ -228,7 +231,7 @@ impl Table {
 
     fn hash(&self, slots_count: usize) -> Index {
         let mut slots = vec![(0, 0); slots_count];
-        let mut insert = |entry: (u64, u32)| *slot_of(&mut slots, entry.0) = entry;
+        let mut insert = |entry: (u64, u32)| *slot_of(&mut slots, entry.0, kernels::hash(entry.0)) = entry;
         match &self.index {
             // In the order of the old slots, which is that of the new ones.
             Index::Hash(old) if !old.is_empty() => old.iter().copied().filter(|slot| slot.1 != 0).for_each(&mut insert),
@@ -238,16 +241,14 @@ impl Table {
     }
 }
 
-/// The first slot in which a key may lie, by the upper bits of a folded multiplication.
-fn home(key: u64, slots_count: usize) -> usize {
-    let product = u128::from(key ^ 0x243f_6a88_85a3_08d3) * 0x9e37_79b9_7f4a_7c15;
-    let hash = (product as u64 ^ (product >> 64) as u64).wrapping_mul(0xd6e8_feb8_6659_fd93);
-    (hash >> (64 - slots_count.ilog2())) as usize
+/// The first slot in which a key may lie, by the upper bits of its hash.
+fn home(hash: u32, slots_count: usize) -> usize {
+    ((u64::from(hash) * slots_count as u64) >> 32) as usize
 }
 
 /// The key's slot, or the empty one that is to be.
-fn slot_of(slots: &mut [(u64, u32)], key: u64) -> &mut (u64, u32) {
-    let mut at = home(key, slots.len());
+fn slot_of(slots: &mut [(u64, u32)], key: u64, hash: u32) -> &mut (u64, u32) {
+    let mut at = home(hash, slots.len());
     while slots[at].1 != 0 && slots[at].0 != key {
         at = (at + 1) & (slots.len() - 1);
     }
