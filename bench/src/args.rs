@@ -42,6 +42,8 @@ pub enum Command {
     ForeignKeys(ForeignKeysArgs),
     /// One COPY and one UPDATE that are far larger than memory, beside a writer of single rows.
     Large(LargeArgs),
+    /// Bytes a second of the vector kernels and of their scalar twins, next to the bandwidth of memory.
+    Kernels,
 }
 
 #[derive(Parser)]

@@ -5,7 +5,7 @@
 //! joins, `lines` ingest by line protocol, `foreign-keys` what such a key costs a row, `large` jobs larger than memory.
 //! `scale-out` shows how the work divides among servers. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
 //!
-//! It is not a test and depends on none of our crates: it speaks what clients speak.
+//! It is not a test, and it speaks what clients speak. Only `kernels` calls our code directly, to measure the vector loops.
 //!
 //! A run, top-down: `args` → `workload` writes CSV files and makes the statements → `cluster` starts processes of the release
 //! binary → `load` copies the files → `timing` runs the statements → `profile` looks where their time goes and `flamegraph`
@@ -18,6 +18,7 @@ mod commits;
 mod dashboard;
 mod flamegraph;
 mod foreign_keys;
+mod kernels;
 mod large;
 mod lines;
 mod load;
@@ -55,6 +56,10 @@ fn main() -> Result<()> {
         Command::Metrics(args) => runtime.block_on(metrics::run(&args)),
         Command::Lines(args) => runtime.block_on(lines::run(&args)),
         Command::ForeignKeys(args) => runtime.block_on(foreign_keys::run(&args)),
+        Command::Kernels => {
+            kernels::run();
+            Ok(())
+        }
         Command::Large(args) => runtime.block_on(large::run(&args)),
         Command::Scale(args) => runtime.block_on(scale(args)),
         Command::ScaleOut(args) => runtime.block_on(scale_out::run(&args)),
