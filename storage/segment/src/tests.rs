@@ -168,6 +168,8 @@ fn check(dice: &mut Dice, seed: u64, whole: RecordBatch) -> (bool, bool) {
     let order = order.unwrap_or_else(|| (0..count as u32).collect::<UInt32Array>());
     let sorted = take_record_batch(&whole, &order).unwrap();
     let segment = OpenSegment::open(&vfs, &Path::new("d").join(record.file_name(CHUNK)), &record).unwrap();
+    // The cache has room for all pages of the smaller segments only.
+    let segment = OpenSegment { pages: Some(PageCache::new(1 << 20).for_segment()), ..segment };
     let (segment, mut narrow) = (Arc::new(segment), false);
     let directory = series::place(segment.parquet()).is_some();
     for _ in 0..4 {
@@ -247,6 +249,33 @@ fn segment_of(vfs: &SimVfs, batches: Vec<RecordBatch>) -> Result<Arc<OpenSegment
     let batches = batches.into_iter().map(|batch| (same_seq(CommitSeq(5), batch.num_rows()), batch)).collect();
     let (record, _) = write(vfs, dir, CHUNK, 1, &layout, SegmentRows { batches, ids, time: None })?;
     Ok(Arc::new(OpenSegment::open(vfs, &dir.join(record.file_name(CHUNK)), &record)?))
+}
+
+#[test]
+fn texts_make_the_same_file_whether_they_come_plain_or_as_codes() {
+    // With unused and repeated entries, and with NULLs among the entries or among the codes.
+    let coded = |array: &ArrayRef, has_null_codes: bool| -> ArrayRef {
+        if *array.data_type() != DataType::Utf8 {
+            return Arc::clone(array);
+        }
+        let codes =
+            UInt32Array::new((0..array.len() as u32).collect(), array.nulls().filter(|_| has_null_codes).cloned());
+        Arc::new(arrow::array::DictionaryArray::new(codes, Arc::clone(array)))
+    };
+    for seed in 0..6 {
+        let whole = if seed < 3 { rows(&mut Dice(seed), 9000) } else { extreme_rows(&mut Dice(seed), 9000) };
+        let [a, b] = [false, true].map(|has_null_codes| {
+            let arrays = whole.columns().iter().map(|array| coded(array, has_null_codes)).collect::<Vec<_>>();
+            let fields = arrays.iter().zip(1..).map(|(array, id)| field(id, array.data_type())).collect::<Vec<_>>();
+            RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).unwrap()
+        });
+        let mixed = vec![a.slice(0, 3000), whole.slice(3000, 1000), b.slice(4000, 3000), a.slice(7000, 2000)];
+        let [plain, mixed] = [vec![whole], mixed].map(|batches| segment_of(&SimVfs::new(1), batches).unwrap());
+        assert_eq!(plain.record.tail_crc, mixed.record.tail_crc, "seed {seed}: the footer has all checksums");
+        assert!(plain.record.raw_bytes.abs_diff(mixed.record.raw_bytes) < plain.record.raw_bytes / 50);
+        check_statistics(&mixed).unwrap();
+        check_series(&mixed).unwrap();
+    }
 }
 
 #[test]

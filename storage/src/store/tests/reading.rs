@@ -197,7 +197,7 @@ fn what_a_scan_counts_adds_up() {
             assert_eq!(totals.rows_read - totals.rows_filtered + in_memory, returned, "{totals:?}");
             assert_eq!((totals.memory_rows, totals.segments_opened, totals.chunks_opened), (2, 1, 1));
             assert_eq!(totals.segments_read, u64::from(totals.rows_read > 0));
-            assert_eq!(totals.bytes_read > 0, totals.rows_read > 0, "{totals:?}");
+            assert!(most == 1 || totals.bytes_read == 0, "the scan before has read the same pages: {totals:?}");
             assert!(totals.bytes_remembered > 0, "the segment is open: {totals:?}");
         }
     }
