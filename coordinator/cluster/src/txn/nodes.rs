@@ -95,8 +95,7 @@ impl Nodes {
 
     /// Those of a node that is down are missing.
     pub async fn index_sizes(&self) -> Vec<proto::IndexSize> {
-        let mut links = self.all();
-        links.retain(|link| link.protocol() >= proto::PROTOCOL);
+        let links = self.all();
         join_all(links.iter().map(Link::index_sizes)).await.into_iter().flatten().flatten().collect()
     }
 

@@ -18,8 +18,7 @@ impl Sequencer {
             round += 1;
             let (catalog, version, mut calls) = (sequencer.catalog(), (sequencer.epoch, round), Vec::new());
             let mut before = std::mem::take(&mut *told.lock());
-            // A node of an earlier release does not know the call.
-            for link in sequencer.nodes.all().into_iter().filter(|link| link.protocol() >= proto::PROTOCOL) {
+            for link in sequencer.nodes.all() {
                 let Some(generation) = link.generation() else { continue };
                 let (is_known, list) = match before.remove(link.name()).filter(|(of, ..)| *of == generation) {
                     Some((_, seen, list)) if Arc::ptr_eq(&seen, &catalog) => (true, list),
