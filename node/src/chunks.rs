@@ -51,6 +51,10 @@ impl ChunkStore for Chunks {
         Ok(pieces.into_iter().map(piece).collect())
     }
 
+    fn page_reach(&self, chunk: ReplicaId, time: ColumnId, edge: i64, descending: bool) -> i64 {
+        self.0.page_reach(chunk, time, edge, descending)
+    }
+
     fn moves_rows(&self) -> bool {
         self.0.moves_rows()
     }

@@ -189,10 +189,10 @@ impl BoundScan {
         Some(scan)
     }
 
-    /// The same rows, but those that a sort by the column at `at` does not want any more. `None`: it reads by time, or to an
+    /// The same rows, but those that a sort by the column at `at` does not want any more. `None`: it reads to an
     /// end of its own.
     pub(crate) fn bounded(&self, at: usize, sort: impl FnOnce(ColumnId, &Field) -> SortBound) -> Option<BoundScan> {
-        let whole = self.windows.is_none() && self.last_point.is_none() && self.limit.is_none();
+        let whole = self.last_point.is_none() && self.limit.is_none();
         let column = self.columns.get(at).filter(|_| whole)?;
         let bound = Some(Arc::new(sort(column.id, &column.field)));
         Some(BoundScan { bound, ..self.again() })
@@ -370,7 +370,7 @@ impl ExecutionPlan for BoundScan {
                     };
                     if batches.is_empty() && cursor.ended {
                         // All that came before has been through the filters above, and is counted.
-                        let next = lead.as_ref().and_then(|lead| lead.0.next(&cursor.queue));
+                        let next = lead.as_ref().and_then(|lead| lead.0.next(&cursor));
                         let Some(window) = next else { return Ok(None) };
                         cursor.enter(window, time_at);
                         reading = Reading::Idle(cursor);

@@ -53,6 +53,12 @@ pub trait ChunkStore: Send + Sync + 'static {
     /// When the chunk cannot be read.
     fn scan(&self, request: ChunkRequest, pieces: usize) -> Result<Vec<ChunkRows>>;
 
+    /// A reader wants the rows from one end of time up to `edge`. Returns the time up to which it can read without decoding more
+    /// pages. Does not wait for the disk.
+    fn page_reach(&self, _chunk: ReplicaId, _time: ColumnId, edge: i64, _descending: bool) -> i64 {
+        edge
+    }
+
     /// Whether a scan for addresses may have to wait for rows that are being moved.
     fn moves_rows(&self) -> bool;
 

@@ -4,13 +4,13 @@
 use super::blocks::BlockReader;
 use super::columns::{Stored, comparable, restored_type, unscale};
 use super::index::{Lookup, PageIndex};
-use super::{OpenSegment, PAGE_ROWS, StoredColumn};
+use super::{OpenSegment, PAGE_ROWS, Segment, StoredColumn};
 use crate::error::Result;
 use parquet::bloom_filter::Sbbf;
 use parquet::file::metadata::RowGroupMetaData;
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use parquet::file::statistics::Statistics;
-use proto::{ColumnPredicate, PredicateKind, Scalar};
+use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar};
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -234,6 +234,27 @@ fn pages(
         }
         ranges
     })
+}
+
+impl Segment {
+    /// The smallest and largest time of each page. `None` unless the segment is open. Never waits.
+    pub fn page_times(&self, time: ColumnId) -> Option<Vec<(i64, i64)>> {
+        let segment = self.opened.try_lock()?.clone()?;
+        let (root, schema) = (segment.root(time)?, segment.metadata.parquet_schema());
+        let leaf = (0..schema.num_columns()).find(|leaf| schema.get_column_root_idx(*leaf) == root)?;
+        let mut times = Vec::new();
+        for group in 0..segment.group_starts.len() {
+            let index = segment.parquet().page_index()?.column_index(group, leaf)?;
+            for page in 0..index.num_pages() as usize {
+                let Bounds::Within(Scalar::Int(min), Scalar::Int(max)) = of_page(index, page, &segment.columns[root])
+                else {
+                    return None;
+                };
+                times.push((min, max));
+            }
+        }
+        Some(times)
+    }
 }
 
 fn whole(rows: usize) -> Vec<Range<usize>> {

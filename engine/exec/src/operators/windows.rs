@@ -5,7 +5,7 @@
 //! Windows lie next to each other and have no gap, so that every row belongs to one. Where rows lie is only used to choose
 //! how large they are, and which chunks have rows in them.
 
-use crate::cursor::ChunkQueue;
+use crate::cursor::{ChunkQueue, Cursor};
 use crate::fragment::time_limit::{Enough, TimeLimit};
 use functions::bucket_ranges::Buckets;
 use parking_lot::Mutex;
@@ -133,8 +133,9 @@ impl Windows {
     }
 
     /// The window to be read after those before were: by the first partition alone, until there is a verdict. Its chunks
-    /// are put into `queue`.
-    pub fn next(&self, queue: &ChunkQueue) -> Option<Window> {
+    /// are put into the cursor's queue.
+    pub fn next(&self, cursor: &Cursor) -> Option<Window> {
+        let queue = &cursor.queue;
         if *self.verdict.borrow() != Verdict::Open {
             return None;
         }
@@ -152,7 +153,7 @@ impl Windows {
             self.verdict.send_replace(Verdict::Rest(rest));
             return Some(rest);
         }
-        let bottom = self.bottom(first, progress.number);
+        let bottom = self.widened(self.bottom(first, progress.number), cursor);
         progress.number += 1;
         progress.unread = bottom.checked_sub(1);
         Some(self.window(bottom, top, queue))
@@ -178,6 +179,19 @@ impl Windows {
             Ok((_, end)) => rank(&self.time_limit, end),
             Err(_) => i64::MIN,
         }
+    }
+
+    /// A window that may have too few matching rows takes in the rest of its pages, or the next one would decode them again.
+    fn widened(&self, bottom: i64, cursor: &Cursor) -> i64 {
+        let limit = &self.time_limit;
+        if cursor.bound.is_none() || cursor.predicates.iter().all(|predicate| predicate.column == limit.time) {
+            return bottom;
+        }
+        let reach = |(chunk, _, first): &(ReplicaId, i64, i64)| match *first < bottom {
+            true => first + 1,
+            false => rank(limit, cursor.store.page_reach(*chunk, limit.time, rank(limit, bottom), limit.descending)),
+        };
+        self.chunks.iter().filter(|(_, last, _)| *last < bottom).map(reach).max().unwrap_or(bottom)
     }
 
     fn window(&self, bottom: i64, top: i64, queue: &ChunkQueue) -> Window {
