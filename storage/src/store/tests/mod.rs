@@ -4,6 +4,7 @@ mod asynchronous;
 mod blocks;
 mod discarding;
 mod faults;
+mod indexes;
 mod keys;
 mod last_rows;
 mod merging;

@@ -1,0 +1,156 @@
+//! Index files through their life, and predicates that are evaluated once for each series.
+
+use super::*;
+use crate::store::indexes::index_files;
+use crate::verify::verify;
+use crate::vfs::Fault;
+use arrow::array::ArrayRef;
+use arrow::buffer::BooleanBuffer;
+use proto::{IndexKey, IndexList, IndexTerms, PredicateKind, Scalar, ScanTotals, ValueTest};
+use segment::PAGE_ROWS;
+
+fn list(version: u64, columns: &[ColumnId]) -> IndexList {
+    let keys = columns.iter().map(|column| IndexKey { column: *column, terms: IndexTerms::Value });
+    IndexList { version: (1, version), tables: vec![(keys.collect(), vec![ReplicaId(1)])] }
+}
+
+/// One segment, in which the numbers are distinct and in no order.
+fn sealed(vfs: &SimVfs, rows_count: usize, hosts_count: i64) -> (Store, Vec<Row>) {
+    let one = |at: i64| row(at, &format!("{:05}", at % hosts_count), 1.0, at * 7919 % 1_000_003);
+    let (store, mut rows) = (open(vfs), (0..rows_count as i64).map(one).collect::<Vec<_>>());
+    (rows[0].host, rows[1].number) = (None, None);
+    insert(&store, 1, 1, 1, &rows).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
+    (store, rows)
+}
+
+fn found(store: &Store, predicates: Vec<ColumnPredicate>) -> (Vec<Row>, ScanTotals) {
+    let request = ScanRequest { predicates, ..request(1, 1) };
+    let mut rows = store.scan(request.clone()).unwrap().flat_map(|batch| rows_in(&batch.unwrap())).collect::<Vec<_>>();
+    rows.sort();
+    (rows, request.tally.totals())
+}
+
+fn look_up(store: &Store, row: &Row) -> ScanTotals {
+    let kind = PredicateKind::OneOf(vec![Scalar::Int(row.number.unwrap()), Scalar::Int(-1)]);
+    let (rows, totals) = found(store, vec![ColumnPredicate { column: NUMBER, kind }]);
+    assert_eq!(rows, std::slice::from_ref(row));
+    totals
+}
+
+fn files(vfs: &SimVfs) -> Vec<PathBuf> {
+    index_files(vfs, Path::new(DIR)).unwrap()
+}
+
+#[test]
+fn an_index_skips_pages_until_it_is_dropped() {
+    let vfs = SimVfs::new(1);
+    let (store, rows) = sealed(&vfs, 3 * PAGE_ROWS + 5, 3);
+    // The segment is older than the second column.
+    store.set_indexes(list(2, &[NUMBER, ColumnId(9)]));
+    store.set_indexes(list(1, &[]));
+    assert_eq!(store.index_due().unwrap(), 2);
+    for row in rows.iter().rev().step_by(1999) {
+        assert!(look_up(&store, row).rows_read <= PAGE_ROWS as u64);
+    }
+    let on_disk = files(&vfs).iter().map(|path| vfs.contents(path).unwrap().len() as u64).sum::<u64>();
+    assert_eq!(store.index_sizes().iter().map(|size| size.bytes).sum::<u64>(), on_disk);
+
+    drop(store);
+    let store = open(&vfs);
+    assert_eq!((store.index_due().unwrap(), files(&vfs).len()), (0, 2));
+    store.set_indexes(list(1, &[NUMBER]));
+    assert_eq!((store.index_due().unwrap(), files(&vfs).len()), (0, 1));
+    assert!(look_up(&store, &rows[77]).rows_skipped_by_index > 0);
+
+    let former = files(&vfs);
+    store.seal_sorted(ReplicaId(1), &ChunkLayout { sort: vec![TIME], ..layout() }).unwrap();
+    assert_eq!((store.index_due().unwrap(), files(&vfs).len()), (1, 1));
+    assert!(files(&vfs) != former && look_up(&store, &rows[77]).rows_skipped_by_index > 0);
+
+    store.set_indexes(IndexList { version: (2, 0), tables: Vec::new() });
+    assert_eq!((store.index_due().unwrap(), files(&vfs).len()), (0, 0));
+    assert_eq!(look_up(&store, &rows[77]).rows_skipped_by_index, 0);
+}
+
+#[test]
+fn a_damaged_index_loses_no_row_and_is_built_again() {
+    let vfs = SimVfs::new(1);
+    let (store, rows) = sealed(&vfs, 10, 3);
+    store.set_indexes(list(1, &[NUMBER]));
+    store.index_due().unwrap();
+    drop(store);
+    let path = files(&vfs).remove(0);
+    let sound = vfs.contents(&path).unwrap();
+    for bit in (0..8 * sound.len() as u64).step_by(31) {
+        assert_eq!(verify(&vfs, Path::new(DIR)), []);
+        vfs.flip_bit(&path, bit);
+        assert_eq!(verify(&vfs, Path::new(DIR))[0].path, path);
+        let store = open(&vfs);
+        store.set_indexes(list(1, &[NUMBER]));
+        store.index_due().unwrap();
+        look_up(&store, &rows[5]);
+        store.index_due().unwrap();
+        assert_eq!(vfs.contents(&path).unwrap(), sound, "bit {bit}");
+    }
+}
+
+#[test]
+fn a_build_that_is_cut_short_is_done_again() {
+    for fault in (0..7).map(Fault::Crash).chain((0..3).map(Fault::Full)).chain([Fault::SyncFails(0)]) {
+        let vfs = SimVfs::new(1);
+        let (store, rows) = sealed(&vfs, 500, 3);
+        store.set_indexes(list(1, &[NUMBER]));
+        vfs.set_fault(fault);
+        store.index_due().ok();
+        assert_eq!(store.poisoned(), None);
+        drop(store);
+        vfs.heal();
+        vfs.restart();
+        let store = open(&vfs);
+        store.set_indexes(list(1, &[NUMBER]));
+        store.index_due().unwrap();
+        look_up(&store, &rows[5]);
+        assert_eq!((store.index_sizes().len(), files(&vfs).len()), (1, 1), "{fault:?}");
+        drop(store);
+        assert_eq!(verify(&vfs, Path::new(DIR)), [], "{fault:?}");
+    }
+}
+
+/// Counts the values that it is asked about.
+#[derive(Debug, Default)]
+struct EndsWithSeven(AtomicU64);
+
+impl ValueTest for EndsWithSeven {
+    fn matches(&self, values: &ArrayRef) -> Option<BooleanBuffer> {
+        self.0.fetch_add(values.len() as u64, Ordering::SeqCst);
+        Some(values.as_string::<i32>().iter().map(|text| text.is_some_and(|text| text.ends_with('7'))).collect())
+    }
+}
+
+#[test]
+fn a_test_sees_only_the_series_of_its_range_and_each_once_in_a_slice() {
+    // With a directory, with one in two slices of time, with a dictionary only, and with neither.
+    for (rows_count, hosts_count, slices_count) in
+        [(9000, 400, 1), (4 * PAGE_ROWS, 400, 2), (12_000, 3000, 1), (3000, 2500, 1)]
+    {
+        let (store, mut rows) = sealed(&SimVfs::new(1), rows_count, hosts_count);
+        let (test, text) = (Arc::new(EndsWithSeven::default()), |text: &str| Some(Scalar::Text(text.to_owned())));
+        let tested = ColumnPredicate { column: HOST, kind: PredicateKind::Test(Arc::clone(&test) as _) };
+        let (matching, _) = found(&store, vec![tested, range(HOST, text("00107"), text("00197"))]);
+        rows.retain(|row| row.host.as_ref().is_some_and(|host| host.starts_with("001") && host.ends_with('7')));
+        assert_eq!(matching, rows);
+        assert_eq!(test.0.load(Ordering::SeqCst), 91 * slices_count, "{rows_count} rows");
+    }
+}
+
+#[test]
+fn a_range_of_times_reaches_to_the_end_of_its_pages() {
+    let (store, _) = sealed(&SimVfs::new(1), 4 * PAGE_ROWS, 400);
+    let (end, middle) = (4 * PAGE_ROWS as i64, 2 * PAGE_ROWS as i64);
+    let decoded_from = |min: i64| found(&store, vec![range(TIME, Some(Scalar::Int(min)), None)]).1.rows_read;
+    let decoded = decoded_from(end - 1000);
+    assert_eq!(store.page_reach(ReplicaId(1), TIME, end - 1000, true), middle);
+    assert!(decoded_from(middle) == decoded && decoded_from(middle - 1) > decoded);
+    assert_eq!(store.page_reach(ReplicaId(1), TIME, 1000, false), middle - 1);
+}
