@@ -70,6 +70,7 @@ mod overload;
 mod partial_restore;
 mod paused;
 mod pgbench;
+mod promql_in_sql;
 mod psql;
 mod ranges;
 mod readers;

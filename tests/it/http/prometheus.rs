@@ -79,6 +79,11 @@ async fn samples_of_both_versions_come_back_bit_for_bit() {
     assert_eq!(read(2, "job", r"{id}|[b&&c]"), field(1, &plain));
     assert_eq!(read(3, "job", "a.+"), field(1, &plain));
     assert_eq!(read(0, "absent", ""), field(1, [odd, plain].concat()));
+
+    // These rows keep keys that do not describe them.
+    session.run(r#"UPDATE prometheus SET labels = '{"job": "c"}' WHERE value = 7"#).await;
+    session.run(r#"INSERT INTO prometheus VALUES (to_timestamp(0.002), 'up', '{"job": "c"}', 8, 'any')"#).await;
+    assert_eq!(read(0, "job", "c"), field(1, series("c", &[7.0, 8.0])));
 }
 
 /// Telegraf sends all metrics that it scrapes under this name.

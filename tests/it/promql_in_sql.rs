@@ -1,0 +1,70 @@
+//! Where PromQL's selectors run, and that the answers stay the same when chunks move, a node fails or memory is short.
+
+use crate::cluster::{Cluster, Member, Session, Shape};
+
+/// The series with the number `n` rises by `n` each second. It has a sample every 10 seconds, and crosses two chunks.
+async fn load(session: &Session, series_count: u32, padding_bytes: u32, samples_count: u32) {
+    let sql = "CREATE TABLE prometheus (time timestamptz, metric text, labels jsonb, value float8, _series text, PRIMARY KEY (_series, time));
+         SELECT create_distributed_hypertable('prometheus', 'time', '_series')";
+    session.run(sql).await;
+    let sql = format!(
+        "INSERT INTO prometheus SELECT to_timestamp(10 * s), 'hits', l, n * (10 * s + 1000), prometheus_series('hits', l)
+         FROM generate_series(-{samples_count} / 2, {samples_count} / 2 - 1) s, generate_series(1, {series_count}) n,
+              jsonb_build_object('n', n::text, 'padding', repeat('x', {padding_bytes})) l"
+    );
+    session.run(&sql).await;
+}
+
+/// The later runs take their plans from the cache.
+async fn check_answers(session: &Session) {
+    let cases = [
+        ("sum(rate(hits[1m]))", "{36,36,36}"),
+        ("avg(count_over_time(hits[1m]))", "{6,6,6}"),
+        ("count(hits)", "{8,8,8}"),
+        (r#"increase(hits{n="3"}[1m])"#, "{180,180,180}"),
+        (r#"max(hits{n=~"1|2"}) - min(hits offset 30s)"#, "{1000,1030,1060}"),
+    ];
+    for push_down in ["off", "on"] {
+        session.run(&format!("SET enable_partitionwise_aggregate = {push_down}")).await;
+        for (query, expected) in cases {
+            assert_eq!(session.value(&format!("EXECUTE points('{query}')")).await, expected, "{query}, {push_down}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_series_that_crosses_nodes_is_computed_whole() {
+    let mut cluster = Cluster::start(Shape::Processes).await;
+    let session = cluster.connect().await;
+    load(&session, 8, 0, 40).await;
+    let rows =
+        "SELECT array_agg(round(value) ORDER BY time) FROM promql($1, to_timestamp(-30), to_timestamp(30), '30 s')";
+    session.run(&format!("PREPARE points AS {rows}")).await;
+    let explain = format!("EXPLAIN {}", rows.replace("$1", "'sum(rate(hits[1m]))'"));
+    check_answers(&session).await;
+    assert_eq!(session.lines(&explain).await.concat().matches("Computes:").count(), 2);
+
+    let chunks = "SELECT chunk_schema || '.' || chunk_name FROM timescaledb_information.chunks \
+                  WHERE 'dn1' = ANY (data_nodes) ORDER BY range_start";
+    let chunks = session.lines(chunks).await;
+    session.run(&format!("CALL timescaledb_experimental.move_chunk('{}', 'dn1', 'dn2')", chunks[0])).await;
+    check_answers(&session).await;
+    assert!(session.lines(&explain).await.concat().contains("samples of one series may lie on several data nodes"));
+
+    session.run(&format!("CALL timescaledb_experimental.copy_chunk('{}', 'dn1', 'dn2')", chunks[1])).await;
+    cluster.kill(Member::Node(0));
+    check_answers(&session).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn series_that_do_not_fit_into_memory_are_read_in_shares() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    load(&session, 2000, 500, 2).await;
+    session.run("SET seriatim.query_memory_limit = '1MB'").await;
+    let sql = "SELECT value FROM promql('sum(idelta(hits[1m]))', to_timestamp(0))";
+    assert_eq!(session.value(sql).await, (10 * 2000 * 2001 / 2).to_string());
+    assert!(session.lines(&format!("EXPLAIN ANALYZE {sql}")).await.concat().contains("share"));
+    let large = "SELECT count(*) FROM promql('hits', to_timestamp(0), to_timestamp(200), '1 s')";
+    assert_eq!(session.code(large).await, "53200");
+}
