@@ -9,7 +9,7 @@ use arrow::buffer::Buffer;
 use arrow::datatypes::{DataType, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::ipc::reader::StreamDecoder;
-use arrow::ipc::writer::{IpcWriteOptions, StreamWriter};
+use arrow::ipc::writer::{StreamEncoder, StreamWriter};
 use bytes::Bytes;
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -33,7 +33,7 @@ struct KnownWriter {
     schema: SchemaRef,
     /// The schema as it is written.
     head: Vec<u8>,
-    encoder: BatchEncoder,
+    stream: StreamWriter<Vec<u8>>,
 }
 
 /// A reader behind its schema.
@@ -44,6 +44,10 @@ struct KnownReader {
 
 fn damaged(error: ArrowError) -> Error {
     Error::new(SqlState::DATA_CORRUPTED, format!("damaged Arrow IPC bytes: {error}"))
+}
+
+fn unwritable(error: ArrowError) -> Error {
+    Error::internal(error.to_string())
 }
 
 /// One batch as a complete IPC stream (schema, batch, end).
@@ -57,18 +61,18 @@ pub fn encode_body(batch: &RecordBatch) -> Result<Bytes, Error> {
     let mut writer = match known {
         Some(known) => known,
         None => {
-            let mut encoder = BatchEncoder::new(schema)?;
-            let head = std::mem::take(encoder.writer.get_mut());
-            KnownWriter { schema: SchemaRef::clone(schema), head, encoder }
+            let mut stream = StreamWriter::try_new(Vec::new(), schema).map_err(unwritable)?;
+            let head = std::mem::take(stream.get_mut());
+            KnownWriter { schema: SchemaRef::clone(schema), head, stream }
         }
     };
     if batch.num_rows() >= MEASURED_ROWS_MIN {
         // Each column adds a bitmap of NULLs, padding and its part of the header.
         let added_bytes = batch.num_columns() * (batch.num_rows() / 8 + 512);
-        writer.encoder.writer.get_mut().reserve(writer.head.len() + crate::footprint::bytes_of(batch) + added_bytes);
+        writer.stream.get_mut().reserve(writer.head.len() + crate::footprint::bytes_of(batch) + added_bytes);
     }
-    writer.encoder.writer.get_mut().extend_from_slice(&writer.head);
-    writer.encoder.writer.write(with_own_views(batch)?.as_ref()).map_err(|e| Error::internal(e.to_string()))?;
+    writer.stream.get_mut().extend_from_slice(&writer.head);
+    writer.stream.write(with_own_views(batch)?.as_ref()).map_err(unwritable)?;
     let mut bytes = std::mem::take(writer.encoder.writer.get_mut());
     bytes.extend_from_slice(&END);
     // Values that are sent once and meant later would be missing in the next body.
@@ -138,24 +142,24 @@ fn only_batch(mut batches: Vec<RecordBatch>) -> Result<RecordBatch, Error> {
 
 /// Turns batches of one schema into successive pieces of one IPC stream.
 pub struct BatchEncoder {
-    writer: StreamWriter<Vec<u8>>,
+    encoder: StreamEncoder,
 }
 
 impl BatchEncoder {
     pub fn new(schema: &SchemaRef) -> Result<Self, Error> {
-        let writer = StreamWriter::try_new_with_options(Vec::new(), schema, IpcWriteOptions::default());
-        Ok(BatchEncoder { writer: writer.map_err(|e| Error::internal(e.to_string()))? })
+        Ok(BatchEncoder { encoder: StreamEncoder::try_new(schema).map_err(unwritable)? })
     }
 
-    pub fn encode(&mut self, batch: &RecordBatch) -> Result<Bytes, Error> {
-        self.writer.write(with_own_views(batch)?.as_ref()).map_err(|e| Error::internal(e.to_string()))?;
-        Ok(std::mem::take(self.writer.get_mut()).into())
+    /// The pieces share the batch's buffers.
+    pub fn encode(&mut self, batch: &RecordBatch) -> Result<Vec<Bytes>, Error> {
+        let buffers = self.encoder.encode(with_own_views(batch)?.as_ref()).map_err(unwritable)?;
+        Ok(buffers.into_iter().map(Bytes::from).collect())
     }
 
     /// The end-of-stream marker, with the schema in front when no batch was written.
-    pub fn finish(&mut self) -> Result<Bytes, Error> {
-        self.writer.finish().map_err(|e| Error::internal(e.to_string()))?;
-        Ok(std::mem::take(self.writer.get_mut()).into())
+    pub fn finish(self) -> Result<Bytes, Error> {
+        let buffers = self.encoder.finish().map_err(unwritable)?;
+        Ok(buffers.iter().flat_map(Buffer::as_slice).copied().collect())
     }
 }
 
@@ -205,8 +209,8 @@ mod tests {
         let (first, second) = (batch(&[1]), batch(&[2, 3]));
         let mut encoder = BatchEncoder::new(&first.schema()).unwrap();
         let mut decoder = BatchDecoder::default();
-        assert_eq!(decoder.decode(encoder.encode(&first).unwrap()).unwrap(), vec![first]);
-        assert_eq!(decoder.decode(encoder.encode(&second).unwrap()).unwrap(), vec![second]);
+        assert_eq!(decoder.decode(Bytes::from(encoder.encode(&first).unwrap().concat())).unwrap(), vec![first]);
+        assert_eq!(decoder.decode(Bytes::from(encoder.encode(&second).unwrap().concat())).unwrap(), vec![second]);
         assert!(decoder.decode(encoder.finish().unwrap()).unwrap().is_empty());
     }
 
@@ -219,7 +223,11 @@ mod tests {
         };
         let mut encoder = BatchEncoder::new(&rows(0).schema()).unwrap();
         let mut decoder = BatchDecoder::default();
-        let pieces = [encoder.encode(&rows(5)).unwrap(), encoder.encode(&rows(7)).unwrap(), encoder.finish().unwrap()];
+        let pieces = [
+            Bytes::from(encoder.encode(&rows(5)).unwrap().concat()),
+            Bytes::from(encoder.encode(&rows(7)).unwrap().concat()),
+            encoder.finish().unwrap(),
+        ];
         let batches = pieces.into_iter().flat_map(|piece| decoder.decode(piece).unwrap());
         assert_eq!(batches.map(|batch| batch.num_rows()).sum::<usize>(), 12);
     }
@@ -239,7 +247,7 @@ mod tests {
     fn bodies_are_the_same_whatever_was_written_before() {
         let whole = |batch: &RecordBatch| {
             let mut encoder = BatchEncoder::new(&batch.schema()).unwrap();
-            [encoder.encode(batch).unwrap(), encoder.finish().unwrap()].concat()
+            [Bytes::from(encoder.encode(batch).unwrap().concat()), encoder.finish().unwrap()].concat()
         };
         let named = |name: &str, values: Vec<i64>| {
             let column: arrow::array::ArrayRef = Arc::new(Int64Array::from(values));

@@ -47,6 +47,8 @@ const PING_TIMEOUT: Duration = Duration::from_secs(30);
 /// Receive window of one result stream: what a slow reader lets a node send ahead. Enough for a gigabyte a second over half a
 /// millisecond, and little enough for a thousand streams that nobody reads.
 const STREAM_WINDOW_BYTES: u32 = 512 << 10;
+/// A node makes a system call for each frame, and the default is 16 KiB.
+const FRAME_BYTES_MAX: u32 = 128 << 10;
 /// The most there can be. Streams have their own bound, and those that nobody reads must not stop the others.
 const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 /// The same between nodes, where many streams wait, for their reader is busy with others.
@@ -125,6 +127,7 @@ fn endpoint(address: &str, stream_window_bytes: u32) -> Result<Endpoint> {
         .keep_alive_while_idle(true)
         .initial_stream_window_size(stream_window_bytes)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .max_frame_size(FRAME_BYTES_MAX)
         .http2_max_header_list_size(error::HEADER_BYTES_MAX)
         // Frames of a stream that was dropped a while ago count as a node's errors, and after 1,024 of them h2 would close the
         // connection. Whoever reads the first rows only, as LIMIT does, drops streams all the time.

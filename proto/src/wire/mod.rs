@@ -7,6 +7,7 @@ mod client;
 mod convert;
 mod error;
 mod flight;
+mod framed;
 mod group_commit;
 mod health;
 mod lease;

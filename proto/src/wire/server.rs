@@ -1,6 +1,7 @@
 //! The gRPC face of a node: unpack, call the `DataNode` or `Publisher`, pack.
 
 use super::convert::Stage;
+use super::framed::{self, Framed, Pieces};
 use super::members::{members, only};
 use super::process::ProcessId;
 use super::v1::data_node_server::{DataNode as Service, DataNodeServer};
@@ -13,6 +14,7 @@ use crate::{BATCH_BYTES_MAX, CommitSeq, Error, MESSAGE_BYTES_MAX, Publisher, Rea
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt};
+use prost::Message;
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
@@ -31,6 +33,8 @@ const HEADER_BYTES_MAX: u32 = 16 << 10;
 const DROPPED_STREAMS_MAX: usize = usize::MAX;
 /// Longer batches of a result are sent in parts of it.
 const PART_BYTES: usize = 16 << 20;
+/// The key of `FragmentMessage::ipc`: field 1, with a length.
+const IPC_KEY: u64 = (1 << 3) | 2;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// A short fragment is done within it.
 const FIRST_WAIT: Duration = Duration::from_millis(5);
@@ -50,7 +54,7 @@ pub async fn serve_node<N: DataNode + Publisher>(
     let service = DataNodeServer::new(adapter)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let service = InterceptedService::new(service, process.clone());
+    let service = InterceptedService::new(Framed(service), process.clone());
     let publisher = PublisherServer::new(Adapter { node: node as Arc<dyn Publisher>, stopping, process })
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     tonic::transport::Server::builder()
@@ -59,7 +63,7 @@ pub async fn serve_node<N: DataNode + Publisher>(
         .http2_max_header_list_size(HEADER_BYTES_MAX)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .add_service(InterceptedService::new(service, only(Member::Coordinator)))
-        .add_service(InterceptedService::new(publisher, only(Member::Node)))
+        .add_service(InterceptedService::new(Framed(publisher), only(Member::Node)))
         .serve_with_incoming_shutdown(members(listener, encryption), shutdown.map(|()| drop(serving)))
         .await
         .map_err(io::Error::other)
@@ -159,7 +163,7 @@ impl Service for Adapter<dyn DataNode> {
             // What is ready by then leaves with the headers, in one piece.
             let _ = tokio::time::timeout(FIRST_WAIT, answer.as_mut().peek()).await;
         }
-        Ok(Response::new(answer))
+        Ok(framed::reply(answer))
     }
 
     async fn offer(&self, request: Request<v1::OfferRequest>) -> Reply<v1::Empty> {
@@ -262,7 +266,7 @@ impl PublisherService for Adapter<dyn Publisher> {
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Reply<Self::FetchStream> {
         let request = convert::fetch_from(request.into_inner()).map_err(error::to_status)?;
         let stream = self.node.fetch(request).await.map_err(error::to_status)?;
-        Ok(Response::new(encoded(stream).boxed()))
+        Ok(framed::reply(encoded(stream).boxed()))
     }
 }
 
@@ -276,28 +280,25 @@ pub(super) async fn step_all(node: &dyn DataNode, request: v1::StepAllRequest) -
 }
 
 /// Wire messages of each batch; the IPC schema rides with the first, the end of the IPC stream with the metrics.
-fn encoded(stream: FragmentStream) -> impl Stream<Item = Result<v1::FragmentMessage, Status>> {
+fn encoded(stream: FragmentStream) -> impl Stream<Item = Result<Pieces, Status>> {
     let mut encoder: Option<BatchEncoder> = None;
-    stream.flat_map(move |message| {
-        let messages = message.and_then(|message| packed(message, &mut encoder));
-        let messages =
-            messages.map_or_else(|error| vec![Err(error::to_status(error))], |m| m.into_iter().map(Ok).collect());
-        futures::stream::iter(messages)
-    })
+    stream.map(move |message| message.and_then(|message| packed(message, &mut encoder)).map_err(error::to_status))
 }
 
-fn packed(message: FragmentMessage, encoder: &mut Option<BatchEncoder>) -> crate::Result<Vec<v1::FragmentMessage>> {
+fn packed(message: FragmentMessage, encoder: &mut Option<BatchEncoder>) -> crate::Result<Pieces> {
     match message {
         FragmentMessage::Metrics(metrics, _) => {
-            let end = encoder.as_mut().map(BatchEncoder::finish).transpose()?;
-            Ok(vec![v1::FragmentMessage { ipc: end.unwrap_or_default(), metrics }])
+            let ipc = encoder.take().map(BatchEncoder::finish).transpose()?.unwrap_or_default();
+            let mut last = Pieces::default();
+            last.push_message(&v1::FragmentMessage { ipc, metrics }.encode_to_vec(), Pieces::default());
+            Ok(last)
         }
         FragmentMessage::Batch(batch) => {
             let encoder = match encoder {
                 Some(encoder) => encoder,
                 none => none.insert(BatchEncoder::new(&batch.schema())?),
             };
-            parts(encoder.encode(&batch)?)
+            parts(encoder.encode(&batch)?.into())
         }
     }
 }
@@ -306,17 +307,22 @@ fn packed(message: FragmentMessage, encoder: &mut Option<BatchEncoder>) -> crate
 ///
 /// # Errors
 /// `PROGRAM_LIMIT_EXCEEDED` for one beyond all bounds.
-fn parts(mut ipc: Bytes) -> crate::Result<Vec<v1::FragmentMessage>> {
+fn parts(mut ipc: Pieces) -> crate::Result<Pieces> {
     if ipc.len() > BATCH_BYTES_MAX {
         let text = format!("row of a result is too big: {} bytes, maximum {BATCH_BYTES_MAX} bytes", ipc.len());
         return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
     }
-    let mut parts = Vec::with_capacity(ipc.len().div_ceil(PART_BYTES));
+    let mut parts = Pieces::default();
     while !ipc.is_empty() {
-        let part = ipc.split_to(ipc.len().min(PART_BYTES));
-        parts.push(v1::FragmentMessage { ipc: part, metrics: Bytes::new() });
+        let part = ipc.split_to(PART_BYTES);
+        parts.push_message([padded_varint(IPC_KEY), padded_varint(part.len() as u64)].as_flattened(), part);
     }
     Ok(parts)
+}
+
+/// A varint of eight bytes. After two of them, Arrow's buffers are aligned within the message, and the receiver need not move them.
+fn padded_varint(value: u64) -> [u8; 8] {
+    std::array::from_fn(|at| ((value >> (7 * at)) as u8 & 0x7f) | (u8::from(at < 7) << 7))
 }
 
 #[cfg(test)]
@@ -334,7 +340,7 @@ mod tests {
         let (long, short) = (batch(2 * PART_BYTES), batch(1));
         let mut encoder = None;
         let mut packed = |batch: &RecordBatch| packed(FragmentMessage::Batch(batch.clone()), &mut encoder).unwrap();
-        let messages = [packed(&long), packed(&short)];
+        let messages = [packed(&long), packed(&short)].map(Pieces::decoded::<v1::FragmentMessage>);
         assert_eq!(messages.each_ref().map(Vec::len), [3, 1]);
         let mut decoder = BatchDecoder::default();
         let arrived = messages.concat().into_iter().flat_map(|message| decoder.decode(message.ipc).unwrap());
@@ -343,8 +349,9 @@ mod tests {
 
     #[test]
     fn a_row_beyond_all_bounds_is_refused_in_words() {
-        assert_eq!(parts(vec![0_u8; BATCH_BYTES_MAX].into()).unwrap().len(), BATCH_BYTES_MAX / PART_BYTES);
-        let error = parts(vec![0_u8; BATCH_BYTES_MAX + 1].into()).unwrap_err();
+        let zeros = |count| Pieces::from(vec![Bytes::from(vec![0_u8; count])]);
+        assert!(parts(zeros(BATCH_BYTES_MAX)).is_ok());
+        let error = parts(zeros(BATCH_BYTES_MAX + 1)).unwrap_err();
         assert_eq!(error.code, SqlState::PROGRAM_LIMIT_EXCEEDED);
     }
 }

@@ -7,22 +7,21 @@ mod connection;
 mod keys;
 mod metadata;
 mod options;
-mod split;
+mod rows;
 mod status;
 mod tickets;
 
 pub use connection::FlightConnection;
 pub use tickets::serve_tickets;
 
+use super::framed::Framed;
 use crate::flight::{
     BatchStream, Caller, Credentials, FlightEnd, FlightServer, Ingest, IngestMode, Part, PreparedQuery, Query,
 };
 use crate::{Error, SqlState};
-use arrow::array::RecordBatch;
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::datatypes::Schema;
 use arrow::ipc::writer::IpcWriteOptions;
 use arrow_flight::decode::FlightRecordBatchStream;
-use arrow_flight::encode::FlightDataEncoderBuilder;
 use arrow_flight::error::FlightError;
 use arrow_flight::flight_service_server::{FlightService, FlightServiceServer};
 use arrow_flight::sql::{
@@ -46,6 +45,7 @@ use futures::stream::{BoxStream, Peekable};
 use futures::{StreamExt, TryStreamExt, stream};
 use options::{OptionError, SetSessionOptionsRequest, SetSessionOptionsResult};
 use prost::Message;
+use rows::data;
 use status::{invalid, to_status};
 use std::io;
 use std::pin::Pin;
@@ -96,7 +96,7 @@ async fn serve<S: FlightService>(
         .max_concurrent_streams(STREAMS_MAX)
         .http2_max_header_list_size(HEADER_BYTES_MAX)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .add_service(service.max_encoding_message_size(usize::MAX))
+        .add_service(Framed(service.max_encoding_message_size(usize::MAX)))
         .serve_with_incoming_shutdown(connections, shutdown)
         .await
         .map_err(io::Error::other)
@@ -167,19 +167,6 @@ fn endpoint(part: Part, encrypted: bool) -> FlightEndpoint {
         }
         None => endpoint,
     }
-}
-
-fn data(schema: SchemaRef, batches: BatchStream) -> Replies<FlightData> {
-    let batches = batches.map_err(|error| FlightError::Tonic(Box::new(to_status(error))));
-    let messages = batches.map_ok(|batch| stream::iter(split::split(batch)).map(Ok::<_, FlightError>)).try_flatten();
-    // The encoder would split them again, by the size of the buffers that they share.
-    let encoder =
-        FlightDataEncoderBuilder::new().with_schema(schema).with_max_flight_data_size(usize::MAX).build(messages);
-    encoder.map_err(Status::from).boxed()
-}
-
-fn single(batch: RecordBatch) -> Replies<FlightData> {
-    data(batch.schema(), stream::iter([Ok(batch)]).boxed())
 }
 
 /// The batches behind a command; its first message may hold the command only.
@@ -433,9 +420,12 @@ impl FlightService for Adapter {
         match statement(request.get_ref())? {
             Command::TicketStatementQuery(ticket) => {
                 let (schema, batches) = self.server.read(&caller, &ticket.statement_handle).await.map_err(to_status)?;
-                Ok(Response::new(data(schema, batches)))
+                data(&schema, batches)
             }
-            other => metadata::answer(&*self.server, &caller, other).await.map(|batch| Response::new(single(batch))),
+            other => {
+                let batch = metadata::answer(&*self.server, &caller, other).await?;
+                data(&batch.schema(), stream::iter([Ok(batch)]).boxed())
+            }
         }
     }
 

@@ -72,7 +72,7 @@ impl FlightService for Tickets {
     async fn do_get(&self, request: Request<Ticket>) -> Reply<Self::DoGetStream> {
         let Command::TicketStatementQuery(ticket) = statement(request.get_ref())? else { return elsewhere() };
         let (schema, batches) = self.server.redeem(&ticket.statement_handle).await.map_err(to_status)?;
-        Ok(Response::new(data(schema, batches)))
+        data(&schema, batches)
     }
 
     async fn list_flights(&self, _: Request<Criteria>) -> Reply<Self::ListFlightsStream> {
