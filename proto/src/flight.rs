@@ -176,6 +176,9 @@ pub trait FlightServer: Send + Sync + 'static {
     /// Runs a statement once. A statement that changes something has done so on return.
     async fn run(&self, caller: &Caller, query: Query) -> Result<Answer>;
 
+    /// As `run` and then `read`. All rows come from this server, and none are kept.
+    async fn run_and_read(&self, caller: &Caller, query: Query) -> Result<(SchemaRef, BatchStream)>;
+
     /// Runs a statement for its effect, once for each row of parameters, all in one transaction. The number of rows changed.
     async fn update(&self, caller: &Caller, query: Query, parameters: Option<BatchStream>) -> Result<u64>;
 

@@ -4,6 +4,7 @@
 pub mod client;
 mod metadata;
 mod nodes;
+mod one_call;
 mod sessions;
 
 use crate::cluster::{Cluster, Process, Shape, binary, reference, scratch_dir};

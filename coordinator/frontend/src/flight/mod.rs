@@ -121,9 +121,10 @@ impl Flight {
     }
 
     fn random(&self) -> String {
-        let mut bytes = [0; 32];
-        self.rng.fill(&mut bytes);
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+        let mut bytes = [[0; 16]; 2];
+        self.rng.fill(bytes.as_flattened_mut());
+        let [first, second] = bytes.map(u128::from_be_bytes);
+        format!("{first:032x}{second:032x}")
     }
 
     /// Logs the caller in, and keeps its new session under `key`.
@@ -294,7 +295,13 @@ impl FlightServer for Flight {
     async fn run(&self, caller: &Caller, query: Query) -> Result<Answer> {
         let (session, results) = (self.session(caller).await?, Arc::clone(&self.results));
         let ticket = Bytes::from(self.random().into_bytes());
-        self.carried(move |gone| Box::pin(statement::run(session, results, ticket, query, gone))).await
+        self.carried(move |gone| Box::pin(statement::run(session, results, ticket, query, true, gone))).await
+    }
+
+    async fn run_and_read(&self, caller: &Caller, query: Query) -> Result<(SchemaRef, BatchStream)> {
+        let (session, results) = (self.session(caller).await?, Arc::clone(&self.results));
+        let ticket = Bytes::from(self.random().into_bytes());
+        self.carried(move |gone| Box::pin(statement::run_and_read(session, results, ticket, query, gone))).await
     }
 
     async fn update(&self, caller: &Caller, query: Query, parameters: Option<BatchStream>) -> Result<u64> {

@@ -196,6 +196,13 @@ impl Results {
         Ok((schema, rows.boxed()))
     }
 
+    /// As `read`, for a ticket that nobody will present again.
+    pub(super) fn take(self: &Arc<Self>, user: &str, ticket: &Bytes) -> Result<(SchemaRef, BatchStream)> {
+        let rows = self.read(user, ticket)?;
+        self.complete.lock().remove(ticket);
+        Ok(rows)
+    }
+
     /// Whether there was such a result.
     pub(super) fn cancel(&self, user: &str, ticket: &Bytes) -> bool {
         let mut complete = self.complete.lock();

@@ -253,11 +253,28 @@ async fn ran(
     }
 }
 
+/// The result is taken out again within the statement's task, so it does not stay behind if the caller has gone.
+pub(super) async fn run_and_read(
+    session: Arc<Session>,
+    results: Arc<Results>,
+    ticket: Bytes,
+    query: Query,
+    gone: CancellationToken,
+) -> Result<(SchemaRef, BatchStream)> {
+    let answer = run(Arc::clone(&session), Arc::clone(&results), ticket.clone(), query, false, gone).await?;
+    if answer.parts.is_empty() {
+        return Ok((answer.columns, stream::empty().boxed()));
+    }
+    results.take(session.user(), &ticket)
+}
+
+/// With `may_split`, a large result may be left in parts at the data nodes.
 pub(super) async fn run(
     session: Arc<Session>,
     results: Arc<Results>,
     ticket: Bytes,
     query: Query,
+    may_split: bool,
     gone: CancellationToken,
 ) -> Result<Answer> {
     let (sql, transaction, bound) = asked(&session, query)?;
@@ -268,7 +285,7 @@ pub(super) async fn run(
     let schema = rows.schema();
     // Of several runs, one for each row of parameters, only the last could be read there.
     let runs = bound.iter().map(RecordBatch::num_rows).sum::<usize>();
-    if ran.rest.is_some() && !ran.wrote && runs < 2 {
+    if may_split && ran.rest.is_some() && !ran.wrote && runs < 2 {
         let wanted = OfferRequest {
             rows: rows.clone(),
             ticket: String::from_utf8_lossy(&ticket).into_owned(),

@@ -1,8 +1,10 @@
 //! Arrow Flight SQL over gRPC: unpack a command, call the [`FlightServer`], pack what it answers.
 //!
 //! Beside the commands of Flight SQL, a descriptor may hold plain SQL, and its path a table, as programs send them that know
-//! Flight only.
+//! Flight only. There are two ways to save the second call of a query: a ticket may hold the statement itself, and a client may
+//! ask for the rows of a small result in its `FlightInfo`.
 
+mod commands;
 mod connection;
 mod keys;
 mod metadata;
@@ -15,9 +17,7 @@ pub use connection::FlightConnection;
 pub use tickets::serve_tickets;
 
 use super::framed::Framed;
-use crate::flight::{
-    BatchStream, Caller, Credentials, FlightEnd, FlightServer, Ingest, IngestMode, Part, PreparedQuery, Query,
-};
+use crate::flight::{BatchStream, Caller, Credentials, FlightEnd, FlightServer, Part, PreparedQuery, Query};
 use crate::{Error, SqlState};
 use arrow::datatypes::Schema;
 use arrow::ipc::writer::IpcWriteOptions;
@@ -28,8 +28,7 @@ use arrow_flight::sql::{
     ActionBeginSavepointRequest, ActionBeginSavepointResult, ActionBeginTransactionResult, ActionCancelQueryRequest,
     ActionCancelQueryResult, ActionClosePreparedStatementRequest, ActionCreatePreparedStatementRequest,
     ActionCreatePreparedStatementResult, ActionEndSavepointRequest, ActionEndTransactionRequest, Any, Command,
-    CommandStatementIngest, DoPutPreparedStatementResult, DoPutUpdateResult, ProstMessageExt, TableExistsOption,
-    TableNotExistOption, TicketStatementQuery,
+    DoPutPreparedStatementResult, DoPutUpdateResult, ProstMessageExt, TicketStatementQuery,
 };
 use arrow_flight::{
     Action, ActionType, CancelFlightInfoRequest, CancelFlightInfoResult, CancelStatus, Criteria, Empty, FlightData,
@@ -40,6 +39,7 @@ use base64::Engine;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
+use commands::{command, command_or_sql, ingest, ingest_by_path, query};
 use connection::Source;
 use futures::stream::{BoxStream, Peekable};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -104,6 +104,9 @@ async fn serve<S: FlightService>(
 
 /// The location of rows that come over the connection which the client has.
 const REUSE_CONNECTION: &str = "arrow-flight-reuse-connection://?";
+
+/// With this header set to `true`, the rows of a small result are in the `app_metadata` of its `FlightInfo`.
+const INLINE_ROWS: &str = "seriatim-inline-rows";
 
 struct Adapter {
     server: Arc<dyn FlightServer>,
@@ -185,45 +188,6 @@ fn count(rows_count: u64) -> DoPutUpdateResult {
     DoPutUpdateResult { record_count: rows_count as i64 }
 }
 
-/// What a descriptor asks for.
-fn command(descriptor: &FlightDescriptor) -> Result<Command, Status> {
-    let sql = match &descriptor.path[..] {
-        [] => match Any::decode(&*descriptor.cmd).map(|any| (any.type_url.contains('/'), any)) {
-            Ok((true, any)) => return Command::try_from(any).map_err(invalid),
-            _ => String::from_utf8(descriptor.cmd.to_vec()).map_err(|_| invalid("a command that is no SQL"))?,
-        },
-        path => {
-            let names = path.iter().map(|name| format!("\"{}\"", name.replace('"', "\"\""))).collect::<Vec<_>>();
-            format!("SELECT * FROM {}", names.join("."))
-        }
-    };
-    Ok(Command::CommandStatementQuery(arrow_flight::sql::CommandStatementQuery { query: sql, transaction_id: None }))
-}
-
-fn ingest(command: CommandStatementIngest) -> Result<Ingest, Status> {
-    if command.temporary {
-        return Err(Status::unimplemented("a temporary table as the target of an ingest"));
-    }
-    let options = command.table_definition_options.unwrap_or_default();
-    let mode = match (options.if_not_exist(), options.if_exists()) {
-        (_, TableExistsOption::Replace) => IngestMode::Replace,
-        (TableNotExistOption::Create, TableExistsOption::Append) => IngestMode::CreateOrAppend,
-        (TableNotExistOption::Create, _) => IngestMode::Create,
-        _ => IngestMode::Append,
-    };
-    let catalog = command.catalog.filter(|name| !name.is_empty());
-    Ok(Ingest { catalog, schema: command.schema, table: command.table, mode, transaction: command.transaction_id })
-}
-
-/// The table that a descriptor's path names, to be appended to.
-fn ingest_by_path(path: &[String]) -> Result<Ingest, Status> {
-    let mut names = path.iter().rev().cloned();
-    let (Some(table), schema, catalog, None) = (names.next(), names.next(), names.next(), names.next()) else {
-        return Err(invalid("a path has at most three names: database, schema and table"));
-    };
-    Ok(Ingest { catalog, schema, table, mode: IngestMode::Append, transaction: None })
-}
-
 /// A message in the body of an action: packed as Flight SQL does, or bare as Flight does.
 fn body<M: ProstMessageExt>(action: &Action) -> Result<M, Status> {
     let any = Any::decode(&*action.body).map_err(invalid)?;
@@ -252,9 +216,18 @@ const ACTIONS: [(&str, &str); 10] = [
 ];
 
 impl Adapter {
-    async fn run(&self, caller: &Caller, query: Query) -> Result<FlightInfo, Status> {
+    async fn run(&self, caller: &Caller, query: Query, inlines: bool) -> Result<FlightInfo, Status> {
         let answer = self.server.run(caller, query).await.map_err(to_status)?;
-        let info = info(&answer.columns, None, answer.rows_count)?.with_ordered(answer.parts.len() < 2);
+        let mut info = info(&answer.columns, None, answer.rows_count)?.with_ordered(answer.parts.len() < 2);
+        // A result with a count is complete, and can be read again. Its statement may have committed, so nothing fails here.
+        if let (true, Some(_), [part]) = (inlines, answer.rows_count, &answer.parts[..]) {
+            let (ticket, server) = (&part.ticket, &self.server);
+            let rows = async {
+                let (schema, batches) = server.read(caller, ticket).await?;
+                rows::inline(&schema, batches).await
+            };
+            info.app_metadata = rows.await.ok().flatten().unwrap_or_default();
+        }
         let encrypted = caller.origin.tls.is_some();
         Ok(answer.parts.into_iter().map(|part| endpoint(part, encrypted)).fold(info, FlightInfo::with_endpoint))
     }
@@ -377,17 +350,14 @@ impl FlightService for Adapter {
 
     async fn get_flight_info(&self, request: Request<FlightDescriptor>) -> Reply<FlightInfo> {
         let caller = caller(&request)?;
+        let inlines = request.metadata().get(INLINE_ROWS).is_some_and(|value| value.as_bytes() == b"true");
         let descriptor = request.into_inner();
-        let info = match command(&descriptor)? {
-            Command::CommandStatementQuery(command) => {
-                self.run(&caller, Query::Text { sql: command.query, transaction: command.transaction_id }).await
-            }
-            Command::CommandPreparedStatementQuery(command) => {
-                self.run(&caller, Query::Prepared(command.prepared_statement_handle)).await
-            }
-            other => {
-                let columns = metadata::schema(&other)?;
-                info(&columns, Some(other.into_any()), None)
+        let command = command(&descriptor)?;
+        let info = match query(&command) {
+            Some(query) => self.run(&caller, query, inlines).await,
+            None => {
+                let columns = metadata::schema(&command)?;
+                info(&columns, Some(command.into_any()), None)
             }
         };
         // Some clients refuse an answer without their own question.
@@ -417,7 +387,12 @@ impl FlightService for Adapter {
 
     async fn do_get(&self, request: Request<Ticket>) -> Reply<Self::DoGetStream> {
         let caller = caller(&request)?;
-        match statement(request.get_ref())? {
+        let command = command_or_sql(&request.get_ref().ticket)?;
+        if let Some(query) = query(&command) {
+            let (schema, batches) = self.server.run_and_read(&caller, query).await.map_err(to_status)?;
+            return data(&schema, batches);
+        }
+        match command {
             Command::TicketStatementQuery(ticket) => {
                 let (schema, batches) = self.server.read(&caller, &ticket.statement_handle).await.map_err(to_status)?;
                 data(&schema, batches)

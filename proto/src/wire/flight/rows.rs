@@ -13,7 +13,7 @@ use arrow::datatypes::SchemaRef;
 use arrow::ipc::writer::IpcWriteOptions;
 use arrow::ipc::{MessageHeader, root_as_message};
 use arrow_flight::{FlightData, SchemaAsIpc};
-use bytes::Buf;
+use bytes::{Buf, Bytes};
 use futures::{StreamExt, TryStreamExt, stream};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -63,6 +63,19 @@ fn of_batch(batch: RecordBatch, encoder: &mut BatchEncoder) -> Result<Pieces> {
         }
     }
     Ok(messages)
+}
+
+/// A whole result as an IPC stream; `None` if it does not fit into a message.
+pub(super) async fn inline(schema: &SchemaRef, mut batches: BatchStream) -> Result<Option<Bytes>> {
+    let (mut encoder, mut ipc) = (BatchEncoder::new(schema)?, Pieces::default());
+    while let Some(batch) = batches.try_next().await? {
+        encoder.encode(&batch)?.into_iter().for_each(|piece| ipc.push(piece));
+        if ipc.len() > MESSAGE_BYTES_MAX {
+            return Ok(None);
+        }
+    }
+    ipc.push(encoder.finish()?);
+    Ok(Some(ipc.joined()))
 }
 
 #[cfg(test)]
