@@ -306,7 +306,7 @@ pub struct ComparisonArgs {
     /// Also DuckDB and ClickHouse, by their Python packages duckdb and chdb.
     #[arg(long)]
     pub peers: bool,
-    /// Our own queries also over Arrow Flight, by the Python package adbc-driver-flightsql.
+    /// Our own queries also over Arrow Flight, by the Python packages pyarrow and adbc-driver-flightsql.
     #[arg(long, conflicts_with = "against")]
     pub flight: bool,
     /// Our own processes a second time, with certificates and TLS between them.

@@ -216,8 +216,11 @@ async fn measure(
         profile::run(&url, &watched, &kinds, &timings, profile).await?;
     }
     let over_flight = match (flight, &cluster) {
-        (true, Some(cluster)) => Some(peers::over_flight(cluster.sql_addr(), &kinds, &layout)?),
-        _ => None,
+        (true, Some(cluster)) => {
+            let with = |client| peers::over_flight(client, cluster.sql_addr(), &kinds, &layout);
+            vec![with("pyarrow")?, with("ADBC")?]
+        }
+        _ => Vec::new(),
     };
     let ours = EngineResult {
         engine: if dialect == Dialect::Postgres { "postgres" } else { "seriatim" }.to_owned(),
@@ -235,7 +238,7 @@ async fn measure(
             None => Vec::new(),
         },
     };
-    Ok([Some(ours), over_flight].into_iter().flatten().collect())
+    Ok(std::iter::once(ours).chain(over_flight).collect())
 }
 
 fn report(run: &ServerArgs, workload: &Workload, engines: Vec<EngineResult>) -> Report {

@@ -1,8 +1,11 @@
 """Loads CSV files into an embedded engine and times statements. Reads its order as JSON, prints the result as JSON."""
+import functools
 import json
 import os
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 
 class DuckDb:
@@ -68,6 +71,35 @@ class Flight:
             return cursor.fetch_arrow_table().num_rows
 
 
+class OneCall:
+    """Seriatim through pyarrow: small results come with their FlightInfo, and large ones from all data nodes at once."""
+
+    def __init__(self, order: dict) -> None:
+        import pyarrow.flight
+
+        self.arrow, self.flight = pyarrow, pyarrow.flight
+        self.connect = functools.cache(self.flight.connect)
+        self.client = self.connect("grpc://" + order["address"])
+        headers = [self.client.authenticate_basic_token("postgres", "any"), (b"seriatim-inline-rows", b"true")]
+        self.options = self.flight.FlightCallOptions(headers=headers)
+        self.threads = ThreadPoolExecutor()
+        self.version = "pyarrow " + pyarrow.__version__
+        self.run("SET seriatim.flight_endpoints = nodes")
+
+    def bytes(self, table: str) -> int:
+        return 0
+
+    def run(self, statement: str) -> int:
+        info = self.client.get_flight_info(self.flight.FlightDescriptor.for_command(statement), self.options)
+        if rows := info.app_metadata:
+            return self.arrow.ipc.open_stream(rows).read_all().num_rows
+        return sum(self.threads.map(self.read, info.endpoints))
+
+    def read(self, endpoint: Any) -> int:
+        client = self.connect(endpoint.locations[0].uri.decode()) if endpoint.locations else self.client
+        return client.do_get(endpoint.ticket, self.options).read_all().num_rows
+
+
 def measure(engine, name, statements):
     try:
         engine.run(statements[0])
@@ -86,7 +118,7 @@ def main():
     # What a library prints must not end up in the result.
     result_out = os.fdopen(os.dup(1), "w")
     os.dup2(2, 1)
-    engine = {"duckdb": DuckDb, "clickhouse": ClickHouse, "flight": Flight}[order["engine"]](order)
+    engine = {"duckdb": DuckDb, "clickhouse": ClickHouse, "ADBC": Flight, "pyarrow": OneCall}[order["engine"]](order)
     for statement in order.get("create", []):
         engine.execute(statement)
     started = time.perf_counter()

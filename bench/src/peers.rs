@@ -69,15 +69,15 @@ pub fn measure(peer: &Peer, threads: u32, workload: &Workload, store: &Path) -> 
     })
 }
 
-/// Our own queries over Arrow Flight.
+/// Our own queries over Arrow Flight. `client` is `ADBC` or `pyarrow`.
 ///
 /// # Errors
 /// When Python or the client is missing.
-pub fn over_flight(address: SocketAddr, kinds: &[Kind], layout: &str) -> Result<EngineResult> {
-    println!("over Arrow Flight");
-    let measured = ordered(&json!({ "engine": "flight", "address": address, "queries": listed(kinds) }))?;
+pub fn over_flight(client: &str, address: SocketAddr, kinds: &[Kind], layout: &str) -> Result<EngineResult> {
+    println!("over Arrow Flight, with {client}");
+    let measured = ordered(&json!({ "engine": client, "address": address, "queries": listed(kinds) }))?;
     Ok(EngineResult {
-        engine: "seriatim, Flight".to_owned(),
+        engine: format!("seriatim, Flight ({client})"),
         version: measured.version,
         layout: layout.to_owned(),
         fsync: String::new(),
