@@ -5,7 +5,7 @@
 //! Values of different types are compared in the type of the rows to be added.
 
 use crate::error::{Result, StorageError};
-use arrow::array::{Array, ArrayRef, AsArray, BinaryViewArray, RecordBatch, make_comparator};
+use arrow::array::{Array, ArrayRef, AsArray, BinaryViewArray, make_comparator};
 use arrow::compute::{SortOptions, cast, max, min};
 use arrow::datatypes::{DataType, Float32Type, Float64Type, Int64Type};
 use arrow::row::{RowConverter, SortField};
@@ -18,24 +18,19 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Values of a text column that a search in segments names one by one; with more it goes by their range.
 const VALUES_MAX: usize = 64;
 
+/// The hash and the number of each row without NULL, ordered by hash.
+pub(crate) type KeyHashes = Arc<[(u64, u32)]>;
+
 /// The key columns of a batch, and their rows by hash.
 pub(crate) struct KeyRows {
     /// As they came.
     given: Vec<ArrayRef>,
     /// Equal values have equal bits.
     columns: Vec<ArrayRef>,
-    /// Rows without NULL, ordered by hash.
-    hashes: Vec<(u64, u32)>,
+    hashes: KeyHashes,
 }
 
 impl KeyRows {
-    /// `None` when the batch lacks a column: every row is NULL there.
-    pub(crate) fn of(batch: &RecordBatch, ids: &[ColumnId], key: &[ColumnId]) -> Result<Option<KeyRows>> {
-        let places = key.iter().map(|id| ids.iter().position(|other| other == id)).collect::<Option<Vec<_>>>();
-        let columns = places.map(|places| places.iter().map(|at| Arc::clone(batch.column(*at))).collect());
-        columns.map(KeyRows::new).transpose()
-    }
-
     pub(crate) fn new(given: Vec<ArrayRef>) -> Result<KeyRows> {
         let columns = given.iter().map(|column| comparable(column)).collect::<Vec<_>>();
         let fields = columns.iter().map(|column| SortField::new(column.data_type().clone())).collect();
@@ -44,12 +39,20 @@ impl KeyRows {
         let hashes = (0..rows.num_rows()).filter(|row| whole(*row));
         let mut hashes = hashes.map(|row| (xxh3_64(rows.row(row).as_ref()), row as u32)).collect::<Vec<_>>();
         hashes.sort_unstable();
-        Ok(KeyRows { given, columns, hashes })
+        Ok(KeyRows { given, columns, hashes: hashes.into() })
     }
 
     /// The hash and the number of each row without NULL, ordered by hash.
     pub(crate) fn hashes(&self) -> &[(u64, u32)] {
         &self.hashes
+    }
+
+    pub(crate) fn shared_hashes(&self) -> KeyHashes {
+        Arc::clone(&self.hashes)
+    }
+
+    pub(crate) fn has_types<'a>(&'a self, types: impl Iterator<Item = &'a DataType>) -> bool {
+        self.given.iter().map(|column| column.data_type()).eq(types)
     }
 
     pub(crate) fn types(&self) -> Vec<DataType> {
@@ -71,7 +74,7 @@ impl KeyRows {
         if self.hashes.windows(2).all(|pair| pair[0].0 != pair[1].0) {
             return Ok(None);
         }
-        let equal = self.equality(self)?;
+        let equal = self.equality(&self.columns)?;
         let runs = self.hashes.chunk_by(|a, b| a.0 == b.0);
         let mut pairs = runs
             .flat_map(|run| run.iter().enumerate().flat_map(|(at, a)| run[at + 1..].iter().map(move |b| (a.1, b.1))));
@@ -80,24 +83,32 @@ impl KeyRows {
 
     /// Pairs of rows, one of each side, with one key. The types are the same on both sides.
     pub(crate) fn matches(&self, other: &KeyRows) -> Result<Vec<(u32, u32)>> {
-        if self.hashes.len() > other.hashes.len() {
-            return Ok(other.matches(self)?.into_iter().map(|(b, a)| (a, b)).collect());
-        }
-        let mut candidates = Vec::new();
-        for (hash, row) in &self.hashes {
-            let first = other.hashes.partition_point(|(before, _)| before < hash);
-            let same = other.hashes[first..].iter().take_while(|(other, _)| other == hash);
-            candidates.extend(same.map(|(_, other)| (*row, *other)));
-        }
+        let mut candidates = same_hashes(&self.hashes, &other.hashes);
         if !candidates.is_empty() {
-            let equal = self.equality(other)?;
+            let equal = self.equality(&other.columns)?;
             candidates.retain(|(a, b)| equal(*a as usize, *b as usize));
         }
         Ok(candidates)
     }
 
-    fn equality(&self, other: &KeyRows) -> Result<impl Fn(usize, usize) -> bool> {
-        let pairs = self.columns.iter().zip(&other.columns);
+    /// As `matches`, for other rows of which only the hashes are at hand. `read` gives the key columns of some of them.
+    pub(crate) fn matches_by(
+        &self,
+        hashes: &[(u64, u32)],
+        read: impl FnOnce(Vec<u32>) -> Vec<ArrayRef>,
+    ) -> Result<Vec<(u32, u32)>> {
+        let candidates = same_hashes(&self.hashes, hashes);
+        if candidates.is_empty() {
+            return Ok(candidates);
+        }
+        let columns = read(candidates.iter().map(|(_, row)| *row).collect()).iter().map(comparable).collect::<Vec<_>>();
+        let equal = self.equality(&columns)?;
+        let same = candidates.into_iter().enumerate().filter(|(at, (row, _))| equal(*row as usize, *at));
+        Ok(same.map(|(_, pair)| pair).collect())
+    }
+
+    fn equality(&self, other: &[ArrayRef]) -> Result<impl Fn(usize, usize) -> bool> {
+        let pairs = self.columns.iter().zip(other);
         let compare = pairs.map(|(a, b)| make_comparator(a.as_ref(), b.as_ref(), SortOptions::default()));
         let compare = compare.collect::<Result<Vec<_>, _>>()?;
         Ok(move |a: usize, b: usize| compare.iter().all(|compare| compare(a, b).is_eq()))
@@ -119,6 +130,19 @@ impl KeyRows {
         let detail = format!("Key ({})=({}) already exists.", names.join(", "), values.join(", "));
         StorageError::Duplicate { key: key.name.clone(), detail }
     }
+}
+
+/// Pairs of rows, one of each side, with one hash.
+fn same_hashes(a: &[(u64, u32)], b: &[(u64, u32)]) -> Vec<(u32, u32)> {
+    if a.len() > b.len() {
+        return same_hashes(b, a).into_iter().map(|(b, a)| (a, b)).collect();
+    }
+    let mut pairs = Vec::new();
+    for (hash, row) in a {
+        let same = b[b.partition_point(|(before, _)| before < hash)..].iter().take_while(|(other, _)| other == hash);
+        pairs.extend(same.map(|(_, other)| (*row, *other)));
+    }
+    pairs
 }
 
 /// A column in which equal values have equal bits.

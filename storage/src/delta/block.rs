@@ -75,7 +75,7 @@ impl DeltaBlock {
     }
 
     pub(crate) fn len(&self) -> u32 {
-        self.rows.batch.num_rows() as u32
+        self.rows.len() as u32
     }
 
     pub(crate) fn bytes(&self) -> usize {

@@ -32,17 +32,22 @@ impl KeyLookup {
         })
     }
 
+    /// Whether to use it for these rows. An index of series serves as well, and needs less memory than new hashes.
+    pub(super) fn pays(&self, rows: &DeltaRows) -> bool {
+        rows.indexed_column().is_none_or(|id| !self.columns.contains(&id)) || rows.key_hashes(&self.columns).is_some()
+    }
+
     /// Positions of the rows, removed ones included. `None`: only a look at each row can tell.
     pub(crate) fn positions(&mut self, rows: &DeltaRows) -> Result<Option<Vec<u32>>> {
-        let Some(there) = rows.key_rows(&self.columns)? else { return Ok(None) };
-        let types = there.types();
+        let types = self.columns.iter().map(|id| rows.data_type(*id).cloned()).collect::<Option<Vec<_>>>();
+        let Some(types) = types else { return Ok(None) };
         if self.probe.as_ref().is_none_or(|(known, _)| *known != types) {
             let values = self.values.iter().zip(&types).map(|(value, ty)| array(value, ty)).collect::<Option<Vec<_>>>();
             let Some(values) = values else { return Ok(None) };
             self.probe = Some((types, KeyRows::new(values)?));
         }
         let Some((_, probe)) = &self.probe else { return Ok(None) };
-        let mut positions = probe.matches(&there)?.into_iter().map(|(_, row)| row).collect::<Vec<_>>();
+        let mut positions = rows.key_matches(&self.columns, probe)?.into_iter().map(|(_, row)| row).collect::<Vec<_>>();
         positions.sort_unstable();
         Ok(Some(positions))
     }

@@ -3,16 +3,39 @@
 //! Each write comes as a block of its own. Neighbouring small blocks are merged, eight at a time, so that a reader, or a
 //! search for a key, meets few of them however small the commits were; a row is copied about once for each power of eight
 //! rows that come after it. An address names the write (`deletes::Part`) and the row in it, wherever the block lies.
+//!
+//! A write passes the chunk's `intake`. Its texts get codes from a `dictionary`, or are kept as `uuids` or plain if they do not
+//! repeat, and `watermarks` find out which of its rows could violate a unique key. `budget` bounds the memory of both. The result
+//! is `rows`, with statistics and an index for each `column`.
+//!
+//! A `scan` has a `view` of each block. It skips rows by a `filter`, a `lookup` of their key, their `metadata`, or because only
+//! `last_rows` are wanted.
 
 mod block;
+mod budget;
+mod column;
+mod dictionary;
+mod entries;
+mod filter;
+mod intake;
+mod last_rows;
 mod lookup;
+mod metadata;
 mod rows;
+mod scan;
+mod uuids;
 mod view;
+mod watermarks;
 
 pub(crate) use block::{DeltaBlock, DeltaWrite};
+pub(crate) use column::{integers, is_integer};
+pub(crate) use dictionary::SharedEntries;
+pub(crate) use intake::Intakes;
 pub(crate) use lookup::KeyLookup;
 pub(crate) use rows::{DeltaRows, bounds, compact};
+pub(crate) use scan::DeltaScan;
 pub(crate) use view::DeltaView;
+pub(crate) use watermarks::{Arrival, Stamp};
 
 use crate::deletes::{Part, Removal};
 use crate::log::Lsn;
@@ -94,6 +117,7 @@ impl Delta {
                 is_small(&group[0])
                     && rows.saturating_add(block.len()) <= rows_max
                     && group[0].rows.is_like(&block.rows)
+                    && (group[0].rows.has_forms_of(&block.rows) || group.iter().chain([block]).all(is_tiny))
             };
             match groups.last_mut().filter(|group| is_small(block) && fits(group)) {
                 Some(group) => group.push(block.clone()),
@@ -162,6 +186,11 @@ impl Delta {
 
 fn is_small(block: &DeltaBlock) -> bool {
     block.len() < SMALL_ROWS && block.bytes() < SMALL_BYTES
+}
+
+/// Whether it may be decoded, under the store's lock, to be merged with a block of other forms.
+fn is_tiny(block: &DeltaBlock) -> bool {
+    block.len() < SMALL_ROWS / MERGED_BLOCKS as u32
 }
 
 fn size_class(block: &DeltaBlock) -> u32 {

@@ -1,50 +1,74 @@
-//! Rows of one write, or of several: an immutable Arrow batch. Unsorted; sealing sorts them. The arrays of a write point into
-//! one copy of its bytes.
+//! Rows of one write, or of several: immutable columns in memory of their own. Unsorted; sealing sorts them.
 
+use super::column::{Column, Form, Positions};
+use super::dictionary::SharedEntries;
+use super::filter::{Verdict, verdict};
+use super::intake::Intakes;
+use super::watermarks::{Arrival, Stamp};
 use crate::deletes::is_address;
 use crate::error::{Result, StorageError};
-use crate::keys::KeyRows;
+use crate::keys::{KeyHashes, KeyRows};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, RecordBatchOptions};
-use arrow::compute::{cast, concat, filter, max, min};
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::compute::{cast, max, min};
+use arrow::datatypes::{DataType, Int64Type, Schema, SchemaRef};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::data_node::FIELD_ID;
-use proto::{ChunkLayout, ColumnId, ColumnPredicate, PredicateKind, Scalar};
+use proto::{ChunkWrite, ColumnId, ColumnPredicate};
 use segment::{SEQ, comparable, storable};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-/// What a batch costs beyond its body: schema, arrays, list entries.
+/// What a batch costs beyond its values: schema, arrays, list entries.
 const BATCH_OVERHEAD_BYTES: usize = 2 << 10;
-/// What a row costs beyond it in each unique key: its hash and number.
+/// What a row costs in each unique key that is searched: its hash and number. Rows that came in time order are not charged,
+/// although a late row makes the blocks of its time build their hashes.
 const KEY_ROW_BYTES: usize = 16;
-
-/// A key's columns, and the rows by it; `None` when they lack a column.
-type KnownKey = (Vec<ColumnId>, Option<Arc<KeyRows>>);
+/// Blocks of these sizes have an index of series, at two bytes a row.
+const INDEXED_ROWS: RangeInclusive<usize> = (if cfg!(test) { 8 } else { 256 })..=1 << 16;
+/// Smaller writes to a table without a time stay plain. Such rows are mostly read and changed one by one.
+const ENCODED_BYTES_MIN: usize = 16 << 10;
 
 pub(crate) struct DeltaRows {
-    pub(crate) batch: RecordBatch,
-    /// One per column of `batch`.
+    /// With the types that were written.
+    pub(crate) schema: SchemaRef,
+    /// One per field of `schema`.
     pub(crate) ids: Vec<ColumnId>,
+    columns: Vec<Column>,
+    len: usize,
     pub(crate) time_column: Option<ColumnId>,
-    /// Smallest and largest value of the time column, both included.
+    /// No value of the time column is outside of this range, both ends included.
     pub(crate) time: Option<(i64, i64)>,
+    /// The first column that segments are sorted by, unless that is the time.
+    series_column: Option<ColumnId>,
+    /// Without the dictionaries.
     pub(crate) bytes: usize,
-    /// How many unique keys the rows have.
+    /// About the size of the rows with their texts decoded.
+    pub(crate) plain_bytes: usize,
+    /// Only the rows of one write have it.
+    pub(crate) arrival: Option<Arrival>,
+    pub(crate) stamp: Option<Stamp>,
+    /// How many unique keys the rows are charged for.
     keys_count: usize,
     /// Made when a key is first asked for.
-    keys: Mutex<Vec<KnownKey>>,
+    keys: Mutex<Vec<(Vec<ColumnId>, KeyHashes)>>,
 }
 
 impl DeltaRows {
     /// # Errors
     /// `BadWrite` for bytes that are no batch, or a batch that does not fit the layout; `Unsupported` for a column type
     /// that cannot be sealed.
-    pub(crate) fn decode(body: &Bytes, layout: &ChunkLayout) -> Result<DeltaRows> {
-        // The body is a slice of a message or a log file, and would keep all of that in memory. A copy is also aligned, so that
-        // Arrow does not copy some of the columns and keep the original for the others.
-        let batch = proto::ipc::decode_body(Bytes::copy_from_slice(body))
-            .map_err(|error| StorageError::BadWrite(error.message))?;
+    pub(crate) fn decode(write: &ChunkWrite, intakes: &Intakes) -> Result<DeltaRows> {
+        let (body, layout) = (&write.body, &write.layout);
+        let decode = |body: Bytes| proto::ipc::decode_body(body).map_err(|error| StorageError::BadWrite(error.message));
+        // The body is a slice of a message or a log file, and would keep all of that in memory. Either each column is copied
+        // as it is encoded, or the body as a whole.
+        let borrowed = (layout.time.is_some() || body.len() >= ENCODED_BYTES_MIN).then(|| decode(body.clone()));
+        let is_copyable = |ty: &DataType| !is_list_of_views(ty) && !matches!(ty, DataType::Dictionary(..));
+        let borrowed =
+            borrowed.transpose()?.filter(|batch| batch.columns().iter().all(|array| is_copyable(array.data_type())));
+        let is_encoded = borrowed.is_some();
+        let batch = borrowed.map_or_else(|| decode(Bytes::copy_from_slice(body)), Ok)?;
         let schema = batch.schema();
         let ids = schema.fields().iter().map(|field| {
             if !storable(field.data_type()) {
@@ -62,76 +86,168 @@ impl DeltaRows {
             return Err(StorageError::BadWrite(format!("column {twice} comes twice")));
         }
         let time = layout.time.map(|time| time_bounds(&batch, &ids, time)).transpose()?.flatten();
-        let keys_count = layout.keys.len();
-        let bytes = body.len() + BATCH_OVERHEAD_BYTES + batch.num_rows() * KEY_ROW_BYTES * keys_count;
-        Ok(DeltaRows { batch, ids, time_column: layout.time, time, bytes, keys_count, keys: Mutex::default() })
+        let intake = is_encoded.then(|| intakes.for_write(write.chunk));
+        let arrival = intake.as_ref().and_then(|intake| intake.arrive(&batch, &ids, layout));
+        let columns = match &intake {
+            Some(intake) => intake.encode(&batch, &ids, layout),
+            None => batch.columns().iter().map(|array| Column::new(Arc::clone(array), Form::Plain)).collect(),
+        };
+        let rows = DeltaRows {
+            schema,
+            ids,
+            bytes: if is_encoded { bytes_of(&columns) } else { body.len() },
+            columns,
+            len: batch.num_rows(),
+            time_column: layout.time,
+            time,
+            series_column: layout.sort.first().copied().filter(|id| Some(*id) != layout.time),
+            plain_bytes: body.len(),
+            stamp: arrival.as_ref().map(Arrival::stamp),
+            keys_count: layout.keys.len() - usize::from(arrival.as_ref().is_some_and(|arrival| arrival.late.is_none())),
+            arrival,
+            keys: Mutex::default(),
+        };
+        Ok(rows.with_overhead())
+    }
+
+    fn with_overhead(mut self) -> DeltaRows {
+        let row_bytes = KEY_ROW_BYTES * self.keys_count + self.indexed_column().map_or(0, |_| size_of::<u16>());
+        self.bytes += BATCH_OVERHEAD_BYTES + self.len * row_bytes;
+        self
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(crate) fn column(&self, id: ColumnId) -> Option<&Column> {
+        Some(&self.columns[self.ids.iter().position(|other| *other == id)?])
+    }
+
+    /// The type in which a column was written.
+    pub(super) fn data_type(&self, id: ColumnId) -> Option<&DataType> {
+        Some(self.schema.field(self.ids.iter().position(|other| *other == id)?).data_type())
+    }
+
+    /// The column in which `Column::look_up` may be used.
+    pub(super) fn indexed_column(&self) -> Option<ColumnId> {
+        self.series_column.filter(|_| INDEXED_ROWS.contains(&self.len))
+    }
+
+    /// The rows as they were written.
+    pub(crate) fn plain(&self) -> RecordBatch {
+        batch_of(Arc::clone(&self.schema), self.columns.iter().map(Column::plain).collect(), self.len)
+    }
+
+    /// Some rows as they were written, in memory of their own.
+    pub(crate) fn taken(&self, positions: &[u32]) -> RecordBatch {
+        let list = Positions::List(positions.to_vec().into());
+        let columns = self.columns.iter().map(|column| compact(column.at(&list).plain()));
+        batch_of(Arc::clone(&self.schema), columns.collect(), positions.len())
+    }
+
+    /// As `plain`, but dictionary-encoded texts stay so.
+    pub(crate) fn encoded(&self, shared: &SharedEntries) -> RecordBatch {
+        let columns = self.columns.iter().map(|column| column.encoded(shared)).collect::<Vec<_>>();
+        let fields = self.schema.fields().iter().zip(&columns);
+        let fields = fields.map(|(field, array)| field.as_ref().clone().with_data_type(array.data_type().clone()));
+        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        batch_of(schema, columns, self.len)
     }
 
     /// Whether the rows can be put together with others.
     pub(super) fn is_like(&self, other: &DeltaRows) -> bool {
         let timed = |rows: &DeltaRows| (rows.time_column, rows.time.is_some());
-        let schema = self.batch.schema();
         self.ids == other.ids
             && timed(self) == timed(other)
-            && schema == other.batch.schema()
-            && !schema.fields().iter().any(|field| is_list_of_views(field.data_type()))
+            && self.schema == other.schema
+            && !self.schema.fields().iter().any(|field| is_list_of_views(field.data_type()))
+    }
+
+    /// Whether they can be put together without decoding a column.
+    pub(super) fn has_forms_of(&self, other: &DeltaRows) -> bool {
+        self.columns.iter().zip(&other.columns).all(|(a, b)| a.form == b.form)
     }
 
     /// The rows of all, one after the other, in memory of their own. They are alike.
     pub(super) fn concatenated(all: &[&DeltaRows]) -> DeltaRows {
-        let first = all[0];
-        let columns = (0..first.batch.num_columns()).map(|at| {
-            let parts = all.iter().map(|rows| rows.batch.column(at).as_ref()).collect::<Vec<_>>();
-            compact(concat(&parts).expect("columns of one type, far from any limit"))
-        });
+        let column = |at: usize| Column::concatenated(&all.iter().map(|rows| &rows.columns[at]).collect::<Vec<_>>());
         let times = all.iter().filter_map(|rows| rows.time);
-        let time = times.reduce(|(low, high), (min, max)| (low.min(min), high.max(max)));
-        first.with_columns(columns.collect(), all.iter().map(|rows| rows.batch.num_rows()).sum(), time)
+        let rows = DeltaRows {
+            time: times.reduce(|(low, high), (min, max)| (low.min(min), high.max(max))),
+            plain_bytes: all.iter().map(|rows| rows.plain_bytes).sum(),
+            stamp: Stamp::common(all.iter().map(|rows| rows.stamp.clone())),
+            keys_count: all.iter().map(|rows| rows.keys_count).max().unwrap_or(0),
+            ..all[0].with_columns((0..all[0].ids.len()).map(column), all.iter().map(|rows| rows.len).sum())
+        };
+        rows.with_overhead()
     }
 
     /// Some of the rows, in memory of their own.
     pub(crate) fn filtered(&self, kept: &BooleanArray) -> DeltaRows {
-        let columns = self.batch.columns().iter();
-        let columns = columns.map(|column| compact(filter(column, kept).expect("a mask as long as the column")));
-        self.with_columns(columns.collect(), kept.true_count(), self.time)
+        let kept = Positions::List(kept.values().set_indices_u32().collect::<Vec<_>>().into());
+        self.with_columns(self.columns.iter().map(|column| column.at(&kept)), kept.len()).with_overhead()
     }
 
-    fn with_columns(&self, columns: Vec<ArrayRef>, rows: usize, time: Option<(i64, i64)>) -> DeltaRows {
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let batch = RecordBatch::try_new_with_options(self.batch.schema(), columns, &options);
-        let batch = batch.expect("columns as the schema has them");
-        let bytes = batch.get_array_memory_size() + BATCH_OVERHEAD_BYTES + rows * KEY_ROW_BYTES * self.keys_count;
-        let (ids, time_column, keys_count) = (self.ids.clone(), self.time_column, self.keys_count);
-        DeltaRows { batch, ids, time_column, time, bytes, keys_count, keys: Mutex::default() }
-    }
-
-    /// `None` when the rows lack a column of the key: no row has a key then.
-    pub(crate) fn key_rows(&self, key: &[ColumnId]) -> Result<Option<Arc<KeyRows>>> {
-        let mut keys = self.keys.lock();
-        if let Some((_, rows)) = keys.iter().find(|(other, _)| other == key) {
-            return Ok(rows.clone());
+    fn with_columns(&self, columns: impl Iterator<Item = Column>, len: usize) -> DeltaRows {
+        let columns = columns.map(|column| Column::new(compact(column.array), column.form)).collect::<Vec<_>>();
+        DeltaRows {
+            schema: Arc::clone(&self.schema),
+            ids: self.ids.clone(),
+            bytes: bytes_of(&columns),
+            columns,
+            len,
+            plain_bytes: self.plain_bytes * len / self.len.max(1),
+            arrival: None,
+            stamp: self.stamp.clone(),
+            keys: Mutex::default(),
+            ..*self
         }
-        let rows = KeyRows::of(&self.batch, &self.ids, key)?.map(Arc::new);
-        keys.push((key.to_vec(), rows.clone()));
-        Ok(rows)
     }
 
-    /// Whether any row can satisfy the predicates: looks at the time column's bounds only.
+    /// Decodes a key's columns, and remembers their hashes. `None` when the rows lack one: no row has a key then.
+    pub(crate) fn key_rows(&self, key: &[ColumnId]) -> Result<Option<Arc<KeyRows>>> {
+        let columns = key.iter().map(|id| Some(self.column(*id)?.plain())).collect::<Option<Vec<_>>>();
+        let Some(columns) = columns else { return Ok(None) };
+        let rows = KeyRows::new(columns)?;
+        let mut keys = self.keys.lock();
+        keys.retain(|(other, _)| other != key);
+        keys.push((key.to_vec(), rows.shared_hashes()));
+        Ok(Some(Arc::new(rows)))
+    }
+
+    /// `None` before the first search for the key.
+    pub(crate) fn key_hashes(&self, key: &[ColumnId]) -> Option<KeyHashes> {
+        self.keys.lock().iter().find(|(other, _)| other == key).map(|(_, hashes)| Arc::clone(hashes))
+    }
+
+    /// Pairs of a row of `probe` and one of these with the same key.
+    pub(crate) fn key_matches(&self, key: &[ColumnId], probe: &KeyRows) -> Result<Vec<(u32, u32)>> {
+        let is_same_type = probe.has_types(key.iter().filter_map(|id| self.data_type(*id)));
+        if let Some(hashes) = self.key_hashes(key).filter(|_| is_same_type) {
+            return probe.matches_by(&hashes, |rows| {
+                let rows = Positions::List(rows.into());
+                key.iter().filter_map(|id| Some(self.column(*id)?.at(&rows).plain())).collect()
+            });
+        }
+        self.key_rows(key)?.map_or(Ok(Vec::new()), |rows| probe.matches(&*rows.with_types_of(probe)?))
+    }
+
+    /// Whether any row can satisfy the predicates, by the statistics of the columns.
     pub(crate) fn may_match(&self, predicates: &[ColumnPredicate]) -> bool {
-        let Some((low, high)) = self.time else { return true };
-        predicates.iter().filter(|predicate| Some(predicate.column) == self.time_column).all(|predicate| {
-            let below = |value: &Scalar| matches!(value, Scalar::Int(value) if *value < low);
-            let above = |value: &Scalar| matches!(value, Scalar::Int(value) if *value > high);
-            match &predicate.kind {
-                PredicateKind::Range { min, max } => {
-                    !min.as_ref().is_some_and(above) && !max.as_ref().is_some_and(below)
-                }
-                PredicateKind::Test(_) => true,
-                PredicateKind::Within(ranges) => ranges.has_any_of(low, high),
-                PredicateKind::OneOf(values) => !values.iter().all(|value| below(value) || above(value)),
-            }
+        predicates.iter().all(|predicate| {
+            self.column(predicate.column).is_none_or(|column| verdict(&predicate.kind, column) != Verdict::None)
         })
     }
+}
+
+fn bytes_of(columns: &[Column]) -> usize {
+    columns.iter().map(|column| column.array.get_array_memory_size()).sum()
+}
+
+fn batch_of(schema: SchemaRef, columns: Vec<ArrayRef>, rows: usize) -> RecordBatch {
+    let options = RecordBatchOptions::new().with_row_count(Some(rows));
+    RecordBatch::try_new_with_options(schema, columns, &options).expect("columns as the schema has them")
 }
 
 /// Views hold on to the memory that they were made from.

@@ -114,12 +114,13 @@ impl Core {
             return false;
         }
         let sealable = state.chunks.values().map(|chunk| chunk.delta_bytes()).sum::<usize>();
-        let room = max.saturating_sub(state.bytes.saturating_sub(sealable));
+        let room = max.saturating_sub(state.bytes.saturating_sub(sealable) + self.intakes.bytes());
         sealable > (room / 2).max(max / PRESSED_PART_MIN)
     }
 
     fn seal_due(&self) -> Result<usize> {
         self.remove_garbage();
+        self.intakes.expire(self.clock.elapsed());
         // A spill that finds the disk full must not keep seals from freeing the log.
         let spilled = self.release_log().and_then(|()| self.spill(|state| self.over_share(state)));
         if matches!(spilled, Ok(true)) {

@@ -1,13 +1,14 @@
 //! The search for the keys of new rows in segments, private ones too, and in blocks. It holds no lock of the store, and only
-//! finds rows; `uniqueness` judges them. Rows in time order touch no segment, as their time bounds are apart.
+//! finds rows; `uniqueness` judges them. Rows that are in time order within their series are compared with nothing
+//! (`delta::watermarks`), and others only with the blocks and segments of their time.
 
 use super::Core;
 use super::conflicts::Staging;
 use super::key_index::{Entry, KeyIndexes};
 use super::state::{StagedWrite, State};
 use crate::deletes::{ChunkDeletes, Part, PartView};
-use crate::delta::DeltaRows;
-use crate::error::Result;
+use crate::delta::{Arrival, DeltaRows};
+use crate::error::{Result, StorageError};
 use crate::keys::KeyRows;
 use arrow::array::{AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type};
@@ -16,10 +17,11 @@ use proto::data_node::KEY_LABEL;
 use proto::{ColumnId, CommitSeq, ScanTally, TxnId, UniqueKey};
 use segment::projection::{Projection, ScanColumn};
 use segment::{READ_ROWS, Segment, SegmentScan, Selection, selected};
+use std::cell::OnceCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Smaller writes are compared with blocks under the state lock.
+/// Smaller writes are compared with blocks under the state lock, unless a large block has yet to be hashed.
 const UNLOCKED_ROWS_MIN: usize = if cfg!(test) { 3 } else { 64 };
 
 /// Pairs of a new row and an existing row with its key.
@@ -30,9 +32,9 @@ pub(super) struct Probe {
     /// Index in `Staging::writes`.
     pub(super) write: usize,
     pub(super) key: UniqueKey,
-    /// Names of the key's columns.
-    pub(super) names: Vec<String>,
-    pub(super) rows: Arc<KeyRows>,
+    written: Arc<DeltaRows>,
+    /// Made when they are first compared.
+    rows: OnceCell<Arc<KeyRows>>,
     /// By segment. Some of these may have gone since.
     pub(super) hits: Vec<(Part, Matches)>,
     /// The numbers of the segments that were searched, sorted.
@@ -49,26 +51,61 @@ pub(super) fn probes(staging: &Staging) -> Result<Vec<Probe>> {
     let mut probes = Vec::<Probe>::new();
     for (at, (_, write)) in staging.writes.iter().enumerate() {
         for key in &write.layout.keys {
-            let Some(rows) = write.rows.key_rows(&key.columns)? else { continue };
-            let names = names(&write.rows, key);
-            if let Some((_, row)) = rows.twins()? {
-                return Err(rows.violation(key, &names, row));
+            if key.columns.iter().any(|id| write.rows.column(*id).is_none()) {
+                continue;
+            }
+            let (rows, hits, searched, compared) = Default::default();
+            let written = Arc::clone(&write.rows);
+            let probe = Probe { write: at, key: key.clone(), written, rows, hits, searched, compared };
+            if probe.arrival().is_none_or(|arrival| arrival.late.is_some())
+                && let Some((_, row)) = probe.rows()?.twins()?
+            {
+                return Err(probe.violation(row));
             }
             let before =
                 probes.iter().filter(|other| other.write != at && staging.writes[other.write].1.chunk == write.chunk);
             for other in before.filter(|other| other.key == *key) {
-                if let Some((row, _)) = rows.matches(&*other.rows.with_types_of(&rows)?)?.first() {
-                    return Err(rows.violation(key, &names, *row));
+                if let Some((row, _)) = probe.matches(write, &other.written)?.first() {
+                    return Err(probe.violation(*row));
                 }
             }
-            let (hits, searched, compared) = Default::default();
-            probes.push(Probe { write: at, key: key.clone(), names, rows, hits, searched, compared });
+            probes.push(probe);
         }
     }
     Ok(probes)
 }
 
 impl Probe {
+    pub(super) fn rows(&self) -> Result<Arc<KeyRows>> {
+        if let Some(rows) = self.rows.get() {
+            return Ok(Arc::clone(rows));
+        }
+        let rows = self.written.key_rows(&self.key.columns)?.expect("a probe's write has the columns of its key");
+        Ok(Arc::clone(self.rows.get_or_init(|| rows)))
+    }
+
+    /// The error for a new row whose key is taken.
+    pub(super) fn violation(&self, row: u32) -> StorageError {
+        self.rows().map_or_else(|error| error, |rows| rows.violation(&self.key, &names(&self.written, &self.key), row))
+    }
+
+    fn arrival(&self) -> Option<&Arrival> {
+        self.written.arrival.as_ref().filter(|arrival| arrival.key() == self.key.columns)
+    }
+
+    /// The time range of the new rows that may have the keys of others.
+    fn suspect_times(&self, are_covered: impl Fn(&Arrival) -> bool) -> Option<(i64, i64)> {
+        self.arrival().filter(|arrival| are_covered(arrival)).map_or(self.written.time, |arrival| arrival.late)
+    }
+
+    /// Whether a block may have one of the keys.
+    fn concerns(&self, write: &StagedWrite, rows: &DeltaRows) -> bool {
+        let time = self.time_column(write);
+        time.is_none()
+            || rows.time_column != time
+            || overlap(rows.time, self.suspect_times(|arrival| arrival.covers(rows.stamp.as_ref())))
+    }
+
     /// The segments that may have one of the keys, and have not been searched yet.
     pub(super) fn unsearched<'a>(
         &self,
@@ -77,23 +114,20 @@ impl Probe {
     ) -> impl Iterator<Item = &'a Arc<Segment>> {
         let is_timed = self.time_column(write).is_some();
         state.all_segments(write.chunk).filter(move |segment| {
-            (!is_timed || overlap(segment.record.time, write.rows.time))
+            let suspects = self.suspect_times(|arrival| arrival.covers_segment(segment.record.number));
+            (!is_timed || overlap(segment.record.time, suspects))
                 && self.searched.binary_search(&segment.record.number).is_err()
         })
     }
 
     pub(super) fn matches(&self, write: &StagedWrite, rows: &Arc<DeltaRows>) -> Result<Matches> {
-        let time = self.time_column(write);
-        if time.is_some() && rows.time_column == time && !overlap(rows.time, write.rows.time) {
+        if !self.concerns(write, rows) {
             return Ok(Vec::new());
         }
         if let Some((_, matches)) = self.compared.get(&Arc::as_ptr(rows)) {
             return Ok(matches.clone());
         }
-        match rows.key_rows(&self.key.columns)? {
-            Some(rows) => self.rows.matches(&*rows.with_types_of(&self.rows)?),
-            None => Ok(Vec::new()),
-        }
+        rows.key_matches(&self.key.columns, &*self.rows()?)
     }
 
     fn time_column(&self, write: &StagedWrite) -> Option<ColumnId> {
@@ -102,7 +136,7 @@ impl Probe {
 
     /// The key's columns in the types of the write, and the position.
     fn projection(&self, write: &StagedWrite) -> Projection {
-        let schema = write.rows.batch.schema();
+        let schema = &write.rows.schema;
         let columns = self.key.columns.iter().map(|id| {
             let at = write.rows.ids.iter().position(|other| other == id).expect("the key rows have the column");
             ScanColumn { id: *id, field: schema.field(at).clone().with_nullable(true), missing: None }
@@ -122,14 +156,15 @@ impl Core {
         let segments = probe.unsearched(&state, write).cloned().collect::<Vec<_>>();
         let deletes = chunk.map(|chunk| Arc::clone(&chunk.deletes)).unwrap_or_default();
         let indexes = state.txns.get(&txn).map(|entry| Arc::clone(&entry.key_indexes));
-        let mut blocks = Vec::new();
-        if write.rows.batch.num_rows() >= UNLOCKED_ROWS_MIN {
-            let staged = state.txns.values().filter_map(|entry| entry.staged.get(&write.chunk));
-            let all = staged
-                .flat_map(|staged| staged.blocks())
-                .chain(chunk.into_iter().flat_map(|chunk| chunk.delta.blocks()));
-            blocks.extend(all.map(|block| Arc::clone(&block.rows)));
-        }
+        let staged = state.txns.values().filter_map(|entry| entry.staged.get(&write.chunk));
+        let committed = chunk.into_iter().flat_map(|chunk| chunk.delta.blocks());
+        let blocks = staged.clone().flat_map(|staged| staged.blocks()).chain(committed).map(|block| &block.rows);
+        let blocks =
+            blocks.chain(staged.flat_map(|staged| staged.arriving())).filter(|rows| probe.concerns(write, rows));
+        let is_unhashed =
+            |rows: &DeltaRows| rows.len() >= UNLOCKED_ROWS_MIN && rows.key_hashes(&probe.key.columns).is_none();
+        let blocks = blocks.filter(|rows| write.rows.len() >= UNLOCKED_ROWS_MIN || is_unhashed(rows));
+        let blocks = blocks.cloned().collect::<Vec<_>>();
         drop(state);
         for rows in blocks {
             let matches = probe.matches(write, &rows)?;
@@ -153,12 +188,12 @@ impl Core {
         probe: &mut Probe,
     ) -> Result<()> {
         let mut indexes = indexes.lock();
-        let index = indexes.entry((write.chunk, probe.key.columns.clone(), probe.rows.types())).or_default();
+        let index = indexes.entry((write.chunk, probe.key.columns.clone(), probe.rows()?.types())).or_default();
         let candidates = match segments.iter().any(|segment| index.covered.contains(&segment.record.number)) {
-            true => index.find(self, probe.rows.hashes())?,
+            true => index.find(self, probe.rows()?.hashes())?,
             false => HashMap::new(),
         };
-        let (predicates, projection) = (probe.rows.predicates(&probe.key.columns)?, probe.projection(write));
+        let (predicates, projection) = (probe.rows()?.predicates(&probe.key.columns)?, probe.projection(write));
         let tally = Arc::<ScanTally>::default();
         for segment in segments {
             let (number, part) = (segment.record.number, Part::segment(segment.record.number));
@@ -191,7 +226,7 @@ impl Core {
             let (projection, tally, mut matches) = (projection.clone(), Arc::clone(&tally), Vec::new());
             for batch in SegmentScan::of(open, view, projection, &predicates, rows, CommitSeq::MAX, READ_ROWS, tally)? {
                 let (keys, positions) = keys_and_positions(&batch?)?;
-                let same = probe.rows.matches(&keys)?.into_iter();
+                let same = probe.rows()?.matches(&keys)?.into_iter();
                 matches.extend(same.map(|(new, old)| (new, positions.value(old as usize) as u32)));
             }
             if !matches.is_empty() {
@@ -218,7 +253,7 @@ fn overlap(a: Option<(i64, i64)>, b: Option<(i64, i64)>) -> bool {
 }
 
 fn names(rows: &DeltaRows, key: &UniqueKey) -> Vec<String> {
-    let schema = rows.batch.schema();
+    let schema = &rows.schema;
     let at = |id: &ColumnId| rows.ids.iter().position(|other| other == id);
     let label = |field: &Field| field.metadata().get(KEY_LABEL).unwrap_or(field.name()).clone();
     key.columns.iter().filter_map(at).map(|at| label(schema.field(at))).collect()

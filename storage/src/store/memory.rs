@@ -4,9 +4,10 @@
 //! - When staged rows together take half of the memory, the largest transaction spills, idle or not. Seals free the rest.
 //! - The last eighth is for small transactions. Others wait in the order of their arrival, for a bounded time.
 //! - A write is in memory before it is admitted, so one of any size is admitted while there is any room.
+//! - Dictionaries and watermarks take up to two fifths, and leave that much less to large transactions.
 
-use super::Core;
 use super::state::{State, Txn};
+use super::{Core, StoreOptions};
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
 use proto::TxnId;
@@ -26,6 +27,10 @@ pub(super) struct Memory {
     excess_bytes: usize,
 }
 
+pub(super) fn intake_bytes_max(options: &StoreOptions) -> usize {
+    options.delta_bytes_max / 5 * 2
+}
+
 impl Core {
     pub(super) fn share_bytes(&self) -> usize {
         self.options.spill_bytes.min(self.options.delta_bytes_max / SHARE_PART)
@@ -36,7 +41,7 @@ impl Core {
         if state.bytes <= self.share_bytes() {
             return None;
         }
-        let (mut largest, mut spillable, mut fixed) = (None, 0, 0);
+        let (mut largest, mut spillable, mut fixed) = (None, 0, self.intakes.bytes());
         for (txn, entry) in &state.txns {
             let bytes = entry.spillable_bytes();
             largest = largest.max(Some((bytes, *txn)));
@@ -54,7 +59,8 @@ impl Core {
         match txn_bytes <= max / SMALL_PART {
             true => state.bytes < max + state.memory.excess_bytes,
             false => {
-                state.bytes < self.open_bytes() && state.memory.waiters.first().is_none_or(|first| Some(*first) == txn)
+                state.bytes + self.intakes.bytes() < self.open_bytes()
+                    && state.memory.waiters.first().is_none_or(|first| Some(*first) == txn)
             }
         }
     }

@@ -106,6 +106,7 @@ impl Core {
         let started = self.clock.elapsed();
         let gathered = merging.gather(id)?;
         let number = self.next_number();
+        self.intakes.note_compaction(id, merging.inputs.iter().map(|input| input.record.number), number);
         let merged = gathered.write(self, id, number, &merging.layout);
         METRICS.compactions.add(self.clock.elapsed().saturating_sub(started));
         let listed = merged.and_then(|merged| {

@@ -33,6 +33,7 @@ mod format;
 pub(crate) mod indexes;
 mod key_index;
 mod key_search;
+mod last_points;
 mod listing;
 mod memory;
 mod merge;
@@ -59,6 +60,7 @@ mod write;
 pub use replica::{ExportHead, Frames, HintChunks, HintReplay, Import};
 pub use scan::{ChunkScan, ScanRequest};
 
+use crate::delta::Intakes;
 use crate::error::{Result, StorageError};
 use crate::log::{Log, Lsn};
 use crate::manifest::{Edit, ManifestFile};
@@ -152,6 +154,8 @@ struct Core {
     log: Log,
     reserve: Mutex<Reserve>,
     files: OpenFiles,
+    intakes: Intakes,
+    last_points: Mutex<last_points::LastPointCache>,
     indexing: indexes::Indexing,
     merging: Mutex<()>,
     sealing: Mutex<()>,

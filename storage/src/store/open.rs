@@ -7,7 +7,7 @@ use super::state::{Chunk, Damage, Ended, Phase, StagedRemoval, StagedWrite, Stat
 use super::{Core, LOG_DIR, SEGMENTS_DIR, Store, StoreOptions};
 use super::{background, format};
 use crate::deletes::{self, Part, Removal, RowSet};
-use crate::delta::DeltaRows;
+use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
 use crate::failpoint;
 use crate::log::{Log, LogOptions, Lsn};
@@ -45,8 +45,9 @@ pub(super) fn open(
     let now = clock.elapsed();
     let log_dir = dir.join(LOG_DIR);
     let mut segment_next = manifest.segment_next;
+    let intakes = Intakes::new(super::memory::intake_bytes_max(&options));
     let log = Log::open(Arc::clone(&vfs), &log_dir, log_options, &mut |lsn, bytes| {
-        replay(&mut state, &manifest, &segments_dir, &mut segment_next, lsn, &bytes, now)
+        replay(&mut state, &intakes, &manifest, &segments_dir, &mut segment_next, lsn, &bytes, now)
     })?;
     manifest.check_log(&log_dir, log.start()..log.end())?;
     end_replay(&mut state, &manifest);
@@ -68,6 +69,8 @@ pub(super) fn open(
         options,
         log,
         indexing: super::indexes::Indexing::new(),
+        intakes,
+        last_points: Mutex::default(),
         merging: Mutex::new(()),
         sealing: Mutex::new(()),
         spilling: Mutex::new(()),
@@ -209,8 +212,10 @@ fn damage(error: StorageError, path: PathBuf) -> Damage {
     }
 }
 
+#[expect(clippy::too_many_arguments, reason = "the parts of a store that is not assembled yet")]
 fn replay(
     state: &mut State,
+    intakes: &Intakes,
     manifest: &Manifest,
     segments_dir: &Path,
     segment_next: &mut u64,
@@ -250,7 +255,7 @@ fn replay(
                 let chunk = write.chunk;
                 match write.kind {
                     WriteKind::Insert => {
-                        let rows = DeltaRows::decode(&write.body, &write.layout);
+                        let rows = DeltaRows::decode(&write, intakes);
                         let rows = Arc::new(rows.map_err(|error| bad(error.to_string()))?);
                         let staged = StagedWrite { sub, chunk, layout: write.layout, rows: Arc::clone(&rows) };
                         entry.change(chunk, |own| own.add_write(staged));

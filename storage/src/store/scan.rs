@@ -4,16 +4,15 @@ use super::Store;
 use super::spill::rows_under;
 use super::visible::Visible;
 use crate::deletes::{Part, PartView};
-use crate::delta::{DeltaView, KeyLookup};
+use crate::delta::{DeltaScan, DeltaView};
 use crate::error::{Result, StorageError};
 use arrow::array::RecordBatch;
-use arrow::compute::BatchCoalescer;
 use arrow::datatypes::SchemaRef;
 use proto::{
     ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, ScanTally, SharedScan, SubTxn,
 };
 use segment::projection::{Projection, ScanColumn};
-use segment::{OpenSegment, PAGE_ROWS, SegmentScan, Selection, last_rows, selected, tells_last};
+use segment::{OpenSegment, PAGE_ROWS, SegmentScan, Selection, last_rows, selected};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -59,21 +58,20 @@ pub struct ChunkScan {
     current: Option<SegmentScan>,
     /// Last rows of series that are still to be returned.
     last: Option<RecordBatch>,
-    delta: VecDeque<DeltaView>,
-    small: Option<BatchCoalescer>,
+    delta: Option<DeltaScan>,
     /// `Chunk::address_scans`, if it gives addresses.
     pin: Option<Arc<AtomicU64>>,
     rows_returned: usize,
 }
 
 /// A segment to be read.
-struct SegmentPart {
-    segment: Arc<OpenSegment>,
-    view: PartView,
+pub(super) struct SegmentPart {
+    pub(super) segment: Arc<OpenSegment>,
+    pub(super) view: PartView,
     /// Some rows of it; `None`: nobody has looked yet which may match.
-    selection: Option<Selection>,
+    pub(super) selection: Option<Selection>,
     /// The last row of each series is all that is wanted of it.
-    last_only: bool,
+    pub(super) last_only: bool,
 }
 
 impl SegmentPart {
@@ -82,6 +80,23 @@ impl SegmentPart {
         let selection = selected(&self.segment, predicates, tally)?;
         tally.segment(self.view.chunk, self.segment.record.number, !selection.rows.is_empty());
         Ok(selection)
+    }
+
+    /// Leaves out the row groups whose metadata serves the reader. `false`: none is left.
+    fn offer(&mut self, request: &ScanRequest, projection: &Projection) -> Result<bool> {
+        let (segment, tally) = (&self.segment, &request.tally);
+        let sink = request.shared.as_ref().and_then(|shared| shared.sink.as_deref());
+        let Some(sink) = sink.filter(|_| segment.record.seq_max <= request.snapshot.0) else { return Ok(true) };
+        let declined = segment.offer(sink, &self.view, projection, tally);
+        if declined.is_empty() {
+            tally.segment(self.view.chunk, segment.record.number, false);
+            tally.row_groups_skipped.add(segment.group_starts().len());
+        } else if declined.len() < segment.group_starts().len() {
+            let mut selection = self.select(&request.predicates, tally)?;
+            selection.restrict(&declined);
+            self.selection = Some(selection);
+        }
+        Ok(!declined.is_empty())
     }
 }
 
@@ -111,31 +126,27 @@ impl Store {
                 *Arc::make_mut(hidden.own.get_or_insert_default()).entry(private.part()).or_default() |= later;
             }
         }
-        let tally = request.tally;
-        let segments = segments.into_iter().map(|segment| {
+        let mut parts = Vec::with_capacity(segments.len());
+        for segment in segments {
             let view = hidden.view(Part::segment(segment.record.number));
-            let tells = |last_point| tells_last(&segment, &view, &projection, last_point, request.snapshot);
-            let last_only = request.last_point.as_ref().is_some_and(tells);
-            SegmentPart { segment, view, selection: None, last_only }
-        });
-        let mut delta = VecDeque::from(delta);
-        delta.retain(|view| {
-            let (rows, may_match) = (view.block.len() as usize, view.block.rows.may_match(&request.predicates));
-            tally.memory_rows.add(rows);
-            tally.memory_rows_skipped.add(if may_match { 0 } else { rows });
-            may_match
-        });
-        if let Some(mut key) = key {
-            delta = by_key(delta, &mut key, &tally)?;
+            let mut part = SegmentPart { segment, view, selection: None, last_only: false };
+            if part.offer(&request, &projection)? {
+                parts.push(part);
+            }
         }
-        if let Some(own) = &hidden.own {
-            delta.retain_mut(|view| view.hide(own));
+        if let Some(last_point) = &request.last_point {
+            core.keep_last_rows(&mut parts, &request, last_point, &projection)?;
         }
-        tally.chunk(request.chunk, !delta.is_empty());
+        parts.retain(|part| {
+            part.last_only || part.selection.as_ref().is_none_or(|selection| !selection.rows.is_empty())
+        });
+        let views = delta.iter().filter_map(|block| DeltaView::at(block, request.snapshot)).collect();
+        let delta = DeltaScan::new(views, &request, &projection, key, hidden.own.as_deref())?;
+        let tally = request.tally;
+        tally.chunk(request.chunk, delta.is_some());
         Ok(ChunkScan {
             chunk: request.chunk,
-            segments: segments.collect(),
-            small: small(&projection, request.batch_rows),
+            segments: parts.into(),
             projection,
             predicates: request.predicates,
             bound: request.bound,
@@ -149,29 +160,6 @@ impl Store {
             rows_returned: 0,
         })
     }
-}
-
-/// Without the rows that have another key.
-fn by_key(delta: VecDeque<DeltaView>, key: &mut KeyLookup, tally: &ScanTally) -> Result<VecDeque<DeltaView>> {
-    let mut found = VecDeque::new();
-    for view in delta {
-        match view.with_key(key)? {
-            None => found.push_back(view),
-            Some(rows) => {
-                tally.memory_rows_skipped.add(view.rows.len() - rows.len());
-                found.extend(rows);
-            }
-        }
-    }
-    Ok(found)
-}
-
-/// Where small batches are gathered.
-fn small(projection: &Projection, batch_rows: usize) -> Option<BatchCoalescer> {
-    (!projection.columns.is_empty()).then(|| {
-        let limit = Some(batch_rows / 4);
-        BatchCoalescer::new(Arc::clone(&projection.schema), batch_rows).with_biggest_coalesce_batch_size(limit)
-    })
 }
 
 impl ChunkScan {
@@ -194,9 +182,9 @@ impl ChunkScan {
         }
         let (mut quick, segments) = self.segments.into_iter().partition::<VecDeque<_>, _>(|part| part.last_only);
         self.segments = segments;
-        let mut rows = self.delta.iter().map(|view| view.rows.len()).sum::<usize>();
+        let mut rows = self.delta.as_ref().map_or(0, DeltaScan::rows_count);
         for part in &mut self.segments {
-            let selection = part.select(&self.predicates, &self.tally)?;
+            let selection = part.selection.take().map_or_else(|| part.select(&self.predicates, &self.tally), Ok)?;
             rows += selection.rows_count();
             part.selection = Some(selection);
         }
@@ -223,8 +211,7 @@ impl ChunkScan {
             segments: VecDeque::new(),
             current: None,
             last: None,
-            delta: VecDeque::new(),
-            small: small(&self.projection, self.batch_rows),
+            delta: None,
             pin: self.pin.clone(),
             rows_returned: 0,
         };
@@ -242,10 +229,8 @@ impl ChunkScan {
                     let selection = Some(selection);
                     first.segments.push_back(SegmentPart { segment, view, selection, last_only: false });
                 }
-            } else if let Some(view) = self.delta.pop_front() {
-                left = left.saturating_sub(view.rows.len());
-                first.delta.push_back(view);
             } else {
+                first.delta = self.delta.as_mut().map(|delta| delta.split_off(left));
                 break;
             }
         }
@@ -289,45 +274,6 @@ impl ChunkScan {
             }
         }
     }
-
-    fn next_delta_slice(&mut self) -> Option<Result<RecordBatch>> {
-        let view = self.delta.front_mut()?;
-        let rows = view.rows.start..view.rows.end.min(view.rows.start.saturating_add(self.batch_rows as u32));
-        let batch = view.read(self.chunk, rows.clone(), &self.projection, &self.predicates);
-        let returned = batch.as_ref().map_or(0, |batch| batch.num_rows());
-        self.tally.memory_rows_skipped.add(rows.len() - returned);
-        view.rows.start = rows.end;
-        if view.rows.is_empty() {
-            self.delta.pop_front();
-        }
-        Some(batch)
-    }
-
-    /// Many small writes make few batches.
-    fn next_delta_batch(&mut self) -> Option<Result<RecordBatch>> {
-        let Some(mut small) = self.small.take() else { return self.next_delta_slice() };
-        let mut bytes = 0;
-        let batch = loop {
-            if let Some(batch) = small.next_completed_batch() {
-                break Some(Ok(batch));
-            }
-            let has_room = bytes < SegmentScan::BATCH_BYTES || small.is_empty();
-            let pushed = match has_room.then(|| self.next_delta_slice()).flatten() {
-                None if small.is_empty() => break None,
-                None => small.finish_buffered_batch(),
-                Some(Ok(batch)) => {
-                    bytes += proto::footprint::bytes_of(&batch);
-                    small.push_batch(batch)
-                }
-                Some(Err(error)) => break Some(Err(error)),
-            };
-            if let Err(error) = pushed {
-                break Some(Err(error.into()));
-            }
-        };
-        self.small = Some(small);
-        batch
-    }
 }
 
 impl Iterator for ChunkScan {
@@ -337,7 +283,7 @@ impl Iterator for ChunkScan {
     fn next(&mut self) -> Option<Self::Item> {
         let has_test = self.predicates.iter().any(|predicate| matches!(predicate.kind, proto::PredicateKind::Test(_)));
         loop {
-            let batch = self.next_segment_batch().or_else(|| self.next_delta_batch())?;
+            let batch = self.next_segment_batch().or_else(|| self.delta.as_mut()?.next())?;
             match &batch {
                 Ok(rows) if rows.num_rows() == 0 && !has_test => continue,
                 Ok(rows) => {
@@ -350,8 +296,7 @@ impl Iterator for ChunkScan {
                     self.segments.clear();
                     self.current = None;
                     self.last = None;
-                    self.delta.clear();
-                    self.small = None;
+                    self.delta = None;
                 }
             }
             return Some(batch);

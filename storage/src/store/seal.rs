@@ -12,7 +12,7 @@ use super::relocation::Relocation;
 use super::state::{Chunk, Phase, State};
 use super::{Core, Store};
 use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part};
-use crate::delta::DeltaBlock;
+use crate::delta::{DeltaBlock, SharedEntries, Stamp};
 use crate::error::{Result, SYNC, StorageError};
 use crate::log::Lsn;
 use crate::manifest::{ChunkEdit, Edit, Replaced};
@@ -21,6 +21,9 @@ use proto::{ChunkLayout, ReplicaId};
 use segment::{Segment, SegmentRecord, SegmentRows, Shape};
 use std::path::PathBuf;
 use std::sync::Arc;
+
+/// Dictionary-encoded rows of one segment may be so many times `segment_bytes_max` once they are decoded.
+const DECODED_FACTOR: usize = 4;
 
 impl Store {
     /// Seals what the chunk holds unsealed; whether there was anything.
@@ -83,6 +86,7 @@ impl Core {
             chunk.end_move();
         }
         self.changed.notify_all();
+        self.intakes.review(id, &sealing.blocks);
         METRICS.seals.add(self.clock.elapsed().saturating_sub(started));
         sealed
     }
@@ -144,8 +148,9 @@ impl Core {
 
     fn write_files(&self, id: ReplicaId, sealing: &Sealing, written: &mut Written) -> Result<()> {
         let (vfs, dir) = (self.vfs.as_ref(), self.segments_dir());
-        for SealedRows { rows, blocks } in segments_of(&sealing.blocks, self.options.segment_bytes_max) {
+        for blocks in segments_of(&sealing.blocks, self.options.segment_bytes_max) {
             let number = self.next_number();
+            let rows = rows_of(&blocks, number);
             written.paths.push(dir.join(segment::file_name(id, number)));
             let (record, order) = segment::write(vfs, &dir, id, number, &sealing.layout, rows)?;
             let removed = blocks.iter().map(|block| (block.len() as usize, Some(block.deletes())));
@@ -243,34 +248,34 @@ fn unlog_claimants(state: &mut State, id: ReplicaId) {
     }
 }
 
-/// Rows of one segment to come, and the blocks they come from.
-pub(super) struct SealedRows<'a> {
-    pub(super) rows: SegmentRows,
-    pub(super) blocks: Vec<&'a DeltaBlock>,
+/// The rows of the segment with this number, which takes over the stamp of the blocks. Texts stay dictionary-encoded.
+pub(super) fn rows_of(blocks: &[&DeltaBlock], number: u64) -> SegmentRows {
+    if let Some(stamp) = Stamp::common(blocks.iter().map(|block| block.rows.stamp.clone())) {
+        stamp.put_on(number);
+    }
+    let entries = SharedEntries::default();
+    let batches = blocks.iter().map(|block| (block.seqs(), block.rows.encoded(&entries))).collect();
+    let mut rows = SegmentRows { batches, ids: blocks[0].rows.ids.clone(), time: None };
+    blocks.iter().for_each(|block| rows.include_times(block.rows.time));
+    rows
 }
 
 /// Blocks that can share a segment, in groups up to `bytes_max`: rows without a column that was added later must not be
 /// mixed with rows that have it, or they would lose the value they read as.
-pub(super) fn segments_of(blocks: &[DeltaBlock], bytes_max: usize) -> Vec<SealedRows<'_>> {
-    let mut groups: Vec<(Shape, usize, SealedRows<'_>)> = Vec::new();
+pub(super) fn segments_of(blocks: &[DeltaBlock], bytes_max: usize) -> Vec<Vec<&DeltaBlock>> {
+    let mut groups: Vec<(Shape, usize, Vec<&DeltaBlock>)> = Vec::new();
     for block in blocks.iter().filter(|block| block.len() > 0) {
         let rows = &block.rows;
-        let types = rows.batch.schema();
-        let types = types.fields().iter().map(|field| field.data_type().clone());
+        let types = rows.schema.fields().iter().map(|field| field.data_type().clone());
         let shape = rows.ids.iter().copied().zip(types).collect::<Shape>();
-        let fitting = groups.iter_mut().find(|(other, bytes, _)| *other == shape && bytes + rows.bytes <= bytes_max);
-        let (_, bytes, segment) = match fitting {
-            Some(group) => group,
-            None => {
-                let empty = SegmentRows { batches: Vec::new(), ids: rows.ids.clone(), time: None };
-                groups.push((shape, 0, SealedRows { rows: empty, blocks: Vec::new() }));
-                groups.last_mut().expect("just pushed")
+        let more = rows.bytes.max(rows.plain_bytes / DECODED_FACTOR);
+        match groups.iter_mut().find(|(other, bytes, _)| *other == shape && bytes + more <= bytes_max) {
+            Some((_, bytes, group)) => {
+                *bytes += more;
+                group.push(block);
             }
-        };
-        *bytes += rows.bytes;
-        segment.blocks.push(block);
-        segment.rows.batches.push((block.seqs(), rows.batch.clone()));
-        segment.rows.include_times(rows.time);
+            None => groups.push((shape, more, vec![block])),
+        }
     }
-    groups.into_iter().map(|(_, _, segment)| segment).collect()
+    groups.into_iter().map(|(.., group)| group).collect()
 }

@@ -10,7 +10,7 @@
 use super::Core;
 use super::relocation::Relocation;
 use super::relog::Logging;
-use super::seal::{SealedRows, segments_of};
+use super::seal::{rows_of, segments_of};
 use super::state::{Phase, State, Txn};
 use crate::deletes::{Part, PartView};
 use crate::delta::DeltaBlock;
@@ -122,13 +122,14 @@ impl Core {
     /// The file is durable but for its name. `None`: there is no row.
     fn write_private(&self, spilling: &Spilling) -> Result<Option<(PrivateSegment, Relocation)>> {
         let oldest = segments_of(&spilling.blocks, self.options.segment_bytes_max).into_iter().next();
-        let Some(SealedRows { mut rows, blocks }) = oldest else { return Ok(None) };
+        let Some(blocks) = oldest else { return Ok(None) };
+        let (id, dir, number) = (spilling.chunk, self.segments_dir(), self.next_number());
+        let mut rows = rows_of(&blocks, number);
         for ((seqs, _), block) in rows.batches.iter_mut().zip(&blocks) {
             let writes = block.writes().map(|write| spilling.writes[&write.part]);
             let subs = writes.flat_map(|(sub, count)| std::iter::repeat_n(i64::from(sub.0), count as usize));
             *seqs = subs.collect::<Vec<_>>().into();
         }
-        let (id, dir, number) = (spilling.chunk, self.segments_dir(), self.next_number());
         let written = segment::write(self.vfs.as_ref(), &dir, id, number, &spilling.layout, rows);
         let (record, order) = written.inspect_err(|error| {
             drop(self.vfs.remove(&dir.join(segment::file_name(id, number))));
@@ -136,6 +137,7 @@ impl Core {
                 self.poison(error.to_string());
             }
         })?;
+        self.intakes.review(id, &spilling.blocks);
         METRICS.segment_bytes.add(record.bytes);
         let (sub_min, sub_max) = (SubTxn(record.seq_min as u32), SubTxn(record.seq_max as u32));
         let segment = Segment::new(SegmentRecord { is_spilled: true, seq_min: 0, seq_max: 0, ..record }, &dir, id);

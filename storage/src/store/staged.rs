@@ -61,7 +61,7 @@ impl RemainingRows {
         if removed.is_empty() {
             return Arc::clone(&self.all);
         }
-        let kept = (0..self.all.batch.num_rows() as u32).map(|row| !removed.contains(row));
+        let kept = (0..self.all.len() as u32).map(|row| !removed.contains(row));
         Arc::new(self.all.filtered(&BooleanArray::from(kept.collect::<Vec<_>>())))
     }
 }
@@ -79,7 +79,7 @@ impl StagedChunk {
             self.arriving.remove(at.expect("nothing is discarded during a stage"));
         let same = self.logged.last().map(|last| Arc::clone(&last.layout)).filter(|last| **last == layout);
         let layout = same.unwrap_or_else(|| Arc::new(layout));
-        self.logged.push(LoggedWrite { sub, part, rows_count: rows.batch.num_rows() as u32, layout });
+        self.logged.push(LoggedWrite { sub, part, rows_count: rows.len() as u32, layout });
         let write = DeltaWrite { part, seq: CommitSeq::ZERO, first_lsn: Lsn(0), commit_lsn: Lsn(0) };
         self.delta.push(DeltaBlock::new(rows, write));
     }

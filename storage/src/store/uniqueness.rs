@@ -144,6 +144,6 @@ impl Look<'_> {
     }
 
     fn violation(&self, row: u32) -> StorageError {
-        self.probe.rows.violation(&self.probe.key, &self.probe.names, row)
+        self.probe.violation(row)
     }
 }

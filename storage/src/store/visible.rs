@@ -4,7 +4,7 @@ use super::spill::PrivateSegment;
 use super::state::State;
 use super::{Core, ScanRequest, Store};
 use crate::deletes::{ChunkDeletes, Part, PartView, RowSet};
-use crate::delta::{DeltaRows, DeltaView, KeyLookup};
+use crate::delta::{DeltaBlock, DeltaRows, KeyLookup};
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
 use proto::{ColumnId, CommitSeq, ReplicaId, TxnId};
@@ -59,7 +59,7 @@ impl Store {
 pub(super) struct Visible {
     pub(super) segments: Arc<Vec<Arc<Segment>>>,
     pub(super) private: Vec<PrivateSegment>,
-    pub(super) delta: Vec<DeltaView>,
+    pub(super) delta: Vec<DeltaBlock>,
     pub(super) hidden: Hidden,
     pub(super) key: Option<KeyLookup>,
     pub(super) pin: Option<Arc<AtomicU64>>,
@@ -141,7 +141,7 @@ impl Store {
         }
         let blocks = chunk.into_iter().flat_map(|chunk| chunk.delta.blocks());
         let blocks = blocks.chain(staged.into_iter().flat_map(|staged| staged.blocks()));
-        let delta = blocks.filter_map(|block| DeltaView::at(block, request.snapshot)).collect::<Vec<_>>();
+        let delta = blocks.cloned().collect();
         let segments = chunk.map(|chunk| Arc::clone(&chunk.segments)).unwrap_or_default();
         let deletes = chunk.map(|chunk| Arc::clone(&chunk.deletes)).unwrap_or_default();
         let layout = chunk.map(|chunk| &chunk.layout).or_else(|| staged?.layout());

@@ -16,7 +16,7 @@ use super::replica::names_identities;
 use super::state::{Phase, RowLock, StagedRemoval, StagedWrite, State, Txn};
 use super::{Core, Store, committed_otherwise, refused};
 use crate::deletes::{Part, Removal};
-use crate::delta::DeltaRows;
+use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
 use crate::failpoint;
 use crate::log::Lsn;
@@ -114,7 +114,7 @@ impl Store {
 
     fn add(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
         let core = &self.core;
-        let staging = decode(sub, &writes)?;
+        let staging = decode(sub, &writes, &core.intakes)?;
         let (bytes, has_locks) = (staging.bytes, !staging.locks.is_empty());
         core.reserve(txn, bytes)?;
         let written = staging.writes.iter().map(|(index, write)| (*index, write.chunk, Arc::clone(&write.rows)));
@@ -359,12 +359,12 @@ impl Core {
     }
 }
 
-fn decode(sub: SubTxn, writes: &[ChunkWrite]) -> Result<Staging> {
+fn decode(sub: SubTxn, writes: &[ChunkWrite], intakes: &Intakes) -> Result<Staging> {
     let mut staging = Staging { sub, writes: Vec::new(), removals: Vec::new(), locks: Vec::new(), bytes: 0 };
     for (index, write) in writes.iter().enumerate() {
         match write.kind {
             WriteKind::Insert => {
-                let rows = Arc::new(DeltaRows::decode(&write.body, &write.layout)?);
+                let rows = Arc::new(DeltaRows::decode(write, intakes)?);
                 staging.bytes += rows.bytes;
                 let (chunk, layout) = (write.chunk, write.layout.clone());
                 let staged = StagedWrite { sub, chunk, layout, rows };

@@ -106,7 +106,7 @@ impl Store {
             })
         });
         let writes =
-            writes.into_iter().flat_map(move |remaining| insertions(id, &remaining.layout, &remaining.rows().batch));
+            writes.into_iter().flat_map(move |remaining| insertions(id, &remaining.layout, &remaining.rows().plain()));
         Ok(claims.chain(spilled).chain(writes))
     }
 }

@@ -10,7 +10,7 @@ use arrow::datatypes::{DataType, Field, Int64Type};
 use proto::{ChunkLayout, ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally, TxnId, UniqueKey};
 use roaring::RoaringBitmap;
 use segment::projection::{Projection, ScanColumn};
-use segment::{OpenSegment, PAGE_ROWS, SEQ, SegmentRecord, SegmentScan, Selection, matches, selected};
+use segment::{OpenSegment, PAGE_ROWS, SEQ, SegmentRecord, SegmentScan, Selection, selected};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -155,18 +155,7 @@ impl Run {
             Run::Segment(replica, segment, _) => {
                 of_segment(*replica, segment, predicates, selected(segment, predicates, &Arc::default())?)
             }
-            Run::Block(block) if !block.rows.may_match(predicates) => Ok(Box::new(std::iter::empty())),
-            Run::Block(block) => {
-                let found = predicates.iter().filter_map(|predicate| {
-                    let at = block.rows.ids.iter().position(|id| *id == predicate.column)?;
-                    Some(matches(&predicate.kind, block.rows.batch.column(at))?.values().clone())
-                });
-                let positions = match found.reduce(|all, more| &all & &more) {
-                    Some(found) => found.set_indices_u32().collect(),
-                    None => (0..block.len()).collect(),
-                };
-                Ok(of_block(block, positions))
-            }
+            Run::Block(block) => Ok(of_block(block, block.matching(predicates))),
         }
     }
 }
@@ -180,7 +169,7 @@ fn of_block(block: &DeltaBlock, positions: Vec<u32>) -> Batches {
     Box::new((0..positions.len()).step_by(PAGE_ROWS).map(move |start| {
         let positions = positions[start..positions.len().min(start + PAGE_ROWS)].to_vec();
         let seqs = positions.iter().map(|position| block.write_at(*position).1.seq).collect();
-        Ok(Versions { batch: taken(&block.rows.batch, &positions)?, ids: block.rows.ids.clone(), seqs, positions })
+        Ok(Versions { batch: block.rows.taken(&positions), ids: block.rows.ids.clone(), seqs, positions })
     }))
 }
 

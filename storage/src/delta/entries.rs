@@ -1,0 +1,157 @@
+//! The frozen entries of a dictionary, in immutable pieces that are read without a lock.
+
+use arrow::array::{Array, ArrayRef, AsArray, StringArray, StringBuilder, UInt32Array};
+use arrow::compute::{concat, take};
+use proto::{PredicateKind, Scalar};
+use segment::matches;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+
+/// Larger pieces are copied only for those who read a good part of them.
+pub(super) const PIECE_BYTES: usize = if cfg!(test) { 256 } else { 4 << 20 };
+/// A piece is sorted once it has been searched so many times.
+const SEARCHES_MIN: usize = 2;
+/// The comparisons of a binary search cost as much as a look at so many entries.
+const SEARCH_ENTRIES: usize = if cfg!(test) { 1 } else { 16 };
+
+#[derive(Clone, Default)]
+pub(super) struct Entries {
+    /// Each with its first code.
+    pieces: Vec<(u32, Arc<Piece>)>,
+    len: usize,
+}
+
+struct Piece {
+    texts: Arc<StringArray>,
+    searches_count: AtomicUsize,
+    /// Positions in the order of the texts' bytes.
+    order: OnceLock<Vec<u32>>,
+}
+
+impl Entries {
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn text(&self, code: u32) -> &str {
+        let (start, piece) = &self.pieces[self.pieces.partition_point(|(start, _)| *start <= code) - 1];
+        piece.texts.value((code - start) as usize)
+    }
+
+    pub(super) fn texts(&self, codes: &UInt32Array) -> ArrayRef {
+        if let Some(whole) = self.as_one() {
+            return take(&whole, codes, None).expect("the texts of one batch fit into an array");
+        }
+        let texts = codes.iter().map(|code| code.map(|code| self.text(code))).collect::<Vec<_>>();
+        let mut built = StringBuilder::with_capacity(texts.len(), texts.iter().flatten().map(|text| text.len()).sum());
+        built.extend(texts);
+        Arc::new(built.finish())
+    }
+
+    pub(super) fn as_one(&self) -> Option<ArrayRef> {
+        let [(_, only)] = &self.pieces[..] else { return None };
+        Some(Arc::clone(&only.texts) as ArrayRef)
+    }
+
+    /// Small pieces of similar size are united, so that there are few.
+    pub(super) fn push(&mut self, texts: StringArray) {
+        let start = self.len as u32;
+        self.len += texts.len();
+        self.pieces.push((start, Piece::new(texts)));
+        while let [.., (_, older), (_, newer)] = &self.pieces[..]
+            && older.texts.len() <= 2 * newer.texts.len()
+            && older.texts.value_data().len() < PIECE_BYTES
+        {
+            self.unite_from(self.pieces.len() - 2);
+        }
+    }
+
+    pub(super) fn unite(&mut self) -> ArrayRef {
+        if self.pieces.len() > 1 {
+            self.unite_from(0);
+        }
+        // The key of a NULL is 0, and some kernels look it up.
+        self.as_one().unwrap_or_else(|| Arc::new(StringArray::from(vec![""])))
+    }
+
+    fn unite_from(&mut self, first: usize) {
+        let pieces = self.pieces.split_off(first);
+        let arrays = pieces.iter().map(|(_, piece)| &*piece.texts as &dyn Array).collect::<Vec<_>>();
+        let united = concat(&arrays).expect("a dictionary fits into an array");
+        self.pieces.push((pieces[0].0, Piece::new(united.as_string::<i32>().clone())));
+    }
+
+    /// The codes of the entries that may satisfy all predicates, ascending.
+    pub(super) fn matching(&self, kinds: &[&PredicateKind]) -> Vec<u32> {
+        let found = self.pieces.iter().map(|(start, piece)| (*start, piece.matching(kinds)));
+        found.flat_map(|(start, found)| found.into_iter().map(move |at| start + at)).collect()
+    }
+}
+
+impl Piece {
+    fn new(texts: StringArray) -> Arc<Piece> {
+        Arc::new(Piece { texts: Arc::new(texts), searches_count: AtomicUsize::new(0), order: OnceLock::new() })
+    }
+
+    fn matching(&self, kinds: &[&PredicateKind]) -> Vec<u32> {
+        let mut open = kinds.to_vec();
+        let mut left = self.search(&mut open);
+        for kind in open {
+            let texts = match &left {
+                Some(left) if left.is_empty() => break,
+                Some(left) => take(&*self.texts, &UInt32Array::from(left.clone()), None).expect("they are its own"),
+                None => Arc::clone(&self.texts) as ArrayRef,
+            };
+            let Some(found) = matches(kind, &texts).filter(|found| found.true_count() < found.len()) else { continue };
+            let found = found.values().set_indices().map(|at| left.as_ref().map_or(at as u32, |left| left[at]));
+            left = Some(found.collect());
+        }
+        left.unwrap_or_else(|| (0..self.texts.len() as u32).collect())
+    }
+
+    /// Applies ranges and one list by binary search, and takes them out of `open`. `None`: nothing was applied.
+    fn search(&self, open: &mut Vec<&PredicateKind>) -> Option<Vec<u32>> {
+        let is_text = |value: &Scalar| matches!(value, Scalar::Text(_));
+        let is_searchable = |kind: &PredicateKind| match kind {
+            PredicateKind::Range { min, max } => min.iter().chain(max).all(is_text),
+            PredicateKind::OneOf(values) => {
+                values.len() * SEARCH_ENTRIES <= self.texts.len() && values.iter().all(is_text)
+            }
+            _ => false,
+        };
+        if !open.iter().any(|kind| is_searchable(kind))
+            || self.searches_count.fetch_add(1, Ordering::Relaxed) < SEARCHES_MIN
+        {
+            return None;
+        }
+        let text = |at: &u32| self.texts.value(*at as usize);
+        let mut order: &[u32] = self.order.get_or_init(|| {
+            let mut order = (0..self.texts.len() as u32).collect::<Vec<_>>();
+            order.sort_unstable_by_key(text);
+            order
+        });
+        let mut list = None;
+        for kind in std::mem::take(open) {
+            match kind {
+                PredicateKind::Range { min, max } if is_searchable(kind) => {
+                    if let Some(Scalar::Text(min)) = min {
+                        order = &order[order.partition_point(|at| text(at) < min.as_str())..];
+                    }
+                    if let Some(Scalar::Text(max)) = max {
+                        order = &order[..order.partition_point(|at| text(at) <= max.as_str())];
+                    }
+                }
+                PredicateKind::OneOf(values) if list.is_none() && is_searchable(kind) => list = Some(values),
+                _ => open.push(kind),
+            }
+        }
+        let find = |value: &Scalar| {
+            let Scalar::Text(value) = value else { return None };
+            Some(order[order.binary_search_by(|at| text(at).cmp(value.as_str())).ok()?])
+        };
+        let mut found = list.map_or_else(|| order.to_vec(), |values| values.iter().filter_map(find).collect());
+        found.sort_unstable();
+        found.dedup();
+        Some(found)
+    }
+}

@@ -1,0 +1,225 @@
+//! The predicates of a scan, applied to blocks: first to their statistics, then to the index of series, then to the rows that
+//! are left. Predicates on dictionary-encoded texts are evaluated once for each entry, and hold for all blocks.
+
+use super::block::DeltaBlock;
+use super::column::{Bounds, Column, Form, Positions};
+use super::dictionary::Dictionary;
+use super::uuids;
+use super::view::DeltaView;
+use arrow::array::{Array, AsArray, BooleanBufferBuilder};
+use arrow::buffer::BooleanBuffer;
+use arrow::datatypes::Decimal128Type;
+use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar};
+use segment::{by_code, matches_rows};
+use std::sync::Arc;
+
+/// A lookup in the index costs as much as a look at so many rows.
+const LOOKUP_ROWS: usize = if cfg!(test) { 2 } else { 64 };
+/// A dictionary with more entries for each row to be read is not evaluated; the rows are. Entries that a binary search can
+/// find are much cheaper.
+const ENTRIES_PER_ROW_MAX: usize = 2;
+const SEARCHED_ENTRIES_PER_ROW_MAX: usize = 256;
+
+pub(super) struct Filter {
+    predicates: Vec<ColumnPredicate>,
+    sets: Vec<WantedSet>,
+    /// About how many rows will pass.
+    pub(super) rows_count: usize,
+}
+
+/// The integers or codes that are wanted of a column, in the blocks that have it in this form.
+struct WantedSet {
+    column: ColumnId,
+    form: Form,
+    /// Ascending.
+    values: Vec<i64>,
+    /// A bit for each entry of a dictionary. It stands for all predicates on the column.
+    entries: Option<BooleanBuffer>,
+}
+
+/// Which rows satisfy a predicate.
+#[derive(PartialEq)]
+pub(super) enum Verdict {
+    None,
+    Unknown,
+    All,
+}
+
+impl Filter {
+    /// It serves these views only.
+    pub(super) fn new(predicates: &[ColumnPredicate], views: &[DeltaView]) -> Filter {
+        let rows_count = views.iter().map(DeltaView::len).sum();
+        let mut filter = Filter { predicates: predicates.to_vec(), sets: Vec::new(), rows_count };
+        for (at, predicate) in predicates.iter().enumerate().filter(|_| rows_count > LOOKUP_ROWS) {
+            let column = predicate.column;
+            if let Some(values) = listed(&predicate.kind) {
+                filter.sets.push(WantedSet { column, form: Form::Plain, values, entries: None });
+            } else if predicates[..at].iter().all(|earlier| earlier.column != column) {
+                filter.evaluate_dictionaries(column, views);
+            }
+        }
+        filter
+    }
+
+    fn evaluate_dictionaries(&mut self, column: ColumnId, views: &[DeltaView]) {
+        let kinds = self.predicates.iter().filter(|predicate| predicate.column == column);
+        let kinds = kinds.map(|predicate| &predicate.kind).collect::<Vec<_>>();
+        let is_searched = kinds.iter().any(|kind| !matches!(kind, PredicateKind::Test(_)));
+        let entries_max =
+            self.rows_count * if is_searched { SEARCHED_ENTRIES_PER_ROW_MAX } else { ENTRIES_PER_ROW_MAX };
+        let mut dictionaries = Vec::<&Arc<Dictionary>>::new();
+        for dictionary in views.iter().filter_map(|view| view.block.rows.column(column)?.dictionary()) {
+            if !dictionaries.iter().any(|known| Arc::ptr_eq(known, dictionary)) && dictionary.len() <= entries_max {
+                dictionaries.push(dictionary);
+            }
+        }
+        let (mut wanted_count, mut entries_count) = (1, 1);
+        for dictionary in dictionaries {
+            let entries = dictionary.entries(dictionary.len());
+            let (codes, mut bits) = (entries.matching(&kinds), BooleanBufferBuilder::new(entries.len()));
+            bits.append_n(entries.len(), false);
+            codes.iter().for_each(|code| bits.set_bit(*code as usize, true));
+            (wanted_count, entries_count) = (wanted_count + codes.len(), entries_count + entries.len());
+            let (form, values) = (Form::Encoded(Arc::clone(dictionary)), codes.into_iter().map(i64::from).collect());
+            self.sets.push(WantedSet { column, form, values, entries: Some(bits.finish()) });
+        }
+        self.rows_count = self.rows_count * wanted_count / entries_count;
+    }
+
+    fn sets_of<'a>(&'a self, view: &'a DeltaView) -> impl Iterator<Item = (&'a WantedSet, &'a Column)> {
+        let all = self.sets.iter().filter_map(|set| Some((set, view.block.rows.column(set.column)?)));
+        all.filter(|(set, column)| set.form == column.form)
+    }
+
+    /// Whether the block's bounds leave a value of each set.
+    pub(super) fn may_match(&self, view: &DeltaView) -> bool {
+        self.sets_of(view).all(|(set, column)| set.within(column).is_none_or(|values| !values.is_empty()))
+    }
+
+    /// The rows of the view that are visible and may match.
+    pub(super) fn select(&self, view: &DeltaView) -> Positions {
+        let (rows, mut left) = (&view.block.rows, view.positions.clone());
+        let indexed = rows.indexed_column().filter(|_| left.len() == rows.len());
+        if let Some((set, column)) = self.sets_of(view).find(|(set, _)| Some(set.column) == indexed)
+            && let Some(values) = set.within(column).filter(|values| values.len() * LOOKUP_ROWS <= rows.len())
+            && let Some(found) = column.look_up(values)
+        {
+            left = Positions::of(found);
+        }
+        for (set, column) in self.sets_of(view) {
+            if let Some(entries) = set.entries.as_ref().filter(|all| !left.is_empty() && set.values.len() < all.len()) {
+                let found = by_code(column.at(&left).array.as_primitive(), entries);
+                left = narrowed(left, found.values());
+            }
+        }
+        for predicate in &self.predicates {
+            if !left.is_empty()
+                && !self.sets_of(view).any(|(set, _)| set.column == predicate.column && set.entries.is_some())
+                && let Some(column) = rows.column(predicate.column)
+                && verdict(&predicate.kind, column) != Verdict::All
+                && let Some(found) = matching(&predicate.kind, &column.at(&left))
+            {
+                left = narrowed(left, &found);
+            }
+        }
+        match view.hidden.is_empty() {
+            true => left,
+            false => Positions::of(left.iter().filter(|position| !view.hidden.contains(*position)).collect()),
+        }
+    }
+}
+
+impl DeltaBlock {
+    /// At least the rows that satisfy the predicates, removed ones included.
+    pub(crate) fn matching(&self, predicates: &[ColumnPredicate]) -> Vec<u32> {
+        let positions = Positions::Range(0..if self.rows.may_match(predicates) { self.len() } else { 0 });
+        let view = DeltaView { block: self.clone(), hidden: Arc::default(), positions, is_selected: false };
+        Filter::new(predicates, &[]).select(&view).iter().collect()
+    }
+}
+
+impl WantedSet {
+    fn within(&self, column: &Column) -> Option<&[i64]> {
+        let Bounds::Int(low, high) = column.stored_bounds() else { return None };
+        let rest = &self.values[self.values.partition_point(|value| *value < low)..];
+        Some(&rest[..rest.partition_point(|value| *value <= high)])
+    }
+}
+
+/// The values of a predicate that names them one by one.
+fn named(kind: &PredicateKind) -> Option<&[Scalar]> {
+    match kind {
+        PredicateKind::OneOf(values) => Some(values),
+        PredicateKind::Range { min, max } if min.is_some() && min == max => Some(min.as_slice()),
+        _ => None,
+    }
+}
+
+fn listed(kind: &PredicateKind) -> Option<Vec<i64>> {
+    let integer = |value: &Scalar| if let Scalar::Int(value) = value { Some(*value) } else { None };
+    let mut values = named(kind)?.iter().map(integer).collect::<Option<Vec<_>>>()?;
+    values.sort_unstable();
+    values.dedup();
+    Some(values)
+}
+
+fn matching(kind: &PredicateKind, column: &Column) -> Option<BooleanBuffer> {
+    let Some(values) = named(kind).filter(|_| column.form == Form::Uuid) else {
+        return Some(matches_rows(kind, &column.plain())?.values().clone());
+    };
+    let number = |value: &Scalar| if let Scalar::Text(text) = value { Some(uuids::parse(text)) } else { None };
+    let mut wanted = values.iter().map(number).collect::<Option<Vec<_>>>()?.into_iter().flatten().collect::<Vec<_>>();
+    wanted.sort_unstable();
+    let numbers: &[i128] = column.array.as_primitive::<Decimal128Type>().values();
+    Some(match wanted[..] {
+        [only] if !numbers.contains(&only) => BooleanBuffer::new_unset(numbers.len()),
+        _ => BooleanBuffer::collect_bool(numbers.len(), |at| wanted.binary_search(&numbers[at]).is_ok()),
+    })
+}
+
+fn narrowed(positions: Positions, kept: &BooleanBuffer) -> Positions {
+    let count = kept.count_set_bits();
+    if count == positions.len() {
+        return positions;
+    }
+    let mut list = Vec::with_capacity(count);
+    match &positions {
+        Positions::Range(range) => list.extend(kept.set_indices_u32().map(|at| range.start + at)),
+        Positions::List(all) => list.extend(kept.set_indices().map(|at| all.value(at))),
+    }
+    Positions::of(list)
+}
+
+/// What the statistics of a column tell.
+pub(super) fn verdict(kind: &PredicateKind, column: &Column) -> Verdict {
+    let nulls_count = column.nulls_count();
+    if nulls_count == column.array.len() {
+        return Verdict::None;
+    }
+    let bounds = column.bounds();
+    // How a value compares with each bound.
+    let compare = |value: &Scalar| match (value, bounds) {
+        (Scalar::Int(value), Bounds::Int(low, high)) => Some((value.cmp(&low), value.cmp(&high))),
+        (Scalar::Float(value), Bounds::Float(low, high)) => value.partial_cmp(&low).zip(value.partial_cmp(&high)),
+        _ => None,
+    };
+    let below = |value: &Scalar| compare(value).is_some_and(|(low, _)| low.is_lt());
+    let above = |value: &Scalar| compare(value).is_some_and(|(_, high)| high.is_gt());
+    let (none, all) = match (kind, bounds) {
+        (PredicateKind::Range { min, max }, _) => (
+            min.as_ref().is_some_and(above) || max.as_ref().is_some_and(below),
+            min.as_ref().is_none_or(|min| compare(min).is_some_and(|(low, _)| low.is_le()))
+                && max.as_ref().is_none_or(|max| compare(max).is_some_and(|(_, high)| high.is_ge())),
+        ),
+        (PredicateKind::OneOf(values), _) => (values.iter().all(|value| below(value) || above(value)), false),
+        (PredicateKind::Within(ranges), Bounds::Int(low, high)) => {
+            (!ranges.has_any_of(low, high), ranges.has_all_of(low, high))
+        }
+        _ => (false, false),
+    };
+    match (none, all && nulls_count == 0) {
+        (true, _) => Verdict::None,
+        (false, true) => Verdict::All,
+        (false, false) => Verdict::Unknown,
+    }
+}

@@ -1,0 +1,156 @@
+//! What the writes to a chunk share as they arrive: its dictionaries and its watermarks. No lock of the store is held here.
+//! All of it may be forgotten at any time, at the price of some speed.
+
+use super::block::DeltaBlock;
+use super::budget::Budget;
+use super::column::{Column, Form};
+use super::dictionary::Dictionary;
+use super::rows::compact;
+use super::uuids;
+use super::watermarks::{Arrival, Stamp, Watermarks};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use arrow::compute::concat;
+use arrow::datatypes::UInt32Type;
+use parking_lot::Mutex;
+use proto::{ChunkLayout, ColumnId, ReplicaId};
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// Texts that are longer on average stay plain, so that a batch of codes is never huge once it is decoded.
+const TEXT_BYTES_MAX: usize = 2 << 10;
+/// A chunk without writes is forgotten after this time, which is longer than usual intervals between samples. The second
+/// time applies while more than an eighth of the budget is used.
+const IDLE_MAX: Duration = Duration::from_secs(150);
+const CROWDED_IDLE_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(crate) struct Intakes {
+    budget: Arc<Budget>,
+    /// Each with the time at which `expire` first saw it after its last write.
+    chunks: Mutex<HashMap<ReplicaId, (Arc<Intake>, Option<Duration>)>>,
+}
+
+pub(super) struct Intake {
+    budget: Arc<Budget>,
+    dictionaries: Mutex<HashMap<ColumnId, Weak<Dictionary>>>,
+    watermarks: Mutex<Option<Watermarks>>,
+}
+
+impl Intakes {
+    pub(crate) fn new(bytes_max: usize) -> Intakes {
+        Intakes { budget: Arc::new(Budget::new(bytes_max)), chunks: Mutex::default() }
+    }
+
+    /// At most the budget, even if the last writes went beyond it.
+    pub(crate) fn bytes(&self) -> usize {
+        self.budget.used().min(self.budget.max)
+    }
+
+    pub(super) fn for_write(&self, chunk: ReplicaId) -> Arc<Intake> {
+        let mut chunks = self.chunks.lock();
+        let (intake, idle_since) = chunks.entry(chunk).or_insert_with(|| {
+            let (dictionaries, watermarks) = Default::default();
+            (Arc::new(Intake { budget: Arc::clone(&self.budget), dictionaries, watermarks }), None)
+        });
+        *idle_since = None;
+        Arc::clone(intake)
+    }
+
+    fn get(&self, chunk: ReplicaId) -> Option<Arc<Intake>> {
+        self.chunks.lock().get(&chunk).map(|(intake, _)| Arc::clone(intake))
+    }
+
+    /// Forgets idle chunks whose dictionaries no block uses.
+    pub(crate) fn expire(&self, now: Duration) {
+        let idle_max = if self.budget.used() > self.budget.max / 8 { CROWDED_IDLE_MAX } else { IDLE_MAX };
+        self.chunks.lock().retain(|_, (intake, idle_since)| {
+            now < *idle_since.get_or_insert(now) + idle_max
+                || intake.dictionaries.lock().values().any(|dictionary| dictionary.strong_count() > 0)
+        });
+    }
+
+    /// After a seal or a spill of these blocks, gives up what was of little use to them.
+    pub(crate) fn review(&self, chunk: ReplicaId, blocks: &[DeltaBlock]) {
+        let Some(intake) = self.get(chunk).filter(|_| !blocks.is_empty()) else { return };
+        intake.watermarks.lock().take_if(|watermarks| watermarks.is_useless());
+        let dictionaries = intake.dictionaries.lock().clone();
+        for (id, dictionary) in dictionaries.into_iter().filter_map(|(id, weak)| Some((id, weak.upgrade()?))) {
+            let columns = blocks.iter().filter_map(|block| block.rows.column(id));
+            let mut columns =
+                columns.filter(|column| column.dictionary().is_some_and(|own| Arc::ptr_eq(own, &dictionary)));
+            let (mut is_used, mut used_count) = (vec![false; dictionary.len() + 1], 0);
+            let pays = columns.any(|column| {
+                for code in column.array.as_primitive::<UInt32Type>().values() {
+                    used_count += usize::from(!std::mem::replace(&mut is_used[*code as usize], true));
+                }
+                2 * used_count >= is_used.len()
+            });
+            if !pays {
+                dictionary.retire();
+            }
+        }
+    }
+
+    /// Notes that a segment has only rows of some others.
+    pub(crate) fn note_compaction(&self, chunk: ReplicaId, inputs: impl Iterator<Item = u64>, output: u64) {
+        let Some(intake) = self.get(chunk) else { return };
+        let watermarks = intake.watermarks.lock();
+        if let Some(stamp) = Stamp::common(inputs.map(|input| watermarks.as_ref()?.stamp_of(input))) {
+            stamp.put_on(output);
+        }
+    }
+}
+
+impl Intake {
+    /// The columns of a write, in memory of their own.
+    pub(super) fn encode(&self, batch: &RecordBatch, ids: &[ColumnId], layout: &ChunkLayout) -> Vec<Column> {
+        // A million series may arrive before the first one repeats. The same holds for what describes a series.
+        let series = ids.iter().zip(batch.columns());
+        let series = series.map(|(id, array)| layout.sort.contains(id).then(|| self.column(*id, array, usize::MAX)));
+        let series = series.collect::<Vec<_>>();
+        let count = series.iter().flatten().filter_map(|column| Some(column.dictionary()?.len())).max().unwrap_or(0);
+        let columns = series.into_iter().zip(ids.iter().zip(batch.columns()));
+        columns.map(|(done, (id, array))| done.unwrap_or_else(|| self.column(*id, array, count + count / 4))).collect()
+    }
+
+    fn column(&self, id: ColumnId, array: &ArrayRef, expected: usize) -> Column {
+        if let Some(texts) = array.as_string_opt::<i32>()
+            && texts.value_data().len() <= texts.len() * TEXT_BYTES_MAX
+        {
+            let dictionary = self.dictionary(id);
+            if let Some(codes) = dictionary.encode(texts, expected) {
+                return Column::new(Arc::new(codes), Form::Encoded(dictionary));
+            }
+            if let Some(numbers) = uuids::encode(texts) {
+                return Column::new(Arc::new(numbers), Form::Uuid);
+            }
+        }
+        // Arrow does not copy a single array.
+        let copy = concat(&[array.as_ref(), array.slice(0, 0).as_ref()]).expect("it is as large as the array");
+        Column::new(compact(copy), Form::Plain)
+    }
+
+    fn dictionary(&self, id: ColumnId) -> Arc<Dictionary> {
+        let mut dictionaries = self.dictionaries.lock();
+        let current = dictionaries.get(&id).and_then(Weak::upgrade).filter(|dictionary| !dictionary.is_retired());
+        current.unwrap_or_else(|| {
+            let dictionary = Arc::new(Dictionary::new(&self.budget));
+            dictionaries.insert(id, Arc::downgrade(&dictionary));
+            dictionary
+        })
+    }
+
+    /// Shows a write to the watermarks of the first key that contains the time.
+    pub(super) fn arrive(&self, batch: &RecordBatch, ids: &[ColumnId], layout: &ChunkLayout) -> Option<Arrival> {
+        let time = layout.time?;
+        let key = &layout.keys.iter().find(|key| key.columns.contains(&time))?.columns;
+        let columns = key.iter().map(|id| Some(batch.column(ids.iter().position(|other| other == id)?)));
+        let columns = columns.collect::<Option<Vec<_>>>()?;
+        let mut watermarks = self.watermarks.lock();
+        // Dictionaries stop growing at the budget, and must not push the watermarks out.
+        let is_over = self.budget.used() > self.budget.max + self.budget.max / 4;
+        watermarks.take_if(|watermarks| is_over || !watermarks.is_for(key, time, &columns));
+        watermarks.get_or_insert_with(|| Watermarks::new(key, time, &columns, &self.budget)).raise(&columns)
+    }
+}

@@ -1,0 +1,209 @@
+//! Reading the blocks of a delta. The rows that are left of small or filtered blocks are gathered into larger batches.
+
+use super::column::{Column, Form, Positions};
+use super::dictionary::SharedEntries;
+use super::filter::{Filter, Verdict, verdict};
+use super::lookup::KeyLookup;
+use super::view::DeltaView;
+use super::{last_rows, metadata};
+use crate::ScanRequest;
+use crate::deletes::{RowSet, is_address};
+use crate::error::Result;
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+use proto::{ColumnId, LastPoint, MovingBound, ReplicaId, ScanTally};
+use segment::SegmentScan;
+use segment::projection::{Projection, ScanColumn, is_coded};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// The engine does some work for each entry of a dictionary. It gets plain texts if there are more entries for each row.
+const ENTRIES_PER_ROW_MAX: usize = 4;
+/// Rows wait for more until they fill this part of a batch.
+const GATHERED_PART: usize = 4;
+/// A batch ends, empty or not, once so many rows have been filtered for it. The reader can then be interrupted.
+const FILTERED_ROWS_MAX: usize = 128 << 10;
+
+pub(crate) struct DeltaScan {
+    reader: Arc<Reader>,
+    views: VecDeque<DeltaView>,
+    /// It has yet to be applied.
+    last_point: Option<LastPoint>,
+}
+
+/// What the pieces of a scan share.
+struct Reader {
+    chunk: ReplicaId,
+    projection: Projection,
+    filter: Filter,
+    bound: Option<MovingBound>,
+    entries: SharedEntries,
+    batch_rows: usize,
+    tally: Arc<ScanTally>,
+}
+
+impl DeltaScan {
+    /// `own` has the rows that the reader's transaction hides. `None`: no row is left to read.
+    ///
+    /// # Errors
+    /// When the rows cannot be put in order by their keys.
+    pub(crate) fn new(
+        mut views: Vec<DeltaView>,
+        request: &ScanRequest,
+        projection: &Projection,
+        key: Option<KeyLookup>,
+        own: Option<&RowSet>,
+    ) -> Result<Option<DeltaScan>> {
+        if views.is_empty() {
+            return Ok(None);
+        }
+        let (tally, all_count) = (Arc::clone(&request.tally), views.iter().map(DeltaView::len).sum::<usize>());
+        views.retain(|view| view.block.rows.may_match(&request.predicates));
+        if let Some(mut key) = key {
+            for view in &mut views {
+                if key.pays(&view.block.rows)
+                    && let Some(found) = key.positions(&view.block.rows)?
+                {
+                    view.positions = Positions::of(found);
+                }
+            }
+        }
+        if let Some(own) = own {
+            views.iter_mut().for_each(|view| view.hide(own));
+        }
+        views.retain(|view| !view.positions.is_empty());
+        if let Some(sink) = request.shared.as_ref().and_then(|shared| shared.sink.as_deref()) {
+            tally.rows_from_metadata.add(metadata::offer(&mut views, request.chunk, projection, sink)?);
+        }
+        let filter = Filter::new(&request.predicates, &views);
+        views.retain(|view| filter.may_match(view));
+        tally.memory_rows.add(all_count);
+        tally.memory_rows_skipped.add(all_count - views.iter().map(DeltaView::len).sum::<usize>());
+        let reader = Reader {
+            chunk: request.chunk,
+            projection: projection.clone(),
+            filter,
+            bound: request.bound.clone(),
+            entries: SharedEntries::default(),
+            batch_rows: request.batch_rows,
+            tally,
+        };
+        let last_point = request.last_point.clone();
+        Ok((!views.is_empty()).then(|| DeltaScan { reader: Arc::new(reader), views: views.into(), last_point }))
+    }
+
+    pub(crate) fn rows_count(&self) -> usize {
+        self.views.iter().map(DeltaView::len).sum()
+    }
+
+    /// Takes about the first `rows` away.
+    pub(crate) fn split_off(&mut self, mut rows: usize) -> DeltaScan {
+        let mut views = VecDeque::new();
+        while rows > 0
+            && let Some(view) = self.views.pop_front()
+        {
+            rows = rows.saturating_sub(view.len());
+            views.push_back(view);
+        }
+        DeltaScan { reader: Arc::clone(&self.reader), views, last_point: self.last_point.clone() }
+    }
+
+    /// The rows of the next batch.
+    fn gather(&mut self) -> Vec<DeltaView> {
+        let (reader, mut parts, mut rows, mut bytes) = (&self.reader, Vec::<DeltaView>::new(), 0, 0);
+        let mut filtered = 0;
+        while filtered < FILTERED_ROWS_MAX
+            && rows <= reader.batch_rows / GATHERED_PART
+            && bytes < SegmentScan::BATCH_BYTES
+            && let Some(mut view) = self.views.pop_front()
+        {
+            filtered += if view.is_selected { 0 } else { view.len() };
+            reader.select(&mut view);
+            if view.positions.is_empty() {
+                continue;
+            }
+            if parts.first().is_some_and(|first| !reader.are_alike(first, &view)) {
+                self.views.push_front(view);
+                break;
+            }
+            let count = view.len().min(reader.batch_rows - rows);
+            if count < view.len() {
+                self.views.push_front(DeltaView { positions: view.positions.slice(count..view.len()), ..view.clone() });
+                view.positions = view.positions.slice(0..count);
+            }
+            rows += count;
+            bytes += view.block.rows.plain_bytes * count / view.block.rows.len();
+            parts.push(view);
+        }
+        parts
+    }
+}
+
+impl Iterator for DeltaScan {
+    type Item = Result<RecordBatch>;
+
+    fn next(&mut self) -> Option<Result<RecordBatch>> {
+        if let Some(last_point) = self.last_point.take() {
+            self.views.iter_mut().for_each(|view| self.reader.select(view));
+            self.views.retain(|view| !view.positions.is_empty());
+            let before = self.rows_count();
+            last_rows::keep(self.views.make_contiguous(), &last_point);
+            self.reader.tally.memory_rows_skipped.add(before - self.rows_count());
+        }
+        let parts = self.gather();
+        match parts.is_empty() {
+            true => {
+                (!self.views.is_empty()).then(|| Ok(RecordBatch::new_empty(Arc::clone(&self.reader.projection.schema))))
+            }
+            false => Some(self.reader.read(&parts)),
+        }
+    }
+}
+
+impl Reader {
+    fn select(&self, view: &mut DeltaView) {
+        if !view.is_selected {
+            let left = if self.is_beyond_bound(view) { Positions::Range(0..0) } else { self.filter.select(view) };
+            self.tally.memory_rows_skipped.add(view.len() - left.len());
+            (view.positions, view.is_selected) = (left, true);
+        }
+    }
+
+    fn is_beyond_bound(&self, view: &DeltaView) -> bool {
+        let Some(bound) = &self.bound else { return false };
+        let column = view.block.rows.column(bound.column).filter(|column| !bound.nulls || column.nulls_count() == 0);
+        column.zip(bound.kind()).is_some_and(|(column, kind)| verdict(&kind, column) == Verdict::None)
+    }
+
+    fn are_alike(&self, a: &DeltaView, b: &DeltaView) -> bool {
+        self.projection
+            .columns
+            .iter()
+            .all(|column| a.block.rows.data_type(column.id) == b.block.rows.data_type(column.id))
+    }
+
+    fn read(&self, parts: &[DeltaView]) -> Result<RecordBatch> {
+        let rows = parts.iter().map(DeltaView::len).sum();
+        self.projection.batch(rows, |at| self.array(parts, &self.projection.columns[at]))
+    }
+
+    /// `None` if the rows are older than the column.
+    fn array(&self, parts: &[DeltaView], wanted: &ScanColumn) -> Option<ArrayRef> {
+        let column = match parts {
+            [only] => self.column(only, wanted.id)?,
+            _ => {
+                let columns = parts.iter().map(|part| self.column(part, wanted.id)).collect::<Option<Vec<_>>>()?;
+                Column::concatenated(&columns.iter().collect::<Vec<_>>())
+            }
+        };
+        let pays = column.dictionary().is_some_and(|all| all.len() <= self.filter.rows_count * ENTRIES_PER_ROW_MAX);
+        Some(if pays && is_coded(wanted.field.data_type()) { column.encoded(&self.entries) } else { column.plain() })
+    }
+
+    fn column(&self, view: &DeltaView, id: ColumnId) -> Option<Column> {
+        if !is_address(id) {
+            return Some(view.block.rows.column(id)?.at(&view.positions));
+        }
+        let positions = Int64Array::from_iter_values(view.positions.iter().map(i64::from));
+        Some(Column::new(view.block.address_column(self.chunk, id, &positions)?, Form::Plain))
+    }
+}

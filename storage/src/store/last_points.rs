@@ -1,0 +1,342 @@
+//! Last points without reading history. Any old segment may have a series that has stopped, so the store remembers which series
+//! each segment has, as a bitmap, and where the last row of each is. A scan goes from new to old, and reads only the series that
+//! it has not seen yet. For most segments that is one subtraction of bitmaps. First points work in the same way, from old to new.
+//!
+//! A series is here a combination of values in the columns that the query groups by. It is known by a hash of 128 bits. All this
+//! is kept only in memory, so the first such query after a start reads the directory or those columns of each segment.
+
+use super::scan::SegmentPart;
+use super::{Core, ScanRequest};
+use crate::deletes::PartView;
+use crate::delta::{integers, is_integer};
+use crate::error::Result;
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use arrow::datatypes::{DataType, UInt32Type};
+use foldhash::HashMap;
+use parking_lot::Mutex;
+use proto::{ColumnId, ColumnPredicate, CommitSeq, LastPoint, PredicateKind, ReplicaId, Scalar};
+use roaring::RoaringBitmap;
+use segment::projection::{Projection, ScanColumn, is_coded};
+use segment::{PAGE_ROWS, READ_ROWS, SegmentScan, Selection, selected, tells_last};
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+use xxhash_rust::xxh3::xxh3_128;
+
+/// A segment is examined once scans have read this part of it.
+const READ_PART: usize = 4;
+/// Opening a chunk cannot be interrupted. After so many rows, other segments wait for the next scan.
+const EXAMINED_ROWS_MAX: usize = 4 << 20;
+/// Series that have one row each are not worth remembering, unless they are few.
+const SERIES_MIN: usize = 4096;
+const SERIES_BYTES: usize = 48;
+const SEGMENT_BYTES: usize = 256;
+/// A full cache starts again after this time. Until then it serves the segments that it has.
+const LIFETIME: Duration = Duration::from_secs(600);
+
+/// The chunk, the segment, the columns of the series followed by the time, and whether first rows are meant.
+type Key = (ReplicaId, u64, Vec<ColumnId>, bool);
+
+#[derive(Default)]
+pub(super) struct LastPointCache {
+    numbers: HashMap<u128, u32>,
+    segments: HashMap<Key, Entry>,
+    segments_bytes: usize,
+    /// When it was last emptied. Numbers from before then mean nothing.
+    since: Duration,
+}
+
+#[derive(Clone)]
+enum Entry {
+    /// Scans have read so many rows of the segment.
+    Unexamined(usize),
+    Known(Arc<LastRows>),
+    Useless,
+}
+
+/// The last rows of one segment, removed ones included. A rank is a time, or its complement if first rows are meant.
+struct LastRows {
+    since: Duration,
+    series: RoaringBitmap,
+    /// In the order of `series`.
+    positions: Vec<u32>,
+    rank_min: i64,
+    rank_max: i64,
+    /// A series may have another row with the time of its last one.
+    is_tied: bool,
+}
+
+/// Series of which a scan has seen a visible row, with a rank that these rows reach.
+#[derive(Default)]
+struct Seen {
+    since: Duration,
+    sets: Vec<(i64, RoaringBitmap)>,
+}
+
+impl Core {
+    /// Narrows the parts to the rows that may be the last of their series.
+    pub(super) fn keep_last_rows(
+        &self,
+        parts: &mut [SegmentPart],
+        request: &ScanRequest,
+        wanted: &LastPoint,
+        projection: &Projection,
+    ) -> Result<()> {
+        let memo = request.shared.as_ref().map(|shared| shared.memo.get_or_init(|| Box::new(Mutex::<Seen>::default())));
+        let seen = memo.and_then(|memo| memo.downcast_ref::<Mutex<Seen>>());
+        let mut parts = parts.iter_mut().collect::<Vec<_>>();
+        let rank = |(min, max): (i64, i64)| if wanted.earliest { !min } else { max };
+        parts.sort_by_key(|part| Reverse(part.segment.record.time.map(rank)));
+        let mut examined_rows = 0;
+        for part in parts {
+            let record = &part.segment.record;
+            if projection.addresses()
+                || record.seq_max > request.snapshot.0
+                || is_cut(record.time, wanted, &request.predicates)
+            {
+                continue;
+            }
+            part.last_only =
+                !wanted.earliest && tells_last(&part.segment, &part.view, projection, wanted, request.snapshot);
+            let Some(seen) = seen else { continue };
+            let Some(last) = self.last_rows(part, request, wanted, &mut examined_rows)? else { continue };
+            let unseen = seen.lock().unseen(&last);
+            let mut positions = match unseen.len() == last.series.len() {
+                true => last.positions.clone(),
+                false => unseen.iter().map(|series| last.positions[last.series.rank(series) as usize - 1]).collect(),
+            };
+            if part.view.hidden.as_ref().is_some_and(|hidden| positions.iter().any(|row| hidden.contains(*row))) {
+                continue;
+            }
+            seen.lock().add(&last, unseen);
+            if !(wanted.ties && last.is_tied) || positions.is_empty() {
+                positions.sort_unstable();
+                narrow(part, positions, request)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn last_rows(
+        &self,
+        part: &mut SegmentPart,
+        request: &ScanRequest,
+        wanted: &LastPoint,
+        examined_rows: &mut usize,
+    ) -> Result<Option<Arc<LastRows>>> {
+        let ids = wanted.of.iter().copied().chain([wanted.time]).collect::<Vec<_>>();
+        let Some(projection) = series_columns(part, &ids, request) else { return Ok(None) };
+        let (key, rows) =
+            ((request.chunk, part.segment.record.number, ids, wanted.earliest), part.segment.record.rows as usize);
+        let mut cache = self.last_points.lock();
+        let read_before = match cache.segments.get(&key).cloned() {
+            Some(Entry::Known(last)) => return Ok(Some(last)),
+            Some(Entry::Useless) => return Ok(None),
+            Some(Entry::Unexamined(read)) => read,
+            None => 0,
+        };
+        if !cache.make_room(self.clock.elapsed(), self.options.open_bytes_max as usize / 2) {
+            return Ok(None);
+        }
+        drop(cache);
+        let selected = selected(&part.segment, &request.predicates, &Arc::default())?.rows_count();
+        let read = read_before + selected.next_multiple_of(PAGE_ROWS);
+        if read * READ_PART < rows || *examined_rows >= EXAMINED_ROWS_MAX {
+            part.last_only &= selected > PAGE_ROWS;
+            self.last_points.lock().insert(key, Entry::Unexamined(read));
+            return Ok(None);
+        }
+        let found = examine(part, projection, request, wanted, examined_rows)?;
+        let mut cache = self.last_points.lock();
+        let last = found.map(|found| Arc::new(cache.numbered(found)));
+        cache.insert(key, last.clone().map_or(Entry::Useless, Entry::Known));
+        Ok(last)
+    }
+}
+
+/// Whether a bound on the time may leave out the last rows, but not all others.
+fn is_cut(times: Option<(i64, i64)>, wanted: &LastPoint, predicates: &[ColumnPredicate]) -> bool {
+    let (low, high) = times.unwrap_or((i64::MIN, i64::MAX));
+    predicates.iter().filter(|predicate| predicate.column == wanted.time).any(|predicate| match &predicate.kind {
+        PredicateKind::Range { min: Some(Scalar::Int(min)), .. } if wanted.earliest => *min > low,
+        PredicateKind::Range { max: Some(Scalar::Int(max)), .. } if !wanted.earliest => *max < high,
+        _ => false,
+    })
+}
+
+/// Has the part read only these rows, or its directory if that is less work.
+fn narrow(part: &mut SegmentPart, positions: Vec<u32>, request: &ScanRequest) -> Result<()> {
+    let record = &part.segment.record;
+    let mut selection = Selection::at(positions.into_iter());
+    if !selection.rows.is_empty() && !request.predicates.is_empty() {
+        selection.restrict(&selected(&part.segment, &request.predicates, &Arc::default())?.rows);
+    }
+    part.last_only &= selection.rows_count() * PAGE_ROWS * READ_PART > record.rows as usize;
+    if !part.last_only {
+        request.tally.rows_skipped_by_last.add(record.rows as usize - selection.rows_count());
+        request.tally.segment(request.chunk, record.number, !selection.rows.is_empty());
+        part.selection = Some(selection);
+    }
+    Ok(())
+}
+
+/// `None` unless the segment has them all as texts or integers, in the types that the scan wants.
+fn series_columns(part: &SegmentPart, ids: &[ColumnId], request: &ScanRequest) -> Option<Projection> {
+    let columns = ids.iter().map(|id| {
+        let wanted = request.columns.iter().find(|column| column.id == *id)?.field.data_type();
+        let field = part.segment.field(*id)?;
+        let ty = match field.data_type() {
+            DataType::Utf8 if *wanted == DataType::Utf8 || is_coded(wanted) => {
+                DataType::Dictionary(Box::new(DataType::UInt32), Box::new(DataType::Utf8))
+            }
+            ty if ty == wanted && is_integer(ty) => ty.clone(),
+            _ => return None,
+        };
+        Some(ScanColumn { id: *id, field: field.with_data_type(ty), missing: None })
+    });
+    columns.collect::<Option<_>>().map(Projection::new)
+}
+
+/// `None` if there are too many series, or rows without a time.
+fn examine(
+    part: &SegmentPart,
+    projection: Projection,
+    request: &ScanRequest,
+    wanted: &LastPoint,
+    examined_rows: &mut usize,
+) -> Result<Option<Search>> {
+    let (segment, view) = (&part.segment, PartView::whole(request.chunk, part.view.part));
+    let mut search = Search { flip: -i64::from(wanted.earliest), ..Search::default() };
+    if !wanted.earliest
+        && tells_last(segment, &view, &projection, wanted, CommitSeq::MAX)
+        && let Some((rows, positions)) = segment.last_positions(&projection, &request.tally)?
+    {
+        *examined_rows += rows.num_rows();
+        search.may_lack_ties = !segment.is_untied();
+        return Ok(search.add(&rows, positions.into_iter()).map(|()| search));
+    }
+    *examined_rows += segment.record.rows as usize;
+    let (series_max, mut start) = (SERIES_MIN.max(segment.record.rows as usize / 2), 0u32);
+    for rows in SegmentScan::new(Arc::clone(segment), view, projection, &[], CommitSeq::MAX, READ_ROWS)? {
+        let rows = rows?;
+        if search.add(&rows, start..).is_none() || search.best.len() > series_max {
+            return Ok(None);
+        }
+        start += rows.num_rows() as u32;
+    }
+    Ok(Some(search))
+}
+
+#[derive(Default)]
+struct Search {
+    /// It turns a time into a rank.
+    flip: i64,
+    /// For each series the best rank, the position of that row, and whether another row has that rank too.
+    best: HashMap<u128, (i64, u32, bool)>,
+    may_lack_ties: bool,
+    /// By column, the last dictionary and the hashes of its entries.
+    entries: HashMap<u64, (ArrayRef, Vec<u128>)>,
+}
+
+impl Search {
+    /// The time is the last column.
+    fn add(&mut self, rows: &RecordBatch, positions: impl Iterator<Item = u32>) -> Option<()> {
+        let (times, columns) = rows.columns().split_last()?;
+        let times = integers(times).filter(|times| times.null_count() == 0)?;
+        let mut hashes = vec![0u128; times.len()];
+        for (column, seed) in columns.iter().zip(1..) {
+            self.mix(&mut hashes, column, seed)?;
+        }
+        for ((hash, time), position) in hashes.into_iter().zip(times.values()).zip(positions) {
+            let row = (time ^ self.flip, position, false);
+            let best = self.best.entry(hash).or_insert(row);
+            if row.0 > best.0 {
+                *best = row;
+            }
+            best.2 |= row.0 == best.0 && position != best.1;
+        }
+        Some(())
+    }
+
+    /// NULL counts as 0.
+    fn mix(&mut self, hashes: &mut [u128], column: &ArrayRef, seed: u64) -> Option<()> {
+        let hash_of = |bytes: &[u8]| {
+            let both = [xxh3_128(bytes).to_le_bytes(), u128::from(seed).to_le_bytes()];
+            xxh3_128(both.as_flattened())
+        };
+        let Some(codes) = column.as_dictionary_opt::<UInt32Type>() else {
+            for (hash, value) in hashes.iter_mut().zip(&integers(column)?) {
+                *hash ^= value.map_or(0, |value| hash_of(&value.to_le_bytes()));
+            }
+            return Some(());
+        };
+        if !self.entries.get(&seed).is_some_and(|(known, _)| Arc::ptr_eq(known, codes.values())) {
+            let texts = codes.values().as_string::<i32>().iter();
+            let entries = texts.map(|text| text.map_or(0, |text| hash_of(text.as_bytes()))).collect();
+            self.entries.insert(seed, (Arc::clone(codes.values()), entries));
+        }
+        let (_, entries) = &self.entries[&seed];
+        for (hash, code) in hashes.iter_mut().zip(codes.keys()) {
+            *hash ^= code.map_or(0, |code| entries[code as usize]);
+        }
+        Some(())
+    }
+}
+
+impl LastPointCache {
+    fn make_room(&mut self, now: Duration, bytes_max: usize) -> bool {
+        let is_full = |cache: &LastPointCache| cache.numbers.len() * SERIES_BYTES + cache.segments_bytes > bytes_max;
+        if is_full(self) && now >= self.since + LIFETIME {
+            *self = LastPointCache { since: now, ..LastPointCache::default() };
+        }
+        !is_full(self)
+    }
+
+    fn insert(&mut self, key: Key, entry: Entry) {
+        if let Entry::Known(last) = &entry {
+            self.segments_bytes += size_of_val(&last.positions[..]) + last.series.serialized_size();
+        }
+        if self.segments.insert(key, entry).is_none() {
+            self.segments_bytes += SEGMENT_BYTES;
+        }
+    }
+
+    fn numbered(&mut self, found: Search) -> LastRows {
+        let rows = found.best.iter().map(|(hash, (_, position, _))| {
+            let next = self.numbers.len() as u32;
+            (*self.numbers.entry(*hash).or_insert(next), *position)
+        });
+        let mut rows = rows.collect::<Vec<_>>();
+        rows.sort_unstable();
+        let ranks = found.best.values().map(|(rank, ..)| *rank);
+        LastRows {
+            since: self.since,
+            series: rows.iter().map(|(series, _)| *series).collect(),
+            positions: rows.iter().map(|(_, position)| *position).collect(),
+            rank_min: ranks.clone().min().unwrap_or(i64::MIN),
+            rank_max: ranks.max().unwrap_or(i64::MAX),
+            is_tied: found.may_lack_ties || found.best.values().any(|(.., is_tied)| *is_tied),
+        }
+    }
+}
+
+impl Seen {
+    /// The series that are not known to have a better row elsewhere.
+    fn unseen(&mut self, last: &LastRows) -> RoaringBitmap {
+        if self.since != last.since {
+            *self = Seen { since: last.since, sets: Vec::new() };
+        }
+        // The segments to come are older still, so these sets can stay united.
+        let better = self.sets.extract_if(.., |(rank, _)| *rank > last.rank_max);
+        let Some(better) = better.reduce(|a, b| (a.0.min(b.0), a.1 | b.1)) else { return last.series.clone() };
+        let unseen = &last.series - &better.1;
+        self.sets.push(better);
+        unseen
+    }
+
+    fn add(&mut self, last: &LastRows, series: RoaringBitmap) {
+        if self.since == last.since && !series.is_empty() {
+            self.sets.push((last.rank_min, series));
+        }
+    }
+}
