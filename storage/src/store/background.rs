@@ -1,4 +1,4 @@
-//! The store's own threads: one spills, and seals what is due by size, by age, or for memory; one merges; one makes
+//! The store's own threads: one spills, and seals what is due by size, by age, for lack of writes or for memory; one merges; one makes
 //! commits durable that nobody waited for; one builds indexes.
 
 use super::seal::Cause;
@@ -8,8 +8,8 @@ use crate::error::{Result, StorageError};
 use crate::log::Lsn;
 use crate::manifest::Edit;
 use crossbeam::channel::Receiver;
-use proto::ReplicaId;
-use std::collections::HashSet;
+use proto::{ReplicaId, TableId};
+use std::collections::{HashMap, HashSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -26,6 +26,14 @@ const SYNC_DELAY: Duration = Duration::from_millis(200);
 const PRESSED_PART_MIN: usize = 16;
 /// A chunk is sealed when it keeps so many times the write memory in the log.
 const LOG_LAG_FACTOR: u64 = 4;
+/// A chunk without writes is sealed after this time, which is longer than usual intervals between samples. The second time
+/// applies if the writers of its table have moved on to a later chunk.
+const IDLE_TIME: Duration = Duration::from_secs(90);
+const SUPERSEDED_IDLE_TIME: Duration = Duration::from_secs(3);
+/// It must have this part of `seal_bytes`, so that late rows do not make tiny segments.
+const IDLE_PART_MIN: usize = 64;
+/// Sealing is behind when so many times `seal_bytes` are due.
+const BACKLOG_FACTOR: usize = 2;
 
 impl Store {
     /// Seals the chunks that are due by size, by age, or because memory runs short. How many there were. Also spills one
@@ -84,7 +92,8 @@ impl Core {
     pub(super) fn any_due(&self, state: &State) -> bool {
         // Mostly one look is enough, however many chunks there are.
         let full = |chunk: &Chunk| chunk.delta_bytes() >= self.options.seal_bytes;
-        self.pressed(state) || state.bytes >= self.options.seal_bytes && state.chunks.values().any(full)
+        let has_grown = state.bytes > state.memory.reviewed_bytes + self.options.seal_bytes / 2;
+        has_grown || self.pressed(state) || state.bytes >= self.options.seal_bytes && state.chunks.values().any(full)
     }
 
     fn alive(&self) -> bool {
@@ -131,7 +140,10 @@ impl Core {
             if self.closing.load(Ordering::SeqCst) {
                 break;
             }
-            sealed += usize::from(self.seal(chunk, if pressed { Cause::Pressed } else { Cause::Due })?);
+            let outcome = self.seal(chunk, if pressed { Cause::Pressed } else { Cause::Due });
+            self.state.lock().memory.is_behind = false;
+            self.changed.notify_all();
+            sealed += usize::from(outcome?);
             tried.insert(chunk);
         }
         self.trim_log()?;
@@ -147,15 +159,32 @@ impl Core {
         }
     }
 
+    /// Whether nobody seems to write to the chunk any more. `starts` has the latest start of a delta for each table.
+    fn is_idle(&self, chunk: &Chunk, now: Duration, starts: &HashMap<TableId, i64>) -> bool {
+        let end = chunk.delta.blocks().last().and_then(|block| block.rows.time);
+        let is_superseded = end.zip(starts.get(&chunk.layout.table)).is_some_and(|((_, end), start)| end < *start);
+        let (time, lsn) = chunk.last_write;
+        // A bulk load fills many chunks in a few seconds.
+        let is_overtaken = self.log.end().0.saturating_sub(lsn.0) > self.options.seal_bytes as u64 / 2;
+        chunk.delta_bytes() >= self.options.seal_bytes / IDLE_PART_MIN
+            && (now >= time + IDLE_TIME || is_superseded && (is_overtaken || now >= time + SUPERSEDED_IDLE_TIME))
+    }
+
     fn most_due(&self, tried: &HashSet<ReplicaId>) -> Option<(ReplicaId, bool)> {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
+        let mut starts = HashMap::<TableId, i64>::new();
+        for chunk in state.chunks.values() {
+            if let Some((start, _)) = chunk.delta.blocks().first().and_then(|block| block.rows.time) {
+                starts.entry(chunk.layout.table).and_modify(|latest| *latest = start.max(*latest)).or_insert(start);
+            }
+        }
         let (now, pressed) = (self.clock.elapsed(), self.pressed(&state));
         let log_kept =
             Lsn(self.log.end().0.saturating_sub(LOG_LAG_FACTOR.saturating_mul(self.options.delta_bytes_max as u64)));
         let due = state.chunks.iter().filter(|(id, chunk)| {
             let aged = now.saturating_sub(chunk.delta_since) >= self.options.seal_age;
             let is_large = chunk.delta_bytes() >= self.options.seal_bytes || !chunk.adopted.is_empty();
-            let due = (aged || is_large) && chunk.pinned_until <= now;
+            let due = (aged || is_large || self.is_idle(chunk, now, &starts)) && chunk.pinned_until <= now;
             // A chunk that is changed all the time is pinned all the time: without an end to that, it would keep the log
             // of the whole node for ever.
             let overdue = now.saturating_sub(chunk.delta_since) >= self.options.seal_age + 2 * self.options.address_pin
@@ -164,6 +193,10 @@ impl Core {
                 || chunk.removals.first().is_some_and(|removal| removal.commit_lsn < log_kept);
             chunk.unsealed() && chunk.damage.is_none() && !tried.contains(*id) && (pressed || due || overdue)
         });
-        due.max_by_key(|(id, chunk)| (chunk.delta_bytes(), **id)).map(|(id, _)| (*id, pressed))
+        let due = due.map(|(id, chunk)| (chunk.delta_bytes(), *id)).collect::<Vec<_>>();
+        let due_bytes = due.iter().map(|(bytes, _)| bytes).sum::<usize>();
+        state.memory.is_behind = !pressed && due_bytes / BACKLOG_FACTOR >= self.options.seal_bytes;
+        state.memory.reviewed_bytes = state.bytes;
+        due.into_iter().max().map(|(_, id)| (id, pressed))
     }
 }

@@ -4,6 +4,7 @@
 //! - When staged rows together take half of the memory, the largest transaction spills, idle or not. Seals free the rest.
 //! - The last eighth is for small transactions. Others wait in the order of their arrival, for a bounded time.
 //! - A write is in memory before it is admitted, so one of any size is admitted while there is any room.
+//! - While sealing is behind, large writes are delayed, so that a long load does not fill all of the memory.
 //! - Dictionaries and watermarks take up to two fifths, and leave that much less to large transactions.
 
 use super::state::{State, Txn};
@@ -11,6 +12,7 @@ use super::{Core, StoreOptions};
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
 use proto::TxnId;
+use std::time::Duration;
 
 /// The parts of the write memory: a transaction's share, the room of small transactions, and the size of a small one.
 const SHARE_PART: usize = 4;
@@ -18,6 +20,8 @@ const RESERVED_PART: usize = 8;
 const SMALL_PART: usize = 64;
 /// A write waits so many times as long for memory that seals will free. On a busy machine they are slow, but they end.
 const SEAL_PATIENCE: u32 = 12;
+/// The longest delay of a write while sealing is behind.
+const DELAY_MAX: Duration = Duration::from_millis(250);
 
 #[derive(Default)]
 pub(super) struct Memory {
@@ -25,6 +29,10 @@ pub(super) struct Memory {
     pub(super) waiters: Vec<TxnId>,
     /// How far the last write went beyond the room that is open to all. Small transactions do not pay for that.
     excess_bytes: usize,
+    /// A seal is running, and much more is due.
+    pub(super) is_behind: bool,
+    /// The bytes in use when the sealing thread last looked for work.
+    pub(super) reviewed_bytes: usize,
 }
 
 pub(super) fn intake_bytes_max(options: &StoreOptions) -> usize {
@@ -68,6 +76,12 @@ impl Core {
     /// The room that is open to all.
     fn open_bytes(&self) -> usize {
         self.options.delta_bytes_max - self.options.delta_bytes_max / RESERVED_PART
+    }
+
+    /// Gives sealing some time if it is behind.
+    pub(super) fn delay_write(&self) {
+        let delay = DELAY_MAX.min(self.options.stage_wait_max);
+        self.changed.wait_while_for(&mut self.state.lock(), |state| state.memory.is_behind, delay);
     }
 
     /// Counts `bytes` more as used, once there is room.

@@ -45,6 +45,7 @@ impl State {
             };
             let before = chunk.delta_bytes();
             chunk.note_growth(now);
+            chunk.last_write = (now, commit_lsn);
             if let Some(layout) = staged.layout().filter(|layout| **layout != chunk.layout) {
                 chunk.layout = layout.clone();
             }

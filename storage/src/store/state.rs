@@ -77,6 +77,8 @@ pub(super) struct Chunk {
     pub(super) dead: BTreeSet<(CommitSeq, Part)>,
     /// When the oldest unsealed row or removal came, by the store's clock.
     pub(super) delta_since: Duration,
+    /// When the newest one came, and where its commit is in the log.
+    pub(super) last_write: (Duration, Lsn),
     pub(super) sealed_before: Lsn,
     pub(super) segments: Arc<Vec<Arc<Segment>>>,
     /// Those of `segments` that the manifest does not list yet.
@@ -183,6 +185,7 @@ impl Chunk {
             deletes_file: None,
             dead: BTreeSet::new(),
             delta_since: Duration::ZERO,
+            last_write: (Duration::ZERO, Lsn(0)),
             sealed_before: Lsn(0),
             segments: Arc::default(),
             adopted: Vec::new(),

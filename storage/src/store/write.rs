@@ -85,6 +85,9 @@ impl Store {
         self.core.check()?;
         failpoint::pass("d1");
         self.core.see_epoch(txn)?;
+        if writes.iter().map(|write| write.body.len()).sum::<usize>() > QUICK_BYTES {
+            self.core.delay_write();
+        }
         // Who was refused for a time comes again.
         let for_good = |error: &StorageError| !matches!(error, StorageError::LockTimeout { holder: Some(_), .. });
         let lacks = |error: &_| {
