@@ -131,6 +131,7 @@ fn comparison(table: &TableDef, expr: &Expr, op: Operator, value: &ScalarValue) 
 pub(crate) fn compared(op: Operator, value: Scalar) -> Option<PredicateKind> {
     let step = |by: i64| match &value {
         Scalar::Int(v) => Scalar::Int(v.saturating_add(by)),
+        Scalar::Float(v) => Scalar::Float(if by > 0 { v.next_up() } else { v.next_down() }),
         other => other.clone(),
     };
     Some(match op {
