@@ -212,7 +212,10 @@ impl ColumnPages {
         padded.resize(padded.len() + SLACK_BYTES, 0);
         let page = decode(&kind, &padded)?;
         if let Some(cache) = cache {
+            // Numerics take several times as long to decode as other values.
+            let is_numeric = matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. });
             let cached = match &page {
+                Page::Values(values) if is_numeric => CachedPage::Decoded(Arc::clone(values)),
                 Page::Values(values) if values.get_buffer_memory_size() <= DECODED_FACTOR_MAX * padded.len() => {
                     CachedPage::Decoded(Arc::clone(values))
                 }
