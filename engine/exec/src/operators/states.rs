@@ -12,6 +12,7 @@ use arrow::datatypes::{
 };
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use kernels::Kernels;
+use proto::numeric::ViewMaker;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -87,6 +88,8 @@ fn extreme(ty: &DataType, greatest: bool) -> Option<Fold> {
         DataType::Int64 => of!(Int64Type, Kernels::bounds_i64),
         DataType::Float32 => of!(Float32Type),
         DataType::Float64 => of!(Float64Type, Kernels::bounds_f64),
+        DataType::BinaryView if greatest => |values, _, runs| numeric_extremes(values, runs, 0),
+        DataType::BinaryView => |values, _, runs| numeric_extremes(values, runs, u128::MAX),
         DataType::Date32 => of!(Date32Type),
         DataType::Decimal128(..) => of!(Decimal128Type),
         DataType::Time64(TimeUnit::Microsecond) => of!(Time64MicrosecondType, Kernels::bounds_i64),
@@ -222,6 +225,21 @@ fn extremes<T: ArrowPrimitiveType>(
     ordered.then(|| vec![Arc::new(found) as ArrayRef])
 }
 
+/// The greatest numeric of each run, or the least if `inverted` has all bits set. `None` unless all lie within their views.
+fn numeric_extremes(values: &ArrayRef, runs: &Runs<'_>, inverted: u128) -> Option<Vec<ArrayRef>> {
+    let views = Some(values.as_binary_view()).filter(|values| values.data_buffers().is_empty())?.views();
+    let (mut found, mut counts) = (Vec::with_capacity(runs.ends.len()), Vec::with_capacity(runs.ends.len()));
+    // With the length behind them, the bytes compare as one big-endian integer.
+    let visit = |best: &mut Option<u128>, rows: Range<usize>| {
+        *best = (*best).max(views[rows].iter().map(|view| view.rotate_right(32).swap_bytes() ^ inverted).max());
+    };
+    runs.walk(visit, |best| {
+        counts.push(u64::from(best.is_some()));
+        found.push(best.map_or(0, |key| (key ^ inverted).swap_bytes().rotate_left(32)));
+    });
+    Some(vec![Arc::new(ViewMaker::default().finish(found, where_counted(&counts)))])
+}
+
 /// As `Kernels::bounds_f64`, for the types that have no kernel.
 #[expect(clippy::eq_op, reason = "a NaN differs from itself")]
 fn bounds_of<N: Copy + PartialOrd>(_: Kernels, values: &[N]) -> Option<(N, N)> {
@@ -272,7 +290,9 @@ mod tests {
         let quarters = values(4000).into_iter().map(|v| v.map(|v| v as f64 / 4.0)).collect::<Vec<_>>();
         let odd = values(20).into_iter().map(|v| v.map(|v| if v == 7 { f64::NAN } else { v as f64 }));
         let wide = values(u64::MAX).into_iter().map(|v| v.map(|v| v << 33));
+        let signed = values(40_000).into_iter().map(|v| v.map(|v| v - 20_000)).collect::<Int64Array>();
         vec![
+            types::numeric::to_free(&(Arc::new(signed) as ArrayRef)).unwrap(),
             Arc::new(quarters.iter().copied().collect::<Float64Array>()),
             Arc::new(odd.collect::<Float64Array>()),
             Arc::new(quarters.iter().map(|v| v.map(|v| v as f32)).collect::<Float32Array>()),
