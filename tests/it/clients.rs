@@ -59,6 +59,15 @@ fn the_examples_work_with_agents_prometheus_and_a_browser() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_exporter_of_opentelemetry_writes_metrics() {
+    if crate::psql::clients_wanted() {
+        let http_addr = crate::cluster::free_addrs(1)[0].to_string();
+        let cluster = Cluster::start_with(Shape::Embedded, &["--http-addr", &http_addr]).await;
+        run("otlp.py", &[http_addr, cluster.sql_addr().to_string()]);
+    }
+}
+
 #[test]
 fn the_alert_rules_pass_promtool() {
     if !crate::psql::clients_wanted() {

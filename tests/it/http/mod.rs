@@ -2,6 +2,8 @@
 //! what they say; real agents, HTTPS and the way to the leader are in `tests/clients/examples.py`.
 
 mod lines;
+mod metrics;
+mod overwrites;
 mod prometheus;
 
 use crate::backup;

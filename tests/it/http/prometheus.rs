@@ -5,19 +5,19 @@ use prost::encoding::{bytes, double, int64};
 
 const STALE: f64 = f64::from_bits(0x7ff0_0000_0000_0002);
 
-fn field(number: u32, content: impl AsRef<[u8]>) -> Vec<u8> {
+pub(super) fn field(number: u32, content: impl AsRef<[u8]>) -> Vec<u8> {
     let mut field = Vec::new();
     bytes::encode(number, &content.as_ref().to_vec(), &mut field);
     field
 }
 
-fn integer(number: u32, value: i64) -> Vec<u8> {
+pub(super) fn integer(number: u32, value: i64) -> Vec<u8> {
     let mut field = Vec::new();
     int64::encode(number, &value, &mut field);
     field
 }
 
-fn sample(time_ms: i64, value: f64) -> Vec<u8> {
+pub(super) fn sample(time_ms: i64, value: f64) -> Vec<u8> {
     let mut content = Vec::new();
     double::encode(1, &value, &mut content);
     field(2, [content, integer(2, time_ms)].concat())
