@@ -5,6 +5,7 @@ mod lines;
 mod metrics;
 mod overwrites;
 mod prometheus;
+mod promql;
 
 use crate::backup;
 use crate::cluster::{Cluster, Machines, Session, Shape, free_addrs, scratch_dir};

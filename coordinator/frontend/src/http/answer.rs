@@ -29,11 +29,11 @@ pub fn in_json(status: StatusCode, body: &Value) -> Response {
     (status, headers("application/json"), format!("{body}\n")).into_response()
 }
 
-fn headers(kind: &'static str) -> [(&'static str, &'static str); 3] {
+pub fn headers(kind: &'static str) -> [(&'static str, &'static str); 3] {
     [("content-type", kind), ("x-content-type-options", "nosniff"), ("cache-control", "no-store")]
 }
 
-/// Lines of JSON that a request sends ahead of its answer.
+/// What a request sends ahead of its answer: lines of JSON, or the first pieces of one document.
 pub struct Lines(mpsc::Sender<Bytes>);
 
 impl Lines {
@@ -45,7 +45,11 @@ impl Lines {
     /// # Errors
     /// `08006` if the client has gone or does not read.
     pub async fn send(&self, line: &Value) -> Result<()> {
-        let sent = self.0.send_timeout(format!("{line}\n").into(), READ_TIMEOUT).await;
+        self.send_bytes(format!("{line}\n").into()).await
+    }
+
+    pub async fn send_bytes(&self, piece: Bytes) -> Result<()> {
+        let sent = self.0.send_timeout(piece, READ_TIMEOUT).await;
         sent.map_err(|_| Error::new(SqlState::CONNECTION_FAILURE, "the client has stopped reading the result"))
     }
 }
@@ -54,12 +58,13 @@ impl Lines {
 /// as the last line.
 pub async fn after_lines(
     mut lines: mpsc::Receiver<Bytes>,
+    content_type: &'static str,
     answer: impl Future<Output = Result<Response>> + Send + 'static,
 ) -> Result<Response> {
     let Some(first) = lines.recv().await else { return answer.await };
     let lines = stream::iter([first]).chain(stream::poll_fn(move |context| lines.poll_recv(context)));
     let last = answer.map(|answer| answer.unwrap_or_else(|error| failure(&error)).into_body().into_data_stream());
-    Ok((headers("application/x-ndjson"), Body::from_stream(lines.map(Ok).chain(last.flatten_stream()))).into_response())
+    Ok((headers(content_type), Body::from_stream(lines.map(Ok).chain(last.flatten_stream()))).into_response())
 }
 
 /// Clients of InfluxDB 1 look at `error`, those of InfluxDB 2 at `code` and `message`.

@@ -1,4 +1,4 @@
-//! HTTP over `service`: what agents write, what Prometheus reads back, and the console.
+//! HTTP over `service`: what agents write, Prometheus' queries, and the console.
 //!
 //! `server` connections · `request` credentials, parameters and bodies · `client` a request's
 //! session · `answer` errors as statuses. The endpoints: `influx`, `prometheus` and `console`; `points` stores what the first two bring,
@@ -27,10 +27,11 @@ use answer::{Lines, in_json};
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
-use axum::routing::{any, get, post};
+use axum::routing::{MethodFilter, any, get, on, post};
 use client::Client;
 use console::{Call, Samples, TOKEN_HEADER, Tokens};
 use points::{WriteContext, WriteState};
+use prometheus::Api;
 use proto::tls::Origin;
 use proto::{Clock, Error, Result, Rng, SqlState};
 use request::{BODY_BYTES_MAX, Request};
@@ -45,6 +46,8 @@ use tokio_util::sync::CancellationToken;
 /// Requests that are read or run at a time. Others wait, for so long.
 const REQUESTS_MAX: usize = 16;
 const WAIT_MAX: Duration = Duration::from_secs(10);
+/// How many of those requests may be PromQL queries, so that slow dashboards cannot keep agents from writing.
+const QUERIES_MAX: usize = 10;
 
 #[derive(Clone)]
 pub struct HttpOptions {
@@ -64,6 +67,7 @@ enum Endpoint {
     RemoteWrite,
     Otlp,
     RemoteRead,
+    Promql(Api),
     Console(Call),
 }
 
@@ -74,13 +78,14 @@ pub struct Http {
     samples: Samples,
     writes: WriteState,
     seats: Arc<Semaphore>,
+    query_seats: Arc<Semaphore>,
     /// Bytes of the bodies that are being taken apart, which needs many times as much.
     room: Arc<Semaphore>,
 }
 
 impl Http {
     pub fn new(options: HttpOptions) -> Arc<Http> {
-        let [seats, room] = [REQUESTS_MAX, BODY_BYTES_MAX].map(Semaphore::new).map(Arc::new);
+        let [seats, query_seats, room] = [REQUESTS_MAX, QUERIES_MAX, BODY_BYTES_MAX].map(Semaphore::new).map(Arc::new);
         Arc::new(Http {
             options,
             logins: Logins::default(),
@@ -88,6 +93,7 @@ impl Http {
             samples: Samples::default(),
             writes: WriteState::default(),
             seats,
+            query_seats,
             room,
         })
     }
@@ -98,12 +104,16 @@ impl Http {
     }
 
     pub fn routes(self: &Arc<Self>) -> Router {
-        let to = |endpoint| {
+        let to = |endpoint: Endpoint| {
             let http = Arc::clone(self);
-            post(async move |request: axum::extract::Request| {
+            let (methods, failure): (MethodFilter, fn(&Error) -> Response) = match endpoint {
+                Endpoint::Promql(_) => (MethodFilter::GET.or(MethodFilter::POST), prometheus::failure),
+                _ => (MethodFilter::POST, answer::failure),
+            };
+            on(methods, async move |request: axum::extract::Request| {
                 let is_browser = matches!(endpoint, Endpoint::Console(_)) || request.headers().contains_key("origin");
                 let answered = http.handle(endpoint, request).await;
-                answer::with_challenge(answered.unwrap_or_else(|error| answer::failure(&error)), is_browser)
+                answer::with_challenge(answered.unwrap_or_else(|error| failure(&error)), is_browser)
             })
         };
         let http = Arc::clone(self);
@@ -111,10 +121,23 @@ impl Http {
             http.tokens.revoke(headers.get(TOKEN_HEADER).and_then(|token| token.to_str().ok()).unwrap_or_default());
             StatusCode::NO_CONTENT
         });
-        console::files()
+        let mut routes = console::files();
+        for prefix in ["", "/db/{database}"] {
+            let transfers =
+                [("write", Endpoint::RemoteWrite), ("read", Endpoint::RemoteRead), ("otlp/v1/metrics", Endpoint::Otlp)];
+            for (path, endpoint) in
+                transfers.into_iter().chain(Api::PATHS.map(|(path, api)| (path, Endpoint::Promql(api))))
+            {
+                routes = routes.route(&format!("{prefix}/api/v1/{path}"), to(endpoint));
+            }
+            routes = routes.route(&format!("{prefix}/v1/metrics"), to(Endpoint::Otlp));
+        }
+        routes
             .route("/console/login", to(Endpoint::Console(Call::Login)))
             .route("/console/logout", log_out)
             .route("/console/sql", to(Endpoint::Console(Call::Sql)))
+            .route("/console/query", to(Endpoint::Console(Call::Promql(Api::Query))))
+            .route("/console/query_range", to(Endpoint::Console(Call::Promql(Api::QueryRange))))
             .route("/console/metrics", to(Endpoint::Console(Call::Metrics)))
             .route("/console/import", to(Endpoint::Console(Call::Import)))
             .route("/write", to(Endpoint::Lines(influx::Api::V1AndV2)))
@@ -124,10 +147,6 @@ impl Http {
             .route("/health", get(influx::health))
             .route("/query", any(influx::query))
             .route("/api/v2/query", any(influx::query))
-            .route("/api/v1/write", to(Endpoint::RemoteWrite))
-            .route("/v1/metrics", to(Endpoint::Otlp))
-            .route("/api/v1/otlp/v1/metrics", to(Endpoint::Otlp))
-            .route("/api/v1/read", to(Endpoint::RemoteRead))
     }
 
     async fn handle(self: Arc<Self>, endpoint: Endpoint, request: axum::extract::Request) -> Result<Response> {
@@ -143,10 +162,12 @@ impl Http {
         let gone = CancellationToken::new();
         let waiting = gone.clone().drop_guard();
         let (lines, sent) = Lines::channel();
+        let is_promql = matches!(endpoint, Endpoint::Promql(_) | Endpoint::Console(Call::Promql(_)));
         let answered = tokio::spawn(async move {
             let (head, body) = request.into_parts();
             let request = Request(head);
             let (login, database) = self.log_in(endpoint, &request, &origin).await?;
+            let _query_seat = if is_promql { Some(waited_for(&self.query_seats, 1).await?) } else { None };
             let mut client = self.admit(endpoint, &request, (login.user(), &database), origin, gone).await?;
             let work = async {
                 let body = request.body(body).await?;
@@ -158,6 +179,11 @@ impl Http {
                     Endpoint::RemoteWrite => prometheus::write(&mut client, &context, &body).await,
                     Endpoint::Otlp => prometheus::export(&mut client, &context, &body).await,
                     Endpoint::RemoteRead => prometheus::read(&mut client, &body).await,
+                    Endpoint::Promql(api) | Endpoint::Console(Call::Promql(api)) => {
+                        // A large write must not wait for the end of a slow query.
+                        drop(room);
+                        prometheus::query(&mut client, api, &request, &body, clock.now_us(), lines).await
+                    }
                     Endpoint::Console(Call::Sql) => {
                         console::run(&mut client, &request, &body, &*self.options.process, lines).await
                     }
@@ -184,7 +210,7 @@ impl Http {
             let _waiting = waiting;
             answered.await.map_err(|_| Error::internal("a request stopped on an internal error"))?
         };
-        answer::after_lines(sent, answer).await
+        answer::after_lines(sent, if is_promql { "application/json" } else { "application/x-ndjson" }, answer).await
     }
 
     /// Who sends the request, and for which database.

@@ -8,6 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::read::MultiGzDecoder;
 use futures::TryStreamExt;
+use percent_encoding::percent_decode_str;
 use proto::tls::Origin;
 use proto::{Error, Result, SqlState};
 use service::login::DEFAULT_USER;
@@ -35,8 +36,22 @@ impl Request {
         all.find(|(own, value)| own == name && !value.is_empty()).map(|(_, value)| value.into_owned())
     }
 
-    /// A bucket may have a retention policy behind a slash.
+    /// The decoded parts of the path.
+    pub fn segments(&self) -> Vec<String> {
+        self.0
+            .uri
+            .path()
+            .split('/')
+            .skip(1)
+            .map(|part| percent_decode_str(part).decode_utf8_lossy().into_owned())
+            .collect()
+    }
+
+    /// The prefix `/db/NAME` takes precedence over parameters. A bucket may have a retention policy behind a slash.
     pub fn database(&self) -> Option<String> {
+        if self.0.uri.path().starts_with("/db/") {
+            return self.segments().into_iter().nth(1);
+        }
         self.parameter("db").or_else(|| self.parameter("bucket")?.split('/').next().map(str::to_owned))
     }
 
@@ -64,7 +79,7 @@ impl Request {
     /// # Errors
     /// `42501` for a browser's request that may be such a page's.
     pub fn check_own_page(&self, origin: &Origin) -> Result<()> {
-        let Some(page) = self.0.headers.get("origin") else { return Ok(()) };
+        let Some(page) = self.0.headers.get("origin") else { return self.check_own_host(origin) };
         let site = page
             .to_str()
             .ok()
@@ -82,6 +97,23 @@ impl Request {
                 "requests of other web pages are refused where no password is asked for",
             )),
         }
+    }
+
+    /// A browser sends no `Origin` with a GET for the page's own host, so that host must not be a name that anyone can register.
+    fn check_own_host(&self, origin: &Origin) -> Result<()> {
+        let is_private = |site: Authority| {
+            let top_level = site.host().rsplit_once('.').map(|(_, last)| last);
+            matches!(top_level, None | Some("localhost" | "local" | "internal"))
+                || site.host().parse::<IpAddr>().is_ok()
+        };
+        let site = self.header("host").and_then(|site| site.parse::<Authority>().ok());
+        if !self.0.method.is_safe() || origin.tls.is_some() || site.is_some_and(is_private) {
+            return Ok(());
+        }
+        Err(Error::new(
+            SqlState::INSUFFICIENT_PRIVILEGE,
+            "a GET request for a public host name needs a password or TLS",
+        ))
     }
 
     /// # Errors

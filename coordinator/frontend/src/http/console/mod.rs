@@ -20,6 +20,7 @@ pub use tokens::{TOKEN_HEADER, Tokens};
 pub enum Call {
     Login,
     Sql,
+    Promql(super::prometheus::Api),
     Metrics,
     Import,
 }

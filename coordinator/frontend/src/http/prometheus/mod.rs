@@ -1,9 +1,13 @@
 //! Prometheus' remote `write` and remote `read`, over one `table` with a row for each sample.
 //!
 //! `write` and `otlp` read `protobuf` in place, and collect `samples` with their `series_texts` and `metadata`.
+//! The query `api` reads its `parameters`, asks the `source`, and answers in `json`.
 
+mod api;
+mod json;
 mod metadata;
 mod otlp;
+mod parameters;
 mod protobuf;
 mod read;
 mod samples;
@@ -12,6 +16,8 @@ mod source;
 mod table;
 mod write;
 
+pub use api::{Api, query};
+pub use json::failure;
 pub use metadata::RecentDescriptions;
 pub use otlp::export;
 pub use read::read;

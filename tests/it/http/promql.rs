@@ -1,0 +1,90 @@
+//! Prometheus' query API: its JSON and errors, the choice of the database, and the end of a slow query. The language is compared
+//! with Prometheus by `tests/clients/promql_comparison.py` and `promqltest.py`.
+
+use super::prometheus::{send, series};
+use super::{Answer, Port, started};
+use crate::cluster::Session;
+use serde_json::json;
+use std::io::Write;
+use std::net::TcpStream;
+use std::time::Duration;
+
+/// It takes hours, and little memory.
+const SLOW: &str = "query=max_over_time(stddev_over_time(vector(1)[5d:1s])[5d:1s])";
+
+/// HTTP/1.0 spares the test from decoding chunks.
+fn get_from(port: Port, host: &str, path: &str) -> Answer {
+    let mut socket = TcpStream::connect(port.0).unwrap();
+    socket.write_all(format!("GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes()).unwrap();
+    Answer::of(socket)
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn answers_and_errors_are_those_of_prometheus() {
+    let (_cluster, session, port) = started().await;
+    let get = |path: &str| get_from(port, "localhost", &format!("/db/my%20metrics/api/v1/{path}"));
+    get("labels").is(404, "not_found");
+    session.run("CREATE DATABASE \"my metrics\"").await;
+    get("query?query=1%2B1&time=4").is(200, r#"{"status":"success","data":{"resultType":"scalar","result":[4,"2"]}}"#);
+    get("labels").is(200, r#""data":[]"#);
+    let samples = [series("a", &[1e-7, 2.5]), series("b\"", &[f64::INFINITY])].concat();
+    send(port, "/db/my%20metrics/api/v1/write", "", &samples).is(204, "");
+    port.post("/api/v1/query", &[], "query=up&time=1").is(200, r#""result":[]"#);
+
+    for (path, part) in [
+        (
+            "query?query=up&time=1970-01-01T00:00:01.5Z",
+            r#"{"metric":{"__name__":"up","job":"b\""},"value":[1.500,"+Inf"]}"#,
+        ),
+        ("query?query=up&time=2&lookback_delta=1s", r#""result":[]"#),
+        ("query?query=up[1m]&time=1", r#""values":[[0.001,"1e-07"],[0.002,"2.5"]]"#),
+        ("query?query='a'&time=-0.5", r#""string","result":[-0.500,"a"]"#),
+        ("query?query=quantile(2,up)&time=1", r#""warnings":["PromQL warning: quantile value should be"#),
+        ("query_range?query=count(up)&start=0&end=400&step=2m", r#"[{"metric":{},"values":[[120,"2"],[240,"2"]]}]"#),
+        ("series?match[]=up&limit=1", r#"[{"__name__":"up","job":"a"}],"warnings":["results truncated due to limit"]"#),
+        ("labels?match[]=none&match[]=up", r#"["__name__","job"]"#),
+        ("label/U__j_6f_b/values", r#"["a","b\""]"#),
+        ("label/job/values?start=1000000", r#""data":[]"#),
+        ("status/buildinfo", r#""version":"3."#),
+        ("rules", r#"{"groups":[]}"#),
+        ("query_exemplars?query=up", r#""data":[]"#),
+    ] {
+        get(path).is(200, part);
+    }
+    let large = get("query_range?query=up/3&start=1&end=111&step=0.01").is(200, "");
+    assert!(large.head.contains("application/json"));
+    assert_eq!(large.json()["data"]["result"][1]["values"][11_000], json!([111, "+Inf"]));
+
+    for (path, status, kind, part) in [
+        ("query?query=sum(", 400, "bad_data", "parse error"),
+        ("query?query=info(up)", 400, "bad_data", "experimental function"),
+        ("query?query=up&time=noon", 400, "bad_data", "valid timestamp"),
+        ("query_range?query=up&start=0&end=11001&step=1", 400, "bad_data", "11,000 points"),
+        ("query_range?query=up[1m]&start=0&end=1&step=1", 400, "bad_data", "range vector"),
+        ("series", 400, "bad_data", "no match[]"),
+        ("query?query=up*on()up&time=1", 422, "execution", "many-to-many"),
+    ] {
+        assert_eq!(get(path).is(status, part).json()["errorType"], kind, "{path}");
+    }
+    session.run("CREATE ROLE stranger LOGIN").await;
+    get("query?query=up&u=stranger").is(403, "permission denied");
+    get_from(port, "other.example.com", "/api/v1/labels").is(403, "needs a password");
+}
+
+async fn until_queries_run(session: &Session, count: i64) {
+    let running = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'panel' AND state = 'active'";
+    while session.number(running).await != count {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_slow_query_ends_with_its_timeout_or_its_client() {
+    let ((_cluster, session, port), agent) = (started().await, ["User-Agent: panel"]);
+    port.post("/api/v1/query?timeout=100ms", &agent, SLOW).is(503, r#""errorType":"timeout""#);
+    until_queries_run(&session, 0).await;
+    let waiting = port.begin("/api/v1/query?timeout=1d", &agent, SLOW.len(), SLOW.as_bytes());
+    until_queries_run(&session, 1).await;
+    drop(waiting);
+    until_queries_run(&session, 0).await;
+}
