@@ -25,8 +25,8 @@ use datafusion::physical_plan::{
 use functions::error::to_datafusion;
 use futures::stream;
 use proto::{
-    Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, OwnChanges, QueryId, ReplicaId,
-    ScanChunks, ScanTally, ScanTotals, SharedScan, SqlState,
+    Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, MetadataSink, OwnChanges,
+    PredicateKind, QueryId, ReplicaId, Scalar, ScanChunks, ScanTally, ScanTotals, SharedScan, SqlState,
 };
 use resources::admission::Admission;
 use std::collections::VecDeque;
@@ -63,6 +63,7 @@ pub fn bind(
         };
         let mut bound = BoundScan::new(scan, chunks, request, Arc::clone(store), Arc::clone(clock))?;
         bound.tally.chunks_wanted.add(chunks.chunks.len());
+        bound.order_for_last_point();
         bound.windows = scan.time_limit.as_ref().and_then(|time_limit| bound.windows(time_limit, chunks)).map(Arc::new);
         bound.admission = admission.cloned();
         Ok(Some(Arc::new(bound) as Arc<dyn ExecutionPlan>))
@@ -204,6 +205,32 @@ impl BoundScan {
         let mut scan = (self.limit.is_none() && !more.is_empty()).then(|| self.again())?;
         scan.predicates.extend(more);
         Some(Arc::new(scan))
+    }
+
+    /// The same without the rows whose metadata the sink takes. `None` if it does not read all rows.
+    pub(crate) fn offering(&self, sink: Arc<dyn MetadataSink>) -> Option<BoundScan> {
+        let shared = Arc::new(SharedScan { sink: Some(sink), ..SharedScan::default() });
+        (self.windows.is_none() && self.limit.is_none()).then(|| BoundScan { shared, ..self.again() })
+    }
+
+    /// At least the rows of one chunk that have this value in the column at `at`, all in the first partition.
+    pub(crate) fn with_value(&self, chunk: ReplicaId, at: usize, value: i64) -> BoundScan {
+        let queue = Arc::new(ChunkQueue::new(std::iter::once(chunk), 1));
+        let mut scan = BoundScan { queue, last_point: None, ..self.again() };
+        let kind = PredicateKind::OneOf(vec![Scalar::Int(value)]);
+        scan.predicates.insert(0, ColumnPredicate { column: self.columns[at].id, kind });
+        scan
+    }
+
+    /// Begins with the newest chunks, so that the store can skip the history of their series; for first rows, with the oldest.
+    fn order_for_last_point(&mut self) {
+        let Some(wanted) = &self.last_point else { return };
+        self.chunks.sort_by_cached_key(|chunk| {
+            let bounds = self.store.time_bounds(*chunk, wanted.time, self.snapshot, None);
+            bounds.map(|(min, max)| if wanted.earliest { min } else { !max })
+        });
+        self.queue.clear();
+        self.queue.add(self.chunks.iter().copied());
     }
 
     /// The same without windows.

@@ -29,7 +29,7 @@ impl OpenSegment {
             |rows: &Range<u32>| view.hidden.as_ref().map_or(0, |hidden| hidden.range_cardinality(rows.clone()));
         let column = |wanted: &ScanColumn| {
             self.described(wanted).unwrap_or_else(|| {
-                let unknown = new_null_array(wanted.field.data_type(), groups.len());
+                let unknown = new_null_array(wanted.value_type(), groups.len());
                 ColumnMetadata { nulls: UInt64Array::new_null(groups.len()), mins: unknown.clone(), maxes: unknown }
             })
         };
@@ -50,7 +50,7 @@ impl OpenSegment {
     }
 
     fn described(&self, wanted: &ScanColumn) -> Option<ColumnMetadata> {
-        let (root, ty) = (self.root(wanted.id)?, wanted.field.data_type());
+        let (root, ty) = (self.root(wanted.id)?, wanted.value_type());
         let field = self.field(wanted.id).filter(|field| field.data_type() == ty && !ty.is_nested())?;
         let (groups, stored) = (self.parquet().row_groups(), self.columns[root].stored);
         let told = StatisticsConverter::try_new(field.name(), self.metadata.schema(), self.metadata.parquet_schema());

@@ -20,6 +20,24 @@ pub struct ScanColumn {
     pub missing: Option<ArrayRef>,
 }
 
+impl ScanColumn {
+    /// The wanted type without its dictionary.
+    pub fn value_type(&self) -> &DataType {
+        match self.field.data_type() {
+            DataType::Dictionary(_, values) => values,
+            ty => ty,
+        }
+    }
+
+    /// The same column, dictionary-encoded if it has texts.
+    pub fn encoded(mut self) -> ScanColumn {
+        if *self.field.data_type() == DataType::Utf8 {
+            self.field.set_data_type(DataType::Dictionary(Box::new(DataType::UInt32), Box::new(DataType::Utf8)));
+        }
+        self
+    }
+}
+
 /// Whether texts are wanted as places in a dictionary. A column that has none is its own dictionary.
 pub fn is_coded(wanted: &DataType) -> bool {
     matches!(wanted, DataType::Dictionary(..))

@@ -35,7 +35,7 @@ pub(super) fn offer(
 }
 
 fn described(views: &[&DeltaView], wanted: &ScanColumn) -> Result<ColumnMetadata> {
-    let ty = wanted.field.data_type();
+    let ty = wanted.value_type();
     let rows = views.iter().map(|view| &view.block.rows);
     let columns = rows.map(|rows| rows.column(wanted.id).filter(|_| rows.data_type(wanted.id) == Some(ty)));
     let bounds = columns.clone().map(|column| column.map_or(Bounds::Unknown, Column::bounds)).collect::<Vec<_>>();

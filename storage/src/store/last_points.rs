@@ -16,7 +16,7 @@ use foldhash::HashMap;
 use parking_lot::Mutex;
 use proto::{ColumnId, ColumnPredicate, CommitSeq, LastPoint, PredicateKind, ReplicaId, Scalar};
 use roaring::RoaringBitmap;
-use segment::projection::{Projection, ScanColumn, is_coded};
+use segment::projection::{Projection, ScanColumn};
 use segment::{PAGE_ROWS, READ_ROWS, SegmentScan, Selection, selected, tells_last};
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -183,16 +183,10 @@ fn narrow(part: &mut SegmentPart, positions: Vec<u32>, request: &ScanRequest) ->
 /// `None` unless the segment has them all as texts or integers, in the types that the scan wants.
 fn series_columns(part: &SegmentPart, ids: &[ColumnId], request: &ScanRequest) -> Option<Projection> {
     let columns = ids.iter().map(|id| {
-        let wanted = request.columns.iter().find(|column| column.id == *id)?.field.data_type();
-        let field = part.segment.field(*id)?;
-        let ty = match field.data_type() {
-            DataType::Utf8 if *wanted == DataType::Utf8 || is_coded(wanted) => {
-                DataType::Dictionary(Box::new(DataType::UInt32), Box::new(DataType::Utf8))
-            }
-            ty if ty == wanted && is_integer(ty) => ty.clone(),
-            _ => return None,
-        };
-        Some(ScanColumn { id: *id, field: field.with_data_type(ty), missing: None })
+        let wanted = request.columns.iter().find(|column| column.id == *id)?.value_type();
+        let field = part.segment.field(*id).filter(|field| field.data_type() == wanted)?;
+        (*wanted == DataType::Utf8 || is_integer(wanted))
+            .then(|| ScanColumn { id: *id, field, missing: None }.encoded())
     });
     columns.collect::<Option<_>>().map(Projection::new)
 }

@@ -9,7 +9,7 @@
 //! operators · `ungrouped` · `window_functions` · `projection` · `dictionary` texts by their places in a
 //! dictionary · `sieve` filters, `in_turn` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
-//! `scan_predicates` passes the conditions of a filter to the store.
+//! `scan_predicates` passes the conditions of a filter to the store, and `from_metadata` aggregates rows without reading them.
 
 mod aggregate;
 mod buckets;
@@ -17,6 +17,7 @@ mod dictionary;
 mod distinct;
 mod feed;
 mod first_of_group;
+mod from_metadata;
 mod groups;
 mod in_turn;
 mod join;
@@ -55,6 +56,7 @@ use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use dictionary::coded;
 use distinct::has_lists;
 use first_of_group::FirstOfGroup;
+use from_metadata::FromMetadata;
 use in_turn::in_turn;
 use join::SpillingJoinExec;
 use projection::Projection;
@@ -174,6 +176,9 @@ fn substitute(node: &Plan) -> Result<Option<Plan>> {
     let [input] = node.children()[..] else { return Ok(None) };
     if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
         let input = streaming(input)?;
+        if let Some(own) = FromMetadata::in_place_of(node, &input) {
+            return Ok(Some(own));
+        }
         return Ok(Some(match Aggregation::of(aggregate) {
             Some(own) => SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own),
             None if let Some(input) = Ungrouped::coded_input(aggregate, &input)? => {

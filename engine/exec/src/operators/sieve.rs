@@ -138,6 +138,10 @@ impl SieveExec {
         Ok(coded)
     }
 
+    pub fn predicate(&self) -> &Arc<dyn PhysicalExpr> {
+        &self.sieve.predicate
+    }
+
     pub fn input(&self) -> &Arc<dyn ExecutionPlan> {
         &self.input
     }

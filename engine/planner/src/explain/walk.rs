@@ -281,6 +281,9 @@ impl Walk<'_> {
                 node.tell("Rows skipped", rows);
             }
         }
+        if read.rows_from_metadata > 0 {
+            node.tell("Rows from metadata", Value::Count(read.rows_from_metadata));
+        }
         if read.memory_rows > 0 {
             let rows = read.memory_rows - read.memory_rows_skipped;
             node.tell("Rows in memory", Value::Of(rows, read.memory_rows));
