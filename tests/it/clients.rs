@@ -5,13 +5,14 @@
 //!   adbc-driver-postgresql, connectorx, polars; asyncpg; Django, SQLAlchemy and Alembic with their migrations; and over Arrow
 //!   Flight SQL its ADBC driver, polars, pyarrow and flightsql-dbapi. Each program knows what must come back.
 //! - Likewise the files of `docs/examples` with InfluxDB's clients and `prometheus`, and the console in `chromium`.
+//! - Likewise PromQL beside `prometheus` and under `vmalert`. `SERIATIM_PROMQLTEST` names a folder with Prometheus' own test scripts.
 //! - Node.js, where `SERIATIM_NODE_MODULES` has the packages of `tests/clients/node/package.json`; Java, where
 //!   `SERIATIM_JDBC` is the driver; Ruby, where `SERIATIM_RUBY` has Active Record. Each says what PostgreSQL 15 makes it say,
 //!   which is kept in `tests/clients/answers`.
 //!
 //! `.ci/run` sees to all of them.
 
-use crate::cluster::{Cluster, Server, Shape, reference};
+use crate::cluster::{Cluster, Machines, Server, Shape, reference};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tokio_postgres::config::Host;
@@ -77,6 +78,33 @@ fn the_alert_rules_pass_promtool() {
         let output = Command::new("promtool").current_dir(env!("CARGO_MANIFEST_DIR")).args(arguments).output().unwrap();
         assert!(output.status.success(), "{output:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn promql_answers_as_prometheus_does_and_serves_vmalert() {
+    if !crate::psql::clients_wanted() {
+        return;
+    }
+    let mut machines = Machines::on_loopback(&["--election-timeout", "4s"]);
+    (0..3).for_each(|machine| machines.start(machine));
+    for machine in 0..3 {
+        machines
+            .until(machine, "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')")
+            .await;
+    }
+    let addrs = (0..3).map(|machine| machines.http_addr(machine)).chain(crate::cluster::free_addrs(2));
+    run("promql_comparison.py", &addrs.map(|addr| addr.to_string()).collect::<Vec<_>>());
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn promqltest_scripts_pass() {
+    let Ok(folder) = std::env::var("SERIATIM_PROMQLTEST") else {
+        println!("skipped: needs Prometheus' test scripts (SERIATIM_PROMQLTEST)");
+        return;
+    };
+    let addr = crate::cluster::free_addrs(1)[0].to_string();
+    let _cluster = Cluster::start_with(Shape::Embedded, &["--http-addr", &addr]).await;
+    run("promqltest.py", &[addr, folder]);
 }
 
 async fn on_an_empty_database(script: &str, packages: &str) {
@@ -163,4 +191,5 @@ fn run(script: &str, arguments: &[String]) {
     let output = command.env("PYTHONIOENCODING", "utf-8").output().unwrap_or_else(|e| panic!("{python}: {e}"));
     let [said, errors] = [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
     assert!(output.status.success(), "{said}{errors}");
+    print!("{said}");
 }
