@@ -2,11 +2,10 @@
 //! are `DISTINCT ON (k) … ORDER BY k, time DESC`, `last(v, time) … GROUP BY k` and `max(time) … GROUP BY k`. Their
 //! scans are told, and the plan stays as it is: a store that keeps the last row of each series hands out these alone,
 //! any other hands out all. The same goes for rows that are joined to such an aggregation by its groups and the time it
-//! found: `(k, time) IN (SELECT k, max(time) … GROUP BY k)`.
+//! found: `(k, time) IN (SELECT k, max(time) … GROUP BY k)`. Aggregations that take the row with the smallest time are told likewise.
 
 use crate::join::{Join, Side};
 use crate::runtime_filter::{Traced, traced};
-use arrow::compute::SortOptions;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::Operator;
@@ -31,7 +30,9 @@ type Plan = Arc<dyn ExecutionPlan>;
 pub(crate) fn mark(plan: Plan) -> Result<Plan> {
     let plan = plan.transform_up(|node| {
         let marked = node.downcast_ref::<AggregateExec>().and_then(|aggregate| {
-            let input = with_last_point(aggregate.input(), aggregate)?;
+            let input = [false, true]
+                .into_iter()
+                .find_map(|earliest| with_last_point(aggregate.input(), aggregate, earliest))?;
             Some(replace_children_if_necessary(Arc::clone(&node), vec![input]))
         });
         marked.map_or(Ok(Transformed::no(node)), |plan| Ok(Transformed::yes(plan?)))
@@ -100,7 +101,8 @@ fn last_times(plan: &Plan, keys: Vec<Option<usize>>) -> Option<LastTimes> {
             false => below(aggregate.input(), |node| node.is::<AggregateExec>())?.downcast_ref::<AggregateExec>()?,
         };
         let scan = below(raw.input(), |node| node.is::<ChunkScan>())?.downcast_ref::<ChunkScan>()?;
-        let last_point = scan.last_point.clone().filter(|last_point| is_raw(raw) && !last_point.ties)?;
+        let last_point =
+            scan.last_point.clone().filter(|last_point| is_raw(raw) && !last_point.ties && !last_point.earliest)?;
         let groups = raw.group_expr().input_exprs();
         let groups = groups.iter().map(|group| column_of(scan, group.downcast_ref::<Column>()?));
         let groups = groups.collect::<Option<Vec<_>>>()?;
@@ -154,7 +156,7 @@ fn below(plan: &Plan, is: fn(&Plan) -> bool) -> Option<&Plan> {
 }
 
 /// `input` with its scan told what `aggregate` needs; `None` when that is more than last rows.
-fn with_last_point(input: &Plan, aggregate: &AggregateExec) -> Option<Plan> {
+fn with_last_point(input: &Plan, aggregate: &AggregateExec, earliest: bool) -> Option<Plan> {
     if !is_raw(aggregate)
         || !aggregate.group_expr().is_single()
         || aggregate.filter_expr().iter().any(|filter| filter.is_some())
@@ -168,7 +170,7 @@ fn with_last_point(input: &Plan, aggregate: &AggregateExec) -> Option<Plan> {
     // Operators on the path pass columns on under their names.
     let column = |expr: &Arc<dyn PhysicalExpr>| column_of(scan, expr.downcast_ref::<Column>()?);
     let mut of = aggregate.group_expr().input_exprs().iter().map(column).collect::<Option<BTreeSet<_>>>()?;
-    if !aggregate.aggr_expr().iter().all(|function| takes_last(function, time, &of, &column)) {
+    if !aggregate.aggr_expr().iter().all(|function| takes_last(function, time, earliest, &of, &column)) {
         return None;
     }
     for filter in path.iter().filter_map(|operator| operator.downcast_ref::<FilterExec>()) {
@@ -176,7 +178,7 @@ fn with_last_point(input: &Plan, aggregate: &AggregateExec) -> Option<Plan> {
             if is_volatile(part) {
                 return None;
             }
-            if !is_lower_bound(part, time, &column) {
+            if !is_near_bound(part, time, earliest, &column) {
                 let columns = collect_columns(part);
                 of.extend(columns.iter().map(|column| column_of(scan, column)).collect::<Option<Vec<_>>>()?);
             }
@@ -185,7 +187,7 @@ fn with_last_point(input: &Plan, aggregate: &AggregateExec) -> Option<Plan> {
     if of.contains(&time) || scan.limit.is_some() {
         return None;
     }
-    let last_point = LastPoint { of: of.into_iter().collect(), time, ties: false, earliest: false };
+    let last_point = LastPoint { of: of.into_iter().collect(), time, ties: false, earliest };
     let told: Plan = Arc::new(scan.clone().with_last_point(Some(last_point)));
     path.into_iter()
         .rev()
@@ -197,10 +199,11 @@ fn column_of(scan: &ChunkScan, column: &Column) -> Option<ColumnId> {
     Some(scan.columns[at].id)
 }
 
-/// Whether the function's result comes from a row with the largest time alone.
+/// Whether the function's result comes from a row with the largest time alone, or with the smallest if `earliest`.
 fn takes_last(
     function: &AggregateFunctionExpr,
     time: ColumnId,
+    earliest: bool,
     groups: &BTreeSet<ColumnId>,
     column: &impl Fn(&Arc<dyn PhysicalExpr>) -> Option<ColumnId>,
 ) -> bool {
@@ -216,23 +219,26 @@ fn takes_last(
     if function.ignore_nulls() {
         return false;
     }
-    match function.fun().name() {
-        "first_value" => ordered_by_time(SortOptions::default().desc().descending),
-        "last_value" => ordered_by_time(SortOptions::default().asc().descending),
-        "last" => arguments.get(1).is_some_and(is_time),
-        "max" => arguments.first().is_some_and(is_time),
+    match (function.fun().name(), earliest) {
+        ("first_value", _) => ordered_by_time(!earliest),
+        ("last_value", _) => ordered_by_time(earliest),
+        ("last", false) | ("first", true) => arguments.get(1).is_some_and(is_time),
+        ("max", false) | ("min", true) => arguments.first().is_some_and(is_time),
         _ => false,
     }
 }
 
-/// `time > constant`: when the last row of a series fails it, all do.
-fn is_lower_bound(
+/// `time > constant`: when the last row of a series fails it, all do. For first rows it is `time < constant`.
+fn is_near_bound(
     expr: &Arc<dyn PhysicalExpr>,
     time: ColumnId,
+    earliest: bool,
     column: &impl Fn(&Arc<dyn PhysicalExpr>) -> Option<ColumnId>,
 ) -> bool {
     let Some(comparison) = expr.downcast_ref::<BinaryExpr>() else { return false };
-    matches!(comparison.op(), Operator::Gt | Operator::GtEq)
-        && column(comparison.left()) == Some(time)
+    matches!(
+        (comparison.op(), earliest),
+        (Operator::Gt | Operator::GtEq, false) | (Operator::Lt | Operator::LtEq, true)
+    ) && column(comparison.left()) == Some(time)
         && is_constant(comparison.right())
 }

@@ -239,8 +239,12 @@ impl Walk<'_> {
         let own = chunks_of(scan, part);
         let mine = source.chunks.iter().filter(|chunk| own.is_some_and(|own| own.contains(&chunk.preferred().id)));
         node.tell("Chunks", Value::Names(mine.map(|chunk| chunk.name(hypertable)).collect()));
-        if scan.last_point.is_some() {
-            node.tell_text("Rows", "the last of each series, where segments tell them");
+        if let Some(wanted) = &scan.last_point {
+            let rows = match wanted.earliest {
+                true => "the first of each series, where segments tell them",
+                false => "the last of each series, where segments tell them",
+            };
+            node.tell_text("Rows", rows);
         }
         if scan.time_limit.is_some() {
             node.tell_text("Rows", "from one end of time on, until there are enough");
