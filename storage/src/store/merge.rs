@@ -13,8 +13,9 @@ use super::{Core, Store};
 use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part, PartDeletes, PartView};
 use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::{ChunkEdit, Edit, Replaced};
-use arrow::array::AsArray;
-use arrow::datatypes::{DataType, Field, Int64Type};
+use arrow::array::{Array, AsArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::compute::{cast, partition, take};
+use arrow::datatypes::{DataType, Field, Int64Type, Schema, UInt32Type};
 use proto::metrics::METRICS;
 use proto::{ChunkLayout, ColumnId, CommitSeq, ReplicaId, ScanTally};
 use segment::projection::{Projection, ScanColumn};
@@ -324,7 +325,7 @@ impl Gathered {
 fn read(input: &Arc<OpenSegment>, view: PartView, rows: &mut SegmentRows) -> Result<()> {
     let column = |id: &ColumnId| {
         let field = input.field(*id).expect("segments of one shape have the same columns");
-        ScanColumn { id: *id, field, missing: None }
+        ScanColumn { id: *id, field, missing: None }.encoded()
     };
     let mut columns = rows.ids.iter().map(column).collect::<Vec<_>>();
     columns.push(ScanColumn { id: SEQ, field: Field::new("seq", DataType::Int64, false), missing: None });
@@ -332,9 +333,33 @@ fn read(input: &Arc<OpenSegment>, view: PartView, rows: &mut SegmentRows) -> Res
     for batch in SegmentScan::new(Arc::clone(input), view, projection, &[], CommitSeq::MAX, READ_ROWS)? {
         let mut batch = batch?;
         let seqs = batch.remove_column(rows.ids.len());
-        rows.batches.push((seqs.as_primitive::<Int64Type>().clone(), batch));
+        rows.batches.push((seqs.as_primitive::<Int64Type>().clone(), without_repeats(&batch)?));
     }
     Ok(())
+}
+
+/// Texts of plain pages come as a dictionary with an entry for each row. Runs of them, such as the labels of a series, get one
+/// entry; others become plain.
+fn without_repeats(batch: &RecordBatch) -> Result<RecordBatch> {
+    let (mut fields, mut columns) = (Vec::new(), Vec::new());
+    for (field, column) in batch.schema_ref().fields().iter().zip(batch.columns()) {
+        let mut column = Arc::clone(column);
+        if column.as_dictionary_opt::<UInt32Type>().is_some_and(|codes| codes.values().len() == codes.len()) {
+            column = cast(&column, &DataType::Utf8)?;
+            let runs = partition(std::slice::from_ref(&column))?.ranges();
+            if 2 * runs.len() <= column.len() {
+                let entries =
+                    take(&column, &UInt32Array::from_iter_values(runs.iter().map(|run| run.start as u32)), None)?;
+                let codes = runs.iter().zip(0u32..).flat_map(|(run, code)| std::iter::repeat_n(code, run.len()));
+                let codes = UInt32Array::new(codes.collect(), column.nulls().cloned());
+                column = Arc::new(DictionaryArray::try_new(codes, entries)?);
+            }
+        }
+        fields.push(field.as_ref().clone().with_data_type(column.data_type().clone()));
+        columns.push(column);
+    }
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    Ok(RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)?)
 }
 
 /// Segments that removals name which are not sealed yet, or not even committed; and those that only the log names.
