@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 from console import MARKUP, look
 from playwright.sync_api import expect, sync_playwright
+from prometheus_api import Server
 
 
 def write(page, sql):
@@ -83,6 +84,25 @@ def a_reload_keeps_login_text_and_history(page):
     assert "hidden" not in page.evaluate("JSON.stringify([localStorage, sessionStorage])")
 
 
+def promql_is_shown_as_chart_and_table(page, url):
+    samples = [((1704067200 + second) * 1000, 2 * second) for second in range(0, 3601, 30)]
+    server = Server(f"{url.split('/')[2]}/db/multinode")
+    server.write([({"__name__": "hits_total", "host": host}, samples) for host in [MARKUP, "b"]])
+    page.get_by_role("link", name="PromQL").click()
+    page.get_by_label("ending now").fill("2024-01-01T01:00")
+    page.get_by_label("Expression").fill("rate(hits_total[5m]")
+    page.keyboard.press("Control+Enter")
+    expect(page.get_by_role("alert")).to_contain_text("parse error")
+    page.keyboard.type(")")
+    page.keyboard.press("Control+Enter")
+    expect(page.locator("#curves .u-label")).to_have_text(["Time", f'{{host="{MARKUP}"}}', '{host="b"}'])
+    look(page, "promql")
+    page.get_by_label("Expression").fill('hits_total{host="b"}')
+    page.get_by_label("Time range").select_option("One instant")
+    page.get_by_role("button", name="Evaluate").click()
+    expect(page.locator("#points td")).to_have_text(['hits_total{host="b"}', "2024-01-01 01:00:00", "7200"])
+
+
 def a_dropped_file_is_previewed_and_loaded(page, session):
     drop = "text => { const data = new DataTransfer(); data.items.add(new File([text], 'My Meter.csv')); return data }"
     data = page.evaluate_handle(drop, "time;kWh\n2024-01-15 10:00;1,5\n2024-01-15 11:00;2,25\n")
@@ -128,10 +148,11 @@ def walk(page, url, session):
     a_reload_keeps_login_text_and_history(page)
     the_operator_sees_chunks_and_cancels(page, session)
     a_dropped_file_is_previewed_and_loaded(page, session)
+    promql_is_shown_as_chart_and_table(page, url)
     for scheme, width in [("dark", 1280), ("light", 375)]:
         page.emulate_media(color_scheme=scheme)
         page.set_viewport_size({"width": width, "height": 900})
-        for tab in ["cluster", "activity", "import"]:
+        for tab in ["cluster", "activity", "promql", "import"]:
             page.locator(f"a[href='#{tab}']").click()
             expect(page.locator(f"[data-view={tab}]")).to_be_visible()
             look(page, f"demo-{tab}-{width}")

@@ -4,6 +4,7 @@ import { showCluster } from "./cluster.js";
 import { byId, field, report } from "./elements.js";
 import { showGraphs } from "./graphs.js";
 import { showImport } from "./import.js";
+import { showPromql } from "./promql.js";
 import { login, logIn, logOut } from "./server.js";
 import { showRunning, showSlow } from "./statements.js";
 import { openStatement, showWorkbench } from "./workbench.js";
@@ -25,6 +26,7 @@ const TABS = [
   { name: "activity", show: () => showRunning().then(showGraphs), isLive: true },
   { name: "slow", show: showSlow },
   { name: "sql", show: showWorkbench },
+  { name: "promql", show: showPromql },
   { name: "import", show: showImport },
 ];
 

@@ -22,6 +22,7 @@ const FILES: &[(&str, &str)] = files![
     "page.js",
     "plan.js",
     "plot.js",
+    "promql.js",
     "schema.js",
     "series.js",
     "server.js",
