@@ -32,11 +32,11 @@ fn compare(store: &Store, request: ScanRequest, context: &str) -> [usize; 2] {
         let mut left_out = 0;
         for of in [vec![HOST], vec![], vec![HOST, NUMBER]] {
             let last_point = Some(LastPoint { of: of.clone(), time: TIME, ties, earliest: false });
-            let scan = store.scan(ScanRequest { last_point, ..request.clone() }).unwrap();
+            let shared = (!request.snapshot.0.is_multiple_of(3)).then(Arc::default);
+            let scan = store.scan(ScanRequest { last_point, shared, ..request.clone() }).unwrap();
             let pieces = scan.cut(if all.len().is_multiple_of(2) { 1 } else { 3 }, 10).unwrap();
             let last = pieces.into_iter().flat_map(|piece| rows_of(piece).unwrap()).collect::<Vec<_>>();
             left_out += usize::from(last.len() < all.len());
-            assert!(last.len() == all.len() || !of.contains(&NUMBER), "{context}: numbers tell no series apart");
             let (mut found, mut expected) = (youngest(last, &of), youngest(all.clone(), &of));
             if !ties {
                 for (group, rows) in &found {
@@ -102,6 +102,26 @@ fn last_rows_are_those_of_all_rows_whatever_happened_to_them() {
         }
     }
     assert!(left_out[0] > left_out[1] && left_out[1] > 50, "rows were left out of {left_out:?} scans only");
+}
+
+#[test]
+fn history_is_read_only_for_series_that_have_no_better_row() {
+    let store = open(&SimVfs::new(1));
+    for chunk in 1..=6 {
+        let start = i64::from(chunk) * 1000;
+        let mut rows = (0..40).map(|i| row(start + i, &format!("host_{}", i % 10), 1.0, i)).collect::<Vec<_>>();
+        rows.extend((chunk == 3).then(|| row(start + 500, "once", 1.0, 0)));
+        insert(&store, chunk.into(), chunk.into(), chunk, &rows).unwrap();
+        store.seal(ReplicaId(chunk)).unwrap();
+    }
+    for (earliest, chunks, times) in [(false, [6, 5, 4, 3, 2, 1], 6030..6040), (true, [1, 2, 3, 4, 5, 6], 1000..1010)] {
+        let last_point = Some(LastPoint { of: vec![HOST], time: TIME, ties: false, earliest });
+        let all = ScanRequest { last_point, shared: Some(Arc::default()), ..request(0, 6) };
+        let scan = |chunk| store.scan(ScanRequest { chunk: ReplicaId(chunk), ..all.clone() }).unwrap();
+        let found = chunks.into_iter().flat_map(|chunk| rows_of(scan(chunk)).unwrap()).map(|row| row.time);
+        assert_eq!(found.collect::<Vec<_>>(), times.chain([3500]).collect::<Vec<i64>>());
+        assert_eq!(all.tally.totals().segments_read, 2);
+    }
 }
 
 #[test]

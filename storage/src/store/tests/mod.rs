@@ -11,6 +11,7 @@ mod merging;
 mod model;
 mod pressure;
 mod reading;
+mod recent;
 mod removing;
 mod reordering;
 mod replicas;
