@@ -62,9 +62,15 @@ pub const CRATES: &[Crate] = &[
         ],
     },
     Crate {
+        name: "cost",
+        folder: "engine/cost",
+        edges: &["proto", "types", "definitions", "functions", "semantics", "lowering", "exec"],
+    },
+    Crate {
         name: "planner",
         folder: "engine/planner",
         edges: &[
+            "cost",
             "proto",
             "types",
             "syntax",
@@ -215,6 +221,7 @@ const CONFINED: &[(&str, &[&str])] = &[
             "samples",
             "lowering",
             "exec",
+            "cost",
             "planner",
             "node",
             "service",

@@ -12,6 +12,7 @@ use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, Repla
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream,
 };
+use exec::fragment::estimate::Estimate;
 use functions::error::to_datafusion;
 use proto::Error;
 use std::fmt;
@@ -21,18 +22,19 @@ use std::sync::Arc;
 pub(crate) struct SentRows {
     /// Which of the fragment's sides.
     pub side: u32,
+    pub estimate: Estimate,
     properties: Arc<PlanProperties>,
 }
 
 impl SentRows {
-    pub fn new(side: u32, schema: SchemaRef) -> SentRows {
+    pub fn new(side: u32, schema: SchemaRef, estimate: Estimate) -> SentRows {
         let properties = PlanProperties::new(
             EquivalenceProperties::new(schema),
             Partitioning::UnknownPartitioning(1),
             EmissionType::Incremental,
             Boundedness::Bounded,
         );
-        SentRows { side, properties: Arc::new(properties) }
+        SentRows { side, estimate, properties: Arc::new(properties) }
     }
 
     /// `plan` with `leaf` in the places of its sent rows.

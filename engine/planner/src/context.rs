@@ -3,6 +3,7 @@
 
 use crate::Engine;
 use crate::dependencies::Answer;
+use crate::statistics::Statistics;
 use crate::target::Narrowing;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
@@ -157,6 +158,7 @@ impl Engine {
 /// Rides in DataFusion's session config, so that a table provider and a `RemoteExec` reach their statement.
 pub(crate) struct Scope {
     pub context: QueryContext,
+    pub statistics: Statistics,
     relations: Mutex<HashMap<RelationName, Option<Relation>>>,
     /// What the binder has asked the session's catalog, by a key for each question.
     answers: Mutex<HashMap<String, Answer>>,
@@ -171,6 +173,7 @@ impl Scope {
     pub fn new(context: &QueryContext) -> Scope {
         Scope {
             context: context.clone(),
+            statistics: Statistics::default(),
             relations: Mutex::default(),
             answers: Mutex::default(),
             volatile_reads: Mutex::default(),
@@ -216,6 +219,11 @@ impl Scope {
             .lock()
             .values()
             .any(|found| matches!(found, Some(Relation::Table { def, .. }) if def.id == table))
+    }
+
+    /// Whether the statement has asked for a relation of which it may see only some rows.
+    pub fn hides_rows(&self) -> bool {
+        self.relations.lock().values().any(|found| matches!(found, Some(Relation::Restricted(part)) if part.hides_rows))
     }
 
     pub fn note(&self, text: String) {

@@ -8,6 +8,9 @@ use exec::fragment::shards::{Shards, column, plain};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// The largest side of a join by keys that is broadcast. Unit tests cross the limit, with fewer rows.
+pub(crate) const SENT_ROWS_MAX: usize = if cfg!(test) { 100_000 } else { 500_000 };
+
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Side {
     Left,
@@ -139,9 +142,7 @@ impl Join {
         match (&self.on[..], self.filtered) {
             ([], false) => 1,
             ([], true) => 1_000,
-            // Unit tests cross the limit, with fewer rows.
-            _ if cfg!(test) => 100_000,
-            _ => 500_000,
+            _ => SENT_ROWS_MAX,
         }
     }
 

@@ -1,28 +1,33 @@
 //! How a join is cut, together with the exchanges right below it. In this order:
 //!
 //! 1. Rows that match are on one node: it joins there.
-//! 2. One side may go to the nodes of the other: it is sent along if it turns out to be small.
+//! 2. One side may go to the nodes of the other: it is sent along, unless statistics say that it is too large. If it turns out
+//!    to be, the plan is cut again.
 //! 3. Both sides are large: the nodes send each other their rows (`shuffle`), and join what they got.
 //! 4. The coordinator joins. If the side it reads first is small, the other is told which rows can match.
 
 use crate::broadcast::SentRows;
-use crate::build_side::CollectedExec;
+use crate::build_side::{BYTES_MAX, CollectedExec};
 use crate::cut::{Cutter, Piece, cannot_travel, limits_all, ordered_inputs};
 use crate::join::{Join, Side};
 use crate::runtime_filter::traced;
 use crate::runtime_inputs::KeyFilter;
+use cost::BuildSides;
 use datafusion::common::Result;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
-use datafusion::physical_plan::statistics::{StatisticsArgs, StatisticsContext};
 use datafusion::physical_plan::{
     Distribution, ExecutionPlan, ExecutionPlanProperties, Partitioning, replace_children_if_necessary,
 };
 use definitions::Shuffling;
+use exec::fragment::estimate::{Confidence, Estimate};
 use exec::fragment::shards::column;
 use std::sync::Arc;
 
 type Plan = Arc<dyn ExecutionPlan>;
+
+/// How many times too high an estimate is expected to be at most.
+const OVERESTIMATE_MAX: f64 = 4.0;
 
 /// One input of a join.
 pub(crate) struct Input {
@@ -36,11 +41,26 @@ pub(crate) struct Input {
     /// Of the input as it was planned, as is all below.
     pub partitioning: Partitioning,
     pub is_sorted: bool,
-    /// As the planner guesses.
-    pub rows_count: Option<usize>,
+    pub estimate: Estimate,
 }
 
 impl Input {
+    /// Its estimated size, as a multiple of the most that is sent along.
+    pub fn excess(&self, join: &Join) -> f64 {
+        let bytes = if self.estimate.is_guessed() { 0.0 } else { self.estimate.rows * self.estimate.row_bytes() };
+        (self.estimate.rows / join.rows_max() as f64).max(bytes / BYTES_MAX as f64)
+    }
+
+    /// Whether it is of no use to try to send it. A failed try costs less than a needless shuffle, so a doubt means no.
+    fn is_too_large(&self, join: &Join) -> bool {
+        match self.estimate.confidence {
+            Confidence::Counted if self.estimate.rows > join.rows_max() as f64 => true,
+            Confidence::Guessed => false,
+            // The limits of a join without keys are too low for an estimate to decide, and a try is cheap.
+            _ => !join.on.is_empty() && self.excess(join) > OVERESTIMATE_MAX,
+        }
+    }
+
     pub fn partitions(&self) -> usize {
         self.partitioning.partition_count()
     }
@@ -75,9 +95,8 @@ impl Cutter<'_> {
             let below = exchange.as_ref().map_or(child, |exchange| exchange.children()[0]);
             let piece = self.place(Arc::clone(below))?;
             let (partitioning, is_sorted) = (child.output_partitioning().clone(), child.output_ordering().is_some());
-            let statistics = StatisticsContext::new().compute(child.as_ref(), &StatisticsArgs::new())?;
-            let rows_count = statistics.num_rows.get_value().copied();
-            inputs.push(Input { exchange, piece, wanted, ordered, partitioning, is_sorted, rows_count });
+            let estimate = crate::statistics::estimate(child.as_ref());
+            inputs.push(Input { exchange, piece, wanted, ordered, partitioning, is_sorted, estimate });
         }
         let inputs: [Input; 2] = inputs.try_into().unwrap_or_else(|_| unreachable!("a join has two inputs"));
         let as_they_are = |[left, right]: [Input; 2]| {
@@ -162,7 +181,7 @@ impl Cutter<'_> {
         };
         self.learn(join, side, &collected, &kept.piece.plan);
         let number = u32::try_from(self.sides.len()).expect("a statement of four billion joins is refused before");
-        let leaf = sent.spread(Arc::new(SentRows::new(number, collected.schema())))?;
+        let leaf = sent.spread(Arc::new(SentRows::new(number, collected.schema(), sent.estimate.clone())))?;
         self.sides.push(collected);
         let shards = kept.piece.shards.take().map(|shards| join.sent(side, &shards));
         let kept = kept.joined(kept.piece.plan.clone())?;
@@ -207,7 +226,7 @@ impl Cutter<'_> {
     /// The left rows as the coordinator would read them: should they be few, that is better than a shuffle. `None` when
     /// they are known to be many.
     fn perhaps_few(&mut self, join: &Join, left: &Input, why: &str) -> Result<Option<Plan>> {
-        let Some(shards) = &left.piece.shards else { return Ok(None) };
+        let Some(shards) = left.piece.shards.as_ref().filter(|_| !left.is_too_large(join)) else { return Ok(None) };
         let rows = self.gather(left.piece.plan.clone(), shards, left.ordered, why)?;
         Ok(Some(Arc::new(CollectedExec::new(rows, join.rows_max()))))
     }
@@ -237,7 +256,7 @@ fn sendable(join: &Join, side: Side, inputs: &[Input; 2]) -> bool {
         Side::Left => (&inputs[0], &inputs[1]),
         Side::Right => (&inputs[1], &inputs[0]),
     };
-    let larger = matches!((sent.rows_count, kept.rows_count), (Some(sent), Some(kept)) if sent > kept);
+    let larger = BuildSides::weight(&sent.estimate) > BuildSides::weight(&kept.estimate) || sent.is_too_large(join);
     // What is above may rely on its order, or on how its partitions are made.
     let relied_on = side == Side::Right
         && join.is_inner()

@@ -8,6 +8,7 @@
 //!    plan. On the way `provider::HypertableProvider::scan` excludes chunks (`bounds`) and leaves a `ChunkScan`.
 //!    `last_point` tells scans of which only the last rows are wanted, `time_limit` those of which only the first in time,
 //!    and `ranked_rows` nodes which rows of a group come first.
+//!    A plan with joins gets `statistics`, by which the crate `cost` orders them.
 //!    A statement that runs again takes its plan from the `plan_cache`, unless its `dependencies` have changed. One that reads
 //!    little runs in one partition (`small_query`).
 //! 3. `cut` divides the plan: what can run where the rows are is encoded and replaced by an `exchange::RemoteExec`. Joins
@@ -69,6 +70,7 @@ mod shuffle;
 mod small_query;
 mod state;
 mod statement_memory;
+mod statistics;
 mod subquery;
 mod subquery_results;
 pub mod target;

@@ -58,6 +58,12 @@ pub(crate) fn is_of_hypertable(scan: &TableScan) -> bool {
     provider.downcast_ref::<HypertableProvider>().is_some_and(|own| own.table.hypertable.is_some())
 }
 
+/// The name of the stored table that `scan` reads.
+pub(crate) fn scanned_relation(scan: &TableScan) -> Option<RelationName> {
+    let provider = source_as_provider(&scan.source).ok()?;
+    provider.downcast_ref::<HypertableProvider>().map(|own| own.name.clone())
+}
+
 /// Whether a plan holds rows that were made as it was planned, such as those of `generate_series`.
 pub(super) fn holds_rows(plan: &LogicalPlan) -> bool {
     let visit = plan.apply_with_subqueries(|node| {
@@ -193,8 +199,14 @@ impl Located {
         conditions.extend(narrowing.clone());
         let predicates = bounds::predicates(&table, &conditions);
         let (chunks_total, chunks) = (chunks.len(), bounds::surviving(&table, &chunks, &predicates));
-        let source =
-            ScanSource { table, chunks, chunks_total, relation: name.clone(), filters: filters.to_vec(), as_of };
+        let (relation, filters) = (name.clone(), filters.to_vec());
+        let mut source = ScanSource { table, chunks, chunks_total, relation, filters, as_of, estimate: None };
+        if let Some(statistics) = scope.statistics.of(source.table.id) {
+            conditions
+                .retain(|condition| bounds::predicates(&source.table, std::slice::from_ref(condition)).is_empty());
+            let now_us = scope.context.settings.now_us;
+            source.estimate = statistics.scan(&source, schema, &predicates, &conditions, now_us).map(Arc::new);
+        }
         Ok(Located { source, predicates, narrowing })
     }
 }

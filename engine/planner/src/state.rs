@@ -3,8 +3,10 @@
 //! It has no file formats, no table factories and no object stores: no statement can reach a file or an address.
 
 use crate::prometheus::PromqlPlanner;
+use crate::statistics::Needs;
 use crate::subquery::{ApplyPlanner, Lift, Seal};
 use chrono::DateTime;
+use cost::BuildSides;
 use datafusion::catalog::Session;
 use datafusion::common::Result;
 use datafusion::config::ConfigOptions;
@@ -15,6 +17,8 @@ use datafusion::execution::session_state::{SessionState, SessionStateBuilder};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::AnalyzerRule;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner};
 use definitions::Settings;
@@ -84,11 +88,16 @@ fn base() -> SessionState {
         Arc::new(KeepEffects),
         Arc::new(Seal),
     ];
+    let mut physical = PhysicalOptimizer::new().rules;
+    for rule in physical.iter_mut().filter(|rule| rule.name() == BuildSides.name()) {
+        *rule = Arc::new(BuildSides);
+    }
     SessionStateBuilder::new()
         .with_config(base_config())
         .with_runtime_env(runtime())
         .with_analyzer_rules(interruptible::analyzer_rules(analyzer))
         .with_optimizer_rules(interruptible::optimizer_rules(optimizer_rules()))
+        .with_physical_optimizer_rules(physical)
         .with_query_planner(Arc::new(Planner))
         .with_scalar_functions(FUNCTIONS.scalars())
         .with_aggregate_functions(FUNCTIONS.aggregates())
@@ -125,6 +134,12 @@ impl QueryPlanner for Planner {
 
 fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session) -> BoxFuture<'a, Result<Arc<dyn ExecutionPlan>>> {
     Box::pin(async move {
+        let needs = Needs::of(plan, session)?;
+        if let Some(needs) = &needs {
+            needs.gather().await;
+        }
+        let cheaper = needs.and_then(|needs| needs.optimized(plan, session));
+        let plan = cheaper.as_ref().unwrap_or(plan);
         let planner = DefaultPhysicalPlanner::with_extension_planners(vec![
             Arc::new(GapFillPlanner),
             Arc::new(ApplyPlanner),

@@ -7,6 +7,7 @@
 
 pub mod answer;
 pub mod codec;
+pub mod estimate;
 mod function_codec;
 pub mod metrics;
 pub mod narrow;

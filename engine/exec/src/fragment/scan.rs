@@ -6,6 +6,7 @@
 //!
 //! Invariant: its partitioning is unknown, never `Hash`. DataFusion would take our slots for its own hash.
 
+use crate::fragment::estimate::Estimate;
 use crate::fragment::time_limit::TimeLimit;
 use arrow::datatypes::{Field, SchemaRef};
 use datafusion::common::stats::Precision;
@@ -27,8 +28,8 @@ use std::fmt;
 use std::sync::Arc;
 pub use tree::RelationName;
 
-/// Rows of a chunk and of a plain table as the planner guesses them: it need only know that a plain table beside a
-/// hypertable is the one to build a join's hash table of.
+/// Rows of a chunk and of a plain table when there are no statistics. A plain table beside a hypertable is then
+/// the one to build a join's hash table of.
 const ROWS_PER_CHUNK: usize = 10_000_000;
 const ROWS_PER_TABLE: usize = 1_000;
 
@@ -53,6 +54,8 @@ pub struct ScanSource {
     pub filters: Vec<Expr>,
     /// The snapshot of a table that is read as it was earlier.
     pub as_of: Option<CommitSeq>,
+    /// The rows that `filters` leave. `None` if the statement has no statistics of the table.
+    pub estimate: Option<Arc<Estimate>>,
 }
 
 impl ScanSource {
@@ -70,6 +73,9 @@ impl ScanSource {
     }
 
     pub fn estimated_rows(&self) -> usize {
+        if let Some(estimate) = &self.estimate {
+            return estimate.rows as usize;
+        }
         let is_large = self.table.hypertable.is_some() || self.table.is_partitioned();
         self.chunks.len() * if is_large { ROWS_PER_CHUNK } else { ROWS_PER_TABLE }
     }

@@ -14,7 +14,9 @@ use crate::output::{OutputColumn, with_record_fields};
 use crate::prometheus::{Scans, show_scans};
 use crate::row_by_row::{only_calls_first, waits_for_session};
 use crate::statement_memory::{Memory, StatementMemory};
+use crate::statistics::Source;
 use arrow::array::RecordBatch;
+use cost::StatisticsCache;
 use datafusion::common::ScalarValue;
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::runtime_env::RuntimeEnv;
@@ -50,6 +52,7 @@ pub struct Engine {
     runtime: Arc<RuntimeEnv>,
     quotas: Arc<Quotas>,
     statements: Arc<StatementMemory>,
+    statistics: Source,
     pub(crate) scans: Arc<Scans>,
     clock: Arc<dyn Clock>,
     /// `None`: queries are computed where their rows are asked for.
@@ -60,10 +63,12 @@ impl Engine {
     pub fn new(options: &EngineOptions, clock: Arc<dyn Clock>) -> Engine {
         let statements = Arc::new(StatementMemory::new(options.memory_bytes));
         let runtime = runtime(options);
+        let statistics = Source { cache: Arc::new(StatisticsCache::new(Arc::clone(&clock))), is_for_explain: false };
         Engine {
             quotas: Arc::new(Quotas::new(&runtime.memory_pool)),
             runtime,
             statements,
+            statistics,
             scans: Arc::default(),
             clock,
             workers: None,
@@ -169,7 +174,8 @@ impl Engine {
         context: &QueryContext,
         options: &ExplainOptions,
     ) -> Result<Explained> {
-        let engine = self.limited(context.settings.quota.as_ref());
+        let mut engine = self.limited(context.settings.quota.as_ref());
+        engine.statistics.is_for_explain = true;
         let started = self.clock.elapsed();
         let planned = with_large_stack_async(engine.plan(prepared, params, context)).await?;
         let planned = planned.interruptible()?;

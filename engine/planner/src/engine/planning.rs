@@ -75,7 +75,7 @@ impl Engine {
     ) -> Result<Planned> {
         let typed = prepared.typed(params)?;
         if !prepared.cache.is_empty() {
-            let scope = prepared.scope(context);
+            let scope = self.scope(prepared, context);
             let mut config = configured(config(&context.settings), &scope);
             config.options_mut().extensions.insert(self.query_memory());
             context.relations.host().into_iter().for_each(|host| host::attach(config.options_mut(), host));
@@ -124,7 +124,7 @@ impl Engine {
         context: &QueryContext,
     ) -> Result<Planned> {
         let _memory = self.statements.for_planning(prepared.expressions_count, params)?;
-        let scope = prepared.scope(context);
+        let scope = self.scope(prepared, context);
         let mut state = state(&scope, &self.runtime);
         let params = prepared.typed(params)?;
         let Lowered { mut plan, dependencies, .. } = lowered(prepared, &params, &state, &scope)?;
@@ -155,7 +155,7 @@ impl Engine {
         params: &[ScalarAndMetadata],
         context: &QueryContext,
     ) -> Result<Planned> {
-        let scope = prepared.scope(context);
+        let scope = self.scope(prepared, context);
         let state = state(&scope, &self.runtime);
         let Lowered { plan, dependencies, reads_clock, params: pinned } = lowered(prepared, params, &state, &scope)?;
         if reads_clock {
@@ -193,6 +193,12 @@ impl Engine {
         }
         let plan = generic.with_values(&values).map_err(from_datafusion)?;
         self.cut(physical(&plan, generic.reads_partials(), &state).await?, &state, scope)
+    }
+
+    fn scope(&self, prepared: &Prepared, context: &QueryContext) -> Arc<Scope> {
+        let scope = prepared.scope(context);
+        scope.statistics.source.get_or_init(|| self.statistics.clone());
+        scope
     }
 
     fn cut(&self, plan: Plan, state: &SessionState, scope: &Scope) -> Result<Planned> {
@@ -275,6 +281,8 @@ fn configured(mut config: SessionConfig, scope: &Arc<Scope>) -> SessionConfig {
     // At least two, or there would be no exchanges to cut at.
     options.execution.target_partitions = settings.partitions.clamp(2, PARTITIONS_MAX);
     options.optimizer.prefer_existing_union = true;
+    // Partitions share the hash table of a side that may be broadcast, so that the other side need not be partitioned.
+    options.optimizer.hash_join_single_partition_threshold_rows = crate::join::SENT_ROWS_MAX;
     // They are filled in while the plan runs, in one process.
     options.optimizer.enable_dynamic_filter_pushdown = false;
     options.optimizer.enable_topk_dynamic_filter_pushdown = false;

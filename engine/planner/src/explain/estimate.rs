@@ -1,11 +1,14 @@
-//! Cost, rows and width in the style of PostgreSQL. There are no statistics: the numbers only grow with the plan.
+//! Cost, rows and width in the style of PostgreSQL.
 
-use crate::exchange::RemoteExec;
+use crate::exchange::{NodePart, RemoteExec};
+use crate::statistics::{estimate, of_exchange};
 use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_plan::aggregates::AggregateExec;
+use exec::fragment::estimate::Estimate as Rows;
 use exec::fragment::scan::ChunkScan;
+use exec::fragment::shuffled_rows::ShuffledRows;
 
-const ROWS_PER_CHUNK: usize = 1000;
+/// PostgreSQL's `cpu_tuple_cost`.
+const ROW_COST: f64 = 0.01;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Estimate {
@@ -16,22 +19,31 @@ pub(crate) struct Estimate {
 
 impl Estimate {
     pub fn of(plan: &dyn ExecutionPlan) -> Estimate {
-        let width = plan.schema().fields().len() * 8;
-        if let Some(scan) = plan.downcast_ref::<ChunkScan>() {
-            let rows = scan.source.as_ref().map_or(0, |source| source.chunks.len()) * ROWS_PER_CHUNK;
-            return Estimate { cost: rows as f64 * 0.01, rows, width };
+        Estimate::shown(&estimate(plan))
+    }
+
+    /// For one node of a fragment, which has its share of the chunks and of the shuffled rows.
+    pub fn on_node(plan: &dyn ExecutionPlan, remote: &RemoteExec, part: &NodePart) -> Estimate {
+        let own = |leaf: &dyn ExecutionPlan| {
+            let share = match leaf.downcast_ref::<ChunkScan>() {
+                Some(scan) => {
+                    let own = part.scans.iter().find(|chunks| chunks.scan == scan.scan)?;
+                    own.chunks.len() as f64 / scan.source.as_ref()?.chunks.len().max(1) as f64
+                }
+                None if leaf.is::<ShuffledRows>() => 1.0 / remote.fragment.parts.len() as f64,
+                None => return of_exchange(leaf),
+            };
+            let all = estimate(leaf);
+            Some(Rows { rows: (all.rows * share).max(1.0), cost: all.cost * share, ..all })
+        };
+        Estimate::shown(&cost::estimate(plan, &own))
+    }
+
+    fn shown(rows: &Rows) -> Estimate {
+        Estimate {
+            cost: rows.cost * ROW_COST,
+            rows: rows.rows.round() as usize,
+            width: rows.row_bytes().round() as usize,
         }
-        if let Some(remote) = plan.downcast_ref::<RemoteExec>() {
-            let below = Estimate::of(remote.fragment.plan.as_ref());
-            return Estimate { cost: below.cost + remote.fragment.parts.len() as f64 * 100.0, ..below };
-        }
-        let inputs = plan.children().into_iter().map(|child| Estimate::of(child.as_ref()));
-        let (cost, rows) = inputs.fold((0.0, 0), |(cost, rows), input| (cost + input.cost, rows.max(input.rows)));
-        let grouped = plan.downcast_ref::<AggregateExec>().map(|aggregate| match aggregate.group_expr().is_empty() {
-            true => 1,
-            false => rows / 10 + 1,
-        });
-        let rows = grouped.unwrap_or(rows).min(plan.fetch().unwrap_or(usize::MAX));
-        Estimate { cost: cost + rows as f64 * 0.0025 + 0.01, rows: rows.max(1), width }
     }
 }

@@ -175,6 +175,7 @@ impl Walk<'_> {
         });
         let plan = remote.fragment.plan.as_ref();
         let mut node = self.node(Title::custom("DataNodeScan"), plan, total.as_ref());
+        node.estimate = Estimate::on_node(plan, remote, part);
         node.tell_text("Data node", part.node.as_str());
         match &answer {
             None if self.analyzed => {
@@ -207,6 +208,7 @@ impl Walk<'_> {
         let measured = subtree.map(subtotal);
         let mut node = self.node(operator(plan), plan, measured.as_ref());
         node.properties.extend(details(plan));
+        node.estimate = Estimate::on_node(plan, shown.remote, shown.part);
         let removed = subtree.and_then(|subtree| removed(plan, input_rows_of(plan, subtree)?, subtree[0].rows?));
         node.properties.extend(removed);
         if let Some(scan) = plan.downcast_ref::<ChunkScan>() {

@@ -38,7 +38,7 @@ type Plan = Arc<dyn ExecutionPlan>;
 const CUTS_MAX: usize = 3;
 /// Bounds the memory of a template, and the stack that copying it needs.
 const OPERATORS_MAX: usize = 200;
-/// The sides of joins are chosen again when an input has grown or shrunk by this factor. Fewer rows than `FEW_ROWS` are all alike.
+/// Joins are planned again when an input has grown or shrunk by this factor. Fewer rows than `FEW_ROWS` are all alike.
 const GROWTH_MAX: usize = 4;
 const FEW_ROWS: usize = 1_000;
 /// Beside those that travel to nodes, the operators of which `reset_state` gives a copy that shares nothing with other runs.
@@ -166,7 +166,13 @@ impl Template {
         for leaf in &self.leaves {
             let sizes = if let Some(scan) = leaf.downcast_ref::<ChunkScan>() {
                 let planned = scan.source.as_ref().expect("the coordinator's scans know their chunks");
+                if self.has_joins {
+                    crate::statistics::recall(&planned.relation, scope);
+                }
                 let table = Located::of(&planned.relation, &scan.schema(), &planned.filters, values, scope)?;
+                if self.has_joins && planned.estimate.is_some() != table.source.estimate.is_some() {
+                    return Ok(None);
+                }
                 let sizes = [planned.estimated_rows(), table.source.estimated_rows()];
                 inputs.tables.insert(scan.scan, table);
                 // The cut numbers the inputs of shuffles after the scans.

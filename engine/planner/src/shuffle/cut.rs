@@ -67,11 +67,7 @@ impl Cutter<'_> {
 
     /// Whether both sides are too large for anything else, as far as the planner can guess.
     pub fn both_large(&self, join: &Join, inputs: &[Input; 2]) -> bool {
-        let large = |input: &Input| {
-            let guessed = input.rows_count.is_some_and(|rows| rows > join.rows_max());
-            guessed || refused(&input.piece.plan).is_some()
-        };
-        inputs.iter().all(large)
+        inputs.iter().all(|input| input.excess(join) > 1.0 || refused(&input.piece.plan).is_some())
     }
 
     /// What the join reads in the place of `input`.

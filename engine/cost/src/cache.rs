@@ -1,0 +1,228 @@
+//! A server's statistics, and when it asks the nodes for new ones.
+//!
+//! Statements cause all refreshes, so a table that nobody joins costs nothing. A table has one refresh at a time. It counts the
+//! rows, which nodes do from memory, and samples only columns that are new or outdated. What a silent node last said is kept.
+
+use crate::table::{ColumnStatistics, TableStatistics, kind_of};
+use datafusion::common::runtime::SpawnedTask;
+use definitions::{ChunkDef, TableDef};
+use futures::future::join_all;
+use parking_lot::Mutex;
+use proto::statistics::{ColumnSample, Sample, SampleRequest, ScalarKind};
+use proto::{ChunkId, Clock, ColumnId, CommitSeq, DataNode, NodeName, ReplicaId, TableId};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+const TABLES_MAX: usize = 1_024;
+const COLUMNS_MAX: usize = 32;
+/// Of all nodes together.
+const SAMPLE_ROWS: f64 = 8_192.0;
+/// Columns are sampled again when the table has grown or shrunk by this factor.
+const GROWTH_MAX: f64 = 1.5;
+/// Updates do not change the size, so a sample also expires: after a second and this time for each row, or after `SAMPLE_AGE_MAX`.
+const SAMPLE_AGE_PER_ROW: Duration = Duration::from_micros(200);
+const SAMPLE_AGE_MAX: Duration = Duration::from_secs(600);
+/// Counts are recent for this time, plus some for each chunk, so that counting takes a bounded share of the time.
+const RECENT: Duration = Duration::from_millis(100);
+const RECENT_PER_CHUNK: Duration = Duration::from_micros(100);
+
+/// Gives the node of this name, if it may be asked.
+pub type Connect<'a> = dyn Fn(&NodeName) -> Option<Arc<dyn DataNode>> + 'a;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Freshness {
+    /// Whatever is known. The statement does not wait, and a refresh serves later ones.
+    Known,
+    Recent,
+    /// They include the statement's snapshot.
+    Current,
+}
+
+impl Freshness {
+    /// How long after the start of a refresh a statement still waits for it.
+    fn patience(self) -> Duration {
+        match self {
+            Freshness::Known => Duration::ZERO,
+            Freshness::Recent => Duration::from_millis(200),
+            Freshness::Current => Duration::from_secs(3),
+        }
+    }
+}
+
+/// What a statement wants to know about a table.
+pub struct Demand {
+    pub table: Arc<TableDef>,
+    pub chunks: Arc<Vec<Arc<ChunkDef>>>,
+    pub columns: BTreeSet<ColumnId>,
+    pub snapshot: CommitSeq,
+    pub freshness: Freshness,
+}
+
+pub struct StatisticsCache {
+    clock: Arc<dyn Clock>,
+    tables: Mutex<HashMap<TableId, Entry>>,
+}
+
+/// The last refresh of a table.
+struct Entry {
+    started: Duration,
+    snapshot: CommitSeq,
+    chunks_count: usize,
+    columns: BTreeSet<ColumnId>,
+    /// Has the former statistics until the refresh ends, which closes the channel.
+    statistics: watch::Receiver<Arc<TableStatistics>>,
+    /// Dropping it cancels the refresh.
+    _task: SpawnedTask<()>,
+}
+
+impl Entry {
+    fn is_running(&self) -> bool {
+        self.statistics.has_changed().is_ok()
+    }
+
+    fn serves(&self, demand: &Demand, now: Duration) -> bool {
+        let recent = RECENT + RECENT_PER_CHUNK * demand.chunks.len() as u32;
+        let age_max = match demand.freshness {
+            Freshness::Known => recent * 10,
+            Freshness::Recent => recent,
+            Freshness::Current => Duration::ZERO,
+        };
+        let is_current = self.snapshot >= demand.snapshot
+            && self.chunks_count == demand.chunks.len()
+            && self.statistics.borrow().is_complete;
+        (is_current || now.saturating_sub(self.started) < age_max)
+            && (self.columns.is_superset(&demand.columns) || self.columns.len() >= COLUMNS_MAX)
+    }
+}
+
+impl StatisticsCache {
+    pub fn new(clock: Arc<dyn Clock>) -> StatisticsCache {
+        StatisticsCache { clock, tables: Mutex::default() }
+    }
+
+    /// Starts a refresh if one is due. Returns `false` if one is due and another is still running.
+    pub fn request(&self, demand: &Demand, connect: &Connect<'_>) -> bool {
+        let (mut tables, now) = (self.tables.lock(), self.clock.elapsed());
+        let (known, mut columns) = match tables.get(&demand.table.id) {
+            Some(entry) if entry.serves(demand, now) => return true,
+            Some(entry) if entry.is_running() => return false,
+            Some(entry) => (Arc::clone(&entry.statistics.borrow()), entry.columns.clone()),
+            None => (Arc::default(), BTreeSet::new()),
+        };
+        let added = &demand.columns - &columns;
+        let room = COLUMNS_MAX - columns.len();
+        columns.extend(added.into_iter().take(room));
+        let names = demand.chunks.iter().map(|chunk| &chunk.preferred().node).collect::<BTreeSet<_>>();
+        let sampled = columns.iter().filter_map(|id| Some((*id, kind_of(&demand.table.column_by_id(*id)?.ty)?)));
+        let refresh = Refresh {
+            nodes: names.into_iter().map(|name| (name.clone(), connect(name))).collect(),
+            chunks: Arc::clone(&demand.chunks),
+            columns: sampled.collect(),
+            clock: Arc::clone(&self.clock),
+        };
+        let (sender, statistics) = watch::channel(Arc::clone(&known));
+        let _task = SpawnedTask::spawn(async move {
+            let statistics = refresh.run(TableStatistics::clone(&known)).await;
+            sender.send_replace(Arc::new(statistics));
+        });
+        let (snapshot, chunks_count) = (demand.snapshot, demand.chunks.len());
+        tables.insert(demand.table.id, Entry { started: now, snapshot, chunks_count, columns, statistics, _task });
+        if tables.len() > TABLES_MAX {
+            let oldest = tables.iter().min_by_key(|(_, entry)| entry.started).map(|(id, _)| *id);
+            tables.retain(|id, _| Some(*id) != oldest);
+        }
+        true
+    }
+
+    /// Waits for the table's refresh, unless that has been running for too long.
+    pub async fn wait(&self, demand: &Demand) {
+        let last = self.tables.lock().get(&demand.table.id).map(|entry| (entry.started, entry.statistics.clone()));
+        let Some((started, mut statistics)) = last else { return };
+        let left = (started + demand.freshness.patience()).saturating_sub(self.clock.elapsed());
+        if !left.is_zero() {
+            tokio::time::timeout(left, async move { while statistics.changed().await.is_ok() {} }).await.ok();
+        }
+    }
+
+    pub fn known(&self, table: TableId) -> Option<Arc<TableStatistics>> {
+        self.tables.lock().get(&table).map(|entry| Arc::clone(&entry.statistics.borrow()))
+    }
+}
+
+struct Refresh {
+    nodes: Vec<(NodeName, Option<Arc<dyn DataNode>>)>,
+    chunks: Arc<Vec<Arc<ChunkDef>>>,
+    columns: Vec<(ColumnId, ScalarKind)>,
+    clock: Arc<dyn Clock>,
+}
+
+impl Refresh {
+    async fn run(self, mut table: TableStatistics) -> TableStatistics {
+        let counts = self.ask(&[], &vec![0.0; self.nodes.len()]).await;
+        let rows_by_node = self.note_counts(counts, &mut table);
+        let (rows, now) = (rows_by_node.iter().sum::<f64>(), self.clock.elapsed());
+        let age_max = (Duration::from_secs(1) + SAMPLE_AGE_PER_ROW * rows as u32).min(SAMPLE_AGE_MAX);
+        let mut due = self.columns.clone();
+        due.retain(|(id, _)| {
+            table.columns.get(id).is_none_or(|known| {
+                rows.max(known.rows) > GROWTH_MAX * rows.min(known.rows) || now > known.sampled + age_max
+            })
+        });
+        if due.is_empty() || rows == 0.0 {
+            return table;
+        }
+        let shares = rows_by_node.iter().map(|own| own / rows).collect::<Vec<_>>();
+        let samples = self.ask(&due, &shares).await;
+        let samples = samples.into_iter().zip(shares).filter_map(|(sample, share)| (share > 0.0).then_some(sample));
+        let Some(samples) = samples.collect::<Option<Vec<_>>>() else {
+            return TableStatistics { is_complete: false, ..table };
+        };
+        for (at, (id, _)) in due.iter().enumerate() {
+            let mut all = ColumnSample::default();
+            for part in samples.iter().filter_map(|sample| sample.columns.get(at)) {
+                all.keys.extend(&part.keys);
+                all.nulls_count += part.nulls_count;
+                all.text_bytes += part.text_bytes;
+            }
+            table.columns.insert(*id, Arc::new(ColumnStatistics::of(all, rows, now)));
+        }
+        table
+    }
+
+    /// Each node's answer, with its share of the sample. `None` for a node that gives none.
+    async fn ask(&self, columns: &[(ColumnId, ScalarKind)], shares: &[f64]) -> Vec<Option<Sample>> {
+        let mut calls = Vec::new();
+        for ((name, node), share) in self.nodes.iter().zip(shares) {
+            let (chunks, rows_count) =
+                (self.chunks_on(name).into_keys().collect(), (share * SAMPLE_ROWS).ceil() as u32);
+            calls.push(sample(node.clone(), SampleRequest { chunks, columns: columns.to_vec(), rows_count }));
+        }
+        join_all(calls).await
+    }
+
+    fn chunks_on(&self, node: &NodeName) -> BTreeMap<ReplicaId, ChunkId> {
+        let own = self.chunks.iter().filter(|chunk| chunk.preferred().node == *node);
+        own.map(|chunk| (chunk.preferred().id, chunk.id)).collect()
+    }
+
+    /// Returns the rows of each node.
+    fn note_counts(&self, counts: Vec<Option<Sample>>, table: &mut TableStatistics) -> Vec<f64> {
+        let former = std::mem::take(&mut table.chunks);
+        table.chunks.extend(self.chunks.iter().filter_map(|chunk| Some((chunk.id, *former.get(&chunk.id)?))));
+        (table.is_complete, table.counted_us) = (!counts.contains(&None), self.clock.now_us());
+        let mut rows_by_node = Vec::new();
+        for ((name, _), counted) in self.nodes.iter().zip(counts) {
+            let (ids, counted) = (self.chunks_on(name), counted.unwrap_or_default().chunks);
+            table.chunks.extend(counted.iter().filter_map(|(replica, extent)| Some((*ids.get(replica)?, *extent))));
+            rows_by_node.push(counted.iter().map(|(_, extent)| extent.rows as f64).sum::<f64>());
+        }
+        table.rows = table.chunks.values().map(|extent| extent.rows as f64).sum();
+        rows_by_node
+    }
+}
+
+async fn sample(node: Option<Arc<dyn DataNode>>, request: SampleRequest) -> Option<Sample> {
+    node?.sample(request).await.inspect_err(|error| tracing::debug!(%error, "a node gives no statistics")).ok()
+}

@@ -1,0 +1,287 @@
+//! Eager aggregation: a large input is grouped before it is joined, if that leaves few rows.
+//!
+//! ```text
+//! GROUP BY region: avg(v) ← join on device ← readings
+//! GROUP BY region: merge  ← join on device ← GROUP BY device: count(v), sum(v) ← readings
+//! ```
+//! The input is grouped by everything of it that the joins and the keys read. All rows of a group then have the same matches, and
+//! the group's states are merged once for each match. The states are those of continuous aggregates.
+//!
+//! A semi, anti or mark join asks only whether its right input has a match, so that input may lose its duplicates.
+
+use crate::formulas::grouped;
+use crate::join_order::with_inputs;
+use crate::logical::{Estimator, columns_of};
+use crate::{ROWS_MIN, has_effects, unprojected};
+use arrow::datatypes::DataType;
+use datafusion::common::metadata::FieldMetadata;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::{DFSchema, JoinType, Result};
+use datafusion::logical_expr::expr::{AggregateFunction, Alias};
+use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, Join, LogicalPlan, Operator, Projection, ident};
+use functions::scalar::cast_to;
+use lowering::lower::numbered_name;
+use semantics::continuous::{States, bucket_of, bucket_of_truncation};
+use std::sync::Arc;
+
+/// Grouping pays from this many rows for each group. It is cheap where the rows of a group follow each other.
+const CLUSTERED_GROUP_ROWS_MIN: f64 = 8.0;
+const GROUP_ROWS_MIN: f64 = 32.0;
+/// A join that leaves a smaller share of scattered rows is the cheaper way to reduce them.
+const JOINED_SHARE_MIN: f64 = 0.25;
+
+/// Their states merge exactly, but for the rounding of floats.
+const DECOMPOSABLE: [&str; 7] = ["count", "sum", "avg", "min", "max", "bool_and", "bool_or"];
+/// Their results are the same however often a row comes.
+const IDEMPOTENT: [&str; 4] = ["min", "max", "bool_and", "bool_or"];
+
+/// `None`: `plan` stays as it is.
+pub(crate) fn grouped_early(plan: &LogicalPlan, estimator: &Estimator<'_>) -> Result<Option<LogicalPlan>> {
+    use JoinType::{LeftAnti, LeftMark, LeftSemi};
+    match plan {
+        LogicalPlan::Aggregate(groups) if !has_effects(plan) => below_joins(groups, estimator),
+        LogicalPlan::Join(join) if matches!(join.join_type, LeftSemi | LeftAnti | LeftMark) && !has_effects(plan) => {
+            let keys = join.right.schema().columns().into_iter().map(Expr::Column).collect::<Vec<_>>();
+            if !pays(&join.right, &keys, f64::INFINITY, estimator) {
+                return Ok(None);
+            }
+            let distinct = Aggregate::try_new(Arc::clone(&join.right), keys, Vec::new())?;
+            Ok(Some(LogicalPlan::Join(Join { right: Arc::new(LogicalPlan::Aggregate(distinct)), ..join.clone() })))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Whether `input` can and should be grouped by `keys`, given the rows of the join that reads it.
+fn pays(input: &LogicalPlan, keys: &[Expr], joined_rows: f64, estimator: &Estimator<'_>) -> bool {
+    // A group must stand for identical values. The two zeros of floats, for example, would become one.
+    let is_exact = |ty: DataType| {
+        ty.is_integer()
+            || matches!(
+                ty,
+                DataType::Utf8
+                    | DataType::Boolean
+                    | DataType::Date32
+                    | DataType::Timestamp(..)
+                    | DataType::Decimal128(..)
+            )
+    };
+    let estimate = estimator.of(input);
+    let (rows, columns) = (estimate.rows, columns_of(keys, input.schema(), &estimate));
+    let is_clustered = columns.iter().any(|column| column.is_clustered);
+    let group_rows_min = if is_clustered { CLUSTERED_GROUP_ROWS_MIN } else { GROUP_ROWS_MIN };
+    // Without keys, an empty input would have one group.
+    !keys.is_empty()
+        && keys.iter().all(|key| key.get_type(input.schema()).is_ok_and(is_exact))
+        && !estimate.is_guessed()
+        && rows >= ROWS_MIN
+        && (is_clustered || joined_rows >= rows * JOINED_SHARE_MIN)
+        && grouped(estimate, columns).rows * group_rows_min <= rows
+}
+
+fn below_joins(groups: &Aggregate, estimator: &Estimator<'_>) -> Result<Option<LogicalPlan>> {
+    if groups.group_expr.iter().any(|key| matches!(key, Expr::GroupingSet(_))) {
+        return Ok(None);
+    }
+    let exprs = groups.group_expr.iter().chain(&groups.aggr_expr).cloned().collect();
+    let Some((joins, mut keys)) = over_joins(&groups.input, exprs)? else { return Ok(None) };
+    let calls = keys.split_off(groups.group_expr.len());
+    let path = Path::to_largest(joins, estimator);
+    let Some((lowest, _)) = path.joins.last() else { return Ok(None) };
+    let mut lower =
+        Lower { schema: path.input.schema(), is_padded: path.is_padded, keys: Vec::new(), states: Vec::new() };
+    for (join, _) in &path.joins {
+        for condition in join.on.iter().flat_map(|(left, right)| [left, right]).chain(&join.filter) {
+            lower.keep_columns(condition)?;
+        }
+    }
+    let keys = keys.into_iter().map(|key| lower.key(key)).collect::<Result<Vec<_>>>()?;
+    let Some(calls) = calls.into_iter().map(|call| lower.call(call)).collect::<Option<Vec<_>>>() else {
+        return Ok(None);
+    };
+    if !pays(path.input, &lower.keys, estimator.of(&LogicalPlan::Join(Join::clone(lowest))).rows, estimator) {
+        return Ok(None);
+    }
+    let mut plan = LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(path.input.clone()), lower.keys, lower.states)?);
+    for (join, is_left) in path.joins.into_iter().rev() {
+        plan = match is_left {
+            true => with_inputs(join, Arc::new(plan), Arc::clone(&join.right))?,
+            false => with_inputs(join, Arc::clone(&join.left), Arc::new(plan))?,
+        };
+    }
+    // Names must be unique, and EXPLAIN shows them without their numbers.
+    let named = keys.into_iter().chain(calls).zip(groups.schema.fields()).enumerate();
+    let mut keys = named.map(|(at, (expr, field))| expr.alias(numbered_name(field.name(), at))).collect::<Vec<_>>();
+    let calls = keys.split_off(groups.group_expr.len());
+    with_schema(LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(plan), keys, calls)?), &groups.schema).map(Some)
+}
+
+/// The join below the projections of `plan`, and `exprs` in terms of its columns.
+fn over_joins(plan: &LogicalPlan, exprs: Vec<Expr>) -> Result<Option<(&LogicalPlan, Vec<Expr>)>> {
+    let (input, columns): (_, Vec<Expr>) = match plan {
+        LogicalPlan::Join(_) => {
+            return Ok(Some((plan, exprs.into_iter().map(|expr| expr.unalias_nested().data).collect())));
+        }
+        LogicalPlan::Projection(own) if !has_effects(plan) => (&own.input, own.expr.clone()),
+        LogicalPlan::SubqueryAlias(own) => {
+            (&own.input, own.input.schema().columns().into_iter().map(Expr::Column).collect())
+        }
+        _ => return Ok(None),
+    };
+    let mut size = 0;
+    let mut inlined = |part: Expr| -> Result<Transformed<Expr>> {
+        size += 1;
+        Ok(match &part {
+            Expr::Column(column) => Transformed::yes(columns[plan.schema().index_of_column(column)?].clone()),
+            _ => Transformed::no(part),
+        })
+    };
+    let exprs = exprs.into_iter().map(|expr| expr.transform_up(&mut inlined).data()).collect::<Result<Vec<_>>>()?;
+    if size > INLINED_PARTS_MAX { Ok(None) } else { over_joins(input, exprs) }
+}
+
+/// Each projection that reads a column twice may double the size of an expression.
+const INLINED_PARTS_MAX: usize = 1_000;
+
+/// The way from a join down to its largest input.
+struct Path<'a> {
+    /// From the top, each with whether the way goes on to the left.
+    joins: Vec<(&'a Join, bool)>,
+    input: &'a LogicalPlan,
+    /// An outer join adds rows in which the input's columns are NULL.
+    is_padded: bool,
+}
+
+impl<'a> Path<'a> {
+    fn to_largest(input: &'a LogicalPlan, estimator: &Estimator<'_>) -> Path<'a> {
+        let mut path = Path { joins: Vec::new(), input, is_padded: false };
+        while let node @ LogicalPlan::Join(join) = unprojected(path.input) {
+            let is_left = estimator.of(&join.left).rows >= estimator.of(&join.right).rows;
+            match (join.join_type, is_left) {
+                _ if has_effects(node) => break,
+                (JoinType::Inner, _) | (JoinType::Right, false) => {}
+                (JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti, true) => {}
+                (JoinType::Left | JoinType::Right | JoinType::Full, _) => path.is_padded = true,
+                _ => break,
+            }
+            path.joins.push((join, is_left));
+            path.input = if is_left { &*join.left } else { &*join.right };
+        }
+        path
+    }
+}
+
+/// The GROUP BY below the joins, while it is put together.
+struct Lower<'a> {
+    schema: &'a DFSchema,
+    is_padded: bool,
+    keys: Vec<Expr>,
+    states: Vec<Expr>,
+}
+
+impl Lower<'_> {
+    fn is_own(&self, expr: &Expr) -> bool {
+        expr.try_as_col().is_some_and(|column| self.schema.has_column(column))
+    }
+
+    /// Makes keys of the input's columns that `expr` reads.
+    fn keep_columns(&mut self, expr: &Expr) -> Result<()> {
+        let walk = expr.apply(|part| {
+            if self.is_own(part) && !self.keys.contains(part) {
+                self.keys.push(part.clone());
+            }
+            Ok(TreeNodeRecursion::Continue)
+        });
+        walk.map(drop)
+    }
+
+    /// What a key becomes above the joins. Buckets of time are computed below them.
+    fn key(&mut self, key: Expr) -> Result<Expr> {
+        let key = key.transform_down(|part| {
+            // Only the time is of interest here, so its type and zone do not matter.
+            let bucket = bucket_of(&part).or_else(|| bucket_of_truncation(&part, &DataType::Null, ""));
+            let is_bucket = bucket.is_some_and(|(_, time)| self.is_own(time));
+            Ok(if is_bucket {
+                Transformed::yes(output(&mut self.keys, "early_bucket", part))
+            } else {
+                Transformed::no(part)
+            })
+        });
+        let key = key?.data;
+        self.keep_columns(&key)?;
+        Ok(key)
+    }
+
+    /// What a call becomes above the joins. `None` if it needs every row.
+    fn call(&mut self, expr: Expr) -> Option<Expr> {
+        let Expr::AggregateFunction(call) = &expr else { return None };
+        if self.can_compute(call) {
+            let states = States::of(&expr, self.schema).ok()?;
+            let columns = states.calls.iter().map(|state| output(&mut self.states, "early_state", state.clone()));
+            return Some(states.merged(columns.collect(), false));
+        }
+        self.keep_columns(&expr).ok()?;
+        (call.params.distinct || IDEMPOTENT.contains(&call.func.name())).then_some(expr)
+    }
+
+    fn can_compute(&self, call: &AggregateFunction) -> bool {
+        let params = &call.params;
+        let [argument] = &params.args[..] else { return false };
+        // A padded row has NULL for each state, which stands for no rows. So the call must ignore such a row.
+        let ignores_padding = self.is_own(argument) || matches!(argument, Expr::Cast(cast) if self.is_own(&cast.expr));
+        DECOMPOSABLE.contains(&call.func.name())
+            && !params.distinct
+            && params.order_by.is_empty()
+            && (ignores_padding || !self.is_padded)
+            && argument.get_type(self.schema).is_ok_and(|ty| !ty.is_nested() && !matches!(ty, DataType::Interval(_)))
+            && self.cannot_fail(argument)
+            && params.filter.as_deref().is_none_or(|filter| self.cannot_fail(filter))
+    }
+
+    /// Whether it reads only the input, and no row makes it fail.
+    fn cannot_fail(&self, expr: &Expr) -> bool {
+        use DataType::{Decimal128, Float32, Float64, Int16, Int32, Int64};
+        use Operator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or};
+        let may_fail = expr.exists(|part| {
+            Ok(!match part {
+                Expr::Column(_) => self.is_own(part),
+                Expr::BinaryExpr(both) => matches!(both.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | And | Or),
+                Expr::Cast(cast) => matches!(
+                    (cast.expr.get_type(self.schema)?, cast.field.data_type()),
+                    (Int16, Int32)
+                        | (Int16 | Int32 | Int64, Int64 | Float64 | Decimal128(19.., 0))
+                        | (Float32, Float64)
+                ),
+                Expr::Literal(..)
+                | Expr::InList(_)
+                | Expr::Case(_)
+                | Expr::Not(_)
+                | Expr::IsNull(_)
+                | Expr::IsNotNull(_) => true,
+                _ => false,
+            })
+        });
+        matches!(may_fail, Ok(false))
+    }
+}
+
+/// The column that has `expr` among `outputs`. It is added if there is none.
+fn output(outputs: &mut Vec<Expr>, stem: &str, expr: Expr) -> Expr {
+    let known = outputs.iter().position(|known| matches!(known, Expr::Alias(alias) if *alias.expr == expr));
+    let name = numbered_name(stem, known.unwrap_or(outputs.len()));
+    if known.is_none() {
+        outputs.push(expr.alias(&name));
+    }
+    ident(name)
+}
+
+/// With the names and types of `schema`.
+fn with_schema(plan: LogicalPlan, schema: &DFSchema) -> Result<LogicalPlan> {
+    let columns = plan.schema().fields().iter().zip(schema.iter()).map(|(own, (relation, wanted))| {
+        let expr = Box::new(cast_to(ident(own.name()), own.data_type(), wanted.data_type()));
+        let metadata = (own.metadata() != wanted.metadata()).then(|| FieldMetadata::from(wanted.metadata().clone()));
+        Expr::Alias(Alias { expr, relation: relation.cloned(), name: wanted.name().clone(), metadata })
+    });
+    let columns = columns.collect();
+    Ok(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(plan))?))
+}

@@ -1,0 +1,81 @@
+//! Statistics, and the decisions that the planner takes by them. It does not cut plans and does not run them.
+//!
+//! 1. The `cache` of each server asks the nodes for row counts and samples, and keeps a summary of each `table`.
+//! 2. That gives the estimate of a scan. `formulas` derive those of other operators, for `logical` and for `physical` plans.
+//! 3. [`optimized`] rewrites an optimized logical plan. `join_order` joins first what gives the fewest rows, and `eager` groups the
+//!    rows of a large input before they are joined.
+//! 4. [`BuildSides`] chooses the input of each join that becomes its hash table.
+//!
+//! Invariants
+//! - No answer depends on an estimate, but for the order of rows and the rounding of sums of floats.
+//! - No aggregate's argument that can fail is computed for a row that a join would have dropped.
+//! - The joins of small tables, and of tables without statistics, keep the order in which they were written.
+
+mod build_sides;
+mod cache;
+mod eager;
+mod formulas;
+mod join_order;
+mod logical;
+mod physical;
+mod table;
+
+pub use build_sides::BuildSides;
+pub use cache::{Connect, Demand, Freshness, StatisticsCache};
+pub use logical::Scans;
+pub use physical::{OwnOperators, estimate};
+pub use table::TableStatistics;
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::optimizer::optimize_projections::OptimizeProjections;
+use datafusion::optimizer::{OptimizerContext, OptimizerRule};
+use logical::Estimator;
+
+/// Inputs with fewer rows are joined within a fraction of a millisecond in any order.
+const ROWS_MIN: f64 = 10_000.0;
+
+/// A cheaper plan with the same columns, if one is found.
+pub fn optimized(plan: &LogicalPlan, scans: &Scans<'_>) -> Option<LogicalPlan> {
+    rewritten(plan, &Estimator::new(scans))
+        .inspect_err(|error| tracing::debug!(%error, "joins stay as written"))
+        .ok()?
+}
+
+fn rewritten(plan: &LogicalPlan, estimator: &Estimator<'_>) -> Result<Option<LogicalPlan>> {
+    let mut is_large = false;
+    plan.apply_with_subqueries(|node| {
+        is_large |= matches!(node, LogicalPlan::TableScan(_)) && estimator.of(node).rows >= ROWS_MIN;
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    if !is_large {
+        return Ok(None);
+    }
+    let either = |new: Option<LogicalPlan>, old: LogicalPlan| new.map_or(Transformed::no(old), Transformed::yes);
+    let ordered = plan
+        .clone()
+        .transform_down_with_subqueries(|node| Ok(either(join_order::reordered(&node, estimator)?, node)))?;
+    let grouped =
+        ordered.data.transform_up_with_subqueries(|node| Ok(either(eager::grouped_early(&node, estimator)?, node)))?;
+    if !ordered.transformed && !grouped.transformed {
+        return Ok(None);
+    }
+    // Both leave columns that nobody reads.
+    Ok(Some(OptimizeProjections::new().rewrite(grouped.data, &OptimizerContext::new())?.data))
+}
+
+/// Whether it matters for which rows, and how often, the operator's expressions are computed.
+fn has_effects(plan: &LogicalPlan) -> bool {
+    plan.expressions().iter().any(|expr| expr.is_volatile() || semantics::host::calls_session(expr))
+}
+
+/// What is below the projections that only choose columns.
+fn unprojected(plan: &LogicalPlan) -> &LogicalPlan {
+    match plan {
+        LogicalPlan::Projection(own) if own.expr.iter().all(|expr| matches!(expr, Expr::Column(_))) => {
+            unprojected(&own.input)
+        }
+        _ => plan,
+    }
+}

@@ -1,0 +1,134 @@
+//! Estimates of logical plans and their expressions.
+
+use crate::formulas::{self, EQUALITY, PATTERN, RANGE, UNKNOWN_ROWS};
+use arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, FetchType, LogicalPlan, Operator, TableScan};
+use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
+use std::cell::RefCell;
+
+/// Gives the rows that a scan's filters leave, if there are statistics.
+pub type Scans<'a> = dyn Fn(&TableScan) -> Option<Estimate> + 'a;
+
+pub(crate) struct Estimator<'a> {
+    scans: &'a Scans<'a>,
+    /// Estimating a scan takes a look at each of its chunks.
+    known: RefCell<Vec<(TableScan, Option<Estimate>)>>,
+}
+
+impl<'a> Estimator<'a> {
+    pub fn new(scans: &'a Scans<'a>) -> Estimator<'a> {
+        Estimator { scans, known: RefCell::default() }
+    }
+
+    pub fn of(&self, plan: &LogicalPlan) -> Estimate {
+        let schema = plan.schema().as_arrow();
+        match self.derived(plan) {
+            Some(estimate) => formulas::fitted(estimate, schema),
+            None => Estimate::of_rows(UNKNOWN_ROWS, schema, Confidence::Guessed),
+        }
+    }
+
+    fn derived(&self, plan: &LogicalPlan) -> Option<Estimate> {
+        let counted = |rows: usize| Estimate::of_rows(rows as f64, plan.schema().as_arrow(), Confidence::Counted);
+        Some(match plan {
+            LogicalPlan::TableScan(scan) => self.scan(scan)?,
+            LogicalPlan::Values(values) => counted(values.values.len()),
+            LogicalPlan::EmptyRelation(_) => counted(1),
+            LogicalPlan::SubqueryAlias(alias) => self.of(&alias.input),
+            LogicalPlan::Window(window) => self.of(&window.input),
+            LogicalPlan::Sort(sort) => formulas::limited(self.of(&sort.input), sort.fetch),
+            LogicalPlan::Limit(limit) => match limit.get_fetch_type() {
+                Ok(FetchType::Literal(fetch)) => formulas::limited(self.of(&limit.input), fetch),
+                _ => self.of(&limit.input),
+            },
+            // The scan has the same conditions.
+            LogicalPlan::Filter(filter) if is_filtered_scan(&filter.input) => self.of(&filter.input),
+            LogicalPlan::Filter(filter) => {
+                let input = self.of(&filter.input);
+                let share = selectivity(&filter.predicate, filter.input.schema(), &input);
+                formulas::filtered(input, share)
+            }
+            LogicalPlan::Projection(projection) => {
+                let input = self.of(&projection.input);
+                Estimate { columns: columns_of(&projection.expr, projection.input.schema(), &input), ..input }
+            }
+            LogicalPlan::Aggregate(groups) => {
+                let input = self.of(&groups.input);
+                let keys = columns_of(&groups.group_expr, groups.input.schema(), &input);
+                formulas::grouped(input, keys)
+            }
+            LogicalPlan::Union(union) => union.inputs.iter().map(|input| self.of(input)).reduce(formulas::united)?,
+            LogicalPlan::Join(join) => {
+                let (left, right) = (self.of(&join.left), self.of(&join.right));
+                let keys = join.on.iter().map(|(own, other)| {
+                    (column_of(own, join.left.schema(), &left), column_of(other, join.right.schema(), &right))
+                });
+                formulas::joined(join.join_type, (&left, &right), &keys.collect::<Vec<_>>(), join.filter.is_some())
+            }
+            _ => return None,
+        })
+    }
+
+    fn scan(&self, scan: &TableScan) -> Option<Estimate> {
+        if let Some((_, estimate)) = self.known.borrow().iter().find(|(known, _)| known == scan) {
+            return estimate.clone();
+        }
+        let estimate = (self.scans)(scan);
+        self.known.borrow_mut().push((scan.clone(), estimate.clone()));
+        estimate
+    }
+}
+
+fn is_filtered_scan(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Projection(projection) => is_filtered_scan(&projection.input),
+        LogicalPlan::TableScan(scan) => !scan.filters.is_empty(),
+        _ => false,
+    }
+}
+
+pub(crate) fn columns_of(exprs: &[Expr], schema: &DFSchema, input: &Estimate) -> Vec<ColumnEstimate> {
+    exprs.iter().map(|expr| column_of(expr, schema, input)).collect()
+}
+
+pub(crate) fn column_of(expr: &Expr, schema: &DFSchema, input: &Estimate) -> ColumnEstimate {
+    let read = expr.column_refs().into_iter().filter_map(|column| {
+        // The columns of a scan have no qualifier, and those in its filters may have one.
+        let index = schema.maybe_index_of_column(column).or_else(|| schema.index_of_column_by_name(None, &column.name));
+        input.columns.get(index?).copied()
+    });
+    let read = read.collect::<Vec<_>>();
+    let width = match (expr, &read[..]) {
+        (Expr::Column(_), [column]) => return *column,
+        (Expr::Alias(alias), _) => return column_of(&alias.expr, schema, input),
+        (Expr::ScalarFunction(call), _) if formulas::is_bucket(call.name()) => {
+            call.args.first().and_then(Expr::as_literal)
+        }
+        _ => None,
+    };
+    formulas::computed(&expr.get_type(schema).unwrap_or(DataType::Null), &read, width)
+}
+
+/// The share of rows that pass a condition, by its form.
+pub(crate) fn selectivity(condition: &Expr, schema: &DFSchema, input: &Estimate) -> f64 {
+    let of = |part: &Expr| selectivity(part, schema, input);
+    let one_value = |expr: &Expr| (1.0 / column_of(expr, schema, input).distinct).max(EQUALITY);
+    let unless = |negated: bool, share: f64| if negated { (1.0 - share).max(EQUALITY) } else { share };
+    match condition {
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) => match op {
+            Operator::And => of(left) * of(right),
+            Operator::Or => 1.0 - (1.0 - of(left)) * (1.0 - of(right)),
+            Operator::Eq | Operator::IsNotDistinctFrom => one_value(left).min(one_value(right)),
+            Operator::NotEq | Operator::IsDistinctFrom => unless(true, one_value(left).min(one_value(right))),
+            _ => RANGE,
+        },
+        Expr::InList(list) => unless(list.negated, (one_value(&list.expr) * list.list.len() as f64).min(1.0)),
+        Expr::Like(like) | Expr::SimilarTo(like) => unless(like.negated, PATTERN),
+        Expr::Not(inner) => unless(true, of(inner)),
+        Expr::IsNull(_) => PATTERN,
+        Expr::IsNotNull(_) => 1.0,
+        Expr::Column(_) => 0.5,
+        _ => RANGE,
+    }
+}
