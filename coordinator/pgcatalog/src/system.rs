@@ -219,6 +219,10 @@ pub trait SystemCatalog: Send + Sync {
     fn index_bytes(&self, _table: TableId, _oid: u32) -> u64 {
         0
     }
+    /// The rows of this database's tables and chunks, by their oids. Those that a node fails to count are left out.
+    fn row_counts(&self) -> std::collections::HashMap<u32, u64> {
+        std::collections::HashMap::new()
+    }
     fn database_bytes(&self, name: &str) -> u64;
     /// The sessions of all servers.
     fn activity(&self) -> Vec<Activity>;

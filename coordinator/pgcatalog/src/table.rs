@@ -63,9 +63,24 @@ impl CatalogTable for Table {
 }
 
 impl Table {
+    /// `pg_class.reltuples`. The nodes are asked only by a statement that reads the column.
+    fn row_counts(&self, part: &Part, ty: &types::PgType) -> Result<ArrayRef> {
+        let counts = self.catalogs.system().row_counts();
+        let values = part.rows.iter().map(|row| {
+            let count = if let Value::Int(oid) = &row[0] { counts.get(&(*oid as u32)) } else { None };
+            Value::Float(count.map_or(-1.0, |rows| *rows as f64))
+        });
+        super::column(&values.collect::<Vec<_>>(), ty)
+    }
+
     fn array(&self, part: &Part, column: usize) -> Result<ArrayRef> {
         let Some(position) = column.checked_sub(self.def.columns.len()) else {
-            return part.array(self.def, column);
+            let own = &self.def.columns[column];
+            return if self.def.name == "pg_class" && own.name == "reltuples" {
+                self.row_counts(part, &own.ty)
+            } else {
+                part.array(self.def, column)
+            };
         };
         let (name, ty) = &SYSTEM_COLUMNS[position];
         let value = match *name {

@@ -372,6 +372,10 @@ impl SystemCatalog for System {
         }
     }
 
+    fn row_counts(&self) -> std::collections::HashMap<u32, u64> {
+        self.statistics.row_counts()
+    }
+
     fn database_bytes(&self, name: &str) -> u64 {
         if name == self.database { self.statistics.database_bytes() } else { 0 }
     }

@@ -4,7 +4,7 @@ use catalog::CatalogState;
 use cluster::txn::Cluster;
 use definitions::ChunkDef;
 use proto::{ChunkStats, IndexSize, ReplicaId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
 
 pub struct Statistics {
@@ -62,6 +62,25 @@ impl Statistics {
         let indexes = chunks
             .flat_map(|chunk| chunk.replicas.iter().map(move |replica| self.index_bytes(chunk, replica.id, None)));
         self.stats().values().map(bytes_of).chain(indexes).sum()
+    }
+
+    /// As `SystemCatalog::row_counts`.
+    pub fn row_counts(&self) -> HashMap<u32, u64> {
+        let rows_of = |chunk: &Arc<ChunkDef>| {
+            // A node does not list a chunk that has never had rows.
+            let is_reached = || chunk.in_sync().any(|replica| self.cluster.nodes().is_sound(replica));
+            self.chunk_stats(chunk).map(|stats| stats.rows).or_else(|| is_reached().then_some(0))
+        };
+        let mut counts = HashMap::new();
+        for table in self.catalog.tables().filter(|table| table.database == self.database) {
+            counts.extend(
+                self.catalog.chunks(table.id).iter().filter_map(|chunk| Some((chunk.id.oid(), rows_of(chunk)?))),
+            );
+            counts.extend(
+                self.catalog.chunks_in(table.id).map(rows_of).sum::<Option<u64>>().map(|rows| (table.id.0, rows)),
+            );
+        }
+        counts
     }
 
     /// Of one of its replicas that are in sync.

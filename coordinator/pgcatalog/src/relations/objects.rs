@@ -137,7 +137,6 @@ fn class_row(fill: &Filler, oid: u32, name: &str, kind: char, columns: usize) ->
         ("relname", Value::text(name)),
         ("relam", int(access)),
         ("relfilenode", int(if access == 0 { 0 } else { oid })),
-        ("reltuples", Value::Float(-1.0)),
         ("relpersistence", char('p')),
         ("relkind", char(kind)),
         ("relnatts", Value::Int(columns as i64)),
