@@ -146,6 +146,11 @@ impl DeltaRows {
         batch_of(Arc::clone(&self.schema), columns.collect(), positions.len())
     }
 
+    /// Some values of a column as they were written.
+    pub(crate) fn values_at(&self, id: ColumnId, positions: &[u32]) -> Option<ArrayRef> {
+        Some(self.column(id)?.at(&Positions::List(positions.to_vec().into())).plain())
+    }
+
     /// As `plain`, but dictionary-encoded texts stay so.
     pub(crate) fn encoded(&self, shared: &SharedEntries) -> RecordBatch {
         let columns = self.columns.iter().map(|column| column.encoded(shared)).collect::<Vec<_>>();

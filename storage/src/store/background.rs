@@ -130,6 +130,7 @@ impl Core {
     fn seal_due(&self) -> Result<usize> {
         self.remove_garbage();
         self.intakes.expire(self.clock.elapsed());
+        self.sealed_keys.lock().forget_idle(self.clock.elapsed());
         // A spill that finds the disk full must not keep seals from freeing the log.
         let spilled = self.release_log().and_then(|()| self.spill(|state| self.over_share(state)));
         if matches!(spilled, Ok(true)) {

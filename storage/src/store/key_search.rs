@@ -5,6 +5,7 @@
 use super::Core;
 use super::conflicts::Staging;
 use super::key_index::{Entry, KeyIndexes};
+use super::sealed_keys::SplitKeys;
 use super::state::{StagedWrite, State};
 use crate::deletes::{ChunkDeletes, Part, PartView};
 use crate::delta::{Arrival, DeltaRows};
@@ -25,7 +26,7 @@ use std::sync::Arc;
 const UNLOCKED_ROWS_MIN: usize = if cfg!(test) { 3 } else { 64 };
 
 /// Pairs of a new row and an existing row with its key.
-type Matches = Vec<(u32, u32)>;
+pub(super) type Matches = Vec<(u32, u32)>;
 
 /// The rows of one write under one key, and where others have the same.
 pub(super) struct Probe {
@@ -195,6 +196,7 @@ impl Core {
         };
         let (predicates, projection) = (probe.rows()?.predicates(&probe.key.columns)?, probe.projection(write));
         let tally = Arc::<ScanTally>::default();
+        let split = SplitKeys::of(write, &probe.key.columns);
         for segment in segments {
             let (number, part) = (segment.record.number, Part::segment(segment.record.number));
             let is_covered = index.covered.contains(&number);
@@ -202,6 +204,12 @@ impl Core {
                 continue;
             }
             let Some(open) = self.open_segment(write.chunk, segment, &tally)? else { continue };
+            if let Some(keys) = split.as_ref().filter(|_| !is_covered)
+                && let Some(matches) = self.search_indexed(&open, keys, || selected(&open, &predicates, &tally))?
+            {
+                probe.hits.extend((!matches.is_empty()).then_some((part, matches)));
+                continue;
+            }
             let rows = match is_covered {
                 true => Selection::at(candidates[&number].iter()),
                 false => selected(&open, &predicates, &tally)?,

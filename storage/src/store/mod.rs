@@ -46,12 +46,14 @@ mod reorder;
 mod replica;
 mod scan;
 mod seal;
+mod sealed_keys;
 mod spill;
 mod staged;
 mod state;
 #[cfg(test)]
 mod tests;
 mod uniqueness;
+mod upsert;
 mod usage;
 mod vacuum;
 mod visible;
@@ -154,6 +156,7 @@ struct Core {
     log: Log,
     reserve: Mutex<Reserve>,
     files: OpenFiles,
+    sealed_keys: Mutex<sealed_keys::SealedKeys>,
     intakes: Intakes,
     last_points: Mutex<last_points::LastPointCache>,
     indexing: indexes::Indexing,

@@ -71,6 +71,7 @@ pub(super) fn open(
         indexing: super::indexes::Indexing::new(),
         intakes,
         last_points: Mutex::default(),
+        sealed_keys: Mutex::default(),
         merging: Mutex::new(()),
         sealing: Mutex::new(()),
         spilling: Mutex::new(()),

@@ -10,7 +10,7 @@
 //! ```
 
 use super::conflicts::Staging;
-use super::key_search::probes;
+use super::key_search::{Probe, probes};
 use super::record::{Kind, Record, encode, stage_parts};
 use super::replica::names_identities;
 use super::state::{Phase, RowLock, StagedRemoval, StagedWrite, State, Txn};
@@ -97,6 +97,7 @@ impl Store {
         };
         match writes.iter().any(names_identities) {
             true => self.add_identified(txn, sub, &writes),
+            false if writes.iter().any(|write| write.kind == WriteKind::Upsert) => self.add_upserts(txn, sub, writes),
             false => self.add(txn, sub, writes),
         }
         .inspect_err(lacks)
@@ -116,13 +117,24 @@ impl Store {
     }
 
     fn add(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
-        let core = &self.core;
-        let staging = decode(sub, &writes, &core.intakes)?;
+        let staging = decode(sub, &writes, &self.core.intakes)?;
+        let probes = probes(&staging)?;
+        self.add_decoded(txn, writes, staging, probes)
+    }
+
+    pub(super) fn add_decoded(
+        &self,
+        txn: TxnId,
+        writes: Vec<ChunkWrite>,
+        staging: Staging,
+        probes: Vec<Probe>,
+    ) -> Result<()> {
+        let (core, sub) = (&self.core, staging.sub);
         let (bytes, has_locks) = (staging.bytes, !staging.locks.is_empty());
         core.reserve(txn, bytes)?;
         let written = staging.writes.iter().map(|(index, write)| (*index, write.chunk, Arc::clone(&write.rows)));
         let written = written.collect::<Vec<_>>();
-        let (first, is_unlogged) = core.admit(txn, staging).inspect_err(|_| {
+        let (first, is_unlogged) = core.admit(txn, staging, probes).inspect_err(|_| {
             core.state.lock().bytes -= bytes;
             core.changed.notify_all();
         })?;
@@ -233,8 +245,8 @@ impl Core {
 
     /// Waits until the changes stand in nobody's way, and registers them: before their record is appended, so that the
     /// log is not cut in between, and nobody else removes the same rows or adds the same keys.
-    fn admit(&self, txn: TxnId, mut staging: Staging) -> Result<(Lsn, bool)> {
-        let (mut probes, mut is_relocated) = (probes(&staging)?, false);
+    fn admit(&self, txn: TxnId, mut staging: Staging, mut probes: Vec<Probe>) -> Result<(Lsn, bool)> {
+        let mut is_relocated = false;
         loop {
             probes.iter_mut().try_for_each(|probe| self.search(txn, &staging.writes[probe.write].1, probe))?;
             let mut state = self.state.lock();
@@ -362,7 +374,7 @@ impl Core {
     }
 }
 
-fn decode(sub: SubTxn, writes: &[ChunkWrite], intakes: &Intakes) -> Result<Staging> {
+pub(super) fn decode(sub: SubTxn, writes: &[ChunkWrite], intakes: &Intakes) -> Result<Staging> {
     let mut staging = Staging { sub, writes: Vec::new(), removals: Vec::new(), locks: Vec::new(), bytes: 0 };
     for (index, write) in writes.iter().enumerate() {
         match write.kind {

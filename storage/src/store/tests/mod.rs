@@ -18,6 +18,7 @@ mod replicas;
 mod short_series;
 mod spilling;
 mod transactions;
+mod upserts;
 
 use super::*;
 use crate::manifest::Manifest;
