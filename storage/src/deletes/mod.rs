@@ -12,15 +12,15 @@ mod file;
 
 pub use file::DeletesRecord;
 pub(crate) use file::{file_name, load, write};
-pub(crate) use segment::address::{Part, PartView, ctids, is_address, positions_array};
+pub(crate) use segment::address::{Part, PartView, ctids, is_address};
 
 use crate::error::{Result, StorageError};
 use crate::log::Lsn;
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
+use arrow::array::{Array, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use bytes::Bytes;
 use proto::data_node::FIELD_ID;
-use proto::{ColumnId, CommitSeq, ReplicaId};
+use proto::{ColumnId, CommitSeq};
 use roaring::RoaringBitmap;
 use segment::SegmentRecord;
 use std::collections::{BTreeMap, BTreeSet};
