@@ -15,6 +15,7 @@ use futures::{StreamExt, TryStreamExt};
 use proto::flight::{BatchStream, TicketServer};
 use proto::health::DiskHealth;
 use proto::metrics::METRICS;
+use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::{
     Changed, ChunkLayout, ChunkStats, ChunkWrite, Clock, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error,
     FetchRequest, FragmentRequest, FragmentStream, FrameStream, NodeIdentity, NodeStatus, Offer, Publisher, Publishers,
@@ -332,6 +333,14 @@ impl DataNode for Node {
 
     async fn index_sizes(&self) -> Result<Vec<proto::IndexSize>> {
         self.stored(|store| Ok(store.index_sizes())).await
+    }
+
+    async fn sample(&self, request: SampleRequest) -> Result<Sample> {
+        self.stored(move |store| store.sample(&request)).await
+    }
+
+    async fn changed_series(&self, request: ChangesRequest) -> Result<Vec<ChangedSeries>> {
+        self.stored(move |store| store.changed_series(&request)).await
     }
 
     async fn last_commits(&self, chunks: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {

@@ -50,6 +50,7 @@ mod sealed_keys;
 mod spill;
 mod staged;
 mod state;
+mod survey;
 #[cfg(test)]
 mod tests;
 mod uniqueness;

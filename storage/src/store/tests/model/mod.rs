@@ -5,6 +5,7 @@
 //! `SERIATIM_SEED` replays one life, `SERIATIM_ROUNDS` makes more of them.
 
 mod interruption;
+mod survey;
 mod twin;
 mod upkeep;
 
@@ -464,6 +465,7 @@ impl Life {
                     self.counts.add("read at a savepoint");
                 }
             }
+            survey::check(self.store(), &self.twin, chunk, snapshot);
             let stats = self.store().chunk_stats(&[ReplicaId(chunk)]).unwrap();
             let rows = self.twin.rows(chunk, self.seq).len() as u64;
             assert_eq!(stats.first().map_or(0, |stats| stats.rows), rows);
