@@ -77,7 +77,7 @@ async fn tells_the_truth(shape: Shape) {
     }
 
     // No chunk is known for its levels: the nodes find out, from the segments' statistics, and read the others only.
-    let run = analyzed(&session, "SELECT count(*) FROM readings WHERE level >= 3").await;
+    let run = analyzed(&session, "SELECT sum(level) FROM readings WHERE level >= 3").await;
     let read = scans(&run);
     assert_eq!(sum(&read, |scan| &scan["Actual Rows"]), DEVICES * PER_DAY);
     assert_eq!(sum(&read, |scan| &scan["Rows skipped"]["by statistics"]), (DAYS - 1) * DEVICES * PER_DAY);

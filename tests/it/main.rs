@@ -64,6 +64,7 @@ mod link;
 mod locks;
 mod long_statements;
 mod memory;
+mod metadata;
 mod mixed_load;
 mod monitoring;
 mod overload;
