@@ -7,9 +7,6 @@
 use crate::CommitSeq;
 use bytes::Bytes;
 
-/// The first wire version that has upserts.
-pub const WIRE_MIN: u32 = 23;
-
 /// Which value a column gets when a new row replaces a stored one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ColumnRule {

@@ -11,7 +11,7 @@ use arrow::array::RecordBatch;
 use catalog::CatalogChange;
 use definitions::{ChunkDef, TableDef};
 use proto::metrics::METRICS;
-use proto::upsert::{self, Overwrite};
+use proto::upsert::Overwrite;
 use proto::{ChunkWrite, DataNode, Error, NodeName, Reaction, ReplicaId, Result, SqlState, WriteKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,8 +35,7 @@ impl Transaction {
 
     /// Whether `upsert` may be called. Cursors follow rows by their addresses, which it does not learn.
     pub fn can_upsert(&self, table: &TableDef) -> bool {
-        self.view.cluster_version() >= upsert::WIRE_MIN
-            && self.watches.is_empty()
+        self.watches.is_empty()
             && self.view.table_by_id(table.id).is_some_and(|now| now.next_column == table.next_column)
     }
 
