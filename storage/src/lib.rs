@@ -12,7 +12,7 @@
 //! - Memory is bounded by `StoreOptions::delta_bytes_max`, and a transaction is not: its rows spill (`store::spill`).
 //!   Removals of sealed rows are kept in memory beside it: a bit per row of a segment at most, and merging lets them go.
 //!
-//! A row's way: `Store::stage` appends the write's bytes to the log as they came and keeps arrays that point into them
+//! A row's way: `Store::stage` appends the write's bytes to the log as they came and keeps an encoded copy of its columns
 //! (`store::write`) → `prepare`, `commit`: fsynced records; the arrays move into the chunk's `delta` with their
 //! `CommitSeq`, where small writes merge into blocks → `seal`: sorted into a Parquet file (`segment::write`), which the
 //! `manifest` then lists → the log before it is removed → `merge`: small files become one. A reader (`store::scan`) takes
