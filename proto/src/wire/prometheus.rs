@@ -1,4 +1,4 @@
-//! The messages of Prometheus' remote write and remote read, as `prometheus.proto` declares them.
+//! The messages of Prometheus' remote read, as `prometheus.proto` declares them.
 
 pub use prost::Message;
 

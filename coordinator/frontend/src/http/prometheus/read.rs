@@ -52,7 +52,7 @@ fn matcher(sent: Matcher) -> Result<promql::Matcher> {
 fn series((labels, mut samples): (Labels, Vec<Sample>)) -> Series {
     samples.sort_by_key(|sample| sample.time_ms);
     let labels = labels.iter().map(|(name, value)| Label { name: name.to_owned(), value: value.to_owned() }).collect();
-    Series { labels, samples, ..Series::default() }
+    Series { labels, samples }
 }
 
 #[derive(Default)]
