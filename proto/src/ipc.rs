@@ -73,7 +73,7 @@ pub fn encode_body(batch: &RecordBatch) -> Result<Bytes, Error> {
     }
     writer.stream.get_mut().extend_from_slice(&writer.head);
     writer.stream.write(with_own_views(batch)?.as_ref()).map_err(unwritable)?;
-    let mut bytes = std::mem::take(writer.writer.get_mut());
+    let mut bytes = std::mem::take(writer.stream.get_mut());
     bytes.extend_from_slice(&END);
     // Values that are sent once and meant later would be missing in the next body.
     if bytes.len() <= REMEMBERED_BYTES_MAX && !schema.fields().iter().any(|field| has_dictionary(field.data_type())) {
