@@ -40,6 +40,11 @@ pub trait ValueTest: fmt::Debug + Send + Sync {
         self.matches(values)
     }
 
+    /// For a search in sorted texts: a greater text, such that none qualifies from `text` up to just before it.
+    fn skip_to(&self, _text: &str) -> Option<String> {
+        None
+    }
+
     /// What an index can look up of a condition on JSON.
     fn json(&self) -> Option<&JsonCondition> {
         None

@@ -113,6 +113,14 @@ mod tests {
             let expected = BooleanArray::from(sets.iter().map(|labels| filter.matches(labels)).collect::<Vec<_>>());
             let text = Selection { matchers: pair, share: None }.encode();
             let (selection, mut accepted) = (Compiled::of(&text).unwrap(), None);
+            for at in 0..keys.len() {
+                let Some(next) = selection.skip_to(keys.value(at)) else { continue };
+                let mut skipped = (at..keys.len()).take_while(|other| keys.value(*other) < next.as_str());
+                assert!(
+                    keys.value(at) < next.as_str() && !skipped.any(|other| expected.value(other)),
+                    "{text}, {next}"
+                );
+            }
             assert_eq!(
                 judged(&keys, true, |key| selection.judge_key(key, &mut accepted)).as_boolean(),
                 &expected,

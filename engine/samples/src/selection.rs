@@ -5,6 +5,7 @@ use parking_lot::Mutex;
 use promql::{Comparison, Filter, Matcher, NAME};
 use proto::{Error, Result};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, LazyLock, Weak};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -35,6 +36,7 @@ impl Selection {
     }
 }
 
+#[derive(Debug)]
 pub struct Compiled {
     metric: Filter,
     labels: Vec<Condition>,
@@ -44,11 +46,14 @@ pub struct Compiled {
 }
 
 /// All matchers of one label.
+#[derive(Debug)]
 struct Condition {
     name: String,
     filter: Filter,
     /// The value of a sole `=`, which needs no hashing.
     equal_to: Option<String>,
+    /// The values that it can have, if the matchers list them: in quotes as in a key, and sorted in that form.
+    listed: Option<Vec<String>>,
     is_required: bool,
 }
 
@@ -103,7 +108,9 @@ impl Compiled {
                 [Matcher { comparison: Comparison::Equal, value, .. }] => Some(value.clone()),
                 _ => None,
             };
-            labels.push(Condition { name, is_required: !filter.matches_with(|_| ""), filter, equal_to });
+            let mut listed = filter.values_of(&name).map(|values| values.into_iter().map(quoted).collect::<Vec<_>>());
+            listed.iter_mut().for_each(|values| values.sort_unstable());
+            labels.push(Condition { name, listed, is_required: !filter.matches_with(|_| ""), filter, equal_to });
         }
         let required_count = labels.iter().filter(|condition| condition.is_required).count();
         Ok(Compiled { metric, labels, required_count, share })
@@ -125,6 +132,27 @@ impl Compiled {
             Some(Verdict::Kept) => Verdict::of(self.is_in_share(key)),
             other => other.unwrap_or(Verdict::Kept),
         }
+    }
+
+    /// The next key that may match, if this one has a metric that does not, or a value that is not listed. So the series of one host
+    /// are found among sorted keys with a few binary searches.
+    pub fn skip_to(&self, key: &str) -> Option<String> {
+        // `#` is the character after the quotation mark.
+        let (metric, mut members) = Members::of_key(key)?;
+        if !members.is_complete() && !self.metric.matches_with(|_| metric) {
+            return Some(format!("{metric}{{#"));
+        }
+        while let Some((name, value)) = members.next() {
+            let listed = self.labels.iter().find(|condition| condition.name == name).and_then(|it| it.listed.as_ref());
+            // A value with escapes has another length in the key.
+            let (Some(listed), Cow::Borrowed(value)) = (listed, value) else { continue };
+            let end = key.len() - members.rest.len();
+            let (before, own) = key[..end].split_at(end - value.len() - 2);
+            if let Err(next) = listed.binary_search_by(|other| other.as_str().cmp(own)) {
+                return Some([before, listed.get(next).map_or("#", String::as_str)].concat());
+            }
+        }
+        None
     }
 
     pub(crate) fn judge_metric(&self, metric: &str) -> Verdict {
@@ -162,4 +190,10 @@ impl Compiled {
     fn is_in_share(&self, series: &str) -> bool {
         self.share.is_none_or(|share| xxh3_64_with_seed(series.as_bytes(), SHARE_SEED) % share.count == share.number)
     }
+}
+
+fn quoted(value: &str) -> String {
+    let mut quoted = String::new();
+    types::json_quoted(value, &mut quoted);
+    quoted
 }

@@ -40,6 +40,7 @@ mod prune;
 mod read;
 mod series;
 mod series_search;
+mod skip_scan;
 mod slices;
 mod sort;
 mod statistics;
@@ -55,6 +56,7 @@ pub use matching::{by_code, matches, matches_rows};
 pub use prune::Selection;
 pub use read::{SegmentScan, last_rows, selected, tells_last};
 use series::check_series;
+pub use skip_scan::skip_scan;
 pub use sort::check_order;
 use statistics::check_statistics;
 #[cfg(test)]

@@ -76,6 +76,11 @@ impl Series {
         for at in order {
             let ColumnPredicate { column, kind } = &predicates[at];
             let Some(key) = self.keys.iter().position(|(id, _)| id == column) else { continue };
+            if let (0, PredicateKind::Test(test), Some(keys)) = (key, kind, self.keys[0].1.as_string_opt::<i32>()) {
+                let sorted = self.runs.iter().flat_map(|run| intersect(&left, std::slice::from_ref(run)));
+                left =
+                    sorted.flat_map(|sorted| crate::skip_scan(&**test, sorted, |at| keys.value(at as usize))).collect();
+            }
             let searched = if key == 0 { self.search(kind) } else { None };
             let found =
                 searched.map(|found| intersect(&left, &found)).or_else(|| tested(kind, &self.keys[key].1, &left));
@@ -137,7 +142,7 @@ fn ascending_runs(keys: &StringArray) -> Vec<Range<u32>> {
     runs
 }
 
-fn partition_point(mut range: Range<u32>, is_before: impl Fn(u32) -> bool) -> u32 {
+pub(super) fn partition_point(mut range: Range<u32>, is_before: impl Fn(u32) -> bool) -> u32 {
     while range.start < range.end {
         let middle = range.start.midpoint(range.end);
         if is_before(middle) { range.start = middle + 1 } else { range.end = middle }

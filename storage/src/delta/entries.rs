@@ -149,7 +149,13 @@ impl Piece {
             let Scalar::Text(value) = value else { return None };
             Some(order[order.binary_search_by(|at| text(at).cmp(value.as_str())).ok()?])
         };
-        let mut found = list.map_or_else(|| order.to_vec(), |values| values.iter().filter_map(find).collect());
+        let test = open.iter().find_map(|kind| if let PredicateKind::Test(test) = kind { Some(&**test) } else { None });
+        let in_range = || -> Vec<u32> {
+            let Some(test) = test else { return order.to_vec() };
+            let left = segment::skip_scan(test, 0..order.len() as u32, |at| text(&order[at as usize]));
+            left.into_iter().flatten().map(|at| order[at as usize]).collect()
+        };
+        let mut found = list.map_or_else(in_range, |values| values.iter().filter_map(find).collect());
         found.sort_unstable();
         found.dedup();
         Some(found)

@@ -18,6 +18,8 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunct
 use functions::first_of_group::FIRST_OF_GROUP;
 use lowering::routine::RoutineFunction;
 use proto::{ColumnPredicate, JsonCondition, PredicateKind, Scalar, ValueTest};
+use samples::Compiled;
+use samples::conditions::KEY_MATCHES;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -72,6 +74,8 @@ struct Condition {
     expr: Expr,
     schema: SchemaRef,
     json: Option<JsonCondition>,
+    /// The matchers, if it applies a selector of PromQL.
+    selector: Option<Arc<Compiled>>,
     pause_rows: AtomicUsize,
 }
 
@@ -86,7 +90,10 @@ impl Condition {
             None => Ok(Transformed::no(part)),
         });
         let schema = Arc::new(Schema::new(vec![field.clone().with_nullable(true)]));
-        let condition = Condition { expr: alone.ok()?.data, schema, json: json(expr), pause_rows: AtomicUsize::new(0) };
+        let selector = call_with_text(expr, KEY_MATCHES).filter(|(key, _)| key.is::<Column>());
+        let selector = selector.and_then(|(_, selection)| Compiled::of(selection).ok());
+        let condition =
+            Condition { expr: alone.ok()?.data, schema, json: json(expr), selector, pause_rows: AtomicUsize::new(0) };
         let accepts_null = field.is_nullable() && condition.matches(&new_null_array(field.data_type(), 1))?.value(0);
         (!accepts_null).then_some(condition)
     }
@@ -119,6 +126,10 @@ impl ValueTest for Condition {
         let pays = found.as_ref().is_some_and(|found| found.count_set_bits() * PASSING_ONE_IN <= values.len());
         self.pause_rows.store(if pays { 0 } else { values.len() * PAUSE_FACTOR }, Ordering::Relaxed);
         found
+    }
+
+    fn skip_to(&self, text: &str) -> Option<String> {
+        self.selector.as_ref()?.skip_to(text)
     }
 
     fn json(&self) -> Option<&JsonCondition> {

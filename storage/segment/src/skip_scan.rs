@@ -1,0 +1,27 @@
+//! A skip scan over sorted texts: a test that rejects one text may tell how far the following ones are rejected, too.
+
+use super::series_search::partition_point;
+use proto::ValueTest;
+use std::ops::Range;
+
+/// The scan gives up once it has taken this many steps that have not paid.
+const CREDIT_STEPS: u32 = 128;
+/// A step costs as much as testing this many texts together.
+const STEP_TEXTS: u32 = 8;
+
+/// The positions that are left to be tested. `text` must ascend within `sorted`.
+pub fn skip_scan<'a>(test: &dyn ValueTest, sorted: Range<u32>, text: impl Fn(u32) -> &'a str) -> Vec<Range<u32>> {
+    let (mut left, mut start, mut at, mut steps) = (Vec::new(), sorted.start, sorted.start, 0);
+    while at < sorted.end && steps < CREDIT_STEPS + (at - sorted.start) / STEP_TEXTS {
+        steps += 1;
+        let Some(next) = test.skip_to(text(at)) else {
+            at += 1;
+            continue;
+        };
+        left.extend((start < at).then_some(start..at));
+        at = partition_point(at + 1..sorted.end, |other| text(other) < next.as_str());
+        start = at;
+    }
+    left.extend((start < sorted.end).then_some(start..sorted.end));
+    left
+}
