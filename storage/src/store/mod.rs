@@ -39,6 +39,7 @@ mod memory;
 mod merge;
 mod open;
 mod outcome;
+mod page_reach;
 pub(crate) mod record;
 mod relocation;
 mod relog;
