@@ -54,6 +54,7 @@ mod history;
 mod http;
 mod import;
 mod import_database;
+mod indexes;
 mod jobs;
 #[cfg(feature = "failpoints")]
 mod keyed_writes;
