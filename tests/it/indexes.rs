@@ -138,7 +138,7 @@ async fn an_index_follows_its_rows_until_it_is_dropped() {
     let bytes = session.number("SELECT pg_indexes_size('events')").await;
 
     let chunk = session.value("SELECT show_chunks('events')::text").await;
-    let node = session.value("SELECT node_name FROM seriatim.replicas").await;
+    let node = session.value("SELECT node_name FROM seriatim_information.replicas").await;
     let other = (0..2).map(crate::cluster::node_name).find(|other| *other != node).unwrap();
     session.run(&format!("CALL timescaledb_experimental.copy_chunk('{chunk}', '{node}', '{other}')")).await;
     let both = "SELECT hypertable_index_size('by_id')";
