@@ -75,9 +75,9 @@ impl Stored {
                 }
             }
             Stored::Block(block) => {
-                let rows = block.rows.taken(&positions.iter().collect::<Vec<_>>());
-                let place = |wanted: usize| block.rows.ids.iter().position(|id| *id == projection.columns[wanted].id);
-                visit(&projection.batch(rows.num_rows(), |wanted| Some(Arc::clone(rows.column(place(wanted)?))))?);
+                let positions = positions.iter().collect::<Vec<_>>();
+                let values = |wanted: usize| block.rows.values_at(projection.columns[wanted].id, &positions);
+                visit(&projection.batch(positions.len(), values)?);
             }
         }
         Ok(true)
