@@ -56,6 +56,7 @@ mod import;
 mod import_database;
 mod indexes;
 mod jobs;
+mod join_order;
 #[cfg(feature = "failpoints")]
 mod keyed_writes;
 mod killpoints;
