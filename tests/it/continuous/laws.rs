@@ -127,10 +127,9 @@ impl Life {
             life.queries.push(query);
         }
         let bucket = life.pick(BUCKETS).replace(", time,", ", bucket,").replace(", time)", ", bucket)");
+        let key = if seed.is_multiple_of(2) { "key % 2" } else { "key" };
         let upper = |lower: &str| {
-            format!(
-                "SELECT {bucket} AS bucket, key % 2 AS key, sum(n) AS n, avg(n), count(*) FROM {lower} GROUP BY 1, 2"
-            )
+            format!("SELECT {bucket} AS bucket, {key} AS key, sum(n) AS n, avg(n), count(*) FROM {lower} GROUP BY 1, 2")
         };
         life.create(upper("v0"), upper(&format!("({}) v0", life.views[0].1))).await;
         life
@@ -173,7 +172,12 @@ impl Life {
 
     async fn change(&mut self) {
         let (from, length) = (self.rng.random_range(0..MINUTES), self.pick(&[30, 300, 3000]));
-        let rows = format!("NOT dropped AND time >= {} AND time < {} AND id % 3 <> 1", at(from), at(from + length));
+        let series = self.pick(&["true", "device = 1", "device > 1", "tag = 't1'"]);
+        let rows = format!(
+            "NOT dropped AND {series} AND time >= {} AND time < {} AND id % 3 <> 1",
+            at(from),
+            at(from + length)
+        );
         match self.rng.random_range(0..14) {
             0..3 => self.insert(length / 30, from, length).await,
             3 => self.on_both(&format!("DELETE FROM @ WHERE {rows}")).await,

@@ -31,6 +31,36 @@ async fn explained(session: &Session, query: &str) -> String {
     lines.iter().filter_map(|line| line.trim().strip_prefix("Continuous Aggregate: ")).collect()
 }
 
+/// The other series are on a node that is down, so a refresh that read them would fail.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_refresh_reads_only_the_series_that_changed() {
+    let (mut cluster, session) = filled(Shape::Processes).await;
+    let daily = "SELECT time_bucket('1 day', hour) AS day, device, sum(n) AS n FROM hourly GROUP BY 1, 2";
+    session.run(&format!("CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS {daily}")).await;
+    let plan = session.lines("EXPLAIN SELECT * FROM raw WHERE device = 1").await.concat();
+    let other = Member::Node(usize::from(plan.contains("dn1")));
+    cluster.kill(other);
+    session.run("INSERT INTO raw SELECT time, 1, 3 FROM raw WHERE device = 1").await;
+    session.run("DELETE FROM raw WHERE device = 1 AND time < '2024-01-02'").await;
+    session.run(&REFRESH.replace("hourly", "daily")).await;
+    session.run(REFRESH).await;
+    cluster.restart(other);
+    let session = cluster.settled().await;
+
+    // No committed row tells of the series that this refresh has counted.
+    session
+        .run(&format!(
+            "BEGIN; INSERT INTO raw VALUES ('2024-01-05', 9, 1); {REFRESH}; DELETE FROM raw WHERE device = 9; COMMIT"
+        ))
+        .await;
+    session.run(REFRESH).await;
+    for view in ["hourly", "daily"] {
+        session.run(&format!("ALTER MATERIALIZED VIEW {view} SET (timescaledb.materialized_only)")).await;
+        let counts = session.lines(&format!("SELECT sum(n) FROM {view} GROUP BY device ORDER BY device")).await;
+        assert_eq!(counts, ["3600", "6480", "3600", "3600"], "{view}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn raw_rows_are_read_only_where_they_changed() {
     let (mut cluster, session) = filled(Shape::Processes).await;

@@ -1,6 +1,6 @@
 //! Clients write, refresh, drop chunks and read at once. A real-time view equals its definition at every snapshot:
 //!
-//! - `daily` over a twin of `raw` that loses no chunk, also inside a transaction that has written;
+//! - `daily` over a twin of `raw` that loses no chunk, also inside a transaction that has written. It is refreshed by series;
 //! - `hasty_daily` over `hasty` itself, whose commits are acknowledged before they are durable, and of which a crash takes some back.
 
 use super::client::{Client, Fate};
@@ -21,7 +21,7 @@ const TABLES: [&str; 8] = [
     "SELECT seriatim.set_default_replication_factor(2)",
     "CREATE TABLE twin (LIKE raw)",
     "CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS
-        SELECT time_bucket('1 day', time) AS day, count(*) AS n, sum(v) AS total FROM raw GROUP BY 1",
+        SELECT time_bucket('1 day', time) AS day, count(*) AS n, sum(v) AS total FROM raw GROUP BY 1, device",
     "CREATE MATERIALIZED VIEW hasty_daily WITH (timescaledb.continuous) AS
         SELECT time_bucket('1 day', time) AS day, count(*) AS n, sum(v) AS total FROM hasty GROUP BY 1",
 ];
@@ -48,7 +48,9 @@ fn in_haste(client: &Client, hour: u64) -> String {
 async fn compare(client: &mut Client, view: &str, table: &str, before: &str) -> Result<(), Fate> {
     let crashes = client.world.crashes.load(Ordering::SeqCst);
     let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL seriatim.use_continuous_aggregates = off";
-    let found = client.ask(&format!("{begin}; {before}; SELECT * FROM {view} ORDER BY 1")).await?;
+    let found = client
+        .ask(&format!("{begin}; {before}; SELECT day, sum(n), sum(total) FROM {view} GROUP BY 1 ORDER BY 1"))
+        .await?;
     let expected =
         format!("SELECT time_bucket('1 day', time), count(*), sum(v) FROM {table} GROUP BY 1 ORDER BY 1; ROLLBACK");
     let expected = client.ask(&expected).await?;

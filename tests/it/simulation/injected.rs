@@ -33,7 +33,7 @@ const OF_HINTS: [&str; 12] = [
     "move-leaves-one-copy",
 ];
 
-const OF_AGGREGATES: [&str; 8] = [
+const OF_AGGREGATES: [&str; 10] = [
     "unknown-chunk-is-unchanged",
     "cells-for-buckets",
     "removals-unmarked",
@@ -42,6 +42,8 @@ const OF_AGGREGATES: [&str; 8] = [
     "refresh-point-without-partials",
     "late-rows-dropped",
     "refresh-without-sync",
+    "series-of-removals-missed",
+    "stale-spans-by-series",
 ];
 
 /// In which life, and how.
