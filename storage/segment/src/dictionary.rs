@@ -120,7 +120,7 @@ fn numbered<'a>(parts: &[&'a ArrayRef]) -> (Vec<&'a str>, Vec<u32>) {
     let mut codes = Vec::with_capacity(parts.iter().map(|part| part.len()).sum());
     // The new codes of the entries of each dictionary, by its address. An entry is hashed when a row first has it.
     let mut translations = HashMap::<*const StringArray, Vec<u32>>::new();
-    for part in parts.iter().copied() {
+    for &part in parts {
         let Some(coded) = part.as_dictionary_opt::<UInt32Type>() else {
             codes.extend(part.as_string::<i32>().iter().map(|text| text.map_or(NULL, &mut code_of)));
             continue;
