@@ -14,7 +14,7 @@ impl Store {
             disk_bytes,
             disk_free_bytes,
             log_bytes,
-            write_memory_bytes: state.bytes as u64,
+            write_memory_bytes: (state.bytes + core.intakes.bytes()) as u64,
             write_memory_bytes_max: core.options.delta_bytes_max as u64,
             waiting_for_memory: state.memory.waiters.clone(),
         }
