@@ -36,9 +36,14 @@ pub(super) fn fuse(args: &[Expr], context: &SimplifyContext) -> Result<Option<Ex
     })
 }
 
+/// How many digits of a float a cast keeps.
+pub fn significant_digits(ty: &DataType) -> u16 {
+    if *ty == DataType::Float32 { 6 } else { 15 }
+}
+
 /// The floats in double precision, and how many of their digits count.
 fn doubles(floats: &ArrayRef) -> Result<(Float64Array, u16)> {
-    let significant = if *floats.data_type() == DataType::Float32 { 6 } else { 15 };
+    let significant = significant_digits(floats.data_type());
     Ok((cast(floats, &DataType::Float64)?.as_primitive::<Float64Type>().clone(), significant))
 }
 

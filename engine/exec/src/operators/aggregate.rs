@@ -4,6 +4,7 @@
 use super::buckets::{HELD_BYTES_MIN, deferred, with_columns};
 use super::dictionary::{is_coded, over_codes};
 use super::distinct::{has_lists, with_short_lists};
+use super::formula::Formula;
 use super::groups::Groups;
 use super::keys::{Grouped, Keys};
 use super::overflow::{merged, states_schema};
@@ -190,6 +191,7 @@ struct Function {
     arguments: Vec<Arc<dyn PhysicalExpr>>,
     filter: Option<Arc<dyn PhysicalExpr>>,
     groups: Box<dyn GroupsAccumulator>,
+    formula: Option<Formula>,
     /// With the type of the last state.
     fold: Option<(Fold, DataType)>,
 }
@@ -219,7 +221,14 @@ impl Table {
             let fold = fold.and_then(|fold| Some((fold, states.last()?.data_type().clone())));
             let arguments = arguments.into_iter().map(|argument| over_codes(argument, false));
             let filter = filter.clone().filter(|_| !merges).map(|filter| over_codes(filter, false)).transpose()?;
-            Ok(Function { arguments: arguments.collect::<Result<_>>()?, filter, groups: accumulator(function)?, fold })
+            let formula = if merges { None } else { Formula::of(function, &input) };
+            Ok(Function {
+                formula,
+                arguments: arguments.collect::<Result<_>>()?,
+                filter,
+                groups: accumulator(function)?,
+                fold,
+            })
         });
         let keys = group_by.input_exprs().into_iter().map(|key| over_codes(key, true)).collect::<Result<Vec<_>>>()?;
         let types = keys.iter().map(|key| key.data_type(given)).collect::<Result<Vec<_>>>()?;
@@ -316,7 +325,10 @@ impl Function {
         let array = |expr: &Arc<dyn PhysicalExpr>| expr.evaluate(batch)?.into_array(batch.num_rows());
         let filter = self.filter.as_ref().map(array).transpose()?;
         Ok(Input {
-            arguments: self.arguments.iter().map(array).collect::<Result<_>>()?,
+            arguments: match self.formula.as_ref().and_then(|formula| formula.evaluate(batch)) {
+                Some(argument) => vec![argument],
+                None => self.arguments.iter().map(array).collect::<Result<_>>()?,
+            },
             filter: filter.map(|filter| filter.as_boolean().clone()),
         })
     }

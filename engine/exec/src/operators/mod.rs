@@ -4,7 +4,7 @@
 //! Rows of a scan lie in runs: a segment is sorted by series and time, so the rows of one group mostly follow each other. No
 //! operator relies on that order.
 //!
-//! `substitute` puts an operator into another's place · `aggregate` groups rows, with `keys`, `groups` and `states` · `sort` ·
+//! `substitute` puts an operator into another's place · `aggregate` groups rows, with `keys`, `groups`, `formula` and `states` · `sort` ·
 //! `join` · `buckets` are the spill files of joins, and of aggregates in `overflow` and `distinct` · `feed` hands rows to DataFusion's
 //! operators · `ungrouped` · `window_functions` · `projection` · `dictionary` texts by their places in a
 //! dictionary · `sieve` filters, `in_turn` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
@@ -17,6 +17,7 @@ mod dictionary;
 mod distinct;
 mod feed;
 mod first_of_group;
+mod formula;
 mod from_metadata;
 mod groups;
 mod in_turn;
@@ -182,6 +183,9 @@ fn substitute(node: &Plan) -> Result<Option<Plan>> {
         return Ok(Some(match Aggregation::of(aggregate) {
             Some(own) => SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own),
             None if let Some(input) = Ungrouped::coded_input(aggregate, &input)? => {
+                SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
+            }
+            None if Ungrouped::has_formulas(aggregate) => {
                 SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
             }
             None => replace_children_if_necessary(Arc::clone(node), vec![input])?,

@@ -4,6 +4,7 @@ use super::Plan;
 use super::buckets::{HELD_BYTES_MIN, deferred, listed, with_columns};
 use super::dictionary::{coded, computes_on_texts, over_codes};
 use super::distinct::{state_of, with_short_lists};
+use super::formula::Formula;
 use super::overflow::{merged, states_schema};
 use super::substitute::{Operator, Run};
 use arrow::array::{AsArray, RecordBatch};
@@ -24,6 +25,10 @@ use std::sync::Arc;
 pub(super) struct Ungrouped(pub Arc<AggregateExec>);
 
 impl Ungrouped {
+    pub fn has_formulas(aggregate: &AggregateExec) -> bool {
+        aggregate.group_expr().is_true_no_grouping() && formulas(aggregate).iter().any(Option::is_some)
+    }
+
     /// The aggregate's `input` with codes, if it has no groups and computes something from the texts of a scan.
     pub fn coded_input(aggregate: &AggregateExec, input: &Plan) -> Result<Option<Plan>> {
         if !aggregate.group_expr().is_true_no_grouping() || aggregate.mode().input_mode() == AggregateInputMode::Partial
@@ -36,6 +41,11 @@ impl Ungrouped {
     }
 }
 
+fn formulas(aggregate: &AggregateExec) -> Vec<Option<Formula>> {
+    let (input, merges) = (aggregate.input().schema(), aggregate.mode().input_mode() == AggregateInputMode::Partial);
+    aggregate.aggr_expr().iter().map(|function| if merges { None } else { Formula::of(function, &input) }).collect()
+}
+
 impl Operator for Ungrouped {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
         let (aggregate, schema, metrics) = (Arc::clone(&self.0), Arc::clone(&run.schema), run.metrics.clone());
@@ -46,6 +56,7 @@ impl Operator for Ungrouped {
         let filters = aggregate.filter_expr().iter().map(|filter| filter.as_ref().filter(|_| !merges).map(over_codes));
         let mut work = Work {
             arguments: arguments.iter().map(|own| own.iter().map(over_codes).collect()).collect::<Result<_>>()?,
+            formulas: formulas(&aggregate),
             filters: filters.map(Option::transpose).collect::<Result<_>>()?,
             aggregate: Arc::clone(&aggregate),
             input: Some(input),
@@ -71,6 +82,7 @@ impl Operator for Ungrouped {
 struct Work {
     aggregate: Arc<AggregateExec>,
     arguments: Vec<Vec<Arc<dyn PhysicalExpr>>>,
+    formulas: Vec<Option<Formula>>,
     filters: Vec<Option<Arc<dyn PhysicalExpr>>>,
     /// `None` once it has ended.
     input: Option<SendableRecordBatchStream>,
@@ -101,8 +113,8 @@ impl Work {
     fn add(&mut self, batch: &RecordBatch) -> Result<usize> {
         let _busy = self.busy.elapsed_compute().timer();
         let merges = self.aggregate.mode().input_mode() == AggregateInputMode::Partial;
-        let inputs = self.arguments.iter().zip(&self.filters);
-        for (accumulator, (arguments, filter)) in self.accumulators.iter_mut().zip(inputs) {
+        let inputs = self.arguments.iter().zip(&self.filters).zip(&self.formulas);
+        for (accumulator, ((arguments, filter), formula)) in self.accumulators.iter_mut().zip(inputs) {
             let rows = match filter {
                 Some(filter) => {
                     filter_record_batch(batch, filter.evaluate(batch)?.into_array(batch.num_rows())?.as_boolean())?
@@ -110,7 +122,10 @@ impl Work {
                 None => batch.clone(),
             };
             let values = arguments.iter().map(|argument| argument.evaluate(&rows)?.into_array(rows.num_rows()));
-            let values = values.collect::<Result<Vec<_>>>()?;
+            let values = match formula.as_ref().and_then(|formula| formula.evaluate(&rows)) {
+                Some(argument) => vec![argument],
+                None => values.collect::<Result<Vec<_>>>()?,
+            };
             if merges { accumulator.merge_batch(&values)? } else { accumulator.update_batch(&values)? }
         }
         Ok(self.accumulators.iter().map(|accumulator| accumulator.size()).sum())

@@ -1,0 +1,182 @@
+//! The argument of `sum` or `avg` as arithmetic on columns of 64-bit integers, as in `sum(price * quantity + 1)`. The ordinary
+//! expression makes a column of numerics at each step, and the next step takes it apart again.
+//!
+//! This works for a batch in which each column has one scale and every result fits. Other batches, and so all errors, are left to
+//! the ordinary expression.
+
+use arrow::array::{Array, ArrayRef, AsArray, Decimal128Array, RecordBatch};
+use arrow::buffer::NullBuffer;
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Float64Type, Schema};
+use datafusion::common::ScalarValue;
+use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, Literal};
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use functions::float_digits::{ROUND_FLOAT, significant_digits};
+use proto::numeric::POWERS;
+use std::sync::Arc;
+use types::numeric::{FREE, Numbers, Rounding, Word};
+
+/// It bounds the recursion, and the columns that are held at a time.
+const DEPTH_MAX: usize = 16;
+const SCALE_MAX: u16 = 18;
+
+pub(super) struct Formula {
+    root: Term,
+    /// Of the ordinary expression.
+    ty: DataType,
+}
+
+enum Term {
+    Column(usize),
+    Constant(Word),
+    Binary(Operator, Box<[Term; 2]>),
+    /// To so many places, and to a precision if it is a cast.
+    Rounded(Box<Term>, u16, Option<u8>),
+    /// A column of floats, to so many places.
+    RoundedFloats(usize, u16),
+}
+
+/// The digits of each row, which are arbitrary for a NULL.
+struct Digits {
+    values: Vec<i64>,
+    scale: u16,
+    nulls: Option<NullBuffer>,
+}
+
+impl Formula {
+    /// For a function that takes the rows of `input`, not states.
+    pub fn of(function: &AggregateFunctionExpr, input: &Schema) -> Option<Formula> {
+        let [argument] = &function.expressions()[..] else { return None };
+        let is_total = matches!(function.fun().name(), "sum" | "avg") && function.order_bys().is_empty();
+        if !is_total || function.is_distinct() || argument.children().is_empty() {
+            return None;
+        }
+        Some(Formula { root: Term::of(argument, input, 0)?, ty: argument.data_type(input).ok()? })
+    }
+
+    /// The argument as decimals, which the accumulators of numerics take too.
+    pub fn evaluate(&self, batch: &RecordBatch) -> Option<ArrayRef> {
+        let Digits { values, scale, nulls } = self.root.evaluate(batch)?;
+        let ty = match self.ty {
+            DataType::Decimal128(_, own) if own == scale as i8 => self.ty.clone(),
+            DataType::BinaryView => DataType::Decimal128(38, scale as i8),
+            _ => return None,
+        };
+        let values: Vec<i128> = values.into_iter().map(i128::from).collect();
+        Some(Arc::new(Decimal128Array::new(values.into(), nulls).with_data_type(ty)))
+    }
+}
+
+impl Term {
+    fn of(expr: &Arc<dyn PhysicalExpr>, input: &Schema, depth: usize) -> Option<Term> {
+        let ty = expr.data_type(input).ok().filter(|_| depth < DEPTH_MAX)?;
+        let is_numeric = ty == FREE || matches!(ty, DataType::Decimal128(..));
+        if let Some(column) = expr.downcast_ref::<Column>() {
+            return (is_numeric || ty.is_signed_integer()).then_some(Term::Column(column.index()));
+        }
+        if let Some(literal) = expr.downcast_ref::<Literal>().filter(|literal| !literal.value().is_null()) {
+            return Numbers::new(&literal.value().to_array().ok()?).ok()?.word(0).map(Term::Constant);
+        }
+        let args = Some(expr.children()).filter(|_| is_numeric)?;
+        let term = |at: usize| Term::of(args.get(at)?, input, depth + 1);
+        let binary = |op: Operator| Some(Term::Binary(op, Box::new([term(0)?, term(1)?])));
+        let places = || match args.get(1).map(|arg| arg.downcast_ref::<Literal>().map(Literal::value)) {
+            None => Some(0),
+            Some(Some(ScalarValue::Int32(Some(places)))) => u16::try_from(*places).ok(),
+            Some(_) => None,
+        };
+        if let Some(op) = expr.downcast_ref::<BinaryExpr>().map(|native| *native.op()) {
+            return binary(op).filter(|_| matches!(op, Operator::Plus | Operator::Minus | Operator::Multiply));
+        }
+        let name =
+            if expr.is::<CastExpr>() { "cast_decimal" } else { expr.downcast_ref::<ScalarFunctionExpr>()?.name() };
+        match (name, ty) {
+            ("numeric_add", _) => binary(Operator::Plus),
+            ("numeric_sub", _) => binary(Operator::Minus),
+            ("numeric_mul", _) => binary(Operator::Multiply),
+            ("cast_numeric", _) => term(0),
+            ("cast_decimal", DataType::Decimal128(precision, scale @ 0..)) => {
+                Some(Term::Rounded(Box::new(term(0)?), scale as u16, Some(precision)))
+            }
+            ("round", _) => Some(Term::Rounded(Box::new(term(0)?), places()?, None)),
+            (ROUND_FLOAT, _) => Some(Term::RoundedFloats(args[0].downcast_ref::<Column>()?.index(), places()?)),
+            _ => None,
+        }
+    }
+
+    fn evaluate(&self, batch: &RecordBatch) -> Option<Digits> {
+        let digits = match self {
+            Term::Column(at) => Digits::of_numbers(batch.column(*at))?,
+            Term::RoundedFloats(at, places) => Digits::of_floats(batch.column(*at), *places)?,
+            Term::Constant(word) => {
+                Digits { values: vec![word.digits; batch.num_rows()], scale: word.scale, nulls: None }
+            }
+            Term::Rounded(term, places, precision) => {
+                let digits = term.evaluate(batch)?.with_scale(*places)?;
+                let bound = precision.and_then(|precision| POWERS.get(usize::from(precision)));
+                let fits = bound.is_none_or(|bound| digits.values.iter().all(|value| value.unsigned_abs() < *bound));
+                fits.then_some(digits)?
+            }
+            Term::Binary(op, sides) => {
+                let (left, right) = (sides[0].evaluate(batch)?, sides[1].evaluate(batch)?);
+                let (scale, both) = (left.scale.max(right.scale), left.scale + right.scale);
+                match op {
+                    Operator::Plus => left.with_scale(scale)?.combined(&right.with_scale(scale)?, i64::checked_add)?,
+                    Operator::Minus => left.with_scale(scale)?.combined(&right.with_scale(scale)?, i64::checked_sub)?,
+                    _ => Digits { scale: both, ..left.combined(&right, i64::checked_mul)? },
+                }
+            }
+        };
+        (digits.scale <= SCALE_MAX).then_some(digits)
+    }
+}
+
+impl Digits {
+    fn of_numbers(column: &ArrayRef) -> Option<Digits> {
+        let (numbers, nulls) = (Numbers::new(column).ok()?, column.logical_nulls());
+        if let Numbers::Integers(integers) = &numbers {
+            return Some(Digits { values: integers.values().to_vec(), scale: 0, nulls });
+        }
+        let scale = numbers.word((0..column.len()).find(|row| column.is_valid(*row))?)?.scale;
+        let mut values = vec![0; column.len()];
+        for (row, value) in values.iter_mut().enumerate() {
+            match numbers.word(row) {
+                Some(word) if word.scale == scale => *value = word.digits,
+                _ => nulls.as_ref()?.is_null(row).then_some(())?,
+            }
+        }
+        Some(Digits { values, scale, nulls })
+    }
+
+    fn of_floats(column: &ArrayRef, scale: u16) -> Option<Digits> {
+        let (floats, significant) = (cast(column, &DataType::Float64).ok()?, significant_digits(column.data_type()));
+        let mut values = vec![0; column.len()];
+        for (value, float) in values.iter_mut().zip(floats.as_primitive::<Float64Type>().values()) {
+            *value = match Word::rounded_float(*float, significant, scale) {
+                Some(digits) => digits,
+                None => Word::from_float(*float, significant)?.rounded(scale, Rounding::HalfAway)?.try_into().ok()?,
+            };
+        }
+        Some(Digits { values, scale, nulls: column.logical_nulls() })
+    }
+
+    fn with_scale(mut self, scale: u16) -> Option<Digits> {
+        let from = std::mem::replace(&mut self.scale, scale);
+        if from != scale {
+            for value in &mut self.values {
+                *value = Word { digits: *value, scale: from }.rounded(scale, Rounding::HalfAway)?.try_into().ok()?;
+            }
+        }
+        Some(self)
+    }
+
+    fn combined(mut self, other: &Digits, operation: impl Fn(i64, i64) -> Option<i64>) -> Option<Digits> {
+        for (value, other) in self.values.iter_mut().zip(&other.values) {
+            *value = operation(*value, *other)?;
+        }
+        self.nulls = NullBuffer::union(self.nulls.as_ref(), other.nulls.as_ref());
+        Some(self)
+    }
+}
