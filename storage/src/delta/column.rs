@@ -1,6 +1,7 @@
 //! One column of a block in the form that memory holds, with its statistics and its index. Both are made on first use.
 
 use super::dictionary::{Dictionary, SharedEntries};
+use super::id_filter::IdFilter;
 use super::uuids;
 use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, Int64Array, UInt32Array};
 use arrow::compute::{cast, concat, max, min, take};
@@ -16,6 +17,7 @@ pub(crate) struct Column {
     bounds: OnceLock<Bounds>,
     /// Positions in the order of `array`. It is empty if the rows have that order.
     order: OnceLock<Vec<u16>>,
+    pub(super) ids: IdFilter,
 }
 
 #[derive(Clone)]
@@ -44,7 +46,7 @@ pub(super) enum Positions {
 
 impl Column {
     pub(super) fn new(array: ArrayRef, form: Form) -> Column {
-        Column { array, form, bounds: OnceLock::new(), order: OnceLock::new() }
+        Column { array, form, bounds: OnceLock::new(), order: OnceLock::new(), ids: IdFilter::default() }
     }
 
     /// Columns of one type, one after the other. If their forms differ, the result is plain.

@@ -99,6 +99,12 @@ impl Filter {
     /// The rows of the view that are visible and may match.
     pub(super) fn select(&self, view: &DeltaView) -> Positions {
         let (rows, mut left) = (&view.block.rows, view.positions.clone());
+        let lacks = |wanted: &ColumnPredicate| {
+            rows.column(wanted.column).is_some_and(|column| !column.may_have_id(&wanted.kind))
+        };
+        if view.is_whole() && self.predicates.iter().any(lacks) {
+            return Positions::Range(0..0);
+        }
         let indexed = rows.indexed_column().filter(|_| left.len() == rows.len());
         if let Some((set, column)) = self.sets_of(view).find(|(set, _)| Some(set.column) == indexed)
             && let Some(values) = set.within(column).filter(|values| values.len() * LOOKUP_ROWS <= rows.len())

@@ -17,6 +17,7 @@ mod column;
 mod dictionary;
 mod entries;
 mod filter;
+mod id_filter;
 mod intake;
 mod last_rows;
 mod lookup;

@@ -1,0 +1,54 @@
+//! A Bloom filter for a block's column of texts that do not repeat, such as ids. It is made when a value is looked up for the second
+//! time, with or without an index, and takes 2.5 bytes a row until the block is sealed.
+
+use super::column::{Column, Form};
+use super::uuids;
+use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::datatypes::{DataType, Decimal128Type, Int64Type};
+use proto::{PredicateKind, Scalar};
+use segment::ValueFilter;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+/// With fewer rows for each value, comparing them is quick enough.
+const ROWS_PER_VALUE_MIN: usize = if cfg!(test) { 2 } else { 256 };
+
+#[derive(Default)]
+pub(super) struct IdFilter {
+    was_wanted: AtomicBool,
+    filter: OnceLock<Option<ValueFilter>>,
+}
+
+impl Column {
+    /// `false` if no row has a value that the predicate lists.
+    pub(super) fn may_have_id(&self, kind: &PredicateKind) -> bool {
+        let PredicateKind::OneOf(values) = kind else { return true };
+        let has_ids = self.form == Form::Uuid || *self.array.data_type() == DataType::Utf8;
+        let pays = has_ids && values.len() * ROWS_PER_VALUE_MIN <= self.array.len();
+        if !pays || !self.ids.was_wanted.swap(true, Ordering::Relaxed) {
+            return true;
+        }
+        if self.form != Form::Uuid {
+            return self
+                .ids
+                .filter
+                .get_or_init(|| ValueFilter::of(&self.array))
+                .as_ref()
+                .is_none_or(|filter| filter.may_match(kind));
+        }
+        let filter = self.ids.filter.get_or_init(|| {
+            ValueFilter::of(
+                &(Arc::new(self.array.as_primitive::<Decimal128Type>().unary::<_, Int64Type>(folded)) as ArrayRef),
+            )
+        });
+        let number = |value: &Scalar| {
+            if let Scalar::Text(text) = value { uuids::parse(text).map(folded).map(Scalar::Int) } else { None }
+        };
+        let numbers = values.iter().map(number).collect::<Option<Vec<_>>>();
+        filter.as_ref().zip(numbers).is_none_or(|(filter, numbers)| filter.may_match(&PredicateKind::OneOf(numbers)))
+    }
+}
+
+fn folded(uuid: i128) -> i64 {
+    (uuid ^ (uuid >> 64)) as i64
+}
