@@ -114,8 +114,9 @@ fn answer(reading: Arc<Reading>, row: RecordBatch) -> BoxFuture<'static, proto::
 async fn serve(reading: &Reading, request: Request) -> proto::Result<Rows> {
     match request {
         Request::Evaluate { query, mut when, lookback_ms } => {
-            if let When::Range(Grid { start_ms, step_ms, count }) = when {
-                let length_ms = step_ms.saturating_mul(i64::try_from(count).unwrap_or(i64::MAX) - 1);
+            if let When::Range(Grid { start_ms, step_ms, count, rest_ms }) = when {
+                let length_ms =
+                    step_ms.saturating_mul(i64::try_from(count).unwrap_or(i64::MAX) - 1).saturating_add(rest_ms);
                 when = When::Range(Grid::between(start_ms, start_ms.saturating_add(length_ms), step_ms)?);
             }
             let (answer, account) = reading.evaluate(&Query::with_lookback(&query, when, lookback_ms)?).await?;
