@@ -29,6 +29,10 @@ use std::sync::Arc;
 
 /// More distinct values than this say only between what they lie.
 const VALUES_MAX: usize = 1_000;
+/// A scan that finds series by their keys gets more values, while they are a small share of its series and of its rows.
+const SERIES_MAX: usize = 10_000;
+const SERIES_SHARE_MAX: f64 = 0.25;
+const ROWS_PER_VALUE_MIN: f64 = 200.0;
 const FLOATS_MAX: usize = 16;
 /// Of all sides together: a request must stay well below `proto::MESSAGE_BYTES_MAX`.
 const SIDES_BYTES_MAX: usize = 24 << 20;
@@ -190,7 +194,7 @@ async fn completed(fragment: &Fragment, heads: &BTreeMap<u32, Head>) -> Result<(
     let mut predicates: BTreeMap<u32, Vec<ColumnPredicate>> = BTreeMap::new();
     for filter in &runtime.filters {
         let Seen::All(rows) = filter.rows.seen().await else { continue };
-        if let Some(kind) = values(rows.column(filter.key)) {
+        if let Some(kind) = values(rows.column(filter.key), values_max(&plan, filter.scanned)) {
             let predicate = ColumnPredicate { column: filter.scanned.column, kind };
             predicates.entry(filter.scanned.scan).or_default().push(predicate);
         }
@@ -242,11 +246,24 @@ fn narrow(
     Ok(())
 }
 
+/// How many values are worth telling the scan.
+fn values_max(plan: &Arc<dyn ExecutionPlan>, scanned: Traced) -> usize {
+    let own = plan.downcast_ref::<ChunkScan>().filter(|scan| scan.scan == scanned.scan).and_then(|scan| {
+        let estimate = scan.source.as_ref()?.estimate.as_ref()?;
+        let column = estimate.columns.get(scan.columns.iter().position(|column| column.id == scanned.column)?)?;
+        column
+            .is_clustered
+            .then(|| (column.distinct * SERIES_SHARE_MAX).min(estimate.rows / ROWS_PER_VALUE_MIN) as usize)
+    });
+    let below = plan.children().into_iter().map(|child| values_max(child, scanned));
+    below.chain(own).fold(VALUES_MAX, usize::max).min(SERIES_MAX)
+}
+
 /// What is equal to one of `keys`: themselves when they are few, else all between the least and the greatest. NULL
 /// equals nothing. `None` when their type has no order that scans know.
-pub(crate) fn values(keys: &ArrayRef) -> Option<PredicateKind> {
+pub(crate) fn values(keys: &ArrayRef, values_max: usize) -> Option<PredicateKind> {
     // Scans compare a float with each of them.
-    let values_max = if keys.data_type().is_floating() { FLOATS_MAX } else { VALUES_MAX };
+    let values_max = if keys.data_type().is_floating() { FLOATS_MAX } else { values_max };
     let mut distinct = HashSet::new();
     for row in 0..keys.len() {
         if keys.is_valid(row) {

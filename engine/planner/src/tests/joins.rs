@@ -461,7 +461,7 @@ fn many_keys_tell_their_range_and_few_tell_themselves() {
     use arrow::array::{ArrayRef, Float64Array, Int64Array, StringArray};
     use proto::PredicateKind::{OneOf, Range};
     use proto::Scalar::{Int, Text};
-    let keys = |keys: Vec<Option<i64>>| values(&(Arc::new(Int64Array::from(keys)) as ArrayRef));
+    let keys = |keys: Vec<Option<i64>>| values(&(Arc::new(Int64Array::from(keys)) as ArrayRef), 1000);
     assert_eq!(keys(vec![]), Some(OneOf(vec![])));
     assert_eq!(keys(vec![None, None]), Some(OneOf(vec![])));
     assert_eq!(keys(vec![Some(3), None, Some(1), Some(3)]), Some(OneOf(vec![Int(1), Int(3)])));
@@ -470,8 +470,8 @@ fn many_keys_tell_their_range_and_few_tell_themselves() {
     let more = [vec![None, Some(-7)], thousand].concat();
     assert_eq!(keys(more), Some(Range { min: Some(Int(-7)), max: Some(Int(999)) }));
     let texts: ArrayRef = Arc::new(StringArray::from(vec!["b", "a", "b"]));
-    assert_eq!(values(&texts), Some(OneOf(vec![Text("a".into()), Text("b".into())])));
+    assert_eq!(values(&texts, 1000), Some(OneOf(vec![Text("a".into()), Text("b".into())])));
     // NaN equals itself in PostgreSQL, and no bound says so.
     let floats: ArrayRef = Arc::new(Float64Array::from(vec![1.0, f64::NAN]));
-    assert_eq!(values(&floats), None);
+    assert_eq!(values(&floats, 1000), None);
 }
