@@ -113,7 +113,8 @@ impl Filter {
             left = Positions::of(found);
         }
         for (set, column) in self.sets_of(view) {
-            if let Some(entries) = set.entries.as_ref().filter(|all| !left.is_empty() && set.values.len() < all.len()) {
+            let excludes_rows = |all: &BooleanBuffer| set.values.len() < all.len() || column.nulls_count() > 0;
+            if let Some(entries) = set.entries.as_ref().filter(|all| !left.is_empty() && excludes_rows(all)) {
                 let found = by_code(column.at(&left).array.as_primitive(), entries);
                 left = narrowed(left, found.values());
             }
