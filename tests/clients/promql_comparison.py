@@ -198,6 +198,7 @@ def main(folder):
     with running("prometheus", *flags, f"--web.listen-address={sys.argv[4]}", "--web.enable-remote-write-receiver"):
         # Most series get samples both in segments and among the recent rows.
         ours[0].write([(labels, samples[:-15]) for labels, samples in all_series])
+        ours[0].sql("ALTER TABLE prometheus SET (timescaledb.compress)")
         ours[0].sql("SELECT compress_chunk(chunk) FROM show_chunks('prometheus') chunk")
         ours[1].write([(labels, samples[-15:]) for labels, samples in all_series])
         until(lambda: prometheus.send("/-/ready", None)[0] == 200)

@@ -7,7 +7,6 @@ use crate::cluster::Session;
 use serde_json::json;
 use std::io::Write;
 use std::net::TcpStream;
-use std::time::Duration;
 
 /// It takes hours, and little memory.
 const SLOW: &str = "query=max_over_time(stddev_over_time(vector(1)[5d:1s])[5d:1s])";
@@ -73,9 +72,12 @@ async fn answers_and_errors_are_those_of_prometheus() {
 
 async fn until_queries_run(session: &Session, count: i64) {
     let running = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'panel' AND state = 'active'";
-    while session.number(running).await != count {
-        tokio::time::sleep(Duration::from_millis(20)).await;
+    for _ in 0..5000 {
+        if session.number(running).await == count {
+            return;
+        }
     }
+    panic!("the number of running queries does not become {count}");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
