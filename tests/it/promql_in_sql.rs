@@ -43,6 +43,9 @@ async fn a_series_that_crosses_nodes_is_computed_whole() {
     let explain = format!("EXPLAIN {}", rows.replace("$1", "'sum(rate(hits[1m]))'"));
     check_answers(&session).await;
     assert_eq!(session.lines(&explain).await.concat().matches("Computes:").count(), 2);
+    let one = r#"EXPLAIN ANALYZE SELECT * FROM promql('hits{n="3"}', to_timestamp(200))"#;
+    let plan = session.lines(one).await.join("\n");
+    assert!(plan.contains("the last of each series") && !plan.contains("Removed by Filter"), "{plan}");
 
     let chunks = "SELECT chunk_schema || '.' || chunk_name FROM timescaledb_information.chunks \
                   WHERE 'dn1' = ANY (data_nodes) ORDER BY range_start";

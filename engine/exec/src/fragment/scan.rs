@@ -15,7 +15,7 @@ use datafusion::common::{Result, Statistics};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::Expr;
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
-use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, ReplaceChildrenOptions};
+use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, ReplaceChildrenOptions, SchedulingType};
 use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, EmptyRecordBatchStream, ExecutionPlan, ExecutionPlanProperties, Partitioning,
@@ -154,7 +154,8 @@ impl ChunkScan {
     }
 }
 
-/// Of a scan of chunks, bound or not: rows in no order, in partitions that mean nothing.
+/// Of a scan of chunks, bound or not: rows in no order, in partitions that mean nothing. A scan yields between its reads, and says
+/// so: DataFusion would otherwise put an operator between it and its filter.
 pub fn scan_properties(schema: SchemaRef, partitions: usize) -> PlanProperties {
     PlanProperties::new(
         EquivalenceProperties::new(schema),
@@ -162,6 +163,7 @@ pub fn scan_properties(schema: SchemaRef, partitions: usize) -> PlanProperties {
         EmissionType::Incremental,
         Boundedness::Bounded,
     )
+    .with_scheduling_type(SchedulingType::Cooperative)
 }
 
 impl DisplayAs for ChunkScan {
