@@ -48,7 +48,7 @@ fn stays_above(input: &LogicalPlan, condition: &Expr) -> bool {
         // Without keys there is a group even of no rows.
         LogicalPlan::Aggregate(_) => condition.is_volatile() || !condition.any_column_refs(),
         LogicalPlan::Distinct(_) | LogicalPlan::Unnest(_) | LogicalPlan::Window(_) => condition.is_volatile(),
-        LogicalPlan::Join(_) => condition.is_volatile() && !condition.any_column_refs(),
+        LogicalPlan::Join(_) | LogicalPlan::Extension(_) => condition.is_volatile() && !condition.any_column_refs(),
         _ => false,
     }
 }
