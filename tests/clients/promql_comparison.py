@@ -34,7 +34,8 @@ GRAMMAR = {
         "<rate>",
         "<over_time>(heat<filter>[<range>]<shift>)",
         "<over_time>(heat<filter>[<range>]<shift>)",
-        "quantile_over_time(<rank>, heat<filter>[<range>]<shift>)",
+        # Where a parameter varies from step to step, Prometheus 2 moves a window in spite of `@`.
+        "quantile_over_time(<rank>, heat<filter>[<range>])",
         "predict_linear(heat<filter>[<range>] offset 1m, <scalar>)",
         "<smooth>_over_time((<vector>)[<subquery>]<shift>)",
         "<function>(<gauge>)",
@@ -44,7 +45,7 @@ GRAMMAR = {
         "(<gauge> <comparison> 20)",
         "<first> <grouping> (2, <gauge>)",
     ],
-    "total": ["<fold> <grouping> (<vector>)", "<fold> <grouping> (<rate>)", "quantile <grouping> (<rank>, <vector>)"],
+    "total": ["<fold> <grouping> (<vector>)", "<fold> <grouping> (<rate>)", "quantile <grouping> (0.57, <vector>)"],
     "joined": [
         "<vector> <arithmetic> <gauge>",
         "<gauge> <comparison> <gauge>",
@@ -60,6 +61,8 @@ GRAMMAR = {
         'label_join(<vector>, "disk", "/", "zone", "disk")',
         'count_values <grouping> ("level", round(<gauge>, 10))',
         'count by (__name__) ({__name__=~"heat|b.*", zone!="east"})',
+        # Prometheus evaluates the rank only once if the vector has `@`.
+        "quantile <grouping> (<rank>, heat<filter>)",
         "absent(<gauge>)",
         "absent_over_time(heat<filter>[<range>])",
         "timestamp(heat<filter>)",
