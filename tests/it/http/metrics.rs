@@ -11,7 +11,7 @@ const JSON: &str = "Content-Type: application/json";
 
 fn get(port: Port, path: &str) -> Answer {
     let mut socket = TcpStream::connect(port.0).unwrap();
-    socket.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
+    socket.write_all(format!("GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", port.0).as_bytes()).unwrap();
     Answer::of(socket)
 }
 
