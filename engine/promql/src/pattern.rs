@@ -116,7 +116,13 @@ impl<'a> Reader<'a> {
                 literal => Piece::Literal(literal),
             });
         }
-        Ok(pieces)
+        // A pattern such as `a)|(b` would close the group that anchors it.
+        let depth = pieces.iter().try_fold(0_usize, |depth, piece| match piece {
+            Piece::Capture(_) => Some(depth + 1),
+            Piece::Syntax(syntax) if syntax.ends_with(':') => Some(depth + 1),
+            _ => depth.checked_sub(usize::from(piece.is(")"))),
+        });
+        depth.map(|_| pieces).ok_or("unexpected )")
     }
 
     /// After `(`.
@@ -290,7 +296,7 @@ mod tests {
             let pattern = Pattern::parse(text, BYTES_MAX).unwrap_or_else(|why| panic!("{text}: {why}"));
             assert!(pattern.matches(matching) && !pattern.matches(other), "{text}");
         }
-        for text in ["[a", "(a", r"a\", r"\1", r"\y", r"\x4", "(?=a)", "[b-a]", "*"] {
+        for text in ["[a", "(a", "a)|(b", r"a\", r"\1", r"\y", r"\x4", "(?=a)", "[b-a]", "*"] {
             assert!(Pattern::parse(text, BYTES_MAX).is_err(), "{text}");
         }
     }
