@@ -18,6 +18,7 @@ const INDEXED: &[Case] = &[
     ("url = '/item/12'", |n| n % 3000 == 12),
     ("attrs->>'order' = 'o\"5'", |n| n == 5),
     ("attrs->>'order' IN ('o\"5', 'o\"6')", |n| n == 5 || n == 6),
+    ("attrs->'cart'->>'sum' = '100.50' OR attrs->'cart'->>'sum' = '1.5'", |n| n == 100),
     ("attrs->'cart'->>'sum' = '100.50'", |n| n == 100),
     (r#"attrs @> '{"cart": {"sum": 1.005e2}}'"#, |n| n == 100),
     (r#"'{"tags": [20.0, null]}' <@ attrs"#, |n| n == 20),
@@ -61,11 +62,13 @@ async fn plan_has(session: &Session, query: &str, words: &str) -> bool {
 }
 
 async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let mut ticks = tokio::time::interval(Duration::from_millis(200));
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     for _ in 0..300 {
+        ticks.tick().await;
         if holds().await {
             return;
         }
-        tokio::time::sleep(Duration::from_millis(200)).await;
     }
     panic!("waited in vain for {what}");
 }
@@ -112,7 +115,7 @@ async fn indexes_and_conditions_in_the_store_change_no_answer() {
     assert!(plan_has(&session, "SELECT * FROM events WHERE device ~ '_3[34]'", "Rows decoded: 340").await);
     session.run("PREPARE one(text, text) AS SELECT n FROM events WHERE attrs->>$1 = $2").await;
     for n in [1, 16_999, 50, 17_001] {
-        assert_eq!(session.number(&format!("EXECUTE one('order', 'o\"{n}')")).await, n);
+        assert_eq!(session.value(&format!("EXECUTE one('order', 'o\"{n}')")).await, n.to_string());
     }
 
     // The condition fails on one device, which is first hidden and then removed.
@@ -144,7 +147,7 @@ async fn an_index_follows_its_rows_until_it_is_dropped() {
     let both = "SELECT hypertable_index_size('by_id')";
     until("the copy's index", async || session.number(both).await > bytes).await;
     assert_eq!(
-        session.number("SELECT sum(index_bytes) FROM chunks_detailed_size('events')").await,
+        session.number("SELECT sum(index_bytes)::bigint FROM chunks_detailed_size('events')").await,
         session.number(both).await
     );
     cluster.kill(Member::Node(0));

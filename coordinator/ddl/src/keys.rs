@@ -1,6 +1,5 @@
 //! PRIMARY KEY, UNIQUE and unique indexes out of `CREATE TABLE`, `ALTER TABLE` and `CREATE UNIQUE INDEX`: which columns,
-//! and the name PostgreSQL would give where the statement gives none. Keys are checked where rows are staged; there is
-//! no index to build.
+//! and the name PostgreSQL would give where the statement gives none. Keys are checked where rows are staged.
 
 use super::columns::{checked_name, unserved};
 use super::names::free_name;

@@ -76,7 +76,7 @@ type Plan = Arc<dyn ExecutionPlan>;
 pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
     if let Some(filter) = node.downcast_ref::<FilterExec>() {
         let predicate = parameter::with_values(filter.predicate(), &filter.input().schema(), values)?;
-        let scan = filter.input().downcast_ref::<BoundScan>().and_then(|scan| scan.below_filter(&predicate));
+        let scan = scan_predicates::filtered(filter.input(), &predicate, values);
         return Ok(match SieveExec::of(filter, Arc::clone(&predicate)) {
             Some(sieve) if let Some(scan) = &scan => Arc::new(sieve.over(Arc::clone(scan))),
             Some(sieve) => Arc::new(sieve),

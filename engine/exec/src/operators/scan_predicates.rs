@@ -4,6 +4,9 @@
 //! The filter stays, and it alone reports errors: the store also has values that the statement does not see. Only the filter right
 //! above the scan is used, so a query's own conditions never pass the filter of a row-level policy.
 
+use super::Plan;
+use crate::bind::BoundScan;
+use crate::fragment::parameter::{self, Values};
 use crate::store::ScanColumn;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
@@ -15,6 +18,8 @@ use datafusion::physical_expr::expressions::{
 };
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
+use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::replace_children_if_necessary;
 use functions::first_of_group::FIRST_OF_GROUP;
 use lowering::routine::RoutineFunction;
 use proto::{ColumnPredicate, JsonCondition, PredicateKind, Scalar, ValueTest};
@@ -29,6 +34,20 @@ type Expr = Arc<dyn PhysicalExpr>;
 const PASSING_ONE_IN: usize = 4;
 /// It then lets so many rows through for each one that it has just tested.
 const PAUSE_FACTOR: usize = 16;
+
+/// The input of a filter, with a scan that knows the condition. `None` if nothing changes. A projection may lie between them: it
+/// computes what the condition uses several times.
+pub(super) fn filtered(input: &Plan, condition: &Expr, values: &dyn Values) -> Option<Plan> {
+    let Some(projection) = input.downcast_ref::<ProjectionExec>() else {
+        return input.downcast_ref::<BoundScan>()?.below_filter(condition);
+    };
+    let (scan, schema) = (projection.input().downcast_ref::<BoundScan>()?, projection.input().schema());
+    let inlined = Arc::clone(condition).transform_up(|part| match part.downcast_ref::<Column>().map(Column::index) {
+        Some(at) => parameter::with_values(&projection.expr()[at].expr, &schema, values).map(Transformed::yes),
+        None => Ok(Transformed::no(part)),
+    });
+    replace_children_if_necessary(Arc::clone(input), vec![scan.below_filter(&inlined.ok()?.data)?]).ok()
+}
 
 /// What `condition` adds to the `known` predicates of a scan of these columns. Tests come last.
 pub(crate) fn scan_predicates(
@@ -183,6 +202,12 @@ fn starting_with(prefix: String) -> Option<PredicateKind> {
 fn json(part: &Expr) -> Option<JsonCondition> {
     if let Some((whole, document)) = call_with_text(part, "jsonb_contains") {
         return whole.is::<Column>().then(|| JsonCondition::Contains(document.to_owned()));
+    }
+    if let Some(either) = part.downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Or) {
+        let JsonCondition::Member { path, mut texts } = json(either.left())? else { return None };
+        let JsonCondition::Member { path: other, texts: more } = json(either.right())? else { return None };
+        texts.extend(more);
+        return (path == other).then_some(JsonCondition::Member { path, texts });
     }
     let (member, items) = match part.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
         Some(list) => (list.expr(), list.list()),
