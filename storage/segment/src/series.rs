@@ -173,7 +173,7 @@ pub fn check_series(segment: &Arc<OpenSegment>) -> Result<(), StorageError> {
 #[cfg(test)]
 mod tests {
     use super::super::blocks::BlockWriter;
-    use super::super::{SegmentRecord, SegmentRows, check_statistics, same_seq};
+    use super::super::{PAGE_ROWS, SegmentRecord, SegmentRows, check_statistics, same_seq};
     use super::*;
     use arrow::array::{Array, AsArray, StringArray, TimestampMicrosecondArray};
     use arrow::datatypes::Int64Type;
@@ -189,7 +189,7 @@ mod tests {
 
     const CHUNK: ReplicaId = ReplicaId(7);
     /// Rows of each host. The second ends where a reader of the whole segment ends a batch.
-    const HOSTS: [(&str, usize); 4] = [("a", 100), ("b", READ_ROWS - 100), ("c", 50), ("d", 70)];
+    const HOSTS: [(&str, usize); 4] = [("a", 100), ("b", PAGE_ROWS - 100), ("c", 50), ("d", 70)];
 
     fn layout() -> ChunkLayout {
         let sort = vec![ColumnId(1), ColumnId(2)];
@@ -214,7 +214,7 @@ mod tests {
                     .map(Some)
                     .collect::<TimestampMicrosecondArray>(),
             ),
-            Arc::new((0..READ_ROWS as i64 + 120).map(Some).collect::<Int64Array>()),
+            Arc::new((0..PAGE_ROWS as i64 + 120).map(Some).collect::<Int64Array>()),
         ];
         let fields = arrays.iter().zip(["host", "time", name]).zip(1..).map(|((array, name), id)| {
             Field::new(name, array.data_type().clone(), true).with_metadata([(FIELD_ID, format!("{id}"))])
@@ -222,7 +222,7 @@ mod tests {
         let batch = RecordBatch::try_new(Arc::new(Schema::new(fields.collect::<Vec<_>>())), arrays).unwrap();
         let ids = (1..=3).map(ColumnId).collect();
         let batches = vec![(same_seq(CommitSeq(5), batch.num_rows()), batch)];
-        let rows = SegmentRows { batches, ids, time: Some((0, READ_ROWS as i64)) };
+        let rows = SegmentRows { batches, ids, time: Some((0, PAGE_ROWS as i64)) };
         let (record, _) = super::super::write(vfs, &dir, CHUNK, 1, &layout(), rows).unwrap();
         let path = dir.join(record.file_name(CHUNK));
         (record, path)
@@ -318,17 +318,17 @@ mod tests {
             let row = format!("the directory of series is wrong about row {row}");
             assert!(told.contains("7-1.parquet") && told.ends_with(&row), "{told} instead of: {row}");
         };
-        let number = |entries| with_value(entries, 2, |_| Arc::new(Int64Array::from(vec![99, 65_535, 65_585, 0])));
-        lie(told_of(number), READ_ROWS + 119);
+        let number = |entries| with_value(entries, 2, |_| Arc::new(Int64Array::from(vec![99, 8191, 8241, 0])));
+        lie(told_of(number), PAGE_ROWS + 119);
         let host = |entries| with_value(entries, 0, |_| Arc::new(StringArray::from(vec!["a", "b", "x", "d"])));
-        lie(told_of(host), READ_ROWS + 49);
+        lie(told_of(host), PAGE_ROWS + 49);
         lie(told_of(|entries| with_end(entries, 0, -1)), 100);
-        lie(told_of(|entries| with_end(entries, 2, 1)), READ_ROWS + 50);
+        lie(told_of(|entries| with_end(entries, 2, 1)), PAGE_ROWS + 50);
         lie(told_of(|entries| without(entries, 0)), 100);
         // Its rows end together with a batch of the reader.
-        lie(told_of(|entries| without(entries, 1)), READ_ROWS - 1);
+        lie(told_of(|entries| without(entries, 1)), PAGE_ROWS - 1);
         // The directory says that no other row has the time of the last one.
-        lie(told_of_rows("c", |entries| entries), READ_ROWS + 49);
+        lie(told_of_rows("c", |entries| entries), PAGE_ROWS + 49);
         for told in [told_of(|entries| with_end(entries, 3, 1)), told_of(|entries| without(entries, 3))] {
             let told = told.expect("the lie is found");
             assert!(told.contains("7-1.parquet") && told.contains("does not cover the rows"), "{told}");
@@ -344,7 +344,7 @@ mod tests {
         let kind = PredicateKind::OneOf(vec![Scalar::Text("c".to_owned())]);
         let predicates = [ColumnPredicate { column: ColumnId(1), kind }];
         let series = segment.series(&predicates, &ScanTally::default()).unwrap().unwrap();
-        let start = READ_ROWS as u32;
+        let start = PAGE_ROWS as u32;
         let (rows, decided) = series.select(&predicates, std::slice::from_ref(&(0..record.rows as u32)));
         assert_eq!((rows.len(), &rows[0], decided), (1, &(start..start + 50), vec![0]));
     }
