@@ -24,7 +24,7 @@ const TABLES: [&str; 12] = [
 const ALL: &str = "readings JOIN devices ON device = id JOIN sites USING (site)";
 
 /// Each with whether readings are grouped below the joins. `@` stands for `ALL`.
-const QUERIES: [(&str, bool); 17] = [
+const QUERIES: [(&str, bool); 18] = [
     ("SELECT region, count(*), count(i), sum(i), avg(i), avg(f), max(f), min(time), sum(added) FROM @ GROUP BY 1", true),
     ("SELECT sum(price), avg(price), sum(free), avg(free), count(*) FILTER (WHERE i > 20), max(region) FROM @", true),
     ("SELECT time_bucket('1 day', time), region, count(DISTINCT device), sum(f) FROM @ GROUP BY 1, 2", true),
@@ -35,6 +35,8 @@ const QUERIES: [(&str, bool); 17] = [
     ("SELECT region, sum(site), count(*) FROM @ GROUP BY 1", false),
     // Only the readings of a missing device would divide by zero.
     ("SELECT region, sum(100 / i) FROM @ GROUP BY 1", false),
+    // Only the ids of devices without readings would not parse.
+    ("SELECT time FROM readings JOIN devices ON device = id JOIN sites s ON s.site = right(replace(id, 'd105', 'x'), 1)::integer WHERE region = 'r1'", false),
     ("SELECT region, site, count(*) FROM @ GROUP BY ROLLUP (1, 2)", false),
     ("SELECT * FROM @ WHERE region = 'r1' AND i + site < 12", false),
     ("SELECT id FROM devices WHERE NOT EXISTS (SELECT FROM readings WHERE device = id)", true),
@@ -79,6 +81,9 @@ async fn statistics_change_plans_and_no_answers() {
     let devices =
         session.number("SELECT count(DISTINCT id) FROM devices JOIN sites USING (site) WHERE region = 'r1'").await;
     assert!(filtered.contains(&format!("Runtime Filter: device, {devices} values")), "{filtered}");
+    // A join without keys broadcasts one row at most, and these are known to be more.
+    let crossed = plan(&session, "SELECT time, site FROM readings, sites").await;
+    assert!(!crossed.contains("Broadcast"), "{crossed}");
     for (query, is_early) in QUERIES {
         let query = query.replace('@', ALL);
         let (plan, expected) = (plan(&session, &query).await, sorted(&model, &query).await);

@@ -7,9 +7,11 @@
 use crate::formulas::joined;
 use crate::logical::{Estimator, column_of};
 use crate::{ROWS_MIN, has_effects, unprojected};
+use arrow::datatypes::DataType;
+use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, JoinConstraint, JoinType, NullEquality, Result};
-use datafusion::logical_expr::utils::{conjunction, split_conjunction};
-use datafusion::logical_expr::{Expr, Filter, Join, LogicalPlan, Projection};
+use datafusion::logical_expr::utils::{conjunction, merge_schema, split_conjunction};
+use datafusion::logical_expr::{Expr, ExprSchemable, Filter, Join, LogicalPlan, Projection};
 use exec::fragment::estimate::Estimate;
 use std::sync::Arc;
 
@@ -95,7 +97,7 @@ impl Graph<'_, '_> {
 
     fn add(&mut self, plan: &LogicalPlan) {
         use JoinType::{Inner, Left, LeftAnti, LeftSemi};
-        match Some(unprojected(plan)).filter(|node| !has_effects(node)) {
+        match Some(unprojected(plan)).filter(|node| !has_effects(node) && !parses_texts(node)) {
             Some(LogicalPlan::Join(join))
                 if join.join_type == Inner && join.null_equality == NullEquality::NullEqualsNothing =>
             {
@@ -186,6 +188,18 @@ impl Graph<'_, '_> {
         let conditions = self.conditions.extract_if(.., |condition| is_over(condition, inputs));
         conjunction(keys.map(|(left, right)| left.eq(right)).chain(conditions))
     }
+}
+
+/// Whether it is a join that casts a text. The joins below it may be what removes the texts that do not parse, so it keeps its inputs.
+fn parses_texts(plan: &LogicalPlan) -> bool {
+    let is_text = |expr: &Expr| matches!(expr.get_type(&merge_schema(&plan.inputs())), Ok(DataType::Utf8));
+    let parses = |part: &Expr| match part {
+        Expr::Cast(cast) => is_text(&cast.expr),
+        Expr::ScalarFunction(call) => call.name().starts_with("cast_") && call.args.iter().any(is_text),
+        _ => false,
+    };
+    matches!(plan, LogicalPlan::Join(_))
+        && plan.expressions().iter().any(|expr| expr.exists(|part| Ok(parses(part))).unwrap_or(true))
 }
 
 fn is_over(expr: &Expr, inputs: &[&Input]) -> bool {

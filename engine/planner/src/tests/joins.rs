@@ -430,7 +430,7 @@ async fn a_side_too_large_to_send_is_joined_above() {
     }
     // What is small beside it is sent all the same.
     let plan =
-        explained("SELECT count(*) FROM big a JOIN many m ON a.time = m.time JOIN few f ON f.host = a.host").await;
+        explained("SELECT count(*) FROM big a JOIN few f ON f.host = a.host JOIN many m ON a.time = m.time").await;
     assert!(plan.contains("rows to each data node"), "{plan}");
 }
 

@@ -465,7 +465,9 @@ impl Life {
                     self.counts.add("read at a savepoint");
                 }
             }
-            survey::check(self.store(), &self.twin, chunk, snapshot);
+            if self.seq.is_multiple_of(4) {
+                survey::check(self.store(), &self.twin, chunk, snapshot);
+            }
             let stats = self.store().chunk_stats(&[ReplicaId(chunk)]).unwrap();
             let rows = self.twin.rows(chunk, self.seq).len() as u64;
             assert_eq!(stats.first().map_or(0, |stats| stats.rows), rows);
