@@ -8,7 +8,7 @@ use arrow::array::{
     new_null_array,
 };
 use arrow::compute::{concat, take};
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef, UInt32Type};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, UInt32Type};
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::ColumnarValue;
@@ -248,12 +248,10 @@ impl OfEntries {
 }
 
 impl PhysicalExpr for OfEntries {
-    fn data_type(&self, _: &Schema) -> Result<DataType> {
-        if self.as_codes { Ok(coded_type()) } else { self.expr.data_type(&self.alone) }
-    }
-
-    fn nullable(&self, _: &Schema) -> Result<bool> {
-        self.expr.nullable(&self.alone)
+    /// With its metadata, which tells `jsonb` and other types from text.
+    fn return_field(&self, _: &Schema) -> Result<FieldRef> {
+        let field = self.expr.return_field(&self.alone)?;
+        Ok(if self.as_codes { Arc::new(field.as_ref().clone().with_data_type(coded_type())) } else { field })
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
