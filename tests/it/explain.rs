@@ -51,6 +51,7 @@ async fn tells_the_truth(shape: Shape) {
     let within = analyzed(&session, "SELECT * FROM readings WHERE time <@ tstzrange('2024-01-02', '2024-01-03')").await;
     assert_eq!(within["Actual Rows"], DEVICES * PER_DAY);
     assert_eq!(scans(&within)[0]["Chunks excluded during planning"], (DAYS - 1) * NODES);
+    assert!(scans(&within).iter().all(|scan| scan["Bytes"]["read"].as_u64().unwrap() > 0), "{within}");
 
     // Whole days are chunks: planning leaves one chunk to each node, and all of its rows.
     let sql =
@@ -67,11 +68,10 @@ async fn tells_the_truth(shape: Shape) {
             assert_eq!(scan["Chunks excluded during planning"], (DAYS - 1) * NODES);
             assert_eq!((&scan["Read"]["chunks"]["count"], &scan["Read"]["chunks"]["of"]), (&1.into(), &1.into()));
             assert_eq!((&scan["Read"]["segments"]["count"], &scan["Read"]["segments"]["of"]), (&1.into(), &1.into()));
-            assert!(scan["Bytes"]["read"].as_u64().unwrap() > 0, "{scan}");
         }
         nodes(run).into_iter().for_each(|node| times_and_traffic_are_plausible(node, shape));
     }
-    // Footers and page indexes of segments that are open by now come from memory.
+    // Footers and pages that were read before come from memory.
     for scan in scans(&again) {
         assert!(scan["Bytes"]["from memory"].as_u64().unwrap() > 0, "{scan}");
     }

@@ -4,15 +4,15 @@ use crate::Kernels;
 use fearless_simd::prelude::*;
 use fearless_simd::{u32x8, u64x4};
 
-/// Odd numbers without a pattern. They have 32 bits because AVX2 and NEON multiply no wider lanes.
+/// The golden ratio, and the factors of MurmurHash3's finalizer. They have 32 bits because AVX2 and NEON multiply no wider lanes.
 const FACTORS: [u32; 3] = [0x9e37_79b1, 0x85eb_ca6b, 0xc2b2_ae35];
 
 /// The hash of one key. A table should use its upper bits.
 #[inline]
 pub fn hash(key: u64) -> u32 {
-    let high = ((key >> 32) as u32).wrapping_mul(FACTORS[0]);
-    let both = (key as u32 ^ high ^ (high >> 15)).wrapping_mul(FACTORS[1]);
-    (both ^ (both >> 15)).wrapping_mul(FACTORS[2])
+    let both = key as u32 ^ ((key >> 32) as u32).wrapping_mul(FACTORS[0]);
+    let both = (both ^ (both >> 16)).wrapping_mul(FACTORS[1]);
+    (both ^ (both >> 13)).wrapping_mul(FACTORS[2])
 }
 
 impl Kernels {
@@ -30,9 +30,9 @@ fn hashes<S: Simd>(simd: S, keys: &[u64], out: &mut [u32]) -> usize {
         let first: u32x8<S> = u64x4::from_slice(simd, &keys[..4]).bitcast();
         let second: u32x8<S> = u64x4::from_slice(simd, &keys[4..]).bitcast();
         let (low, high) = first.deinterleave(second);
-        let high = high * FACTORS[0];
-        let both = (low ^ high ^ (high >> 15u32)) * FACTORS[1];
-        ((both ^ (both >> 15u32)) * FACTORS[2]).store_slice(out);
+        let both = low ^ (high * FACTORS[0]);
+        let both = (both ^ (both >> 16u32)) * FACTORS[1];
+        ((both ^ (both >> 13u32)) * FACTORS[2]).store_slice(out);
     }
     keys.len() / 8 * 8
 }
