@@ -122,6 +122,11 @@ impl ColumnPages {
         self.parts(rows, keep).and_then(|parts| joined(parts, self.coded))
     }
 
+    /// Frees the pages that end before `row`. The next column is then decoded into memory that the processor has cached.
+    pub(super) fn forget_before(&mut self, row: u32) {
+        self.pages.retain(|(rows, _)| rows.end > row);
+    }
+
     /// Which of the rows may match, as far as it can be told without making a text: a predicate is held against each entry of
     /// a dictionary once. `None`: it cannot.
     pub(super) fn matching(

@@ -30,6 +30,8 @@ use std::sync::Arc;
 const NARROW_BELOW: usize = 32;
 /// Wanted rows that are closer than this are read in one go.
 const NARROW_GAP_ROWS: usize = 128;
+/// Stretches of wanted rows are sliced out if they are this long on average. Shorter ones are quicker to filter.
+const STRETCH_ROWS_MIN: usize = 512;
 
 pub struct SegmentScan {
     segment: Arc<OpenSegment>,
@@ -182,9 +184,9 @@ impl SegmentScan {
         let shown = shown.filter(|shown| shown.true_count() < shown.len());
         let count = ranges.iter().map(|range| range.len()).sum::<usize>();
         // In a sorted segment the shown rows mostly follow each other.
-        let stretches =
-            shown.as_ref().map_or(0, |shown| shown.values().set_slices().take(count / NARROW_GAP_ROWS + 1).count());
-        let long = stretches * NARROW_GAP_ROWS < count;
+        let long = shown.as_ref().is_none_or(|shown| {
+            shown.values().set_slices().nth((shown.true_count() / STRETCH_ROWS_MIN).max(1)).is_none()
+        });
         let narrow = match &shown {
             Some(shown) if long || shown.true_count() * NARROW_BELOW < count => narrowed(ranges, shown.values()),
             _ => (ranges.to_vec(), shown.clone()),
@@ -211,11 +213,14 @@ impl SegmentScan {
                     None => {
                         let pages = self.pages.get_mut(root).expect("it is read in pages");
                         match &narrow.1 {
-                            Some(rows) if !long => pages.read_kept(&narrow.0, rows)?,
+                            Some(rows) if !long || narrow.0.len() > 1 => pages.read_kept(&narrow.0, rows)?,
                             rows => kept(&pages.read(&narrow.0)?, rows)?,
                         }
                     }
                 };
+                if let Some((pages, last)) = self.pages.get_mut(root).zip(ranges.last()) {
+                    pages.forget_before(last.end);
+                }
                 columns.insert(*root, column);
             }
         }
@@ -342,10 +347,12 @@ pub(super) fn last_rows_of(
 
 /// Fewer rows around the shown ones, and which of them are shown; `None`: all.
 fn narrowed(ranges: &[Range<u32>], shown: &BooleanBuffer) -> (Vec<Range<u32>>, Option<BooleanArray>) {
+    // Each window is an array for each column, and a gap within one range seldom saves a page.
+    let gap_rows = NARROW_GAP_ROWS.max(shown.len() / ranges.len().max(1) / 2);
     let mut windows: Vec<Range<usize>> = Vec::new();
     for (start, end) in shown.set_slices() {
         match windows.last_mut() {
-            Some(last) if start - last.end < NARROW_GAP_ROWS => last.end = end,
+            Some(last) if start - last.end < gap_rows => last.end = end,
             _ => windows.push(start..end),
         }
     }
