@@ -20,7 +20,7 @@ pub(super) const OUTPUT_BYTES: usize = 64 << 10;
 /// While a statement runs, the socket is read this far, so that a client that goes away is noticed.
 const READ_AHEAD_BYTES_MAX: usize = 64 << 10;
 
-/// One read from the socket.
+/// One read from the socket, except within a large CopyData.
 const READ_BYTES: usize = 16 << 10;
 
 /// CopyData is passed on in pieces of at most this size.
@@ -49,9 +49,10 @@ impl Inlet {
     }
 
     async fn fill(&mut self) -> Result<(), End> {
-        self.input.reserve(READ_BYTES);
+        let read_bytes = self.copy_left_bytes.clamp(READ_BYTES, COPY_PIECE_BYTES_MAX);
+        self.input.reserve(read_bytes);
         // A large message leaves a large buffer behind; it is no reason to read far ahead.
-        let mut room = (&mut self.input).limit(READ_BYTES);
+        let mut room = (&mut self.input).limit(read_bytes);
         match self.socket.read_buf(&mut room).await {
             Ok(0) | Err(_) => Err(End::Gone),
             Ok(_) => {
