@@ -27,7 +27,7 @@ const RETRY_PAGES: usize = 8;
 
 /// Packs columns one after another, with the same compressors.
 pub struct ColumnPacker {
-    symbols: Compressor<'static>,
+    pub(crate) symbols: Compressor<'static>,
     pub(crate) repetitions: Compressor<'static>,
     /// For texts.
     pub(crate) words: Compressor<'static>,

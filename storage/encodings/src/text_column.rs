@@ -19,6 +19,8 @@ use parquet::schema::types::ColumnDescPtr;
 const SMALL_DICTIONARY_BYTES_MAX: usize = 4 << 20;
 /// A page of long texts ends early.
 const PAGE_BYTES: usize = 1 << 20;
+/// The compression of plain texts is chosen by this part of their first page.
+const SAMPLED_PART: usize = 4;
 /// Longer texts are shortened in statistics.
 const BOUND_BYTES_MAX: usize = 64;
 const BLOOM_FALSE_POSITIVES: f64 = 0.05;
@@ -94,6 +96,7 @@ impl ColumnPacker {
         let mut chunk = ColumnChunk::new(description, Encoding::PLAIN);
         let (mut values, nulls) = (texts.codes.iter().map(|code| texts.entries[*code as usize]), array.nulls());
         let (mut page, mut start, mut bytes, mut all_bounds) = (Vec::new(), 0, 0, Vec::new());
+        let mut is_random = false;
         for end in 1..=array.len() {
             if nulls.is_none_or(|nulls| nulls.is_valid(end - 1)) {
                 let text = values.next().expect("each value has a code");
@@ -101,7 +104,11 @@ impl ColumnPacker {
                 bytes += text.len();
             }
             if end.is_multiple_of(PAGE_ROWS) || bytes >= PAGE_BYTES || end == array.len() {
-                let payload = Payload::new(plain(&page), Some(&mut self.words))?;
+                if start == 0 && end < array.len() {
+                    is_random = self.is_random(&page[..page.len().div_ceil(SAMPLED_PART)])?;
+                }
+                let compressor = if is_random { &mut self.symbols } else { &mut self.words };
+                let payload = Payload::new(plain(&page), Some(compressor))?;
                 let bounds = bounds_of(page.drain(..));
                 chunk.add_page(&array.slice(start, end - start), payload, bounds.map(shortened))?;
                 all_bounds.extend(bounds.into_iter().flat_map(|(min, max)| [min, max]));
@@ -109,6 +116,13 @@ impl ColumnPacker {
             }
         }
         Ok((chunk, bounds_of(all_bounds.into_iter())))
+    }
+
+    /// Whether a search for repetitions gains next to nothing, as with ids and hashes.
+    fn is_random(&mut self, sample: &[&str]) -> Result<bool> {
+        let bytes = plain(sample);
+        let searched = self.words.compress(&bytes)?.len();
+        Ok(self.symbols.compress(&bytes)?.len() <= searched + searched / 32)
     }
 }
 
