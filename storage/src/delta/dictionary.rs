@@ -5,6 +5,7 @@
 
 use super::budget::{Budget, Charge};
 use super::entries::{Entries, PIECE_BYTES};
+use super::short_texts::ShortTexts;
 use arrow::array::{Array, ArrayRef, StringArray, UInt32Array};
 use arrow::buffer::{Buffer, OffsetBuffer};
 use hashbrown::HashTable;
@@ -114,11 +115,18 @@ impl Writer {
         let budget = &self.charge.budget;
         let bytes_max = BYTES_MAX.min(self.bytes + budget.max.saturating_sub(budget.used()));
         let (mut codes, mut last, mut step) = (Vec::with_capacity(texts.len()), 0u32, 0u32);
+        let mut short = ShortTexts::new(texts);
         for text in texts {
             let Some(text) = text.map(str::as_bytes) else {
                 codes.push(0);
                 continue;
             };
+            let slot = short.slot(codes.len());
+            if let Some(Some(code)) = slot {
+                last = *code;
+                codes.push(last);
+                continue;
+            }
             // Texts come in runs, or in the same order again and again. A right guess saves two cache misses.
             let guess = last.wrapping_add(step);
             let code = if step <= 1 && (guess as usize) < self.codes.len() && self.text(guess) == text {
@@ -134,6 +142,9 @@ impl Writer {
                     None => return None,
                 }
             };
+            if let Some(slot) = slot {
+                *slot = Some(code);
+            }
             (step, last) = (code.wrapping_sub(last), code);
             codes.push(code);
         }

@@ -24,6 +24,7 @@ mod lookup;
 mod metadata;
 mod rows;
 mod scan;
+mod short_texts;
 mod uuids;
 mod view;
 mod watermarks;
