@@ -17,6 +17,7 @@ use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr};
 use datafusion::physical_plan::aggregates::order::GroupClusteringMode;
 use datafusion::physical_plan::aggregates::{
@@ -179,6 +180,8 @@ struct Table {
     /// Its rows are states.
     merges: bool,
     functions: Vec<Function>,
+    /// For each function, an earlier one that adds up the same states. Only that one is given the rows.
+    twins: Vec<Option<usize>>,
     schema: SchemaRef,
     /// The group of each run, or of each row.
     found: Vec<usize>,
@@ -237,6 +240,7 @@ impl Table {
             groups: Groups::new(types)?,
             merges,
             functions: functions.collect::<Result<_>>()?,
+            twins: if merges { Vec::new() } else { twins(aggregate) },
             schema: aggregate.schema(),
             found: Vec::new(),
             of_rows: Vec::new(),
@@ -254,7 +258,7 @@ impl Table {
         self.groups.find(&keys, &mut self.found)?;
         self.of_rows.clear();
         let groups_count = self.groups.len();
-        for function in &mut self.functions {
+        for (function, _) in self.functions.iter_mut().zip(&self.twins).filter(|(_, twin)| twin.is_none()) {
             let input = function.input(batch)?;
             if let Some(ends) = &ends {
                 if let Some(states) = function.states(&input, ends)? {
@@ -295,6 +299,14 @@ impl Table {
         if self.len() == 0 {
             return Ok(None);
         }
+        for (at, twin) in self.twins.iter().enumerate() {
+            let Some(twin) = *twin else { continue };
+            let shared = self.functions[twin].groups.state(EmitTo::All)?;
+            let all: Vec<usize> = (0..self.groups.len()).collect();
+            for function in [twin, at] {
+                self.functions[function].groups.merge_batch(&shared, &all, all.len())?;
+            }
+        }
         let mut columns = self.groups.take_keys()?;
         for function in &mut self.functions {
             match states {
@@ -318,6 +330,19 @@ impl Table {
         }
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
+}
+
+/// `sum` and `avg` of the same numerics have the same states, and reading the numerics is most of their work.
+fn twins(aggregate: &AggregateExec) -> Vec<Option<usize>> {
+    let input = aggregate.input().schema();
+    let totals = aggregate.aggr_expr().iter().zip(aggregate.filter_expr()).map(|(function, filter)| {
+        let is_plain = filter.is_none() && !function.is_distinct() && function.order_bys().is_empty();
+        let argument =
+            function.expressions().pop().filter(|_| is_plain && matches!(function.fun().name(), "sum" | "avg"))?;
+        (argument.data_type(&input).ok()? == types::numeric::FREE).then_some(argument.downcast_ref::<Column>()?.index())
+    });
+    let totals: Vec<Option<usize>> = totals.collect();
+    (0..totals.len()).map(|at| totals[..at].iter().position(|other| other.is_some() && *other == totals[at])).collect()
 }
 
 impl Function {
