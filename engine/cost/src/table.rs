@@ -60,9 +60,12 @@ impl ColumnStatistics {
         let count = (keys.len() as f64).max(1.0);
         let valid = count / (count + nulls_count as f64);
         let seen = keys.chunk_by(|a, b| a == b).count() as f64;
-        let once = keys.chunk_by(|a, b| a == b).filter(|run| run.len() == 1).count() as f64;
-        // The estimator of Haas and Stokes, which PostgreSQL uses too.
-        let distinct = (count * seen / (count - once + once * count / (rows * valid).max(count))).max(1.0);
+        let [once, twice] =
+            [1, 2].map(|times| keys.chunk_by(|a, b| a == b).filter(|run| run.len() == times).count() as f64);
+        // Chao's estimator for a sample without replacement. Unlike PostgreSQL's, it is not misled by a few very common values.
+        let unsampled = (rows * valid - count).max(0.0);
+        let unseen = once * once * unsampled / (2.0 * twice * unsampled + once * count).max(1.0);
+        let distinct = (seen + unseen).max(1.0);
         let quantiles = keys.iter().copied().step_by(keys.len().div_ceil(QUANTILES_MAX).max(1)).collect();
         ColumnStatistics { rows, sampled, distinct, valid, quantiles, text_bytes: text_bytes as f64 * valid / count }
     }
