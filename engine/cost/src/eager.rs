@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 /// Grouping pays from this many rows for each group. It is cheap where the rows of a group follow each other.
 const CLUSTERED_GROUP_ROWS_MIN: f64 = 8.0;
-const GROUP_ROWS_MIN: f64 = 32.0;
+const GROUP_ROWS_MIN: f64 = 64.0;
 /// A join that leaves a smaller share of scattered rows is the cheaper way to reduce them.
 const JOINED_SHARE_MIN: f64 = 0.25;
 

@@ -32,7 +32,7 @@ const VALUES_MAX: usize = 1_000;
 /// A scan that finds series by their keys gets more values, while they are a small share of its series and of its rows.
 const SERIES_MAX: usize = 10_000;
 const SERIES_SHARE_MAX: f64 = 0.25;
-const ROWS_PER_VALUE_MIN: f64 = 200.0;
+const ROWS_PER_VALUE_MIN: f64 = 1_000.0;
 const FLOATS_MAX: usize = 16;
 /// Of all sides together: a request must stay well below `proto::MESSAGE_BYTES_MAX`.
 const SIDES_BYTES_MAX: usize = 24 << 20;
