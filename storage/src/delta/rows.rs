@@ -134,6 +134,11 @@ impl DeltaRows {
         self.series_column.filter(|_| INDEXED_ROWS.contains(&self.len))
     }
 
+    /// How many series the chunk's dictionary has, or 0.
+    pub(crate) fn series_count(&self) -> usize {
+        self.series_column.and_then(|id| self.column(id)?.dictionary()).map_or(0, |dictionary| dictionary.len())
+    }
+
     /// The rows as they were written.
     pub(crate) fn plain(&self) -> RecordBatch {
         batch_of(Arc::clone(&self.schema), self.columns.iter().map(Column::plain).collect(), self.len)

@@ -32,6 +32,10 @@ const IDLE_TIME: Duration = Duration::from_secs(90);
 const SUPERSEDED_IDLE_TIME: Duration = Duration::from_secs(3);
 /// It must have this part of `seal_bytes`, so that late rows do not make tiny segments.
 const IDLE_PART_MIN: usize = 64;
+/// What a seal needs for each row, however narrow, to sort and encode it.
+const SEAL_ROW_BYTES: usize = 80;
+/// A segment with so many rows for each series stores little else, and has a directory of series.
+const SERIES_ROWS_MIN: usize = 18;
 /// Sealing is behind when so many times `seal_bytes` are due.
 const BACKLOG_FACTOR: usize = 2;
 
@@ -92,7 +96,7 @@ impl Core {
     pub(super) fn any_due(&self, state: &State) -> bool {
         // Mostly one look is enough, however many chunks there are.
         let full = |chunk: &Chunk| chunk.delta_bytes() >= self.options.seal_bytes;
-        let has_grown = state.bytes > state.memory.reviewed_bytes + self.options.seal_bytes / 2;
+        let has_grown = state.bytes > state.memory.reviewed_bytes + self.options.seal_bytes / 16;
         has_grown || self.pressed(state) || state.bytes >= self.options.seal_bytes && state.chunks.values().any(full)
     }
 
@@ -160,6 +164,17 @@ impl Core {
         }
     }
 
+    /// Whether the rows take `seal_bytes`. Dictionary-encoded rows count as that once they would take more both decoded and during
+    /// their seal, unless their series are still short.
+    fn is_full(&self, chunk: &Chunk) -> bool {
+        let (blocks, max) = (chunk.delta.blocks().iter().map(|block| &block.rows), self.options.seal_bytes);
+        let (rows, plain_bytes) =
+            blocks.fold((0, 0), |(count, bytes), rows| (count + rows.len(), bytes + rows.plain_bytes));
+        let series_count = chunk.delta.blocks().last().map_or(0, |block| block.rows.series_count());
+        chunk.delta_bytes() >= max
+            || (plain_bytes / 2 >= max && rows * SEAL_ROW_BYTES >= max && rows >= SERIES_ROWS_MIN * series_count)
+    }
+
     /// Whether nobody seems to write to the chunk any more. `starts` has the latest start of a delta for each table.
     fn is_idle(&self, chunk: &Chunk, now: Duration, starts: &HashMap<TableId, i64>) -> bool {
         let end = chunk.delta.blocks().last().and_then(|block| block.rows.time);
@@ -184,7 +199,7 @@ impl Core {
             Lsn(self.log.end().0.saturating_sub(LOG_LAG_FACTOR.saturating_mul(self.options.delta_bytes_max as u64)));
         let due = state.chunks.iter().filter(|(id, chunk)| {
             let aged = now.saturating_sub(chunk.delta_since) >= self.options.seal_age;
-            let is_large = chunk.delta_bytes() >= self.options.seal_bytes || !chunk.adopted.is_empty();
+            let is_large = self.is_full(chunk) || !chunk.adopted.is_empty();
             let due = (aged || is_large || self.is_idle(chunk, now, &starts)) && chunk.pinned_until <= now;
             // A chunk that is changed all the time is pinned all the time: without an end to that, it would keep the log
             // of the whole node for ever.
