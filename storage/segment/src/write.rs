@@ -184,7 +184,8 @@ fn stored_batch(rows: SegmentRows, sort: &[usize], series_keys: usize) -> Result
         Some(time) if series_keys > 0 => slice(order, &keys[..series_keys], time)?,
         _ => Sliced { order, ends: vec![rows.batches.iter().map(|(_, batch)| batch.num_rows()).sum()] },
     };
-    let order = &sliced.order;
+    drop(keys);
+    let (order, mut sort_columns) = (&sliced.order, sort_columns.into_iter().map(Some).collect::<Vec<_>>());
     let ordered = |array: ArrayRef, order: &Option<UInt32Array>| -> Result<ArrayRef> {
         Ok(order.as_ref().map_or(Ok(Arc::clone(&array)), |order| take(&array, order, None))?)
     };
@@ -192,7 +193,7 @@ fn stored_batch(rows: SegmentRows, sort: &[usize], series_keys: usize) -> Result
     let (mut fields, mut arrays) = (Vec::new(), Vec::new());
     for (column, id) in rows.ids.iter().enumerate() {
         let key = sort.iter().position(|key| *key == column);
-        let unsorted = key.map_or_else(|| whole(column), |key| Ok(Arc::clone(&sort_columns[key])))?;
+        let unsorted = key.and_then(|key| sort_columns[key].take()).map_or_else(|| whole(column), Ok)?;
         let (mut field, array) = store(schema.field(column), &ordered(unsorted, order)?);
         // A column that some of the rows were written to when it could not be NULL may have lost that constraint since.
         field.set_nullable(rows.batches.iter().any(|(_, batch)| batch.schema_ref().field(column).is_nullable()));
@@ -204,6 +205,7 @@ fn stored_batch(rows: SegmentRows, sort: &[usize], series_keys: usize) -> Result
     }
     let seqs = rows.batches.iter().map(|(seqs, _)| seqs as &dyn Array).collect::<Vec<_>>();
     let seqs = concat(&seqs)?;
+    drop(rows);
     fields.push(Field::new(SEQ_COLUMN, DataType::Int64, false));
     arrays.push(ordered(seqs, order)?);
     Ok((RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays)?, sliced))
