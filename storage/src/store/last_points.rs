@@ -171,7 +171,10 @@ fn narrow(part: &mut SegmentPart, positions: Vec<u32>, request: &ScanRequest) ->
     if !selection.rows.is_empty() && !request.predicates.is_empty() {
         selection.restrict(&selected(&part.segment, &request.predicates, &Arc::default())?.rows);
     }
-    part.last_only &= selection.rows_count() * PAGE_ROWS * READ_PART > record.rows as usize;
+    // The directory has each series once for each slice of time, but the last rows are mostly in the pages of one.
+    let page = |row: u32| row as usize / PAGE_ROWS;
+    let pages_count = selection.rows.chunk_by(|a, b| page(a.start) == page(b.start)).count();
+    part.last_only &= pages_count * PAGE_ROWS * READ_PART > record.rows as usize;
     if !part.last_only {
         request.tally.rows_skipped_by_last.add(record.rows as usize - selection.rows_count());
         request.tally.segment(request.chunk, record.number, !selection.rows.is_empty());
