@@ -43,7 +43,7 @@ async fn a_series_that_crosses_nodes_is_computed_whole() {
     let explain = format!("EXPLAIN {}", rows.replace("$1", "'sum(rate(hits[1m]))'"));
     check_answers(&session).await;
     assert_eq!(session.lines(&explain).await.concat().matches("Computes:").count(), 2);
-    let one = r#"EXPLAIN ANALYZE SELECT * FROM promql('hits{n="3"}', to_timestamp(200))"#;
+    let one = r#"EXPLAIN ANALYZE SELECT * FROM promql('{n="3"}', to_timestamp(200))"#;
     let plan = session.lines(one).await.join("\n");
     assert!(plan.contains("the last of each series") && !plan.contains("Removed by Filter"), "{plan}");
 
@@ -68,6 +68,11 @@ async fn series_that_do_not_fit_into_memory_are_read_in_shares() {
     let sql = "SELECT value FROM promql('sum(idelta(hits[1m]))', to_timestamp(0))";
     assert_eq!(session.value(sql).await, (10 * 2000 * 2001 / 2).to_string());
     assert!(session.lines(&format!("EXPLAIN ANALYZE {sql}")).await.concat().contains("share"));
+
+    // Series of two rows get no directory, so their pages are searched.
+    session.run("ALTER TABLE prometheus SET (timescaledb.compress)").await;
+    session.run("SELECT compress_chunk(c) FROM show_chunks('prometheus') c").await;
+    assert_eq!(session.value(&sql.replace("hits", r#"hits{n=~"1|77|770|999|5000"}"#)).await, "18470");
     let large = "SELECT count(*) FROM promql('hits', to_timestamp(0), to_timestamp(200), '1 s')";
     assert_eq!(session.code(large).await, "53200");
 }

@@ -21,7 +21,7 @@ use encodings::PAGE_ROWS;
 use kernels::arrays::filter;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder, RowSelection};
-use proto::{ColumnPredicate, CommitSeq, LastPoint, MovingBound, ScanTally};
+use proto::{ColumnPredicate, CommitSeq, LastPoint, MovingBound, PredicateKind, ScanTally};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
@@ -43,6 +43,8 @@ pub struct SegmentScan {
     /// Rows of the segment that are still to be read.
     rows: VecDeque<Range<u32>>,
     checks: Vec<Check>,
+    /// The position of the first sort column and its open predicates, if it has texts and one of these is a range.
+    searched: Option<(usize, Vec<PredicateKind>)>,
     /// With its column's position in the file.
     bound: Option<(usize, MovingBound)>,
     /// For each wanted column its place in the file.
@@ -112,10 +114,19 @@ impl SegmentScan {
                 None => others.roots.push(root),
             }
         }
+        let is_range = |kind: &PredicateKind| matches!(kind, PredicateKind::Range { .. });
+        let searched = segment.record.sort.first().filter(|_| others.roots.is_empty()).and_then(|first| {
+            let root = segment.root(*first).filter(|root| pages.get(root).is_some_and(ColumnPages::has_texts))?;
+            let open = selection.open.iter().map(|at| &predicates[*at]).filter(|predicate| predicate.column == *first);
+            let kinds = open.map(|predicate| predicate.kind.clone()).collect::<Vec<_>>();
+            kinds.iter().any(is_range).then_some((root, kinds))
+        });
         let checks = selection.open.iter().filter_map(|at| {
             let root = segment.columns.iter().position(|column| column.id == Some(predicates[*at].column))?;
             let is_sorted = segment.record.sort.first() == Some(&predicates[*at].column);
-            pages.contains_key(&root).then(|| Check::new(root, predicates[*at].kind.clone(), is_sorted))
+            let is_decided = is_sorted && searched.is_some() && is_range(&predicates[*at].kind);
+            (pages.contains_key(&root) && !is_decided)
+                .then(|| Check::new(root, predicates[*at].kind.clone(), is_sorted))
         });
         let checks = checks.collect();
         if !others.roots.is_empty() {
@@ -137,6 +148,7 @@ impl SegmentScan {
             batch_rows,
             rows,
             checks,
+            searched,
             bound: None,
             roots,
             pages,
@@ -171,6 +183,15 @@ impl SegmentScan {
 
     /// The wanted ones of these rows; `others` holds the columns of the parquet crate. `None` when there are none.
     fn batch(&mut self, ranges: &[Range<u32>], others: Option<RecordBatch>) -> Result<Option<RecordBatch>> {
+        let left = self
+            .searched
+            .as_ref()
+            .map(|(root, kinds)| self.pages.get_mut(root).expect("it is read in pages").searched(ranges, kinds));
+        let left = left.transpose()?;
+        let ranges = left.as_deref().unwrap_or(ranges);
+        if ranges.is_empty() {
+            return Ok(None);
+        }
         let mut whole = BTreeMap::new();
         if let Some(others) = others {
             for (root, array) in self.others.roots.iter().zip(others.columns()) {

@@ -1,7 +1,8 @@
 //! A skip scan over sorted texts: a test that rejects one text may tell how far the following ones are rejected, too.
 
+use super::matching::bytes_of;
 use super::series_search::partition_point;
-use proto::ValueTest;
+use proto::{PredicateKind, ValueTest};
 use std::ops::Range;
 
 /// The scan gives up once it has taken this many steps that have not paid.
@@ -24,4 +25,22 @@ pub fn skip_scan<'a>(test: &dyn ValueTest, sorted: Range<u32>, text: impl Fn(u32
     }
     left.extend((start < sorted.end).then_some(start..sorted.end));
     left
+}
+
+/// Which of `count` ascending texts lie in all ranges among `kinds`, and are not skipped by the first test.
+pub(super) fn search<'a>(kinds: &[PredicateKind], count: u32, text: impl Fn(u32) -> &'a str) -> Vec<Range<u32>> {
+    let mut left = 0..count;
+    for kind in kinds {
+        let PredicateKind::Range { min, max } = kind else { continue };
+        if let Some(min) = min.as_ref().and_then(bytes_of) {
+            left.start = partition_point(left.clone(), |at| text(at).as_bytes() < min);
+        }
+        if let Some(max) = max.as_ref().and_then(bytes_of) {
+            left.end = partition_point(left.clone(), |at| text(at).as_bytes() <= max);
+        }
+    }
+    match kinds.iter().find_map(|kind| if let PredicateKind::Test(test) = kind { Some(&**test) } else { None }) {
+        Some(test) => skip_scan(test, left, text),
+        None => (!left.is_empty()).then_some(left).into_iter().collect(),
+    }
 }
