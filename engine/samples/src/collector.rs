@@ -21,17 +21,24 @@ const PART_SAMPLES_MAX: usize = 16_384;
 /// Other queries get the thread after this many series.
 const SERIES_PER_TURN: usize = 512;
 
+#[derive(Default)]
 struct Series {
-    labels: Labels,
-    times_us: Vec<i64>,
-    values: Vec<f64>,
+    /// Its key, or else its encoded labels.
+    name: Arc<str>,
+    /// `None` until its key is read.
+    labels: Option<Labels>,
+    /// Times in microseconds, and values.
+    samples: Vec<(i64, f64)>,
+    /// The series that was looked up after it the last time. Each scrape and each segment has them in the same order.
+    next: usize,
 }
 
 #[derive(Default)]
 pub struct Collector {
     series: Vec<Series>,
-    by_labels: HashMap<Labels, usize>,
-    by_key: HashMap<Box<str>, usize>,
+    by_name: HashMap<Arc<str>, usize>,
+    /// The series that was looked up last.
+    last: usize,
     /// The series by their codes in `dictionaries`, which are those of the last batch.
     by_codes: HashMap<[u32; 2], usize>,
     dictionaries: Option<[ArrayRef; 2]>,
@@ -57,11 +64,8 @@ impl Collector {
         self.enter(&names);
         let mut start = 0;
         while start < rows.num_rows() {
-            let (end, codes) = (names.run_end(start), names.codes(start));
-            let Some(number) = self.by_codes.get(&codes).copied().or_else(|| self.look_up(&names, start)) else {
-                self.has_foreign_key = true;
-                return Ok(());
-            };
+            let end = names.run_end(start);
+            let number = self.by_codes.get(&names.codes(start)).copied().unwrap_or_else(|| self.look_up(&names, start));
             self.append(number, &times_us[start..end], &values[start..end]);
             start = end;
         }
@@ -69,7 +73,7 @@ impl Collector {
     }
 
     pub fn add_samples(&mut self, labels: Labels, times_us: &[i64], values: &[f64]) {
-        let number = self.number_of(labels);
+        let number = self.number_of(labels.encoded(), Some(&labels));
         self.append(number, times_us, values);
     }
 
@@ -82,40 +86,59 @@ impl Collector {
         }
     }
 
-    fn look_up(&mut self, names: &Names<'_>, row: usize) -> Option<usize> {
-        let key = names.key(row);
-        let number = match key.and_then(|key| self.by_key.get(key)) {
-            Some(number) => *number,
+    fn look_up(&mut self, names: &Names<'_>, row: usize) -> usize {
+        let number = match names.key(row) {
+            Some(key) => self.number_of(key, None),
             None => {
-                let number = self.number_of(names.labels(row)?);
-                self.by_key.extend(key.map(|key| (Box::<str>::from(key), number)));
-                number
+                let labels = names.labels(row).unwrap_or_default();
+                self.number_of(labels.encoded(), Some(&labels))
             }
         };
-        self.by_codes.insert(names.codes(row), number);
-        Some(number)
+        if !names.first.is_plain() {
+            self.by_codes.insert(names.codes(row), number);
+        }
+        number
     }
 
-    fn number_of(&mut self, labels: Labels) -> usize {
-        *self.by_labels.entry(labels).or_insert_with_key(|labels| {
-            self.bytes += SERIES_BYTES + 2 * labels.encoded().len();
-            self.series.push(Series { labels: labels.clone(), times_us: Vec::new(), values: Vec::new() });
-            self.series.len() - 1
-        })
+    fn number_of(&mut self, name: &str, labels: Option<&Labels>) -> usize {
+        let guess = self.series.get(self.last).map(|last| last.next).filter(|next| *self.series[*next].name == *name);
+        let number = guess.or_else(|| self.by_name.get(name).copied());
+        let number = number
+            .unwrap_or_else(|| self.push(Series { name: name.into(), labels: labels.cloned(), ..Series::default() }));
+        self.series[self.last].next = number;
+        self.last = number;
+        number
+    }
+
+    fn push(&mut self, series: Series) -> usize {
+        self.bytes += SERIES_BYTES + 2 * series.name.len() + series.samples.capacity() * SAMPLE_BYTES;
+        self.by_name.insert(Arc::clone(&series.name), self.series.len());
+        self.series.push(Series { next: 0, ..series });
+        self.series.len() - 1
     }
 
     #[inline]
     fn append(&mut self, number: usize, times_us: &[i64], values: &[f64]) {
-        let series = &mut self.series[number];
-        let capacity = series.values.capacity();
-        if let ([time_us], [value]) = (times_us, values) {
-            series.times_us.push(*time_us);
-            series.values.push(*value);
-        } else {
-            series.times_us.extend_from_slice(times_us);
-            series.values.extend_from_slice(values);
+        self.extend(number, times_us.iter().copied().zip(values.iter().copied()));
+    }
+
+    #[inline]
+    fn extend(&mut self, number: usize, more: impl Iterator<Item = (i64, f64)>) {
+        let samples = &mut self.series[number].samples;
+        let capacity = samples.capacity();
+        samples.extend(more);
+        self.bytes += (samples.capacity() - capacity) * SAMPLE_BYTES;
+    }
+
+    /// Gives each series the labels of its key. It must follow the last rows.
+    pub(crate) async fn read_keys(&mut self) {
+        for (number, series) in self.series.iter_mut().enumerate() {
+            series.labels = series.labels.take().or_else(|| labels_of_key(&series.name));
+            self.has_foreign_key |= series.labels.is_none();
+            if (number + 1).is_multiple_of(SERIES_PER_TURN) {
+                tokio::task::yield_now().await;
+            }
         }
-        self.bytes += (series.values.capacity() - capacity) * SAMPLE_BYTES;
     }
 
     pub(crate) fn list_rows(&mut self, rows: &RecordBatch, identity: Identity, listing: &Listing) -> Result<()> {
@@ -127,7 +150,7 @@ impl Collector {
             next = names.run_end(row);
             let key = names.key(row);
             if key.zip(known).is_some_and(|(key, known)| key.starts_with(known))
-                || self.by_codes.insert(names.codes(row), 0).is_some()
+                || (!names.first.is_plain() && self.by_codes.insert(names.codes(row), 0).is_some())
             {
                 continue;
             }
@@ -184,12 +207,9 @@ impl Collector {
         self.has_foreign_key |= other.has_foreign_key;
         other.items.into_iter().for_each(|item| self.list(&item));
         for series in other.series {
-            let number = self.number_of(series.labels.clone());
-            if self.series[number].values.is_empty() {
-                self.bytes += series.values.capacity() * SAMPLE_BYTES;
-                self.series[number] = series;
-            } else {
-                self.append(number, &series.times_us, &series.values);
+            match self.by_name.get(&series.name).copied() {
+                Some(number) => self.extend(number, series.samples.into_iter()),
+                None => _ = self.push(series),
             }
         }
     }
@@ -210,9 +230,10 @@ impl Collector {
     /// # Errors
     /// The result is too large, or the query was cancelled.
     pub async fn compute(self, partial: &mut Partial, account: &Account) -> Result<()> {
-        for (number, Series { labels, times_us, values }) in self.series.into_iter().enumerate() {
-            let (times_ms, values) = in_order(times_us, values);
-            partial.add(&labels, &times_ms, &values, account)?;
+        let (mut times_ms, mut values) = (Vec::new(), Vec::new());
+        for (number, Series { labels, samples, .. }) in self.series.into_iter().enumerate() {
+            put_in_order(samples, &mut times_ms, &mut values);
+            partial.add(&labels.expect("the keys have been read"), &times_ms, &values, account)?;
             account.resize(partial.bytes())?;
             if (number + 1).is_multiple_of(SERIES_PER_TURN) {
                 tokio::task::yield_now().await;
@@ -223,12 +244,11 @@ impl Collector {
 
     /// The items and the samples as they are.
     pub fn into_parts(self) -> impl Iterator<Item = Part> + Send {
-        let samples = self.series.into_iter().flat_map(|Series { labels, times_us, values }| {
-            let pieces = times_us.chunks(PART_SAMPLES_MAX).zip(values.chunks(PART_SAMPLES_MAX));
-            let parts = pieces.map(|(times_us, values)| Part::Samples {
-                labels: labels.encoded().to_owned(),
-                times_us: times_us.to_vec(),
-                values: values.to_vec(),
+        let samples = self.series.into_iter().flat_map(|Series { labels, samples, .. }| {
+            let labels = labels.expect("the keys have been read");
+            let parts = samples.chunks(PART_SAMPLES_MAX).map(|piece| {
+                let (times_us, values) = piece.iter().copied().unzip();
+                Part::Samples { labels: labels.encoded().to_owned(), times_us, values }
             });
             parts.collect::<Vec<_>>()
         });
@@ -237,15 +257,19 @@ impl Collector {
 }
 
 /// Sorts samples and converts their times to milliseconds. Of several in one millisecond, the last counts.
-fn in_order(mut times: Vec<i64>, mut values: Vec<f64>) -> (Vec<i64>, Vec<f64>) {
-    if !times.is_sorted_by(|earlier, later| later - earlier >= 1000) {
-        let mut samples = times.into_iter().zip(values).collect::<Vec<_>>();
-        samples.sort_by_key(|(time_us, value)| (*time_us, value.to_bits()));
-        let milliseconds = samples.chunk_by(|a, b| a.0.div_euclid(1000) == b.0.div_euclid(1000));
-        (times, values) = milliseconds.map(|same| same[same.len() - 1]).unzip();
+fn put_in_order(mut samples: Vec<(i64, f64)>, times_ms: &mut Vec<i64>, values: &mut Vec<f64>) {
+    samples.sort_by_key(|(time_us, _)| *time_us);
+    times_ms.clear();
+    values.clear();
+    for (time_us, value) in samples {
+        let time_ms = time_us.div_euclid(1000);
+        if times_ms.last() == Some(&time_ms) {
+            values.pop();
+        } else {
+            times_ms.push(time_ms);
+        }
+        values.push(value);
     }
-    times.iter_mut().for_each(|time| *time = time.div_euclid(1000));
-    (times, values)
 }
 
 fn column<'a>(rows: &'a RecordBatch, name: &str) -> Result<&'a ArrayRef> {
@@ -316,7 +340,7 @@ impl<'a> Texts<'a> {
             None => (0..column.len() as u32).collect(),
         };
         let mut texts = Texts { codes, dictionary, entries: dictionary.as_string() };
-        if dictionary.len() == column.len() {
+        if texts.is_plain() {
             for row in 1..column.len() {
                 if texts.text(row) == texts.text(row - 1) {
                     let code = texts.codes[row - 1];
@@ -325,6 +349,11 @@ impl<'a> Texts<'a> {
             }
         }
         texts
+    }
+
+    /// Whether it has an entry for each row, so that its codes are not worth remembering.
+    fn is_plain(&self) -> bool {
+        self.entries.len() == self.codes.len()
     }
 
     /// NULL is an empty text.

@@ -69,13 +69,15 @@ fn judged<'a>(texts: &'a StringArray, keeps_null: bool, mut judge: impl FnMut(&'
         }
         let text = texts.value(row);
         let is_known = last.as_ref().is_some_and(|(other, verdict)| match verdict {
-            Verdict::RejectedBy(length) => text.as_bytes().starts_with(&other.as_bytes()[..*length]),
+            Verdict::RejectedBy(length) | Verdict::KeptBy(length) => {
+                text.as_bytes().starts_with(&other.as_bytes()[..*length])
+            }
             Verdict::Kept | Verdict::Rejected => text == *other,
         });
         if !is_known {
             last = Some((text, judge(text)));
         }
-        matches!(last, Some((_, Verdict::Kept)))
+        matches!(last, Some((_, Verdict::Kept | Verdict::KeptBy(_))))
     });
     Arc::new(BooleanArray::new(kept, None))
 }

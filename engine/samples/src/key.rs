@@ -22,7 +22,8 @@ pub(crate) struct Members<'a> {
 impl<'a> Members<'a> {
     /// Also returns the metric's name. `None` for a key that is foreign at first sight.
     pub fn of_key(key: &'a str) -> Option<(&'a str, Members<'a>)> {
-        let (metric, rest) = key.split_once('{')?;
+        let brace = memchr::memchr(b'{', key.as_bytes())?;
+        let (metric, rest) = (&key[..brace], &key[brace + 1..]);
         (rest.starts_with('"') || rest == "}").then_some((metric, Members { rest, is_first: true, is_spaced: false }))
     }
 
@@ -57,7 +58,7 @@ impl<'a> Iterator for Members<'a> {
 #[inline]
 fn string(text: &str) -> Option<(Cow<'_, str>, &str)> {
     let inner = text.strip_prefix('"')?;
-    let end = inner.bytes().position(|byte| byte == b'"' || byte == b'\\')?;
+    let end = memchr::memchr2(b'"', b'\\', inner.as_bytes())?;
     if inner.as_bytes()[end] == b'"' { Some((Cow::Borrowed(&inner[..end]), &inner[end + 1..])) } else { escaped(text) }
 }
 
@@ -90,7 +91,8 @@ pub(crate) fn write_object<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>, 
 /// `None` for a foreign key.
 pub(crate) fn labels_of_key(key: &str) -> Option<Labels> {
     let (metric, mut members) = Members::of_key(key)?;
-    let pairs = members.by_ref().collect::<Vec<_>>();
+    let mut pairs = Vec::with_capacity(12);
+    pairs.extend(&mut members);
     let labels = labels_of(metric, &pairs);
     let is_ours = members.is_complete()
         && pairs.is_sorted_by(|a, b| a.0 < b.0)

@@ -151,6 +151,7 @@ impl Run {
         let (mut collectors, accounts): (Vec<_>, Vec<_>) = side_by_side(jobs).await?.into_iter().unzip();
         let mut all = collectors.pop().unwrap_or_default();
         collectors.into_iter().for_each(|other| all.merge(other));
+        all.read_keys().await;
         if all.has_foreign_key {
             return Ok((Box::new([Part::ForeignKey].into_iter()), Vec::new()));
         }

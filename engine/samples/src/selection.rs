@@ -68,6 +68,8 @@ pub(crate) enum Verdict {
     Rejected,
     /// Every text that begins with the same bytes is rejected, too. This is their number.
     RejectedBy(usize),
+    /// Likewise, every such text is kept.
+    KeptBy(usize),
 }
 
 impl Verdict {
@@ -128,6 +130,9 @@ impl Compiled {
             return Verdict::RejectedBy(metric.len() + 2);
         }
         *accepted = Some(metric);
+        if self.labels.is_empty() && self.share.is_none() {
+            return Verdict::KeptBy(metric.len() + 2);
+        }
         match self.judge_members(members, key.len()) {
             Some(Verdict::Kept) => Verdict::of(self.is_in_share(key)),
             other => other.unwrap_or(Verdict::Kept),
@@ -142,6 +147,7 @@ impl Compiled {
         if !members.is_complete() && !self.metric.matches_with(|_| metric) {
             return Some(format!("{metric}{{#"));
         }
+        self.labels.iter().find(|condition| condition.listed.is_some())?;
         while let Some((name, value)) = members.next() {
             let listed = self.labels.iter().find(|condition| condition.name == name).and_then(|it| it.listed.as_ref());
             // A value with escapes has another length in the key.

@@ -31,6 +31,8 @@ use types::PgType;
 const SCANS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
 /// Times within this distance from 1970 can be subtracted as microseconds.
 const TIME_MS_MAX: i64 = 1 << 51;
+/// A store finds the last rows of all metrics together. For a time this short, reading the samples of one metric is less work.
+const SHORT_MS_MAX: i64 = 30 * 60_000;
 const PARAMETERS: [PgType; 6] =
     [PgType::Timestamptz, PgType::Timestamptz, PgType::Text, PgType::Text, PgType::Text, PgType::Text];
 
@@ -61,7 +63,9 @@ impl Scan {
         let us = |ms: i64| ms.clamp(-TIME_MS_MAX, TIME_MS_MAX) * 1000;
         let times = [us(*times_ms.start()), us(*times_ms.end()) + 999].map(ScalarValue::from);
         let texts = [min, max, task.selection.encode(), task.encode()].map(ScalarValue::from);
-        let mode = Mode { identity, is_newest_only: task.goal.needs_newest_only(), has_whole_series: true };
+        let reads_much = metrics.is_empty() || times_ms.end().saturating_sub(*times_ms.start()) > SHORT_MS_MAX;
+        let mode =
+            Mode { identity, is_newest_only: reads_much && task.goal.needs_newest_only(), has_whole_series: true };
         let is_selective =
             task.selection.matchers.iter().any(|it| it.name != NAME && it.comparison == Comparison::Equal);
         let scan = Scan { table: table.clone(), mode, has_range: !metrics.is_empty(), is_selective };
