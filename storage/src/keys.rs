@@ -12,14 +12,42 @@ use arrow::row::{RowConverter, SortField};
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, UniqueKey};
 use segment::decimals;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Values of a text column that a search in segments names one by one; with more it goes by their range.
 const VALUES_MAX: usize = 64;
+/// Searches for fewer keys are not worth a Bloom filter.
+const FILTERED_ROWS_MIN: usize = if cfg!(test) { 3 } else { 64 };
+const ROWS_PER_FILTER_WORD: usize = 4;
 
-/// The hash and the number of each row without NULL, ordered by hash.
-pub(crate) type KeyHashes = Arc<[(u64, u32)]>;
+pub(crate) type KeyHashes = Arc<SortedHashes>;
+
+pub(crate) struct SortedHashes {
+    /// The hash and the number of each row without NULL, ordered by hash.
+    rows: Box<[(u64, u32)]>,
+    /// A Bloom filter, made by the first large search. With many series, most blocks of a write's time have none of its keys.
+    filter: OnceLock<Vec<u64>>,
+}
+
+impl SortedHashes {
+    fn filter(&self) -> &[u64] {
+        self.filter.get_or_init(|| {
+            let mut words = vec![0_u64; self.rows.len() / ROWS_PER_FILTER_WORD + 1];
+            for (hash, _) in self.rows.iter() {
+                let (word, bits) = filter_bits(*hash, words.len());
+                words[word] |= bits;
+            }
+            words
+        })
+    }
+}
+
+/// A hash's word of a filter, and its bits there. Ascending hashes read the words in order.
+fn filter_bits(hash: u64, words_count: usize) -> (usize, u64) {
+    let bit = |shift: u32| 1_u64 << ((hash >> shift) & 63);
+    ((((hash >> 32) * words_count as u64) >> 32) as usize, bit(0) | bit(6) | bit(12))
+}
 
 /// The key columns of a batch, and their rows by hash.
 pub(crate) struct KeyRows {
@@ -39,12 +67,12 @@ impl KeyRows {
         let hashes = (0..rows.num_rows()).filter(|row| whole(*row));
         let mut hashes = hashes.map(|row| (xxh3_64(rows.row(row).as_ref()), row as u32)).collect::<Vec<_>>();
         hashes.sort_unstable();
-        Ok(KeyRows { given, columns, hashes: hashes.into() })
+        Ok(KeyRows { given, columns, hashes: Arc::new(SortedHashes { rows: hashes.into(), filter: OnceLock::new() }) })
     }
 
     /// The hash and the number of each row without NULL, ordered by hash.
     pub(crate) fn hashes(&self) -> &[(u64, u32)] {
-        &self.hashes
+        &self.hashes.rows
     }
 
     pub(crate) fn shared_hashes(&self) -> KeyHashes {
@@ -71,11 +99,11 @@ impl KeyRows {
 
     /// Two rows with one key, if there are any.
     pub(crate) fn twins(&self) -> Result<Option<(u32, u32)>> {
-        if self.hashes.windows(2).all(|pair| pair[0].0 != pair[1].0) {
+        if self.hashes().windows(2).all(|pair| pair[0].0 != pair[1].0) {
             return Ok(None);
         }
         let equal = self.equality(&self.columns)?;
-        let runs = self.hashes.chunk_by(|a, b| a.0 == b.0);
+        let runs = self.hashes().chunk_by(|a, b| a.0 == b.0);
         let mut pairs = runs
             .flat_map(|run| run.iter().enumerate().flat_map(|(at, a)| run[at + 1..].iter().map(move |b| (a.1, b.1))));
         Ok(pairs.find(|(a, b)| equal(*a as usize, *b as usize)))
@@ -94,7 +122,7 @@ impl KeyRows {
     /// As `matches`, for other rows of which only the hashes are at hand. `read` gives the key columns of some of them.
     pub(crate) fn matches_by(
         &self,
-        hashes: &[(u64, u32)],
+        hashes: &SortedHashes,
         read: impl FnOnce(Vec<u32>) -> Vec<ArrayRef>,
     ) -> Result<Vec<(u32, u32)>> {
         let candidates = same_hashes(&self.hashes, hashes);
@@ -133,12 +161,17 @@ impl KeyRows {
 }
 
 /// Pairs of rows, one of each side, with one hash.
-fn same_hashes(a: &[(u64, u32)], b: &[(u64, u32)]) -> Vec<(u32, u32)> {
-    if a.len() > b.len() {
+fn same_hashes(a: &SortedHashes, b: &SortedHashes) -> Vec<(u32, u32)> {
+    if a.rows.len() > b.rows.len() {
         return same_hashes(b, a).into_iter().map(|(b, a)| (a, b)).collect();
     }
-    let mut pairs = Vec::new();
-    for (hash, row) in a {
+    let filter: &[u64] = if a.rows.len() >= FILTERED_ROWS_MIN { b.filter() } else { &[u64::MAX] };
+    let (b, mut pairs) = (&b.rows[..], Vec::new());
+    for (hash, row) in a.rows.iter() {
+        let (word, bits) = filter_bits(*hash, filter.len());
+        if filter[word] & bits != bits {
+            continue;
+        }
         let same = b[b.partition_point(|(before, _)| before < hash)..].iter().take_while(|(other, _)| other == hash);
         pairs.extend(same.map(|(_, other)| (*row, *other)));
     }

@@ -30,7 +30,7 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 const WRITE_ROWS_MIN: usize = 64;
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
-/// So that no client can choose series that collide.
+/// Different in each process, so that collisions are hard to prepare.
 static SEED: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0));
 
 /// A key's columns and their types, with the time first.
