@@ -102,10 +102,19 @@ impl CachedSeries {
 }
 
 impl SeriesCache {
-    pub fn get(&self, sent: &[u8]) -> Option<SeriesTexts<'_>> {
-        let at = self.index.find(self.hasher.hash_one(sent), |at| *self.entries[*at as usize].sent == *sent)?;
-        let CachedSeries { texts, metric_end, series_end, .. } = &self.entries[*at as usize];
+    /// `next` is a guess at the entry's position, and is left at the following one. Scrapes repeat their order, so the guess
+    /// mostly saves the hash and its cache misses.
+    pub fn get(&self, sent: &[u8], next: &mut usize) -> Option<SeriesTexts<'_>> {
+        let is_next = self.entries.get(*next).is_some_and(|entry| *entry.sent == *sent);
+        let at = if is_next { *next } else { self.position(sent)? };
+        *next = at + 1;
+        let CachedSeries { texts, metric_end, series_end, .. } = &self.entries[at];
         Some(SeriesTexts { all: texts, metric_end: *metric_end, series_end: *series_end })
+    }
+
+    fn position(&self, sent: &[u8]) -> Option<usize> {
+        let at = self.index.find(self.hasher.hash_one(sent), |at| *self.entries[*at as usize].sent == *sent)?;
+        Some(*at as usize)
     }
 
     pub fn has_room(&self) -> bool {
@@ -119,7 +128,7 @@ impl SeriesCache {
             *self = SeriesCache::default();
         }
         for series in new {
-            if self.has_room() && self.get(&series.sent).is_none() {
+            if self.has_room() && self.position(&series.sent).is_none() {
                 self.bytes += series.sent.len() + series.texts.len() + size_of::<CachedSeries>();
                 let at = self.entries.len() as u32;
                 self.entries.push(series);

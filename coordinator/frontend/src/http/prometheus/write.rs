@@ -51,7 +51,7 @@ pub async fn write(client: &mut Client, context: &WriteContext<'_>, body: &[u8])
 fn read_v1(body: &[u8], shared: &RwLock<SeriesCache>) -> Result<Samples> {
     let (mut all, mut request, cache) = (Samples::new(body.len()), Fields(body), shared.read());
     let (mut labels, mut samples, mut buffer) = (Vec::new(), Vec::new(), String::new());
-    let (mut new, mut misses_count, has_room) = (Vec::new(), 0, cache.has_room());
+    let (mut new, mut misses_count, mut next, has_room) = (Vec::new(), 0, 0, cache.has_room());
     while let Some((number, value)) = request.read()? {
         if number == 3 {
             // Samples are not refused for their metadata.
@@ -61,7 +61,7 @@ fn read_v1(body: &[u8], shared: &RwLock<SeriesCache>) -> Result<Samples> {
             continue;
         }
         let sent = split_v1(value.bytes()?, &mut samples, &mut all)?;
-        if let Some(texts) = cache.get(sent) {
+        if let Some(texts) = cache.get(sent, &mut next) {
             all.count_labels(sent.len().min(texts.series().len()), &samples)?;
             all.add(texts, &samples);
             continue;
