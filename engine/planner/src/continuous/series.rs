@@ -6,10 +6,11 @@ use crate::QueryContext;
 use crate::context::Scope;
 use crate::state::session_state;
 use datafusion::common::{Result, ScalarValue, internal_err};
-use datafusion::logical_expr::{Expr, LogicalPlan, lit};
+use datafusion::logical_expr::{Expr, LogicalPlan};
 use definitions::TableDef;
 use definitions::continuous::ContinuousDef;
 use functions::error::from_datafusion;
+use functions::in_set::in_set;
 use functions::options::QueryMemory;
 use proto::statistics::ScalarKind;
 use proto::{ColumnId, Scalar};
@@ -64,12 +65,12 @@ impl Series {
     /// `key` is the key in the source's rows or in the partials.
     pub(super) fn condition(&self, key: Expr, layout: &Layout) -> Result<Expr> {
         let ty = layout.columns[Layout::FIRST_KEY + self.key.position].1.arrow();
-        let literal = |value: &Scalar| match value {
-            Scalar::Int(value) => ScalarValue::from(*value).cast_to(&ty).map(lit),
-            Scalar::Text(value) => ScalarValue::from(value.as_str()).cast_to(&ty).map(lit),
+        let typed = |value: &Scalar| match value {
+            Scalar::Int(value) => ScalarValue::from(*value).cast_to(&ty),
+            Scalar::Text(value) => ScalarValue::from(value.as_str()).cast_to(&ty),
             _ => internal_err!("a series is named by an integer or a text"),
         };
-        Ok(key.in_list(self.values.iter().map(literal).collect::<Result<_>>()?, false))
+        in_set(key, ScalarValue::iter_to_array(self.values.iter().map(typed).collect::<Result<Vec<_>>>()?)?, false)
     }
 }
 

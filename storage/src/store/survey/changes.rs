@@ -22,7 +22,7 @@ const CELL_SERIES_MAX: usize = if cfg!(test) { 2 } else { 1_000 };
 /// Keeps the answer well below the size of a message.
 const SERIES_BYTES_MAX: usize = 2 << 20;
 /// This many changed rows are always read. Reading more would slow down the usual refresh, in which all series have new rows.
-const FEW_ROWS: u64 = if cfg!(test) { 20 } else { 32 << 10 };
+const FEW_ROWS: u64 = if cfg!(test) { 20 } else { 8 << 10 };
 
 impl Store {
     /// # Errors
