@@ -162,6 +162,7 @@ impl ColumnPages {
                 let (texts, codes, nulls_count) = match &part {
                     Page::Values(texts) => (texts.as_string::<i32>(), None, texts.null_count()),
                     Page::Codes { codes, texts } => (texts.as_string::<i32>(), Some(codes), codes.null_count()),
+                    Page::Sparse { .. } => unreachable!("only texts are searched"),
                 };
                 let text = |at: u32| texts.value(codes.map_or(at, |codes| codes.value(at as usize)) as usize);
                 let found = search(kinds, (part.len() - nulls_count) as u32, text);
@@ -302,7 +303,15 @@ impl ColumnPages {
         }
         let there = rows - null_count;
         match self.form {
-            Form::Packed { narrow } => self.packed(padded, narrow, there, nulls).map(Page::Values),
+            Form::Packed { narrow } => match nulls {
+                Some(nulls)
+                    if null_count > there
+                        && !matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. }) =>
+                {
+                    Ok(Page::Sparse { values: self.packed(padded, narrow, there, None)?, nulls })
+                }
+                nulls => self.packed(padded, narrow, there, nulls).map(Page::Values),
+            },
             Form::Floats { bytes } => self.floats(values, encoding, bytes, there, nulls).map(Page::Values),
             Form::Booleans => booleans(values, there, nulls).map(Page::Values),
             Form::Text => {

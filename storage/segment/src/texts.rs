@@ -2,8 +2,8 @@
 //! are wanted only.
 
 use crate::error::Result;
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, StringArray, UInt32Array};
-use arrow::buffer::{NullBuffer, OffsetBuffer};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, StringArray, UInt32Array, make_array};
+use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
 use arrow::compute::{concat, take};
 use encodings::hybrid;
 use kernels::arrays::filter;
@@ -18,7 +18,15 @@ type Decoded<T> = std::result::Result<T, String>;
 /// Rows of a page as they were decoded.
 pub(super) enum Page {
     Values(ArrayRef),
-    Codes { codes: UInt32Array, texts: ArrayRef },
+    Codes {
+        codes: UInt32Array,
+        texts: ArrayRef,
+    },
+    /// Numbers of a fixed width, without gaps for the NULLs between them.
+    Sparse {
+        values: ArrayRef,
+        nulls: NullBuffer,
+    },
 }
 
 impl Page {
@@ -26,12 +34,17 @@ impl Page {
         match self {
             Page::Values(values) => values.len(),
             Page::Codes { codes, .. } => codes.len(),
+            Page::Sparse { nulls, .. } => nulls.len(),
         }
     }
 
     pub(super) fn slice(&self, offset: usize, length: usize) -> Page {
         match self {
             Page::Values(values) => Page::Values(values.slice(offset, length)),
+            Page::Sparse { values, nulls } => {
+                let (before, nulls) = (nulls.inner().slice(0, offset).count_set_bits(), nulls.slice(offset, length));
+                Page::Sparse { values: values.slice(before, length - nulls.null_count()), nulls }
+            }
             Page::Codes { codes, texts } => {
                 Page::Codes { codes: codes.slice(offset, length), texts: Arc::clone(texts) }
             }
@@ -41,6 +54,7 @@ impl Page {
     pub(super) fn filtered(self, kept: &BooleanArray) -> Result<Page> {
         Ok(match self {
             Page::Values(values) => Page::Values(filter(&values, kept)?),
+            sparse @ Page::Sparse { .. } => Page::Values(filter(&sparse.values()?, kept)?),
             Page::Codes { codes, texts } => Page::Codes { codes: filter(&codes, kept)?.to_data().into(), texts },
         })
     }
@@ -48,12 +62,25 @@ impl Page {
     fn values(self) -> Result<ArrayRef> {
         match self {
             Page::Values(values) => Ok(values),
+            Page::Sparse { values, nulls } => with_gaps(&values, nulls),
             Page::Codes { codes, texts } => match of_runs(&codes, texts.as_string()) {
                 Some(texts) => Ok(Arc::new(texts)),
                 None => Ok(take(&texts, &codes, None)?),
             },
         }
     }
+}
+
+fn with_gaps(values: &ArrayRef, nulls: NullBuffer) -> Result<ArrayRef> {
+    let (data, gaps) = (values.to_data(), Some(&nulls));
+    let buffer = match data.data_type().primitive_width() {
+        Some(1) => Buffer::from_vec(spread(data.buffer::<i8>(0).to_vec(), gaps)),
+        Some(2) => Buffer::from_vec(spread(data.buffer::<i16>(0).to_vec(), gaps)),
+        Some(4) => Buffer::from_vec(spread(data.buffer::<i32>(0).to_vec(), gaps)),
+        Some(8) => Buffer::from_vec(spread(data.buffer::<i64>(0).to_vec(), gaps)),
+        _ => Buffer::from_vec(spread(data.buffer::<i128>(0).to_vec(), gaps)),
+    };
+    Ok(make_array(data.into_builder().offset(0).len(nulls.len()).nulls(Some(nulls)).buffers(vec![buffer]).build()?))
 }
 
 /// The values of all, one after the other; if `coded`, as places in their dictionary where they have one in common.
