@@ -12,15 +12,16 @@ use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, UInt32Type}
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::ColumnarValue;
-use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::projection::ProjectionExpr;
 use datafusion::physical_expr::utils::collect_columns;
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::projection::ProjectionExec;
+use lowering::routine::RoutineFunction;
 use parking_lot::Mutex;
 use proto::verdicts::Verdicts;
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -143,6 +144,8 @@ pub(super) struct OfEntries {
     alone: SchemaRef,
     /// Its answers are texts, and leave as codes.
     as_codes: bool,
+    /// PL/pgSQL could loop for ever on the value of a removed or hidden row, so it gets only the entries that rows refer to.
+    calls_routine: bool,
     known: Mutex<VecDeque<Known>>,
     /// A condition keeps these for large dictionaries, of which the scan may have left few entries in use.
     verdicts: Option<Mutex<VecDeque<(ArrayRef, Verdicts)>>>,
@@ -175,7 +178,11 @@ impl OfEntries {
         let expr = expr.data()?;
         let as_codes = as_codes && expr.data_type(&alone)? == DataType::Utf8;
         let verdicts = (expr.data_type(&alone)? == DataType::Boolean).then(Mutex::default);
-        Ok(OfEntries { column, expr, alone, as_codes, verdicts, known: Mutex::default() })
+        let calls_routine = expr.exists(|part| {
+            let call = part.downcast_ref::<ScalarFunctionExpr>();
+            Ok(call.is_some_and(|call| RoutineFunction::program_of(call.fun()).is_some()))
+        })?;
+        Ok(OfEntries { column, expr, alone, as_codes, calls_routine, verdicts, known: Mutex::default() })
     }
 
     fn of(&self, texts: ArrayRef) -> Result<ArrayRef> {
@@ -192,6 +199,28 @@ impl OfEntries {
         }
         let places = UInt32Array::from_iter_values(0..answers.len() as u32);
         Ok(Arc::new(DictionaryArray::try_new(places, answers)?))
+    }
+
+    /// Computes one answer for each different code of these rows.
+    fn of_distinct_rows(&self, codes: &DictionaryArray<UInt32Type>) -> Result<ColumnarValue> {
+        let mut known: HashMap<Option<u32>, u32> = HashMap::new();
+        let (mut used, mut places) = (Vec::<Option<u32>>::new(), Vec::<u32>::with_capacity(codes.len()));
+        for code in codes.keys().iter() {
+            places.push(*known.entry(code).or_insert_with(|| {
+                used.push(code);
+                used.len() as u32 - 1
+            }));
+        }
+        let answers = self.of(take(codes.values(), &UInt32Array::from(used), None)?)?;
+        self.spread(answers, UInt32Array::from(places))
+    }
+
+    /// Gives each row the answer at its place.
+    fn spread(&self, answers: ArrayRef, places: UInt32Array) -> Result<ColumnarValue> {
+        Ok(ColumnarValue::Array(match self.as_codes {
+            true => Arc::new(DictionaryArray::try_new(places, answers)?),
+            false => take(&answers, &places, None)?,
+        }))
     }
 
     /// The answers of a condition, from only those entries that rows refer to. `None` if one is NULL or an error.
@@ -263,6 +292,9 @@ impl PhysicalExpr for OfEntries {
         if let Some(answers) = self.of_used_entries(codes) {
             return Ok(ColumnarValue::Array(answers));
         }
+        if self.calls_routine {
+            return self.of_distinct_rows(codes);
+        }
         let answers = if is_each_once(codes) { None } else { self.of_entries(codes.values(), codes.len()) };
         let Some(answers) = answers else { return Ok(ColumnarValue::Array(self.of_rows(column)?)) };
         let (keys, null) = (codes.keys(), codes.values().len() as u32);
@@ -275,10 +307,7 @@ impl PhysicalExpr for OfEntries {
                 places.into()
             }
         };
-        Ok(ColumnarValue::Array(match self.as_codes {
-            true => Arc::new(DictionaryArray::try_new(places, answers)?),
-            false => take(&answers, &places, None)?,
-        }))
+        self.spread(answers, places)
     }
 
     fn children(&self) -> Vec<&Arc<dyn PhysicalExpr>> {
