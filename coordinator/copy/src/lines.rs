@@ -99,10 +99,9 @@ impl LineSplitter {
     }
 
     fn block(&mut self, mut bytes: Vec<u8>) -> Block {
-        let crlf = *self.crlf.get_or_insert_with(|| match memchr::memchr(b'\n', &bytes) {
-            Some(end) => end > 0 && bytes[end - 1] == b'\r',
-            None => false,
-        });
+        let crlf =
+            self.crlf.unwrap_or_else(|| self.first_end(&bytes).is_some_and(|end| bytes[..end].ends_with(b"\r\n")));
+        self.crlf = Some(crlf);
         if let Some(end) = self.marker(&bytes) {
             bytes.truncate(end);
             self.pending.clear();
@@ -111,6 +110,16 @@ impl LineSplitter {
         let first_line = self.next_line;
         self.next_line += memchr::memchr_iter(b'\n', &bytes).count() as u64;
         Block { bytes, first_line, crlf }
+    }
+
+    /// End of the first record. A line end that is quoted or escaped is data, and may be of the other kind.
+    fn first_end(&self, bytes: &[u8]) -> Option<usize> {
+        if self.format == CopyFormat::Text {
+            return memchr::memchr_iter(b'\n', bytes).find(|at| !ends_escaped(&bytes[..*at])).map(|at| at + 1);
+        }
+        let mut first: Option<usize> = None;
+        CsvState::default().scan(bytes, self.quote, self.escape, |end| first = first.or(Some(end)));
+        first
     }
 
     /// End of the last record in text format: a line end that no backslash escapes.

@@ -82,6 +82,8 @@ fn csv_is_read() {
     gives(csv, ABC, b"1,\"a \"\"q\"\" b\nc\",2\n", "1\ta \"q\" b\\nc\t2\n");
     gives(csv, ABC, b"1,x\"y,z\"w,2\n", "1\txy,zw\t2\n");
     gives(csv, ABC, b"1,a,2\r\n2,b,3\r\n", "1\ta\t2\n2\tb\t3\n");
+    gives(csv, ABC, b"1,\"a\nb\",2\r\n2,b,3\r\n", "1\ta\\nb\t2\n2\tb\t3\n");
+    gives(csv, "text", b"\"a\nb\"\r\n", "a\\nb\n");
     gives(csv, ABC, b"1,a,2\n\\.\nrest\n", "1\ta\t2\n");
     gives(csv, ABC, b"1,\"x\n\\.\ny\",2\n\\.\n", "1\tx\\n\\\\.\\ny\t2\n");
     gives(csv, ABC, b"1,\\.,2\n", "1\t\\\\.\t2\n");
