@@ -197,6 +197,8 @@ fn at_step(call: &Call, as_text: bool) -> Result<ArrayRef> {
     };
     parts(call, &documents, as_text, |document, row| match steps[argument.place(row)] {
         Some(Step::Name(name)) if is_jsonb => Ok(proto::jsonb::member(document, name)),
+        // PostgreSQL stores a scalar as an array of one element, and this operator shows it.
+        Some(Step::Index(0 | -1)) if is_jsonb && !document.starts_with(['[', '{']) => Ok(Some(document)),
         Some(Step::Index(index)) if is_jsonb => Ok(proto::jsonb::element(document, index)),
         Some(step) => json_member(document, step),
         None => Ok(None),
