@@ -22,7 +22,8 @@ use datafusion::physical_plan::{
 };
 use functions::error::{from_datafusion, to_datafusion};
 use futures::future::{BoxFuture, try_join_all};
-use futures::{FutureExt, TryFutureExt, TryStreamExt, stream};
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
 use promql::{Budget, Leaf, Partial};
 use proto::{Error, SqlState};
 use serde::{Deserialize, Serialize};
@@ -33,8 +34,8 @@ type Plan = Arc<dyn ExecutionPlan>;
 /// Results, and the memory that they hold.
 type Output = (Box<dyn Iterator<Item = Part> + Send>, Vec<Account>);
 
-/// Remote read could not return this much, so there is no point in reading on.
-const SAMPLES_BYTES_MAX: usize = 256 << 20;
+/// Remote read needs no whole series, so its samples leave after this many batches.
+const READ_BATCHES: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Mode {
@@ -122,14 +123,18 @@ impl ExecutionPlan for SeriesExec {
         let inputs = partitions.map(|own| self.input.execute(own, Arc::clone(&context))).collect::<Result<Vec<_>>>()?;
         let metrics = BaselineMetrics::new(&self.metrics, partition);
         let run = Arc::new(Run { task, mode: self.mode, context, busy: metrics.elapsed_compute().clone() });
-        let batches = run.output(inputs).map_err(to_datafusion).map_ok(move |(parts, accounts)| {
+        let outputs = match run.task.goal {
+            Goal::Samples => run.piece_by_piece(inputs),
+            Goal::Leaf(_) | Goal::List(_) => run.output(inputs).into_stream().boxed(),
+        };
+        let batches = outputs.map_err(to_datafusion).map_ok(move |(parts, accounts)| {
             stream::iter(PartWriter(parts).map(move |batch| -> Result<_> {
                 let _held = &accounts;
                 metrics.record_output(batch.num_rows());
                 Ok(batch)
             }))
         });
-        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches.try_flatten_stream())))
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches.try_flatten())))
     }
 }
 
@@ -141,6 +146,22 @@ struct Run {
 }
 
 impl Run {
+    /// Series are identified by their metric and labels here, so there are no keys to read.
+    fn piece_by_piece(
+        self: Arc<Self>,
+        inputs: Vec<SendableRecordBatchStream>,
+    ) -> BoxStream<'static, proto::Result<Output>> {
+        let compiled = Compiled::of(&self.task.selection.encode());
+        let pieces = stream::select_all(inputs).try_chunks(READ_BATCHES).map(move |batches| -> proto::Result<Output> {
+            let (_held, _busy, mut collector) = (&compiled, self.busy.timer(), Collector::default());
+            for rows in batches.map_err(|error| from_datafusion(error.1))? {
+                collector.add_rows(&rows, Identity::MetricAndLabels)?;
+            }
+            Ok((Box::new(collector.into_parts()), Vec::new()))
+        });
+        pieces.boxed()
+    }
+
     async fn output(self: Arc<Self>, inputs: Vec<SendableRecordBatchStream>) -> proto::Result<Output> {
         // The filter below finds the matchers compiled for as long as they are held here.
         let _compiled = Compiled::of(&self.task.selection.encode())?;
@@ -175,9 +196,6 @@ impl Run {
             let _busy = self.busy.timer();
             match &self.task.goal {
                 Goal::List(listing) => collector.list_rows(&rows, self.mode.identity, listing)?,
-                Goal::Samples if collector.bytes() > SAMPLES_BYTES_MAX => {
-                    return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the read selects too many samples"));
-                }
                 Goal::Samples | Goal::Leaf(_) => collector.add_rows(&rows, self.mode.identity)?,
             }
             account.resize(collector.bytes())?;

@@ -109,3 +109,12 @@ async fn a_measurement_named_prometheus_and_samples_do_not_disturb_each_other() 
     assert_eq!(all_samples(), field(1, &samples));
     assert_eq!(session.value("SELECT sum(go_goroutines), sum(value) FROM prometheus").await, "5|7");
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_remote_read_may_be_larger_than_query_memory() {
+    let (_cluster, session, port) = started().await;
+    session.run("ALTER ROLE postgres SET seriatim.query_memory_limit = '1MB'").await;
+    let samples = series("a", &vec![7.0; 100_000]);
+    send(port, "/api/v1/write", "", &samples).is(204, "");
+    assert!(remote_read(port, 0, "job", "a") == field(1, &samples));
+}

@@ -51,7 +51,10 @@ pub fn failure(error: &Error) -> Response {
         (_, status) => (status, if status.is_client_error() { "bad_data" } else { "internal" }),
     };
     *response.status_mut() = status;
-    *response.body_mut() = json!({"status": "error", "errorType": kind, "error": error.message}).to_string().into();
+    // Grafana shows nothing but this text.
+    let text = [Some(&*error.message), error.detail.as_deref(), error.hint.as_deref()].into_iter().flatten();
+    let text = text.collect::<Vec<_>>().join("\n");
+    *response.body_mut() = json!({"status": "error", "errorType": kind, "error": text}).to_string().into();
     response
 }
 

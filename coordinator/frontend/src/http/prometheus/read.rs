@@ -1,4 +1,4 @@
-//! Remote read, answered with samples. The data nodes apply all matchers, and return their samples series by series.
+//! Remote read, answered with samples. The data nodes apply all matchers, and return the samples of a series in one or more parts.
 
 use super::{decoded, source};
 use crate::http::answer::{invalid, too_large};
@@ -68,15 +68,16 @@ impl Found {
         let Part::Samples { labels, times_us, values } = part else {
             return Err(Error::internal("a remote read has got something other than samples"));
         };
-        self.bytes += size_of::<Series>() + 4 * labels.len() + values.len() * size_of::<Sample>();
+        let samples = self.series.entry(Labels::from_encoded(&labels)?).or_default();
+        if samples.is_empty() {
+            self.bytes += size_of::<Series>() + 4 * labels.len();
+        }
+        self.bytes += values.len() * size_of::<Sample>();
         if self.bytes > ANSWER_BYTES_MAX {
             return Err(too_large(ANSWER_BYTES_MAX, "bytes of series and samples in its answer"));
         }
         let sample = |(time_us, value): (i64, f64)| Sample { value: Some(value), time_ms: time_us.div_euclid(1000) };
-        self.series
-            .entry(Labels::from_encoded(&labels)?)
-            .or_default()
-            .extend(times_us.into_iter().zip(values).map(sample));
+        samples.extend(times_us.into_iter().zip(values).map(sample));
         Ok(())
     }
 }
