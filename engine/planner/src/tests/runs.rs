@@ -288,7 +288,7 @@ async fn aggregations_by_one_set_of_keys_are_ours() {
         ("SELECT device, avg(temp) FROM conditions GROUP BY device", true),
         ("SELECT time_bucket('1 hour', time), host, avg(temp) FROM conditions WHERE temp > 1 GROUP BY 1, 2", true),
         ("SELECT DISTINCT host FROM conditions", true),
-        ("SELECT count(*) FROM conditions", false),
+        ("SELECT sum(temp) FROM conditions", false),
         ("SELECT host, device, count(*) FROM conditions GROUP BY ROLLUP (host, device)", false),
     ] {
         let found = on_first_node(&cluster, sql).await;
