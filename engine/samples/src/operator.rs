@@ -128,6 +128,7 @@ impl ExecutionPlan for SeriesExec {
             Goal::Leaf(_) | Goal::List(_) => run.output(inputs).into_stream().boxed(),
         };
         let batches = outputs.map_err(to_datafusion).map_ok(move |(parts, accounts)| {
+            let metrics = metrics.clone();
             stream::iter(PartWriter(parts).map(move |batch| -> Result<_> {
                 let _held = &accounts;
                 metrics.record_output(batch.num_rows());

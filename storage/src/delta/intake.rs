@@ -24,11 +24,13 @@ const TEXT_BYTES_MAX: usize = 2 << 10;
 const IDLE_MAX: Duration = Duration::from_secs(150);
 const CROWDED_IDLE_MAX: Duration = Duration::from_secs(10);
 
+type Entry = (Arc<Intake>, Option<Duration>);
+
 #[derive(Default)]
 pub(crate) struct Intakes {
     budget: Arc<Budget>,
     /// Each with the time at which `expire` first saw it after its last write.
-    chunks: Mutex<HashMap<ReplicaId, (Arc<Intake>, Option<Duration>)>>,
+    chunks: Mutex<HashMap<ReplicaId, Entry>>,
 }
 
 pub(super) struct Intake {
