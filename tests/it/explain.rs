@@ -96,8 +96,12 @@ async fn tells_the_truth(shape: Shape) {
     assert_eq!(skipped % (DAYS * PER_DAY), 0, "{scan}");
     assert!((1..DEVICES - 1).contains(&(skipped / (DAYS * PER_DAY))), "{scan}");
 
-    // What no statistics can tell is left out by a filter, above a scan that reads all.
+    // A condition on the space column is evaluated for each series.
     let run = analyzed(&session, "SELECT count(*) FROM readings WHERE device % 2 = 0").await;
+    assert_eq!(sum(&scans(&run), |scan| &scan["Actual Rows"]), DAYS * DEVICES / 2 * PER_DAY);
+
+    // What no single column can tell is left out by a filter, above a scan that reads all.
+    let run = analyzed(&session, "SELECT count(*) FROM readings WHERE device % 2 = 0 OR level < 0").await;
     let (scanned, removed) = (scans(&run), all(&run, &|node| node["Node Type"] == "Filter"));
     assert_eq!(sum(&scanned, |scan| &scan["Actual Rows"]), DAYS * DEVICES * PER_DAY);
     assert_eq!(sum(&removed, |filter| &filter["Rows Removed by Filter"]), DAYS * DEVICES / 2 * PER_DAY);
