@@ -109,8 +109,8 @@ impl Reading {
         'again: loop {
             let partial = if let Goal::Leaf(leaf) = &task.goal { Some(Partial::new(leaf)) } else { None };
             let mut merged = Merged { partial, items: Collector::default(), account: Account::new(&self.context) };
-            for number in 0..count {
-                task.selection.share = (count > 1).then_some(Share { number, count });
+            for share in (0..count).map(move |number| Share { number, count }) {
+                task.selection.share = (count > 1).then_some(share);
                 let parts = self.scan(&task, identity, &times_ms).await?;
                 match merged.add(parts, Account::new(&self.context)).await {
                     Ok(()) => continue,
