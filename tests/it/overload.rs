@@ -194,7 +194,7 @@ async fn nobody_computes_what_nobody_waits_for() {
     table(&session, ROWS).await;
     // The first two are one node's, the third is made of the rows of both.
     let nested = "SELECT count(*) FROM plain a JOIN plain b ON a.x * 2 > b.x * 3 + 100000";
-    let hashed = "SELECT count(*) FROM plain a JOIN plain b ON a.few = b.few";
+    let hashed = "SELECT max(a.x + b.x) FROM plain a JOIN plain b ON a.few = b.few";
     let gathered = "SELECT count(*) FROM t a JOIN t b ON a.device % 2 = b.device % 2 AND a.v <> b.k";
     let cases = [
         (nested, Leaving::Cancel),
@@ -308,7 +308,8 @@ async fn unread_results_take_little_memory_and_others_work_on() {
         assert_eq!(reader.rows(&format!("FETCH 1 FROM c{number}")).await.len(), 1);
     }
     let took = cluster.peak_memory_mib() - before;
-    assert!(took < 5 * CURSORS as u64, "{took} MiB for {CURSORS} cursors");
+    println!("{took} MiB for {CURSORS} cursors");
+    assert!(took < 5 * CURSORS as u64);
     let (sql, expected) = &large(ROWS)[0];
     assert!(right_or_out_of_memory(&session, sql, expected).await.is_ok());
     let rest = reader.run(&format!("MOVE ALL FROM c{}", CURSORS / 2)).await;
