@@ -300,6 +300,9 @@ async fn unread_results_take_little_memory_and_others_work_on() {
     let cluster = Cluster::start(Shape::Processes).await;
     let session = cluster.connect().await;
     table(&session, ROWS).await;
+    // Sealed rows come in the largest batches. Otherwise the time that the test takes would decide how many are sealed.
+    session.run("ALTER TABLE t SET (timescaledb.compress)").await;
+    session.run("SELECT compress_chunk(c) FROM show_chunks('t') c").await;
     let before = cluster.peak_memory_mib();
     let reader = cluster.connect().await;
     reader.run("BEGIN").await;
@@ -309,7 +312,7 @@ async fn unread_results_take_little_memory_and_others_work_on() {
     }
     let took = cluster.peak_memory_mib() - before;
     println!("{took} MiB for {CURSORS} cursors");
-    assert!(took < 5 * CURSORS as u64);
+    assert!(took < 8 * CURSORS as u64);
     let (sql, expected) = &large(ROWS)[0];
     assert!(right_or_out_of_memory(&session, sql, expected).await.is_ok());
     let rest = reader.run(&format!("MOVE ALL FROM c{}", CURSORS / 2)).await;
