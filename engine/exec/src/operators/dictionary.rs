@@ -99,7 +99,7 @@ pub(super) fn over_codes(
             return Ok(Transformed::no(part));
         }
         let field = input.field(column.index()).clone().with_data_type(DataType::Utf8);
-        let of_entries = OfEntries::new(&part, column.index(), field, as_codes && Arc::ptr_eq(&part, expr))?;
+        let of_entries = OfEntries::new(&part, Arc::new(column), field, as_codes && Arc::ptr_eq(&part, expr))?;
         Ok(Transformed::new(Arc::new(of_entries) as Arc<dyn PhysicalExpr>, true, TreeNodeRecursion::Jump))
     });
     whole.data()
@@ -108,7 +108,7 @@ pub(super) fn over_codes(
 /// The values of an expression; codes where it only makes texts of them.
 pub(super) fn values_or_codes(expr: &Arc<dyn PhysicalExpr>, batch: &RecordBatch) -> Result<ArrayRef> {
     match expr.downcast_ref::<OfEntries>().filter(|of| of.expr.is::<Column>()) {
-        Some(of) => Ok(Arc::clone(batch.column(of.column))),
+        Some(of) => of.column.evaluate(batch)?.into_array(batch.num_rows()),
         None => expr.evaluate(batch)?.into_array(batch.num_rows()),
     }
 }
@@ -137,8 +137,8 @@ pub(super) fn is_same(a: &ArrayRef, b: &ArrayRef) -> bool {
 
 /// An expression over one text column.
 pub(super) struct OfEntries {
-    /// The column's place in the input.
-    column: usize,
+    /// Its only child. `CASE` gives its branches only the columns that it finds among their children.
+    column: Arc<dyn PhysicalExpr>,
     /// The expression over a batch of that column alone.
     expr: Arc<dyn PhysicalExpr>,
     alone: SchemaRef,
@@ -169,7 +169,12 @@ enum Answers {
 
 impl OfEntries {
     /// `field`: the column's own, for some functions read more of it than its type.
-    fn new(expr: &Arc<dyn PhysicalExpr>, column: usize, field: Field, as_codes: bool) -> Result<OfEntries> {
+    fn new(
+        expr: &Arc<dyn PhysicalExpr>,
+        column: Arc<dyn PhysicalExpr>,
+        field: Field,
+        as_codes: bool,
+    ) -> Result<OfEntries> {
         let alone = Arc::new(Schema::new(vec![field.with_nullable(true)]));
         let expr = Arc::clone(expr).transform_down(|part| match part.downcast_ref::<Column>() {
             Some(column) => Ok(Transformed::yes(Arc::new(Column::new(column.name(), 0)) as Arc<dyn PhysicalExpr>)),
@@ -284,7 +289,7 @@ impl PhysicalExpr for OfEntries {
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
-        let column = batch.column(self.column);
+        let column = &self.column.evaluate(batch)?.into_array(batch.num_rows())?;
         let codes = column.as_dictionary::<UInt32Type>();
         if self.expr.is::<Column>() {
             return Ok(ColumnarValue::Array(texts(column)?));
@@ -311,11 +316,11 @@ impl PhysicalExpr for OfEntries {
     }
 
     fn children(&self) -> Vec<&Arc<dyn PhysicalExpr>> {
-        Vec::new()
+        vec![&self.column]
     }
 
-    fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn PhysicalExpr>>) -> Result<Arc<dyn PhysicalExpr>> {
-        Ok(self)
+    fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn PhysicalExpr>>) -> Result<Arc<dyn PhysicalExpr>> {
+        Ok(Arc::new(OfEntries::new(&self.expr, children.swap_remove(0), self.alone.field(0).clone(), self.as_codes)?))
     }
 
     fn fmt_sql(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -337,7 +342,7 @@ impl fmt::Debug for OfEntries {
 
 impl PartialEq for OfEntries {
     fn eq(&self, other: &OfEntries) -> bool {
-        (self.column, self.as_codes, &self.expr) == (other.column, other.as_codes, &other.expr)
+        (&self.column, self.as_codes, &self.expr) == (&other.column, other.as_codes, &other.expr)
     }
 }
 
@@ -345,6 +350,6 @@ impl Eq for OfEntries {}
 
 impl Hash for OfEntries {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        (self.column, self.as_codes, &self.expr).hash(state);
+        (&self.column, self.as_codes, &self.expr).hash(state);
     }
 }
