@@ -44,6 +44,13 @@ async fn a_query_that_meets_damage_reads_another_replica() {
     cluster.kill(Member::Node(1));
     assert_eq!(session.number(RIGHT).await, 5000);
     damage(&cluster, "parquet");
+    // The node has the good pages in its cache.
+    assert_eq!(session.number(RIGHT).await, 5000);
+    cluster.restart(Member::Node(0));
+    let mut ticks = tokio::time::interval(ASK_INTERVAL);
+    while session.code(RIGHT).await.starts_with("08") {
+        ticks.tick().await;
+    }
     assert_eq!(session.code(RIGHT).await, "XX001", "there is no other");
 }
 
