@@ -54,6 +54,7 @@ mod join;
 mod join_cut;
 mod last_point;
 mod lookups;
+mod missed_order;
 mod output;
 mod plan_cache;
 mod prepare;

@@ -2,6 +2,7 @@
 //!
 //! It has no file formats, no table factories and no object stores: no statement can reach a file or an address.
 
+use crate::missed_order::MissedOrder;
 use crate::prometheus::PromqlPlanner;
 use crate::statistics::Needs;
 use crate::subquery::{ApplyPlanner, Lift, Seal};
@@ -92,6 +93,9 @@ fn base() -> SessionState {
     for rule in physical.iter_mut().filter(|rule| rule.name() == BuildSides.name()) {
         *rule = Arc::new(BuildSides);
     }
+    let pushdown =
+        physical.iter().position(|rule| rule.name() == "ProjectionPushdown").expect("DataFusion has this rule");
+    physical.insert(pushdown + 1, Arc::new(MissedOrder));
     SessionStateBuilder::new()
         .with_config(base_config())
         .with_runtime_env(runtime())
