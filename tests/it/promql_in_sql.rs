@@ -4,11 +4,12 @@ use crate::cluster::{Cluster, Member, Session, Shape};
 
 /// The series with the number `n` rises by `n` each second. It has a sample every 10 seconds, and crosses two chunks.
 async fn load(session: &Session, series_count: u32, padding_bytes: u32, samples_count: u32) {
-    let sql = "CREATE TABLE prometheus (time timestamptz, metric text, labels jsonb, value float8, _series text, PRIMARY KEY (_series, time));
+    let sql = "CREATE TABLE prometheus (time timestamptz, metric text, labels jsonb, value float8, _series text, PRIMARY KEY (_series, time),
+                                  CHECK (is_prometheus_series(_series, metric, labels)));
          SELECT create_distributed_hypertable('prometheus', 'time', '_series')";
     session.run(sql).await;
     let sql = format!(
-        "INSERT INTO prometheus SELECT to_timestamp(10 * s), 'hits', l, n * (10 * s + 1000), prometheus_series('hits', l)
+        "INSERT INTO prometheus SELECT to_timestamp(10 * s), 'hits', l, n * (10 * s + 1000)
          FROM generate_series(-{samples_count} / 2, {samples_count} / 2 - 1) s, generate_series(1, {series_count}) n,
               jsonb_build_object('n', n::text, 'padding', repeat('x', {padding_bytes})) l"
     );

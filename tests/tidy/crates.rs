@@ -38,7 +38,7 @@ pub const CRATES: &[Crate] = &[
     Crate {
         name: "samples",
         folder: "engine/samples",
-        edges: &["proto", "types", "promql", "functions", "resources", "semantics"],
+        edges: &["proto", "types", "promql", "definitions", "functions", "resources", "semantics"],
     },
     Crate {
         name: "lowering",
@@ -158,6 +158,7 @@ pub const CRATES: &[Crate] = &[
         name: "session",
         folder: "coordinator/session",
         edges: &[
+            "samples",
             "proto",
             "storage",
             "types",

@@ -246,7 +246,8 @@ pub async fn add_constraint(
 ) -> Result<()> {
     if let Some(wanted) = checks::of_constraint(constraint) {
         let check = checks::add(session, &mut table.clone(), wanted).await?;
-        if !not_valid {
+        // PromQL relies on the series keys of all rows.
+        if !not_valid || check.series_key().is_some() {
             validation::check(session, table, &check).await?;
         }
         return session.change(CatalogChange::AddCheck { table: table.id, check }).await;

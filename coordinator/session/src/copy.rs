@@ -175,7 +175,7 @@ pub(super) async fn columns_in(
     names: Vec<String>,
     points: Option<&PointTarget>,
 ) -> Result<Box<dyn BatchSink>> {
-    let mut target = Target::open(session, name, names, None).await?;
+    let mut target = Target::open(session, name, names, None, points).await?;
     let mut read_as = target.columns.clone();
     if let Some(points) = points {
         target.overwrite = session.overwrite_points(&target.table, &target.columns, &points.key).await?;
@@ -199,7 +199,7 @@ async fn copy_in(
     condition: Option<&Expr>,
 ) -> Result<Outcome> {
     let is_listed = !names.is_empty();
-    let target = Target::open(session, name, names, condition).await?;
+    let target = Target::open(session, name, names, condition, None).await?;
     let context = session.times()?;
     let typed = target.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect::<Vec<_>>();
     let parser = Some(match form {
@@ -270,6 +270,7 @@ impl Target {
         name: &(Option<String>, String),
         names: Vec<String>,
         condition: Option<&Expr>,
+        points: Option<&PointTarget>,
     ) -> Result<Target> {
         let table = write::Target::of_copy(session, name).await?.table;
         session.lock_for_rows(&table, Mode::RowExclusive).await?;
@@ -292,7 +293,11 @@ impl Target {
             Some(condition) => Some(filter(session, &table, condition).await?),
             None => None,
         };
-        let (rules, context) = (RowRules::of(session, &table, Some(&Event::INSERT)).await?, session.times()?);
+        // Where the server has printed the labels, it has printed the series keys, too.
+        let has_keys = points.is_some_and(|points| points.normalized.is_some()) && samples::constraint::holds(&table);
+        let is_complete = has_keys && table.has_no_rules_but_series_key();
+        let rules = if is_complete { None } else { RowRules::of(session, &table, Some(&Event::INSERT)).await? };
+        let context = session.times()?;
         if let Some(rules) = &rules {
             rules.begin_copy(session).await?;
         }

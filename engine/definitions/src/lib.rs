@@ -20,6 +20,7 @@ mod index_keys;
 pub mod partition;
 pub mod placement;
 pub mod policy;
+pub mod series_key;
 mod settings;
 pub mod table;
 mod trigger;

@@ -19,6 +19,8 @@ pub const METRIC_MATCHES: &str = SERIES_CONDITIONS[1];
 pub const LABELS_MATCH: &str = SERIES_CONDITIONS[2];
 /// The SQL function that makes a key.
 pub const KEY_OF: &str = "prometheus_series";
+/// The SQL function that checks a key.
+pub const IS_KEY: &str = definitions::series_key::FUNCTION;
 
 /// `None` for any other name than those above.
 pub fn function(name: &str) -> Option<Arc<ScalarUDF>> {
@@ -32,6 +34,11 @@ pub fn function(name: &str) -> Option<Arc<ScalarUDF>> {
         KEY_OF => {
             Function::new(KEY_OF, |_| Some(Overload::new([DataType::Utf8, DataType::Utf8], DataType::Utf8)), keys)
         }
+        IS_KEY => Function::new(
+            IS_KEY,
+            |_| Some(Overload::new([DataType::Utf8, DataType::Utf8, DataType::Utf8], DataType::Boolean)),
+            crate::constraint::are_right,
+        ),
         _ => return None,
     };
     Some(function.udf())

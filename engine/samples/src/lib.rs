@@ -6,7 +6,7 @@
 //! 3. Its results are [`Part`]s, which the planner merges and evaluates. The HTTP API gets its answers in the same form.
 //!
 //! A series is identified by its `key`, the column `_series`, or by the columns `metric` and `labels` ([`Identity`]). Rows are sorted
-//! and placed by the key, so that is much faster. The price is that it trusts whoever writes rows with SQL to keep the key right.
+//! and placed by the key, so that is much faster. It is used only in a table whose `constraint` keeps the key right.
 //!
 //! It knows no tables, roles or nodes: the planner puts it above the same scans that SQL uses.
 //!
@@ -17,6 +17,7 @@
 mod account;
 mod collector;
 pub mod conditions;
+pub mod constraint;
 mod key;
 mod operator;
 mod parts;

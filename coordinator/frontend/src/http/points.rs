@@ -96,11 +96,16 @@ pub async fn columns(client: &mut Client, table: &str) -> Result<Vec<OutputColum
     found
 }
 
-/// The table's columns, once it has the `wanted` ones. A table that somebody else made gets none of the key.
+/// The table's columns, once it has the `wanted` ones. A table that somebody else made gets neither the key nor the constraint.
 ///
 /// # Errors
 /// Of the rights to write to it and to define it.
-pub async fn defined(client: &mut Client, table: &str, wanted: &[(&str, PgType)]) -> Result<Vec<OutputColumn>> {
+pub async fn defined(
+    client: &mut Client,
+    table: &str,
+    wanted: &[(&str, PgType)],
+    constraint: Option<String>,
+) -> Result<Vec<OutputColumn>> {
     let (name, declared) =
         (qualified(table), |(name, ty): &(&str, PgType)| format!("{} {}", quoted(name), ty.in_sql()));
     let mut was_taken = false;
@@ -118,7 +123,7 @@ pub async fn defined(client: &mut Client, table: &str, wanted: &[(&str, PgType)]
             }
             Err(error) if error.code == SqlState::UNDEFINED_TABLE => format!(
                 "CREATE TABLE {name} ({}, PRIMARY KEY ({})); SELECT create_distributed_hypertable({}, '{TIME}', '{SERIES}')",
-                wanted.iter().map(declared).collect::<Vec<_>>().join(", "),
+                wanted.iter().map(declared).chain(constraint.clone()).collect::<Vec<_>>().join(", "),
                 key_among(wanted.iter().map(|(name, _)| *name)),
                 literal(&name)
             ),

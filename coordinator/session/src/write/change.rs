@@ -21,7 +21,7 @@ use catalog::row_security::Clause;
 use cluster::ingest::{Addresses, Met};
 use datafusion::scalar::ScalarValue;
 use definitions::policy::PolicyCommand;
-use definitions::{ColumnDef, ColumnSource, TableDef};
+use definitions::{ColumnDef, TableDef};
 use exec::change::KeyedWrite;
 use futures::StreamExt;
 use planner::{PlanNode, Title};
@@ -121,8 +121,7 @@ pub(super) async fn prepare(
     let (changes_any, keeps_keys) = (event.may_change_any(table), event.keeps_keys(table));
     let has_old = has_rules_below || table.triggers.iter().any(|trigger| event.fires(trigger));
     let mut referred = referred_columns(&*session.catalog().await, table);
-    let may_change =
-        |column: &ColumnDef| event.set.contains(&column.id) || matches!(column.source, ColumnSource::Computed(_));
+    let may_change = |column: &ColumnDef| table.may_change(column, &event.set);
     if is_update
         && !changes_any
         && !table.columns.iter().any(|column| referred.contains(&column.id) && may_change(column))

@@ -265,6 +265,7 @@ impl RowRules {
             rows = self.coercion().replaced(&rows, places, &expressions.values_alone(&rows)?)?;
         }
         if let Some(checks) = &self.checks {
+            rows = self.with_series_keys(rows)?;
             self.check(&checks.values_alone(&rows)?)?;
         }
         Ok(rows)
@@ -280,9 +281,15 @@ impl RowRules {
             rows = self.coercion().replaced(&rows, places, &values)?;
         }
         if let Some(checks) = &self.checks {
+            rows = self.with_series_keys(rows)?;
             self.check(&checks.values(session, &rows).await?)?;
         }
         Ok(rows)
+    }
+
+    fn with_series_keys(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        let Some((place, keys)) = samples::constraint::computed_keys(&self.table, &rows)? else { return Ok(rows) };
+        self.coercion().replaced(&rows, &[place], &[keys])
     }
 
     fn coercion(&self) -> RowCoercion<'_> {
@@ -336,6 +343,7 @@ impl RowRules {
         columns.iter().any(|column| update.set.contains(column))
             || self.table.is_partitioned()
             || self.computed.is_some()
+            || self.table.series_key().is_some()
             || self.table.triggers.iter().any(|trigger| !trigger.after && update.fires(trigger))
     }
 

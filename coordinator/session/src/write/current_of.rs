@@ -8,7 +8,7 @@ use crate::cursor_sources::{identity_columns, values_at};
 use arrow::array::RecordBatch;
 use binder::BoundQuery;
 use datafusion::scalar::ScalarValue;
-use definitions::{ColumnSource, TableDef};
+use definitions::TableDef;
 use functions::error::to_error;
 use lowering::routine::{held_as, null};
 use proto::{Error, Result, SqlState};
@@ -90,9 +90,7 @@ pub(super) async fn tell_cursors(
         session.cursors.follow(name, table, identity, generation, &engine)?;
     }
     let mut identity = positions(table).into_iter().map(|at| &table.columns[at]);
-    if !set.is_empty()
-        && identity.any(|column| set.contains(&column.id) || matches!(column.source, ColumnSource::Computed(_)))
-    {
+    if !set.is_empty() && identity.any(|column| table.may_change(column, set)) {
         session.cursors.note_update(used, &catalog.sharing_rows(table.id).collect::<Vec<_>>(), generation);
     }
     Ok(())

@@ -45,10 +45,10 @@ fn checked(table: &TableDef, mut rules: Vec<ColumnRule>) -> Option<Vec<ColumnRul
     for at in positions(table, key)? {
         rules[at] = ColumnRule::New;
     }
-    // A store does not know the value of a column that was added with a default.
+    // A store does not know the value of a column that was added with a default. Rows with one series key have the same labels.
     let may_keep = |column: &ColumnDef| {
         column.missing.is_none()
-            && table.checks.is_empty()
+            && table.checks.iter().all(|check| check.series_key().is_some_and(|it| key.columns.contains(&it.key)))
             && !table.foreign_keys.iter().any(|key| key.columns.contains(&column.id))
     };
     let fits = table.columns.iter().zip(&rules).all(|(column, rule)| *rule == ColumnRule::New || may_keep(column));

@@ -49,7 +49,9 @@ pub(super) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, con
                 Value::literal(ty.spelled()),
             ]
         }
-        (samples::conditions::KEY_OF, _) => return Ok(super::prometheus::key(args)),
+        (samples::conditions::KEY_OF | samples::conditions::IS_KEY, _) => {
+            return Ok(super::prometheus::key(name, args, ty));
+        }
         ("nullif", _) => return conditionals::nullif(args, ty, context),
         ("extract" | "date_part", [_, time]) if *time.unlimited() == PgType::Timetz => {
             return timetz_field(name, &args[0], &args[1], ty, context);

@@ -5,13 +5,13 @@ use super::context::{Around, Context};
 use super::names::Names;
 use super::value::Value;
 use super::{nodes, scalar};
-use arrow::datatypes::DataType;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::logical_expr::LogicalPlan;
 use functions::raise;
 use proto::Error;
-use samples::conditions::{KEY_OF, function};
+use samples::conditions::function;
 use tree::SetCall;
+use types::PgType;
 
 /// The function that serves the HTTP API.
 pub const PROMQL_REQUEST: &str = "promql_request";
@@ -36,8 +36,8 @@ pub(super) fn misplaced() -> DataFusionError {
     )
 }
 
-/// A call of `prometheus_series`.
-pub(super) fn key(args: Vec<Value>) -> Value {
-    let function = function(KEY_OF).expect("the name is that of one of its functions");
-    Value::of_type(function.call(args.into_iter().map(|arg| arg.expr).collect()), DataType::Utf8)
+/// A call of `prometheus_series` or `is_prometheus_series`.
+pub(super) fn key(name: &str, args: Vec<Value>, ty: &PgType) -> Value {
+    let function = function(name).expect("the name is that of one of its functions");
+    Value::of_type(function.call(args.into_iter().map(|arg| arg.expr).collect()), ty.arrow())
 }

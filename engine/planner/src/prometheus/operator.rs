@@ -119,7 +119,13 @@ async fn serve(reading: &Reading, request: Request) -> proto::Result<Rows> {
                     step_ms.saturating_mul(i64::try_from(count).unwrap_or(i64::MAX) - 1).saturating_add(rest_ms);
                 when = When::Range(Grid::between(start_ms, start_ms.saturating_add(length_ms), step_ms)?);
             }
-            let (answer, account) = reading.evaluate(&Query::with_lookback(&query, when, lookback_ms)?).await?;
+            let (mut answer, account) = reading.evaluate(&Query::with_lookback(&query, when, lookback_ms)?).await?;
+            if reading.table.as_ref().is_some_and(|table| table.lacks_constraint) {
+                let constraint = samples::constraint::definition();
+                answer
+                    .infos
+                    .push(format!("PromQL info: queries are much faster if the table of samples has {constraint}"));
+            }
             Ok(holding(stream::iter(write_answer(answer).map(Ok)).boxed(), account))
         }
         Request::List { listing, selectors, times_ms } => {

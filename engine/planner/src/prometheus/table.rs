@@ -18,6 +18,8 @@ pub(super) struct Table {
     pub name: RelationName,
     /// The fastest that the table and the role's privileges allow.
     pub identity: Identity,
+    /// It has the columns for the constraint on its key, but not the constraint.
+    pub lacks_constraint: bool,
     /// A row-level policy calls a function that the session runs.
     pub calls_session: bool,
 }
@@ -47,11 +49,17 @@ impl Planner<'_> {
         };
         let has_key =
             is_readable(KEY, PgType::Text) && is_readable(METRIC, PgType::Text) && is_readable(LABELS, PgType::Jsonb);
-        let identity = if has_key { Identity::Key } else { Identity::MetricAndLabels };
+        let lacks_constraint = has_key && !relation.table().is_some_and(|def| samples::constraint::holds(def));
+        let identity = if has_key && !lacks_constraint { Identity::Key } else { Identity::MetricAndLabels };
         let walk = Relations::plan(self, &name).map_err(from_datafusion)?.apply_with_subqueries(|node| {
             let calls = node.expressions().iter().any(host::calls_session);
             Ok(if calls { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
         });
-        Ok(Some(Table { name, identity, calls_session: walk.map_err(from_datafusion)? == TreeNodeRecursion::Stop }))
+        Ok(Some(Table {
+            name,
+            identity,
+            lacks_constraint,
+            calls_session: walk.map_err(from_datafusion)? == TreeNodeRecursion::Stop,
+        }))
     }
 }

@@ -89,7 +89,7 @@ pub async fn write(client: &mut Client, api: Api, context: &WriteContext<'_>, bo
     let now_ns = context.clock.now_us().saturating_mul(1000);
     let lines = Lines::new(body, unit_ns, now_ns - now_ns % unit_ns.unwrap_or(1));
     for (name, measurement) in block_in_place(|| measurements(lines, &mut rejected))? {
-        match points::defined(client, &name, &measurement.wanted()).await {
+        match points::defined(client, &name, &measurement.wanted(), None).await {
             Ok(columns) => {
                 let has_series = columns.iter().any(|column| column.name == SERIES);
                 let keys = || if has_series { measurement.keys() } else { Vec::new() };

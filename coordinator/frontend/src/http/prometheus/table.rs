@@ -23,7 +23,8 @@ pub(super) async fn defined(client: &mut Client) -> Result<&'static str> {
     if holds_samples(&columns) && COLUMNS.iter().all(|(wanted, _)| has(&columns, wanted)) {
         return Ok(name);
     }
-    if points::defined(client, name, &COLUMNS).await?.iter().any(|column| column.name == NANOS) {
+    let columns = points::defined(client, name, &COLUMNS, Some(samples::constraint::definition())).await?;
+    if columns.iter().any(|column| column.name == NANOS) {
         // It was made since the look above, and the next try will pass it over.
         let text = format!("table \"{name}\" holds points of line protocol");
         return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));

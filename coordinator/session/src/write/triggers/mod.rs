@@ -20,7 +20,7 @@ use crate::procedure::Scope;
 use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{take, take_record_batch};
 use catalog::FunctionDef;
-use definitions::{ColumnDef, ColumnSource, TableDef, TriggerDef};
+use definitions::{ColumnDef, TableDef, TriggerDef};
 use function::{Changed, RowFunction, as_rows, internal};
 use proto::{ColumnId, Error, Result, TableId};
 use std::sync::Arc;
@@ -45,8 +45,7 @@ impl Event {
 
     /// Whether no row gives up a value of a unique key.
     pub fn keeps_keys(&self, table: &TableDef) -> bool {
-        let may_change =
-            |column: &&ColumnDef| self.set.contains(&column.id) || matches!(column.source, ColumnSource::Computed(_));
+        let may_change = |column: &&ColumnDef| table.may_change(column, &self.set);
         let is_of_key = |column: &ColumnDef| table.keys.iter().any(|key| key.reads(column.id));
         match self.writing {
             Writing::Insert => true,
