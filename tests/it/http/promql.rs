@@ -87,6 +87,9 @@ async fn a_slow_query_ends_with_its_timeout_or_its_client() {
     until_queries_run(&session, 0).await;
     let waiting = port.begin("/api/v1/query?timeout=1d", &agent, SLOW.len(), SLOW.as_bytes());
     until_queries_run(&session, 1).await;
+    let shown =
+        session.value("SELECT query FROM pg_stat_activity WHERE application_name = 'panel' AND state = 'active'").await;
+    assert!(shown.contains(SLOW.trim_start_matches("query=")), "{shown}");
     drop(waiting);
     until_queries_run(&session, 0).await;
 }

@@ -47,6 +47,19 @@ impl Client {
         Ok(())
     }
 
+    /// As `query` for one statement, which monitoring shows as `shown`. That must be SQL with the same meaning.
+    pub async fn query_shown_as(
+        &mut self,
+        sql: &str,
+        shown: String,
+        parameters: Vec<ScalarValue>,
+        reader: Reader<'_>,
+    ) -> Result<()> {
+        let parsed = self.worker.sql_session().parse(sql)?.pop().expect("the text is one statement");
+        let statement = Statement { text: shown.into(), ..parsed };
+        self.execute(&statement, parameters, &mut Immediate(&mut *reader)).await.map(drop)
+    }
+
     pub async fn run(&mut self, sql: &str, parameters: Vec<ScalarValue>) -> Result<()> {
         self.query(sql, parameters, &mut |_, _, _| Ok(true)).await
     }

@@ -23,7 +23,8 @@ pub(super) fn evaluates(set: &SetCall) -> bool {
 /// The rows of a call that [`evaluates`] PromQL.
 pub(super) fn rows(set: &SetCall, context: &Context, around: Around) -> Result<LogicalPlan> {
     let (mut names, mut arguments) = (Names::new(around), Vec::new());
-    for argument in &set.call.args {
+    let used_count = if set.call.function.implementation == PROMQL_REQUEST { 1 } else { set.call.args.len() };
+    for argument in &set.call.args[..used_count] {
         let value = convert(scalar::expression(argument, context)?, &argument.ty.arrow(), context)?;
         arguments.push(value.expr.alias(names.unique("argument")));
     }

@@ -1,9 +1,10 @@
 //! Prometheus' remote `write` and remote `read`, over one `table` with a row for each sample.
 //!
 //! `write` and `otlp` read `protobuf` in place, and collect `samples` with their `series_texts` and `metadata`.
-//! The query `api` reads its `parameters`, asks the `source`, and answers in `json`.
+//! The query `api` reads its `parameters`, asks the `source`, and answers in `json`. Monitoring shows its `description`.
 
 mod api;
+mod description;
 mod json;
 mod metadata;
 mod otlp;

@@ -1,6 +1,7 @@
 //! Where the endpoints get their data. Each request is one call of a SQL function in a transaction of its own, so privileges,
 //! row-level policies, the snapshot, limits and failover are those of any query.
 
+use super::description;
 use crate::http::client::Client;
 use promql::{Answer, Labels, Matcher, When};
 use proto::Result;
@@ -73,9 +74,12 @@ pub(super) async fn ask(
     mut take: impl FnMut(Part) -> Result<()> + Send,
 ) -> Result<()> {
     let done = client
-        .query(STATEMENT, vec![request.encode().into()], &mut |rows, _, _| {
-            read_parts(rows)?.into_iter().try_for_each(&mut take).map(|()| true)
-        })
+        .query_shown_as(
+            STATEMENT,
+            description::statement(&request),
+            vec![request.encode().into()],
+            &mut |rows, _, _| read_parts(rows)?.into_iter().try_for_each(&mut take).map(|()| true),
+        )
         .await;
     client.end(done).await
 }
