@@ -90,7 +90,7 @@ pub(super) async fn tell_cursors(
         session.cursors.follow(name, table, identity, generation, &engine)?;
     }
     let mut identity = positions(table).into_iter().map(|at| &table.columns[at]);
-    if !set.is_empty() && identity.any(|column| table.may_change(column, set)) {
+    if !set.is_empty() && identity.any(|column| table.may_change(column, &set)) {
         session.cursors.note_update(used, &catalog.sharing_rows(table.id).collect::<Vec<_>>(), generation);
     }
     Ok(())
