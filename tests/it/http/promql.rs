@@ -70,6 +70,19 @@ async fn answers_and_errors_are_those_of_prometheus() {
     get_from(port, "other.example.com", "/api/v1/labels").is(403, "needs a password");
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn sql_and_remote_write_give_a_series_the_same_key() {
+    let (_cluster, session, port) = started().await;
+    let get = || get_from(port, "localhost", "/api/v1/query?query=sum(up)&time=1");
+    send(port, "/api/v1/write", "", &series("a", &[1.0])).is(204, "");
+    session.run(r#"UPDATE prometheus SET labels = '{"job": "b"}'"#).await;
+    send(port, "/api/v1/write", "", &series("b", &[2.0])).is(204, "");
+    assert_eq!(session.number("SELECT count(*) FROM prometheus").await, 1);
+    assert!(get().is(200, r#"[1,"2"]"#).json()["infos"].is_null());
+    session.run("ALTER TABLE prometheus DROP CONSTRAINT series_key").await;
+    get().is(200, "CONSTRAINT series_key");
+}
+
 async fn until_queries_run(session: &Session, count: i64) {
     let running = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'panel' AND state = 'active'";
     for _ in 0..5000 {
