@@ -60,6 +60,7 @@ pub fn has_bug(name: &str) -> bool {
 
 #[cfg(feature = "failpoints")]
 mod armed {
+    use std::path::Path;
     use std::sync::LazyLock;
     use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
     use std::time::Duration;
@@ -115,11 +116,18 @@ mod armed {
         std::env::var_os("SERIATIM_FAILPOINT_PAUSES").is_some()
     }
 
+    /// A process stops only once the thread that was handed the signal runs. Linux prefers the thread whose id the sender names. If
+    /// that were the main thread, this one could run on past its failpoint.
+    fn pause(name: &str) {
+        let thread =
+            Path::new("/proc/thread-self").read_link().unwrap_or_else(|_| std::process::id().to_string().into());
+        let stopped = std::process::Command::new("kill").arg("-STOP").args(thread.file_name()).status();
+        assert!(stopped.is_ok_and(|status| status.success()), "could not pause at failpoint {name}");
+    }
+
     fn strike(name: &str) {
         if pauses() {
-            let stopped = std::process::Command::new("kill").args(["-STOP", &std::process::id().to_string()]).status();
-            assert!(stopped.is_ok_and(|status| status.success()), "could not pause at failpoint {name}");
-            return;
+            return pause(name);
         }
         tracing::error!("dying at failpoint {name}");
         std::process::abort()
