@@ -1,6 +1,7 @@
 //! The fields of a block, one after another. One pass of vector instructions marks the bytes at which a field may end. A field
 //! that is its own bytes is not copied; quotes and escapes are decoded aside.
 
+use super::line_ends::stray;
 use super::{Block, CopyFormat, CopyOptions};
 use kernels::Kernels;
 use proto::{Error, Result, SqlState};
@@ -110,38 +111,36 @@ impl<'a> Fields<'a> {
                 CopyFormat::Csv => self.quoted(start, end),
             };
         }
-        self.field(start, end, false, false)
+        self.field(start..end, start, false, false)
     }
 
-    /// A field whose raw bytes end at a delimiter, a line end, or the end of the block.
-    fn field(&mut self, start: usize, end: usize, is_decoded: bool, is_quoted: bool) -> Result<Field> {
-        let bytes = self.text.as_bytes();
+    /// A field whose raw bytes end at a delimiter, a line feed, or the end of the block. From `bare` on, they are neither quoted nor
+    /// escaped.
+    fn field(&mut self, mut raw: Range<usize>, bare: usize, is_decoded: bool, is_quoted: bool) -> Result<Field> {
+        let (bytes, end) = (self.text.as_bytes(), raw.end);
         let ends_record = bytes.get(end) != Some(&self.options.delimiter);
         self.at = (end + 1).min(bytes.len());
-        let mut raw = start..end;
-        if ends_record && self.crlf {
-            match bytes[start..end].last() {
-                Some(b'\r') => raw.end -= 1,
-                // The last line of all may end anywhere.
-                _ if end == bytes.len() => {}
-                _ => return Err(self.stray("newline", "n")),
-            }
-            if is_decoded && raw.end < end && self.decoded.ends_with('\r') {
+        // Unlike PostgreSQL, we tolerate a bare CR in a field that has quotes.
+        if ends_record && (self.crlf || is_quoted) && bytes[bare..end].ends_with(b"\r") {
+            raw.end -= 1;
+            if is_decoded {
                 self.decoded.pop();
             }
+        } else if ends_record && self.crlf && end < bytes.len() {
+            return Err(stray(self.options.format, b'\n'));
         }
-        if self.has_cr && !is_quoted && memchr::memchr(b'\r', &bytes[raw.clone()]).is_some() {
-            return Err(self.stray("carriage return", "r"));
+        if !is_quoted {
+            self.refuse_cr(bare..raw.end)?;
         }
         Ok(Field { raw, is_decoded, is_quoted, ends_record })
     }
 
-    fn stray(&self, what: &str, letter: &str) -> Error {
-        let (kind, hint) = match self.options.format {
-            CopyFormat::Text => ("literal", format!("Use \"\\{letter}\" to represent {what}.")),
-            CopyFormat::Csv => ("unquoted", format!("Use quoted CSV field to represent {what}.")),
-        };
-        Error::new(SqlState::BAD_COPY_FILE_FORMAT, format!("{kind} {what} found in data")).hint(hint)
+    #[inline]
+    fn refuse_cr(&self, bare: Range<usize>) -> Result<()> {
+        if self.has_cr && self.text.as_bytes()[bare].contains(&b'\r') {
+            return Err(stray(self.options.format, b'\r'));
+        }
+        Ok(())
     }
 
     /// Text format from the first backslash on.
@@ -150,11 +149,12 @@ impl<'a> Fields<'a> {
         let null_end = start + 2;
         let is_alone = bytes.get(null_end).is_some_and(|next| *next == self.options.delimiter || *next == b'\n');
         if is_alone && bytes[start..null_end] == *b"\\N" && self.options.null == "\\N" {
-            return self.field(start, null_end, false, false);
+            return self.field(start..null_end, null_end, false, false);
         }
         let mut value = bytes[start..first].to_vec();
-        let mut at = first;
+        let (mut bare, mut at) = (start, first);
         while at < bytes.len() && bytes[at] == b'\\' {
+            self.refuse_cr(bare..at)?;
             at += 1;
             let Some(letter) = bytes.get(at) else { break };
             at += 1;
@@ -181,13 +181,13 @@ impl<'a> Fields<'a> {
             }
             let run = memchr::memchr3(self.options.delimiter, b'\n', b'\\', &bytes[at..]).unwrap_or(bytes.len() - at);
             value.extend_from_slice(&bytes[at..at + run]);
-            at += run;
+            (bare, at) = (at, at + run);
         }
         self.decoded.clear();
         if self.text[start..at] != self.options.null {
             self.decoded.push_str(utf8(&value)?);
         }
-        self.field(start, at, true, false)
+        self.field(start..at, bare, true, false)
     }
 
     /// CSV from the first quote on. Quotes may open and close anywhere in a field.
@@ -196,7 +196,7 @@ impl<'a> Fields<'a> {
         let CopyOptions { delimiter, quote, escape, .. } = *self.options;
         self.decoded.clear();
         self.decoded.push_str(&self.text[start..first]);
-        let mut at = first;
+        let (mut bare, mut at) = (start, first);
         while at < bytes.len() && bytes[at] == quote {
             at += 1;
             loop {
@@ -222,9 +222,9 @@ impl<'a> Fields<'a> {
             at += 1;
             let run = memchr::memchr3(delimiter, b'\n', quote, &bytes[at..]).unwrap_or(bytes.len() - at);
             self.decoded.push_str(&self.text[at..at + run]);
-            at += run;
+            (bare, at) = (at, at + run);
         }
-        self.field(start, at, true, true)
+        self.field(start..at, bare, true, true)
     }
 }
 

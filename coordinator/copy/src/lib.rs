@@ -4,7 +4,7 @@
 //! (`parse`) turns a block into columns, taking each field (`fields`) straight to its column's builder, without a row
 //! in between. `CopyParser` (`parser`) is the two in a row. Blocks depend on nothing before them, so several threads parse a
 //! stream that one of them splits: `ParallelParser` (`parallel`), what sessions use.
-//! `options` checks the statement's options.
+//! `options` checks the statement's options, and `line_ends` tells LF, CR LF and CR apart.
 //! Out: `CopyWriter` (`writer`). `binary` has both ways of the binary form, on one thread: there is little to parse.
 //! `parquet_file` writes and reads Parquet.
 //!
@@ -15,6 +15,7 @@
 
 mod binary;
 mod fields;
+mod line_ends;
 mod lines;
 mod options;
 mod parallel;

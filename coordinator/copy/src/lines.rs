@@ -1,6 +1,7 @@
 //! Bytes as they arrive to blocks of whole records. A record is a line, or more where a line end is quoted (CSV) or
 //! escaped (text). Nothing is parsed here: a block costs one copy and a search from its end.
 
+use super::line_ends::{LineEnds, stray};
 use super::{CopyFormat, CopyOptions};
 use proto::{Error, Result, SqlState};
 
@@ -28,7 +29,7 @@ pub struct LineSplitter {
     /// Of the CSV reader, at `scanned`.
     state: CsvState,
     next_line: u64,
-    crlf: Option<bool>,
+    line_ends: LineEnds,
     /// The end-of-data marker has been seen; the rest is ignored.
     ended: bool,
     /// Bytes to gather before a block is cut.
@@ -45,7 +46,7 @@ impl LineSplitter {
             scanned: 0,
             state: CsvState::default(),
             next_line: 1,
-            crlf: None,
+            line_ends: LineEnds::new(options),
             ended: false,
             block_bytes_min: 0,
         }
@@ -59,12 +60,21 @@ impl LineSplitter {
     /// Takes bytes in and gives the records they complete, all of them in one block.
     ///
     /// # Errors
-    /// 54000 for a record that is too long.
+    /// 54000 for a record that is too long, 22P04 for an LF among lines that end in CR.
     pub fn push(&mut self, bytes: &[u8]) -> Result<Option<Block>> {
         if self.ended {
             return Ok(None);
         }
+        let start = self.pending.len();
         self.pending.extend_from_slice(bytes);
+        if let Err(at) = self.line_ends.read(&mut self.pending, start)
+            && self.marker(&self.pending[..at]).is_none()
+        {
+            let line = self.next_line + memchr::memchr_iter(b'\n', &self.pending[..at]).count() as u64;
+            return Err(
+                stray(self.format, b'\n').detail(format!("The lines before line {line} end in a carriage return."))
+            );
+        }
         if self.pending.len() < self.block_bytes_min {
             return Ok(None);
         }
@@ -92,6 +102,7 @@ impl LineSplitter {
 
     /// The last record, if it came without a line end.
     pub fn finish(&mut self) -> Option<Block> {
+        self.line_ends.settle(&mut self.pending);
         let bytes = std::mem::take(&mut self.pending);
         let block = (!self.ended && !bytes.is_empty()).then(|| self.block(bytes));
         self.ended = true;
@@ -99,9 +110,6 @@ impl LineSplitter {
     }
 
     fn block(&mut self, mut bytes: Vec<u8>) -> Block {
-        let crlf =
-            self.crlf.unwrap_or_else(|| self.first_end(&bytes).is_some_and(|end| bytes[..end].ends_with(b"\r\n")));
-        self.crlf = Some(crlf);
         if let Some(end) = self.marker(&bytes) {
             bytes.truncate(end);
             self.pending.clear();
@@ -109,17 +117,7 @@ impl LineSplitter {
         }
         let first_line = self.next_line;
         self.next_line += memchr::memchr_iter(b'\n', &bytes).count() as u64;
-        Block { bytes, first_line, crlf }
-    }
-
-    /// End of the first record. A line end that is quoted or escaped is data, and may be of the other kind.
-    fn first_end(&self, bytes: &[u8]) -> Option<usize> {
-        if self.format == CopyFormat::Text {
-            return memchr::memchr_iter(b'\n', bytes).find(|at| !ends_escaped(&bytes[..*at])).map(|at| at + 1);
-        }
-        let mut first: Option<usize> = None;
-        CsvState::default().scan(bytes, self.quote, self.escape, |end| first = first.or(Some(end)));
-        first
+        Block { bytes, first_line, crlf: self.line_ends.are_crlf() }
     }
 
     /// End of the last record in text format: a line end that no backslash escapes.

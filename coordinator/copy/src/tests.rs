@@ -98,6 +98,31 @@ fn csv_is_read() {
 }
 
 #[test]
+fn an_escaped_or_quoted_carriage_return_is_data() {
+    gives("", "text", b"a\\\r\nb\\\rc\n", "a\\r\nb\\rc\n");
+    gives("", "text", b"a\\\r\r\n\\N\r\nb\\\\\r\nc\\\r", "a\\r\n\\N\nb\\\\\nc\\r\n");
+    gives("csv", "text", b"\"a\r\"\n\"\r\n\"\n", "a\\r\n\\r\\n\n");
+    fails("", "text", b"a\r\nb\\\r\n", "22P04", "literal newline found in data", "COPY t, line 2");
+    fails("", "text", b"a\nb\r\\t\n", "22P04", "literal carriage return found in data", "COPY t, line 2");
+}
+
+#[test]
+fn lines_may_end_in_a_carriage_return() {
+    gives("", "text", b"a\r\\N\rb\\\r\\\n\r\\.\rrest", "a\n\\N\nb\\r\\n\n");
+    gives("(FORMAT csv, HEADER, ESCAPE '\\')", "text", b"h\r\"a\\\"\r\n\"\rb\\\r\"c\"", "a\"\\r\\n\nb\\\\\nc\n");
+    let long = format!("{}\r", "x".repeat(999)).repeat(70);
+    gives("csv", "text", long.as_bytes(), &long.replace('\r', "\n"));
+    let error = copied(&CopyOptions::text(), "text", format!("{long}a\nb\r").as_bytes(), 4096).unwrap_err();
+    assert_eq!(error.message, "literal newline found in data");
+}
+
+/// PostgreSQL refuses these.
+#[test]
+fn a_field_with_quotes_may_have_a_bare_carriage_return() {
+    gives("csv", "text", b"\"a\"\rb\n\"c\"\r\n", "a\\rb\nc\n");
+}
+
+#[test]
 fn wrong_text_names_line_and_column() {
     let csv = "(FORMAT csv)";
     let float = "invalid input syntax for type double precision:";
