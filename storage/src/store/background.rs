@@ -20,8 +20,6 @@ use std::time::Duration;
 const TICK: Duration = Duration::from_secs(1);
 /// How often index files that have failed are looked for.
 const INDEX_TICK: Duration = Duration::from_secs(10);
-/// How long an asynchronous commit may wait for its fsync to begin: PostgreSQL's `wal_writer_delay`.
-const SYNC_DELAY: Duration = Duration::from_millis(200);
 /// Beyond this part of the memory unsealed rows count as much, however little is left.
 const PRESSED_PART_MIN: usize = 16;
 /// A chunk is sealed when it keeps so many times the write memory in the log.
@@ -61,7 +59,13 @@ impl Store {
 /// the sealing one; when the sender of `stopped` goes, the syncing and the merging one end.
 pub(super) fn start(core: &Arc<Core>, woken: Receiver<()>, stopped: Receiver<()>) -> Result<Vec<JoinHandle<()>>> {
     let sealing = thread(core, "seriatim-seal", Core::seal_due, woken, TICK)?;
-    let syncing = thread(core, "seriatim-sync", |core| core.sync_committed().map(|()| 0), stopped.clone(), SYNC_DELAY)?;
+    let syncing = thread(
+        core,
+        "seriatim-sync",
+        |core| core.sync_committed().map(|()| 0),
+        stopped.clone(),
+        core.options.sync_delay,
+    )?;
     let merging = thread(core, "seriatim-merge", Core::merge_due, stopped, TICK)?;
     let indexing = thread(core, "seriatim-index", Core::index_due, core.indexing.woken.clone(), INDEX_TICK)?;
     Ok(vec![sealing, syncing, indexing, merging])

@@ -28,7 +28,7 @@ impl Store {
         self.step_all(&[(txn, TxnStep::Prepare)]).pop().expect("there is one")
     }
 
-    /// Makes the rows visible from `seq` on. Durable on return, or with `Asynchronous` about `SYNC_DELAY` later. Idempotent
+    /// Makes the rows visible from `seq` on. Durable on return, or with `Asynchronous` about `sync_delay` later. Idempotent
     /// for the same `seq`.
     ///
     /// # Errors

@@ -110,6 +110,8 @@ pub struct StoreOptions {
     /// Snapshots that old may be refused: removed rows that only they see are left out by merges.
     pub snapshot_age_max: Duration,
     pub log_segment_bytes_max: u64,
+    /// How long an asynchronous commit may wait for its fsync to begin: PostgreSQL's `wal_writer_delay`.
+    pub sync_delay: Duration,
     /// Room kept on the disk for when it is full; see `Reserve`.
     pub reserve_bytes: usize,
     /// Segment files kept open between scans.
@@ -135,6 +137,7 @@ impl Default for StoreOptions {
             merge_segments_min: 4,
             snapshot_age_max: Duration::from_hours(24),
             log_segment_bytes_max: 64 << 20,
+            sync_delay: Duration::from_millis(200),
             reserve_bytes: RESERVE_BYTES,
             open_files_max: 1000,
             open_bytes_max: 256 << 20,

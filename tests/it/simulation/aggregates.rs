@@ -105,6 +105,7 @@ pub async fn life(seed: u64) {
         clients.spawn(world.client().work((), step));
     }
     world.live(clients).await;
+    world.stop_markers().await;
     let mut client = world.client();
     // Under load other commits soon take these to the disk.
     for hour in (0..HOURS).step_by(24) {

@@ -22,6 +22,8 @@ use storage::vfs::Loss;
 use storage::{SimVfs, Store, StoreOptions};
 
 const DIR: &str = "/node";
+/// The interval of a timer that must not fire.
+pub const NEVER: Duration = Duration::from_hours(24);
 
 /// How calls to a machine fare.
 #[derive(Clone, Copy, Default)]
@@ -74,6 +76,8 @@ impl Machine {
             seal_bytes: if self.dice.percent(50) { 2 << 10 } else { 1 << 20 },
             spill_bytes: if self.dice.percent(50) { 256 } else { 1 << 20 },
             merge_segments_min: 2,
+            // What a power cut loses must not depend on the speed of the machine.
+            sync_delay: NEVER,
             address_pin: Duration::from_millis(50),
             reserve_bytes: 0,
             ..StoreOptions::default()

@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use super::dice::Dice;
-use super::network::{Line, Machine, Network};
+use super::network::{Line, Machine, NEVER, Network};
 use catalog::{CatalogState, ReplicaChange};
 use cluster::txn::{Cluster, ClusterOptions, NewNode};
 use exec::EngineOptions;
@@ -48,7 +48,7 @@ pub struct World {
     counts: Mutex<BTreeMap<String, u64>>,
 }
 
-async fn lead(network: &Network, disk: SimVfs) -> Leader {
+async fn lead(network: &Network, disk: SimVfs, options: ClusterOptions) -> Leader {
     let generation = network.generation.load(Ordering::SeqCst);
     let (clock, rng) = (Arc::new(SystemClock::new()), Arc::new(SystemRng));
     let options = ClusterOptions {
@@ -57,7 +57,7 @@ async fn lead(network: &Network, disk: SimVfs) -> Leader {
         resolve_timeout: Duration::from_millis(100),
         raft_tick: Duration::from_millis(10),
         reserve_bytes: 0,
-        ..ClusterOptions::default()
+        ..options
     };
     let connector = Arc::new(Network { own: generation, ..network.clone() });
     let cluster = Cluster::open(
@@ -94,7 +94,7 @@ impl World {
         let dice = Dice::new(seed);
         let machines = ["dn1", "dn2", "dn3"].map(|name| Arc::new(Machine::new(name, dice.among(0..u64::MAX)))).to_vec();
         let network = Network { machines, dice: dice.split(), generation: Arc::default(), own: 0 };
-        let leader = lead(&network, SimVfs::new(seed)).await;
+        let leader = lead(&network, SimVfs::new(seed), ClusterOptions::default()).await;
         for machine in &network.machines {
             machine.start();
             let (name, postgres) = (machine.name.clone(), "postgres".to_owned());
@@ -283,8 +283,16 @@ impl World {
     }
 
     pub async fn replace_leader(&self) {
-        let next = lead(&self.network, self.stop_leader()).await;
+        let next = lead(&self.network, self.stop_leader(), ClusterOptions::default()).await;
         *self.leader.lock().unwrap() = next;
+    }
+
+    /// Replaces the leader by one without periodic markers, which would make asynchronous commits durable.
+    pub async fn stop_markers(&self) {
+        let options = ClusterOptions { marker_interval_min: NEVER, ..ClusterOptions::default() };
+        let next = lead(&self.network, self.stop_leader(), options).await;
+        *self.leader.lock().unwrap() = next;
+        self.until("the new leader had found the nodes", || self.is_whole()).await;
     }
 
     /// While the machine is away, another loses its disk. It is only a power cut if some table has no second replica.

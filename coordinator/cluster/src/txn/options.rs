@@ -12,6 +12,8 @@ pub struct ClusterOptions {
     pub check_interval: Duration,
     /// How often they are told which versions of rows nobody reads any more.
     pub horizon_interval: Duration,
+    /// The shortest time between periodic markers, each of which costs its node one fsync.
+    pub marker_interval_min: Duration,
     pub timeouts: Timeouts,
     /// How long a session waits to learn how a one-round commit ended whose answer was lost.
     pub resolve_timeout: Duration,
@@ -34,6 +36,7 @@ impl Default for ClusterOptions {
         ClusterOptions {
             check_interval: Duration::from_secs(1),
             horizon_interval: Duration::from_millis(100),
+            marker_interval_min: Duration::from_secs(1),
             timeouts: Timeouts::default(),
             resolve_timeout: Duration::from_secs(5),
             log_bytes_max: 16 << 20,

@@ -24,8 +24,6 @@ use proto::{
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Each marker costs its node one fsync.
-const MARKER_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// How long a clean stop waits for the log.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -88,7 +86,7 @@ impl Sequencer {
 
     /// Sends markers for as long as the leadership lasts.
     pub(crate) fn keep_markers(self: &Arc<Self>) {
-        let interval = self.options.check_interval.max(MARKER_INTERVAL_MIN);
+        let interval = self.options.check_interval.max(self.options.marker_interval_min);
         self.repeat(interval, |sequencer| async move { sequencer.mark_changed_nodes().await });
     }
 
