@@ -63,6 +63,7 @@ impl World {
             // Tests call `tick`.
             check_interval: Duration::from_secs(3600),
             horizon_interval: Duration::from_secs(3600),
+            marker_interval_min: Duration::from_secs(1),
             timeouts: Timeouts::default(),
             resolve_timeout: Duration::from_millis(120),
             log_bytes_max: self.log_bytes_max,
