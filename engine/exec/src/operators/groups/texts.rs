@@ -8,7 +8,7 @@ use arrow::datatypes::UInt32Type;
 use datafusion::common::Result;
 use functions::error::to_datafusion;
 use proto::{Error, SqlState};
-use std::hint::black_box;
+use std::hint::{black_box, select_unpredictable};
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -17,25 +17,27 @@ const UNKNOWN: u32 = u32::MAX;
 /// One that gets its number with the batch in work.
 const MET: u32 = u32::MAX - 1;
 
-#[derive(Default)]
 pub(super) struct Texts {
     slots: Vec<Slot>,
-    /// All texts by number, and where each ends; NULL is empty.
+    /// All texts by number, as in an array; NULL is empty.
     bytes: Vec<u8>,
-    ends: Vec<i32>,
+    offsets: Vec<i32>,
     null: Option<u32>,
     /// The dictionary met last, and the numbers of its entries; behind them that of a row without an entry.
     dictionary: Option<(ArrayRef, Vec<u32>)>,
 }
 
-/// It says where the text is, which saves a cache miss.
 #[derive(Clone, Copy, Default)]
 struct Slot {
     hash: u32,
     /// One more than the number; 0 is empty.
     stored: u32,
-    start: u32,
-    end: u32,
+}
+
+impl Default for Texts {
+    fn default() -> Texts {
+        Texts { slots: Vec::new(), bytes: Vec::new(), offsets: vec![0], null: None, dictionary: None }
+    }
 }
 
 impl Texts {
@@ -53,17 +55,17 @@ impl Texts {
     }
 
     pub fn len(&self) -> usize {
-        self.ends.len()
+        self.offsets.len() - 1
     }
 
     pub fn size_bytes(&self) -> usize {
         let entries = self.dictionary.as_ref().map_or(0, |(_, numbers)| numbers.len());
-        size_of_val(&self.slots[..]) + self.bytes.capacity() + (self.ends.capacity() + entries) * size_of::<u32>()
+        size_of_val(&self.slots[..]) + self.bytes.capacity() + (self.offsets.capacity() + entries) * size_of::<u32>()
     }
 
     pub fn into_values(self) -> Result<ArrayRef> {
-        let nulls = validity(self.ends.len(), self.null);
-        let offsets = OffsetBuffer::new([0].into_iter().chain(self.ends).collect());
+        let nulls = validity(self.len(), self.null);
+        let offsets = OffsetBuffer::new(self.offsets.into());
         Ok(Arc::new(StringArray::try_new(offsets, self.bytes.into(), nulls)?))
     }
 
@@ -118,40 +120,52 @@ impl Texts {
         Ok(numbers)
     }
 
-    /// The slots, then the texts that they point to.
+    /// Loads the slots, and then the offsets and both ends of the texts that will be compared.
     fn prefetch(&self, block: &[(Option<&[u8]>, u32)]) {
-        if self.len() > CACHED_KEYS {
-            let slots = block.iter().map(|(_, hash)| &self.slots[home(*hash, self.slots.len())]);
-            black_box(slots.clone().fold(0, |any, slot| any | slot.stored));
-            black_box(slots.fold(0, |any, slot| any | self.bytes.get(slot.start as usize).copied().unwrap_or(0)));
+        if self.len() <= CACHED_KEYS {
+            return;
         }
+        let mut stored = [0; PREFETCH_ROWS];
+        for (stored, (_, hash)) in stored.iter_mut().zip(block) {
+            let at = home(*hash, self.slots.len());
+            let matching = |slot: Slot| select_unpredictable(slot.hash == *hash, slot.stored, 0);
+            *stored = matching(self.slots[at]).max(matching(self.slots[at ^ 1])) as usize;
+        }
+        let stored = &stored[..block.len()];
+        black_box(stored.iter().fold(0, |any, stored| any | self.offsets[*stored]));
+        let byte = |text: usize| self.bytes.get(self.offsets[text] as usize).copied().unwrap_or(0);
+        black_box(stored.iter().fold(0, |any, stored| any | byte(stored.saturating_sub(1)) | byte(*stored)));
+    }
+
+    fn text(&self, number: usize) -> &[u8] {
+        &self.bytes[self.offsets[number] as usize..self.offsets[number + 1] as usize]
     }
 
     fn number(&mut self, text: &[u8], hash: u32) -> Result<u32> {
         let mut at = home(hash, self.slots.len());
         while let slot @ Slot { stored: 1.., .. } = self.slots[at] {
-            if slot.hash == hash && self.bytes[slot.start as usize..slot.end as usize] == *text {
+            if slot.hash == hash && self.text(slot.stored as usize - 1) == text {
                 return Ok(slot.stored - 1);
             }
             at = (at + 1) & (self.slots.len() - 1);
         }
-        let start = self.bytes.len();
-        let end = i32::try_from(start + text.len()).map_err(|_| {
+        let end = i32::try_from(self.bytes.len() + text.len()).map_err(|_| {
             to_datafusion(Error::new(
                 SqlState::PROGRAM_LIMIT_EXCEEDED,
                 "the texts that rows are grouped by have more than 2 GiB",
             ))
         })?;
         self.bytes.extend_from_slice(text);
-        self.ends.push(end);
-        self.slots[at] = Slot { hash, stored: self.ends.len() as u32, start: start as u32, end: end as u32 };
-        Ok(self.ends.len() as u32 - 1)
+        self.offsets.push(end);
+        self.slots[at] = Slot { hash, stored: self.len() as u32 };
+        Ok(self.len() as u32 - 1)
     }
 
     fn null(&mut self) -> u32 {
+        let next = self.len() as u32;
         *self.null.get_or_insert_with(|| {
-            self.ends.push(self.bytes.len() as i32);
-            self.ends.len() as u32 - 1
+            self.offsets.push(self.bytes.len() as i32);
+            next
         })
     }
 
@@ -160,8 +174,15 @@ impl Texts {
         if self.slots.len() >= slots_min(wanted) {
             return;
         }
+        // The used slots move to the front without a branch, which nothing could predict.
+        let mut used = 0;
+        for at in 0..self.slots.len() {
+            let slot = self.slots[at];
+            self.slots[used] = slot;
+            used += usize::from(slot.stored != 0);
+        }
         let mut slots = vec![Slot::default(); slots_count(wanted)];
-        for slot in self.slots.iter().filter(|slot| slot.stored != 0) {
+        for slot in &self.slots[..used] {
             let mut at = home(slot.hash, slots.len());
             while slots[at].stored != 0 {
                 at = (at + 1) & (slots.len() - 1);
