@@ -7,6 +7,7 @@ use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array,
     new_null_array,
 };
+use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::{concat, take};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, UInt32Type};
 use datafusion::common::Result;
@@ -18,6 +19,7 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::projection::ProjectionExec;
+use kernels::Kernels;
 use lowering::routine::RoutineFunction;
 use parking_lot::Mutex;
 use proto::verdicts::Verdicts;
@@ -224,6 +226,14 @@ impl OfEntries {
     fn spread(&self, answers: ArrayRef, places: UInt32Array) -> Result<ColumnarValue> {
         Ok(ColumnarValue::Array(match self.as_codes {
             true => Arc::new(DictionaryArray::try_new(places, answers)?),
+            false if let Some(few) = answers.as_boolean_opt().filter(|all| all.len() <= u64::BITS as usize) => {
+                let of_rows = |bits: &BooleanBuffer| {
+                    let members = bits.set_indices().fold(0, |members, entry| members | 1 << entry);
+                    BooleanBuffer::new(Kernels::best().among(places.values(), members).into(), 0, places.len())
+                };
+                let nulls = few.nulls().map(|nulls| NullBuffer::new(of_rows(nulls.inner())));
+                Arc::new(BooleanArray::new(of_rows(few.values()), nulls.filter(|nulls| nulls.null_count() > 0)))
+            }
             false => take(&answers, &places, None)?,
         }))
     }
@@ -304,7 +314,9 @@ impl PhysicalExpr for OfEntries {
         let Some(answers) = answers else { return Ok(ColumnarValue::Array(self.of_rows(column)?)) };
         let (keys, null) = (codes.keys(), codes.values().len() as u32);
         let places = match keys.null_count() {
-            0 => keys.clone(),
+            0 if self.as_codes => keys.clone(),
+            // Without the answer for NULL, there is mostly no bitmap to copy from.
+            0 => return self.spread(answers.slice(0, null as usize), keys.clone()),
             _ => {
                 let mut places = vec![null; keys.len()];
                 let there = keys.nulls().into_iter().flat_map(|nulls| nulls.valid_indices());

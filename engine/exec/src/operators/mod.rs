@@ -7,12 +7,13 @@
 //! `substitute` puts an operator into another's place · `aggregate` groups rows, with `keys`, `groups`, `formula` and `states` · `sort` ·
 //! `join` · `buckets` are the spill files of joins, and of aggregates in `overflow` and `distinct` · `feed` hands rows to DataFusion's
 //! operators · `ungrouped` · `window_functions` · `projection` · `dictionary` texts by their places in a
-//! dictionary · `sieve` filters, `in_turn` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
+//! dictionary · `sieve` filters, `in_turn` and `comparisons` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
 //! `scan_predicates` passes the conditions of a filter to the store, and `from_metadata` aggregates rows without reading them.
 
 mod aggregate;
 mod buckets;
+mod comparisons;
 mod dictionary;
 mod distinct;
 mod feed;

@@ -1,6 +1,7 @@
 //! A filter that copies no batch which passes whole, as most do: their predicates were held against them already where the store
 //! could. In place of `FilterExec`, which gathers all its output into full batches, and is slow to make for each run of a plan.
 
+use super::comparisons::vectorized;
 use super::dictionary::{is_coded, over_codes, texts};
 use super::first_of_group::FirstOfGroup;
 use super::in_turn::in_turn;
@@ -50,7 +51,7 @@ impl Sieve {
 
 impl Operator for Sieve {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
-        let predicate = FirstOfGroup::of(&self.predicate).unwrap_or_else(|| in_turn(&self.predicate));
+        let predicate = FirstOfGroup::of(&self.predicate).unwrap_or_else(|| vectorized(&in_turn(&self.predicate)));
         let (projection, schema) = (self.projection.clone(), Arc::clone(&run.schema));
         let rows_min = if self.gathers { (run.batch_rows() / GATHERED_PART).max(1) } else { 1 };
         // The first partition reads what counts.

@@ -1,0 +1,124 @@
+//! Comparisons of a column with a constant, in vector instructions. Arrow's own are compiled for the oldest processors.
+
+use arrow::array::{Array, BooleanArray, RecordBatch};
+use arrow::buffer::BooleanBuffer;
+use arrow::datatypes::{DataType, Schema};
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::{ColumnarValue, Operator};
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
+use kernels::Kernels;
+use std::fmt;
+use std::sync::Arc;
+
+/// Replaces the comparisons that `AND` and `OR` combine into `condition`.
+pub(super) fn vectorized(condition: &Arc<dyn PhysicalExpr>) -> Arc<dyn PhysicalExpr> {
+    match condition.downcast_ref::<BinaryExpr>() {
+        Some(both) if matches!(both.op(), Operator::And | Operator::Or) => {
+            Arc::new(BinaryExpr::new(vectorized(both.left()), *both.op(), vectorized(both.right())))
+        }
+        Some(one) if one.left().is::<Column>() && one.right().is::<Literal>() => Arc::new(Comparison(one.clone())),
+        _ => Arc::clone(condition),
+    }
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Comparison(BinaryExpr);
+
+/// `None` if there is no kernel for it.
+fn compare(column: &dyn Array, operator: Operator, constant: &ScalarValue) -> Option<BooleanArray> {
+    use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+    // A NaN is above all numbers, and lies in every range of a kernel. So the kernels only look upwards.
+    let (is_strict, is_negated) = match operator {
+        _ if *column.data_type() != constant.data_type() => return None,
+        Eq | GtEq => (false, false),
+        NotEq | Lt => (false, true),
+        Gt => (true, false),
+        LtEq => (true, true),
+        _ => return None,
+    };
+    let (is_point, data, rows) = (matches!(operator, Eq | NotEq), column.to_data(), column.len());
+    let words = match *constant {
+        ScalarValue::Int32(Some(value)) | ScalarValue::Date32(Some(value)) => {
+            let (min, max) = (value.checked_add(is_strict.into())?, if is_point { value } else { i32::MAX });
+            Kernels::best().between_i32(&data.buffer(0)[..rows], min, max)
+        }
+        ScalarValue::Int64(Some(value)) | ScalarValue::TimestampMicrosecond(Some(value), _) => {
+            let (min, max) = (value.checked_add(is_strict.into())?, if is_point { value } else { i64::MAX });
+            Kernels::best().between_i64(&data.buffer(0)[..rows], min, max)
+        }
+        ScalarValue::Float64(Some(value)) if value.is_finite() && !is_point => {
+            let min = if is_strict { value.next_up() } else { value };
+            Kernels::best().between_f64(&data.buffer(0)[..rows], min, f64::INFINITY)
+        }
+        _ => return None,
+    };
+    let within = BooleanBuffer::new(words.into(), 0, rows);
+    Some(BooleanArray::new(if is_negated { !&within } else { within }, column.nulls().cloned()))
+}
+
+impl PhysicalExpr for Comparison {
+    fn data_type(&self, input: &Schema) -> Result<DataType> {
+        self.0.data_type(input)
+    }
+
+    fn nullable(&self, input: &Schema) -> Result<bool> {
+        self.0.nullable(input)
+    }
+
+    fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
+        if let ColumnarValue::Array(column) = self.0.left().evaluate(batch)?
+            && let Some(constant) = self.0.right().downcast_ref::<Literal>()
+            && let Some(answers) = compare(&column, *self.0.op(), constant.value())
+        {
+            return Ok(ColumnarValue::Array(Arc::new(answers)));
+        }
+        self.0.evaluate(batch)
+    }
+
+    fn children(&self) -> Vec<&Arc<dyn PhysicalExpr>> {
+        self.0.children()
+    }
+
+    fn with_new_children(self: Arc<Self>, children: Vec<Arc<dyn PhysicalExpr>>) -> Result<Arc<dyn PhysicalExpr>> {
+        Ok(vectorized(&Arc::new(self.0.clone()).with_new_children(children)?))
+    }
+
+    fn fmt_sql(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt_sql(f)
+    }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.0, f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use datafusion::physical_expr::expressions::lit;
+
+    /// DataFusion's comparison is the twin.
+    #[test]
+    fn kernels_compare_as_datafusion_does() {
+        use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+        let floats = [f64::NEG_INFINITY, -1.5, -5e-324, -0.0, 0.0, 5e-324, f64::MAX, f64::INFINITY, f64::NAN];
+        for mut values in [
+            [i32::MIN, -1, 0, 1, i32::MAX].map(ScalarValue::from).to_vec(),
+            [i64::MIN, -1, 0, 1, i64::MAX].map(ScalarValue::from).to_vec(),
+            floats.map(ScalarValue::from).to_vec(),
+        ] {
+            values.push(ScalarValue::try_from(values[0].data_type()).unwrap());
+            let column = ScalarValue::iter_to_array(values.iter().cycle().take(150).cloned()).unwrap().slice(3, 140);
+            let batch = RecordBatch::try_from_iter([("x", column)]).unwrap();
+            let answers = |expr: &Arc<dyn PhysicalExpr>| expr.evaluate(&batch).unwrap().into_array(140).unwrap();
+            for (value, operator) in values.iter().flat_map(|it| [Eq, NotEq, Lt, LtEq, Gt, GtEq].map(|op| (it, op))) {
+                let plain: Arc<dyn PhysicalExpr> =
+                    Arc::new(BinaryExpr::new(Arc::new(Column::new("x", 0)), operator, lit(value.clone())));
+                assert_eq!(&answers(&vectorized(&plain)), &answers(&plain), "{plain}");
+            }
+        }
+    }
+}
