@@ -126,7 +126,7 @@ fn divided(states: &RecordBatch, aggregate: &AggregateExec) -> Result<Vec<Record
 }
 
 /// The states of one group without rows.
-fn empty_states(aggregate: &AggregateExec) -> Result<Vec<ArrayRef>> {
+pub(super) fn empty_states(aggregate: &AggregateExec) -> Result<Vec<ArrayRef>> {
     let mut states = Vec::new();
     for function in aggregate.aggr_expr() {
         if aggregate.group_expr().is_empty() {

@@ -6,7 +6,7 @@
 //!
 //! `substitute` puts an operator into another's place · `aggregate` groups rows, with `keys`, `groups`, `formula` and `states` · `sort` ·
 //! `join` · `buckets` are the spill files of joins, and of aggregates in `overflow` and `distinct` · `feed` hands rows to DataFusion's
-//! operators · `ungrouped` · `window_functions` · `projection` · `dictionary` texts by their places in a
+//! operators · `ungrouped` · `grouping_sets` · `window_functions` · `projection` · `dictionary` texts by their places in a
 //! dictionary · `sieve` filters, `in_turn` and `comparisons` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
 //! `scan_predicates` passes the conditions of a filter to the store, and `from_metadata` aggregates rows without reading them.
@@ -20,6 +20,7 @@ mod feed;
 mod first_of_group;
 mod formula;
 mod from_metadata;
+mod grouping_sets;
 mod groups;
 mod in_turn;
 mod join;
@@ -59,6 +60,7 @@ use dictionary::coded;
 use distinct::has_lists;
 use first_of_group::FirstOfGroup;
 use from_metadata::FromMetadata;
+use grouping_sets::GroupingSets;
 use in_turn::in_turn;
 use join::SpillingJoinExec;
 use projection::Projection;
@@ -183,6 +185,9 @@ fn substitute(node: &Plan) -> Result<Option<Plan>> {
         }
         return Ok(Some(match Aggregation::of(aggregate) {
             Some(own) => SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own),
+            None if let Some(own) = GroupingSets::of(aggregate)? => {
+                SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own)
+            }
             None if let Some(input) = Ungrouped::coded_input(aggregate, &input)? => {
                 SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
             }
