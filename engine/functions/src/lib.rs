@@ -79,6 +79,7 @@ mod ordered_set;
 mod output;
 mod overlaps;
 pub mod padding;
+mod percentile_groups;
 pub mod quantified;
 mod raise_error;
 pub mod range_frame;

@@ -4,6 +4,7 @@
 
 use super::canonical::{canonical, has_intervals};
 use super::interval_arithmetic::{added, interval_out_of_range, scaled_interval};
+use super::percentile_groups::PercentileGroups;
 use super::scalar::{no_function, raise};
 use super::types::{Class, NUMERIC, class};
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, ListArray, new_empty_array};
@@ -12,7 +13,7 @@ use arrow::compute::{SortOptions, cast, concat, filter, is_not_null, sort, sort_
 use arrow::datatypes::{DataType, Field, FieldRef, Float64Type, IntervalMonthDayNanoType};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
-use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility};
+use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility};
 use proto::{Error, SqlState};
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -109,15 +110,63 @@ impl AggregateUDFImpl for OrderedSet {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        let descending = args.order_bys.first().is_some_and(|order| order.options.descending);
         let is_list = self.pick != Pick::Mode && matches!(args.expr_fields[1].data_type(), DataType::List(_));
         let ty = match args.return_field.data_type() {
             DataType::List(item) if is_list => item.data_type().clone(),
             ty => ty.clone(),
         };
         let (parts, bytes, fractions) = (Vec::new(), 0, None);
-        Ok(Box::new(Values { pick: self.pick, descending, ty, parts, bytes, is_list, fractions }))
+        Ok(Box::new(Values { choice: Choice::new(self.pick, &args), ty, parts, bytes, is_list, fractions }))
     }
+
+    fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
+        self.pick != Pick::Mode && args.expr_fields.iter().all(|field| *field.data_type() == DataType::Float64)
+    }
+
+    fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {
+        Ok(Box::new(PercentileGroups::new(Choice::new(self.pick, &args))))
+    }
+}
+
+/// How a result is chosen from the values of a group.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Choice {
+    pick: Pick,
+    descending: bool,
+}
+
+impl Choice {
+    fn new(pick: Pick, args: &AccumulatorArgs) -> Choice {
+        Choice { pick, descending: args.order_bys.first().is_some_and(|order| order.options.descending) }
+    }
+
+    /// The value at a fraction of floats, of which there are some. Unless they are sorted, it selects the two beside it.
+    pub fn among(&self, values: &mut [f64], is_sorted: bool, fraction: f64) -> f64 {
+        let place = match self.pick {
+            Pick::Between => fraction * (values.len() - 1) as f64,
+            Pick::Percentile | Pick::Mode => discrete(fraction, values.len()) as f64,
+        };
+        let (below, above) = (place.floor() as usize, place.ceil() as usize);
+        if !is_sorted {
+            let (_, _, later) = values.select_nth_unstable_by(below, |a, b| self.order(a, b));
+            if above > below {
+                later.select_nth_unstable_by(0, |a, b| self.order(a, b));
+            }
+        }
+        if above > below { values[below] + place.fract() * (values[above] - values[below]) } else { values[below] }
+    }
+
+    fn order(&self, a: &f64, b: &f64) -> Ordering {
+        if self.descending { b.total_cmp(a) } else { a.total_cmp(b) }
+    }
+}
+
+pub(crate) fn check_fraction(fraction: f64) -> Result<()> {
+    if (0.0..=1.0).contains(&fraction) {
+        return Ok(());
+    }
+    let message = format!("percentile value {fraction} is not between 0 and 1");
+    Err(raise(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, message)))
 }
 
 /// One or an array of them.
@@ -128,14 +177,13 @@ fn fractions_type(ty: &DataType) -> DataType {
     }
 }
 
-fn item(ty: &DataType) -> Arc<Field> {
+pub(crate) fn item(ty: &DataType) -> Arc<Field> {
     Arc::new(Field::new("item", ty.clone(), true))
 }
 
 #[derive(Debug)]
 struct Values {
-    pick: Pick,
-    descending: bool,
+    choice: Choice,
     ty: DataType,
     /// Without NULLs.
     parts: Vec<ArrayRef>,
@@ -171,38 +219,15 @@ impl Values {
         };
         let fractions: Vec<Option<f64>> =
             cast(&fractions, &DataType::Float64)?.as_primitive::<Float64Type>().iter().collect();
-        if let Some(fraction) = fractions.iter().flatten().find(|fraction| !(0.0..=1.0).contains(*fraction)) {
-            let message = format!("percentile value {fraction} is not between 0 and 1");
-            return Err(raise(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, message)));
-        }
+        fractions.iter().flatten().try_for_each(|fraction| check_fraction(*fraction))?;
         self.fractions = Some(fractions);
         Ok(())
-    }
-
-    /// The value at a fraction of floats, of which there are some. Unless they are sorted, it selects the two beside it.
-    fn among(&self, values: &mut [f64], is_sorted: bool, fraction: f64) -> f64 {
-        let place = match self.pick {
-            Pick::Between => fraction * (values.len() - 1) as f64,
-            Pick::Percentile | Pick::Mode => discrete(fraction, values.len()) as f64,
-        };
-        let (below, above) = (place.floor() as usize, place.ceil() as usize);
-        if !is_sorted {
-            let (_, _, later) = values.select_nth_unstable_by(below, |a, b| self.order(a, b));
-            if above > below {
-                later.select_nth_unstable_by(0, |a, b| self.order(a, b));
-            }
-        }
-        if above > below { values[below] + place.fract() * (values[above] - values[below]) } else { values[below] }
-    }
-
-    fn order(&self, a: &f64, b: &f64) -> Ordering {
-        if self.descending { b.total_cmp(a) } else { a.total_cmp(b) }
     }
 
     /// The value at a fraction of sorted ones, of which there are some.
     fn at(&self, sorted: &ArrayRef, fraction: Option<f64>) -> Result<ScalarValue> {
         let Some(fraction) = fraction else { return ScalarValue::try_from(&self.ty) };
-        if self.pick != Pick::Between {
+        if self.choice.pick != Pick::Between {
             return ScalarValue::try_from_array(sorted, discrete(fraction, sorted.len()));
         }
         let (intervals, place) =
@@ -214,7 +239,7 @@ impl Values {
     }
 
     fn sorted(&self) -> Result<ArrayRef> {
-        let (all, order) = (self.all()?, Some(SortOptions { descending: self.descending, nulls_first: false }));
+        let (all, order) = (self.all()?, Some(SortOptions { descending: self.choice.descending, nulls_first: false }));
         Ok(match has_intervals(&self.ty) {
             true => take(&all, &sort_to_indices(&canonical(&all), order, None)?, None)?,
             false => sort(&all, order)?,
@@ -230,7 +255,7 @@ fn discrete(fraction: f64, count: usize) -> usize {
 impl Accumulator for Values {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         // What follows the arguments is the value again, as the ordering.
-        if self.pick != Pick::Mode
+        if self.choice.pick != Pick::Mode
             && let Some(fractions) = values.get(1)
         {
             self.set_fractions(fractions)?;
@@ -262,7 +287,7 @@ impl Accumulator for Values {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        let fractions = match (&self.fractions, self.pick) {
+        let fractions = match (&self.fractions, self.choice.pick) {
             (_, Pick::Mode) if !self.parts.is_empty() => {
                 let sorted = self.sorted()?;
                 return ScalarValue::try_from_array(&sorted, longest_run(&canonical(&sorted))?);
@@ -276,9 +301,10 @@ impl Accumulator for Values {
             let mut floats = parts.collect::<Vec<_>>().concat();
             let is_sorted = fractions.len() > SELECTIONS_MAX;
             if is_sorted {
-                floats.sort_unstable_by(|a, b| self.order(a, b));
+                floats.sort_unstable_by(|a, b| self.choice.order(a, b));
             }
-            let at = |fraction: &Option<f64>| fraction.map(|fraction| self.among(&mut floats, is_sorted, fraction));
+            let at =
+                |fraction: &Option<f64>| fraction.map(|fraction| self.choice.among(&mut floats, is_sorted, fraction));
             fractions.iter().map(at).map(ScalarValue::Float64).collect()
         } else {
             let sorted = self.sorted()?;
