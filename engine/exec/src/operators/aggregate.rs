@@ -8,7 +8,7 @@ use super::formula::Formula;
 use super::groups::Groups;
 use super::keys::{Grouped, Keys};
 use super::overflow::{merged, states_schema};
-use super::states::{Fold, Runs, fold};
+use super::states::{Fold, Runs, fold, masked};
 use super::substitute::{Operator, Run};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
@@ -371,7 +371,9 @@ impl Function {
             (Some(there), Some(wanted)) => Some(&there & &wanted),
             (there, wanted) => there.or(wanted),
         };
-        Ok(fold(argument, state, &Runs { mask: mask.as_ref(), ends }))
+        let Some(mask) = mask else { return Ok(fold(argument, state, &Runs { ends })) };
+        let (kept, ends) = masked(argument, ends, mask)?;
+        Ok(fold(&kept, state, &Runs { ends: &ends }))
     }
 }
 

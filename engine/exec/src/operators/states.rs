@@ -10,6 +10,7 @@ use arrow::datatypes::{
     ArrowNativeTypeOp, DataType, Date32Type, Decimal128Type, Decimal256Type, Float32Type, Float64Type, Int16Type,
     Int32Type, Int64Type, Schema, Time64MicrosecondType, TimeUnit, TimestampMicrosecondType, i256,
 };
+use datafusion::common::Result;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use kernels::Kernels;
 use proto::numeric::ViewMaker;
@@ -19,10 +20,21 @@ use std::sync::Arc;
 /// Values added up side by side: as many as keep the processor's adders busy.
 const LANES: usize = 8;
 
-/// Rows of runs: which count (all, when there is no mask), and where each run ends.
+/// Where each run ends. A run may be empty.
 pub(crate) struct Runs<'a> {
-    pub mask: Option<&'a BooleanBuffer>,
     pub ends: &'a [u32],
+}
+
+/// The values that `mask` keeps, and where the runs end among them.
+pub(crate) fn masked(values: &ArrayRef, ends: &[u32], mask: BooleanBuffer) -> Result<(ArrayRef, Vec<u32>)> {
+    let ends = Runs { ends }
+        .ranges()
+        .scan(0, |end, run| {
+            *end += mask.inner().count_set_bits_offset(mask.offset() + run.start, run.len()) as u32;
+            Some(*end)
+        })
+        .collect();
+    Ok((kernels::arrays::filter(values, &mask.into())?, ends))
 }
 
 /// The states of the runs, a row for each; `None` when they must be made row by row.
@@ -104,16 +116,12 @@ impl Runs<'_> {
         starts.zip(self.ends).map(|(start, end)| start..*end as usize)
     }
 
-    /// Calls `visit` with each stretch of rows of a run that count, and `end` behind each run.
+    /// Calls `visit` with the rows of each run that has some, and `end` behind each run.
     fn walk<A: Default>(&self, mut visit: impl FnMut(&mut A, Range<usize>), mut end: impl FnMut(A)) {
         for run in self.ranges() {
             let mut state = A::default();
-            match self.mask {
-                None => visit(&mut state, run),
-                Some(mask) => {
-                    let part = mask.slice(run.start, run.len());
-                    part.set_slices().for_each(|(from, to)| visit(&mut state, run.start + from..run.start + to));
-                }
+            if !run.is_empty() {
+                visit(&mut state, run);
             }
             end(state);
         }
@@ -343,7 +351,8 @@ mod tests {
                     (there, wanted) => there.or(wanted),
                 };
                 let last = function.state_fields().unwrap().last().unwrap().data_type().clone();
-                let states = fold(&column, &last, &Runs { mask: mask.as_ref(), ends: &ends });
+                let (kept, ends) = masked(&column, &ends, mask.unwrap_or(BooleanBuffer::new_set(rows))).unwrap();
+                let states = fold(&kept, &last, &Runs { ends: &ends });
                 let Some(states) = states else { continue };
                 folded += 1;
                 let mut by_runs = function.create_groups_accumulator().unwrap();
