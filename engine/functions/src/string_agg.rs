@@ -78,8 +78,8 @@ impl AggregateUDFImpl for StringAgg {
             Some(value) if value.is_null() => Vec::new(),
             _ => {
                 return Err(raise(
-                    Error::unsupported("Append the delimiter to each value, as in string_agg(value ")
-                        .hint(" delimiter, '')."),
+                    Error::unsupported("string_agg with a delimiter that is not a constant")
+                        .hint("Append the delimiter to each value, as in string_agg(value || delimiter, '')."),
                 ));
             }
         };
