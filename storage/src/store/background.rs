@@ -63,13 +63,8 @@ impl Store {
 /// the sealing one; when the sender of `stopped` goes, the syncing and the merging one end.
 pub(super) fn start(core: &Arc<Core>, woken: Receiver<()>, stopped: Receiver<()>) -> Result<Vec<JoinHandle<()>>> {
     let sealing = thread(core, "seriatim-seal", Core::seal_due, woken, TICK)?;
-    let syncing = thread(
-        core,
-        "seriatim-sync",
-        |core| core.sync_committed().map(|()| 0),
-        stopped.clone(),
-        core.options.sync_delay,
-    )?;
+    let syncing =
+        thread(core, SYNC_THREAD, |core| core.sync_committed().map(|()| 0), stopped.clone(), core.options.sync_delay)?;
     let merging = thread(core, "seriatim-merge", Core::merge_due, stopped, TICK)?;
     let indexing = thread(core, "seriatim-index", Core::index_due, core.indexing.woken.clone(), INDEX_TICK)?;
     Ok(vec![sealing, syncing, indexing, merging])
