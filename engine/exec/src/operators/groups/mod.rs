@@ -24,7 +24,7 @@ use std::sync::Arc;
 use texts::Texts;
 
 /// Each further key costs a table of all groups; DataFusion has one for all keys.
-const PAIRED_KEYS_MAX: usize = 4;
+const PAIRED_KEYS_MAX: usize = 7;
 /// Rows whose slots are loaded before the first of them is looked up, so that their cache misses overlap.
 const PREFETCH_ROWS: usize = 128;
 /// A hash table of so many keys stays in the cache.

@@ -52,7 +52,7 @@ fn batches() -> impl Strategy<Value = Vec<Vec<Option<u32>>>> {
 
 proptest! {
     #[test]
-    fn groups_are_those_of_a_plain_hash_table(kinds in prop::collection::vec(0..KINDS, 1..6), batches in batches()) {
+    fn groups_are_those_of_a_plain_hash_table(kinds in prop::collection::vec(0..KINDS, 1..PAIRED_KEYS_MAX + 2), batches in batches()) {
         let dictionaries = [dictionary(0), dictionary(11)];
         let types = kinds.iter().map(|kind| column(*kind, &[], &dictionaries[0]).data_type().clone());
         let mut ours = Groups::new(types.collect()).unwrap();
