@@ -2,7 +2,7 @@
 //! runs. Stands for an `AggregateExec`, of which it has groups, accumulators, schema and states.
 
 use super::buckets::{HELD_BYTES_MIN, deferred, with_columns};
-use super::dictionary::{is_coded, over_codes};
+use super::dictionary::{is_coded, over_codes, takes_codes};
 use super::distinct::{has_lists, with_short_lists};
 use super::formula::Formula;
 use super::groups::Groups;
@@ -222,7 +222,7 @@ impl Table {
             let states = function.state_fields()?;
             let fold = if merges { None } else { fold(function, &input) };
             let fold = fold.and_then(|fold| Some((fold, states.last()?.data_type().clone())));
-            let arguments = arguments.into_iter().map(|argument| over_codes(argument, false));
+            let arguments = arguments.into_iter().map(|argument| over_codes(argument, takes_codes(function)));
             let filter = filter.clone().filter(|_| !merges).map(|filter| over_codes(filter, false)).transpose()?;
             let formula = if merges { None } else { Formula::of(function, &input) };
             Ok(Function {

@@ -13,6 +13,7 @@ use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, UInt32Type}
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::ColumnarValue;
+use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::projection::ProjectionExpr;
 use datafusion::physical_expr::utils::collect_columns;
@@ -78,6 +79,11 @@ pub(super) fn computes_on_texts<'a>(
 ) -> bool {
     let mut columns = exprs.into_iter().filter(|expr| !expr.is::<Column>()).flat_map(collect_columns);
     columns.any(|column| *input.field(column.index()).data_type() == DataType::Utf8)
+}
+
+/// Whether the function only asks if its argument is NULL, which a code tells as well as a text.
+pub(super) fn takes_codes(function: &AggregateFunctionExpr) -> bool {
+    function.fun().name() == "count" && !function.is_distinct()
 }
 
 /// `expr` for an input that has codes in place of some texts. `as_codes`: a text it makes may be one of them.

@@ -2,14 +2,14 @@
 
 use super::Plan;
 use super::buckets::{HELD_BYTES_MIN, deferred, listed, with_columns};
-use super::dictionary::{coded, computes_on_texts, over_codes};
+use super::dictionary::{coded, computes_on_texts, over_codes, takes_codes};
 use super::distinct::{state_of, with_short_lists};
 use super::formula::Formula;
 use super::overflow::{merged, states_schema};
 use super::substitute::{Operator, Run};
 use arrow::array::{AsArray, RecordBatch};
 use arrow::compute::filter_record_batch;
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::common::Result;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
@@ -29,7 +29,7 @@ impl Ungrouped {
         aggregate.group_expr().is_true_no_grouping() && formulas(aggregate).iter().any(Option::is_some)
     }
 
-    /// The aggregate's `input` with codes, if it has no groups and computes something from the texts of a scan.
+    /// The aggregate's `input` with codes, if it has no groups, and counts or computes something from the texts of a scan.
     pub fn coded_input(aggregate: &AggregateExec, input: &Plan) -> Result<Option<Plan>> {
         if !aggregate.group_expr().is_true_no_grouping() || aggregate.mode().input_mode() == AggregateInputMode::Partial
         {
@@ -37,7 +37,14 @@ impl Ungrouped {
         }
         let arguments = aggregate_expressions(aggregate.aggr_expr(), aggregate.mode(), 0)?;
         let exprs = arguments.iter().flatten().chain(aggregate.filter_expr().iter().flatten());
-        if computes_on_texts(exprs, &input.schema()) { coded(input) } else { Ok(None) }
+        let is_text =
+            |argument: Arc<dyn PhysicalExpr>| matches!(argument.data_type(&input.schema()), Ok(DataType::Utf8));
+        let counts = aggregate.aggr_expr().iter().filter(|function| takes_codes(function));
+        if counts.flat_map(|count| count.expressions()).any(is_text) || computes_on_texts(exprs, &input.schema()) {
+            coded(input)
+        } else {
+            Ok(None)
+        }
     }
 }
 
@@ -51,11 +58,14 @@ impl Operator for Ungrouped {
         let (aggregate, schema, metrics) = (Arc::clone(&self.0), Arc::clone(&run.schema), run.metrics.clone());
         let consumer = MemoryConsumer::new(format!("Aggregate[{}]", run.partition)).with_can_spill(true);
         let (given, merges) = (input.schema(), aggregate.mode().input_mode() == AggregateInputMode::Partial);
-        let over_codes = |expr: &Arc<dyn PhysicalExpr>| over_codes(expr, &given, false);
         let arguments = aggregate_expressions(aggregate.aggr_expr(), aggregate.mode(), 0)?;
+        let arguments = arguments.iter().zip(aggregate.aggr_expr());
+        let arguments = arguments
+            .map(|(own, function)| own.iter().map(|it| over_codes(it, &given, takes_codes(function))).collect());
+        let over_codes = |expr: &Arc<dyn PhysicalExpr>| over_codes(expr, &given, false);
         let filters = aggregate.filter_expr().iter().map(|filter| filter.as_ref().filter(|_| !merges).map(over_codes));
         let mut work = Work {
-            arguments: arguments.iter().map(|own| own.iter().map(over_codes).collect()).collect::<Result<_>>()?,
+            arguments: arguments.collect::<Result<_>>()?,
             formulas: formulas(&aggregate),
             filters: filters.map(Option::transpose).collect::<Result<_>>()?,
             aggregate: Arc::clone(&aggregate),
