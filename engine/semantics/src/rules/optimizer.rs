@@ -11,6 +11,7 @@ use crate::security::PastBarrier;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
+use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, Projection};
 use datafusion::optimizer::optimizer::{ApplyOrder, Optimizer};
 use datafusion::optimizer::single_distinct_to_groupby::SingleDistinctToGroupBy;
@@ -83,9 +84,39 @@ impl OptimizerRule for DistinctsByGroup {
             LogicalPlan::Aggregate(aggregate) if widens(aggregate)? || has_distinct_intervals(aggregate) => {
                 Ok(Transformed::no(plan))
             }
+            LogicalPlan::Aggregate(aggregate) if let Some(columns) = columns_of_sorted_distincts(aggregate) => {
+                let distinct = Aggregate::try_new(Arc::clone(&aggregate.input), columns, Vec::new())?;
+                let (keys, calls) = (aggregate.group_expr.clone(), aggregate.aggr_expr.clone());
+                let above = Aggregate::try_new(Arc::new(LogicalPlan::Aggregate(distinct)), keys, calls)?;
+                Ok(Transformed::yes(LogicalPlan::Aggregate(above)))
+            }
             _ => self.0.rewrite(plan, config),
         }
     }
+}
+
+/// DataFusion's rule leaves out calls with an order, such as `array_agg(DISTINCT x)`, so all their rows would be sorted. These are the
+/// columns whose duplicates can be removed first.
+fn columns_of_sorted_distincts(aggregate: &Aggregate) -> Option<Vec<Expr>> {
+    let (mut used, mut is_sorted) = (Vec::from_iter(&aggregate.group_expr), false);
+    for expr in &aggregate.aggr_expr {
+        let call = if let Expr::Alias(alias) = expr { alias.expr.as_ref() } else { expr };
+        let Expr::AggregateFunction(AggregateFunction { params, .. }) = call else { return None };
+        if !params.distinct || params.filter.is_some() {
+            return None;
+        }
+        used.extend(params.args.iter().chain(params.order_by.iter().map(|key| &key.expr)));
+        is_sorted |= !params.order_by.is_empty();
+    }
+    let mut columns = Vec::new();
+    for expr in used.into_iter().filter(|expr| !matches!(expr, Expr::Literal(..))) {
+        let ty = expr.try_as_col().and(expr.get_type(aggregate.input.schema()).ok())?;
+        if !ty.is_integer() && ty != DataType::Utf8 {
+            return None;
+        }
+        columns.extend((!columns.contains(expr)).then(|| expr.clone()));
+    }
+    (is_sorted && !columns.is_empty() && !matches!(*aggregate.input, LogicalPlan::Aggregate(_))).then_some(columns)
 }
 
 fn has_distinct_intervals(aggregate: &Aggregate) -> bool {
