@@ -60,7 +60,9 @@ pub use ids::{
 };
 pub use index::{IndexKey, IndexList, IndexSize, IndexTerms};
 pub use peer::{Peer, PeerIdentity};
-pub use predicate::{ColumnPredicate, JsonCondition, LastPoint, MovingBound, PredicateKind, Scalar, ValueTest};
+pub use predicate::{
+    ColumnPredicate, JsonCondition, LastPoint, MovingBound, PredicateKind, Scalar, SeriesSelector, ValueTest,
+};
 pub use shared_scan::{ColumnMetadata, MetadataSink, PartsMetadata, SharedScan};
 pub use shuffle::{FetchRequest, NodeAddress, Publisher, Publishers, Shuffle, ShuffledInput, Source};
 pub use slots::{SLOTS_COUNT, Slot, SlotSet};

@@ -49,6 +49,28 @@ pub trait ValueTest: fmt::Debug + Send + Sync {
     fn json(&self) -> Option<&JsonCondition> {
         None
     }
+
+    /// `None` unless the values are keys of series, and the test is a selector of PromQL.
+    fn selector(&self) -> Option<SeriesSelector<'_>> {
+        None
+    }
+
+    /// For a listing: a hash of what the key adds to it, or `None` if the key does not qualify.
+    fn class_of(&self, _key: &str) -> Option<u128> {
+        None
+    }
+}
+
+/// What a store needs to know to cache its work for a selector.
+#[derive(Debug, Clone, Copy)]
+pub struct SeriesSelector<'a> {
+    /// Tests with the same text give the same answers.
+    pub text: &'a str,
+    /// The scan's range of keys is that of one metric, so other selectors will come with the same range.
+    pub has_one_metric: bool,
+    /// The reader applies no other conditions than this test and the scan's ranges. If it also gives a [`LastPoint`], it needs
+    /// only one qualifying row of each class ([`ValueTest::class_of`]).
+    pub is_listing: bool,
 }
 
 impl PartialEq for dyn ValueTest {
