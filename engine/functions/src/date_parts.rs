@@ -3,7 +3,7 @@
 use super::date_arithmetic::DAY_US;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, NUMERIC, TIME, TIMESTAMP, class, scale_of, timestamptz};
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array, TimestampMicrosecondArray};
 use arrow::datatypes::{
     DataType, Date32Type, Field, FieldRef, IntervalMonthDayNano, IntervalMonthDayNanoType, Time64MicrosecondType,
     TimestampMicrosecondType,
@@ -12,7 +12,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::calendar::{civil_from_days, day_of_year, iso_week, weekday};
+use types::calendar::{US_PER_HOUR, US_PER_MINUTE, civil_from_days, day_of_year, iso_week, weekday};
 use types::numeric::{Numeric, NumericBuilder};
 use types::{Zone, is_finite};
 
@@ -83,6 +83,16 @@ pub(super) fn canonical(field: &str) -> String {
         other => return other.to_owned(),
     }
     .to_owned()
+}
+
+/// A field of `extract` or `date_trunc` changes only at multiples of this on the local clock. `None` below a minute.
+pub fn field_resolution_us(field: &str) -> Option<i64> {
+    match canonical(field).as_str() {
+        "minute" => Some(US_PER_MINUTE),
+        "hour" => Some(US_PER_HOUR),
+        "dow" | "isodow" | "doy" | "isoyear" => Some(DAY_US),
+        other => UNITS.contains(&other).then_some(DAY_US),
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -164,7 +174,18 @@ fn days(us: i128) -> Result<Numeric, Error> {
     Numeric::from_integer(us / day).plus(&part)
 }
 
+/// The argument, if the call asks for the epoch of finite timestamps.
+fn epochs(call: &Call) -> Option<TimestampMicrosecondArray> {
+    call.scalar(0)?.try_as_str()?.filter(|field| field.eq_ignore_ascii_case("epoch"))?;
+    let times = call.array(1).ok()?.as_primitive_opt::<TimestampMicrosecondType>()?.clone();
+    (!times.values().contains(&i64::MIN) && !times.values().contains(&i64::MAX)).then_some(times)
+}
+
 fn extract(call: &Call) -> Result<ArrayRef> {
+    if let (DataType::Decimal128(_, 6), Some(times)) = (call.result, epochs(call)) {
+        let seconds: Decimal128Array = times.unary(i128::from);
+        return Ok(Arc::new(seconds.with_data_type(call.result.clone())));
+    }
     if *call.result == NUMERIC {
         let mut numbers = NumericBuilder::with_capacity(call.rows);
         for part in parts(call)? {
@@ -195,6 +216,10 @@ fn extract(call: &Call) -> Result<ArrayRef> {
 }
 
 fn date_part(call: &Call) -> Result<ArrayRef> {
+    if let Some(times) = epochs(call) {
+        let seconds: Float64Array = times.unary(|us| us as f64 / 1e6);
+        return Ok(Arc::new(seconds));
+    }
     let float = |part: Part| match part {
         Part::Millionths(value) => value as f64 / 1e6,
         Part::Days(us) => us as f64 / DAY_US as f64,

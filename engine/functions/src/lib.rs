@@ -117,9 +117,11 @@ mod width_bucket;
 pub mod windowed;
 
 pub use catalog_forms::{size_pretty, split_ident};
+pub use date_parts::field_resolution_us;
 pub use ordered_set::BETWEEN;
 pub use output::LARGE_BYTES;
 pub use raise_error::RAISE_ERROR;
 pub use registry::{FUNCTIONS, Registry, call, exists, is_aggregate, volatility};
 pub use scalar::raise;
 pub use text::quote_ident;
+pub use to_char::template_resolution_us;

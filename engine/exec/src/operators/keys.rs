@@ -2,6 +2,7 @@
 //! agree in every key; neighbouring runs may agree too, so that a comparison may err on the side of more runs.
 
 use super::dictionary::{is_each_once, texts};
+use super::steps::{key_values, with_steps};
 use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, PrimitiveArray, RecordBatch, TimestampMicrosecondArray, UInt32Array,
     downcast_primitive_array,
@@ -52,7 +53,13 @@ pub(crate) struct Keys {
 
 impl Keys {
     pub fn new(keys: impl IntoIterator<Item = Arc<dyn PhysicalExpr>>, input: &Schema) -> Keys {
-        Keys { keys: keys.into_iter().map(|expr| bucket(&expr, input).unwrap_or(Key::Any(expr))).collect(), pause: 0 }
+        Keys {
+            keys: keys
+                .into_iter()
+                .map(|expr| bucket(&expr, input).unwrap_or_else(|| Key::Any(with_steps(&expr, input))))
+                .collect(),
+            pause: 0,
+        }
     }
 
     pub fn group(&mut self, batch: &RecordBatch) -> Result<Grouped> {
@@ -62,7 +69,7 @@ impl Keys {
         }
         let inputs = self.keys.iter().map(|key| {
             let (Key::Any(expr) | Key::Bucket { time: expr, .. }) = key;
-            expr.evaluate(batch)?.into_array(batch.num_rows())
+            key_values(expr, batch)
         });
         let inputs = inputs.collect::<Result<Vec<_>>>()?;
         if let Some(grouped) = self.runs(&inputs, batch.num_rows())? {
@@ -86,7 +93,7 @@ impl Keys {
         let exprs = self.keys.iter().map(|key| match key {
             Key::Any(expr) | Key::Bucket { whole: expr, .. } => expr,
         });
-        exprs.map(|expr| expr.evaluate(batch)?.into_array(batch.num_rows())).collect()
+        exprs.map(|expr| key_values(expr, batch)).collect()
     }
 
     /// `None` when there are too many.

@@ -9,6 +9,7 @@
 //! operators · `ungrouped` · `grouping_sets` · `window_functions` · `projection` · `dictionary` texts by their places in a
 //! dictionary · `sieve` filters, `in_turn` and `comparisons` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
+//! `steps` computes a function of time once for each hour, day or bucket.
 //! `scan_predicates` passes the conditions of a filter to the store, and `from_metadata` aggregates rows without reading them.
 
 mod aggregate;
@@ -32,6 +33,7 @@ mod sequence;
 mod sieve;
 mod sort;
 mod states;
+mod steps;
 mod substitute;
 mod top_rows;
 mod ungrouped;
@@ -117,7 +119,7 @@ pub(crate) fn on_node(plan: Plan) -> Result<Plan> {
                 .map(|input| sieve.in_texts(input))
                 .transpose()?
                 .map(|sieve| Arc::new(sieve) as Plan),
-            None if node.is::<ProjectionExec>() => Projection::over_codes(&node)?,
+            None if node.is::<ProjectionExec>() => Projection::in_place_of(&node)?,
             _ => substitute(&node)?,
         };
         Ok(own.map_or(Transformed::no(node), Transformed::yes))

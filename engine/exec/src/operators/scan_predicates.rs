@@ -119,7 +119,7 @@ impl Condition {
 }
 
 /// Whether only the filter may evaluate it. PL/pgSQL could loop for ever on the value of a removed row.
-fn needs_filter(part: &Expr) -> bool {
+pub(super) fn needs_filter(part: &Expr) -> bool {
     let call = part.downcast_ref::<ScalarFunctionExpr>();
     part.is_volatile_node()
         || part.is::<DynamicFilterPhysicalExpr>()

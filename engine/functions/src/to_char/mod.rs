@@ -15,13 +15,28 @@ use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use read::Read;
 use std::sync::Arc;
-use template::{Piece, pieces};
+use template::{Field, Piece, pieces};
+use types::calendar::{US_PER_HOUR, US_PER_MINUTE, US_PER_SECOND};
 use types::numeric::Numeric;
 use types::{TimeLimits, Zone, is_finite};
 use write::Fields;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Function::new("to_char", char_types, to_char).udf(), Function::new("to_date", date_types, to_date).udf()]
+}
+
+/// What `to_char` writes changes only at multiples of this on the local clock. `None` if it shows fractions of a second.
+pub fn template_resolution_us(template: &str) -> Option<i64> {
+    pieces(template).iter().try_fold(DAY_US, |finest, piece| {
+        let Piece::Field { pattern, .. } = piece else { return Some(finest) };
+        Some(finest.min(match pattern.field {
+            Field::Fraction(_) | Field::Milliseconds | Field::Microseconds => return None,
+            Field::Second | Field::SecondOfDay => US_PER_SECOND,
+            Field::Minute => US_PER_MINUTE,
+            Field::Hour12 | Field::Hour24 | Field::HalfDay => US_PER_HOUR,
+            _ => DAY_US,
+        }))
+    })
 }
 
 fn char_types(types: &[DataType]) -> Option<Overload> {

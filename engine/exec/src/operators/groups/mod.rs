@@ -11,9 +11,9 @@ mod tests;
 mod texts;
 
 use crate::operators::dictionary;
-use arrow::array::{ArrayRef, UInt32Array};
+use arrow::array::{ArrayRef, AsArray, UInt32Array};
 use arrow::compute::take;
-use arrow::datatypes::{DataType, Field, Schema};
+use arrow::datatypes::{DataType, Field, Schema, UInt32Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::EmitTo;
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
@@ -143,14 +143,32 @@ impl Column {
 
     fn numbers(&mut self, values: &ArrayRef) -> Result<Vec<u32>> {
         match self {
-            Column::Integers(table) => Ok(table.numbers(values)),
             Column::Texts(table) => table.numbers(values),
+            _ if let Some(codes) = values.as_dictionary_opt::<UInt32Type>() => {
+                self.of_codes(codes.keys().values(), codes.values())
+            }
+            Column::Integers(table) => Ok(table.numbers(values)),
             Column::Other(table) => {
                 let mut found = Vec::new();
                 table.intern(std::slice::from_ref(values), &mut found)?;
                 Ok(found.into_iter().map(|number| number as u32).collect())
             }
         }
+    }
+
+    /// For the table of a step function, whose codes are never NULL. Each entry in use is looked up once.
+    fn of_codes(&mut self, codes: &[u32], entries: &ArrayRef) -> Result<Vec<u32>> {
+        let (mut numbers, mut used) = (vec![u32::MAX; entries.len()], Vec::new());
+        for code in codes {
+            if numbers[*code as usize] == u32::MAX {
+                numbers[*code as usize] = 0;
+                used.push(*code);
+            }
+        }
+        let used = UInt32Array::from(used);
+        let found = self.numbers(&take(entries, &used, None)?)?;
+        used.values().iter().zip(found).for_each(|(code, number)| numbers[*code as usize] = number);
+        Ok(codes.iter().map(|code| numbers[*code as usize]).collect())
     }
 
     fn len(&self) -> usize {
