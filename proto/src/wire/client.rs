@@ -1,10 +1,12 @@
 //! `DataNode` as seen by a coordinator in another process, and `Publisher` as seen by a node. The connection is made on
 //! first use and remade after a loss. After its first `hello`, a `GrpcNode` reaches only the process that answered it.
 
+use super::framed::FRAME_BYTES_MAX;
 use super::group_commit::GroupCommit;
 use super::members::{CONNECT_TIMEOUT, Connector};
 use super::multiplex::{Multiplexer, REQUEST_BYTES_MAX};
 use super::process::{KnownProcess, NodeClient};
+use super::received::{Diversion, DivertingChannel, Messages};
 use super::v1::call::Request;
 use super::v1::call_reply::Answer;
 use super::v1::data_node_client::DataNodeClient;
@@ -32,8 +34,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::{Channel, Endpoint};
-use tonic::{Status, Streaming};
+use tonic::Status;
+use tonic::transport::Endpoint;
 
 /// How long what was sent may stay unacknowledged. It is the peer's system that acknowledges, however busy the peer is: one
 /// that does not is cut off. As there is always something to acknowledge, a ping or a probe, it is noticed within two seconds.
@@ -47,8 +49,6 @@ const PING_TIMEOUT: Duration = Duration::from_secs(30);
 /// Receive window of one result stream: what a slow reader lets a node send ahead. Enough for a gigabyte a second over half a
 /// millisecond, and little enough for a thousand streams that nobody reads.
 const STREAM_WINDOW_BYTES: u32 = 512 << 10;
-/// A node makes a system call for each frame, and the default is 16 KiB.
-const FRAME_BYTES_MAX: u32 = 128 << 10;
 /// The most there can be. Streams have their own bound, and those that nobody reads must not stop the others.
 const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 /// The same between nodes, where many streams wait, for their reader is busy with others.
@@ -94,7 +94,7 @@ impl GrpcNode {
 
 /// A node that publishes, in another process.
 pub struct GrpcPublisher {
-    client: PublisherClient<Channel>,
+    client: PublisherClient<DivertingChannel>,
 }
 
 impl GrpcPublisher {
@@ -104,16 +104,16 @@ impl GrpcPublisher {
     /// `INVALID_PARAMETER_VALUE` when the address is not one.
     pub fn new(address: &str, encryption: &Encryption) -> Result<GrpcPublisher> {
         let channel = channel(&endpoint(address, PUBLISHED_WINDOW_BYTES)?, encryption);
-        Ok(GrpcPublisher { client: PublisherClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX) })
+        Ok(GrpcPublisher { client: PublisherClient::new(channel) })
     }
 }
 
 #[async_trait]
 impl Publisher for GrpcPublisher {
     async fn fetch(&self, request: FetchRequest) -> Result<FragmentStream> {
-        let mut client = self.client.clone();
-        let messages = client.fetch(convert::fetch_to(request)).await.map_err(retry)?.into_inner();
-        Ok(decoded(messages, Traffic::default()).boxed())
+        let (mut client, answer) = (self.client.clone(), Diversion::default());
+        client.fetch(answer.request(convert::fetch_to(request))).await.map_err(retry)?;
+        Ok(decoded(answer.messages(), Traffic::default()).boxed())
     }
 }
 
@@ -135,7 +135,7 @@ fn endpoint(address: &str, stream_window_bytes: u32) -> Result<Endpoint> {
 }
 
 /// Connects on first use.
-fn channel(endpoint: &Endpoint, encryption: &Encryption) -> Channel {
+fn channel(endpoint: &Endpoint, encryption: &Encryption) -> DivertingChannel {
     let mut connector = HttpConnector::new();
     connector.set_nodelay(true);
     connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
@@ -144,7 +144,7 @@ fn channel(endpoint: &Endpoint, encryption: &Encryption) -> Channel {
     // Elsewhere a ping's own time has to pass.
     #[cfg(target_os = "linux")]
     connector.set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX));
-    endpoint.connect_with_connector_lazy(Connector::new(connector, encryption, Member::Node))
+    DivertingChannel(endpoint.connect_with_connector_lazy(Connector::new(connector, encryption, Member::Node)))
 }
 
 /// gRPC would reset the stream of a request that is too large, which looks as if the connection was lost.
@@ -293,8 +293,9 @@ impl DataNode for GrpcNode {
                 return Ok(futures::stream::iter(batches.chain([end])).boxed());
             }
         }
-        let messages = self.queries.clone().execute(request).await.map_err(retry)?.into_inner();
-        Ok(decoded(messages, traffic).boxed())
+        let answer = Diversion::default();
+        self.queries.clone().execute(answer.request(request)).await.map_err(retry)?;
+        Ok(decoded(answer.messages(), traffic).boxed())
     }
 
     async fn offer(&self, offer: Offer) -> Result<()> {
@@ -400,28 +401,27 @@ impl DataNode for GrpcNode {
 }
 
 struct Decoding {
-    messages: Streaming<v1::FragmentMessage>,
+    messages: Messages,
     decoder: BatchDecoder,
     ready: VecDeque<FragmentMessage>,
     traffic: Traffic,
 }
 
 /// The fragment's batches out of its messages. Ends after the first error.
-fn decoded(
-    messages: Streaming<v1::FragmentMessage>,
-    traffic: Traffic,
-) -> impl futures::Stream<Item = Result<FragmentMessage>> {
+fn decoded(messages: Messages, traffic: Traffic) -> impl futures::Stream<Item = Result<FragmentMessage>> {
     let start = Decoding { messages, decoder: BatchDecoder::default(), ready: VecDeque::new(), traffic };
     futures::stream::try_unfold(start, |mut state| async move {
         loop {
             if let Some(message) = state.ready.pop_front() {
                 return Ok(Some((message, state)));
             }
-            match state.messages.message().await.map_err(retry)? {
+            match state.messages.receive().await.map_err(retry)? {
                 None => return Ok(None),
                 Some(message) => {
                     state.traffic.messages += 1;
-                    state.traffic.answer_bytes += message.encoded_len() as u64;
+                    state.traffic.answer_bytes += message.len() as u64;
+                    let message = v1::FragmentMessage::decode(message)
+                        .map_err(|error| retry(Status::internal(error.to_string())))?;
                     let batches = state.decoder.decode(message.ipc)?;
                     state.ready.extend(batches.into_iter().map(FragmentMessage::Batch));
                     if !message.metrics.is_empty() {

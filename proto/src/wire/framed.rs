@@ -21,6 +21,8 @@ use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::NamedService;
 use tonic::{Response, Status};
 
+/// The largest frame of HTTP/2 that we take. The sender makes a system call for each, and the default is 16 KiB.
+pub(super) const FRAME_BYTES_MAX: u32 = 256 << 10;
 /// Each piece costs a system call of its own, which takes longer than copying fewer bytes than these.
 const SHARED_BYTES_MIN: usize = 64 << 10;
 /// Messages that are ready at the same time are sent together, until they have so many bytes.

@@ -16,6 +16,7 @@ mod multiplex;
 mod peers;
 mod process;
 pub mod prometheus;
+mod received;
 mod server;
 
 pub use client::{GrpcNode, GrpcPublisher};

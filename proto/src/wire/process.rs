@@ -5,18 +5,18 @@
 //! that it heard in every later call, and any other process refuses the call as if the connection was lost.
 //! A gateway gets the name from the leader instead.
 
+use super::received::DivertingChannel;
 use super::v1::data_node_client::DataNodeClient;
 use crate::{Rng, SystemRng};
 use std::sync::{Arc, OnceLock};
 use tonic::codegen::InterceptedService;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::service::Interceptor;
-use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 const HEADER: &str = "seriatim-process";
 
-pub(super) type NodeClient = DataNodeClient<InterceptedService<Channel, KnownProcess>>;
+pub(super) type NodeClient = DataNodeClient<InterceptedService<DivertingChannel, KnownProcess>>;
 
 /// The server's side: a random name for this process.
 #[derive(Clone)]

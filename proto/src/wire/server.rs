@@ -61,6 +61,7 @@ pub async fn serve_node<N: DataNode + Publisher>(
         .max_concurrent_streams(STREAMS_MAX)
         .http2_max_pending_accept_reset_streams(Some(DROPPED_STREAMS_MAX))
         .http2_max_header_list_size(HEADER_BYTES_MAX)
+        .max_frame_size(framed::FRAME_BYTES_MAX)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .add_service(InterceptedService::new(service, only(Member::Coordinator)))
         .add_service(InterceptedService::new(Framed(publisher), only(Member::Node)))
