@@ -25,7 +25,18 @@ pub fn array_bytes(array: &dyn Array) -> usize {
         let lengths = views.iter().map(|view| *view as u32 as usize);
         size_of_val(views) + lengths.filter(|length| *length > INLINE_BYTES_MAX).sum::<usize>()
     };
+    let nulls_bytes = if array.null_count() > 0 { array.len().div_ceil(8) } else { 0 };
     match array.data_type() {
+        ty if let Some(width) = ty.primitive_width() => array.len() * width + nulls_bytes,
+        DataType::Utf8 => {
+            let offsets = array.as_string::<i32>().value_offsets();
+            size_of_val(offsets) + (offsets[array.len()] - offsets[0]) as usize + nulls_bytes
+        }
+        DataType::Dictionary(..) => {
+            let coded = array.as_any_dictionary();
+            array_bytes(coded.keys()) + array_bytes(coded.values().as_ref())
+        }
+        DataType::BinaryView if array.as_binary_view().data_buffers().is_empty() => array.len() * size_of::<u128>(),
         DataType::List(_) => {
             let lists = array.as_list::<i32>();
             let offsets = lists.value_offsets();
@@ -44,15 +55,27 @@ pub fn array_bytes(array: &dyn Array) -> usize {
 /// # Errors
 /// Never for the types of SQL.
 pub fn detached(batch: &RecordBatch) -> Result<RecordBatch> {
-    detached_where(batch, |_| true)
+    map_columns(batch, detached_array)
 }
 
 /// As [`detached`], for the columns that have views. Arrow IPC writes their buffers whole, however few rows refer to them.
 pub(crate) fn with_own_views(batch: &RecordBatch) -> Result<Cow<'_, RecordBatch>> {
     match batch.columns().iter().any(|column| has_views(column.data_type())) {
-        true => detached_where(batch, has_views).map(Cow::Owned),
+        true => map_columns(batch, own_views).map(Cow::Owned),
         false => Ok(Cow::Borrowed(batch)),
     }
+}
+
+/// The views themselves are written only for the rows of a slice, so they need no copy.
+fn own_views(array: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    let Some(views) = array.as_binary_view_opt() else {
+        return if has_views(array.data_type()) { detached_array(array) } else { Ok(Arc::clone(array)) };
+    };
+    let held: usize = views.data_buffers().iter().map(|buffer| buffer.len()).sum();
+    if held <= SLACK_BYTES || held <= 2 * views.total_buffer_bytes_used() {
+        return Ok(Arc::clone(array));
+    }
+    Ok(Arc::new(views.gc()))
 }
 
 fn has_views(ty: &DataType) -> bool {
@@ -64,9 +87,7 @@ fn has_views(ty: &DataType) -> bool {
     }
 }
 
-fn detached_where(batch: &RecordBatch, is_wanted: fn(&DataType) -> bool) -> Result<RecordBatch> {
-    let own =
-        |column: &ArrayRef| if is_wanted(column.data_type()) { detached_array(column) } else { Ok(Arc::clone(column)) };
+fn map_columns(batch: &RecordBatch, own: fn(&ArrayRef) -> Result<ArrayRef, ArrowError>) -> Result<RecordBatch> {
     let columns = batch.columns().iter().map(own).collect::<Result<Vec<_>, ArrowError>>();
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
     let own = columns.and_then(|columns| RecordBatch::try_new_with_options(batch.schema(), columns, &options));
