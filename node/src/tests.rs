@@ -319,6 +319,7 @@ async fn a_fragment_that_is_no_plan_is_an_error() {
         now_us: 0,
         shuffle: Default::default(),
         is_brief: false,
+        takes_dictionaries: false,
         quota: None,
     };
     let mut stream = node.execute(request).await.unwrap();

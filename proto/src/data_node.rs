@@ -200,6 +200,8 @@ pub struct FragmentRequest {
     pub shuffle: Shuffle,
     /// A hint: it is expected to end soon and with few bytes, which may then come in one piece. It may be run twice.
     pub is_brief: bool,
+    /// Text columns of the answer may be dictionary-encoded, whatever the plan's schema says.
+    pub takes_dictionaries: bool,
     pub quota: Option<MemoryQuota>,
 }
 

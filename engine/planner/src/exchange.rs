@@ -223,6 +223,7 @@ pub(crate) fn request(
         now_us: context.settings.now_us,
         shuffle,
         is_brief: false,
+        takes_dictionaries: false,
         quota: context.settings.quota.clone(),
     }
 }

@@ -266,6 +266,7 @@ pub(super) fn fragment_to(fragment: FragmentRequest) -> v1::FragmentRequest {
         partitions: fragment.partitions,
         now_us: fragment.now_us,
         quota: fragment.quota.map(|quota| v1::MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),
+        takes_dictionaries: fragment.takes_dictionaries,
         publishes: fragment.shuffle.publishes,
         inputs: fragment.shuffle.inputs.into_iter().map(input_to).collect(),
     }
@@ -327,6 +328,7 @@ pub(super) fn fragment_from(fragment: v1::FragmentRequest) -> Result<FragmentReq
             inputs: fragment.inputs.into_iter().map(input_from).collect::<Result<_>>()?,
         },
         is_brief: false,
+        takes_dictionaries: fragment.takes_dictionaries,
         quota: fragment.quota.map(|quota| MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),
     })
 }

@@ -115,6 +115,7 @@ pub(crate) fn fragment(snapshot: CommitSeq) -> FragmentRequest {
         now_us: 0,
         shuffle: Default::default(),
         is_brief: false,
+        takes_dictionaries: false,
         quota: None,
     }
 }

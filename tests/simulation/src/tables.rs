@@ -113,6 +113,7 @@ pub async fn fetch(cluster: &Cluster, chunk: &ChunkDef, snapshot: CommitSeq) -> 
         now_us: 0,
         shuffle: Default::default(),
         is_brief: true,
+        takes_dictionaries: false,
         quota: None,
     };
     let (mut messages, mut batches) =

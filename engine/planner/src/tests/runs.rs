@@ -264,6 +264,7 @@ async fn on_first_node(cluster: &Arc<Cluster>, sql: &str) -> Option<Arc<dyn Exec
             now_us: START_US,
             shuffle: Default::default(),
             is_brief: false,
+            takes_dictionaries: false,
             quota: None,
         };
         let task =

@@ -59,6 +59,7 @@ async fn a_query_that_is_lost_takes_no_node_down_that_still_answers() {
         now_us: 0,
         shuffle: Shuffle::default(),
         is_brief: false,
+        takes_dictionaries: false,
         quota: None,
     };
     for is_up in [true, false] {
