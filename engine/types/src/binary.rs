@@ -21,7 +21,7 @@ pub fn write_binary(array: &dyn Array, row: usize, ty: &PgType, out: &mut Vec<u8
 
 /// A column made ready to be written in binary, row by row.
 pub struct ColumnBinary {
-    column: Column,
+    pub(super) column: Column,
 }
 
 impl ColumnBinary {
@@ -56,6 +56,7 @@ fn write(column: &Column, row: usize, out: &mut Vec<u8>) -> Result<()> {
         Values::Float8(values) => out.extend_from_slice(&values.value(row).to_be_bytes()),
         Values::Decimal(values) => Numeric::new(values.value(row), values.scale()).write_binary(out),
         Values::Decimal256(values) => Numeric::from_i256(values.value(row), values.scale()).write_binary(out),
+        Values::Words(words) => Numeric::from((i128::from(words[row].digits), words[row].scale)).write_binary(out),
         Values::Numeric(values) => values[row].write_binary(out),
         Values::Text(values) => write_text(&column.ty, values.value(row), out)?,
         Values::Bytes(values) => out.extend_from_slice(values.value(row)),

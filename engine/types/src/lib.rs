@@ -2,7 +2,7 @@
 //! values in both directions.
 //!
 //! Out: `ColumnText` and `ColumnBinary` (`text`, `binary`), over a column that `values` has brought into one of few
-//! layouts. In: `ColumnBuilder` (`builder`). Below them, one file per family of
+//! layouts; `cells` makes those forms for many rows at once. In: `ColumnBuilder` (`builder`). Below them, one file per family of
 //! types: `plain`, `float`, `decimal` and `numeric`, `datetime` (with `calendar` and `zone`), `interval`, `limits` (of the
 //! precision of times), `json` (with `json_access`, `json_edit`, `json_simple` and `json_value`) and `jsonb`, `money`, `network`, `range`, `array_text`.
 //! `session_zone` is a zone together with the styles of a session, and `bucket` has the arithmetic of `time_bucket`.
@@ -18,6 +18,7 @@ mod binary;
 pub mod bucket;
 mod builder;
 pub mod calendar;
+mod cells;
 pub mod datetime;
 mod decimal;
 mod digits;
@@ -48,6 +49,7 @@ mod zone;
 pub use array_text::{DIMENSIONS_MAX, dimensions_of, other_dimensions, split_array};
 pub use binary::{ColumnBinary, write_binary};
 pub use builder::{ColumnBuilder, Datum};
+pub use cells::{Cells, Span};
 pub use datetime::{DateOrder, DateStyle, IntervalStyle, Styles, TimeContext, TimeWithZone};
 pub use decimal::{DecimalLimits, parse_decimal, write_decimal};
 pub use float::{parse_float4, parse_float8, write_float4, write_float8};

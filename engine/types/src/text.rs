@@ -35,8 +35,8 @@ impl Formatter {
 
 /// A column made ready to be written as text, row by row.
 pub struct ColumnText {
-    column: Column,
-    formatter: Formatter,
+    pub(super) column: Column,
+    pub(super) formatter: Formatter,
 }
 
 impl ColumnText {
@@ -46,11 +46,13 @@ impl ColumnText {
         Ok(ColumnText { column: Column::new(array, ty)?, formatter: *formatter })
     }
 
+    #[inline]
     pub fn is_null(&self, row: usize) -> bool {
         self.column.is_null(row)
     }
 
     /// Appends the text of a row that is not null.
+    #[inline]
     pub fn write(&self, row: usize, out: &mut Vec<u8>) {
         write(&self.column, row, &self.formatter, out);
     }
@@ -79,6 +81,7 @@ fn write(column: &Column, row: usize, formatter: &Formatter, out: &mut Vec<u8>) 
         },
         Values::Decimal(values) => write_decimal(values.value(row), values.scale(), out),
         Values::Decimal256(values) => write_decimal256(values.value(row), values.scale(), out),
+        Values::Words(words) => write_decimal(i128::from(words[row].digits), words[row].scale as i8, out),
         Values::Numeric(values) => values[row].write(out),
         Values::Text(values) => {
             let text = values.value(row);

@@ -2,14 +2,14 @@
 //! binary output know only those below, and the column is brought there as a whole, once.
 
 use super::PgType;
-use super::numeric::{Numbers, Numeric};
+use super::numeric::{Numbers, Numeric, Word};
 use arrow::array::{
     Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Date32Array, Decimal128Array, Decimal256Array,
     DurationMicrosecondArray, Float32Array, Float64Array, Int16Array, Int32Array, Int64Array,
     IntervalMonthDayNanoArray, ListArray, StringArray, Time64MicrosecondArray, TimestampMicrosecondArray, UInt32Array,
 };
 use arrow::compute::{CastOptions, cast_with_options};
-use arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
+use arrow::datatypes::{DataType, IntervalUnit, TimeUnit, UInt32Type};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
@@ -28,7 +28,9 @@ pub(super) enum Values {
     Decimal256(Decimal256Array),
     /// Zero in rows that are null.
     Numeric(Vec<Numeric>),
-    Text(StringArray),
+    /// Numerics that all fit into machine words.
+    Words(Vec<Word>),
+    Text(Texts),
     Bytes(BinaryArray),
     Date(Date32Array),
     Time(Time64MicrosecondArray),
@@ -37,6 +39,25 @@ pub(super) enum Values {
     /// The difference of two timestamps: whole days are shown as days, as PostgreSQL subtracts.
     Difference(DurationMicrosecondArray),
     List(ListArray, Box<Column>),
+}
+
+/// Texts, plain or dictionary-encoded.
+pub(super) struct Texts {
+    pub(super) entries: StringArray,
+    codes: Option<UInt32Array>,
+}
+
+impl Texts {
+    #[inline(always)]
+    pub(super) fn entry_of(&self, row: usize) -> usize {
+        self.codes.as_ref().map_or(row, |codes| codes.values()[row] as usize)
+    }
+
+    /// The row is not NULL.
+    #[inline]
+    pub(super) fn value(&self, row: usize) -> &str {
+        self.entries.value(self.entry_of(row))
+    }
 }
 
 /// A column of known Postgres type.
@@ -52,6 +73,13 @@ impl Column {
     pub(super) fn new(array: &dyn Array, ty: &PgType) -> Result<Column> {
         let ty = ty.unlimited();
         let wanted = layout(array.data_type(), ty)?;
+        if wanted == DataType::Utf8
+            && let Some(coded) = array.as_dictionary_opt::<UInt32Type>()
+            && let Some(entries) = coded.values().as_string_opt::<i32>()
+        {
+            let values = Values::Text(Texts { entries: entries.clone(), codes: Some(coded.keys().clone()) });
+            return Ok(Column { ty: ty.clone(), values, nulls: array.logical_nulls() });
+        }
         let array: ArrayRef = match &wanted {
             same if same == array.data_type() => array.slice(0, array.len()),
             other => convert(array, other, ty)?,
@@ -67,8 +95,8 @@ impl Column {
             DataType::Float64 => Values::Float8(array.as_primitive().clone()),
             DataType::Decimal128(..) => Values::Decimal(array.as_primitive().clone()),
             DataType::Decimal256(..) => Values::Decimal256(array.as_primitive().clone()),
-            DataType::BinaryView => Values::Numeric(numerics(&array)?),
-            DataType::Utf8 => Values::Text(array.as_string().clone()),
+            DataType::BinaryView => numerics(&array)?,
+            DataType::Utf8 => Values::Text(Texts { entries: array.as_string().clone(), codes: None }),
             DataType::Binary => Values::Bytes(array.as_binary().clone()),
             DataType::Date32 => Values::Date(array.as_primitive().clone()),
             DataType::Time64(TimeUnit::Microsecond) => Values::Time(array.as_primitive().clone()),
@@ -86,14 +114,30 @@ impl Column {
         Ok(Column { ty: ty.clone(), values, nulls: array.logical_nulls() })
     }
 
+    pub(super) fn has_nulls(&self) -> bool {
+        self.nulls.as_ref().is_some_and(|nulls| nulls.null_count() > 0)
+    }
+
+    #[inline(always)]
     pub(super) fn is_null(&self, row: usize) -> bool {
         self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row))
     }
 }
 
-fn numerics(array: &ArrayRef) -> Result<Vec<Numeric>> {
-    let numbers = Numbers::new(array)?;
-    (0..array.len()).map(|row| Ok(numbers.get(row)?.unwrap_or(Numeric::ZERO))).collect()
+fn numerics(array: &ArrayRef) -> Result<Values> {
+    let (numbers, nulls) = (Numbers::new(array)?, array.nulls());
+    let mut words = vec![Word { digits: 0, scale: 0 }; array.len()];
+    for (row, word) in words.iter_mut().enumerate() {
+        match numbers.word(row) {
+            Some(found) => *word = found,
+            None if nulls.is_some_and(|nulls| nulls.is_null(row)) => {}
+            None => {
+                let all = (0..array.len()).map(|row| Ok(numbers.get(row)?.unwrap_or(Numeric::ZERO)));
+                return all.collect::<Result<Vec<_>>>().map(Values::Numeric);
+            }
+        }
+    }
+    Ok(Values::Words(words))
 }
 
 pub(super) fn element_type(ty: &PgType) -> Option<PgType> {
