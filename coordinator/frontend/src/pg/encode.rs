@@ -6,7 +6,8 @@ use arrow::datatypes::Field;
 use datafusion::scalar::ScalarValue;
 use functions::scalar_value::{parse_scalar, scalar_from_binary};
 use proto::{Error, Result};
-use types::{ColumnBinary, ColumnText, PgType, TimeContext, record_fields, utf8, write_record_binary};
+use std::ops::Range;
+use types::{Cells, ColumnBinary, ColumnText, PgType, TimeContext, record_fields, utf8, write_record_binary};
 
 /// Writes the values of one column of one batch.
 pub(super) enum ColumnWriter {
@@ -34,26 +35,14 @@ impl ColumnWriter {
         }
     }
 
-    pub(super) fn is_null(&self, row: usize) -> bool {
+    /// Puts the first of these rows into `cells`, and as many more as fit.
+    pub(super) fn fill(&self, rows: Range<usize>, cells: &mut Cells) -> Result<()> {
         match self {
-            ColumnWriter::Text(column) => column.is_null(row),
-            ColumnWriter::Binary(column) => column.is_null(row),
-            ColumnWriter::Records(records) => records.0.is_null(row),
-        }
-    }
-
-    /// Appends the value alone, without its length. The row is not NULL.
-    pub(super) fn write(&self, row: usize, out: &mut Vec<u8>) -> Result<()> {
-        match self {
-            ColumnWriter::Text(column) => {
-                column.write(row, out);
-                Ok(())
-            }
-            ColumnWriter::Binary(column) => column.write(row, out),
+            ColumnWriter::Text(column) => cells.fill_text(column, rows),
+            ColumnWriter::Binary(column) => cells.fill_binary(column, rows),
             ColumnWriter::Records(records) => {
-                let ((texts, types, context), mut text) = (&**records, Vec::new());
-                texts.write(row, &mut text);
-                write_record_binary(utf8(&text)?, types, context, out)
+                let (texts, types, context) = &**records;
+                cells.fill_converted(texts, rows, |text, out| write_record_binary(utf8(text)?, types, context, out))
             }
         }
     }

@@ -17,6 +17,7 @@
 
 mod connection;
 mod copy;
+mod data_rows;
 mod decoder;
 mod encode;
 mod extended;

@@ -2,19 +2,16 @@
 //! outlet, and the stream behind is polled only when the client has taken what was written.
 
 use super::connection::Connection;
+use super::data_rows::RowEncoder;
 use super::encode::ColumnWriter;
 use super::failure::Failure;
 use super::interrupts::Interrupts;
 use arrow::array::RecordBatch;
-use bytes::BufMut;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use service::{OutputColumn, RowStream, Tag};
 use std::sync::Arc;
 use types::TimeContext;
-
-/// Clients refuse larger messages.
-const ROW_BYTES_MAX: usize = (1 << 30) - 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Format {
@@ -105,6 +102,7 @@ impl Connection {
         interrupts: &mut Interrupts,
     ) -> Result<Progress, Failure> {
         let context = self.sql_session.time_context();
+        let mut encoder = RowEncoder::new(source.columns.len());
         source.sent_count = 0;
         let left = |source: &RowSource| rows_max.map_or(u64::MAX, |max| max - source.sent_count);
         while left(source) > 0 {
@@ -119,9 +117,9 @@ impl Connection {
                 },
             };
             let end = usize::try_from(left(source)).unwrap_or(usize::MAX).saturating_add(start).min(batch.num_rows());
-            let rows = Rows::new(&batch, &source.columns, formats, &context)?;
-            for row in start..end {
-                rows.write(row, self.outlet.output())?;
+            let (writers, mut row) = (writers(&batch, &source.columns, formats, &context)?, start);
+            while row < end {
+                row += encoder.write(&writers, row..end, self.outlet.output())?;
                 if self.outlet.is_full() {
                     interrupts.watch(&mut self.inlet, self.outlet.flush()).await??;
                 }
@@ -136,58 +134,18 @@ impl Connection {
     }
 }
 
-/// The rows of one batch, ready to be written.
-struct Rows {
-    writers: Vec<ColumnWriter>,
-}
-
-impl Rows {
-    fn new(batch: &RecordBatch, columns: &[OutputColumn], formats: &[Format], context: &TimeContext) -> Result<Rows> {
-        if batch.num_columns() != columns.len() || formats.len() != columns.len() {
-            let message = format!("a result of {} columns came with {}", columns.len(), batch.num_columns());
-            return Err(Error::internal(message));
-        }
-        let writers = columns.iter().zip(batch.schema_ref().fields()).zip(batch.columns()).zip(formats);
-        let writers = writers
-            .map(|(((column, field), array), format)| ColumnWriter::new(&column.ty, field, array, *format, context));
-        Ok(Rows { writers: writers.collect::<Result<_>>()? })
+fn writers(
+    batch: &RecordBatch,
+    columns: &[OutputColumn],
+    formats: &[Format],
+    context: &TimeContext,
+) -> Result<Vec<ColumnWriter>> {
+    if batch.num_columns() != columns.len() || formats.len() != columns.len() {
+        let message = format!("a result of {} columns came with {}", columns.len(), batch.num_columns());
+        return Err(Error::internal(message));
     }
-
-    /// Appends one DataRow, or nothing on an error.
-    ///
-    /// ```text
-    /// 'D' | length i32, itself included | columns i16 | per column: length i32 (-1: NULL), bytes
-    /// ```
-    fn write(&self, row: usize, out: &mut Vec<u8>) -> Result<()> {
-        let start = out.len();
-        out.put_u8(b'D');
-        out.put_i32(0);
-        out.put_u16(self.writers.len() as u16);
-        for writer in &self.writers {
-            if writer.is_null(row) {
-                out.put_i32(-1);
-                continue;
-            }
-            let value_start = out.len();
-            out.put_i32(0);
-            if let Err(error) = writer.write(row, out) {
-                out.truncate(start);
-                return Err(error);
-            }
-            let length = out.len() - value_start - 4;
-            put_length(out, value_start, length);
-        }
-        let length = out.len() - start - 1;
-        if length > ROW_BYTES_MAX {
-            out.truncate(start);
-            let message = format!("a row of {length} bytes exceeds the limit of {ROW_BYTES_MAX} bytes");
-            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
-        }
-        put_length(out, start + 1, length);
-        Ok(())
-    }
-}
-
-fn put_length(out: &mut [u8], at: usize, length: usize) {
-    out[at..at + 4].copy_from_slice(&(length as u32).to_be_bytes());
+    let writers = columns.iter().zip(batch.schema_ref().fields()).zip(batch.columns()).zip(formats);
+    writers
+        .map(|(((column, field), array), format)| ColumnWriter::new(&column.ty, field, array, *format, context))
+        .collect()
 }
