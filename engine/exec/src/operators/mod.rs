@@ -6,7 +6,7 @@
 //!
 //! `substitute` puts an operator into another's place · `aggregate` groups rows, with `keys`, `groups`, `formula` and `states` · `sort` ·
 //! `join` · `buckets` are the spill files of joins, and of aggregates in `overflow` and `distinct` · `feed` hands rows to DataFusion's
-//! operators · `ungrouped` · `grouping_sets` · `window_functions` · `projection` · `dictionary` texts by their places in a
+//! operators · `ungrouped` · `grouping_sets` · `window_functions` with `window_aggregates` · `projection` · `dictionary` texts by their places in a
 //! dictionary · `sieve` filters, `in_turn` and `comparisons` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
 //! `steps` computes a function of time once for each hour, day or bucket.
@@ -37,6 +37,7 @@ mod steps;
 mod substitute;
 mod top_rows;
 mod ungrouped;
+mod window_aggregates;
 mod window_functions;
 mod windows;
 

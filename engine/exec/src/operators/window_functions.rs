@@ -1,7 +1,8 @@
-//! `row_number`, `rank`, `dense_rank`, `lag` and `lead` over sorted rows, a batch at a time, however many partitions it has.
-//! DataFusion keeps a state for each partition, which costs microseconds: as much as hundreds of rows.
+//! `row_number`, `rank`, `dense_rank`, `lag`, `lead` and the `window_aggregates` over sorted rows, a batch at a time, however many
+//! partitions it has. DataFusion keeps a state for each partition, which costs microseconds: as much as hundreds of rows.
 
 use super::substitute::{Operator, Run};
+use super::window_aggregates::{Frame, Running, WindowAggregate};
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, Scalar, UInt32Array, UInt64Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::kernels::zip::zip;
@@ -35,6 +36,7 @@ pub(super) struct WindowFunctions {
 #[derive(Clone)]
 enum Function {
     RowNumber,
+    Aggregate(WindowAggregate),
     Rank {
         order_by: Vec<Expr>,
         is_dense: bool,
@@ -69,13 +71,30 @@ impl WindowFunctions {
         self.functions.iter().fold((1, 0), |(before, behind), function| match function {
             Function::Shift { rows: rows @ ..0, .. } => (before.max(rows.unsigned_abs()), behind),
             Function::Shift { rows, .. } => (before, behind.max(rows.unsigned_abs())),
+            Function::Aggregate(WindowAggregate { frame: Frame::Moving { before: back, behind: ahead }, .. }) => {
+                (before.max(*back), behind.max(*ahead))
+            }
             _ => (before, behind),
         })
+    }
+
+    /// For each function whose frame ends with the last peer, which rows begin a set of peers.
+    fn peers(&self, rows: &RecordBatch) -> Result<Vec<Option<Vec<bool>>>> {
+        let peers = self.functions.iter().map(|function| match function {
+            Function::Aggregate(WindowAggregate { frame: Frame::UpToLastPeer(keys), .. }) if rows.num_rows() > 0 => {
+                changes(keys, rows).map(Some)
+            }
+            _ => Ok(None),
+        });
+        peers.collect()
     }
 }
 
 impl Function {
     fn of(function: &Arc<dyn WindowExpr>) -> Option<Function> {
+        if let Some(aggregate) = WindowAggregate::of(function) {
+            return Some(Function::Aggregate(aggregate));
+        }
         let call = function.as_any().downcast_ref::<StandardWindowExpr>()?.get_standard_func_expr();
         let udf = call.as_any().downcast_ref::<WindowUDFExpr>()?;
         let name = udf.fun().name();
@@ -108,7 +127,9 @@ impl Operator for WindowFunctions {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
         let schema = Arc::clone(&run.schema);
         let (carried, ranks) = (RecordBatch::new_empty(input.schema()), vec![0; self.functions.len()]);
-        let work = Work { window: self.clone(), input: Some(input), carried, done: 0, row_number: 0, ranks, run };
+        let running = self.functions.iter().map(|_| Running::default()).collect();
+        let work =
+            Work { window: self.clone(), input: Some(input), carried, done: 0, row_number: 0, ranks, running, run };
         let batches =
             stream::try_unfold(work, |mut work| async move { Ok(work.next().await?.map(|batch| (batch, work))) });
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
@@ -125,37 +146,58 @@ struct Work {
     /// Of the last row that has left; a rank for each function.
     row_number: u64,
     ranks: Vec<u64>,
+    running: Vec<Running>,
     run: Run,
 }
 
 impl Work {
     async fn next(&mut self) -> Result<Option<RecordBatch>> {
         let (before, behind) = self.window.reach();
-        while let Some(input) = &mut self.input {
-            let batch = input.try_next().await?;
+        while self.input.is_some() {
+            let batches = self.read().await?;
             let metrics = self.run.metrics.clone();
             let _busy = metrics.elapsed_compute().timer();
-            let (rows, waiting) = match batch {
-                Some(batch) if self.carried.num_rows() == 0 => (batch, behind),
-                Some(batch) => (concat_batches(batch.schema_ref(), [&self.carried, &batch])?, behind),
-                None => {
-                    self.input = None;
-                    (self.carried.clone(), 0)
-                }
-            };
+            let rows = concat_batches(batches.last().unwrap_or(&self.carried).schema_ref(), &batches)?;
+            let peers = self.window.peers(&rows)?;
+            let last_peers =
+                peers.iter().flatten().filter_map(|peers| Some(peers.iter().rev().position(|begins| *begins)? + 1));
+            let waiting = if self.input.is_some() { last_peers.fold(behind, usize::max) } else { 0 };
             let ready = self.done..rows.num_rows().saturating_sub(waiting).max(self.done);
             let kept = ready.end.saturating_sub(before);
             (self.carried, self.done) = (rows.slice(kept, rows.num_rows() - kept), ready.end - kept);
             if !ready.is_empty() {
                 metrics.record_output(ready.len());
-                return self.computed(&rows, ready).map(Some);
+                return self.computed(&rows, ready, &peers).map(Some);
             }
         }
         Ok(None)
     }
 
+    /// The carried rows and the next ones. It reads at least as many as are waiting, so that a long set of peers is not copied
+    /// again for each batch.
+    async fn read(&mut self) -> Result<Vec<RecordBatch>> {
+        let mut batches = Vec::from_iter((self.carried.num_rows() > 0).then(|| self.carried.clone()));
+        let mut wanted = (self.carried.num_rows() - self.done).max(1);
+        while wanted > 0
+            && let Some(input) = &mut self.input
+        {
+            let Some(batch) = input.try_next().await? else {
+                self.input = None;
+                break;
+            };
+            wanted = wanted.saturating_sub(batch.num_rows());
+            batches.push(batch);
+        }
+        Ok(batches)
+    }
+
     /// The `ready` ones of the rows with their values. The first of the rows is among them only if no row came before it.
-    fn computed(&mut self, rows: &RecordBatch, ready: Range<usize>) -> Result<RecordBatch> {
+    fn computed(
+        &mut self,
+        rows: &RecordBatch,
+        ready: Range<usize>,
+        peers: &[Option<Vec<bool>>],
+    ) -> Result<RecordBatch> {
         let begins = changes(&self.window.partition_by, rows)?;
         let row_numbers = begins[ready.clone()].iter().map(|begins| {
             self.row_number = if *begins { 1 } else { self.row_number + 1 };
@@ -163,9 +205,12 @@ impl Work {
         });
         let row_numbers = UInt64Array::from_iter_values(row_numbers);
         let mut columns = rows.slice(ready.start, ready.len()).columns().to_vec();
-        for (function, rank) in self.window.functions.iter().zip(&mut self.ranks) {
+        for (at, (function, rank)) in self.window.functions.iter().zip(&mut self.ranks).enumerate() {
             columns.push(match function {
                 Function::RowNumber => Arc::new(row_numbers.clone()),
+                Function::Aggregate(aggregate) => {
+                    aggregate.computed(&mut self.running[at], rows, ready.clone(), &begins, peers[at].as_deref())?
+                }
                 Function::Rank { order_by, is_dense } => {
                     let differs = changes(order_by, rows)?;
                     let ranks = ready.clone().zip(row_numbers.values()).map(|(row, row_number)| {
