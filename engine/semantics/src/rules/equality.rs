@@ -50,7 +50,23 @@ pub fn key_of(expr: Expr, key: &str, ty: &PgType) -> Expr {
 
 /// As `key_function_of`, where values are only held equal.
 fn equality_key_of(expr: &Expr, schema: &DFSchema) -> Option<&'static str> {
-    key_function_of(expr, schema).filter(|key| !orders_only(key))
+    key_function_of(expr, schema)
+        .filter(|key| !(orders_only(key) || (*key == NUMERIC_KEY && has_one_scale(expr, schema))))
+}
+
+/// Whether an exact number has the same scale in all rows, so that equal values are written alike.
+fn has_one_scale(expr: &Expr, schema: &DFSchema) -> bool {
+    match expr {
+        Expr::Literal(..) => true,
+        Expr::Alias(alias) => has_one_scale(&alias.expr, schema),
+        Expr::ScalarFunction(call) if matches!(call.name(), "floor" | "ceil" | "round" | "trunc") => {
+            call.args.iter().skip(1).all(|places| matches!(places, Expr::Literal(..)))
+        }
+        Expr::ScalarFunction(call) if matches!(call.name(), "numeric_add" | "numeric_sub" | "numeric_mul") => {
+            call.args.iter().all(|arg| has_one_scale(arg, schema))
+        }
+        other => other.get_type(schema).is_ok_and(|ty| ty != NUMERIC && is_exact(&ty)),
+    }
 }
 
 fn key_function_of(expr: &Expr, schema: &DFSchema) -> Option<&'static str> {
