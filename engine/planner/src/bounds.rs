@@ -1,6 +1,7 @@
 //! What filters say about single columns: a conservative extraction of ranges and value lists from logical
 //! expressions, and the chunks they exclude. Whatever is not understood says nothing.
 
+use crate::calendar_bounds;
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
@@ -18,28 +19,28 @@ const DAY_US: i64 = 86_400_000_000;
 /// Longer lists say nothing: deciding would cost more than it saves.
 const LIST_MAX: usize = 10_000;
 
-/// The conjunctive bounds on columns of `table` that `filters` imply.
-pub(crate) fn predicates(table: &TableDef, filters: &[Expr]) -> Vec<ColumnPredicate> {
+/// The conjunctive bounds on columns of `table` that `filters` imply in the session's `zone`.
+pub(crate) fn predicates(table: &TableDef, zone: &str, filters: &[Expr]) -> Vec<ColumnPredicate> {
     let mut found = Vec::new();
-    filters.iter().for_each(|filter| collect(table, filter, &mut found));
+    filters.iter().for_each(|filter| collect(table, zone, filter, &mut found));
     found
 }
 
-fn collect(table: &TableDef, filter: &Expr, found: &mut Vec<ColumnPredicate>) {
+fn collect(table: &TableDef, zone: &str, filter: &Expr, found: &mut Vec<ColumnPredicate>) {
     match filter {
         Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => {
-            collect(table, left, found);
-            collect(table, right, found);
+            collect(table, zone, left, found);
+            collect(table, zone, right, found);
         }
-        Expr::BinaryExpr(BinaryExpr { op: Operator::Or, .. }) => found.extend(one_of_several(table, filter)),
+        Expr::BinaryExpr(BinaryExpr { op: Operator::Or, .. }) => found.extend(one_of_several(table, zone, filter)),
         Expr::BinaryExpr(BinaryExpr { left, op, right }) => match (literal(left), literal(right)) {
-            (None, Some(value)) => found.extend(comparison(table, left, *op, value)),
-            (Some(value), None) => found.extend(op.swap().and_then(|op| comparison(table, right, op, value))),
+            (None, Some(value)) => found.extend(comparison(table, zone, left, *op, value)),
+            (Some(value), None) => found.extend(op.swap().and_then(|op| comparison(table, zone, right, op, value))),
             _ => {}
         },
         Expr::Between(Between { expr, negated: false, low, high }) => {
-            found.extend(literal(low).and_then(|low| comparison(table, expr, Operator::GtEq, low)));
-            found.extend(literal(high).and_then(|high| comparison(table, expr, Operator::LtEq, high)));
+            found.extend(literal(low).and_then(|low| comparison(table, zone, expr, Operator::GtEq, low)));
+            found.extend(literal(high).and_then(|high| comparison(table, zone, expr, Operator::LtEq, high)));
         }
         Expr::InList(InList { expr, list, negated: false }) if list.len() <= LIST_MAX => {
             found.extend(in_list(table, expr, list));
@@ -106,11 +107,13 @@ enum Exactness {
     DateAsTimestamp,
 }
 
-fn comparison(table: &TableDef, expr: &Expr, op: Operator, value: &ScalarValue) -> Option<ColumnPredicate> {
+fn comparison(table: &TableDef, zone: &str, expr: &Expr, op: Operator, value: &ScalarValue) -> Option<ColumnPredicate> {
     if bucket_of(expr).is_some() || uuid_v7::source_of(expr).is_some() {
         return within(table, expr, &compared_times(op, value)?);
     }
-    let (column, exactness) = column(table, expr)?;
+    let Some((column, exactness)) = column(table, expr) else {
+        return calendar_bounds::implied(table, expr, op, value, zone);
+    };
     let kind = match exactness {
         Exactness::AsIs => compared(op, scalar(value, &column.ty.arrow())?)?,
         Exactness::DateAsTimestamp => {
@@ -169,7 +172,7 @@ fn of_set(table: &TableDef, expr: &Expr, values: &ArrayRef) -> Option<ColumnPred
 }
 
 /// `a = 1 OR a = 2 OR a IN (3, 4)`.
-fn one_of_several(table: &TableDef, filter: &Expr) -> Option<ColumnPredicate> {
+fn one_of_several(table: &TableDef, zone: &str, filter: &Expr) -> Option<ColumnPredicate> {
     let mut terms = vec![filter];
     let mut values = Vec::new();
     let mut of = None;
@@ -181,7 +184,7 @@ fn one_of_several(table: &TableDef, filter: &Expr) -> Option<ColumnPredicate> {
         let mut found = Vec::new();
         match term {
             Expr::BinaryExpr(BinaryExpr { op: Operator::Eq, .. }) | Expr::InList(_) => {
-                collect(table, term, &mut found);
+                collect(table, zone, term, &mut found);
             }
             _ => return None,
         }

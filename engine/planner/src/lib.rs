@@ -38,6 +38,7 @@ mod bindable;
 mod bounds;
 mod broadcast;
 mod build_side;
+mod calendar_bounds;
 mod catalog_table;
 mod check;
 mod context;

@@ -197,13 +197,15 @@ impl Located {
         };
         let mut conditions = with_values(filters, values)?;
         conditions.extend(narrowing.clone());
-        let predicates = bounds::predicates(&table, &conditions);
+        let zone = &scope.context.settings.time_zone;
+        let predicates = bounds::predicates(&table, zone, &conditions);
         let (chunks_total, chunks) = (chunks.len(), bounds::surviving(&table, &chunks, &predicates));
         let (relation, filters) = (name.clone(), filters.to_vec());
         let mut source = ScanSource { table, chunks, chunks_total, relation, filters, as_of, estimate: None };
         if let Some(statistics) = scope.statistics.of(source.table.id) {
-            conditions
-                .retain(|condition| bounds::predicates(&source.table, std::slice::from_ref(condition)).is_empty());
+            conditions.retain(|condition| {
+                bounds::predicates(&source.table, zone, std::slice::from_ref(condition)).is_empty()
+            });
             let now_us = scope.context.settings.now_us;
             source.estimate = statistics.scan(&source, schema, &predicates, &conditions, now_us).map(Arc::new);
         }
