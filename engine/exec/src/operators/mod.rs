@@ -9,7 +9,7 @@
 //! operators · `ungrouped` · `grouping_sets` · `window_functions` with `window_aggregates` · `projection` · `dictionary` texts by their places in a
 //! dictionary · `sieve` filters, `in_turn` and `comparisons` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
-//! `steps` computes a function of time once for each hour, day or bucket.
+//! `steps` computes a function of time once for each hour, day or bucket, and `word_search` is a quicker `ILIKE`.
 //! `scan_predicates` passes the conditions of a filter to the store, and `from_metadata` aggregates rows without reading them.
 
 mod aggregate;
@@ -40,6 +40,7 @@ mod ungrouped;
 mod window_aggregates;
 mod window_functions;
 mod windows;
+mod word_search;
 
 pub(crate) use dictionary::coded_type;
 pub(crate) use scan_predicates::scan_predicates;

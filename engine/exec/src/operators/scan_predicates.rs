@@ -5,6 +5,7 @@
 //! above the scan is used, so a query's own conditions never pass the filter of a row-level policy.
 
 use super::Plan;
+use super::word_search::with_word_searches;
 use crate::bind::BoundScan;
 use crate::fragment::parameter::{self, Values};
 use crate::store::ScanColumn;
@@ -111,8 +112,13 @@ impl Condition {
         let schema = Arc::new(Schema::new(vec![field.clone().with_nullable(true)]));
         let selector = call_with_text(expr, KEY_MATCHES).filter(|(key, _)| key.is::<Column>());
         let selector = selector.and_then(|(_, selection)| Compiled::of(selection).ok());
-        let condition =
-            Condition { expr: alone.ok()?.data, schema, json: json(expr), selector, pause_rows: AtomicUsize::new(0) };
+        let condition = Condition {
+            expr: with_word_searches(alone.ok()?.data).ok()?,
+            schema,
+            json: json(expr),
+            selector,
+            pause_rows: AtomicUsize::new(0),
+        };
         let accepts_null = field.is_nullable() && condition.matches(&new_null_array(field.data_type(), 1))?.value(0);
         (!accepts_null).then_some(condition)
     }
