@@ -5,6 +5,7 @@ use super::comparisons::vectorized;
 use super::dictionary::{is_coded, over_codes, texts};
 use super::first_of_group::FirstOfGroup;
 use super::in_turn::in_turn;
+use super::steps::with_steps;
 use super::substitute::{Operator, Run};
 use super::windows::Windows;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
@@ -51,7 +52,10 @@ impl Sieve {
 
 impl Operator for Sieve {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
-        let predicate = FirstOfGroup::of(&self.predicate).unwrap_or_else(|| vectorized(&in_turn(&self.predicate)));
+        let predicate = FirstOfGroup::of(&self.predicate).unwrap_or_else(|| {
+            let (parts, given) = (split_conjunction(&self.predicate), input.schema());
+            vectorized(&in_turn(&conjunction(parts.into_iter().map(|part| with_steps(part, &given)))))
+        });
         let (projection, schema) = (self.projection.clone(), Arc::clone(&run.schema));
         let rows_min = if self.gathers { (run.batch_rows() / GATHERED_PART).max(1) } else { 1 };
         // The first partition reads what counts.
