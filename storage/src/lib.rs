@@ -46,6 +46,7 @@ mod delta;
 mod dump;
 mod keys;
 mod reserve;
+mod series_index;
 
 pub use dump::dump_segment;
 pub use error::{SYNC, StorageError};

@@ -28,13 +28,13 @@ pub struct Selection {
 impl Selection {
     /// Exactly these positions, which ascend.
     pub fn at(positions: impl Iterator<Item = u32>) -> Selection {
-        let mut rows = Vec::<Range<u32>>::new();
-        for position in positions {
-            match rows.last_mut().filter(|last| last.end == position) {
-                Some(last) => last.end += 1,
-                None => rows.push(position..position + 1),
-            }
-        }
+        Selection::of(positions.map(|position| position..position + 1))
+    }
+
+    /// Exactly these ranges, which ascend.
+    pub fn of(ranges: impl Iterator<Item = Range<u32>>) -> Selection {
+        let mut rows = Vec::new();
+        ranges.for_each(|range| append(&mut rows, range));
         Selection { rows, open: Vec::new() }
     }
 

@@ -83,8 +83,17 @@ impl Entries {
 
     /// The codes of the entries that may satisfy all predicates, ascending.
     pub(super) fn matching(&self, kinds: &[&PredicateKind]) -> Vec<u32> {
-        let found = self.pieces.iter().map(|(start, piece)| (*start, piece.matching(kinds)));
-        found.flat_map(|(start, found)| found.into_iter().map(move |at| start + at)).collect()
+        self.matching_from(0, kinds)
+    }
+
+    /// As `matching`, from the code `first` on.
+    pub(super) fn matching_from(&self, first: u32, kinds: &[&PredicateKind]) -> Vec<u32> {
+        let pieces = self.pieces.iter().filter(|(start, piece)| start + piece.texts.len() as u32 > first);
+        let found = pieces.map(|(start, piece)| (*start, piece.matching(kinds)));
+        found
+            .flat_map(|(start, found)| found.into_iter().map(move |at| start + at))
+            .filter(|code| *code >= first)
+            .collect()
     }
 }
 

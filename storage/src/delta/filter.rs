@@ -4,10 +4,11 @@
 use super::block::DeltaBlock;
 use super::column::{Bounds, Column, Form, Positions};
 use super::dictionary::Dictionary;
+use super::selected::SelectedKeys;
 use super::uuids;
 use super::view::DeltaView;
 use arrow::array::{Array, AsArray, BooleanBufferBuilder};
-use arrow::buffer::BooleanBuffer;
+use arrow::buffer::{BooleanBuffer, ScalarBuffer};
 use arrow::datatypes::Decimal128Type;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar};
 use segment::{by_code, matches_rows};
@@ -32,7 +33,7 @@ struct WantedSet {
     column: ColumnId,
     form: Form,
     /// Ascending.
-    values: Vec<i64>,
+    values: ScalarBuffer<i64>,
     /// A bit for each entry of a dictionary. It stands for all predicates on the column.
     entries: Option<BooleanBuffer>,
 }
@@ -47,14 +48,24 @@ pub(super) enum Verdict {
 
 impl Filter {
     /// It serves these views only.
-    pub(super) fn new(predicates: &[ColumnPredicate], views: &[DeltaView]) -> Filter {
+    pub(super) fn new(predicates: &[ColumnPredicate], views: &[DeltaView], keys: Option<&SelectedKeys>) -> Filter {
         let rows_count = views.iter().map(DeltaView::len).sum();
         let mut filter = Filter { predicates: predicates.to_vec(), sets: Vec::new(), rows_count };
+        if let Some(keys) = keys {
+            filter.sets.extend(keys.matches.iter().map(|(dictionary, matches)| WantedSet {
+                column: keys.column,
+                form: Form::Encoded(Arc::clone(dictionary)),
+                values: matches.codes.clone(),
+                entries: Some(matches.entries.clone()),
+            }));
+        }
         for (at, predicate) in predicates.iter().enumerate().filter(|_| rows_count > LOOKUP_ROWS) {
             let column = predicate.column;
             if let Some(values) = listed(&predicate.kind) {
-                filter.sets.push(WantedSet { column, form: Form::Plain, values, entries: None });
-            } else if predicates[..at].iter().all(|earlier| earlier.column != column) {
+                filter.sets.push(WantedSet { column, form: Form::Plain, values: values.into(), entries: None });
+            } else if keys.is_none_or(|keys| keys.column != column)
+                && predicates[..at].iter().all(|earlier| earlier.column != column)
+            {
                 filter.evaluate_dictionaries(column, views);
             }
         }
@@ -141,7 +152,7 @@ impl DeltaBlock {
     pub(crate) fn matching(&self, predicates: &[ColumnPredicate]) -> Vec<u32> {
         let positions = Positions::Range(0..if self.rows.may_match(predicates) { self.len() } else { 0 });
         let view = DeltaView { block: self.clone(), hidden: Arc::default(), positions, is_selected: false };
-        Filter::new(predicates, &[]).select(&view).iter().collect()
+        Filter::new(predicates, &[], None).select(&view).iter().collect()
     }
 }
 

@@ -9,7 +9,7 @@
 //! is `rows`, with statistics and an index for each `column`.
 //!
 //! A `scan` has a `view` of each block. It skips rows by a `filter`, a `lookup` of their key, their `metadata`, or because only
-//! `last_rows` are wanted.
+//! `last_rows` or `selected` series are wanted.
 
 mod block;
 mod budget;
@@ -24,6 +24,7 @@ mod lookup;
 mod metadata;
 mod rows;
 mod scan;
+mod selected;
 mod short_texts;
 mod uuids;
 mod view;
@@ -31,11 +32,12 @@ mod watermarks;
 
 pub(crate) use block::{DeltaBlock, DeltaWrite};
 pub(crate) use column::{integers, is_integer};
-pub(crate) use dictionary::SharedEntries;
+pub(crate) use dictionary::{Dictionary, SharedEntries};
 pub(crate) use intake::Intakes;
 pub(crate) use lookup::KeyLookup;
 pub(crate) use rows::{DeltaRows, bounds, compact};
 pub(crate) use scan::DeltaScan;
+pub(crate) use selected::KeyDictionary;
 pub(crate) use view::DeltaView;
 pub(crate) use watermarks::{Arrival, Stamp};
 

@@ -4,11 +4,13 @@ use super::column::{Column, Form, Positions};
 use super::dictionary::SharedEntries;
 use super::filter::{Filter, Verdict, verdict};
 use super::lookup::KeyLookup;
+use super::selected::SelectedKeys;
 use super::view::DeltaView;
 use super::{last_rows, metadata};
 use crate::ScanRequest;
 use crate::deletes::{RowSet, is_address};
 use crate::error::Result;
+use crate::series_index::{Listed, Selector};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use proto::{ColumnId, LastPoint, MovingBound, ReplicaId, ScanTally};
 use segment::SegmentScan;
@@ -35,6 +37,7 @@ struct Reader {
     chunk: ReplicaId,
     projection: Projection,
     filter: Filter,
+    keys: Option<SelectedKeys>,
     bound: Option<MovingBound>,
     entries: SharedEntries,
     batch_rows: usize,
@@ -52,6 +55,8 @@ impl DeltaScan {
         projection: &Projection,
         key: Option<KeyLookup>,
         own: Option<&RowSet>,
+        selector: Option<&Selector>,
+        listed: &mut Listed,
     ) -> Result<Option<DeltaScan>> {
         if views.is_empty() {
             return Ok(None);
@@ -74,20 +79,26 @@ impl DeltaScan {
         if let Some(sink) = request.shared.as_ref().and_then(|shared| shared.sink.as_deref()) {
             tally.rows_from_metadata.add(metadata::offer(&mut views, request.chunk, projection, sink)?);
         }
-        let filter = Filter::new(&request.predicates, &views);
+        let keys = selector.map(|selector| SelectedKeys::new(selector, &views));
+        let mut filter = Filter::new(&request.predicates, &views, keys.as_ref());
         views.retain(|view| filter.may_match(view));
+        if let Some(keys) = keys.as_ref().filter(|_| selector.is_some_and(|selector| selector.is_listing)) {
+            keys.list(&mut views, &filter, listed);
+            filter.rows_count = views.iter().map(DeltaView::len).sum();
+        }
         tally.memory_rows.add(all_count);
         tally.memory_rows_skipped.add(all_count - views.iter().map(DeltaView::len).sum::<usize>());
         let reader = Reader {
             chunk: request.chunk,
             projection: projection.clone(),
             filter,
+            keys,
             bound: request.bound.clone(),
             entries: SharedEntries::default(),
             batch_rows: request.batch_rows,
             tally,
         };
-        let last_point = request.last_point.clone();
+        let last_point = request.last_point.clone().filter(|_| selector.is_none());
         Ok((!views.is_empty()).then(|| DeltaScan { reader: Arc::new(reader), views: views.into(), last_point }))
     }
 
@@ -195,6 +206,10 @@ impl Reader {
                 Column::concatenated(&columns.iter().collect::<Vec<_>>())
             }
         };
+        let keys = self.keys.as_ref().filter(|keys| keys.column == wanted.id);
+        if let Some(encoded) = keys.and_then(|keys| keys.encoded(&column)) {
+            return Some(encoded);
+        }
         let pays = column.dictionary().is_some_and(|all| all.len() <= self.filter.rows_count * ENTRIES_PER_ROW_MAX);
         Some(if pays && is_coded(wanted.field.data_type()) { column.encoded(&self.entries) } else { column.plain() })
     }

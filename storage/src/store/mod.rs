@@ -163,6 +163,7 @@ struct Core {
     files: OpenFiles,
     sealed_keys: Mutex<sealed_keys::SealedKeys>,
     intakes: Intakes,
+    series: Arc<crate::series_index::SeriesCache>,
     last_points: Mutex<last_points::LastPointCache>,
     indexing: indexes::Indexing,
     merging: Mutex<()>,

@@ -62,6 +62,7 @@ pub(super) fn open(
     let (stopping, stopped) = crossbeam::channel::bounded(1);
     let reserve = Reserve::new(Arc::clone(&vfs), dir, options.reserve_bytes);
     let core = Arc::new(Core {
+        series: crate::series_index::SeriesCache::new(options.open_bytes_max as usize / 2),
         files: OpenFiles::new(options.open_files_max, options.open_bytes_max),
         vfs,
         clock,

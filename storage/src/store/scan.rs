@@ -6,6 +6,7 @@ use super::visible::Visible;
 use crate::deletes::{Part, PartView};
 use crate::delta::{DeltaScan, DeltaView};
 use crate::error::{Result, StorageError};
+use crate::series_index::{IndexScan, Listed, Selector};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use proto::{
@@ -56,6 +57,8 @@ pub struct ChunkScan {
     tally: Arc<ScanTally>,
     segments: VecDeque<SegmentPart>,
     current: Option<SegmentScan>,
+    /// It has the segments instead, if the index of series serves the scan.
+    indexed: Option<Box<IndexScan>>,
     /// Last rows of series that are still to be returned.
     last: Option<RecordBatch>,
     delta: Option<DeltaScan>,
@@ -111,13 +114,17 @@ impl Store {
         let core = &self.core;
         core.check()?;
         let projection = Projection::new(request.columns.clone());
-        let (segments, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
+        let (segments, selector, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
             let visible = self.visible(&request, &projection)?;
             let old_enough = visible.segments.iter().filter(|segment| segment.record.seq_min <= request.snapshot.0);
-            let wanted = old_enough.chain(visible.private.iter().map(|private| &private.segment));
+            // The numbers of private segments may be given again.
+            let time = visible.time.filter(|_| visible.private.is_empty());
+            let selector = time.and_then(|time| Selector::of(&request, time, &core.series));
+            let in_time = old_enough.filter(|segment| selector.as_ref().is_none_or(|it| it.overlaps(&segment.record)));
+            let wanted = in_time.chain(visible.private.iter().map(|private| &private.segment));
             let opened = core.open_segments(request.chunk, wanted, &request.tally)?;
             if let Some(opened) = opened {
-                break (opened, visible);
+                break (opened, selector, visible);
             }
         };
         for (private, open) in private.iter().zip(&segments[segments.len() - private.len()..]) {
@@ -134,14 +141,19 @@ impl Store {
                 parts.push(part);
             }
         }
-        if let Some(last_point) = &request.last_point {
+        if let Some(last_point) = request.last_point.as_ref().filter(|_| selector.is_none()) {
             core.keep_last_rows(&mut parts, &request, last_point, &projection)?;
         }
         parts.retain(|part| {
             part.last_only || part.selection.as_ref().is_none_or(|selection| !selection.rows.is_empty())
         });
         let views = delta.iter().filter_map(|block| DeltaView::at(block, request.snapshot)).collect();
-        let delta = DeltaScan::new(views, &request, &projection, key, hidden.own.as_deref())?;
+        let (own, mut listed) = (hidden.own.as_deref(), Listed::default());
+        let delta = DeltaScan::new(views, &request, &projection, key, own, selector.as_ref(), &mut listed)?;
+        let indexed = selector.map(|selector| {
+            let segments = std::mem::take(&mut parts).into_iter().map(|part| (part.segment, part.view)).collect();
+            Box::new(IndexScan::new(selector, segments, &request, &projection, listed))
+        });
         let tally = request.tally;
         tally.chunk(request.chunk, delta.is_some());
         Ok(ChunkScan {
@@ -155,6 +167,7 @@ impl Store {
             tally,
             current: None,
             last: None,
+            indexed,
             delta,
             pin,
             rows_returned: 0,
@@ -177,7 +190,8 @@ impl ChunkScan {
 
     pub(super) fn cut(mut self, most: usize, rows_min: usize) -> Result<Vec<ChunkScan>> {
         assert!(self.current.is_none() && self.last.is_none(), "it was not read from");
-        if most < 2 {
+        // Each reader of a selector would have to put the same series together.
+        if most < 2 || self.indexed.is_some() {
             return Ok(vec![self]);
         }
         let (mut quick, segments) = self.segments.into_iter().partition::<VecDeque<_>, _>(|part| part.last_only);
@@ -211,6 +225,7 @@ impl ChunkScan {
             segments: VecDeque::new(),
             current: None,
             last: None,
+            indexed: None,
             delta: None,
             pin: self.pin.clone(),
             rows_returned: 0,
@@ -238,6 +253,9 @@ impl ChunkScan {
     }
 
     fn next_segment_batch(&mut self) -> Option<Result<RecordBatch>> {
+        if let Some(indexed) = &mut self.indexed {
+            return indexed.next();
+        }
         loop {
             if let Some(rows) = self.last.take() {
                 let count = rows.num_rows().min(self.batch_rows);
@@ -295,6 +313,7 @@ impl Iterator for ChunkScan {
                 Err(_) => {
                     self.segments.clear();
                     self.current = None;
+                    self.indexed = None;
                     self.last = None;
                     self.delta = None;
                 }

@@ -62,6 +62,7 @@ pub(super) struct Visible {
     pub(super) delta: Vec<DeltaBlock>,
     pub(super) hidden: Hidden,
     pub(super) key: Option<KeyLookup>,
+    pub(super) time: Option<ColumnId>,
     pub(super) pin: Option<Arc<AtomicU64>>,
 }
 
@@ -148,6 +149,6 @@ impl Store {
         let key = layout.and_then(|layout| KeyLookup::of(&layout.keys, &request.predicates));
         let pin = chunk.filter(|_| projection.addresses()).map(|chunk| Arc::clone(&chunk.address_scans));
         let hidden = Hidden { chunk: request.chunk, snapshot: request.snapshot, deletes, own };
-        Ok(Visible { segments, private, delta, hidden, key, pin })
+        Ok(Visible { segments, private, delta, hidden, key, time: layout.and_then(|layout| layout.time), pin })
     }
 }

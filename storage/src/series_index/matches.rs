@@ -1,0 +1,150 @@
+//! The entries of a dictionary that a selector accepts. The rank of an entry is its position among them.
+
+use super::cache::Subject;
+use super::{Listed, Selector};
+use crate::delta::Dictionary;
+use arrow::array::{Array, ArrayRef, AsArray, BooleanBufferBuilder};
+use arrow::buffer::{BooleanBuffer, ScalarBuffer};
+use proto::PredicateKind;
+use segment::PAGE_ROWS;
+use std::sync::{Arc, Weak};
+
+pub(crate) struct Matches {
+    dictionary: Weak<Dictionary>,
+    /// A bit for each entry that has been tested.
+    pub(crate) entries: BooleanBuffer,
+    /// Ascending.
+    pub(crate) codes: ScalarBuffer<i64>,
+    /// By rank, if the selector has one metric. The reader gets them as the dictionary of its keys.
+    pub(crate) keys: Option<ArrayRef>,
+    classes: Classes,
+}
+
+/// Only a listing has any.
+#[derive(Clone, Default)]
+struct Classes {
+    /// By rank, a position in `hashes`.
+    numbers: Vec<u32>,
+    hashes: Vec<u128>,
+}
+
+impl Selector {
+    /// They cover at least the entries that the dictionary has now.
+    pub(crate) fn matches(&self, dictionary: &Arc<Dictionary>) -> Arc<Matches> {
+        let subject = Subject::Dictionary(Arc::as_ptr(dictionary).addr());
+        let known = self.cache.get::<Matches>(&self.name, subject);
+        if let Some(known) = known.as_ref().filter(|known| known.covers(dictionary)) {
+            return Arc::clone(known);
+        }
+        let matches = Arc::new(self.extended(known.as_deref(), dictionary));
+        self.cache.put(&self.name, subject, &matches, matches.bytes());
+        matches
+    }
+
+    fn extended(&self, known: Option<&Matches>, dictionary: &Arc<Dictionary>) -> Matches {
+        let test = PredicateKind::Test(Arc::clone(&self.test));
+        let kinds = self.ranges.iter().map(|range| &range.kind).chain([&test]).collect::<Vec<_>>();
+        let (mut new, count) = dictionary.matching_from(known.map_or(0, |known| known.entries.len()), &kinds);
+        let mut classes = known.map(|known| known.classes.clone()).unwrap_or_default();
+        if self.is_listing {
+            new = self.classified(&new, dictionary, &mut classes);
+        }
+        let old = known.into_iter().flat_map(|known| known.codes.iter().map(|code| *code as u32));
+        let (codes, mut entries) = (old.chain(new).collect::<Vec<u32>>(), BooleanBufferBuilder::new(count));
+        entries.append_n(count, false);
+        codes.iter().for_each(|code| entries.set_bit(*code as usize, true));
+        Matches {
+            dictionary: Arc::downgrade(dictionary),
+            entries: entries.finish(),
+            keys: self.has_one_metric.then(|| dictionary.texts_at(&codes)),
+            codes: codes.into_iter().map(i64::from).collect::<Vec<_>>().into(),
+            classes,
+        }
+    }
+
+    /// Returns the codes that have a class, and appends their classes.
+    fn classified(&self, codes: &[u32], dictionary: &Dictionary, classes: &mut Classes) -> Vec<u32> {
+        let mut known = classes.hashes.iter().copied().zip(0..).collect::<foldhash::HashMap<u128, u32>>();
+        let mut kept = Vec::new();
+        for codes in codes.chunks(PAGE_ROWS) {
+            let keys = dictionary.texts_at(codes);
+            for (code, key) in codes.iter().zip(keys.as_string::<i32>()) {
+                let Some(hash) = key.and_then(|key| self.test.class_of(key)) else { continue };
+                let number = *known.entry(hash).or_insert_with(|| {
+                    classes.hashes.push(hash);
+                    classes.hashes.len() as u32 - 1
+                });
+                classes.numbers.push(number);
+                kept.push(*code);
+            }
+        }
+        kept
+    }
+}
+
+impl Matches {
+    pub(crate) fn is_of(&self, dictionary: &Arc<Dictionary>) -> bool {
+        std::ptr::eq(self.dictionary.as_ptr(), Arc::as_ptr(dictionary))
+    }
+
+    pub(super) fn covers(&self, dictionary: &Arc<Dictionary>) -> bool {
+        self.is_of(dictionary) && self.entries.len() >= dictionary.len()
+    }
+
+    /// The ranks of codes that match. They mostly come in the dictionary's order, which saves the search.
+    pub(crate) fn ranks(&self, codes: &[u32]) -> Vec<u32> {
+        let (all, mut next): (&[i64], usize) = (&self.codes, 0);
+        let ranks = codes.iter().map(|code| {
+            let code = i64::from(*code);
+            let rank = if all.get(next) == Some(&code) { next } else { all.partition_point(|other| *other < code) };
+            next = rank + 1;
+            rank as u32
+        });
+        ranks.collect()
+    }
+
+    pub(crate) fn unlisted<'a>(&'a self, listed: &'a mut Listed) -> Unlisted<'a> {
+        let is_wanted = self.classes.hashes.iter().map(|hash| !listed.contains(hash)).collect::<Vec<_>>();
+        Unlisted {
+            count: is_wanted.iter().filter(|wanted| **wanted).count(),
+            is_wanted,
+            classes: &self.classes,
+            listed,
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        let keys = self.keys.as_ref().map_or(0, |keys| keys.get_buffer_memory_size());
+        let classes = size_of_val(&self.classes.numbers[..]) + size_of_val(&self.classes.hashes[..]);
+        self.entries.len() / 8 + size_of_val(&self.codes[..]) + keys + classes
+    }
+}
+
+/// The classes among some matches of which a listing has no row yet.
+pub(crate) struct Unlisted<'a> {
+    classes: &'a Classes,
+    listed: &'a mut Listed,
+    is_wanted: Vec<bool>,
+    count: usize,
+}
+
+impl Unlisted<'_> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    pub(super) fn wants(&self, rank: u32) -> bool {
+        self.is_wanted[self.classes.numbers[rank as usize] as usize]
+    }
+
+    /// Whether the key's class was wanted. If so, the caller must return a row of the key.
+    pub(crate) fn take(&mut self, rank: u32) -> bool {
+        let number = self.classes.numbers[rank as usize] as usize;
+        let was_wanted = std::mem::take(&mut self.is_wanted[number]);
+        if was_wanted {
+            self.count -= 1;
+            self.listed.insert(self.classes.hashes[number]);
+        }
+        was_wanted
+    }
+}
