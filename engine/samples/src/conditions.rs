@@ -120,7 +120,7 @@ mod tests {
         {
             let filter = Filter::new(&pair).unwrap();
             let expected = BooleanArray::from(sets.iter().map(|labels| filter.matches(labels)).collect::<Vec<_>>());
-            let text = Selection { matchers: pair, share: None }.encode();
+            let text = Selection::of(pair).encode();
             let (selection, mut accepted) = (Compiled::of(&text).unwrap(), None);
             for at in 0..keys.len() {
                 let Some(next) = selection.skip_to(keys.value(at)) else { continue };

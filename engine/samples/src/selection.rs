@@ -1,6 +1,7 @@
 //! The series that a scan is for, and how they are recognized in stored texts.
 
 use crate::key::{Members, labels_of_columns};
+use crate::task::Listing;
 use parking_lot::Mutex;
 use promql::{Comparison, Filter, Matcher, NAME};
 use proto::{Error, Result};
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, LazyLock, Weak};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128, xxh3_128_with_seed};
 
 /// Shares must not follow the hash that places rows, or each would lie on one node.
 const SHARE_SEED: u64 = 1;
@@ -21,6 +22,9 @@ pub struct Selection {
     pub matchers: Vec<Matcher>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share: Option<Share>,
+    /// What is listed of the series, if their samples are not wanted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listing: Option<Listing>,
 }
 
 /// One of `count` disjoint sets of series. They are read one after another if their samples do not fit into memory together.
@@ -31,6 +35,10 @@ pub struct Share {
 }
 
 impl Selection {
+    pub fn of(matchers: Vec<Matcher>) -> Selection {
+        Selection { matchers, share: None, listing: None }
+    }
+
     pub fn encode(&self) -> String {
         serde_json::to_string(self).expect("numbers and strings always encode")
     }
@@ -43,6 +51,7 @@ pub struct Compiled {
     /// How many of `labels` a series cannot meet without having the label.
     required_count: usize,
     share: Option<Share>,
+    listing: Option<Listing>,
 }
 
 /// All matchers of one label.
@@ -97,7 +106,7 @@ impl Compiled {
         Ok(compiled)
     }
 
-    fn new(Selection { matchers, share }: Selection) -> Result<Compiled> {
+    fn new(Selection { matchers, share, listing }: Selection) -> Result<Compiled> {
         let mut by_name = BTreeMap::<String, Vec<Matcher>>::new();
         for matcher in matchers {
             by_name.entry(matcher.name.clone()).or_default().push(matcher);
@@ -115,12 +124,39 @@ impl Compiled {
             labels.push(Condition { name, listed, is_required: !filter.matches_with(|_| ""), filter, equal_to });
         }
         let required_count = labels.iter().filter(|condition| condition.is_required).count();
-        Ok(Compiled { metric, labels, required_count, share })
+        Ok(Compiled { metric, labels, required_count, share, listing })
     }
 
     /// The names that the metric can have, if the matchers list them.
     pub fn metrics(&self) -> Option<Vec<&str>> {
         self.metric.values_of(NAME)
+    }
+
+    pub fn is_listing(&self) -> bool {
+        self.listing.is_some()
+    }
+
+    /// A hash that is equal for keys which add the same items to the listing. `None` if the key does not match.
+    pub fn class_of(&self, key: &str) -> Option<u128> {
+        let is_kept = matches!(self.judge_key(key, &mut None), Verdict::Kept | Verdict::KeptBy(_));
+        is_kept.then(|| self.hash_of_items(key).unwrap_or_else(|| !xxh3_128(key.as_bytes())))
+    }
+
+    /// `None` if it takes the whole key to tell them.
+    fn hash_of_items(&self, key: &str) -> Option<u128> {
+        let (metric, mut members) = Members::of_key(key)?;
+        let hash = match self.listing.as_ref()? {
+            Listing::Series => return None,
+            Listing::Values(wanted) if wanted == NAME => return Some(xxh3_128(metric.as_bytes())),
+            Listing::Values(wanted) => match members.find(|(name, _)| name == wanted) {
+                Some((_, value)) => return Some(xxh3_128(value.as_bytes())),
+                None => 0,
+            },
+            Listing::Names => {
+                members.by_ref().fold(0u128, |hash, (name, _)| hash ^ xxh3_128_with_seed(name.as_bytes(), hash as u64))
+            }
+        };
+        members.is_complete().then_some(hash)
     }
 
     /// A foreign key is kept, for the operator to notice it. `accepted` is the last metric that matched.

@@ -23,7 +23,7 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::replace_children_if_necessary;
 use functions::first_of_group::FIRST_OF_GROUP;
 use lowering::routine::RoutineFunction;
-use proto::{ColumnPredicate, JsonCondition, PredicateKind, Scalar, ValueTest};
+use proto::{ColumnPredicate, JsonCondition, PredicateKind, Scalar, SeriesSelector, ValueTest};
 use samples::Compiled;
 use samples::conditions::KEY_MATCHES;
 use std::sync::Arc;
@@ -57,7 +57,9 @@ pub(crate) fn scan_predicates(
     known: &[ColumnPredicate],
 ) -> Vec<ColumnPredicate> {
     let (mut ranges, mut tests) = (Vec::new(), Vec::new());
-    for part in split_conjunction(condition).into_iter().filter(|part| !is_trivial(part)) {
+    let parts = split_conjunction(condition);
+    let is_alone = parts.iter().filter(|part| !is_bound(part)).count() == 1;
+    for part in parts.into_iter().filter(|part| !is_trivial(part)) {
         let mut read = collect_columns(part).into_iter();
         let (Some(column), None) = (read.next().and_then(|column| columns.get(column.index())), read.next()) else {
             continue;
@@ -70,7 +72,9 @@ pub(crate) fn scan_predicates(
         }
         let predicate = |kind| ColumnPredicate { column: column.id, kind };
         ranges.extend(prefix(part).and_then(starting_with).map(predicate));
-        tests.extend(Condition::new(part, &column.field).map(|test| predicate(PredicateKind::Test(Arc::new(test)))));
+        tests.extend(
+            Condition::new(part, &column.field, is_alone).map(|test| predicate(PredicateKind::Test(Arc::new(test)))),
+        );
     }
     ranges.append(&mut tests);
     ranges
@@ -82,6 +86,15 @@ fn is_trivial(part: &Expr) -> bool {
     let compares =
         part.downcast_ref::<BinaryExpr>().is_some_and(|part| matches!(part.op(), Eq | Lt | LtEq | Gt | GtEq));
     (compares || part.is::<IsNotNullExpr>()) && part.children().into_iter().all(is_operand)
+}
+
+/// Whether it is one end of a range that the store applies exactly.
+fn is_bound(part: &Expr) -> bool {
+    part.downcast_ref::<BinaryExpr>().is_some_and(|part| {
+        matches!(part.op(), Operator::GtEq | Operator::LtEq)
+            && part.left().is::<Column>()
+            && part.right().is::<Literal>()
+    })
 }
 
 fn is_operand(expr: &Expr) -> bool {
@@ -96,12 +109,14 @@ struct Condition {
     json: Option<JsonCondition>,
     /// The matchers, if it applies a selector of PromQL.
     selector: Option<Arc<Compiled>>,
+    /// The rest of the filter consists of bounds.
+    is_alone: bool,
     pause_rows: AtomicUsize,
 }
 
 impl Condition {
     /// `None` unless it depends on the value alone, and rejects NULL.
-    fn new(expr: &Expr, field: &Field) -> Option<Condition> {
+    fn new(expr: &Expr, field: &Field, is_alone: bool) -> Option<Condition> {
         if expr.exists(|part| Ok(needs_filter(part))).ok()? {
             return None;
         }
@@ -155,6 +170,19 @@ impl ValueTest for Condition {
 
     fn skip_to(&self, text: &str) -> Option<String> {
         self.selector.as_ref()?.skip_to(text)
+    }
+
+    fn selector(&self) -> Option<SeriesSelector<'_>> {
+        let compiled = self.selector.as_ref()?;
+        Some(SeriesSelector {
+            text: call_with_text(&self.expr, KEY_MATCHES)?.1,
+            has_one_metric: compiled.metrics().is_some_and(|names| names.len() == 1),
+            is_listing: self.is_alone && compiled.is_listing(),
+        })
+    }
+
+    fn class_of(&self, key: &str) -> Option<u128> {
+        self.selector.as_ref()?.class_of(key)
     }
 
     fn json(&self) -> Option<&JsonCondition> {

@@ -85,7 +85,8 @@ impl Reading {
     ) -> Result<(Collector, Account)> {
         let (mut items, account) = (Collector::default(), Account::new(&self.context));
         for matchers in selectors {
-            let task = Task { selection: Selection { matchers, share: None }, goal: Goal::List(listing.clone()) };
+            let selection = Selection { listing: Some(listing.clone()), ..Selection::of(matchers) };
+            let task = Task { selection, goal: Goal::List(listing.clone()) };
             items.merge(self.merged(task, times_ms.clone()).await?.items);
             account.resize(items.bytes())?;
         }
@@ -94,7 +95,7 @@ impl Reading {
 
     /// Remote read never relies on keys: it returns every row whose metric and labels match, whoever wrote it.
     pub async fn read(&self, matchers: Vec<Matcher>, times_ms: RangeInclusive<i64>) -> Result<Rows> {
-        let task = Task { selection: Selection { matchers, share: None }, goal: Goal::Samples };
+        let task = Task { selection: Selection::of(matchers), goal: Goal::Samples };
         self.scan(&task, Identity::MetricAndLabels, &times_ms).await
     }
 
@@ -179,7 +180,7 @@ impl Merged {
 }
 
 fn task_of(leaf: &Leaf) -> Task {
-    Task { selection: Selection { matchers: leaf.matchers.clone(), share: None }, goal: Goal::Leaf(leaf.clone()) }
+    Task { selection: Selection::of(leaf.matchers.clone()), goal: Goal::Leaf(leaf.clone()) }
 }
 
 fn in_turn<'a>(scans: Vec<BoxFuture<'a, Result<Merged>>>) -> BoxFuture<'a, Result<Vec<Merged>>> {

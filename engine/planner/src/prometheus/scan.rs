@@ -64,8 +64,8 @@ impl Scan {
         let times = [us(*times_ms.start()), us(*times_ms.end()) + 999].map(ScalarValue::from);
         let texts = [min, max, task.selection.encode(), task.encode()].map(ScalarValue::from);
         let reads_much = metrics.is_empty() || times_ms.end().saturating_sub(*times_ms.start()) > SHORT_MS_MAX;
-        let mode =
-            Mode { identity, is_newest_only: reads_much && task.goal.needs_newest_only(), has_whole_series: true };
+        let is_newest_only = compiled.is_listing() || (reads_much && task.goal.needs_newest_only());
+        let mode = Mode { identity, is_newest_only, has_whole_series: true };
         let is_selective =
             task.selection.matchers.iter().any(|it| it.name != NAME && it.comparison == Comparison::Equal);
         let scan = Scan { table: table.clone(), mode, has_range: !metrics.is_empty(), is_selective };

@@ -140,7 +140,7 @@ async fn each_operator_that_travels_is_the_same_when_it_is_decoded() {
         compare(plan, &state, &mut operators).await;
     }
     let keys = planned("SELECT 'up{}' AS _series", &state).await;
-    let task = Task { selection: Selection { matchers: Vec::new(), share: None }, goal: Goal::List(Listing::Names) };
+    let task = Task { selection: Selection::of(Vec::new()), goal: Goal::List(Listing::Names) };
     let mode = Mode { identity: Identity::Key, is_newest_only: true, has_whole_series: false };
     compare(SeriesExec::plan(keys, lit(task.encode()), mode), &state, &mut operators).await;
     let untried = TRAVELLING.iter().filter(|name| !operators.contains(**name)).collect::<Vec<_>>();
