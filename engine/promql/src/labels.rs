@@ -27,6 +27,19 @@ impl Labels {
         Labels(encoded.into())
     }
 
+    /// `None` unless the names ascend strictly and no value is empty.
+    pub fn of_sorted(pairs: &[(impl AsRef<str>, impl AsRef<str>)]) -> Option<Labels> {
+        let pairs = pairs.iter().map(|(name, value)| (name.as_ref(), value.as_ref()));
+        // Names mostly differ in their first byte, which is quicker to compare in place.
+        let is_sorted = pairs.clone().is_sorted_by(|a, b| a.0.bytes().lt(b.0.bytes()));
+        (is_sorted && pairs.clone().all(|pair| !pair.1.is_empty())).then(|| {
+            let mut encoded =
+                String::with_capacity(pairs.clone().map(|(name, value)| name.len() + value.len() + 3).sum());
+            encode(pairs, &mut encoded);
+            Labels(encoded.into())
+        })
+    }
+
     /// The form in which a set is sent between nodes.
     pub fn encoded(&self) -> &str {
         &self.0

@@ -3,8 +3,8 @@
 //! The two differ in what is a literal character, above all inside brackets. So a pattern is read by Go's rules, and each
 //! literal is written as its code point. Some patterns that Go refuses pass here.
 
+use foldhash::HashSet;
 use regex::{Regex, RegexBuilder};
-use std::collections::HashSet;
 
 /// Enough for a list of 30,000 hosts.
 const TEXT_BYTES_MAX: usize = 1 << 20;
@@ -20,7 +20,7 @@ pub(super) enum Pattern {
 
 impl Pattern {
     pub(super) fn equal_to(value: &str) -> Pattern {
-        Pattern::Values(HashSet::from([value.to_owned()]))
+        Pattern::Values(HashSet::from_iter([value.to_owned()]))
     }
 
     /// # Errors

@@ -16,6 +16,9 @@ use std::sync::Arc;
 /// What a series takes beside its texts and samples, with its entries in the hash tables.
 const SERIES_BYTES: usize = 200;
 const SAMPLE_BYTES: usize = 16;
+/// A series starts with room for so many samples.
+const FIRST_SAMPLES: usize = 16;
+const RESERVED_SERIES_MAX: usize = 1 << 16;
 /// A part must fit into a message.
 const PART_SAMPLES_MAX: usize = 16_384;
 /// Other queries get the thread after this many series.
@@ -41,6 +44,8 @@ pub struct Collector {
     last: usize,
     /// The series by their codes in `dictionaries`, which are those of the last batch.
     by_codes: HashMap<[u32; 2], usize>,
+    /// The same for keys, which have one code. A number is stored plus one, so that 0 means unknown.
+    by_key_code: Vec<u32>,
     dictionaries: Option<[ArrayRef; 2]>,
     /// A listing keeps these instead of series.
     items: HashSet<String>,
@@ -62,10 +67,20 @@ impl Collector {
             _ => values.iter().map(|value| value.unwrap_or(STALE)).collect(),
         };
         self.enter(&names);
+        if identity == Identity::Key {
+            let count = names.first.entries.len();
+            self.by_key_code.resize(count, 0);
+            // A table that grows hashes all its keys again.
+            self.by_name.reserve(count.min(RESERVED_SERIES_MAX).saturating_sub(self.by_name.len()));
+        }
         let mut start = 0;
         while start < rows.num_rows() {
             let end = names.run_end(start);
-            let number = self.by_codes.get(&names.codes(start)).copied().unwrap_or_else(|| self.look_up(&names, start));
+            let number = match self.by_key_code.get(names.first.codes[start] as usize) {
+                Some(number) => (*number as usize).checked_sub(1),
+                None => self.by_codes.get(&names.codes(start)).copied(),
+            };
+            let number = number.unwrap_or_else(|| self.look_up(&names, start));
             self.append(number, &times_us[start..end], &values[start..end]);
             start = end;
         }
@@ -83,6 +98,7 @@ impl Collector {
         if !self.dictionaries.as_ref().is_some_and(|known| known.iter().zip(now).all(|(a, b)| Arc::ptr_eq(a, b))) {
             self.dictionaries = Some(now.map(Arc::clone));
             self.by_codes.clear();
+            self.by_key_code.clear();
         }
     }
 
@@ -94,7 +110,9 @@ impl Collector {
                 self.number_of(labels.encoded(), Some(&labels))
             }
         };
-        if !names.first.is_plain() {
+        if let Some(known) = self.by_key_code.get_mut(names.first.codes[row] as usize) {
+            *known = number as u32 + 1;
+        } else if !names.first.is_plain() {
             self.by_codes.insert(names.codes(row), number);
         }
         number
@@ -126,6 +144,9 @@ impl Collector {
     fn extend(&mut self, number: usize, more: impl Iterator<Item = (i64, f64)>) {
         let samples = &mut self.series[number].samples;
         let capacity = samples.capacity();
+        if capacity == 0 {
+            samples.reserve(FIRST_SAMPLES);
+        }
         samples.extend(more);
         self.bytes += (samples.capacity() - capacity) * SAMPLE_BYTES;
     }
@@ -203,7 +224,10 @@ impl Collector {
     }
 
     /// Takes over what another has collected.
-    pub fn merge(&mut self, other: Collector) {
+    pub fn merge(&mut self, mut other: Collector) {
+        if other.series.len() + other.items.len() > self.series.len() + self.items.len() {
+            std::mem::swap(self, &mut other);
+        }
         self.has_foreign_key |= other.has_foreign_key;
         other.items.into_iter().for_each(|item| self.list(&item));
         for series in other.series {

@@ -36,6 +36,7 @@ impl<'a> Members<'a> {
         self.rest == "}"
     }
 
+    #[inline(always)]
     fn after(&self, separator: char, text: &'a str) -> Option<&'a str> {
         let text = text.strip_prefix(separator)?;
         if self.is_spaced { text.strip_prefix(' ') } else { Some(text) }
@@ -45,7 +46,7 @@ impl<'a> Members<'a> {
 impl<'a> Iterator for Members<'a> {
     type Item = Pair<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Pair<'a>> {
         let (name, rest) = string(if self.is_first { self.rest } else { self.after(',', self.rest)? })?;
         let (value, rest) = string(self.after(':', rest)?)?;
@@ -55,11 +56,28 @@ impl<'a> Iterator for Members<'a> {
 }
 
 /// The JSON string at the start of a text, and what follows it.
-#[inline]
+#[inline(always)]
 fn string(text: &str) -> Option<(Cow<'_, str>, &str)> {
     let inner = text.strip_prefix('"')?;
-    let end = memchr::memchr2(b'"', b'\\', inner.as_bytes())?;
+    let end = quote_or_backslash(inner.as_bytes())?;
     if inner.as_bytes()[end] == b'"' { Some((Cow::Borrowed(&inner[..end]), &inner[end + 1..])) } else { escaped(text) }
+}
+
+/// Names and values are too short for a call of `memchr` to pay, so this tests eight bytes at a time.
+#[inline(always)]
+fn quote_or_backslash(bytes: &[u8]) -> Option<usize> {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    // The lowest bit that this sets is in the first byte that is zero.
+    let zeros = |word: u64| word.wrapping_sub(ONES) & !word & (ONES << 7);
+    let (words, rest) = bytes.as_chunks::<8>();
+    for (at, word) in words.iter().enumerate() {
+        let word = u64::from_le_bytes(*word);
+        let found = zeros(word ^ (ONES * u64::from(b'"'))) | zeros(word ^ (ONES * u64::from(b'\\')));
+        if found != 0 {
+            return Some(8 * at + found.trailing_zeros() as usize / 8);
+        }
+    }
+    Some(8 * words.len() + rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))?)
 }
 
 #[cold]
@@ -91,13 +109,15 @@ pub(crate) fn write_object<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>, 
 /// `None` for a foreign key.
 pub(crate) fn labels_of_key(key: &str) -> Option<Labels> {
     let (metric, mut members) = Members::of_key(key)?;
-    let mut pairs = Vec::with_capacity(12);
+    let mut pairs = Vec::<Pair<'_>>::with_capacity(12);
     pairs.extend(&mut members);
-    let labels = labels_of(metric, &pairs);
-    let is_ours = members.is_complete()
-        && pairs.is_sorted_by(|a, b| a.0 < b.0)
-        && pairs.iter().all(|(name, value)| name != NAME && !value.is_empty())
-        && (!key.contains('\\') || key_of(&labels) == key);
+    let name_at = pairs.iter().take_while(|(name, _)| name.bytes().lt(NAME.bytes())).count();
+    if !metric.is_empty() {
+        pairs.insert(name_at, (NAME.into(), metric.into()));
+    }
+    let labels = Labels::of_sorted(&pairs)?;
+    let is_plain = !metric.is_empty() && pairs.iter().all(|pair| matches!(pair, (Cow::Borrowed(_), Cow::Borrowed(_))));
+    let is_ours = members.is_complete() && (is_plain || key_of(&labels) == key);
     is_ours.then_some(labels)
 }
 
