@@ -59,6 +59,12 @@ pub(crate) fn codes_or_values(array: &ArrayRef) -> ArrayRef {
     }
 }
 
+/// The mean length of the texts in a column's dictionary, or 0.
+pub(crate) fn entry_bytes(array: &ArrayRef) -> usize {
+    let entries = array.as_dictionary_opt::<UInt32Type>().and_then(|coded| coded.values().as_string_opt::<i32>());
+    entries.map_or(0, |entries| entries.value_data().len() / entries.len().max(1))
+}
+
 /// The column with texts in place of codes.
 pub(crate) fn expanded(array: &ArrayRef) -> Result<ArrayRef> {
     Ok(if is_text(array.data_type()) { cast(array, &DataType::Utf8)? } else { Arc::clone(array) })

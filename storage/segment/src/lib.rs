@@ -89,6 +89,7 @@ pub const ROW_GROUP_ROWS: usize = 256 << 10;
 pub const READ_ROWS: usize = 64 << 10;
 /// What a byte of metadata or directory becomes in memory, roughly.
 const DECODED_FACTOR: u64 = 4;
+const KEPT_DICTIONARY_BYTES_MAX: u64 = 1 << 20;
 pub const SEQ_COLUMN: &str = "__seq";
 
 /// Names the commit sequence in a projection. No table has the id.
@@ -303,13 +304,7 @@ impl OpenSegment {
     fn weight(&self) -> u64 {
         let directory = series::place(self.parquet()).map_or(0, |place| place.end - place.start);
         let columns = self.parquet().row_groups().iter().flat_map(|group| group.columns());
-        let dictionary = |column: &ColumnChunkMetaData| {
-            let start = column.dictionary_page_offset()?;
-            // Its own size without compression is not in the footer, but it is at most this.
-            u64::try_from(column.data_page_offset() - start + column.uncompressed_size() - column.compressed_size())
-                .ok()
-        };
-        let dictionaries = columns.filter_map(dictionary).sum::<u64>();
+        let dictionaries = columns.filter_map(kept_dictionary_bytes).sum::<u64>();
         DECODED_FACTOR * (self.record.bytes - self.record.tail_offset + directory) + dictionaries
     }
 
@@ -332,6 +327,15 @@ impl OpenSegment {
     pub fn verify_blocks(&self) -> Result<()> {
         self.file.verify_blocks()
     }
+}
+
+/// At least the size of a dictionary that its open segment keeps. `None` for a large one, which goes into the page cache: a few
+/// of those would close all other segments, even if nobody reads them.
+fn kept_dictionary_bytes(column: &ColumnChunkMetaData) -> Option<u64> {
+    let start = column.dictionary_page_offset()?;
+    // Its own size without compression is not in the footer, but it is at most this.
+    let bytes = column.data_page_offset() - start + column.uncompressed_size() - column.compressed_size();
+    Some(bytes.max(0) as u64).filter(|bytes| *bytes <= KEPT_DICTIONARY_BYTES_MAX)
 }
 
 /// Bounds the file handles that segments keep open between scans, and the memory of what was read of them; the first

@@ -262,12 +262,21 @@ impl ColumnPages {
         let place = (number, self.leaf);
         let mut dictionary = self.segment.dictionaries.lock().get(&place).cloned();
         if let (None, Some(start)) = (&dictionary, column.dictionary_page_offset()) {
+            let cache = self.segment.pages.as_ref().filter(|_| super::kept_dictionary_bytes(column).is_none());
+            if let Some(CachedPage::Decoded(texts)) = cache.and_then(|cache| cache.get(start)) {
+                return Ok(Group { number, dictionary: Some(texts) });
+            }
             let (kind, bytes) = self.page_at(number, start, column.data_page_offset() - start)?;
             let Kind::Dictionary { values } = kind else { return Err(self.damaged("a dictionary is missing")) };
             let texts = plain_texts(&bytes, values).map_err(|reason| self.damaged(reason))?;
+            let texts: ArrayRef = Arc::new(texts);
+            if let Some(cache) = cache {
+                cache.offer(start, CachedPage::Decoded(Arc::clone(&texts)));
+                return Ok(Group { number, dictionary: Some(texts) });
+            }
             let mut known = self.segment.dictionaries.lock();
             // All readers get the same one, and can tell by that.
-            dictionary = Some(Arc::clone(known.entry(place).or_insert_with(|| Arc::new(texts))));
+            dictionary = Some(Arc::clone(known.entry(place).or_insert(texts)));
         }
         Ok(Group { number, dictionary })
     }

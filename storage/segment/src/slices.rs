@@ -17,6 +17,8 @@ use arrow::datatypes::{DataType, Int64Type};
 const SERIES_ROWS_MAX: usize = PAGE_ROWS / 8;
 /// More slices would make segments of many rows slow for readers of one series.
 const SLICES_MAX: usize = 32;
+/// Each slice repeats the keys of its series. Keys of this length cost more than all else in a row.
+const LONG_KEY_BYTES: usize = 64;
 /// Times that are looked at to find slices of equal size.
 const SAMPLED_ROWS: usize = 4096;
 
@@ -27,12 +29,17 @@ pub(super) struct Sliced {
     pub ends: Vec<usize>,
 }
 
-/// Cuts rows that are sorted in this order by `keys` and then by `time`.
-pub(super) fn slice(order: Option<UInt32Array>, keys: &[ArrayRef], time: &ArrayRef) -> Result<Sliced> {
+/// Cuts rows that are sorted in this order by `keys` and then by `time`. The texts of a key have about `key_bytes`.
+pub(super) fn slice(
+    order: Option<UInt32Array>,
+    keys: &[ArrayRef],
+    time: &ArrayRef,
+    key_bytes: usize,
+) -> Result<Sliced> {
     let rows = time.len();
     let count = match keys.is_empty() || rows < 4 * PAGE_ROWS {
         true => 1,
-        false => slice_count(rows, series_count(order.as_ref(), keys)?),
+        false => slice_count(rows, series_count(order.as_ref(), keys)?, key_bytes),
     };
     if count < 2 {
         return Ok(Sliced { order, ends: vec![rows] });
@@ -49,9 +56,9 @@ pub(super) fn slice(order: Option<UInt32Array>, keys: &[ArrayRef], time: &ArrayR
     Ok(Sliced { order: Some(placed.into()), ends })
 }
 
-fn slice_count(rows: usize, series: usize) -> usize {
+fn slice_count(rows: usize, series: usize, key_bytes: usize) -> usize {
     let series_rows = rows / series;
-    if series_rows > SERIES_ROWS_MAX {
+    if series_rows > SERIES_ROWS_MAX || (key_bytes >= LONG_KEY_BYTES && (2..SERIES_ROWS_MIN).contains(&series_rows)) {
         return 1;
     }
     // The directory of series is kept where there was to be one.
@@ -86,7 +93,7 @@ mod tests {
         let series: ArrayRef = Arc::new(rows.iter().map(|(series, _)| Some(*series)).collect::<Int64Array>());
         let time: ArrayRef = Arc::new(rows.iter().map(|(_, time)| Some(*time)).collect::<TimestampMicrosecondArray>());
         let order = super::super::sort::sorted_rows(&[Arc::clone(&series), Arc::clone(&time)]).unwrap();
-        let sliced = slice(order, &[series], &time).unwrap();
+        let sliced = slice(order, &[series], &time, 0).unwrap();
         let order = sliced.order.map_or((0..rows.len()).collect(), |order| {
             order.values().iter().map(|row| *row as usize).collect::<Vec<_>>()
         });
@@ -121,5 +128,6 @@ mod tests {
         assert_eq!(cut(&few).1, [20_000]);
         let at_once = (0..100_000).map(|row| (row, 5)).collect::<Vec<_>>();
         assert_eq!(cut(&at_once).1, [100_000]);
+        assert_eq!([8, 120].map(|key_bytes| slice_count(300_000, 60_000, key_bytes)), [6, 1]);
     }
 }

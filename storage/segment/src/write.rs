@@ -181,7 +181,10 @@ fn stored_batch(rows: SegmentRows, sort: &[usize], series_keys: usize) -> Result
     let keys = sort_columns.iter().map(codes_or_values).collect::<Vec<_>>();
     let order = sorted_rows(&keys)?;
     let sliced = match keys.last() {
-        Some(time) if series_keys > 0 => slice(order, &keys[..series_keys], time)?,
+        Some(time) if series_keys > 0 => {
+            let key_bytes = sort_columns[..series_keys].iter().map(super::dictionary::entry_bytes).sum();
+            slice(order, &keys[..series_keys], time, key_bytes)?
+        }
         _ => Sliced { order, ends: vec![rows.batches.iter().map(|(_, batch)| batch.num_rows()).sum()] },
     };
     drop(keys);
