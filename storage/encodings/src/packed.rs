@@ -10,6 +10,7 @@
 //! close to the entropy (TSBS: 0.32 bytes for a metric instead of 0.41). Which one is better is tried per column.
 
 use kernels::Kernels;
+use std::ops::Range;
 
 /// A page ends in so many bytes that are not part of it, so that it can be read in whole vectors.
 pub const SLACK_BYTES: usize = 32;
@@ -96,36 +97,95 @@ pub(crate) fn pack(values: impl Iterator<Item = u64>, width: usize, count: usize
 /// # Errors
 /// What is wrong with the bytes.
 pub fn decode(padded: &[u8]) -> Result<Vec<i64>, String> {
-    let mut input = Input { padded, at: 0 };
-    let (block, minis) = (input.varint()?, input.varint()?);
-    let (count, first) = (input.varint()?, unzigzag(input.varint()?));
-    let mini = block.checked_div(minis).unwrap_or(0);
-    if mini == 0 || mini % 32 != 0 || mini * minis != block || count > VALUES_MAX || block > VALUES_MAX {
-        return Err(format!("{count} values in blocks of {block} with {minis} parts"));
-    }
-    let (kernels, count, mini) = (Kernels::best(), count as usize, mini as usize);
-    let mut out = Vec::with_capacity(count);
-    out.extend((count > 0).then_some(first));
-    while out.len() < count {
-        let smallest = unzigzag(input.varint()?);
-        // Mini-blocks of one width follow each other without a gap.
-        for same in input.take(minis as usize)?.chunk_by(|a, b| a == b) {
-            let (width, start) = (usize::from(same[0]), out.len());
-            // Some writers leave out the padding of the last mini-block.
-            let values = (count - start).min(same.len() * mini);
-            if values == 0 {
-                break;
-            }
-            if width > 64 {
-                return Err(format!("a width of {width} bits"));
-            }
-            let (packed, last) = (&padded[input.at..], out[start - 1]);
-            input.take((values * width).div_ceil(8))?;
-            out.resize(start + values, 0);
-            kernels.unpack_sums(packed, width, smallest, last, &mut out[start..]);
-        }
-    }
+    let (kernels, page) = (Kernels::best(), Blocks::open(padded)?);
+    let mut out = Vec::with_capacity(page.count);
+    out.extend((page.count > 0).then_some(page.first));
+    page.visit(usize::MAX, |rows, packed, width, smallest| {
+        let last = out[rows.start - 1];
+        out.resize(rows.end, 0);
+        kernels.unpack_sums(packed, width, smallest, last, &mut out[rows]);
+    })?;
     Ok(out)
+}
+
+/// As [`decode`], but appends only the values of the `wanted` rows. These ascend, and are among the page's `rows`.
+///
+/// # Errors
+/// What is wrong with the bytes.
+pub fn decode_rows(padded: &[u8], rows: Range<u32>, mut wanted: &[u32], out: &mut Vec<i64>) -> Result<(), String> {
+    let (kernels, page) = (Kernels::best(), Blocks::open(padded)?);
+    if page.count != rows.len() {
+        return Err(format!("a page has {} values in place of {}", page.count, rows.len()));
+    }
+    let (mut last, mut values) = (page.first, [0_i64; MINI_LONG]);
+    if wanted.first() == Some(&rows.start) {
+        out.push(last);
+        wanted = &wanted[1..];
+    }
+    let end = wanted.last().map_or(0, |row| (row - rows.start) as usize + 1);
+    page.visit(end, |part, packed, width, smallest| {
+        for done in (0..part.len()).step_by(MINI_LONG) {
+            let (count, packed) = (MINI_LONG.min(part.len() - done), &packed[done / 8 * width..]);
+            let start = rows.start + (part.start + done) as u32;
+            let is_inside = |row: &u32| *row < start + count as u32;
+            if matches!(width, 0 | 8) && !wanted.first().is_some_and(is_inside) {
+                // Only the sum of the differences matters, and 16 bits have room for it.
+                let sum: u16 = packed[..count * width / 8].iter().map(|byte| u16::from(*byte)).sum();
+                last = last.wrapping_add(smallest.wrapping_mul(count as i64)).wrapping_add(i64::from(sum));
+                continue;
+            }
+            kernels.unpack_sums(packed, width, smallest, last, &mut values[..count]);
+            let (inside, later) = wanted.split_at(wanted[..count.min(wanted.len())].partition_point(is_inside));
+            out.extend(inside.iter().map(|row| values[(row - start) as usize % MINI_LONG]));
+            (last, wanted) = (values[count - 1], later);
+        }
+    })
+}
+
+/// A page behind its header.
+struct Blocks<'a> {
+    input: Input<'a>,
+    minis: usize,
+    mini: usize,
+    count: usize,
+    first: i64,
+}
+
+impl<'a> Blocks<'a> {
+    fn open(padded: &'a [u8]) -> Result<Blocks<'a>, String> {
+        let mut input = Input { padded, at: 0 };
+        let (block, minis) = (input.varint()?, input.varint()?);
+        let (count, first) = (input.varint()?, unzigzag(input.varint()?));
+        let mini = block.checked_div(minis).unwrap_or(0);
+        if mini == 0 || mini % 32 != 0 || mini * minis != block || count > VALUES_MAX || block > VALUES_MAX {
+            return Err(format!("{count} values in blocks of {block} with {minis} parts"));
+        }
+        Ok(Blocks { input, minis: minis as usize, mini: mini as usize, count: count as usize, first })
+    }
+
+    /// Goes through the values from the second up to `end`. `part` gets their positions, bytes, width and smallest difference.
+    fn visit(self, end: usize, mut part: impl FnMut(Range<usize>, &[u8], usize, i64)) -> Result<(), String> {
+        let (mut input, mut start, end) = (self.input, 1, end.min(self.count));
+        while start < end {
+            let smallest = unzigzag(input.varint()?);
+            // Mini-blocks of one width follow each other without a gap.
+            for same in input.take(self.minis)?.chunk_by(|a, b| a == b) {
+                // Some writers leave out the padding of the last mini-block.
+                let (width, values) = (usize::from(same[0]), (end - start).min(same.len() * self.mini));
+                if values == 0 {
+                    break;
+                }
+                if width > 64 {
+                    return Err(format!("a width of {width} bits"));
+                }
+                let packed = &input.padded[input.at..];
+                input.take((values * width).div_ceil(8))?;
+                part(start..start + values, packed, width, smallest);
+                start += values;
+            }
+        }
+        Ok(())
+    }
 }
 
 struct Input<'a> {
@@ -219,6 +279,23 @@ mod tests {
         #[test]
         fn any_bytes_are_values_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
             let _ = decode(&padded(bytes));
+        }
+    }
+
+    #[test]
+    fn some_rows_have_the_values_that_were_encoded() {
+        for (spread, packing) in
+            [(1, Packing::Bits), (7, Packing::Bits), (120, Packing::Bytes), (1 << 40, Packing::Bytes)]
+        {
+            let values = (0..3001_i64).map(|row| row * row * 7919 % spread - 3 * row).collect::<Vec<_>>();
+            let mut page = Vec::new();
+            encode(&values, false, packing, &mut page);
+            page.resize(page.len() + SLACK_BYTES, 0);
+            for (first, step) in [(0, 1), (0, 3000), (0, 4000), (1, 256), (256, 768), (700, 13)] {
+                let (wanted, mut found) = ((50..3051_u32).skip(first).step_by(step).collect::<Vec<_>>(), Vec::new());
+                decode_rows(&page, 50..3051, &wanted, &mut found).unwrap();
+                assert!(found.iter().eq(values.iter().skip(first).step_by(step)), "{spread}, {first}, {step}");
+            }
         }
     }
 }

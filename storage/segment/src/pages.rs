@@ -2,6 +2,10 @@
 //! straight into the Arrow array the reader gets. Covers the forms in which time series are kept; columns in any other
 //! form (`ColumnPages::new` gives none) are left to the parquet crate.
 
+mod picked;
+
+pub(super) use picked::Picked;
+
 use super::OpenSegment;
 use super::blocks::BlockReader;
 use super::check::Check;
@@ -204,8 +208,9 @@ impl ColumnPages {
         Ok((rows.clone(), page))
     }
 
-    fn load(&mut self, row: u32) -> Result<(Range<u32>, Page)> {
-        let segment = Arc::clone(&self.segment);
+    /// The row group of a row, and the rows and the location of its page.
+    fn locate(&self, row: u32) -> Result<(usize, Range<u32>, PageLocation)> {
+        let segment = &self.segment;
         let number = segment.group_starts.partition_point(|start| *start <= row) - 1;
         let group_start = segment.group_starts[number];
         let group_end = group_start + segment.parquet().row_group(number).num_rows() as u32;
@@ -215,13 +220,16 @@ impl ColumnPages {
             |page: usize| offsets.get(page).map_or(group_end, |location| group_start + location.first_row_index as u32);
         let page = offsets.partition_point(|location| group_start + location.first_row_index as u32 <= row);
         let page = page.checked_sub(1).ok_or_else(|| self.damaged("a row lies in no page"))?;
-        let (rows, location) = (first_row(page)..first_row(page + 1), &offsets[page]);
+        Ok((number, first_row(page)..first_row(page + 1), PageLocation::clone(&offsets[page])))
+    }
 
+    fn load(&mut self, row: u32) -> Result<(Range<u32>, Page)> {
+        let (number, rows, location) = self.locate(row)?;
         let group = match self.group.take() {
             Some(group) if group.number == number => group,
             _ => self.open_group(number)?,
         };
-        let page = self.cached_or_read(&group, location, rows.len())?;
+        let page = self.cached_or_read(&group, &location, rows.len())?;
         self.group = Some(group);
         Ok((rows, page))
     }
@@ -330,12 +338,17 @@ impl ColumnPages {
     }
 
     fn packed(&self, padded: &[u8], narrow: bool, there: usize, nulls: Option<NullBuffer>) -> Decoded<ArrayRef> {
-        fn mapped<T>(values: &[i64], value: impl Fn(i64) -> T) -> Vec<T> {
-            values.iter().copied().map(value).collect()
-        }
-        let mut values = packed::decode(padded)?;
+        let values = packed::decode(padded)?;
         if values.len() != there {
             return Err(format!("a page has {} values in place of {there}", values.len()));
+        }
+        self.restored(values, narrow, nulls)
+    }
+
+    /// Stored integers as readers see them.
+    fn restored(&self, mut values: Vec<i64>, narrow: bool, nulls: Option<NullBuffer>) -> Decoded<ArrayRef> {
+        fn mapped<T>(values: &[i64], value: impl Fn(i64) -> T) -> Vec<T> {
+            values.iter().copied().map(value).collect()
         }
         let data_type = self.segment.metadata.schema().field(self.root).data_type();
         let stored = self.segment.columns[self.root].stored;

@@ -6,7 +6,7 @@ use super::blocks::BlockReader;
 use super::check::Check;
 use super::columns::restore;
 use super::matching::matches;
-use super::pages::ColumnPages;
+use super::pages::{ColumnPages, Picked};
 use super::prune::{Selection, select};
 use super::series;
 use super::{OpenSegment, SEQ};
@@ -226,11 +226,17 @@ impl SegmentScan {
                 Some(rows) => Ok(filter(array, rows)?),
             }
         };
+        let picked = Picked::new(ranges, shown.as_ref(), self.rows.front());
         let mut columns = BTreeMap::new();
         for root in self.roots.iter().flatten() {
             if !columns.contains_key(root) {
                 let column = match whole.get(root) {
                     Some(array) => kept(array, &shown)?,
+                    None if let Some(picked) = &picked
+                        && let Some(values) = self.pages[root].read_picked(picked)? =>
+                    {
+                        values
+                    }
                     None => {
                         let pages = self.pages.get_mut(root).expect("it is read in pages");
                         match &narrow.1 {
