@@ -70,7 +70,7 @@ pub fn bind(
     });
     let bound = bound?;
     leaves_declare_no_hash(bound.as_ref())?;
-    operators::on_node(bound)
+    operators::on_node(bound, request.takes_dictionaries)
 }
 
 pub(crate) struct BoundScan {

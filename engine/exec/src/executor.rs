@@ -6,7 +6,7 @@ use crate::bind::bind;
 use crate::fragment::codec;
 use crate::fragment::metrics::FragmentMetrics;
 use crate::fragment::narrow::narrow;
-use crate::operators::runnable;
+use crate::operators::{coded_batches, has_codes, runnable};
 use crate::shuffle::{Sources, publish};
 use crate::store::ChunkStore;
 use arrow::array::RecordBatch;
@@ -188,6 +188,12 @@ impl Executor {
             bind(&plan, request, &self.store, &self.clock, admission, &self.published).map_err(from_datafusion)?;
         let plan = runnable(plan).map_err(from_datafusion)?;
         let batches = match request.shuffle.publishes {
+            None if request.takes_dictionaries && has_codes(&plan) => {
+                let batches = execute_stream(Arc::clone(&plan), context).map_err(from_datafusion)?;
+                coded_batches(batches, BATCH_BYTES_MAX)
+                    .map(|batch| batch.map(FragmentMessage::Batch).map_err(from_datafusion))
+                    .boxed()
+            }
             None => messages(execute_stream(Arc::clone(&plan), context).map_err(from_datafusion)?).boxed(),
             Some(number) => {
                 let key = (request.snapshot, number);

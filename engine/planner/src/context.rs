@@ -15,7 +15,7 @@ use proto::{CommitSeq, DataNode, NodeAddress, NodeName, OwnChanges, QueryId, Res
 use resources::Spool;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use tree::RelationName;
 
 /// The coordinator's registry of data nodes.
@@ -164,6 +164,8 @@ pub(crate) struct Scope {
     answers: Mutex<HashMap<String, Answer>>,
     /// The relations that inlined volatile functions read.
     pub volatile_reads: Mutex<Vec<proto::TableId>>,
+    /// Set if the answers of the only fragment go to a reader that takes dictionaries.
+    pub takes_dictionaries: AtomicBool,
     next_scan: AtomicU32,
     /// What EXPLAIN says of continuous aggregates.
     notes: Mutex<Vec<String>>,
@@ -177,6 +179,7 @@ impl Scope {
             relations: Mutex::default(),
             answers: Mutex::default(),
             volatile_reads: Mutex::default(),
+            takes_dictionaries: AtomicBool::new(false),
             next_scan: AtomicU32::new(0),
             notes: Mutex::default(),
         }

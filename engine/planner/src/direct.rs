@@ -7,6 +7,15 @@ use datafusion::execution::TaskContext;
 use datafusion::physical_plan::ExecutionPlan;
 use proto::{FragmentRequest, NodeName, Shuffle};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// How the reader of a result takes its text columns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TextForm {
+    Plain,
+    /// Plain or dictionary-encoded, which may differ from batch to batch.
+    Any,
+}
 
 /// The only fragment of a plan, whose rows are the result.
 pub struct Direct {
@@ -23,6 +32,11 @@ impl Direct {
         let fragment = Arc::clone(&plan.downcast_ref::<RemoteExec>()?.fragment);
         let scope = task.session_config().get_extension::<Scope>()?;
         (fragment.runtime.is_empty() && scope.context.txn.is_none()).then_some(Direct { fragment, scope })
+    }
+
+    /// No operator looks at the rows, so their types need not be those of the plan.
+    pub(super) fn deliver(&self, texts: TextForm) {
+        self.scope.takes_dictionaries.store(texts == TextForm::Any, Ordering::Relaxed);
     }
 
     /// What each node has of the result.

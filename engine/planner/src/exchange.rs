@@ -21,7 +21,7 @@ use datafusion::physical_plan::{
     ChildrenPropertiesMode, DisplayAs, DisplayFormatType, EmptyRecordBatchStream, ExecutionPlan, Partitioning,
     PlanProperties, SendableRecordBatchStream, execute_stream,
 };
-use exec::fragment::answer::{conformed, cut_short};
+use exec::fragment::answer::{conformed, conformed_with_codes, cut_short};
 use exec::fragment::metrics::{Answer, FragmentMetrics};
 use functions::error::to_datafusion;
 use futures::future::{BoxFuture, Shared, WeakShared};
@@ -31,6 +31,7 @@ use proto::{CommitSeq, Error, FragmentMessage, FragmentRequest, NodeName, ScanCh
 use resources::unread::{Unread, bytes_of};
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use types::TimeZone;
 
 /// Batches of one node that may wait for their consumer, if they are small.
@@ -334,13 +335,15 @@ impl ExecutionPlan for RemoteExec {
                 request.is_brief =
                     !schema.fields().is_empty() && remote.load.as_ref().is_some_and(|load| load.is_brief());
             }
+            request.takes_dictionaries = !request.is_brief && scope.takes_dictionaries.load(Ordering::Relaxed);
+            let conform = if request.takes_dictionaries { conformed_with_codes } else { conformed };
             let node = scope.context.nodes.node(name).map_err(failed)?;
             let mut messages = timed(&waited, node.execute(request)).await.map_err(failed)?;
             let mut complete = false;
             while let Some(message) = timed(&waited, messages.next()).await {
                 match message.map_err(failed)? {
                     FragmentMessage::Batch(batch) => {
-                        let batch = conformed(batch, &schema).map_err(failed)?;
+                        let batch = conform(batch, &schema).map_err(failed)?;
                         rows.record_output(batch.num_rows());
                         waiting.enter(bytes_of(&batch)).await;
                         if batches.send(Ok(batch)).await.is_err() {

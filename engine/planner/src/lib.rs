@@ -86,7 +86,7 @@ pub use catalog_table::{CatalogTable, Key};
 pub use context::{Nodes, QueryContext, Relation, Relations};
 pub use continuous::{Aggregates, Layout, Maintenance, Series, SeriesKey};
 pub use dependencies::Dependencies;
-pub use direct::Direct;
+pub use direct::{Direct, TextForm};
 pub use engine::{Engine, Prepared, QueryResult};
 pub use explain::{ExplainOptions, Explained, PlanNode, Title, Value};
 pub(crate) use inner_plan::{is_reusable, planned_inner};

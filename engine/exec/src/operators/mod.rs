@@ -11,9 +11,11 @@
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
 //! `steps` computes a function of time once for each hour, day or bucket, and `word_search` is a quicker `ILIKE`.
 //! `scan_predicates` passes the conditions of a filter to the store, and `from_metadata` aggregates rows without reading them.
+//! `coded_answer` sends texts with their dictionaries.
 
 mod aggregate;
 mod buckets;
+mod coded_answer;
 mod comparisons;
 mod dictionary;
 mod distinct;
@@ -42,6 +44,7 @@ mod window_functions;
 mod windows;
 mod word_search;
 
+pub(crate) use coded_answer::{coded_batches, has_codes};
 pub(crate) use dictionary::coded_type;
 pub(crate) use scan_predicates::scan_predicates;
 pub(crate) use sequence::{SequenceExec, stretches};
@@ -105,7 +108,7 @@ pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
 }
 
 /// Puts our operators into a fragment whose scans are bound and whose parameters have their values.
-pub(crate) fn on_node(plan: Plan) -> Result<Plan> {
+pub(crate) fn on_node(plan: Plan, takes_dictionaries: bool) -> Result<Plan> {
     let by_time = counted(plan)?.transform_up(|node| {
         let Some(sort) = node.downcast_ref::<SortExec>() else { return Ok(Transformed::no(node)) };
         let sort = match SequenceExec::in_place_of(sort)? {
@@ -115,7 +118,9 @@ pub(crate) fn on_node(plan: Plan) -> Result<Plan> {
         Ok(sort.map_or(Transformed::no(node), Transformed::yes))
     });
     // From the top: who takes codes asks for them before a filter below makes texts.
-    let substituted = by_time.data()?.transform_down(|node| {
+    let by_time = by_time.data()?;
+    let answer = if takes_dictionaries { coded_answer::coded_plan(&by_time)? } else { None };
+    let substituted = answer.unwrap_or(by_time).transform_down(|node| {
         let own = match node.downcast_ref::<SieveExec>() {
             Some(sieve) if sieve.looks_at_texts() => coded(sieve.input())?
                 .map(|input| sieve.in_texts(input))

@@ -8,7 +8,7 @@ pub use prepared::Prepared;
 
 use crate::context::{QueryContext, Scope};
 use crate::continuous::Maintenance;
-use crate::direct::Direct;
+use crate::direct::{Direct, TextForm};
 use crate::explain::{self, Analyzed, ExplainOptions, Explained};
 use crate::output::{OutputColumn, with_record_fields};
 use crate::prometheus::{Scans, show_scans};
@@ -121,6 +121,17 @@ impl Engine {
         params: &[ScalarValue],
         context: &QueryContext,
     ) -> Result<QueryResult> {
+        self.run_for(prepared, params, context, TextForm::Plain).await
+    }
+
+    /// As [`Engine::run`], and with the same errors, for a reader that takes texts in this form.
+    pub async fn run_for(
+        &self,
+        prepared: &Prepared,
+        params: &[ScalarValue],
+        context: &QueryContext,
+        texts: TextForm,
+    ) -> Result<QueryResult> {
         let engine = self.limited(context.settings.quota.as_ref());
         let planned = engine.planned(prepared, params, context).await?;
         if crate::row_by_row::waits_for_session(&planned.plan) {
@@ -136,6 +147,9 @@ impl Engine {
             });
         }
         let (small, direct) = (planned.small, Direct::of(&planned.plan, &planned.task));
+        if let Some(direct) = &direct {
+            direct.deliver(texts);
+        }
         let rows = planned.interruptible()?.rows();
         Ok(QueryResult {
             columns: prepared.columns.clone(),
