@@ -157,6 +157,10 @@ impl SqlSession for Checked {
         self.0.sync()
     }
 
+    fn allow_dictionaries(&mut self) {
+        self.0.allow_dictionaries();
+    }
+
     fn announce_pipelined(&mut self) {
         self.0.announce_pipelined();
     }

@@ -126,6 +126,9 @@ pub trait SqlSession: Send {
     /// session need not ask the leader for news again.
     fn announce_pipelined(&mut self) {}
 
+    /// From now on, a text column of a result may be dictionary-encoded in any of its batches.
+    fn allow_dictionaries(&mut self) {}
+
     /// Runs a statement inside the transaction block, or inside an implicit transaction that `sync` ends.
     /// `params` has one value per `prepared.params`, of that type.
     fn execute<'a>(&'a mut self, prepared: &'a Prepared, params: Vec<ScalarValue>) -> BoxFuture<'a, Result<Outcome>>;

@@ -2,6 +2,7 @@
 //! first in the search path.
 
 use super::{Session, dispatch};
+use planner::TextForm;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, Prepared};
 use syntax::ast::{SchemaName, Statement};
@@ -40,7 +41,15 @@ pub(super) async fn run(session: &mut Session, parts: &[Parsed], prepared: &Prep
 async fn in_order(session: &mut Session, parts: Vec<&Parsed>, prepared: &Prepared) -> Result<Outcome> {
     let mut last = String::new();
     for part in parts {
-        let outcome = Box::pin(dispatch::execute(session, part, binder::Variables::NONE, None, prepared, Vec::new()));
+        let outcome = Box::pin(dispatch::execute(
+            session,
+            part,
+            binder::Variables::NONE,
+            None,
+            prepared,
+            Vec::new(),
+            TextForm::Plain,
+        ));
         if let Outcome::Done { tag } = outcome.await? {
             last = tag;
         }

@@ -11,6 +11,7 @@ use super::{
 use binder::Variables;
 use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
+use planner::TextForm;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn, Prepared, RowStream};
 use std::sync::Arc;
@@ -155,6 +156,7 @@ pub(super) async fn execute(
     plan: Option<&Plan>,
     prepared: &Prepared,
     params: Vec<ScalarValue>,
+    texts: TextForm,
 ) -> Result<Outcome> {
     if let Some(action) = changes_session(&parsed.command) {
         session.check_unrestricted(action)?;
@@ -166,9 +168,9 @@ pub(super) async fn execute(
             .hint("Connect to the other database, or keep the tables in two schemas of one database."));
     }
     match (&parsed.command, plan) {
-        (_, Some(Plan::Query(plan))) => query::run(session, plan, &params, prepared.columns.clone()).await,
+        (_, Some(Plan::Query(plan))) => query::run(session, plan, &params, prepared.columns.clone(), texts).await,
         (_, Some(Plan::Shared(shape, values))) => match (&shape.plan, &shape.parsed.command) {
-            (SharedPlan::Query(plan), _) => query::run(session, plan, values, prepared.columns.clone()).await,
+            (SharedPlan::Query(plan), _) => query::run(session, plan, values, prepared.columns.clone(), texts).await,
             (SharedPlan::Write(plan), Command::Sql(statement)) => write::run(session, statement, plan, values).await,
             (SharedPlan::Write(_), _) => Err(Error::internal("a plan to write of a statement that does not")),
         },

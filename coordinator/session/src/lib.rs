@@ -125,6 +125,8 @@ pub struct Session {
     autocommit: write::Autocommit,
     /// Of the last SELECT, until its transaction ends.
     source: Option<endpoints::Source>,
+    /// How the protocol takes the texts of results.
+    client_texts: planner::TextForm,
     notices: Vec<Notice>,
     /// From plans, which cannot reach the session.
     late_notices: Arc<parking_lot::Mutex<Vec<Notice>>>,

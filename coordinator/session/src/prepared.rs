@@ -9,6 +9,7 @@ use arrow::datatypes::Schema;
 use binder::{Environment, bind_expression};
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
+use planner::TextForm;
 use proto::{Error, Result, SqlState};
 use service::Statements;
 use service::{Outcome, OutputColumn, Prepared, SqlSession, Statement as WireStatement};
@@ -60,7 +61,7 @@ pub(super) async fn execute(session: &mut Session, statement: &Statement) -> Res
     };
     let plan = prepared.body.clone();
     let plan = plan.as_ref().and_then(|body| body.downcast_ref::<Plan>());
-    dispatch::execute(session, &parsed, binder::Variables::NONE, plan, &prepared, values).await
+    dispatch::execute(session, &parsed, binder::Variables::NONE, plan, &prepared, values, TextForm::Plain).await
 }
 
 /// CREATE TABLE AS EXECUTE. The arguments reach the query as the variables of a routine do.

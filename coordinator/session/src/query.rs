@@ -11,7 +11,7 @@ use catalog::{CatalogState, Relation as Found};
 use cluster::txn::{Reads, Snapshot};
 use datafusion::scalar::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
-use planner::{Bindable, Engine, ExplainOptions, Explained, Prepared, QueryContext};
+use planner::{Bindable, Engine, ExplainOptions, Explained, Prepared, QueryContext, TextForm};
 use proto::{Error, Result, SqlState};
 use resources::Spool;
 use resources::interrupt::stop_if_interrupted;
@@ -186,8 +186,9 @@ pub(super) async fn run(
     plan: &QueryPlan,
     params: &[ScalarValue],
     columns: Option<Arc<[OutputColumn]>>,
+    texts: TextForm,
 ) -> Result<Outcome> {
-    let (stream, source) = start(session, plan, params, &LocalRelations::default(), true).await?;
+    let (stream, source) = start(session, plan, params, &LocalRelations::default(), true, texts).await?;
     session.source = source;
     let columns = columns.unwrap_or_else(|| plan.columns.clone().into());
     Ok(Outcome::Rows { columns, stream, tag: Tag::Counted("SELECT".into()) })
@@ -209,7 +210,7 @@ pub(super) async fn rows_with(
     params: &[ScalarValue],
     own: &LocalRelations,
 ) -> Result<(Arc<[OutputColumn]>, RowStream)> {
-    let (stream, _) = start(session, plan, params, own, false).await?;
+    let (stream, _) = start(session, plan, params, own, false, TextForm::Plain).await?;
     Ok((plan.columns.clone().into(), stream))
 }
 
@@ -244,12 +245,13 @@ async fn start(
     params: &[ScalarValue],
     own: &LocalRelations,
     is_alone: bool,
+    texts: TextForm,
 ) -> Result<(RowStream, Option<Source>)> {
     let catalog = session.catalog().await;
     let (context, relations) = context(session, &catalog, own).await?;
     session.functions.note_reads(plan.prepared.dependencies());
     session.functions.check_complete(plan.prepared.dependencies())?;
-    let result = session.server.engine.run(&plan.prepared, params, &context).await?;
+    let result = session.server.engine.run_for(&plan.prepared, params, &context, texts).await?;
     relations.check_readable(session.current_user())?;
     // A cursor is read long after its statement. The context knows no more than a number, for plans keep it.
     let (snapshot, _) = session.snapshot().await?;
@@ -294,7 +296,7 @@ pub(super) async fn rows_of(session: &mut Session, statement: &Statement) -> Res
 pub(super) async fn call(session: &mut Session, query: Arc<dyn Bindable>, params: &[ScalarValue]) -> Result<()> {
     let own = LocalRelations::default();
     let plan = prepare_bindable(session, query, &own).await?;
-    let (mut rows, _) = start(session, &plan, params, &own, true).await?;
+    let (mut rows, _) = start(session, &plan, params, &own, true, TextForm::Plain).await?;
     while rows.try_next().await?.is_some() {}
     Ok(())
 }

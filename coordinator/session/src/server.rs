@@ -261,6 +261,7 @@ impl SqlServer {
             wrote: AtomicBool::new(false),
             autocommit: Default::default(),
             source: None,
+            client_texts: planner::TextForm::Plain,
             notices,
             late_notices: Arc::default(),
             given: Arc::default(),

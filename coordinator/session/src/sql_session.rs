@@ -12,7 +12,7 @@ use datafusion::scalar::ScalarValue;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use gateway::failover::{explained, is_lease_lost, unless_ended};
-use planner::Memory;
+use planner::{Memory, TextForm};
 use proto::{Error, Result, SqlState};
 use resources::interrupt;
 use service::{
@@ -59,6 +59,10 @@ impl SqlSession for Session {
     fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>> {
         self.failover.freshness = Freshness::Stale;
         boxed_for(self.reserve_for(statement), self.prepare_with_failover(statement, param_types))
+    }
+
+    fn allow_dictionaries(&mut self) {
+        self.client_texts = TextForm::Any;
     }
 
     fn announce_pipelined(&mut self) {
@@ -408,7 +412,8 @@ impl Session {
         }
         let execution = self.start_command(&own.command, &prepared.statement.text);
         let measure = Measure::start(&self.server, self.presence.pid(), &prepared.statement.text);
-        let outcome = dispatch::execute(self, &own, binder::Variables::NONE, plan, prepared, params).await;
+        let texts = self.client_texts;
+        let outcome = dispatch::execute(self, &own, binder::Variables::NONE, plan, prepared, params, texts).await;
         let outcome = outcome.map_err(|error| located(&prepared.statement, &own, self.placed(error)));
         let outcome = match outcome {
             Ok(Outcome::Rows { columns, stream, tag }) => {

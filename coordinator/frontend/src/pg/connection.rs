@@ -67,6 +67,7 @@ impl Connection {
         message_bytes_max: usize,
     ) -> Connection {
         let inbox = Arc::<Inbox>::default();
+        sql_session.allow_dictionaries();
         sql_session.deliver_to(inbox.clone());
         Connection {
             inlet,

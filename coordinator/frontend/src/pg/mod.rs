@@ -7,7 +7,7 @@
 //! What would change our mind: a pgwire whose portals stream and whose decoder keeps to its frame.
 //!
 //! A query, seen from here: [`serve()`] accepts, `negotiation` agrees on TLS, `startup` greets and authenticates → `connection` reads a message
-//! through `wire` and `decoder` → `SqlSession` runs it → `rows` (values by `encode`) or `copy` send what comes
+//! through `wire` and `decoder` → `SqlSession` runs it → `rows` (with `data_rows` and `encode`) or `copy` send what comes
 //! → `SqlSession::sync` → ReadyForQuery. `interrupts` ends any of it when the client cancels or leaves.
 //!
 //! Invariants

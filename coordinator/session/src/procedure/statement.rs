@@ -17,7 +17,7 @@ use futures::future::BoxFuture;
 use lowering::Surroundings;
 use lowering::routine::{Computation, Expression, Frame, held_as};
 use parking_lot::Mutex;
-use planner::{Bindable, Memory};
+use planner::{Bindable, Memory, TextForm};
 use proto::{Error, Result};
 use service::{Outcome, OutputColumn, Prepared, Statement as Text};
 use std::sync::Arc;
@@ -221,7 +221,9 @@ async fn executed(
     }
     let depth = session.procedures_depth;
     session.procedures_depth += 1;
-    let outcome = Box::pin(dispatch::execute(session, parsed, variables, Some(&typed.plan), &prepared, values)).await;
+    let outcome =
+        Box::pin(dispatch::execute(session, parsed, variables, Some(&typed.plan), &prepared, values, TextForm::Plain))
+            .await;
     session.procedures_depth = depth;
     session.functions.passed = None;
     outcome.map_err(|error| session.block.hidden_keys.conceal(error).without_location())

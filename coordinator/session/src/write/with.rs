@@ -14,7 +14,7 @@ use binder::{Environment, Part, Variables, bind_parts};
 use cluster::txn::locks::Mode;
 use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
-use planner::{Bindable, ForClient, Relation};
+use planner::{Bindable, ForClient, Relation, TextForm};
 use proto::{Error, Result, SqlState};
 use resources::Spool;
 use service::{Outcome, OutputColumn};
@@ -237,6 +237,6 @@ async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue
 async fn run_one(session: &mut Session, part: &PartPlan, params: &[ScalarValue]) -> Result<Outcome> {
     match part {
         PartPlan::Write(plan) => Box::pin(write::run_plan(session, plan, params)).await,
-        PartPlan::Query(plan) => query::run(session, plan, params, None).await,
+        PartPlan::Query(plan) => query::run(session, plan, params, None, TextForm::Plain).await,
     }
 }
