@@ -245,8 +245,8 @@ impl SegmentScan {
                         }
                     }
                 };
-                if let Some((pages, last)) = self.pages.get_mut(root).zip(ranges.last()) {
-                    pages.forget_before(last.end);
+                if let Some(pages) = self.pages.get_mut(root) {
+                    pages.forget_before(self.rows.front().map_or(u32::MAX, |next| next.start));
                 }
                 columns.insert(*root, column);
             }
