@@ -26,7 +26,7 @@ pub use peers::{PeerClient, check_stop_at, serve_peer, share};
 pub use server::serve_node;
 
 /// What `build.rs` made of `seriatim.proto`.
-#[allow(clippy::unwrap_used, clippy::doc_markdown)]
+#[allow(clippy::unwrap_used, clippy::doc_markdown, clippy::large_enum_variant)]
 pub(crate) mod v1 {
     tonic::include_proto!("seriatim.v1");
 }
