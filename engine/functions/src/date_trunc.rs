@@ -80,7 +80,8 @@ fn date_trunc(call: &Call) -> Result<ArrayRef> {
             last = Some((name, canonical(name)));
         }
         let field = last.as_ref().map_or("", |(_, field)| field.as_str());
-        let start = start_in(zone, times.value(row), field == "day", |local| truncate(field, local));
+        let is_whole_days = unit_us(field).is_none_or(|unit| unit == DAY_US);
+        let start = start_in(zone, times.value(row), is_whole_days, |local| truncate(field, local));
         results.push(Some(start.ok_or_else(|| raise(unknown_field(field, &ty)))?));
     }
     let array = PrimitiveArray::<TimestampMicrosecondType>::from_iter(results);
@@ -119,22 +120,21 @@ fn by_one_field(call: &Call, values: &ArrayRef) -> Result<Option<ArrayRef>> {
                 }
                 last.get().1
             };
-            times.try_unary(|us| start_in(zone, us, false, cut).ok_or_else(unknown))?
+            times.try_unary(|us| start_in(zone, us, true, cut).ok_or_else(unknown))?
         }
     };
     Ok(Some(Arc::new(starts.with_data_type(call.result.clone()))))
 }
 
 /// The start of the unit that holds a time; `cut` finds it on the zone's clock, if there is such a unit.
-fn start_in(zone: Zone, us: i64, is_day: bool, cut: impl Fn(i64) -> Option<i64>) -> Option<i64> {
+fn start_in(zone: Zone, us: i64, is_whole_days: bool, cut: impl Fn(i64) -> Option<i64>) -> Option<i64> {
     if !is_finite(us) {
         return Some(us);
     }
     let local = zone.to_local(us);
     let start = cut(local)?;
     // Up to an hour the offset stays; from a day on the start is looked up on the clock.
-    let within_hour = local.saturating_sub(start) < 3_600_000_000 && !is_day;
-    Some(if within_hour { us - (local - start) } else { zone.to_utc(start) })
+    Some(if is_whole_days { zone.to_utc(start) } else { us - (local - start) })
 }
 
 /// Of the fields whose units are all alike.
