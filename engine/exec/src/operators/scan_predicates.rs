@@ -128,6 +128,7 @@ impl Condition {
         let selector = call_with_text(expr, KEY_MATCHES).filter(|(key, _)| key.is::<Column>());
         let selector = selector.and_then(|(_, selection)| Compiled::of(selection).ok());
         let condition = Condition {
+            is_alone,
             expr: with_word_searches(alone.ok()?.data).ok()?,
             schema,
             json: json(expr),
