@@ -1,11 +1,10 @@
 //! A column of texts as the pages of one row group: a dictionary and codes where texts repeat, else the texts themselves.
-//! Dictionary-encoded input is written without hashing, comparing or copying a text for each row.
+//! The former are written without hashing, comparing or copying a text for each row.
 
 use crate::chunk::{ColumnChunk, Payload};
 use crate::packed_column::ColumnPacker;
 use crate::{PAGE_ROWS, hybrid};
-use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt32Array};
-use arrow::datatypes::UInt32Type;
+use arrow::array::{Array, UInt32Array};
 use bytes::Bytes;
 use parquet::basic::Encoding;
 use parquet::bloom_filter::Sbbf;
@@ -29,17 +28,15 @@ const BLOOM_FALSE_POSITIVES: f64 = 0.05;
 type Bounds<'a> = Option<(&'a str, &'a str)>;
 
 impl ColumnPacker {
-    /// The rows of one row group: `Utf8`, or `UInt32` codes into a dictionary that has no NULLs and no text twice.
+    /// The rows of one row group: `array` has their positions in `dictionary`. That has no text twice, unless no position repeats.
     pub fn texts(
         &mut self,
         description: &ColumnDescPtr,
-        array: &ArrayRef,
+        dictionary: &[&str],
+        array: &UInt32Array,
         with_bloom_filter: bool,
     ) -> Result<(Bytes, ColumnCloseResult)> {
-        let texts = match array.as_dictionary_opt::<UInt32Type>() {
-            Some(coded) => Texts::of_codes(coded.keys(), coded.values().as_string()),
-            None => Texts::each(array.as_string()),
-        };
+        let texts = Texts::of_codes(array, dictionary);
         let (chunk, bounds) = match texts.repeat() {
             true => self.coded_pages(description, array, &texts)?,
             false => self.plain_pages(description, array, &texts)?,
@@ -66,7 +63,7 @@ impl ColumnPacker {
     fn coded_pages<'a>(
         &mut self,
         description: &ColumnDescPtr,
-        array: &ArrayRef,
+        array: &UInt32Array,
         texts: &Texts<'a>,
     ) -> Result<(ColumnChunk, Bounds<'a>)> {
         let Texts { entries, codes } = texts;
@@ -90,7 +87,7 @@ impl ColumnPacker {
     fn plain_pages<'a>(
         &mut self,
         description: &ColumnDescPtr,
-        array: &ArrayRef,
+        array: &UInt32Array,
         texts: &Texts<'a>,
     ) -> Result<(ColumnChunk, Bounds<'a>)> {
         let mut chunk = ColumnChunk::new(description, Encoding::PLAIN);
@@ -133,12 +130,7 @@ struct Texts<'a> {
 }
 
 impl<'a> Texts<'a> {
-    fn each(texts: &'a StringArray) -> Texts<'a> {
-        let entries = texts.iter().flatten().collect::<Vec<_>>();
-        Texts { codes: (0..entries.len() as u32).collect(), entries }
-    }
-
-    fn of_codes(codes: &UInt32Array, dictionary: &'a StringArray) -> Texts<'a> {
+    fn of_codes(codes: &UInt32Array, dictionary: &[&'a str]) -> Texts<'a> {
         let (mut entries, mut own_codes) = (Vec::new(), vec![u32::MAX; dictionary.len()]);
         let mut codes = match codes.nulls() {
             None => codes.values().to_vec(),
@@ -148,7 +140,7 @@ impl<'a> Texts<'a> {
             let own = &mut own_codes[*code as usize];
             if *own == u32::MAX {
                 *own = entries.len() as u32;
-                entries.push(dictionary.value(*code as usize));
+                entries.push(dictionary[*code as usize]);
             }
             *code = *own;
         }

@@ -1,15 +1,13 @@
 //! The texts of a column on their way into a segment. Batches bring them plain or with dictionaries of their own; here they get one
-//! dictionary for all, so that sorting and writing move only codes.
+//! dictionary for all, which borrows their texts, so that sorting and writing move only codes.
 
-use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, StringArray, UInt32Array};
+use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt32Array};
 use arrow::buffer::NullBuffer;
-use arrow::compute::{cast, concat};
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef, UInt32Type};
-use arrow::error::Result;
+use arrow::datatypes::{DataType, UInt32Type};
 use foldhash::fast::{FixedState, RandomState};
+use hashbrown::HashTable;
 use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasher;
-use std::sync::Arc;
 
 /// The first rows of a column, which are looked at before the others.
 const SAMPLE_ROWS: usize = 4096;
@@ -28,55 +26,24 @@ pub(crate) fn is_text(data_type: &DataType) -> bool {
     }
 }
 
-/// All parts in one array. It has codes if texts repeat or `is_key`, and then no text is in the dictionary twice, nor unused. The
+/// The dictionary and the codes of all parts. No entry is unused. If texts repeat or `is_key`, none is in the dictionary twice. The
 /// codes of a key are in the order of their texts.
-pub(crate) fn united(parts: &[&ArrayRef], is_key: bool) -> Result<ArrayRef> {
-    if !is_key && !repeat(parts) {
-        let parts = parts.iter().map(|part| expanded(part)).collect::<Result<Vec<_>>>()?;
-        return concat(&parts.iter().map(|part| part.as_ref()).collect::<Vec<_>>());
-    }
-    let (mut entries, mut codes) = numbered(parts);
+pub(crate) fn united<'a>(parts: &[&'a ArrayRef], is_key: bool) -> (Vec<&'a str>, UInt32Array) {
+    let (mut entries, mut codes) = if is_key || repeat(parts) { numbered(parts) } else { listed(parts) };
     if is_key && !entries.is_sorted() {
-        let mut sorted = entries.iter().copied().zip(0..).collect::<Vec<(&str, usize)>>();
-        sorted.sort();
+        let mut sorted = (0..entries.len() as u32).collect::<Vec<_>>();
+        sorted.sort_by_key(|code| entries[*code as usize]);
         let mut ranks = vec![0; sorted.len()];
-        for (rank, (text, code)) in sorted.into_iter().enumerate() {
-            (entries[rank], ranks[code]) = (text, rank as u32);
-        }
+        sorted.iter().zip(0u32..).for_each(|(code, rank)| ranks[*code as usize] = rank);
+        entries = sorted.iter().map(|code| entries[*code as usize]).collect();
         codes.iter_mut().for_each(|code| *code = ranks.get(*code as usize).copied().unwrap_or(NULL));
     }
     let nulls = codes.contains(&NULL).then(|| codes.iter().map(|code| *code != NULL).collect::<NullBuffer>());
     codes.iter_mut().for_each(|code| *code = if *code == NULL { 0 } else { *code });
-    let entries = Arc::new(StringArray::from_iter_values(entries));
-    Ok(Arc::new(DictionaryArray::try_new(UInt32Array::new(codes.into(), nulls), entries)?))
+    (entries, UInt32Array::new(codes.into(), nulls))
 }
 
-/// The codes of a column that has any, else its values.
-pub(crate) fn codes_or_values(array: &ArrayRef) -> ArrayRef {
-    match array.as_dictionary_opt::<UInt32Type>().filter(|_| is_text(array.data_type())) {
-        Some(coded) => Arc::new(coded.keys().clone()),
-        None => Arc::clone(array),
-    }
-}
-
-/// The mean length of the texts in a column's dictionary, or 0.
-pub(crate) fn entry_bytes(array: &ArrayRef) -> usize {
-    let entries = array.as_dictionary_opt::<UInt32Type>().and_then(|coded| coded.values().as_string_opt::<i32>());
-    entries.map_or(0, |entries| entries.value_data().len() / entries.len().max(1))
-}
-
-/// The column with texts in place of codes.
-pub(crate) fn expanded(array: &ArrayRef) -> Result<ArrayRef> {
-    Ok(if is_text(array.data_type()) { cast(array, &DataType::Utf8)? } else { Arc::clone(array) })
-}
-
-/// The schema of columns that are `expanded`.
-pub(crate) fn expanded_schema(schema: &Schema) -> SchemaRef {
-    let plain = |field: Field| if is_text(field.data_type()) { field.with_data_type(DataType::Utf8) } else { field };
-    Arc::new(Schema::new(schema.fields().iter().map(|field| plain(field.as_ref().clone())).collect::<Vec<_>>()))
-}
-
-/// The memory that a column would take if it were `expanded`.
+/// The memory that a column would take with texts in place of codes.
 pub(crate) fn expanded_bytes(array: &ArrayRef) -> usize {
     let Some(coded) = array.as_dictionary_opt::<UInt32Type>().filter(|_| is_text(array.data_type())) else {
         return proto::footprint::array_bytes(array.as_ref());
@@ -87,10 +54,10 @@ pub(crate) fn expanded_bytes(array: &ArrayRef) -> usize {
 }
 
 /// Whether a column has so many texts that statistics do not find one among them: a bloom filter does.
-pub(crate) fn is_diverse(array: &ArrayRef) -> bool {
-    let sample = array.len().min(SAMPLE_ROWS);
-    let distinct = || texts(array).take(sample).flatten().collect::<HashSet<_, RandomState>>().len();
-    is_text(array.data_type()) && distinct() >= DIVERSE_VALUES_MIN.max(sample / 2 + 1)
+pub(crate) fn is_diverse(entries: &[&str], codes: &UInt32Array) -> bool {
+    let sample = codes.len().min(SAMPLE_ROWS);
+    let texts = codes.iter().take(sample).flatten().map(|code| entries[code as usize]);
+    texts.collect::<HashSet<_, RandomState>>().len() >= DIVERSE_VALUES_MIN.max(sample / 2 + 1)
 }
 
 fn texts(array: &ArrayRef) -> impl Iterator<Item = Option<&str>> {
@@ -114,14 +81,32 @@ fn repeat(parts: &[&ArrayRef]) -> bool {
     among(SAMPLE_ROWS, 0) || among(usize::MAX, REPEATS_SAMPLED - 1)
 }
 
+/// All texts, and the place among them of each row's.
+fn listed<'a>(parts: &[&'a ArrayRef]) -> (Vec<&'a str>, Vec<u32>) {
+    let rows_count = parts.iter().map(|part| part.len()).sum();
+    let (mut entries, mut codes) = (Vec::with_capacity(rows_count), Vec::with_capacity(rows_count));
+    for text in parts.iter().copied().flat_map(texts) {
+        codes.push(text.map_or(NULL, |_| entries.len() as u32));
+        entries.extend(text);
+    }
+    (entries, codes)
+}
+
 /// The different texts, and the place among them of each row's.
 fn numbered<'a>(parts: &[&'a ArrayRef]) -> (Vec<&'a str>, Vec<u32>) {
-    let (mut entries, mut known) = (Vec::new(), HashMap::<&str, u32, RandomState>::default());
+    let dictionaries = parts.iter().filter_map(|part| part.as_dictionary_opt::<UInt32Type>());
+    let expected = dictionaries.map(|coded| coded.values().len()).max().unwrap_or(0);
+    let (mut entries, mut known) = (Vec::<&str>::with_capacity(expected), HashTable::<u32>::with_capacity(expected));
+    let hasher = RandomState::default();
     let mut code_of = |text: &'a str| {
-        *known.entry(text).or_insert_with(|| {
-            entries.push(text);
-            entries.len() as u32 - 1
-        })
+        let hash = hasher.hash_one(text);
+        if let Some(code) = known.find(hash, |code| entries[*code as usize] == text) {
+            return *code;
+        }
+        let code = entries.len() as u32;
+        entries.push(text);
+        known.insert_unique(hash, code, |code| hasher.hash_one(entries[*code as usize]));
+        code
     };
     let mut codes = Vec::with_capacity(parts.iter().map(|part| part.len()).sum());
     // The new codes of the entries of each dictionary, by its address. An entry is hashed when a row first has it.

@@ -31,6 +31,7 @@ mod blocks;
 mod check;
 mod columns;
 mod dictionary;
+mod encode;
 mod index;
 mod matching;
 mod metadata;
@@ -61,7 +62,7 @@ pub use sort::check_order;
 use statistics::check_statistics;
 #[cfg(test)]
 use write::same_seq;
-pub use write::{SegmentRows, write};
+pub use write::{SegmentRows, Seqs, write};
 
 use crate::error::{Result, StorageError};
 use arrow::array::{ArrayRef, RecordBatch};

@@ -11,12 +11,12 @@ use super::read::last_rows_of;
 use super::series_search::Series;
 use super::{OpenSegment, READ_ROWS, STORED_SEQ, SegmentScan};
 use crate::address::{Part, PartView};
-use crate::dictionary::{codes_or_values, expanded, expanded_schema};
+use crate::encode::Column;
 use crate::error::StorageError;
 use crate::projection::{Projection, ScanColumn};
 use arrow::array::{Array, ArrayRef, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::kernels::cmp::eq;
-use arrow::compute::{concat_batches, partition, take, take_record_batch};
+use arrow::compute::{concat_batches, partition, take};
 use arrow::datatypes::{DataType, Field, Schema};
 use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
@@ -33,48 +33,63 @@ const SERIES_KEY: &str = "seriatim.series";
 const UNTIED_KEY: &str = "seriatim.series.untied";
 /// Series of fewer rows are not worth an entry each.
 pub(super) const SERIES_ROWS_MIN: usize = 16;
+/// The entries whose texts are in memory at once while a directory is written.
+const WRITTEN_ENTRIES_MAX: usize = 4096;
 
 pub(super) struct Directory {
     pub bytes: Vec<u8>,
     untied: bool,
 }
 
-/// The directory of the rows of a segment, which are sorted by `keys` and then by `time`; `None` when they have no keys, or
-/// when series are too short.
-pub(super) fn write(
-    rows: &RecordBatch,
-    keys: &[usize],
-    time: usize,
-    properties: WriterProperties,
-) -> Result<Option<Directory>> {
-    if keys.is_empty() || rows.num_rows() == 0 {
-        return Ok(None);
-    }
-    let columns = keys.iter().map(|key| codes_or_values(rows.column(*key))).collect::<Vec<_>>();
-    let ends = partition(&columns)?.ranges().into_iter().map(|range| range.end).collect::<Vec<_>>();
-    if ends.len() * SERIES_ROWS_MIN > rows.num_rows() {
-        return Ok(None);
-    }
-    let untied = !is_tied(rows.column(time), &ends)?;
-    let last = ends.iter().map(|end| *end as u32 - 1).collect::<UInt32Array>();
-    let last = take_record_batch(rows, &last)?;
-    let mut fields = expanded_schema(&last.schema()).fields().to_vec();
-    fields.push(Arc::new(Field::new(END_COLUMN, DataType::Int64, false)));
-    let ends: ArrayRef = Arc::new(ends.iter().map(|end| *end as i64).collect::<Int64Array>());
-    let arrays = last.columns().iter().chain([&ends]).map(expanded).collect::<Result<_, _>>()?;
-    let entries = RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays)?;
-    let mut writer = ArrowWriter::try_new(Vec::new(), entries.schema(), Some(properties))?;
-    writer.write(&entries)?;
-    Ok(Some(Directory { bytes: writer.into_inner()?, untied }))
+/// Where the series of a new segment end.
+pub(super) struct SeriesEnds {
+    ends: Int64Array,
+    /// The position that the last row of each series had before the sort.
+    pub last_rows: UInt32Array,
+    untied: bool,
 }
 
-/// Whether a series, of those that end there, has a second row with the time of its last one.
-fn is_tied(times: &dyn Array, ends: &[usize]) -> Result<bool> {
-    let starts = [0].into_iter().chain(ends.iter().copied());
-    let long = starts.zip(ends).filter(|(start, end)| *end - start > 1).map(|(_, end)| *end as u32);
-    let (last, before): (Vec<u32>, Vec<u32>) = long.map(|end| (end - 1, end - 2)).unzip();
-    let (last, before) = (take(times, &UInt32Array::from(last), None)?, take(times, &UInt32Array::from(before), None)?);
-    Ok(eq(&last, &before)?.has_true())
+impl SeriesEnds {
+    /// `order` sorts the rows by `keys` and then by `times`. `None` when series are too short for a directory.
+    pub(super) fn find(
+        keys: &[ArrayRef],
+        times: &ArrayRef,
+        order: Option<&UInt32Array>,
+    ) -> Result<Option<SeriesEnds>, StorageError> {
+        let series = super::slices::series_of(order, keys)?;
+        if series.is_empty() || series.len() * SERIES_ROWS_MIN > times.len() {
+            return Ok(None);
+        }
+        let (series, former) = (series.ranges(), |row: usize| order.map_or(row as u32, |order| order.value(row)));
+        let times_from_end = |distance: usize| {
+            let rows = series.iter().filter(|rows| rows.len() > 1).map(|rows| former(rows.end - distance));
+            take(times, &UInt32Array::from(rows.collect::<Vec<_>>()), None)
+        };
+        let untied = !eq(&times_from_end(1)?, &times_from_end(2)?)?.has_true();
+        let ends = Int64Array::from_iter_values(series.iter().map(|rows| rows.end as i64));
+        let last_rows = UInt32Array::from_iter_values(series.iter().map(|rows| former(rows.end - 1)));
+        Ok(Some(SeriesEnds { ends, last_rows, untied }))
+    }
+
+    /// `columns` are those of the segment's `schema`, with only the last rows.
+    pub(super) fn directory(
+        &self,
+        schema: &Schema,
+        columns: &[Column<'_>],
+        properties: WriterProperties,
+    ) -> Result<Directory> {
+        let mut fields = schema.fields().to_vec();
+        fields.push(Arc::new(Field::new(END_COLUMN, DataType::Int64, false)));
+        let schema = Arc::new(Schema::new(fields));
+        let mut writer = ArrowWriter::try_new(Vec::new(), Arc::clone(&schema), Some(properties))?;
+        for start in (0..self.ends.len()).step_by(WRITTEN_ENTRIES_MAX) {
+            let count = WRITTEN_ENTRIES_MAX.min(self.ends.len() - start);
+            let ends: ArrayRef = Arc::new(self.ends.slice(start, count));
+            let arrays = columns.iter().map(|column| column.plain(start, count)).chain([ends]).collect();
+            writer.write(&RecordBatch::try_new(Arc::clone(&schema), arrays)?)?;
+        }
+        Ok(Directory { bytes: writer.into_inner()?, untied: self.untied })
+    }
 }
 
 impl Directory {

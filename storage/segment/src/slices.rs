@@ -10,7 +10,7 @@ use super::series::SERIES_ROWS_MIN;
 use super::sort::counting_sort;
 use crate::error::Result;
 use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
-use arrow::compute::{cast, partition, take};
+use arrow::compute::{Partitions, cast, partition, take};
 use arrow::datatypes::{DataType, Int64Type};
 
 /// Series of more rows fill pages of their own, nearly, which tell their times.
@@ -39,7 +39,7 @@ pub(super) fn slice(
     let rows = time.len();
     let count = match keys.is_empty() || rows < 4 * PAGE_ROWS {
         true => 1,
-        false => slice_count(rows, series_count(order.as_ref(), keys)?, key_bytes),
+        false => slice_count(rows, series_of(order.as_ref(), keys)?.len(), key_bytes),
     };
     if count < 2 {
         return Ok(Sliced { order, ends: vec![rows] });
@@ -66,10 +66,11 @@ fn slice_count(rows: usize, series: usize, key_bytes: usize) -> usize {
     (rows / PAGE_ROWS).isqrt().min(SLICES_MAX).min(with_directory)
 }
 
-fn series_count(order: Option<&UInt32Array>, keys: &[ArrayRef]) -> Result<usize> {
+/// The runs of equal keys, once the rows are in this order.
+pub(super) fn series_of(order: Option<&UInt32Array>, keys: &[ArrayRef]) -> Result<Partitions> {
     let sorted = |key: &ArrayRef| order.map_or(Ok(ArrayRef::clone(key)), |order| take(key, order, None));
     let keys = keys.iter().map(sorted).collect::<Result<Vec<_>, _>>()?;
-    Ok(partition(&keys)?.len())
+    Ok(partition(&keys)?)
 }
 
 /// The first time of each slice but the first: about as many rows lie in each.

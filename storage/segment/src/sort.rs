@@ -2,8 +2,9 @@
 
 use crate::error::Result;
 use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
+use arrow::buffer::ScalarBuffer;
 use arrow::compute::{SortColumn, SortOptions, cast, lexsort_to_indices};
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::datatypes::{DataType, Int64Type, UInt32Type};
 
 const ORDER: SortOptions = SortOptions { descending: false, nulls_first: false };
 
@@ -33,9 +34,12 @@ fn sort_columns(columns: &[ArrayRef]) -> Vec<SortColumn> {
 
 /// A stable sort by the first key, and of equal rows by the others. Rows mostly arrive in order of time, so after they are dealt out
 /// to their series nothing is left to do.
-fn sort(rows: &mut [u32], keys: &[Vec<u64>]) {
+fn sort(rows: &mut [u32], keys: &[Keys]) {
     let Some((first, others)) = keys.split_first().filter(|_| rows.len() > 1) else { return };
-    let key = |row: &u32| first[*row as usize];
+    let key = |row: &u32| match first {
+        Keys::Codes(codes) => u64::from(codes[*row as usize]),
+        Keys::Integers(integers) => integers[*row as usize] as u64 ^ (1 << 63),
+    };
     if !rows.is_sorted_by_key(key) {
         let (min, max) = rows.iter().map(key).fold((u64::MAX, 0), |(min, max), key| (min.min(key), max.max(key)));
         if max - min < 4 * rows.len() as u64 {
@@ -64,34 +68,42 @@ pub(super) fn counting_sort(rows: &mut [u32], count: usize, bucket: impl Fn(&u32
     next
 }
 
-/// Numbers that are ordered as the values are; `None` where there are none.
-fn keys(column: &ArrayRef) -> Result<Option<Vec<u64>>> {
+/// Numbers that are ordered as the values of a column are. They share its memory where they can.
+enum Keys {
+    Codes(ScalarBuffer<u32>),
+    Integers(ScalarBuffer<i64>),
+}
+
+/// `None` where there are no such numbers.
+fn keys(column: &ArrayRef) -> Result<Option<Keys>> {
     match column.data_type() {
         DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 => integer_keys(column),
         DataType::Timestamp(..) | DataType::Date32 | DataType::Time64(_) => integer_keys(column),
+        DataType::UInt32 if column.null_count() == 0 => {
+            Ok(Some(Keys::Codes(column.as_primitive::<UInt32Type>().values().clone())))
+        }
         DataType::UInt32 => integer_keys(column),
         _ => Ok(None),
     }
 }
 
-fn integer_keys(column: &ArrayRef) -> Result<Option<Vec<u64>>> {
+fn integer_keys(column: &ArrayRef) -> Result<Option<Keys>> {
     let integers = cast(column, &DataType::Int64)?;
     let integers = integers.as_primitive::<Int64Type>();
-    let key = |value: i64| value as u64 ^ (1 << 63);
     if integers.null_count() == 0 {
-        return Ok(Some(integers.values().iter().map(|value| key(*value)).collect()));
+        return Ok(Some(Keys::Integers(integers.values().clone())));
     }
     // i64::MAX has the key that NULL takes.
     match integers.iter().flatten().any(|value| value == i64::MAX) {
         true => Ok(None),
-        false => Ok(Some(integers.iter().map(|value| value.map_or(u64::MAX, key)).collect())),
+        false => Ok(Some(Keys::Integers(integers.iter().map(|value| value.unwrap_or(i64::MAX)).collect()))),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dictionary::{codes_or_values, is_text, united};
+    use crate::encode::Column;
     use arrow::array::{Int64Array, StringArray};
     use arrow::compute::take;
     use std::sync::Arc;
@@ -111,10 +123,7 @@ mod tests {
             let times = (0..rows).map(|_| Some(below(7)).filter(|n| *n < 6).map(|n| extremes[n as usize]));
             let times: ArrayRef = Arc::new(times.collect::<Int64Array>());
             for columns in [vec![texts.clone()], vec![texts.clone(), times.clone()], vec![times, texts]] {
-                let key = |column: &ArrayRef| match is_text(column.data_type()) {
-                    true => codes_or_values(&united(&[column], true).unwrap()),
-                    false => Arc::clone(column),
-                };
+                let key = |column: &ArrayRef| Column::of(&[column], true).unwrap().values;
                 let sorted = match sorted_rows(&columns.iter().map(key).collect::<Vec<_>>()).unwrap() {
                     Some(order) => columns.iter().map(|c| take(c, &order, None).unwrap()).collect(),
                     None => columns,

@@ -6,6 +6,7 @@ use crate::log::Lsn;
 use arrow::array::{ArrayRef, BooleanArray, BooleanBufferBuilder, Int64Array};
 use proto::{ColumnId, CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
+use segment::Seqs;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
@@ -213,11 +214,7 @@ impl DeltaBlock {
     }
 
     /// The commit of each row.
-    pub(crate) fn seqs(&self) -> Int64Array {
-        let seqs = (0..self.writes.list.len()).flat_map(|at| {
-            let seq = self.writes.list[at].1.seq.0 as i64;
-            self.range(at).map(move |_| seq)
-        });
-        seqs.collect::<Vec<_>>().into()
+    pub(crate) fn seqs(&self) -> Seqs {
+        Seqs::Runs(self.writes().enumerate().map(|(at, write)| (write.seq.0 as i64, self.range(at).len())).collect())
     }
 }

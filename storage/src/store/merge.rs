@@ -19,7 +19,7 @@ use arrow::datatypes::{DataType, Field, Int64Type, Schema, UInt32Type};
 use proto::metrics::METRICS;
 use proto::{ChunkLayout, ColumnId, CommitSeq, ReplicaId, ScanTally};
 use segment::projection::{Projection, ScanColumn};
-use segment::{OpenSegment, READ_ROWS, SEQ, Segment, SegmentRecord, SegmentRows, SegmentScan, Shape};
+use segment::{OpenSegment, READ_ROWS, SEQ, Segment, SegmentRecord, SegmentRows, SegmentScan, Seqs, Shape};
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -333,7 +333,7 @@ fn read(input: &Arc<OpenSegment>, view: PartView, rows: &mut SegmentRows) -> Res
     for batch in SegmentScan::new(Arc::clone(input), view, projection, &[], CommitSeq::MAX, READ_ROWS)? {
         let mut batch = batch?;
         let seqs = batch.remove_column(rows.ids.len());
-        rows.batches.push((seqs.as_primitive::<Int64Type>().clone(), without_repeats(&batch)?));
+        rows.batches.push((Seqs::Each(seqs.as_primitive::<Int64Type>().clone()), without_repeats(&batch)?));
     }
     Ok(())
 }

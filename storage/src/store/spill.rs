@@ -127,8 +127,7 @@ impl Core {
         let mut rows = rows_of(&blocks, number);
         for ((seqs, _), block) in rows.batches.iter_mut().zip(&blocks) {
             let writes = block.writes().map(|write| spilling.writes[&write.part]);
-            let subs = writes.flat_map(|(sub, count)| std::iter::repeat_n(i64::from(sub.0), count as usize));
-            *seqs = subs.collect::<Vec<_>>().into();
+            *seqs = segment::Seqs::Runs(writes.map(|(sub, count)| (i64::from(sub.0), count as usize)).collect());
         }
         let written = segment::write(self.vfs.as_ref(), &dir, id, number, &spilling.layout, rows);
         let (record, order) = written.inspect_err(|error| {

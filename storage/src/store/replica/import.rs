@@ -21,7 +21,7 @@ use arrow::datatypes::Int64Type;
 use bytes::{Buf, Bytes};
 use proto::{ColumnId, CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
 use roaring::RoaringBitmap;
-use segment::{OpenSegment, Segment, SegmentRecord, SegmentRows, Shape, comparable};
+use segment::{OpenSegment, Segment, SegmentRecord, SegmentRows, Seqs, Shape, comparable};
 use std::io::Read;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -175,7 +175,7 @@ impl Import {
         gathered.count += batch.num_rows() as u32;
         gathered.bytes += bytes;
         gathered.rows.include_times(times);
-        gathered.rows.batches.push((added, batch));
+        gathered.rows.batches.push((Seqs::Each(added), batch));
         Ok(())
     }
 
