@@ -5,7 +5,7 @@
 //!    by name in the session's [`Relations`], and views are planned in place. `statement_memory` first reserves what a long
 //!    statement needs, by the size that `expansion` estimates.
 //! 2. `Engine::run`: values replace parameters; DataFusion optimises, with the rules that `state` lists, and makes a physical
-//!    plan. On the way `provider::HypertableProvider::scan` excludes chunks (`bounds`) and leaves a `ChunkScan`.
+//!    plan. On the way `provider::HypertableProvider::scan` excludes chunks (`bounds`, `calendar_bounds`) and leaves a `ChunkScan`.
 //!    `last_point` tells scans of which only the last rows are wanted, `time_limit` those of which only the first in time,
 //!    and `ranked_rows` nodes which rows of a group come first.
 //!    A plan with joins gets `statistics`, by which the crate `cost` orders them.
