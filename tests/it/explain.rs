@@ -53,6 +53,12 @@ async fn tells_the_truth(shape: Shape) {
     assert_eq!(scans(&within)[0]["Chunks excluded during planning"], (DAYS - 1) * NODES);
     assert!(scans(&within).iter().all(|scan| scan["Bytes"]["read"].as_u64().unwrap() > 0), "{within}");
 
+    for day in ["time::date", "date_trunc('day', time)"] {
+        let run = analyzed(&session, &format!("SELECT * FROM readings WHERE {day} = '2024-01-02'")).await;
+        assert_eq!(run["Actual Rows"], DEVICES * PER_DAY);
+        assert_eq!(scans(&run)[0]["Chunks excluded during planning"], (DAYS - 1) * NODES);
+    }
+
     // Whole days are chunks: planning leaves one chunk to each node, and all of its rows.
     let sql =
         "SELECT device, avg(level) FROM readings WHERE time >= '2024-01-02' AND time < '2024-01-03' GROUP BY device";
