@@ -15,6 +15,7 @@ use proto::metrics::METRICS;
 use proto::{Error, Result};
 use service::OutputColumn;
 use std::collections::BTreeMap;
+use std::fmt::Write;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 use types::PgType;
@@ -109,7 +110,7 @@ impl Samples {
 
     /// Of two samples with the same series and time, the later one counts.
     pub fn add(&mut self, texts: SeriesTexts<'_>, samples: &[Sample]) {
-        let series_hash = self.hasher.hash_one(texts.series());
+        let series_hash = self.hasher.hash_one((texts.metric, texts.key));
         for &(time_ms, value) in samples {
             if !TIMES_MS.contains(&time_ms) {
                 self.reject("outside the years 1 to 9999", 1);
@@ -118,7 +119,9 @@ impl Samples {
             self.count += 1;
             let (hash, time_us) = (self.hasher.hash_one((series_hash, time_ms)), time_ms * 1000);
             let is_same = |&(other, row): &(u64, usize)| {
-                other == hash && self.times_us[row] == time_us && self.series_of(row) == texts.series().as_bytes()
+                other == hash
+                    && self.times_us[row] == time_us
+                    && self.series_of(row).strip_prefix(texts.metric.as_bytes()) == Some(texts.key.as_bytes())
             };
             if let Some(&(_, row)) = self.rows.find(hash, is_same) {
                 self.values[row] = value;
@@ -127,9 +130,10 @@ impl Samples {
             self.rows.insert_unique(hash, (hash, self.values.len()), |entry| entry.0);
             self.times_us.push(time_us);
             self.values.push(value);
-            self.metrics.append_value(texts.metric());
-            self.labels.append_value(texts.labels());
-            self.series.append_value(texts.series());
+            self.metrics.append_value(texts.metric);
+            self.labels.append_value(texts.labels);
+            self.series.write_str(texts.metric).expect("a builder takes any text");
+            self.series.append_value(texts.key);
         }
     }
 

@@ -1,4 +1,5 @@
 //! The three texts that a row has of its series, and a cache of them by the bytes in which remote write sends the labels.
+//! The cache leaves out the metric's name, because many metrics of a target have the same other labels.
 
 use super::NAME;
 use foldhash::fast::RandomState;
@@ -9,12 +10,12 @@ use std::hash::BuildHasher;
 /// at each miss would leave no hits.
 const MISSES_PER_ENTRY_MAX: usize = 64;
 
-/// The column `_series`, which begins with `metric`, and then the column `labels`.
 #[derive(Clone, Copy)]
 pub struct SeriesTexts<'a> {
-    all: &'a str,
-    metric_end: u32,
-    series_end: u32,
+    pub metric: &'a str,
+    /// What follows `metric` in the column `_series`.
+    pub key: &'a str,
+    pub labels: &'a str,
 }
 
 impl<'a> SeriesTexts<'a> {
@@ -35,23 +36,13 @@ impl<'a> SeriesTexts<'a> {
         // Stored rows depend on this form.
         metric.clone_into(out);
         push_object(out, labels, escapes, [":", ","]);
-        let series_end = out.len() as u32;
+        let series_end = out.len();
         // The stored form of `jsonb`.
         labels.sort_by_key(|(name, _)| name.len());
         push_object(out, labels, escapes, [": ", ", "]);
-        Some(SeriesTexts { all: out, metric_end: metric.len() as u32, series_end })
-    }
-
-    pub fn metric(self) -> &'a str {
-        &self.all[..self.metric_end as usize]
-    }
-
-    pub fn series(self) -> &'a str {
-        &self.all[..self.series_end as usize]
-    }
-
-    pub fn labels(self) -> &'a str {
-        &self.all[self.series_end as usize..]
+        let (series, labels) = out.split_at(series_end);
+        let (metric, key) = series.split_at(metric.len());
+        Some(SeriesTexts { metric, key, labels })
     }
 }
 
@@ -82,34 +73,33 @@ pub struct SeriesCache {
     hasher: RandomState,
     /// Positions in `entries`.
     index: HashTable<u32>,
-    entries: Vec<CachedSeries>,
+    entries: Vec<CachedLabels>,
     bytes: usize,
     misses_count: usize,
 }
 
-pub struct CachedSeries {
+pub struct CachedLabels {
     sent: Box<[u8]>,
     texts: Box<str>,
-    metric_end: u32,
-    series_end: u32,
+    key_bytes: usize,
 }
 
-impl CachedSeries {
-    pub fn new(sent: &[u8], texts: SeriesTexts<'_>) -> CachedSeries {
-        let SeriesTexts { all, metric_end, series_end } = texts;
-        CachedSeries { sent: sent.into(), texts: all.into(), metric_end, series_end }
+impl CachedLabels {
+    /// `sent` has the labels but for the metric's name.
+    pub fn new(sent: &[u8], texts: SeriesTexts<'_>) -> CachedLabels {
+        CachedLabels { sent: sent.into(), texts: [texts.key, texts.labels].concat().into(), key_bytes: texts.key.len() }
     }
 }
 
 impl SeriesCache {
     /// `next` is a guess at the entry's position, and is left at the following one. Scrapes repeat their order, so the guess
     /// mostly saves the hash and its cache misses.
-    pub fn get(&self, sent: &[u8], next: &mut usize) -> Option<SeriesTexts<'_>> {
+    pub fn get<'a>(&'a self, metric: &'a str, sent: &[u8], next: &mut usize) -> Option<SeriesTexts<'a>> {
         let is_next = self.entries.get(*next).is_some_and(|entry| *entry.sent == *sent);
         let at = if is_next { *next } else { self.position(sent)? };
         *next = at + 1;
-        let CachedSeries { texts, metric_end, series_end, .. } = &self.entries[at];
-        Some(SeriesTexts { all: texts, metric_end: *metric_end, series_end: *series_end })
+        let (key, labels) = self.entries[at].texts.split_at(self.entries[at].key_bytes);
+        Some(SeriesTexts { metric, key, labels })
     }
 
     fn position(&self, sent: &[u8]) -> Option<usize> {
@@ -122,14 +112,14 @@ impl SeriesCache {
     }
 
     /// Notes the misses of a request, and adds as many of their series as there is room for.
-    pub fn add(&mut self, misses_count: usize, new: Vec<CachedSeries>) {
+    pub fn add(&mut self, misses_count: usize, new: Vec<CachedLabels>) {
         self.misses_count += misses_count;
         if self.misses_count > self.entries.len() * MISSES_PER_ENTRY_MAX && !self.has_room() {
             *self = SeriesCache::default();
         }
         for series in new {
             if self.has_room() && self.position(&series.sent).is_none() {
-                self.bytes += series.sent.len() + series.texts.len() + size_of::<CachedSeries>();
+                self.bytes += series.sent.len() + series.texts.len() + size_of::<CachedLabels>();
                 let at = self.entries.len() as u32;
                 self.entries.push(series);
                 let hash = |at: &u32| self.hasher.hash_one(&*self.entries[*at as usize].sent);
@@ -151,9 +141,9 @@ mod tests {
             let (mut labels, mut out) = ([&others[..], &[(NAME, "up"), ("job", "")]].concat(), String::new());
             let texts = SeriesTexts::print(&mut labels, &mut out).unwrap();
             let json = serde_json::to_string(&BTreeMap::from(others)).unwrap();
-            assert_eq!(texts.metric(), "up");
-            assert_eq!(texts.series(), format!("up{json}"));
-            assert_eq!(texts.labels(), types::normalize_jsonb(&json).unwrap());
+            assert_eq!(texts.metric, "up");
+            assert_eq!(texts.key, json);
+            assert_eq!(texts.labels, types::normalize_jsonb(&json).unwrap());
         }
         for wrong in [[(NAME, ""), ("a", "b")], [(NAME, "a"), (NAME, "a")], [(NAME, "a"), ("b", "\0")]] {
             assert!(SeriesTexts::print(&mut wrong.to_vec(), &mut String::new()).is_none());

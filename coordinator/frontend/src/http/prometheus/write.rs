@@ -7,10 +7,11 @@
 //!      label    1 name, 2 value                    both sample   1 value, 2 milliseconds
 //! ```
 
+use super::NAME;
 use super::metadata::type_name;
 use super::protobuf::{Decoded, Fields, Malformed, Value};
 use super::samples::{Limited, Sample, Samples};
-use super::series_texts::{CachedSeries, SeriesCache};
+use super::series_texts::{CachedLabels, SeriesCache};
 use crate::http::answer::{UNKNOWN_MEDIA, failure, invalid};
 use crate::http::client::Client;
 use crate::http::points::WriteContext;
@@ -50,7 +51,7 @@ pub async fn write(client: &mut Client, context: &WriteContext<'_>, body: &[u8])
 
 fn read_v1(body: &[u8], shared: &RwLock<SeriesCache>) -> Result<Samples> {
     let (mut all, mut request, cache) = (Samples::new(body.len()), Fields(body), shared.read());
-    let (mut labels, mut samples, mut buffer) = (Vec::new(), Vec::new(), String::new());
+    let (mut labels, mut samples, mut buffer, mut joined) = (Vec::new(), Vec::new(), String::new(), Vec::new());
     let (mut new, mut misses_count, mut next, has_room) = (Vec::new(), 0, 0, cache.has_room());
     while let Some((number, value)) = request.read()? {
         if number == 3 {
@@ -61,14 +62,15 @@ fn read_v1(body: &[u8], shared: &RwLock<SeriesCache>) -> Result<Samples> {
             continue;
         }
         let sent = split_v1(value.bytes()?, &mut samples, &mut all)?;
-        if let Some(texts) = cache.get(sent, &mut next) {
-            all.count_labels(sent.len().min(texts.series().len()), &samples)?;
+        let named = split_name(sent, &mut joined);
+        if let Some(texts) = named.and_then(|(metric, others)| cache.get(metric, others, &mut next)) {
+            all.count_labels(sent.len().min(texts.metric.len() + texts.key.len()), &samples)?;
             all.add(texts, &samples);
             continue;
         }
         labels_v1(Fields(sent), &mut labels)?;
         let texts = all.add_labelled(&mut labels, &samples, &mut buffer)?;
-        new.extend(texts.filter(|_| has_room).map(|texts| CachedSeries::new(sent, texts)));
+        new.extend(texts.zip(named).filter(|_| has_room).map(|(texts, (_, others))| CachedLabels::new(others, texts)));
         misses_count += 1;
     }
     drop(cache);
@@ -100,22 +102,49 @@ fn split_v1<'a>(series: &'a [u8], samples: &mut Vec<Sample>, all: &mut Samples) 
     Ok(&series[start.min(end)..end])
 }
 
+/// The metric's name, if it is valid, and the bytes of the other labels. Those are copied to `joined` unless the name comes first.
+fn split_name<'a>(sent: &'a [u8], joined: &'a mut Vec<u8>) -> Option<(&'a str, &'a [u8])> {
+    let mut fields = Fields(sent);
+    let (before, metric) = loop {
+        let before = &sent[..sent.len() - fields.0.len()];
+        if let (1, value) = fields.read().ok()??
+            && let (NAME, metric) = label_v1(value).ok()?
+        {
+            break (before, metric);
+        }
+    };
+    if metric.is_empty() || metric.contains('\0') {
+        return None;
+    }
+    if before.is_empty() {
+        return Some((metric, fields.0));
+    }
+    before.clone_into(joined);
+    joined.extend_from_slice(fields.0);
+    Some((metric, joined.as_slice()))
+}
+
 fn labels_v1<'a>(mut series: Fields<'a>, labels: &mut Vec<(&'a str, &'a str)>) -> Decoded<()> {
     labels.clear();
     while let Some((number, value)) = series.read()? {
         if number == 1 {
-            let (mut fields, mut label) = (value.fields()?, ("", ""));
-            while let Some((number, value)) = fields.read()? {
-                match number {
-                    1 => label.0 = value.text()?,
-                    2 => label.1 = value.text()?,
-                    _ => {}
-                }
-            }
-            labels.push(label);
+            labels.push(label_v1(value)?);
         }
     }
     Ok(())
+}
+
+#[inline(always)]
+fn label_v1(label: Value<'_>) -> Decoded<(&str, &str)> {
+    let (mut fields, mut label) = (label.fields()?, ("", ""));
+    while let Some((number, value)) = fields.read()? {
+        match number {
+            1 => label.0 = value.text()?,
+            2 => label.1 = value.text()?,
+            _ => {}
+        }
+    }
+    Ok(label)
 }
 
 fn describe_v1(metadata: Value<'_>, all: &mut Samples) -> Decoded<()> {
@@ -152,7 +181,7 @@ fn read_v2(body: &[u8]) -> Result<Samples> {
             labels.push((symbol(&symbols, pair[0])?, symbol(&symbols, *pair.get(1).ok_or(NO_SYMBOL)?)?));
         }
         if let Some((texts, metadata)) = all.add_labelled(&mut labels, &samples, &mut buffer)?.zip(metadata) {
-            describe_v2(texts.metric(), metadata, &symbols, &mut all).ok();
+            describe_v2(texts.metric, metadata, &symbols, &mut all).ok();
         }
     }
     Ok(all)
@@ -221,4 +250,32 @@ fn sample(mut fields: Fields<'_>) -> Decoded<Sample> {
         }
     }
     Ok(sample)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
+        [&[(number << 3) | 2, bytes.len() as u8][..], bytes].concat()
+    }
+
+    /// A request with one sample.
+    fn request(labels: &[(&str, &str)]) -> Vec<u8> {
+        let labels = labels
+            .iter()
+            .flat_map(|(name, value)| field(1, &[field(1, name.as_bytes()), field(2, value.as_bytes())].concat()));
+        field(1, &labels.chain(field(2, &[0x10, 1])).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn cached_labels_neither_merge_series_nor_admit_invalid_ones() {
+        let labels = [(NAME, "a"), (NAME, "b"), (NAME, ""), (NAME, "\0"), ("A", "x"), ("job", "x"), ("job", "")];
+        let requests = (0..7 * 7 * 7_usize).map(|n| request(&[labels[n % 7], labels[n / 7 % 7], labels[n / 49]]));
+        let (body, cache) = (requests.collect::<Vec<_>>().concat(), RwLock::default());
+        let [cold, warm] = [(); 2].map(|()| read_v1(&body, &cache).unwrap());
+        // Two names, each with any subset of two labels.
+        assert_eq!((cold.rows_count(), warm.rows_count()), (8, 8));
+        assert_eq!(cold.rejected, warm.rejected);
+    }
 }
