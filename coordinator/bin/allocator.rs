@@ -3,6 +3,7 @@
 //! By default mimalloc asks for huge pages and keeps freed memory for a second. That saves page faults, but adds a few hundred MiB
 //! to resident memory, which a small budget has no room for. mimalloc reads its options from the environment before `main`
 //! runs, so a process with a small budget replaces itself with one that has them. Its id and its open files stay the same.
+//! With a larger budget, huge pages are left to large queries.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -13,9 +14,9 @@ use std::{env, io};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+const HUGE_PAGES: &str = "MIMALLOC_ALLOW_THP";
 /// Each variable and its value, for budgets below so many bytes. The delay is in milliseconds.
-const OPTIONS: [(&str, &str, usize); 2] =
-    [("MIMALLOC_ALLOW_THP", "0", 4 << 30), ("MIMALLOC_PURGE_DELAY", "10", 2 << 30)];
+const OPTIONS: [(&str, &str, usize); 2] = [(HUGE_PAGES, "0", 4 << 30), ("MIMALLOC_PURGE_DELAY", "10", 2 << 30)];
 
 /// Starts the program again if the budget needs options that the environment lacks, so call it before anything has an effect.
 pub fn fit_to(budget_bytes: usize, config: Option<&Path>) {
@@ -24,6 +25,9 @@ pub fn fit_to(budget_bytes: usize, config: Option<&Path>) {
     if !variables.is_empty() {
         let error = start_again(&variables, config);
         tracing::warn!(%error, ?variables, "the allocator may keep more memory than --memory allows; set these variables");
+    }
+    if env::var_os(HUGE_PAGES).is_none() {
+        resources::huge_pages::use_on_demand();
     }
 }
 

@@ -4,7 +4,7 @@
 //! the rest goes. `admission` decides who computes next. `cooperative` lets joins be stopped in their middle, and `interrupt` and
 //! `abandon` let planning and loops be. `workers` are the threads that queries run on.
 //! A `spool` keeps the rows that a statement needs later, in memory or on disk.
-//! `quota` limits one role's part of the memory.
+//! `quota` limits one role's part of the memory. `huge_pages` are used while queries hold much of it.
 //!
 //! It knows no SQL and no tables.
 //!
@@ -15,6 +15,7 @@
 pub mod abandon;
 pub mod admission;
 pub mod cooperative;
+pub mod huge_pages;
 pub mod interrupt;
 pub mod memory;
 pub mod quota;

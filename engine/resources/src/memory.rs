@@ -13,6 +13,7 @@
 //! - Those that can spill leave a part to the others: a nested-loop join that begins while sorts fill the memory, and the merge of
 //!   what was spilled, find something.
 
+use crate::huge_pages::Demand;
 use datafusion::common::Result;
 use datafusion::error::DataFusionError;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation};
@@ -50,6 +51,7 @@ struct State {
     held: HashMap<usize, Held>,
     /// How many of those that can spill hold anything.
     holders: usize,
+    huge_pages: Demand,
 }
 
 #[derive(Debug)]
@@ -103,6 +105,7 @@ impl State {
         }
         held.bytes += bytes;
         self.used += bytes;
+        self.huge_pages.follow(self.used);
     }
 
     fn shrink(&mut self, consumer: &MemoryConsumer, bytes: usize) {
@@ -112,6 +115,7 @@ impl State {
         let held = self.held.get_mut(&consumer.id()).expect("it grew before it shrinks");
         held.bytes -= bytes;
         self.used -= bytes;
+        self.huge_pages.follow(self.used);
         if consumer.can_spill() {
             self.spillable -= bytes;
             self.holders -= usize::from(held.bytes == 0);
