@@ -60,6 +60,7 @@ mod join_order;
 #[cfg(feature = "failpoints")]
 mod keyed_writes;
 mod killpoints;
+mod large_results;
 mod large_statements;
 mod lifecycle;
 mod link;
