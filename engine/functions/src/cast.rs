@@ -260,7 +260,10 @@ fn numeric_to_float(value: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
         let floats = Numbers::map(value, quick, |number| number.to_f32()).map_err(raise)?;
         return Ok(Arc::new(Float32Array::new(floats.into(), value.logical_nulls())));
     }
-    let floats = Numbers::map(value, Word::to_f64, |number| number.to_f64()).map_err(raise)?;
+    let floats = match value.as_binary_view_opt().and_then(crate::digits::to_doubles) {
+        Some(floats) => floats,
+        None => Numbers::map(value, Word::to_f64, |number| number.to_f64()).map_err(raise)?,
+    };
     Ok(Arc::new(Float64Array::new(floats.into(), value.logical_nulls())))
 }
 

@@ -34,6 +34,7 @@ mod date_makers;
 mod date_parts;
 mod date_trunc;
 mod degrees;
+pub mod digits;
 mod distinct_intervals;
 pub mod element_keys;
 mod encoding;

@@ -3,7 +3,7 @@
 //! they merge. Sums and averages that need neither DISTINCT nor a moving frame are left to `totals`.
 
 use super::scalar::raise;
-use super::totals::Totals;
+use super::totals::{Totals, each_row};
 use super::types::NUMERIC;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, ListArray, UInt64Array};
 use arrow::buffer::OffsetBuffer;
@@ -13,7 +13,7 @@ use datafusion::logical_expr::utils::format_state_name;
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 use std::collections::HashSet;
 use std::sync::Arc;
-use types::numeric::{Moments, Numbers, Numeric, NumericBuilder, Spread};
+use types::numeric::{Moments, Numbers, Numeric, NumericBuilder, Spread, Word};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Moment {
@@ -59,7 +59,7 @@ pub fn sliding_accumulator(moment: Moment, is_distinct: bool) -> Box<dyn Accumul
 pub fn groups_accumulator(moment: Moment) -> Box<dyn GroupsAccumulator> {
     match moment {
         Moment::Sum | Moment::Average => Box::new(Totals::new(moment, 0)),
-        Moment::Spread(_) => Box::new(Groups { moment, groups: Vec::new() }),
+        Moment::Spread(_) => Box::new(Groups { moment, groups: Vec::new(), pending: Vec::new() }),
     }
 }
 
@@ -107,6 +107,39 @@ fn one_value(value: Option<&Numeric>) -> Result<ScalarValue> {
     ScalarValue::try_from_array(&builder.finish(), 0)
 }
 
+/// Short values of one scale, added up in machine words before a `Moments` gets them.
+#[derive(Default)]
+struct Pending {
+    sum: i128,
+    squares: i128,
+    count: u32,
+    scale: u16,
+}
+
+impl Pending {
+    /// Adds a row that is not NULL, or gives it to `moments`.
+    #[inline(always)]
+    fn add(&mut self, numbers: &Numbers, row: usize, moments: &mut Moments) -> Result<()> {
+        let is_alike = |word: &Word| self.count == 0 || (word.scale == self.scale && self.count < u32::MAX);
+        match numbers.word(row).filter(|word| word.digits.unsigned_abs() < 1 << 47 && is_alike(word)) {
+            Some(word) => {
+                self.sum += i128::from(word.digits);
+                self.squares += i128::from(word.digits) * i128::from(word.digits);
+                (self.count, self.scale) = (self.count + 1, word.scale);
+            }
+            None => moments.add(&numbers.get(row).map_err(raise)?.unwrap_or(Numeric::ZERO)),
+        }
+        Ok(())
+    }
+
+    fn flush(self, moments: &mut Moments) {
+        if self.count > 0 {
+            let (sum, squares) = (Numeric::from((self.sum, self.scale)), Numeric::from((self.squares, 2 * self.scale)));
+            moments.merge(self.count.into(), &sum, &squares);
+        }
+    }
+}
+
 #[derive(Debug)]
 struct One {
     moment: Moment,
@@ -115,7 +148,11 @@ struct One {
 
 impl Accumulator for One {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        visit(&values[0], |_, value| self.moments.add(value))
+        let (numbers, nulls) = (Numbers::new(&values[0]).map_err(raise)?, values[0].logical_nulls());
+        let mut pending = Pending::default();
+        each_row(values[0].len(), nulls.as_ref(), |row| pending.add(&numbers, row, &mut self.moments))?;
+        pending.flush(&mut self.moments);
+        Ok(())
     }
 
     fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
@@ -190,10 +227,15 @@ impl Accumulator for Distinct {
 struct Groups {
     moment: Moment,
     groups: Vec<Moments>,
+    pending: Vec<Pending>,
 }
 
 impl Groups {
     fn emit(&mut self, emit_to: EmitTo) -> Vec<Moments> {
+        std::mem::take(&mut self.pending)
+            .into_iter()
+            .zip(&mut self.groups)
+            .for_each(|(pending, moments)| pending.flush(moments));
         emit_to.take_needed(&mut self.groups)
     }
 }
@@ -208,10 +250,11 @@ impl GroupsAccumulator for Groups {
     ) -> Result<()> {
         self.groups.resize_with(total_num_groups, Moments::default);
         let wanted = |row: usize| opt_filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row));
-        visit(&values[0], |row, value| {
-            if wanted(row) {
-                self.groups[group_indices[row]].add(value);
-            }
+        self.pending.resize_with(total_num_groups, Pending::default);
+        let (numbers, nulls) = (Numbers::new(&values[0]).map_err(raise)?, values[0].logical_nulls());
+        each_row(values[0].len(), nulls.as_ref(), |row| {
+            let group = group_indices[row];
+            if wanted(row) { self.pending[group].add(&numbers, row, &mut self.groups[group]) } else { Ok(()) }
         })
     }
 
@@ -246,6 +289,8 @@ impl GroupsAccumulator for Groups {
     }
 
     fn size(&self) -> usize {
-        size_of_val(self) + self.groups.capacity() * size_of::<Moments>()
+        size_of_val(self)
+            + self.groups.capacity() * size_of::<Moments>()
+            + self.pending.capacity() * size_of::<Pending>()
     }
 }

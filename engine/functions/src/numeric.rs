@@ -140,7 +140,7 @@ fn lcm(left: &Numeric, right: &Numeric) -> Result<Numeric, Error> {
 /// What numerics are compared and grouped by, so that it works on their bytes.
 fn trim_scale(call: &Call) -> Result<ArrayRef> {
     match call.array(0)?.as_binary_view_opt() {
-        Some(values) => Ok(Arc::new(proto::numeric::trimmed(values))),
+        Some(values) => Ok(Arc::new(super::digits::trimmed(values))),
         None => unary(call, |value| Ok(value.trimmed())),
     }
 }

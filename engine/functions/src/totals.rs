@@ -1,12 +1,15 @@
 //! `sum` and `avg` of numerics in machine words. Each group adds up digits at the largest scale that it has seen. Only what does
 //! not fit there goes to a `Moments`. The states are those of `moments`, with zero for the squares.
 
+use super::digits;
 use super::moments::{Moment, visit_states};
 use super::scalar::raise;
 use arrow::array::{Array, ArrayRef, BooleanArray, UInt64Array};
 use arrow::buffer::NullBuffer;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
+use kernels::UNREAD;
+use proto::numeric::POWERS;
 use std::sync::Arc;
 use types::numeric::{Decimal, Integer, Moments, Numbers, Numeric, NumericBuilder, computed};
 
@@ -36,6 +39,18 @@ impl Total {
         Ok(())
     }
 
+    #[inline(always)]
+    fn add_digits(&mut self, digits: i128, scale: u16) {
+        // The product stays below 2^120.
+        match POWERS[..=12].get(usize::from(self.scale.wrapping_sub(scale))) {
+            Some(power) if is_within(digits, 80) && is_within(self.digits, 125) => {
+                self.digits += digits * i128::from(*power)
+            }
+            _ => self.add(&Numeric::from((digits, scale))),
+        }
+        self.count += 1;
+    }
+
     /// The caller counts the value.
     fn add(&mut self, value: &Numeric) {
         if self.add_small(value).is_none() {
@@ -63,6 +78,27 @@ impl Total {
     }
 }
 
+/// Whether the value lies in `-2^bits..2^bits`, for at least 64 bits.
+#[inline(always)]
+fn is_within(value: i128, bits: u32) -> bool {
+    matches!((value >> bits) as i64, -1 | 0)
+}
+
+/// Calls `visit` with each wanted row.
+#[inline(always)]
+pub(super) fn each_row(
+    rows_count: usize,
+    wanted: Option<&NullBuffer>,
+    mut visit: impl FnMut(usize) -> Result<()>,
+) -> Result<()> {
+    for row in 0..rows_count {
+        if wanted.is_none_or(|wanted| wanted.is_valid(row)) {
+            visit(row)?;
+        }
+    }
+    Ok(())
+}
+
 /// As an `Accumulator` it has one group.
 #[derive(Debug)]
 pub struct Totals {
@@ -81,18 +117,43 @@ impl Totals {
         filter: Option<&BooleanArray>,
         group_of: impl Fn(usize) -> usize,
     ) -> Result<()> {
-        let (numbers, mut wanted) = (Numbers::new(values).map_err(raise)?, values.logical_nulls());
+        let mut wanted = values.logical_nulls();
         if let Some(filter) = filter {
             let passed = NullBuffer::union(Some(&NullBuffer::new(filter.values().clone())), filter.nulls());
             wanted = NullBuffer::union(wanted.as_ref(), passed.as_ref());
         }
-        let groups = &mut self.groups[..];
-        for row in 0..values.len() {
-            if wanted.as_ref().is_none_or(|wanted| wanted.is_valid(row)) {
-                groups[group_of(row)].add_row(&numbers, row)?;
-            }
+        let (groups, wanted) = (&mut self.groups[..], wanted.as_ref().filter(|wanted| wanted.null_count() > 0));
+        if let Some((digits, scales)) = digits::and_scales(values) {
+            return each_row(digits.len(), wanted, |row| {
+                groups[group_of(row)].add_digits(digits[row], scales[row]);
+                Ok(())
+            });
         }
-        Ok(())
+        let numbers = Numbers::new(values).map_err(raise)?;
+        let (Numbers::Free(numerics), false) = (&numbers, values.is_empty()) else {
+            return each_row(values.len(), wanted, |row| groups[group_of(row)].add_row(&numbers, row));
+        };
+        // Most groups soon have the same scale.
+        let scale = groups[group_of(0)].scale.max(numbers.word(0).map_or(0, |word| word.scale));
+        let digits = digits::of_numerics(numerics, 0..=scale);
+        if let ([total], None) = (&mut *groups, wanted)
+            && total.scale == scale
+            && !digits.contains(&UNREAD)
+        {
+            // So many values below 10^16 have room in one word.
+            total.digits += digits.chunks(512).map(|part| i128::from(part.iter().sum::<i64>())).sum::<i128>();
+            total.count += digits.len() as u64;
+            return Ok(());
+        }
+        each_row(digits.len(), wanted, |row| {
+            let total = &mut groups[group_of(row)];
+            if digits[row] == UNREAD || total.scale != scale {
+                return total.add_row(&numbers, row);
+            }
+            total.digits += i128::from(digits[row]);
+            total.count += 1;
+            Ok(())
+        })
     }
 
     fn merge(&mut self, states: &[ArrayRef], group_of: impl Fn(usize) -> usize) -> Result<()> {

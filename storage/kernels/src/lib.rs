@@ -26,12 +26,14 @@ mod compare;
 mod decode;
 mod filter;
 mod hash;
+mod numerics;
 mod round;
 mod sum;
 #[cfg(test)]
 mod tests;
 
 pub use hash::hash;
+pub use numerics::UNREAD;
 
 /// The kernels of one instruction set.
 #[derive(Debug, Clone, Copy)]
