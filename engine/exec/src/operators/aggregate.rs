@@ -4,6 +4,7 @@
 use super::buckets::{HELD_BYTES_MIN, deferred, with_columns};
 use super::dictionary::{is_coded, over_codes, takes_codes};
 use super::distinct::{has_lists, with_short_lists};
+use super::first_values::FirstValues;
 use super::formula::Formula;
 use super::groups::Groups;
 use super::keys::{Grouped, Keys};
@@ -390,6 +391,9 @@ pub(super) fn add_empty_groups(
 }
 
 pub(super) fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAccumulator>> {
+    if let Some(values) = FirstValues::of(function) {
+        return Ok(Box::new(values));
+    }
     if function.groups_accumulator_supported() {
         return function.create_groups_accumulator();
     }

@@ -21,6 +21,7 @@ mod dictionary;
 mod distinct;
 mod feed;
 mod first_of_group;
+mod first_values;
 mod formula;
 mod from_metadata;
 mod grouping_sets;

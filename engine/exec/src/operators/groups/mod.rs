@@ -1,10 +1,11 @@
 //! The hash tables of GROUP BY: rows with equal keys get one number, and no number is left out.
 //!
-//! Each key column is numbered by itself: `integers` for all of a fixed width, `texts`, and DataFusion's table for other types. Several
+//! Each key column is numbered by itself: `integers` for all of a fixed width, `numerics`, `texts`, and DataFusion's table for other types. Several
 //! keys are combined two at a time, by numbering the pairs of their numbers. So keys of few values cost a look into a small array
 //! each, and a text is hashed once for each entry of its dictionary.
 
 mod integers;
+mod numerics;
 mod pairs;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ use datafusion::logical_expr::EmitTo;
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
 use datafusion::physical_plan::aggregates::order::GroupClustering;
 use integers::Integers;
+use numerics::Numerics;
 use pairs::Pairs;
 use std::sync::Arc;
 use texts::Texts;
@@ -47,6 +49,7 @@ enum Table {
 
 enum Column {
     Integers(Integers),
+    Numerics(Numerics),
     Texts(Texts),
     Other(Box<dyn GroupValues>),
 }
@@ -136,6 +139,7 @@ impl Column {
     fn new(ty: &DataType) -> Result<Column> {
         Ok(match ty {
             DataType::Utf8 => Column::Texts(Texts::default()),
+            DataType::BinaryView | DataType::Decimal128(..) => Column::Numerics(Numerics::new()?),
             ty if Integers::takes(ty) => Column::Integers(Integers::default()),
             ty => Column::Other(theirs(std::slice::from_ref(ty))?),
         })
@@ -148,6 +152,7 @@ impl Column {
                 self.of_codes(codes.keys().values(), codes.values())
             }
             Column::Integers(table) => Ok(table.numbers(values)),
+            Column::Numerics(table) => table.numbers(values),
             Column::Other(table) => {
                 let mut found = Vec::new();
                 table.intern(std::slice::from_ref(values), &mut found)?;
@@ -174,6 +179,7 @@ impl Column {
     fn len(&self) -> usize {
         match self {
             Column::Integers(table) => table.len(),
+            Column::Numerics(table) => table.len(),
             Column::Texts(table) => table.len(),
             Column::Other(table) => table.len(),
         }
@@ -182,6 +188,7 @@ impl Column {
     fn size_bytes(&self) -> usize {
         match self {
             Column::Integers(table) => table.size_bytes(),
+            Column::Numerics(table) => table.size_bytes(),
             Column::Texts(table) => table.size_bytes(),
             Column::Other(table) => table.size(),
         }
@@ -190,6 +197,7 @@ impl Column {
     fn into_values(self, ty: &DataType) -> Result<ArrayRef> {
         match self {
             Column::Integers(table) => table.into_values(ty),
+            Column::Numerics(table) => table.into_values(ty),
             Column::Texts(table) => table.into_values(),
             Column::Other(mut table) => Ok(table.emit(EmitTo::All)?.swap_remove(0)),
         }

@@ -2,13 +2,13 @@
 
 use super::*;
 use arrow::array::{
-    Array, BooleanArray, Decimal128Array, DictionaryArray, Float64Array, Int16Array, Int64Array, StringArray,
-    TimestampMicrosecondArray, UInt8Array,
+    Array, BinaryViewArray, BooleanArray, Decimal128Array, DictionaryArray, Float64Array, Int16Array, Int64Array,
+    StringArray, TimestampMicrosecondArray, UInt8Array,
 };
 use proptest::prelude::*;
 use std::collections::HashMap;
 
-const KINDS: usize = 11;
+const KINDS: usize = 12;
 const ENTRIES: u32 = 500;
 
 /// A column of a kind out of these values.
@@ -30,6 +30,7 @@ fn column(kind: usize, values: &[Option<u32>], dictionary: &ArrayRef) -> ArrayRe
         7 => of::<_, Float64Array>(values, |value| [0.0, -0.0, f64::NAN, value as f64][value as usize % 4]),
         8 => of::<_, Decimal128Array>(values, i128::from),
         9 => of::<_, StringArray>(values, |value| if value == 0 { String::new() } else { format!("text ä{value}") }),
+        10 => of::<_, BinaryViewArray>(values, |value| value.to_string().repeat(value as usize % 7).into_bytes()),
         _ => {
             let codes = values.iter().map(|value| value.map(|value| value % ENTRIES)).collect::<UInt32Array>();
             Arc::new(DictionaryArray::try_new(codes, Arc::clone(dictionary)).unwrap())
