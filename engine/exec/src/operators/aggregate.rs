@@ -225,7 +225,7 @@ impl Table {
             let fold = fold.and_then(|fold| Some((fold, states.last()?.data_type().clone())));
             let arguments = arguments.into_iter().map(|argument| over_codes(argument, takes_codes(function)));
             let filter = filter.clone().filter(|_| !merges).map(|filter| over_codes(filter, false)).transpose()?;
-            let formula = if merges { None } else { Formula::of(function, &input) };
+            let formula = if merges { None } else { Formula::of(function, &input, given) };
             Ok(Function {
                 formula,
                 arguments: arguments.collect::<Result<_>>()?,

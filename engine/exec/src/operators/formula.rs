@@ -4,16 +4,20 @@
 //! This works for a batch in which each column has one scale and every result fits. Other batches, and so all errors, are left to
 //! the ordinary expression.
 
+use super::dictionary::over_codes;
+use super::quotients::by_constant;
 use arrow::array::{Array, ArrayRef, AsArray, Decimal128Array, RecordBatch};
-use arrow::buffer::NullBuffer;
+use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float64Type, Schema};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, CastExpr, Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use functions::digits::{of_numerics, with_scales};
 use functions::float_digits::{ROUND_FLOAT, significant_digits};
+use kernels::UNREAD;
 use proto::numeric::POWERS;
 use std::sync::Arc;
 use types::numeric::{FREE, Numbers, Rounding, Word};
@@ -23,9 +27,17 @@ const DEPTH_MAX: usize = 16;
 const SCALE_MAX: u16 = 18;
 
 pub(super) struct Formula {
-    root: Term,
+    root: Root,
     /// Of the ordinary expression.
     ty: DataType,
+}
+
+/// The last step, which alone may give each row a scale of its own.
+enum Root {
+    Term(Term),
+    Quotient(Term, Term),
+    /// A `CASE` with one condition, and with or without `ELSE`.
+    Choice(Arc<dyn PhysicalExpr>, Term, Option<Term>),
 }
 
 enum Term {
@@ -46,19 +58,74 @@ struct Digits {
 }
 
 impl Formula {
-    /// For a function that takes the rows of `input`, not states.
-    pub fn of(function: &AggregateFunctionExpr, input: &Schema) -> Option<Formula> {
+    /// For a function that takes the rows of `input`, not states. In the batches, which have the schema `given`, texts may be codes.
+    pub fn of(function: &AggregateFunctionExpr, input: &Schema, given: &Schema) -> Option<Formula> {
         let [argument] = &function.expressions()[..] else { return None };
         let is_total = matches!(function.fun().name(), "sum" | "avg") && function.order_bys().is_empty();
         if !is_total || function.is_distinct() || argument.children().is_empty() {
             return None;
         }
-        Some(Formula { root: Term::of(argument, input, 0)?, ty: argument.data_type(input).ok()? })
+        let ty = argument.data_type(input).ok().filter(|ty| *ty == FREE || matches!(ty, DataType::Decimal128(..)))?;
+        let term = |expr: &Arc<dyn PhysicalExpr>| Term::of(expr, input, 0);
+        let root = if let Some(case) = argument.downcast_ref::<CaseExpr>() {
+            let (None, [(condition, then)]) = (case.expr(), case.when_then_expr()) else { return None };
+            let otherwise = match case.else_expr() {
+                Some(otherwise) => Some(term(otherwise)?),
+                None => None,
+            };
+            Root::Choice(over_codes(condition, given, false).ok()?, term(then)?, otherwise)
+        } else if let Some(call) = argument.downcast_ref::<ScalarFunctionExpr>()
+            && let ("numeric_div", [dividend, divisor]) = (call.name(), call.args())
+        {
+            Root::Quotient(term(dividend)?, term(divisor)?)
+        } else {
+            Root::Term(term(argument)?)
+        };
+        Some(Formula { root, ty })
     }
 
-    /// The argument as decimals, which the accumulators of numerics take too.
+    /// The argument as decimals or as digits with scales. The accumulators of numerics take both.
     pub fn evaluate(&self, batch: &RecordBatch) -> Option<ArrayRef> {
-        let Digits { values, scale, nulls } = self.root.evaluate(batch)?;
+        match &self.root {
+            Root::Term(term) => self.decimals(term.evaluate(batch)?),
+            Root::Quotient(dividend, divisor) => dividend.evaluate(batch)?.divided_by(divisor, batch),
+            Root::Choice(condition, then, otherwise) => {
+                let (then, rows) = (then.evaluate(batch)?, batch.num_rows());
+                let otherwise = match otherwise {
+                    Some(otherwise) => otherwise.evaluate(batch)?,
+                    None => {
+                        Digits { values: vec![0; rows], scale: then.scale, nulls: Some(NullBuffer::new_null(rows)) }
+                    }
+                };
+                let answers = condition.evaluate(batch).ok()?.into_array(rows).ok()?;
+                let holds = answers.as_boolean_opt()?.values();
+                self.chosen(
+                    &answers.nulls().map_or_else(|| holds.clone(), |nulls| nulls.inner() & holds),
+                    &then,
+                    otherwise,
+                )
+            }
+        }
+    }
+
+    fn chosen(&self, holds: &BooleanBuffer, then: &Digits, mut otherwise: Digits) -> Option<ArrayRef> {
+        let valid = |side: &Digits| {
+            side.nulls.clone().map_or_else(|| BooleanBuffer::new_set(holds.len()), NullBuffer::into_inner)
+        };
+        let nulls = NullBuffer::new(&(holds & &valid(then)) | &(&!holds & &valid(&otherwise)));
+        otherwise.nulls = Some(nulls).filter(|nulls| nulls.null_count() > 0);
+        let mut scales = vec![otherwise.scale; holds.len()];
+        for row in holds.set_indices() {
+            (otherwise.values[row], scales[row]) = (then.values[row], then.scale);
+        }
+        if then.scale == otherwise.scale {
+            return self.decimals(otherwise);
+        }
+        (self.ty == FREE)
+            .then(|| with_scales(otherwise.values.into_iter().map(i128::from).collect(), scales, otherwise.nulls))
+    }
+
+    fn decimals(&self, Digits { values, scale, nulls }: Digits) -> Option<ArrayRef> {
         let ty = match self.ty {
             DataType::Decimal128(_, own) if own == scale as i8 => self.ty.clone(),
             DataType::BinaryView => DataType::Decimal128(38, scale as i8),
@@ -140,12 +207,18 @@ impl Digits {
             return Some(Digits { values: integers.values().to_vec(), scale: 0, nulls });
         }
         let scale = numbers.word((0..column.len()).find(|row| column.is_valid(*row))?)?.scale;
-        let mut values = vec![0; column.len()];
-        for (row, value) in values.iter_mut().enumerate() {
-            match numbers.word(row) {
-                Some(word) if word.scale == scale => *value = word.digits,
-                _ => nulls.as_ref()?.is_null(row).then_some(())?,
+        let mut values = match &numbers {
+            Numbers::Free(numerics) => of_numerics(numerics, scale..=scale),
+            Numbers::Decimals(decimals, _) => {
+                decimals.values().iter().map(|it| i64::try_from(*it).unwrap_or(UNREAD)).collect()
             }
+            _ => return None,
+        };
+        for (row, value) in values.iter_mut().enumerate().filter(|(_, value)| **value == UNREAD) {
+            *value = match numbers.word(row) {
+                Some(word) if word.scale == scale => word.digits,
+                _ => nulls.as_ref()?.is_null(row).then_some(0)?,
+            };
         }
         Some(Digits { values, scale, nulls })
     }
@@ -170,6 +243,22 @@ impl Digits {
             }
         }
         Some(self)
+    }
+
+    fn divided_by(self, divisor: &Term, batch: &RecordBatch) -> Option<ArrayRef> {
+        if let Term::Constant(divisor) = divisor
+            && let Some((quotients, scales)) = by_constant(&self.values, self.scale, *divisor)
+        {
+            return Some(with_scales(quotients, scales, self.nulls));
+        }
+        let divisors = divisor.evaluate(batch)?;
+        let nulls = NullBuffer::union(self.nulls.as_ref(), divisors.nulls.as_ref());
+        let (mut quotients, mut scales) = (vec![0; self.values.len()], vec![0; self.values.len()]);
+        for row in (0..self.values.len()).filter(|row| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(*row))) {
+            let word = |side: &Digits| Word { digits: side.values[row], scale: side.scale };
+            (quotients[row], scales[row]) = word(&self).divided_by(word(&divisors))?;
+        }
+        Some(with_scales(quotients, scales, nulls))
     }
 
     fn combined(mut self, other: &Digits, operation: impl Fn(i64, i64) -> Option<i64>) -> Option<Digits> {

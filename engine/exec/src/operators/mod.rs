@@ -31,6 +31,7 @@ mod join;
 mod keys;
 mod overflow;
 mod projection;
+mod quotients;
 mod scan_predicates;
 mod sequence;
 mod sieve;

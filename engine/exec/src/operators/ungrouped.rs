@@ -9,7 +9,7 @@ use super::overflow::{merged, states_schema};
 use super::substitute::{Operator, Run};
 use arrow::array::{AsArray, RecordBatch};
 use arrow::compute::filter_record_batch;
-use arrow::datatypes::{DataType, SchemaRef};
+use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::Result;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
@@ -26,7 +26,8 @@ pub(super) struct Ungrouped(pub Arc<AggregateExec>);
 
 impl Ungrouped {
     pub fn has_formulas(aggregate: &AggregateExec) -> bool {
-        aggregate.group_expr().is_true_no_grouping() && formulas(aggregate).iter().any(Option::is_some)
+        aggregate.group_expr().is_true_no_grouping()
+            && formulas(aggregate, &aggregate.input().schema()).iter().any(Option::is_some)
     }
 
     /// The aggregate's `input` with codes, if it has no groups, and counts or computes something from the texts of a scan.
@@ -48,9 +49,13 @@ impl Ungrouped {
     }
 }
 
-fn formulas(aggregate: &AggregateExec) -> Vec<Option<Formula>> {
+fn formulas(aggregate: &AggregateExec, given: &Schema) -> Vec<Option<Formula>> {
     let (input, merges) = (aggregate.input().schema(), aggregate.mode().input_mode() == AggregateInputMode::Partial);
-    aggregate.aggr_expr().iter().map(|function| if merges { None } else { Formula::of(function, &input) }).collect()
+    aggregate
+        .aggr_expr()
+        .iter()
+        .map(|function| if merges { None } else { Formula::of(function, &input, given) })
+        .collect()
 }
 
 impl Operator for Ungrouped {
@@ -66,7 +71,7 @@ impl Operator for Ungrouped {
         let filters = aggregate.filter_expr().iter().map(|filter| filter.as_ref().filter(|_| !merges).map(over_codes));
         let mut work = Work {
             arguments: arguments.collect::<Result<_>>()?,
-            formulas: formulas(&aggregate),
+            formulas: formulas(&aggregate, &given),
             filters: filters.map(Option::transpose).collect::<Result<_>>()?,
             aggregate: Arc::clone(&aggregate),
             input: Some(input),
