@@ -1,13 +1,14 @@
 //! Comparisons of a column with a constant, in vector instructions. Arrow's own are compiled for the oldest processors.
 
-use arrow::array::{Array, BooleanArray, RecordBatch};
+use arrow::array::{Array, AsArray, BinaryViewArray, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, Operator};
-use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use kernels::Kernels;
+use semantics::rules::numerics::NUMERIC_KEY;
 use std::fmt;
 use std::sync::Arc;
 
@@ -17,7 +18,9 @@ pub(super) fn vectorized(condition: &Arc<dyn PhysicalExpr>) -> Arc<dyn PhysicalE
         Some(both) if matches!(both.op(), Operator::And | Operator::Or) => {
             Arc::new(BinaryExpr::new(vectorized(both.left()), *both.op(), vectorized(both.right())))
         }
-        Some(one) if one.left().is::<Column>() && one.right().is::<Literal>() => Arc::new(Comparison(one.clone())),
+        Some(one) if (one.left().is::<Column>() || below_key(one.left()).is_some()) && one.right().is::<Literal>() => {
+            Arc::new(Comparison(one.clone()))
+        }
         _ => Arc::clone(condition),
     }
 }
@@ -57,6 +60,48 @@ fn compare(column: &dyn Array, operator: Operator, constant: &ScalarValue) -> Op
     Some(BooleanArray::new(if is_negated { !&within } else { within }, column.nulls().cloned()))
 }
 
+/// The column of which `expr` is the numeric key.
+fn below_key(expr: &Arc<dyn PhysicalExpr>) -> Option<&Column> {
+    expr.downcast_ref::<ScalarFunctionExpr>()
+        .filter(|call| call.name() == NUMERIC_KEY)?
+        .args()
+        .first()?
+        .downcast_ref::<Column>()
+}
+
+/// Numerics need no key here: those that equal the constant lie between its bytes with the least and with the greatest scale.
+/// `None` unless all lie within their views.
+fn compare_numerics(column: &BinaryViewArray, operator: Operator, constant: &ScalarValue) -> Option<BooleanArray> {
+    let ScalarValue::BinaryView(Some(bytes)) = constant else { return None };
+    let (value, _) = bytes.split_last_chunk::<2>().filter(|_| bytes.len() <= 12 && column.data_buffers().is_empty())?;
+    let padded = |rest: u8| u128::from_be_bytes(std::array::from_fn(|at| value.get(at).copied().unwrap_or(rest)));
+    let (min, max) = match operator {
+        Operator::Eq | Operator::NotEq => (padded(0), padded(0xff)),
+        Operator::GtEq | Operator::Lt => (padded(0), u128::MAX),
+        Operator::LtEq | Operator::Gt => (0, padded(0xff)),
+        _ => return None,
+    };
+    let is_within = |view: &u128| (view >> 32_u32).swap_bytes().wrapping_sub(min) <= max - min;
+    let words = column
+        .views()
+        .chunks(64)
+        .map(|views| views.iter().rfold(0, |word: u64, view| 2 * word + u64::from(is_within(view))));
+    let within = BooleanBuffer::new(words.collect::<Vec<u64>>().into(), 0, column.len());
+    let is_negated = matches!(operator, Operator::NotEq | Operator::Lt | Operator::Gt);
+    Some(BooleanArray::new(if is_negated { !&within } else { within }, column.nulls().cloned()))
+}
+
+impl Comparison {
+    fn answers(&self, batch: &RecordBatch) -> Option<BooleanArray> {
+        let (operator, constant) = (*self.0.op(), self.0.right().downcast_ref::<Literal>()?.value());
+        let values = |column: &Column| batch.columns().get(column.index());
+        match below_key(self.0.left()) {
+            Some(column) => compare_numerics(values(column)?.as_binary_view_opt()?, operator, constant),
+            None => compare(values(self.0.left().downcast_ref::<Column>()?)?, operator, constant),
+        }
+    }
+}
+
 impl PhysicalExpr for Comparison {
     fn data_type(&self, input: &Schema) -> Result<DataType> {
         self.0.data_type(input)
@@ -67,13 +112,10 @@ impl PhysicalExpr for Comparison {
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
-        if let ColumnarValue::Array(column) = self.0.left().evaluate(batch)?
-            && let Some(constant) = self.0.right().downcast_ref::<Literal>()
-            && let Some(answers) = compare(&column, *self.0.op(), constant.value())
-        {
-            return Ok(ColumnarValue::Array(Arc::new(answers)));
+        match self.answers(batch) {
+            Some(answers) => Ok(ColumnarValue::Array(Arc::new(answers))),
+            None => self.0.evaluate(batch),
         }
-        self.0.evaluate(batch)
     }
 
     fn children(&self) -> Vec<&Arc<dyn PhysicalExpr>> {
