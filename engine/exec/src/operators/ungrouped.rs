@@ -6,8 +6,9 @@ use super::dictionary::{coded, computes_on_texts, over_codes, takes_codes};
 use super::distinct::{state_of, with_short_lists};
 use super::formula::Formula;
 use super::overflow::{merged, states_schema};
+use super::states::{Fold, Runs, fold};
 use super::substitute::{Operator, Run};
-use arrow::array::{AsArray, RecordBatch};
+use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::Result;
@@ -21,13 +22,16 @@ use datafusion::physical_plan::aggregates::{
 use datafusion::physical_plan::metrics::BaselineMetrics;
 use futures::{StreamExt, TryStreamExt, stream};
 use std::sync::Arc;
+use types::numeric::FREE;
 
 pub(super) struct Ungrouped(pub Arc<AggregateExec>);
 
 impl Ungrouped {
-    pub fn has_formulas(aggregate: &AggregateExec) -> bool {
+    /// Whether it has a quicker way than DataFusion for a function of numerics.
+    pub fn takes_numerics(aggregate: &AggregateExec) -> bool {
         aggregate.group_expr().is_true_no_grouping()
-            && formulas(aggregate, &aggregate.input().schema()).iter().any(Option::is_some)
+            && (formulas(aggregate, &aggregate.input().schema()).iter().any(Option::is_some)
+                || extremes(aggregate).iter().any(Option::is_some))
     }
 
     /// The aggregate's `input` with codes, if it has no groups, and counts or computes something from the texts of a scan.
@@ -58,6 +62,16 @@ fn formulas(aggregate: &AggregateExec, given: &Schema) -> Vec<Option<Formula>> {
         .collect()
 }
 
+/// The loops for `min` and `max` of numerics, whose state is the value.
+fn extremes(aggregate: &AggregateExec) -> Vec<Option<Fold>> {
+    let (input, merges) = (aggregate.input().schema(), aggregate.mode().input_mode() == AggregateInputMode::Partial);
+    let folds = aggregate.aggr_expr().iter().map(|function| {
+        let is_extreme = matches!(function.fun().name(), "min" | "max") && *function.field().data_type() == FREE;
+        if is_extreme && !merges { fold(function, &input) } else { None }
+    });
+    folds.collect()
+}
+
 impl Operator for Ungrouped {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
         let (aggregate, schema, metrics) = (Arc::clone(&self.0), Arc::clone(&run.schema), run.metrics.clone());
@@ -72,6 +86,7 @@ impl Operator for Ungrouped {
         let mut work = Work {
             arguments: arguments.collect::<Result<_>>()?,
             formulas: formulas(&aggregate, &given),
+            extremes: extremes(&aggregate),
             filters: filters.map(Option::transpose).collect::<Result<_>>()?,
             aggregate: Arc::clone(&aggregate),
             input: Some(input),
@@ -98,6 +113,7 @@ struct Work {
     aggregate: Arc<AggregateExec>,
     arguments: Vec<Vec<Arc<dyn PhysicalExpr>>>,
     formulas: Vec<Option<Formula>>,
+    extremes: Vec<Option<Fold>>,
     filters: Vec<Option<Arc<dyn PhysicalExpr>>>,
     /// `None` once it has ended.
     input: Option<SendableRecordBatchStream>,
@@ -128,8 +144,8 @@ impl Work {
     fn add(&mut self, batch: &RecordBatch) -> Result<usize> {
         let _busy = self.busy.elapsed_compute().timer();
         let merges = self.aggregate.mode().input_mode() == AggregateInputMode::Partial;
-        let inputs = self.arguments.iter().zip(&self.filters).zip(&self.formulas);
-        for (accumulator, ((arguments, filter), formula)) in self.accumulators.iter_mut().zip(inputs) {
+        let inputs = self.arguments.iter().zip(&self.filters).zip(self.formulas.iter().zip(&self.extremes));
+        for (accumulator, ((arguments, filter), (formula, extreme))) in self.accumulators.iter_mut().zip(inputs) {
             let rows = match filter {
                 Some(filter) => {
                     filter_record_batch(batch, filter.evaluate(batch)?.into_array(batch.num_rows())?.as_boolean())?
@@ -141,6 +157,10 @@ impl Work {
                 Some(argument) => vec![argument],
                 None => values.collect::<Result<Vec<_>>>()?,
             };
+            let extreme = extreme.filter(|_| values[0].null_count() == 0);
+            let values = extreme
+                .and_then(|fold| fold(&values[0], &FREE, &Runs { ends: &[rows.num_rows() as u32] }))
+                .unwrap_or(values);
             if merges { accumulator.merge_batch(&values)? } else { accumulator.update_batch(&values)? }
         }
         Ok(self.accumulators.iter().map(|accumulator| accumulator.size()).sum())
