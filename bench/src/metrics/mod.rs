@@ -8,9 +8,10 @@ mod samples;
 use crate::args::MetricsArgs;
 use crate::cluster::{Cluster, Mode, peak_mib, processor_time};
 use crate::load::{connect, value};
-use crate::report::{Timing, cell};
+use crate::report::cell;
 use anyhow::{Result, ensure};
 use http::Connection;
+use panels::Panel;
 use peers::Peer;
 use samples::Scrapes;
 use std::net::SocketAddr;
@@ -24,7 +25,7 @@ struct Measured {
     name: &'static str,
     /// Samples a second, microseconds of processor time for a sample, and the sum of the processes' peak memory in MiB.
     write: Option<[f64; 3]>,
-    panels: Vec<Timing>,
+    panels: Vec<Panel>,
 }
 
 /// # Errors
@@ -90,7 +91,12 @@ fn print_table(all: &[Measured]) {
         row(label, &|one| one.write.map_or("-".to_owned(), |write| format!("{:.places$}", write[at])));
     }
     for (at, ours) in all[0].panels.iter().enumerate() {
-        row(&format!("{}, ms", ours.name), &|one| cell(&one.panels[at], ours));
+        row(&format!("{}, ms", ours.timing.name), &|one| {
+            let panel = &one.panels[at];
+            cell(&panel.timing, &ours.timing) + if panel.has_values_of(ours) { "" } else { " (other values)" }
+        });
     }
-    row("the whole dashboard, ms", &|one| format!("{:.1}", one.panels.iter().map(|panel| panel.p50_ms).sum::<f64>()));
+    let total = |one: &Measured, ms: fn(&Panel) -> f64| format!("{:.1}", one.panels.iter().map(ms).sum::<f64>());
+    row("the whole dashboard, ms", &|one| total(one, |panel| panel.timing.p50_ms));
+    row("its first run, ms", &|one| total(one, |panel| panel.first_ms));
 }

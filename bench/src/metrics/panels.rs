@@ -4,6 +4,7 @@ use super::http::Connection;
 use super::samples::{INTERVAL_S, Scrapes, instance};
 use crate::report::Timing;
 use anyhow::{Context, Result};
+use serde_json::Value;
 use std::net::SocketAddr;
 use std::time::Instant;
 
@@ -25,12 +26,30 @@ const PANELS: [(&str, &str, &str); 12] = [
     ("all: latency", RANGE, "histogram_quantile(0.99, sum by (le) (rate(http_request_duration_seconds_bucket[1m])))"),
 ];
 
-/// Each panel runs once before the clock counts, and then for other hosts. Its rows are the series or values that it returned.
-pub async fn time(addr: SocketAddr, scrapes: &Scrapes) -> Result<Vec<Timing>> {
-    let (mut connection, mut timings) = (Connection::open(addr).await?, Vec::new());
+/// Sums that differ by a smaller part count as equal.
+const TOLERANCE: f64 = 1e-6;
+
+pub struct Panel {
+    /// Its rows are the series or label values that were returned.
+    pub timing: Timing,
+    /// The first run, which may fill caches and is not part of `timing`.
+    pub first_ms: f64,
+    /// The sum of all finite values that were returned.
+    sum: f64,
+}
+
+impl Panel {
+    pub fn has_values_of(&self, other: &Panel) -> bool {
+        (self.sum - other.sum).abs() <= TOLERANCE * other.sum.abs()
+    }
+}
+
+/// Each run of a panel is for another host.
+pub async fn time(addr: SocketAddr, scrapes: &Scrapes) -> Result<Vec<Panel>> {
+    let (mut connection, mut panels) = (Connection::open(addr).await?, Vec::new());
     let Scrapes { hosts, start_s, end_s, .. } = scrapes;
     for (name, route, text) in PANELS {
-        let (mut times_ms, mut rows) = (Vec::new(), 0);
+        let (mut times_ms, mut rows, mut sum) = (Vec::new(), 0, 0.0);
         for number in 0..=INSTANCES {
             let text = text.replace("HOST", &format!(r#"job="node", instance="{}""#, instance(number * 71 % hosts)));
             let text = form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
@@ -38,10 +57,17 @@ pub async fn time(addr: SocketAddr, scrapes: &Scrapes) -> Result<Vec<Timing>> {
             let started = Instant::now();
             let answer = connection.get(&target).await.context(name)?;
             times_ms.push(started.elapsed().as_secs_f64() * 1e3);
-            let data = &serde_json::from_slice::<serde_json::Value>(&answer)?["data"];
-            rows += data.get("result").unwrap_or(data).as_array().context(name)?.len() as u64;
+            let data = &serde_json::from_slice::<Value>(&answer)?["data"];
+            let results = data.get("result").unwrap_or(data).as_array().context(name)?;
+            rows += results.len() as u64;
+            sum += results.iter().map(sum_of).sum::<f64>();
         }
-        timings.push(Timing::new(name, times_ms.split_off(1), rows));
+        panels.push(Panel { timing: Timing::new(name, times_ms.split_off(1), rows), first_ms: times_ms[0], sum });
     }
-    Ok(timings)
+    Ok(panels)
+}
+
+fn sum_of(series: &Value) -> f64 {
+    let points = series["values"].as_array().into_iter().flatten().chain(series.get("value"));
+    points.filter_map(|point| point[1].as_str()?.parse::<f64>().ok()).filter(|value| value.is_finite()).sum()
 }
