@@ -61,7 +61,7 @@ fn compare(column: &dyn Array, operator: Operator, constant: &ScalarValue) -> Op
 }
 
 /// The column of which `expr` is the numeric key.
-fn below_key(expr: &Arc<dyn PhysicalExpr>) -> Option<&Column> {
+pub(super) fn below_key(expr: &Arc<dyn PhysicalExpr>) -> Option<&Column> {
     expr.downcast_ref::<ScalarFunctionExpr>()
         .filter(|call| call.name() == NUMERIC_KEY)?
         .args()
@@ -71,7 +71,11 @@ fn below_key(expr: &Arc<dyn PhysicalExpr>) -> Option<&Column> {
 
 /// Numerics need no key here: those that equal the constant lie between its bytes with the least and with the greatest scale.
 /// `None` unless all lie within their views.
-fn compare_numerics(column: &BinaryViewArray, operator: Operator, constant: &ScalarValue) -> Option<BooleanArray> {
+pub(super) fn compare_numerics(
+    column: &BinaryViewArray,
+    operator: Operator,
+    constant: &ScalarValue,
+) -> Option<BooleanArray> {
     let ScalarValue::BinaryView(Some(bytes)) = constant else { return None };
     let (value, _) = bytes.split_last_chunk::<2>().filter(|_| bytes.len() <= 12 && column.data_buffers().is_empty())?;
     let padded = |rest: u8| u128::from_be_bytes(std::array::from_fn(|at| value.get(at).copied().unwrap_or(rest)));

@@ -1,11 +1,15 @@
 //! `ORDER BY value LIMIT n`: once a sort has n rows, only those matter that come before the last of them. The scan below is told
 //! so while it reads, and decodes the other columns of few rows.
 
+use super::comparisons::{below_key, compare_numerics};
 use super::sequence::{over, source};
 use crate::fragment::parameter;
+use arrow::array::{ArrayRef, AsArray};
+use arrow::buffer::BooleanBuffer;
+use arrow::compute::kernels::cmp::{gt_eq, lt_eq};
 use arrow::datatypes::{DataType, Field};
-use datafusion::common::Result;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, DynamicFilterPhysicalExpr, Literal};
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
@@ -13,7 +17,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use functions::canonical::original;
 use parking_lot::Mutex;
-use proto::{ColumnId, MovingBound, PredicateKind, Scalar};
+use proto::{ColumnId, MovingBound, PredicateKind, Scalar, ValueTest};
 use std::sync::Arc;
 
 /// What a sort with a limit says of its first column.
@@ -58,7 +62,13 @@ impl SortBound {
                 return Ok(TreeNodeRecursion::Continue);
             };
             let value = comparison.right().downcast_ref::<Literal>().map(|literal| literal.value());
-            let value = value.filter(|value| value.data_type() == self.data_type).and_then(parameter::scalar);
+            let value = value.filter(|value| value.data_type() == self.data_type);
+            if let Some(last @ (ScalarValue::BinaryView(Some(_)) | ScalarValue::Decimal128(Some(_), ..))) = value {
+                let bound = NumericBound { last: last.clone(), is_upper: *comparison.op() == Operator::Lt };
+                found = Some(PredicateKind::Test(Arc::new(bound)));
+                return Ok(TreeNodeRecursion::Stop);
+            }
+            let value = value.and_then(parameter::scalar);
             let value = value.filter(|value| !matches!(value, Scalar::Float(value) if value.is_nan()));
             found = value.map(|value| match comparison.op() {
                 Operator::Lt => PredicateKind::Range { min: None, max: Some(value) },
@@ -70,13 +80,35 @@ impl SortBound {
     }
 }
 
+/// The store's own ranges do not cover numerics.
+#[derive(Debug)]
+struct NumericBound {
+    last: ScalarValue,
+    is_upper: bool,
+}
+
+impl ValueTest for NumericBound {
+    fn matches(&self, values: &ArrayRef) -> Option<BooleanBuffer> {
+        let answers = match (values.as_binary_view_opt(), self.is_upper) {
+            (Some(numerics), true) => compare_numerics(numerics, Operator::LtEq, &self.last)?,
+            (Some(numerics), false) => compare_numerics(numerics, Operator::GtEq, &self.last)?,
+            (None, true) => lt_eq(values, &self.last.to_scalar().ok()?).ok()?,
+            (None, false) => gt_eq(values, &self.last.to_scalar().ok()?).ok()?,
+        };
+        Some(answers.values().clone())
+    }
+}
+
 /// The sort over a scan that knows what is not wanted any more. `None` when it wants all rows, or not by a column of a scan.
 ///
 /// # Errors
 /// None that a plan which can be executed would cause.
 pub(super) fn bounded(sort: &SortExec) -> Result<Option<Arc<dyn ExecutionPlan>>> {
     let first = sort.expr().first();
-    let column = original(&first.expr).downcast_ref::<Column>().filter(|_| sort.fetch().is_some());
+    let column = original(&first.expr)
+        .downcast_ref::<Column>()
+        .or_else(|| below_key(&first.expr))
+        .filter(|_| sort.fetch().is_some());
     let Some((scan, at)) = column.and_then(|column| source(sort.input(), column.index())) else { return Ok(None) };
     let Some(condition) = sort.dynamic_expressions_produced().into_iter().next() else { return Ok(None) };
     let bound = |column, field: &Field| SortBound::new(column, field, first, condition);
