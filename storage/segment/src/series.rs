@@ -322,7 +322,7 @@ mod tests {
 
     fn without(entries: RecordBatch, series: u32) -> RecordBatch {
         let kept = (0..HOSTS.len() as u32).filter(|at| *at != series).collect::<UInt32Array>();
-        take_record_batch(&entries, &kept).unwrap()
+        arrow::compute::take_record_batch(&entries, &kept).unwrap()
     }
 
     #[test]
