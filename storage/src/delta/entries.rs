@@ -1,6 +1,6 @@
 //! The frozen entries of a dictionary, in immutable pieces that are read without a lock.
 
-use arrow::array::{Array, ArrayRef, AsArray, StringArray, StringBuilder, UInt32Array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanBufferBuilder, StringArray, StringBuilder, UInt32Array};
 use arrow::compute::{concat, take};
 use proto::{PredicateKind, Scalar};
 use segment::matches;
@@ -89,11 +89,12 @@ impl Entries {
     /// As `matching`, from the code `first` on.
     pub(super) fn matching_from(&self, first: u32, kinds: &[&PredicateKind]) -> Vec<u32> {
         let pieces = self.pieces.iter().filter(|(start, piece)| start + piece.texts.len() as u32 > first);
-        let found = pieces.map(|(start, piece)| (*start, piece.matching(kinds)));
-        found
-            .flat_map(|(start, found)| found.into_iter().map(move |at| start + at))
-            .filter(|code| *code >= first)
-            .collect()
+        let mut codes = Vec::new();
+        for (start, piece) in pieces {
+            let found = piece.matching(kinds);
+            codes.extend(found[found.partition_point(|at| start + at < first)..].iter().map(|at| start + at));
+        }
+        codes
     }
 }
 
@@ -164,9 +165,20 @@ impl Piece {
             let left = segment::skip_scan(test, 0..order.len() as u32, |at| text(&order[at as usize]));
             left.into_iter().flatten().map(|at| order[at as usize]).collect()
         };
-        let mut found = list.map_or_else(in_range, |values| values.iter().filter_map(find).collect());
-        found.sort_unstable();
-        found.dedup();
-        Some(found)
+        Some(ascending(list.map_or_else(in_range, |values| values.iter().filter_map(find).collect()), self.texts.len()))
     }
+}
+
+/// Each of the positions once, in order. They are below `end`.
+fn ascending(mut positions: Vec<u32>, end: usize) -> Vec<u32> {
+    if positions.len() < end / u64::BITS as usize {
+        positions.sort_unstable();
+        positions.dedup();
+        return positions;
+    }
+    let mut bits = BooleanBufferBuilder::new(end);
+    bits.append_n(end, false);
+    positions.drain(..).for_each(|at| bits.set_bit(at as usize, true));
+    positions.extend(bits.finish().set_indices_u32());
+    positions
 }
