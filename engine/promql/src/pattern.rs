@@ -5,17 +5,25 @@
 
 use foldhash::HashSet;
 use regex::{Regex, RegexBuilder};
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// Enough for a list of 30,000 hosts.
 const TEXT_BYTES_MAX: usize = 1 << 20;
 const GROUP: &str = "(?:";
+/// A pattern is kept for later queries if its text, its program and its lazy automaton each fit into so many bytes.
+const KEPT_BYTES_MAX: usize = 64 << 10;
+const KEPT_MAX: usize = 32;
+
+/// The latest small patterns, newest first. Dashboards repeat them, and compiling one takes longer than reading a few series.
+static KEPT: Mutex<VecDeque<Arc<Regex>>> = Mutex::new(VecDeque::new());
 
 /// What a label's whole value must match.
 #[derive(Debug)]
 pub(super) enum Pattern {
     /// Dashboards send lists of thousands of values.
     Values(HashSet<String>),
-    Regex(Regex),
+    Regex(Arc<Regex>),
 }
 
 impl Pattern {
@@ -33,7 +41,10 @@ impl Pattern {
         if let Some(values) = listed_values(&pieces) {
             return Ok(Pattern::Values(values));
         }
-        compile(pieces.iter().map(Piece::translated), compiled_bytes_max).map(Pattern::Regex)
+        let source = anchored(pieces.iter().map(Piece::translated));
+        let kept =
+            (source.len() <= KEPT_BYTES_MAX && KEPT_BYTES_MAX <= compiled_bytes_max).then(|| kept(&source)).flatten();
+        kept.map_or_else(|| compile(&source, compiled_bytes_max).map(Arc::new), Ok).map(Pattern::Regex)
     }
 
     pub(super) fn matches(&self, value: &str) -> bool {
@@ -52,11 +63,29 @@ pub(super) fn capturing(text: &str, compiled_bytes_max: usize) -> Result<Regex, 
         Piece::Capture(None) => "(".to_owned(),
         other => other.translated(),
     });
-    compile(translated, compiled_bytes_max)
+    compile(&anchored(translated), compiled_bytes_max)
 }
 
-fn compile(translated: impl Iterator<Item = String>, bytes_max: usize) -> Result<Regex, String> {
-    let built = RegexBuilder::new(&format!("^(?s:{})$", translated.collect::<String>())).size_limit(bytes_max).build();
+fn anchored(translated: impl Iterator<Item = String>) -> String {
+    format!("^(?s:{})$", translated.collect::<String>())
+}
+
+/// `None` if the pattern is invalid or too large to be kept.
+fn kept(source: &str) -> Option<Arc<Regex>> {
+    let all = || KEPT.lock().unwrap_or_else(PoisonError::into_inner);
+    let known = all().iter().find(|regex| regex.as_str() == source).cloned();
+    known.or_else(|| {
+        let regex =
+            Arc::new(RegexBuilder::new(source).size_limit(KEPT_BYTES_MAX).dfa_size_limit(KEPT_BYTES_MAX).build().ok()?);
+        let mut all = all();
+        all.push_front(Arc::clone(&regex));
+        all.truncate(KEPT_MAX);
+        Some(regex)
+    })
+}
+
+fn compile(source: &str, bytes_max: usize) -> Result<Regex, String> {
+    let built = RegexBuilder::new(source).size_limit(bytes_max).build();
     // The last line of a syntax error says what it is; the others show the translated text.
     built.map_err(|error| error.to_string().lines().last().unwrap_or_default().to_owned())
 }
