@@ -83,6 +83,24 @@ async fn sql_and_remote_write_give_a_series_the_same_key() {
     get().is(200, "CONSTRAINT series_key");
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_policy_that_hides_some_series_of_a_metric_does_not_hide_its_name() {
+    let (_cluster, session, port) = started().await;
+    let get = |path: &str| get_from(port, "localhost", &format!("/api/v1/label/{path}"));
+    send(port, "/api/v1/write", "", &[series("a", &[1.0]), series("b", &[2.0]), series("c", &[3.0])].concat())
+        .is(204, "");
+    session.run("CREATE ROLE viewer LOGIN; GRANT SELECT ON prometheus TO viewer").await;
+    session
+        .run("ALTER TABLE prometheus ENABLE ROW LEVEL SECURITY; CREATE POLICY seen ON prometheus USING (false)")
+        .await;
+    get("job/values").is(200, r#"["a","b","c"]"#);
+    for (policy, job) in [(r#"_series LIKE '%"a"}'"#, "a"), ("value = 2", "b"), (r#"_series > 'up{"job":"b"}'"#, "c")] {
+        session.run(&format!("ALTER POLICY seen ON prometheus USING ({policy})")).await;
+        get("__name__/values?u=viewer").is(200, r#"["up"]"#);
+        get("job/values?u=viewer&match[]=up").is(200, &format!(r#"["{job}"]"#));
+    }
+}
+
 async fn until_queries_run(session: &Session, count: i64) {
     let running = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'panel' AND state = 'active'";
     for _ in 0..5000 {
