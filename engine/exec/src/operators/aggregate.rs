@@ -2,6 +2,7 @@
 //! runs. Stands for an `AggregateExec`, of which it has groups, accumulators, schema and states.
 
 use super::buckets::{HELD_BYTES_MIN, deferred, with_columns};
+use super::comparisons::vectorized;
 use super::dictionary::{is_coded, over_codes, takes_codes};
 use super::distinct::{has_lists, with_short_lists};
 use super::first_values::FirstValues;
@@ -10,6 +11,7 @@ use super::groups::Groups;
 use super::keys::{Grouped, Keys};
 use super::overflow::{merged, states_schema};
 use super::states::{Fold, Runs, fold, masked};
+use super::steps::with_steps;
 use super::substitute::{Operator, Run};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
@@ -223,8 +225,10 @@ impl Table {
             let states = function.state_fields()?;
             let fold = if merges { None } else { fold(function, &input) };
             let fold = fold.and_then(|fold| Some((fold, states.last()?.data_type().clone())));
-            let arguments = arguments.into_iter().map(|argument| over_codes(argument, takes_codes(function)));
+            let arguments =
+                arguments.into_iter().map(|argument| over_codes(with_steps(&argument, given), takes_codes(function)));
             let filter = filter.clone().filter(|_| !merges).map(|filter| over_codes(filter, false)).transpose()?;
+            let filter = filter.map(|filter| vectorized(&with_steps(&filter, given)));
             let formula = if merges { None } else { Formula::of(function, &input, given) };
             Ok(Function {
                 formula,

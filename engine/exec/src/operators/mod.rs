@@ -202,7 +202,7 @@ fn substitute(node: &Plan) -> Result<Option<Plan>> {
             None if let Some(input) = Ungrouped::coded_input(aggregate, &input)? => {
                 SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
             }
-            None if Ungrouped::takes_numerics(aggregate) => {
+            None if Ungrouped::takes_numerics(aggregate) || Ungrouped::takes_steps(aggregate) => {
                 SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
             }
             None => replace_children_if_necessary(Arc::clone(node), vec![input])?,

@@ -2,11 +2,13 @@
 
 use super::Plan;
 use super::buckets::{HELD_BYTES_MIN, deferred, listed, with_columns};
+use super::comparisons::vectorized;
 use super::dictionary::{coded, computes_on_texts, over_codes, takes_codes};
 use super::distinct::{state_of, with_short_lists};
 use super::formula::Formula;
 use super::overflow::{merged, states_schema};
 use super::states::{Fold, Runs, fold};
+use super::steps::{has_steps, with_steps};
 use super::substitute::{Operator, Run};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::compute::filter_record_batch;
@@ -32,6 +34,15 @@ impl Ungrouped {
         aggregate.group_expr().is_true_no_grouping()
             && (formulas(aggregate, &aggregate.input().schema()).iter().any(Option::is_some)
                 || extremes(aggregate).iter().any(Option::is_some))
+    }
+
+    /// Whether it has no groups, and an argument or a FILTER has a step function of time.
+    pub fn takes_steps(aggregate: &AggregateExec) -> bool {
+        let arguments = aggregate.aggr_expr().iter().flat_map(|function| function.expressions());
+        let mut exprs = arguments.chain(aggregate.filter_expr().iter().flatten().cloned());
+        aggregate.group_expr().is_true_no_grouping()
+            && aggregate.mode().input_mode() != AggregateInputMode::Partial
+            && exprs.any(|expr| has_steps(&expr, &aggregate.input().schema()))
     }
 
     /// The aggregate's `input` with codes, if it has no groups, and counts or computes something from the texts of a scan.
@@ -79,10 +90,13 @@ impl Operator for Ungrouped {
         let (given, merges) = (input.schema(), aggregate.mode().input_mode() == AggregateInputMode::Partial);
         let arguments = aggregate_expressions(aggregate.aggr_expr(), aggregate.mode(), 0)?;
         let arguments = arguments.iter().zip(aggregate.aggr_expr());
-        let arguments = arguments
-            .map(|(own, function)| own.iter().map(|it| over_codes(it, &given, takes_codes(function))).collect());
-        let over_codes = |expr: &Arc<dyn PhysicalExpr>| over_codes(expr, &given, false);
-        let filters = aggregate.filter_expr().iter().map(|filter| filter.as_ref().filter(|_| !merges).map(over_codes));
+        let arguments = arguments.map(|(own, function)| {
+            own.iter().map(|it| over_codes(&with_steps(it, &given), &given, takes_codes(function))).collect()
+        });
+        let condition = |expr: &Arc<dyn PhysicalExpr>| {
+            over_codes(expr, &given, false).map(|it| vectorized(&with_steps(&it, &given)))
+        };
+        let filters = aggregate.filter_expr().iter().map(|filter| filter.as_ref().filter(|_| !merges).map(condition));
         let mut work = Work {
             arguments: arguments.collect::<Result<_>>()?,
             formulas: formulas(&aggregate, &given),
