@@ -2,7 +2,7 @@
 //!
 //! With LF or CR LF, nothing after the first record is read here. If lines end in CR alone, each of those is replaced by LF.
 
-use super::{CopyFormat, CopyOptions};
+use super::{CopyFormat, CopyOptions, HeaderLine};
 use proto::{Error, SqlState};
 
 /// Lines end in CR alone if no LF follows the first CR within so many bytes. Otherwise that CR is a part of its line.
@@ -19,6 +19,7 @@ pub(crate) struct LineEnds {
     /// The text format has none.
     quote: Option<u8>,
     escape: u8,
+    has_header: bool,
     found: Option<LineEnd>,
     in_quote: bool,
     is_escaped: bool,
@@ -32,7 +33,8 @@ impl LineEnds {
             CopyFormat::Text => (None, b'\\'),
             CopyFormat::Csv => (Some(options.quote), options.escape),
         };
-        LineEnds { quote, escape, found: None, in_quote: false, is_escaped: false, returns: Vec::new() }
+        let has_header = options.header != HeaderLine::Absent;
+        LineEnds { quote, escape, has_header, found: None, in_quote: false, is_escaped: false, returns: Vec::new() }
     }
 
     pub(crate) fn are_crlf(&self) -> bool {
@@ -57,6 +59,8 @@ impl LineEnds {
                     self.found = Some(if follows_cr { LineEnd::CrLf } else { LineEnd::Lf });
                 }
                 (Some(b'\n'), Some(_)) => return Err(at),
+                // Rows must not be skipped as a part of the header.
+                (_, None) if self.has_header && !self.returns.is_empty() => self.settle(bytes),
                 _ => {}
             }
             at += 1;

@@ -114,6 +114,8 @@ fn lines_may_end_in_a_carriage_return() {
     gives("csv", "text", long.as_bytes(), &long.replace('\r', "\n"));
     let error = copied(&CopyOptions::text(), "text", format!("{long}a\nb\r").as_bytes(), 4096).unwrap_err();
     assert_eq!(error.message, "literal newline found in data");
+    let error = copied(&options("FROM STDIN csv header").unwrap(), "text", b"\"h\"\r\"a\"\n", 1).unwrap_err();
+    assert_eq!(error.message, "unquoted newline found in data");
 }
 
 /// PostgreSQL refuses these.
