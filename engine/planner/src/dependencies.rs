@@ -126,7 +126,12 @@ fn used((name, relation): (RelationName, Relation)) -> (RelationName, Used) {
 
 fn is_unchanged((name, before): &(RelationName, Used), scope: &Scope) -> bool {
     let same_table = |a: &Arc<TableDef>, b: &Arc<TableDef>| {
-        Arc::ptr_eq(a, b) || (a.id == b.id && a.columns == b.columns && a.keys == b.keys && a.partition == b.partition)
+        Arc::ptr_eq(a, b)
+            || (a.id == b.id
+                && a.columns == b.columns
+                && a.keys == b.keys
+                && a.partition == b.partition
+                && a.series_key() == b.series_key())
     };
     match (before, scope.relation(name)) {
         (Used::Table(a), Some(Relation::Table { def: b, .. } | Relation::Past { def: b, .. })) => same_table(a, &b),

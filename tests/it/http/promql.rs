@@ -78,7 +78,10 @@ async fn sql_and_remote_write_give_a_series_the_same_key() {
     session.run(r#"UPDATE prometheus SET labels = '{"job": "b"}'"#).await;
     send(port, "/api/v1/write", "", &series("b", &[2.0])).is(204, "");
     assert_eq!(session.number("SELECT count(*) FROM prometheus").await, 1);
-    assert!(get().is(200, r#"[1,"2"]"#).json()["infos"].is_null());
+    // The later requests use a cached plan.
+    for _ in 0..3 {
+        assert!(get().is(200, r#"[1,"2"]"#).json()["infos"].is_null());
+    }
     session.run("ALTER TABLE prometheus DROP CONSTRAINT series_key").await;
     get().is(200, "CONSTRAINT series_key");
 }
