@@ -57,7 +57,7 @@ pub use matching::{by_code, matches, matches_rows};
 pub use prune::Selection;
 pub use read::{SegmentScan, last_rows, selected, tells_last};
 use series::check_series;
-pub use skip_scan::skip_scan;
+pub use skip_scan::{can_skip, skip_scan};
 pub use sort::check_order;
 use statistics::check_statistics;
 #[cfg(test)]

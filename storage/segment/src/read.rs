@@ -43,7 +43,7 @@ pub struct SegmentScan {
     /// Rows of the segment that are still to be read.
     rows: VecDeque<Range<u32>>,
     checks: Vec<Check>,
-    /// The position of the first sort column and its open predicates, if it has texts and one of these is a range.
+    /// The position of the first sort column and its open predicates, if it has texts and one of these allows a search.
     searched: Option<(usize, Vec<PredicateKind>)>,
     /// With its column's position in the file.
     bound: Option<(usize, MovingBound)>,
@@ -119,7 +119,7 @@ impl SegmentScan {
             let root = segment.root(*first).filter(|root| pages.get(root).is_some_and(ColumnPages::has_texts))?;
             let open = selection.open.iter().map(|at| &predicates[*at]).filter(|predicate| predicate.column == *first);
             let kinds = open.map(|predicate| predicate.kind.clone()).collect::<Vec<_>>();
-            kinds.iter().any(is_range).then_some((root, kinds))
+            kinds.iter().any(|kind| is_range(kind) || super::can_skip(kind)).then_some((root, kinds))
         });
         let checks = selection.open.iter().filter_map(|at| {
             let root = segment.columns.iter().position(|column| column.id == Some(predicates[*at].column))?;

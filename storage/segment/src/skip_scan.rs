@@ -10,6 +10,11 @@ const CREDIT_STEPS: u32 = 128;
 /// A step costs as much as testing this many texts together.
 const STEP_TEXTS: u32 = 8;
 
+/// Whether it is a test that can tell how far to skip.
+pub fn can_skip(kind: &PredicateKind) -> bool {
+    matches!(kind, PredicateKind::Test(test) if test.selector().is_some())
+}
+
 /// The positions that are left to be tested. `text` must ascend within `sorted`.
 pub fn skip_scan<'a>(test: &dyn ValueTest, sorted: Range<u32>, text: impl Fn(u32) -> &'a str) -> Vec<Range<u32>> {
     let (mut left, mut start, mut at, mut steps) = (Vec::new(), sorted.start, sorted.start, 0);

@@ -129,7 +129,7 @@ impl Piece {
             }
             _ => false,
         };
-        if !open.iter().any(|kind| is_searchable(kind))
+        if !open.iter().any(|kind| is_searchable(kind) || segment::can_skip(kind))
             || self.searches_count.fetch_add(1, Ordering::Relaxed) < SEARCHES_MIN
         {
             return None;
