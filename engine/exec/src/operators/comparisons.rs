@@ -86,10 +86,10 @@ pub(super) fn compare_numerics(
         _ => return None,
     };
     let is_within = |view: &u128| (view >> 32_u32).swap_bytes().wrapping_sub(min) <= max - min;
-    let words = column
-        .views()
-        .chunks(64)
-        .map(|views| views.iter().rfold(0, |word: u64, view| 2 * word + u64::from(is_within(view))));
+    let words = column.views().chunks(64).map(|views| {
+        let word: u64 = views.iter().fold(0, |word: u64, view| 2 * word + u64::from(is_within(view)));
+        word.reverse_bits() >> (64 - views.len())
+    });
     let within = BooleanBuffer::new(words.collect::<Vec<u64>>().into(), 0, column.len());
     let is_negated = matches!(operator, Operator::NotEq | Operator::Lt | Operator::Gt);
     Some(BooleanArray::new(if is_negated { !&within } else { within }, column.nulls().cloned()))

@@ -246,7 +246,10 @@ impl Digits {
     }
 
     fn divided_by(self, divisor: &Term, batch: &RecordBatch) -> Option<ArrayRef> {
+        // Dividing a whole column takes as long as dividing a fifth of its rows one by one.
+        let is_sparse = self.nulls.as_ref().is_some_and(|nulls| 5 * nulls.null_count() > 4 * nulls.len());
         if let Term::Constant(divisor) = divisor
+            && !is_sparse
             && let Some((quotients, scales)) = by_constant(&self.values, self.scale, *divisor)
         {
             return Some(with_scales(quotients, scales, self.nulls));
