@@ -130,8 +130,8 @@ fn with_own_entries(parts: &[&Coded]) -> Result<Coded> {
 
 fn recoded(parts: &[&Coded]) -> Result<Coded> {
     let rows = parts.iter().map(|part| part.len()).sum::<usize>();
-    let (mut codes, mut nulls, mut entries) = (vec![0_u32; rows], NullBufferBuilder::new(rows), StringBuilder::new());
-    let (mut known, mut entries_count, mut start) = ([(u32::MAX, 0_u32); KNOWN_CODES], 0, 0);
+    let (mut codes, mut nulls, mut used) = (vec![0_u32; rows], NullBufferBuilder::new(rows), Vec::<&str>::new());
+    let (mut known, mut start) = ([(u32::MAX, 0_u32); KNOWN_CODES], 0);
     for (at, part) in parts.iter().enumerate() {
         if at > 0 && !Arc::ptr_eq(part.values(), parts[at - 1].values()) {
             known.fill((u32::MAX, 0));
@@ -143,9 +143,8 @@ fn recoded(parts: &[&Coded]) -> Result<Coded> {
             }
             let slot = &mut known[old as usize % KNOWN_CODES];
             if slot.0 != old {
-                entries.append_value(texts.value(old as usize));
-                *slot = (old, entries_count);
-                entries_count += 1;
+                *slot = (old, used.len() as u32);
+                used.push(texts.value(old as usize));
             }
             *new = slot.1;
         }
@@ -155,6 +154,8 @@ fn recoded(parts: &[&Coded]) -> Result<Coded> {
         }
         start += part.len();
     }
+    let mut entries = StringBuilder::with_capacity(used.len(), used.iter().map(|text| text.len()).sum());
+    used.into_iter().for_each(|text| entries.append_value(text));
     Ok(Coded::try_new(UInt32Array::new(codes.into(), nulls.finish()), Arc::new(entries.finish()))?)
 }
 
