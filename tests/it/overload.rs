@@ -312,7 +312,7 @@ async fn unread_results_take_little_memory_and_others_work_on() {
     }
     let took = cluster.peak_memory_mib() - before;
     println!("{took} MiB for {CURSORS} cursors");
-    assert!(took < 8 * CURSORS as u64);
+    assert!(took < 5 * CURSORS as u64);
     let (sql, expected) = &large(ROWS)[0];
     assert!(right_or_out_of_memory(&session, sql, expected).await.is_ok());
     let rest = reader.run(&format!("MOVE ALL FROM c{}", CURSORS / 2)).await;
