@@ -313,9 +313,20 @@ pub fn processor_time(id: u32) -> Result<Duration> {
 }
 
 /// The most memory that a process has had resident so far.
-pub fn peak_mib(id: u32) -> u64 {
+fn peak_mib(id: u32) -> u64 {
+    status_mib(id, "VmHWM:")
+}
+
+/// The sum of the peaks of processes that run one program. They share its pages, so only the largest mapping of them counts.
+pub fn joint_peak_mib(ids: &[u32]) -> u64 {
+    let mapped = ids.iter().map(|id| status_mib(*id, "RssFile:")).collect::<Vec<_>>();
+    let own = ids.iter().zip(&mapped).map(|(id, mapped)| peak_mib(*id).saturating_sub(*mapped)).sum::<u64>();
+    own + mapped.into_iter().max().unwrap_or(0)
+}
+
+fn status_mib(id: u32, label: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();
-    let line = status.lines().find(|line| line.starts_with("VmHWM:"));
+    let line = status.lines().find(|line| line.starts_with(label));
     let kib = line.and_then(|line| line.split_whitespace().nth(1)).and_then(|kib| kib.parse::<u64>().ok());
     kib.unwrap_or(0) >> 10
 }

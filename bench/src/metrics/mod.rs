@@ -6,7 +6,7 @@ mod peers;
 mod samples;
 
 use crate::args::MetricsArgs;
-use crate::cluster::{Cluster, Mode, peak_mib, processor_time};
+use crate::cluster::{Cluster, Mode, joint_peak_mib, processor_time};
 use crate::load::{connect, value};
 use crate::report::cell;
 use anyhow::{Result, ensure};
@@ -23,7 +23,7 @@ const AFTERMATH: Duration = Duration::from_secs(5);
 /// One column of the report.
 struct Measured {
     name: &'static str,
-    /// Samples a second, microseconds of processor time for a sample, and the sum of the processes' peak memory in MiB.
+    /// Samples a second, microseconds of processor time for a sample, and the processes' joint peak memory in MiB.
     write: Option<[f64; 3]>,
     panels: Vec<Panel>,
 }
@@ -74,7 +74,7 @@ async fn measure(name: &'static str, addr: SocketAddr, processes: &[u32], scrape
     let rate = scrapes.samples as f64 / started.elapsed().as_secs_f64();
     tokio::time::sleep(AFTERMATH).await;
     let sample_us = (used()? - before).as_secs_f64() * 1e6 / scrapes.samples as f64;
-    let mib = processes.iter().map(|id| peak_mib(*id)).sum::<u64>();
+    let mib = joint_peak_mib(processes);
     println!("{name}: {rate:.0} samples/s, {sample_us:.2} µs for a sample, {mib} MiB");
     Ok(Measured { name, write: Some([rate, sample_us, mib as f64]), panels: panels::time(addr, scrapes).await? })
 }
