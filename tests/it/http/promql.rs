@@ -89,7 +89,7 @@ async fn sql_and_remote_write_give_a_series_the_same_key() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_policy_that_hides_some_series_of_a_metric_does_not_hide_its_name() {
     let (_cluster, session, port) = started().await;
-    let get = |path: &str| get_from(port, "localhost", &format!("/api/v1/label/{path}"));
+    let get = |path: &str| get_from(port, "localhost", &format!("/db/postgres/api/v1/label/{path}"));
     send(port, "/api/v1/write", "", &[series("a", &[1.0]), series("b", &[2.0]), series("c", &[3.0])].concat())
         .is(204, "");
     session.run("CREATE ROLE viewer LOGIN; GRANT SELECT ON prometheus TO viewer").await;
