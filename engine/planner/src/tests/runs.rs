@@ -283,14 +283,15 @@ async fn on_first_node(cluster: &Arc<Cluster>, sql: &str) -> Option<Arc<dyn Exec
 }
 
 #[tokio::test]
-async fn aggregations_by_one_set_of_keys_are_ours() {
+async fn aggregations_with_keys_are_ours() {
     let cluster = cluster(100, Order::Series, 1);
     for (sql, replaced) in [
         ("SELECT device, avg(temp) FROM conditions GROUP BY device", true),
         ("SELECT time_bucket('1 hour', time), host, avg(temp) FROM conditions WHERE temp > 1 GROUP BY 1, 2", true),
         ("SELECT DISTINCT host FROM conditions", true),
         ("SELECT sum(temp) FROM conditions", false),
-        ("SELECT host, device, count(*) FROM conditions GROUP BY ROLLUP (host, device)", false),
+        ("SELECT host, device, count(*) FROM conditions GROUP BY ROLLUP (host, device)", true),
+        ("SELECT host, array_agg(device) FROM conditions GROUP BY ROLLUP (host)", false),
     ] {
         let found = on_first_node(&cluster, sql).await;
         assert_eq!(found.is_some(), replaced, "{sql}");
