@@ -1,7 +1,7 @@
 //! Keeps the column `_series` in step with `metric` and `labels`, in a table whose constraint asks for that.
 //!
-//! A row with a metric and an object of labels has the key of that label set. Other rows mostly come by line protocol, and their keys
-//! are all that tells them apart. So they keep their keys, behind a prefix that makes each a foreign key within the range of its metric.
+//! A row with a metric and an object of labels has the key of that label set, unless it comes with a foreign key, as by line protocol.
+//! Such keys may be all that tells rows apart. So they are kept, behind a prefix that puts them within the range of their metric.
 
 use crate::key::{Members, key_of, labels_of_columns};
 use crate::{KEY, LABELS, METRIC};
@@ -56,11 +56,13 @@ fn right_keys(given: &ArrayRef, metrics: &ArrayRef, labels: &ArrayRef) -> std::r
     let (mut keys, mut known) = (StringBuilder::new(), HashMap::<(&str, &str), String>::default());
     for ((given, metric), labels) in given.iter().zip(&metrics).zip(&labels) {
         match (metric, labels.filter(|labels| labels.starts_with('{')), given) {
-            (Some(metric), Some(labels), _) => {
+            (Some(metric), Some(labels), _)
+                if given.is_none_or(|key| key.is_empty() || Members::of_key(key).is_some()) =>
+            {
                 let key = known.entry((metric, labels)).or_insert_with(|| key_of(&labels_of_columns(metric, labels)));
                 keys.append_value(key.as_str());
             }
-            (Some(metric), None, _) => {
+            (Some(metric), ..) => {
                 let (prefix, given) = (format!("{metric}{{}}"), given.unwrap_or_default());
                 keys.append_value([prefix.as_str(), given.strip_prefix(prefix.as_str()).unwrap_or(given)].concat());
             }

@@ -262,6 +262,7 @@ impl RowRules {
         }
         let mut rows = self.triggers.applied(rows)?;
         if let Some((places, expressions)) = &self.computed {
+            rows = self.with_series_keys(rows)?;
             rows = self.coercion().replaced(&rows, places, &expressions.values_alone(&rows)?)?;
         }
         if let Some(checks) = &self.checks {
@@ -277,6 +278,7 @@ impl RowRules {
     /// `23514` for the first row that a constraint does not let in; of evaluating an expression.
     pub async fn completed(&self, session: &mut Session, mut rows: RecordBatch) -> Result<RecordBatch> {
         if let Some((places, expressions)) = &self.computed {
+            rows = self.with_series_keys(rows)?;
             let values = expressions.values(session, &rows).await?;
             rows = self.coercion().replaced(&rows, places, &values)?;
         }
@@ -287,6 +289,7 @@ impl RowRules {
         Ok(rows)
     }
 
+    /// It runs before and after the generated columns, because each may be made from the other.
     fn with_series_keys(&self, rows: RecordBatch) -> Result<RecordBatch> {
         let Some((place, keys)) = samples::constraint::computed_keys(&self.table, &rows)? else { return Ok(rows) };
         self.coercion().replaced(&rows, &[place], &[keys])
