@@ -102,7 +102,12 @@ impl Sequencer {
             log.sync(log.append(&record)?).await?;
             machine.apply(&record)?;
         }
+        let has_history = machine.history.is_some();
         let sequencer = Arc::new(Sequencer::new(clock, options, log, machine, epoch, connector));
+        // The log keeps changes to the catalog only from its first record of the history on.
+        if !has_history {
+            sequencer.record_history().await;
+        }
         let checked = sequencer.watch();
         sequencer.advance_horizon();
         sequencer.announce_indexes();
