@@ -50,7 +50,7 @@ pub struct Collector {
     /// A listing keeps these instead of series.
     items: HashSet<String>,
     bytes: usize,
-    pub(crate) has_foreign_key: bool,
+    pub(crate) has_opaque_key: bool,
 }
 
 impl Collector {
@@ -155,7 +155,7 @@ impl Collector {
     pub(crate) async fn read_keys(&mut self) {
         for (number, series) in self.series.iter_mut().enumerate() {
             series.labels = series.labels.take().or_else(|| labels_of_key(&series.name));
-            self.has_foreign_key |= series.labels.is_none();
+            self.has_opaque_key |= series.labels.is_none();
             if (number + 1).is_multiple_of(SERIES_PER_TURN) {
                 tokio::task::yield_now().await;
             }
@@ -166,7 +166,7 @@ impl Collector {
         let names = Names::of(rows, identity)?;
         self.enter(&names);
         let (mut next, mut known) = (0, None::<&str>);
-        while next < rows.num_rows() && !self.has_foreign_key {
+        while next < rows.num_rows() && !self.has_opaque_key {
             let row = next;
             next = names.run_end(row);
             let key = names.key(row);
@@ -208,7 +208,7 @@ impl Collector {
 
     fn list_labels(&mut self, labels: Option<Labels>, listing: &Listing) {
         match (labels, listing) {
-            (None, _) => self.has_foreign_key = true,
+            (None, _) => self.has_opaque_key = true,
             (Some(labels), Listing::Series) => self.list(labels.encoded()),
             (Some(labels), Listing::Names) => labels.iter().for_each(|(name, _)| self.list(name)),
             (Some(labels), Listing::Values(name)) => self.list(labels.get(name)),
@@ -228,7 +228,7 @@ impl Collector {
         if other.series.len() + other.items.len() > self.series.len() + self.items.len() {
             std::mem::swap(self, &mut other);
         }
-        self.has_foreign_key |= other.has_foreign_key;
+        self.has_opaque_key |= other.has_opaque_key;
         other.items.into_iter().for_each(|item| self.list(&item));
         for series in other.series {
             match self.by_name.get(&series.name).copied() {
@@ -336,7 +336,7 @@ impl<'a> Names<'a> {
         self.second.is_none().then(|| self.first.text(row))
     }
 
-    /// `None` for a foreign key.
+    /// `None` for an opaque key.
     fn labels(&self, row: usize) -> Option<Labels> {
         match &self.second {
             None => labels_of_key(self.first.text(row)),

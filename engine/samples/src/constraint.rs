@@ -1,6 +1,6 @@
 //! Keeps the column `_series` in step with `metric` and `labels`, in a table whose constraint asks for that.
 //!
-//! A row with a metric and an object of labels has the key of that label set, unless it comes with a foreign key, as by line protocol.
+//! A row with a metric and an object of labels has the key of that label set, unless it comes with an opaque key, as by line protocol.
 //! Such keys may be all that tells rows apart. So they are kept, behind a prefix that puts them within the range of their metric.
 
 use crate::key::{Members, key_of, labels_of_columns};

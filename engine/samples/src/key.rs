@@ -1,7 +1,7 @@
 //! Label sets in their stored forms, read in place.
 //!
 //! A key is the metric's name and a JSON object without spaces, sorted by name and without empty values:
-//! `up{"instance":"a:9100","job":"node"}`. Any other text in the column is a *foreign* key, which SQL or line protocol has written.
+//! `up{"instance":"a:9100","job":"node"}`. Any other text in the column is an *opaque* key, which SQL or line protocol has written.
 
 use promql::{Labels, NAME};
 use serde_json::{Map, Value};
@@ -20,7 +20,7 @@ pub(crate) struct Members<'a> {
 }
 
 impl<'a> Members<'a> {
-    /// Also returns the metric's name. `None` for a key that is foreign at first sight.
+    /// Also returns the metric's name. `None` for a key that is opaque at first sight.
     pub fn of_key(key: &'a str) -> Option<(&'a str, Members<'a>)> {
         let brace = memchr::memchr(b'{', key.as_bytes())?;
         let (metric, rest) = (&key[..brace], &key[brace + 1..]);
@@ -106,7 +106,7 @@ pub(crate) fn write_object<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>, 
     out.push('}');
 }
 
-/// `None` for a foreign key.
+/// `None` for an opaque key.
 pub(crate) fn labels_of_key(key: &str) -> Option<Labels> {
     let (metric, mut members) = Members::of_key(key)?;
     let mut pairs = Vec::<Pair<'_>>::with_capacity(12);

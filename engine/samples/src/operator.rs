@@ -174,8 +174,8 @@ impl Run {
         let mut all = collectors.pop().unwrap_or_default();
         collectors.into_iter().for_each(|other| all.merge(other));
         all.read_keys().await;
-        if all.has_foreign_key {
-            return Ok((Box::new([Part::ForeignKey].into_iter()), Vec::new()));
+        if all.has_opaque_key {
+            return Ok((Box::new([Part::OpaqueKey].into_iter()), Vec::new()));
         }
         let (Goal::Leaf(leaf), true) = (&self.task.goal, self.mode.has_whole_series) else {
             return Ok((Box::new(all.into_parts()), accounts));
@@ -191,7 +191,7 @@ impl Run {
 
     async fn collected(self: Arc<Self>, mut input: SendableRecordBatchStream) -> proto::Result<(Collector, Account)> {
         let (mut collector, account) = (Collector::default(), Account::new(&self.context));
-        while !collector.has_foreign_key
+        while !collector.has_opaque_key
             && let Some(rows) = input.try_next().await.map_err(from_datafusion)?
         {
             let _busy = self.busy.timer();

@@ -19,7 +19,7 @@ pub enum Part {
     /// An item of a listing.
     Item(String),
     /// A key had another form than ours, so the other parts of this scan are of no use.
-    ForeignKey,
+    OpaqueKey,
     /// The first part of an answer.
     Head { kind: Kind, warnings: Vec<String>, infos: Vec<String> },
     /// A series of an answer.

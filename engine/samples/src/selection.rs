@@ -159,7 +159,7 @@ impl Compiled {
         members.is_complete().then_some(hash)
     }
 
-    /// A foreign key is kept, for the operator to notice it. `accepted` is the last metric that matched.
+    /// An opaque key is kept, for the operator to notice it. `accepted` is the last metric that matched.
     pub(crate) fn judge_key<'a>(&self, key: &'a str, accepted: &mut Option<&'a str>) -> Verdict {
         let Some((metric, members)) = Members::of_key(key) else { return Verdict::Kept };
         if *accepted != Some(metric) && !self.metric.matches_with(|_| metric) {

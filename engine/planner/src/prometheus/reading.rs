@@ -48,7 +48,7 @@ struct Merged {
 
 /// Why a selector's results are not complete.
 enum Stop {
-    ForeignKey,
+    OpaqueKey,
     /// Fewer series at a time might help.
     Scan(Error),
     Merge(Error),
@@ -115,7 +115,7 @@ impl Reading {
                 let parts = self.scan(&task, identity, &times_ms).await?;
                 match merged.add(parts, Account::new(&self.context)).await {
                     Ok(()) => continue,
-                    Err(Stop::ForeignKey) => identity = Identity::MetricAndLabels,
+                    Err(Stop::OpaqueKey) => identity = Identity::MetricAndLabels,
                     Err(Stop::Scan(error)) if error.code == SqlState::OUT_OF_MEMORY && count < SHARES_MAX => {
                         count *= SHARES_FACTOR
                     }
@@ -151,8 +151,8 @@ impl Merged {
         let mut series = Collector::default();
         while let Some(batch) = parts.try_next().await.map_err(Stop::Scan)? {
             for part in read_parts(&batch).map_err(Stop::Merge)? {
-                if matches!(part, Part::ForeignKey) {
-                    return Err(Stop::ForeignKey);
+                if matches!(part, Part::OpaqueKey) {
+                    return Err(Stop::OpaqueKey);
                 }
                 self.take(part, &mut series).map_err(Stop::Merge)?;
             }
