@@ -11,6 +11,7 @@
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
 //! `steps` computes a function of time once for each hour, day or bucket, and `word_search` is a quicker `ILIKE`.
 //! `scan_predicates` passes the conditions of a filter to the store, and `from_metadata` aggregates rows without reading them.
+//! `quotients` divides numerics for `formula`, and `first_values` keeps the value that each group shows.
 //! `coded_answer` sends texts with their dictionaries.
 
 mod aggregate;
