@@ -57,8 +57,8 @@ mod import_database;
 mod indexes;
 mod jobs;
 mod join_order;
-#[cfg(feature = "failpoints")]
 mod keyed_writes;
+#[cfg(feature = "failpoints")]
 mod killpoints;
 mod large_results;
 mod large_statements;
