@@ -28,18 +28,31 @@ tar -C "$out" --owner=0 --group=0 -czf "$out/$name.tar.gz" "$name"
 echo "$out/$name.tar.gz"
 if command -v dpkg-deb >/dev/null; then
     mkdir "$root/DEBIAN"
+    # The newest version among the symbols that the binary takes from the C library. objdump comes with the linker.
+    libc="$(objdump -p "$root/usr/bin/seriatim" | sed -n 's/.*GLIBC_\([0-9][0-9.]*\)$/\1/p' | sort -V | tail -n 1)"
     cat >"$root/DEBIAN/control" <<END
 Package: seriatim
 Version: $version
 Architecture: $(dpkg --print-architecture)
 Maintainer: Seriatim developers <seriatim@localhost>
-Depends: libc6
+Depends: libc6 (>= ${libc:?})
 Section: database
 Priority: optional
 Description: Distributed time-series database
  Hypertables over several plain machines, SQL through PostgreSQL and Arrow Flight clients.
 END
     printf '/etc/seriatim/%s.toml\n' embedded server coordinator node >"$root/DEBIAN/conffiles"
+    # Servers are not restarted, because those of a cluster must restart one at a time.
+    for script in postinst postrm; do
+        cat >"$root/DEBIAN/$script" <<'END'
+#!/bin/sh
+set -e
+if [ -d /run/systemd/system ]; then
+    systemctl daemon-reload || true
+fi
+END
+        chmod 755 "$root/DEBIAN/$script"
+    done
     dpkg-deb --root-owner-group --build "$root" "$out/$name.deb" >/dev/null
     echo "$out/$name.deb"
 fi
