@@ -3,7 +3,8 @@
 //! A heartbeat carries the leader's clock, and its answer brings it back. Who answered votes for nobody else until an
 //! election timeout later; when a majority did, nobody else leads for so long. Time counts from when the heartbeat was
 //! sent, on the leader's clock, however long the answer took. It is what catalogs may be read on (`Leadership::wait_for_lease`);
-//! rows need none of it, because nodes refuse who was replaced.
+//! rows need none of it, because nodes refuse who was replaced. Election timeouts may differ, so an answer also says for how
+//! long its member keeps that promise, and the shorter time counts.
 //!
 //! The watchdog has a thread of its own: that of the rounds may sit in a write which does not end, on a disk that is full
 //! or does not answer, while the others, who hear nothing, elect another.
@@ -25,17 +26,20 @@ pub(super) const LEASE_TICKS: u32 = ELECTION_TICKS - 2;
 /// Behind the end of a lease, until the leadership ends: by then the others have elected another, if they can.
 const SILENCE_TICKS: u32 = 2 * ELECTION_TICKS - LEASE_TICKS;
 
-/// When the last heartbeat was sent that a member has answered, by member.
+/// Until when each member votes for nobody else, on the leader's clock.
 #[derive(Default)]
 pub(super) struct Heard(BTreeMap<u64, Duration>);
 
 impl Heard {
     /// Of an answer in this term.
-    pub(super) fn note(&mut self, answer: &Message) {
+    pub(super) fn note(&mut self, answer: &Message, tick: Duration) {
         let sent = <[u8; 8]>::try_from(&answer.context[..]).map(u64::from_le_bytes).map(Duration::from_nanos);
         let Ok(sent) = sent else { return };
-        let last = self.0.entry(answer.from).or_default();
-        *last = sent.max(*last);
+        let own = tick * LEASE_TICKS;
+        // The previous release names no time.
+        let promised = if answer.reject_hint == 0 { own } else { own.min(Duration::from_nanos(answer.reject_hint)) };
+        let until = self.0.entry(answer.from).or_default();
+        *until = (sent + promised).max(*until);
     }
 
     pub(super) fn keep_only(&mut self, voters: &[u64]) {
@@ -43,21 +47,27 @@ impl Heard {
     }
 
     /// Until when nobody else leads.
-    pub(super) fn lease_end(&self, voters: usize, tick: Duration) -> Option<Duration> {
-        let mut sent = self.0.values().copied().collect::<Vec<_>>();
-        sent.sort_unstable();
+    pub(super) fn lease_end(&self, voters: usize) -> Option<Duration> {
+        let mut ends = self.0.values().copied().collect::<Vec<_>>();
+        ends.sort_unstable();
         // So many others are a majority with us.
         let others = voters / 2;
-        let oldest = sent.len().checked_sub(others).and_then(|at| sent.get(at));
-        oldest.map(|sent| *sent + tick * LEASE_TICKS)
+        ends.len().checked_sub(others).and_then(|at| ends.get(at)).copied()
     }
 }
 
-/// Has a heartbeat say when it was sent.
-pub(super) fn stamp(message: &mut Message, now: Duration) {
-    if message.get_msg_type() == MessageType::MsgHeartbeat {
-        let now_ns = u64::try_from(now.as_nanos()).expect("a process does not run for centuries");
-        message.context = Bytes::copy_from_slice(&now_ns.to_le_bytes());
+/// Has a heartbeat say when it was sent, and its answer for how long a lease may count on it.
+pub(super) fn stamp(message: &mut Message, now: Duration, tick: Duration) {
+    match message.get_msg_type() {
+        MessageType::MsgHeartbeat => {
+            let now_ns = u64::try_from(now.as_nanos()).expect("a process does not run for centuries");
+            message.context = Bytes::copy_from_slice(&now_ns.to_le_bytes());
+        }
+        // The algorithm does not use this field in such an answer.
+        MessageType::MsgHeartbeatResponse => {
+            message.reject_hint = u64::try_from((tick * LEASE_TICKS).as_nanos()).unwrap_or(u64::MAX);
+        }
+        _ => {}
     }
 }
 
@@ -108,18 +118,32 @@ mod tests {
     fn a_lease_counts_from_the_oldest_word_that_a_majority_has_answered() {
         let mut heard = Heard::default();
         let lease = Duration::from_millis(800);
-        assert_eq!(heard.lease_end(3, TICK), None, "nobody has answered");
+        assert_eq!(heard.lease_end(3), None, "nobody has answered");
         let mut answer = |member, ms| {
             let mut message = Message { from: member, ..Message::default() };
             message.set_msg_type(MessageType::MsgHeartbeat);
-            stamp(&mut message, Duration::from_millis(ms));
-            heard.note(&message);
-            (heard.lease_end(3, TICK), heard.lease_end(5, TICK))
+            stamp(&mut message, Duration::from_millis(ms), TICK);
+            heard.note(&message, TICK);
+            (heard.lease_end(3), heard.lease_end(5))
         };
         assert_eq!(answer(2, 500), (Some(Duration::from_millis(500) + lease), None));
         assert_eq!(answer(2, 300).0, Some(Duration::from_millis(500) + lease), "an answer that came late");
         let (of_three, of_five) = answer(3, 700);
         assert_eq!(of_three, Some(Duration::from_millis(700) + lease), "one of the others is enough");
         assert_eq!(of_five, Some(Duration::from_millis(500) + lease), "two must have answered");
+    }
+
+    #[test]
+    fn a_lease_is_no_longer_than_the_election_timeout_of_either_member() {
+        let sent = Duration::from_secs(7);
+        for (leader_tick, follower_tick) in [(4 * TICK, TICK), (TICK, 4 * TICK)] {
+            let (mut heard, mut message) = (Heard::default(), Message { from: 2, ..Message::default() });
+            message.set_msg_type(MessageType::MsgHeartbeat);
+            stamp(&mut message, sent, leader_tick);
+            message.set_msg_type(MessageType::MsgHeartbeatResponse);
+            stamp(&mut message, Duration::ZERO, follower_tick);
+            heard.note(&message, leader_tick);
+            assert_eq!(heard.lease_end(3), Some(sent + Duration::from_millis(800)));
+        }
     }
 }

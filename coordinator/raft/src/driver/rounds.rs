@@ -216,8 +216,8 @@ impl<M: StateMachine> Rounds<M> {
                 && message.term == leadership.term
                 && voters.contains(&message.from)
         };
-        messages.iter().filter(is_answer).for_each(|answer| self.heard.note(answer));
-        let Some(end) = self.heard.lease_end(voters.len(), self.ticks.interval) else { return };
+        messages.iter().filter(is_answer).for_each(|answer| self.heard.note(answer, self.ticks.interval));
+        let Some(end) = self.heard.lease_end(voters.len()) else { return };
         leadership.progress.send_if_modified(|progress| {
             let longer = end > progress.assured_until;
             progress.assured_until = end.max(progress.assured_until);
@@ -291,7 +291,7 @@ impl<M: StateMachine> Rounds<M> {
 
     fn send(&self, messages: Vec<Message>) -> Result<()> {
         for mut message in messages {
-            lease::stamp(&mut message, self.ticks.clock.elapsed());
+            lease::stamp(&mut message, self.ticks.clock.elapsed(), self.ticks.interval);
             let bytes = message.write_to_bytes();
             let bytes = bytes.map_err(|e| Error::internal(format!("a message cannot be written: {e}")))?;
             let outbox = self.outbox.as_ref().expect("who is alone has nobody to send to");
