@@ -6,13 +6,13 @@ import { count, literal, size } from "./values.js";
 
 /** @import { Row } from "./server.js" */
 
-const NAME = "quote_ident(hypertable_schema) || '.' || quote_ident(hypertable_name)";
+const NAME = "pg_catalog.quote_ident(hypertable_schema) || '.' || pg_catalog.quote_ident(hypertable_name)";
 const HYPERTABLES = `SELECT ${NAME} FROM timescaledb_information.hypertables WHERE num_chunks > 0 ORDER BY num_chunks DESC, 1`;
 const SLICES_MAX = 200;
 
 /** @param {string} table */
 const replicasOf = (table) => `SELECT * FROM (
-  SELECT dense_rank() OVER (ORDER BY c.range_start DESC, c.range_start_integer DESC) AS age, r.node_name, c.chunk_name,
+  SELECT pg_catalog.dense_rank() OVER (ORDER BY c.range_start DESC, c.range_start_integer DESC) AS age, r.node_name, c.chunk_name,
     coalesce(c.range_start::text, c.range_start_integer::text) AS since, coalesce(c.range_end::text, c.range_end_integer::text) AS until,
     CASE WHEN r.node_up THEN r.state ELSE 'away' END AS state, c.is_compressed, r.num_rows, r.total_bytes
   FROM timescaledb_information.chunks c JOIN seriatim_information.replicas r ON r.chunk_name = c.chunk_name WHERE ${NAME} = ${literal(table)}

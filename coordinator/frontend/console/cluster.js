@@ -6,11 +6,13 @@ import { lookUp } from "./server.js";
 import { showTable } from "./table.js";
 import { count, size, withoutFraction } from "./values.js";
 
-const NODES = `SELECT n.node_name AS "Node", CASE WHEN n.node_up THEN 'up' ELSE 'down' END AS "State", count(r.state) AS "Replicas",
-    count(CASE WHEN r.state <> 'in sync' OR NOT r.node_up THEN 1 END) AS "Behind or away", sum(r.total_bytes) AS "Disk"
+const NODES = `SELECT n.node_name AS "Node", CASE WHEN n.node_up THEN 'up' ELSE 'down' END AS "State", pg_catalog.count(r.state) AS "Replicas",
+    pg_catalog.count(CASE WHEN r.state <> 'in sync' OR NOT r.node_up THEN 1 END) AS "Behind or away", pg_catalog.sum(r.total_bytes) AS "Disk"
   FROM timescaledb_information.data_node n LEFT JOIN seriatim_information.replicas r ON r.node_name = n.node_name GROUP BY 1, 2 ORDER BY 1`;
-const TABLES = `SELECT table_schema || '.' || table_name AS "Table", count(*) AS "Chunks", min(copies) AS "Fewest copies", sum(n) AS "Rows", sum(bytes) AS "Disk"
-  FROM (SELECT table_schema, table_name, count(CASE WHEN state = 'in sync' AND node_up THEN 1 END) AS copies, max(num_rows) AS n, sum(total_bytes) AS bytes
+const TABLES = `SELECT table_schema || '.' || table_name AS "Table", pg_catalog.count(*) AS "Chunks", pg_catalog.min(copies) AS "Fewest copies",
+    pg_catalog.sum(n) AS "Rows", pg_catalog.sum(bytes) AS "Disk"
+  FROM (SELECT table_schema, table_name, pg_catalog.count(CASE WHEN state = 'in sync' AND node_up THEN 1 END) AS copies,
+      pg_catalog.max(num_rows) AS n, pg_catalog.sum(total_bytes) AS bytes
     FROM seriatim_information.replicas GROUP BY table_schema, table_name, chunk_name) chunks GROUP BY 1 ORDER BY 1`;
 const JOBS = `SELECT j.application_name AS "Job", j.hypertable_name AS "Table", j.schedule_interval AS "Every", s.last_run_status AS "Last run",
     s.total_failures AS "Failures", s.next_start AS "Next start"

@@ -11,10 +11,11 @@ import { count } from "./values.js";
 
 const COLUMNS = `SELECT n.nspname, c.relname, c.oid::regclass::text,
     CASE WHEN h.hypertable_name IS NOT NULL THEN 'hypertable' WHEN c.relkind IN ('v', 'm') THEN 'view' ELSE 'table' END,
-    a.attname, quote_ident(a.attname), format_type(a.atttypid, a.atttypmod)
+    a.attname, pg_catalog.quote_ident(a.attname), pg_catalog.format_type(a.atttypid, a.atttypmod)
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_attribute a ON a.attrelid = c.oid
     LEFT JOIN timescaledb_information.hypertables h ON h.hypertable_schema = n.nspname AND h.hypertable_name = c.relname
-  WHERE c.relkind IN ('r', 'p', 'v', 'm') AND a.attnum > 0 AND NOT a.attisdropped AND has_any_column_privilege(c.oid, 'SELECT, INSERT, UPDATE')
+  WHERE c.relkind IN ('r', 'p', 'v', 'm') AND a.attnum > 0 AND NOT a.attisdropped
+    AND pg_catalog.has_any_column_privilege(c.oid, 'SELECT, INSERT, UPDATE')
     AND n.nspname !~ '^(pg_|_?timescaledb_|information_schema$|seriatim_information$)'
   ORDER BY n.nspname <> 'public', n.nspname, c.relname, a.attnum`;
 const SHOWN_MAX = 200;

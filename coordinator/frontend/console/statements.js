@@ -6,11 +6,12 @@ import { showTable } from "./table.js";
 import { literal, withoutFraction } from "./values.js";
 import { openStatement } from "./workbench.js";
 
-const RUNNING = `SELECT query_start AS "Action", pid AS "Process", round(extract(epoch FROM now() - query_start), 1) AS "Seconds",
+const RUNNING = `SELECT query_start AS "Action", pid AS "Process",
+    pg_catalog.round(extract(epoch FROM pg_catalog.now() - query_start), 1) AS "Seconds",
     query AS "Statement", usename AS "Role", datname AS "Database", state AS "State", wait_event AS "Waits for"
-  FROM pg_stat_activity WHERE state <> 'idle' AND pid <> pg_backend_pid() ORDER BY query_start`;
+  FROM pg_stat_activity WHERE state <> 'idle' AND pid <> pg_catalog.pg_backend_pid() ORDER BY query_start`;
 const SLOW = `SELECT query AS "Plan", duration_ms AS "ms", query AS "Statement", usename AS "Role", started AS "Started"
-  FROM seriatim_information.slow_queries WHERE datname = current_database() AND query NOT LIKE '${OWN_MARK}%' ORDER BY duration_ms DESC`;
+  FROM seriatim_information.slow_queries WHERE datname = pg_catalog.current_database() AND query NOT LIKE '${OWN_MARK}%' ORDER BY duration_ms DESC`;
 
 /** @type {import("./table.js").Formats} */
 const FORMATS = {
@@ -26,7 +27,7 @@ const FORMATS = {
  * @param {string} started
  */
 async function cancel(pid, started) {
-  await lookUp(`SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = ${pid} AND query_start = ${literal(started)}`);
+  await lookUp(`SELECT pg_catalog.pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = ${pid} AND query_start = ${literal(started)}`);
   await showRunning();
 }
 
