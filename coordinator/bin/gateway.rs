@@ -45,19 +45,26 @@ impl Gateway {
     }
 
     async fn serve(&self, leases: &mut Leases, duties: &mut JoinSet<()>) -> anyhow::Error {
+        let mut is_starting = true;
         loop {
-            if let Err(error) = self.serve_next(leases, duties).await {
+            if let Err(error) = self.serve_next(leases, duties, &mut is_starting).await {
                 return error;
             }
         }
     }
 
-    async fn serve_next(&self, leases: &mut Leases, duties: &mut JoinSet<()>) -> anyhow::Result<()> {
+    /// `is_starting` holds until the process has applied its password.
+    async fn serve_next(
+        &self,
+        leases: &mut Leases,
+        duties: &mut JoinSet<()>,
+        is_starting: &mut bool,
+    ) -> anyhow::Result<()> {
         let cluster = leases.renew().await.context("the coordinator cannot go on")?;
         while let Some(ended) = duties.try_join_next() {
             ended.context("a task of the leader ended badly")?;
         }
-        while let Err(error) = self.attach(&cluster).await {
+        while let Err(error) = self.attach(&cluster, is_starting).await {
             if self.options.group.is_none() || is_final(&error) {
                 return Err(error);
             }
@@ -74,18 +81,25 @@ impl Gateway {
     }
 
     /// A new leader first prepares the cluster for all servers.
-    async fn attach(&self, cluster: &Arc<Cluster>) -> anyhow::Result<()> {
+    async fn attach(&self, cluster: &Arc<Cluster>, is_starting: &mut bool) -> anyhow::Result<()> {
         if let Some(sequencer) = cluster.sequencer() {
             if self.options.attach {
                 self.local.attach(cluster).await?;
             }
             self.coordinator.prepare_servers(sequencer).await?;
+            self.server.begin_leadership(cluster).await.context("cannot prepare the catalog")?;
+        }
+        if *is_starting {
+            let is_first = || cluster.sequencer().is_some() && !SqlServer::has_superuser_password(cluster);
             let password = match &self.options.superuser_password {
-                None if !SqlServer::has_superuser_password(cluster) => security::password(&self.options.data_dir),
+                None if is_first() => security::password(&self.options.data_dir),
                 given => given.clone(),
             };
-            let begun = self.server.begin_leadership(cluster, password.as_deref()).await;
-            begun.context("cannot set the password of role postgres")?;
+            let applied = self.server.apply_configured_password(cluster, password.as_deref()).await;
+            applied.context("cannot set the password of role postgres")?;
+            *is_starting = false;
+        }
+        if let Some(sequencer) = cluster.sequencer() {
             self.grantor.open(sequencer);
         }
         Ok(self.server.attach(Arc::clone(cluster)).await?)

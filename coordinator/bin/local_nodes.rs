@@ -11,7 +11,7 @@ use node::{Node, NodeOptions, OverGrpc};
 use proto::health::DiskHealth;
 use proto::tls::Encryption;
 use proto::wire::{GrpcNode, serve_node};
-use proto::{DataNode, NodeAddress, NodeName, Publisher, Publishers};
+use proto::{DataNode, NodeAddress, NodeIdentity, NodeName, Publisher, Publishers};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use tokio::runtime::Handle;
@@ -51,6 +51,11 @@ impl LocalNodes {
         let nodes = options.local_nodes.iter().map(open).collect::<anyhow::Result<BTreeMap<_, _>>>()?;
         let known = nodes.iter().map(|(name, node)| (name.clone(), Arc::downgrade(node))).collect();
         neighbours.0.set(known).expect("it is set here only");
+        if let Some(cluster) = options.server.as_ref().and_then(|place| place.joined) {
+            for (name, node) in &nodes {
+                claim_name(node, NodeIdentity { cluster, name: name.clone() }).await?;
+            }
+        }
         let mut listening = Vec::new();
         for (offset, node) in (0..).zip(nodes.values()) {
             let Some(mut address) = options.node_addr else { break };
@@ -107,6 +112,12 @@ impl LocalNodes {
         }
         Ok(())
     }
+}
+
+/// A new directory gets its name before it answers anybody. Without one, the leader would take it for the new disk of a dead server
+/// that had this address.
+async fn claim_name(node: &Node, identity: NodeIdentity) -> proto::Result<()> {
+    if node.hello().await?.identity.is_none() { node.attach(identity).await } else { Ok(()) }
 }
 
 /// Built-in nodes directly, all others over gRPC.

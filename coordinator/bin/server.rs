@@ -42,6 +42,8 @@ pub struct Place {
     identity: ServerIdentity,
     address: String,
     seeds: Vec<String>,
+    /// The cluster that it has just joined.
+    pub joined: Option<proto::ClusterId>,
 }
 
 impl Place {
@@ -85,7 +87,7 @@ pub async fn run(args: args::Server) -> anyhow::Result<()> {
     }
     let group = founders.unwrap_or_else(|| Group::of_directory(identity.group(), raft_addr));
     let local_nodes = identity.nodes(&group.group(), !no_data)?;
-    let server = Some(Place { identity, address, seeds });
+    let server = Some(Place { joined: identity.newly_joined()?, identity, address, seeds });
     crate::cluster::serve_sql(ClusterOptions { local_nodes, group: Some(group), server, ..options }, timeout).await
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tools::import::{Table, upload};
+use tools::import::{Table, notes_query, upload};
 
 /// Makes this program the child, and names the folder that it shares with the server.
 pub const FOLDER_VARIABLE: &str = "SERIATIM_UPLOAD_FOLDER";
@@ -56,6 +56,10 @@ impl UploadReader for Uploads {
         Table::named(table).map(|table| table.columns_query()).map_err(|error| invalid(error.to_string()))
     }
 
+    fn notes_query(&self, table: &str) -> Result<String> {
+        Table::named(table).map(|table| notes_query(Some(&table))).map_err(|error| invalid(error.to_string()))
+    }
+
     fn read(&self, upload: Upload) -> BoxFuture<'_, Result<ReadUpload>> {
         Box::pin(async move {
             let turn = tokio::time::timeout(WAIT_MAX, Arc::clone(&self.turn).acquire_owned()).await;
@@ -89,10 +93,10 @@ impl UploadReader for Uploads {
 /// Returns whether it has ended well.
 async fn run_child(
     dir: &Path,
-    Upload { name, contents, table, existing, flags, is_preview }: Upload,
+    Upload { name, contents, table, existing, notes, flags, is_preview }: Upload,
 ) -> anyhow::Result<bool> {
     tokio::fs::write(dir.join(upload::FILE), contents).await?;
-    upload::Request { name, table, flags, existing, is_preview }.write(dir)?;
+    upload::Request { name, table, flags, existing, notes, is_preview }.write(dir)?;
     // During an upgrade, the program's own path may lead to another release.
     let program = if cfg!(target_os = "linux") { PathBuf::from("/proc/self/exe") } else { std::env::current_exe()? };
     let mut command = Command::new(program);
@@ -109,7 +113,8 @@ async fn run_child(
 
 /// All that the child does.
 pub fn read_as_child(dir: &Path) -> anyhow::Result<()> {
-    // If the machine runs out of memory all the same, Linux is to end this process rather than the server.
+    // If the machine runs out of memory all the same, Linux is to end this process rather than the server. Where a whole
+    // control group is ended, as in Kubernetes, only a limit with room for this process helps.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     let limits = [
         (Resource::DATA, MEMORY_BYTES_MAX),

@@ -160,9 +160,10 @@ impl Node {
         self.stored(|store| store.close()).await
     }
 
-    async fn stage_rows(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()> {
+    async fn stage_rows(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
         let (here, resolver) = (!self.store.may_wait(&writes), Arc::clone(&self.resolver));
-        let stage = move |store: &Store| stage(store, &resolver, txn, sub, continues, writes);
+        let stage =
+            move |store: &Store| stage(store, &resolver, txn, sub, continues, writes).map(|()| store.predecessor(txn));
         if here { self.stored_here(stage).await } else { self.stored(stage).await }
     }
 
@@ -237,7 +238,7 @@ impl DataNode for Node {
         Ok(())
     }
 
-    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()> {
+    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
         METRICS.node_calls.add(1);
         self.stage_rows(txn, sub, continues, writes).await
     }
@@ -358,6 +359,11 @@ impl DataNode for Node {
     async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
         METRICS.node_calls.add(1);
         self.stored_here(move |store| claims.iter().map(|claim| store.identify(txn, claim)).collect()).await
+    }
+
+    async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
+        METRICS.node_calls.add(1);
+        self.stored_here(move |store| store.check_unremoved(txn, &rows)).await
     }
 
     async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {

@@ -80,6 +80,7 @@ fn table() -> TableDef {
         hypertable: Some(Hypertable {
             integer_now: None,
             hides_nodes: false,
+            had_all_nodes: None,
             further: Vec::new(),
             id: 1,
             time_column: ColumnId(1),

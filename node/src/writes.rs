@@ -63,8 +63,11 @@ pub(crate) fn change(
         return Err(StorageError::TxnLost(txn));
     }
     let resolved = store.check_epoch(txn.epoch).ok().and_then(|()| resolver.resolve(txn, write));
-    let Some(Resolved { writes, deleted, wants_identity }) = resolved else { return Ok(None) };
-    let mut changed = Changed { writes: writes.clone(), deleted, is_quick: false };
+    let Some(Resolved { writes, deleted, wants_identity, met }) = resolved else { return Ok(None) };
+    if met.is_some_and(|row| store.check_unremoved(txn, &[row]).is_err()) {
+        return Ok(None);
+    }
+    let mut changed = Changed { writes: writes.clone(), deleted, ..Changed::default() };
     if let Some(removal) = changed.writes.first_mut().filter(|write| wants_identity && write.kind == WriteKind::Delete)
     {
         let Ok(identity) = store.identify(txn, removal) else { return Ok(None) };
@@ -72,6 +75,7 @@ pub(crate) fn change(
     }
     if !writes.is_empty() {
         stage(store, resolver, txn, sub, continues, writes)?;
+        changed.predecessor = store.predecessor(txn);
     }
     Ok(Some(changed))
 }

@@ -1,12 +1,15 @@
 //! `trait DataNode`: all that a coordinator may ask of a node. Implemented by the node itself (embedded mode) and by
 //! the gRPC client; both must pass the same contract suite.
 
+mod status;
+
+pub use self::status::{NodeIdentity, NodeStatus, NodeUsage};
 use crate::health::DiskHealth;
 use crate::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 pub use crate::statistics::{ChunkStats, Digest};
 use crate::{
-    ClusterId, ColumnId, ColumnPredicate, CommitSeq, Error, NodeName, OwnChanges, QueryId, ReplicaId, Result, Shuffle,
-    SubTxn, TableId, TxnId,
+    ClusterId, ColumnId, ColumnPredicate, CommitSeq, Error, OwnChanges, QueryId, ReplicaId, Result, Shuffle, SubTxn,
+    TableId, TxnId,
 };
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
@@ -15,51 +18,6 @@ use futures::stream::BoxStream;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::time::Duration;
-
-/// The cluster a node is bound to and the name it has there.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeIdentity {
-    pub cluster: ClusterId,
-    pub name: NodeName,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeStatus {
-    pub protocol: u32,
-    pub build: String,
-    /// `None` until the node was attached to a cluster.
-    pub identity: Option<NodeIdentity>,
-    /// Drawn when the data directory was made: tells a node that lost its disk from one that restarted.
-    pub incarnation: u64,
-    /// Prepared, and waiting for a decision.
-    pub in_doubt: Vec<TxnId>,
-    /// Open, and not asked to vote yet.
-    pub staged: Vec<TxnId>,
-    /// Highest commit sequence the node has applied.
-    pub commit_seq_max: CommitSeq,
-    /// Highest coordinator epoch the node has seen.
-    pub epoch_max: u64,
-    /// Tells the time zone rules that the node computes with from others; 0 when it computes nothing.
-    pub time_zones: u64,
-    /// Where clients fetch rows that were offered to them: `host:port`, or `:port` on the host that the coordinator knows.
-    /// Empty: nowhere.
-    pub flight_addr: String,
-    /// Replicas of which a file was found damaged or missing.
-    pub damaged: Vec<ReplicaId>,
-    pub usage: NodeUsage,
-}
-
-/// What a node uses of its disk and memory. It is only shown to operators, and decides nothing.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeUsage {
-    /// The size of the file system that holds the data directory; 0 if that is unknown.
-    pub disk_bytes: u64,
-    pub disk_free_bytes: u64,
-    pub log_bytes: u64,
-    pub write_memory_bytes: u64,
-    pub write_memory_bytes_max: u64,
-    pub waiting_for_memory: Vec<TxnId>,
-}
 
 /// How a chunk's rows are kept: sorted by `sort`, in that order. A plain table has neither sort nor time column.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,6 +67,8 @@ pub struct Changed {
     pub deleted: Bytes,
     /// The node could have done it within `stage_and_commit`.
     pub is_quick: bool,
+    /// What [`DataNode::stage`] returns.
+    pub predecessor: CommitSeq,
 }
 
 /// A change of one chunk.
@@ -312,12 +272,15 @@ pub trait DataNode: Send + Sync + 'static {
     /// that comes again is refused too, and changes nothing. Numbers of
     /// sub-transactions only grow from call to call.
     ///
+    /// Returns the last commit that may have held rows or keys which the transaction has taken. The transaction must not go on
+    /// before snapshots show that commit.
+    ///
     /// # Errors
     /// After one, the sub-transaction is to be discarded, or the transaction aborted: till then the node neither takes
     /// more of it nor votes for it. A node out of memory for staged rows waits before it answers.
     /// `UNIQUE_VIOLATION` names the key and the values; `SERIALIZATION_FAILURE` says that a row to be removed was
     /// changed, or moved by sealing, since it was read.
-    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()>;
+    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq>;
 
     /// Looks up the row of a small [`WriteKind::Change`], and stages its removal and its successor. `None`: the node declines,
     /// for example because an expression or a constraint fails. The caller then runs a query instead, which gives the error.
@@ -457,6 +420,14 @@ pub trait DataNode: Send + Sync + 'static {
     /// `SERIALIZATION_FAILURE` when a row was moved since it was read.
     async fn identify(&self, _txn: TxnId, _claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
         no_replicas()
+    }
+
+    /// Checks that no other transaction removes or has removed the rows at these addresses. It does not start the transaction.
+    ///
+    /// # Errors
+    /// As `stage` of their removal, except that locks are ignored. An open remover is reported before a row that has changed.
+    async fn check_unremoved(&self, _txn: TxnId, _rows: Vec<ChunkWrite>) -> Result<()> {
+        Ok(())
     }
 
     /// What an open transaction has done to a replica so far, as writes that do the same to another, in their order.

@@ -2,7 +2,9 @@
 //! Arrow's own figures count the same bytes many times. Whoever keeps rows takes them [`detached`] and counts [`bytes_of`].
 
 use crate::{Error, Result};
-use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, RecordBatchOptions, StructArray, UInt32Array};
+use arrow::array::{
+    Array, ArrayRef, AsArray, ListArray, RecordBatch, RecordBatchOptions, StructArray, UInt32Array, make_array,
+};
 use arrow::compute::take;
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
@@ -47,6 +49,40 @@ pub fn array_bytes(array: &dyn Array) -> usize {
         DataType::BinaryView => of_views(&array.as_binary_view().views()[..]),
         DataType::Utf8View => of_views(&array.as_string_view().views()[..]),
         _ => array.to_data().get_slice_memory_size().unwrap_or_else(|_| array.get_buffer_memory_size()),
+    }
+}
+
+/// The bytes that a client's batch gains when each row gets values of its own. Dictionaries, runs, views and columns of the type
+/// `Null` can stand for any amount with a few bytes.
+pub fn expansion_bytes(batch: &RecordBatch) -> usize {
+    batch.columns().iter().map(|column| expansion(column.as_ref())).fold(0, usize::saturating_add)
+}
+
+fn expansion(array: &dyn Array) -> usize {
+    let one = |values: &ArrayRef, at: usize| {
+        let value = values.slice(at, 1);
+        array_bytes(value.as_ref()).saturating_add(expansion(value.as_ref()))
+    };
+    match array.data_type() {
+        DataType::Null => array.len().saturating_mul(size_of::<u64>()),
+        DataType::Utf8View | DataType::BinaryView => array_bytes(array),
+        DataType::List(_) => expansion(array.as_list::<i32>().values().as_ref()),
+        DataType::LargeList(_) => expansion(array.as_list::<i64>().values().as_ref()),
+        DataType::FixedSizeList(..) => expansion(array.as_fixed_size_list().values().as_ref()),
+        DataType::Dictionary(..) => {
+            let (coded, values) = (array.as_any_dictionary(), array.as_any_dictionary().values());
+            if values.is_empty() {
+                return 0;
+            }
+            let texts = values.as_string_opt::<i32>();
+            let bytes = |at: usize| texts.map_or_else(|| one(values, at), |texts| texts.value(at).len());
+            coded.normalized_keys().into_iter().map(bytes).fold(0, usize::saturating_add)
+        }
+        DataType::RunEndEncoded(..) => {
+            let values = make_array(array.to_data().child_data()[1].clone());
+            (0..values.len()).map(|at| one(&values, at)).max().unwrap_or(0).saturating_mul(array.len())
+        }
+        _ => 0,
     }
 }
 
@@ -137,6 +173,14 @@ mod tests {
     use arrow::array::{BinaryViewArray, StringArray};
     use arrow::buffer::OffsetBuffer;
     use arrow::datatypes::Field;
+
+    #[test]
+    fn a_dictionary_counts_its_values_once_for_each_row() {
+        let values = Arc::new(StringArray::from(vec!["x".repeat(1000), "y".to_owned()]));
+        let coded = arrow::array::DictionaryArray::new(UInt32Array::from(vec![0, 0, 1, 0]), values.clone());
+        let bytes = |column: ArrayRef| expansion_bytes(&RecordBatch::try_from_iter([("c", column)]).unwrap());
+        assert_eq!((bytes(Arc::new(coded)), bytes(values)), (3001, 0));
+    }
 
     #[test]
     fn a_slice_neither_counts_nor_keeps_the_rest_of_its_batch() {

@@ -7,8 +7,8 @@
 use crate::{Error, Result, SqlState};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Releases up to `ab3e325` work with no other version, so the window is still closed.
-pub const WIRE: Window = Window { previous: 23, current: 23 };
+/// Version 23 is that of `d63bcdb`. From 24 on, ids are reserved in the log, and sequences and referenced keys are locked.
+pub const WIRE: Window = Window { previous: 23, current: 24 };
 
 static POSES_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
 

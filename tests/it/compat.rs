@@ -222,6 +222,24 @@ async fn a_group_opens_what_released_ones_left() {
     opens_whole(Shape::Group).await;
 }
 
+/// In each table of this directory, a TRUNCATE beside another writer has listed a chunk that was garbage. The nodes have removed
+/// the chunks of `plain` and `hyper`, but not yet that of `kept`. `hyper` also has a sound chunk.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn tables_that_list_a_dropped_chunk_can_be_used_again() {
+    let cluster = Cluster::adopt(Shape::Embedded, unpack("d63bcdb", "dropped_chunks"), &[], &[], PASSWORD).await;
+    let (session, mut ticks) = (cluster.settled().await, tokio::time::interval(ASK_INTERVAL));
+    for _ in 0..ASKS_MAX {
+        ticks.tick().await;
+        if session.try_rows("SELECT n FROM plain").await.is_ok() {
+            break;
+        }
+    }
+    for (table, expected) in [("plain", &["3"][..]), ("hyper", &["3", "7"]), ("kept", &["1", "2", "3"])] {
+        session.run(&format!("INSERT INTO {table} VALUES ('2025-01-01', 3)")).await;
+        assert_eq!(session.lines(&format!("SELECT n FROM {table} ORDER BY n")).await, expected, "{table}");
+    }
+}
+
 /// Starts the servers of `servers.tar.gz`. Waits for a node's port while another run of this test holds it.
 async fn start_servers(dir: &Path, peers: &str) -> Vec<Process> {
     let (mut ticks, mut servers) = (tokio::time::interval(ASK_INTERVAL), Vec::new());

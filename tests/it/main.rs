@@ -8,7 +8,7 @@
 //!   `continuous::laws` make n runs.
 //! - `SERIATIM_REFERENCE`: the connection string of a PostgreSQL 15 server. The tests of plain PostgreSQL behaviour then
 //!   run there instead, which is how the tests themselves are checked. `SERIATIM_RECORD=1` besides writes what that
-//!   server answered into `tests/slt`.
+//!   server answered into `tests/slt` and `tests/interleavings`.
 //! - `SERIATIM_SLT`: only the scripts whose name contains it.
 //! - `SERIATIM_COMPAT`: the commit whose data directories `compat::record` writes.
 //! - `SERIATIM_BINARY`: the server to start instead of the one that is built with the tests, such as a release build.
@@ -43,6 +43,7 @@ mod cut_off;
 mod differential;
 mod docs;
 mod dump;
+mod ended_sessions;
 mod explain;
 mod flight;
 mod foreign_keys;
@@ -55,6 +56,7 @@ mod http;
 mod import;
 mod import_database;
 mod indexes;
+mod interleavings;
 mod jobs;
 mod join_order;
 mod keyed_writes;
@@ -71,6 +73,7 @@ mod metadata;
 mod mixed_load;
 mod monitoring;
 mod overload;
+mod own_sql;
 mod partial_restore;
 mod paused;
 mod pgbench;

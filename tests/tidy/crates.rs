@@ -22,7 +22,7 @@ pub const CRATES: &[Crate] = &[
     Crate { name: "tree", folder: "engine/tree", edges: &["proto", "types"] },
     Crate { name: "binder", folder: "engine/binder", edges: &["proto", "types", "syntax", "tree"] },
     Crate { name: "patterns", folder: "engine/patterns", edges: &["proto", "types"] },
-    Crate { name: "promql", folder: "engine/promql", edges: &["proto"] },
+    Crate { name: "promql", folder: "engine/promql", edges: &["proto", "patterns"] },
     Crate { name: "definitions", folder: "engine/definitions", edges: &["proto", "types", "tree"] },
     Crate { name: "resources", folder: "engine/resources", edges: &["proto"] },
     Crate {
@@ -303,14 +303,14 @@ pub fn without_datafusion(tree: &Tree) -> Vec<String> {
     found
 }
 
-/// Lines of Rust under `src/`, with the tests among them.
+/// Lines of Rust under `src/`, without the tests among them.
 const CRATE_LINES_MAX: usize = 21_000;
 
 pub fn crate_sizes(tree: &Tree) -> Vec<String> {
     let sizes = tree.crates().map(|known| {
         let sources = format!("{}/src/", known.folder);
-        let files = tree.rust().filter(|file| file.is_under(&sources));
-        (known.name, files.map(|file| file.text.lines().count()).sum::<usize>())
+        let files = tree.rust().filter(|file| file.is_under(&sources) && !file.is_test());
+        (known.name, files.map(|file| file.product_lines().count()).sum::<usize>())
     });
     let large = sizes.filter(|(_, count)| *count > CRATE_LINES_MAX);
     large.map(|(name, count)| format!("{name} has {count} lines, and may have {CRATE_LINES_MAX}")).collect()

@@ -3,7 +3,8 @@
 //!
 //! Every branch checks first and changes last, so that a refused change leaves no trace.
 
-use super::change::{CatalogChange, NodeAlteration, RoleAlteration, SettingScope};
+use super::alterations::{NodeAlteration, RoleAlteration, SettingScope};
+use super::change::CatalogChange;
 use super::errors;
 use super::jobs::Action;
 use super::objects::{Database, Grantee, NodeDef, Role, Settings};
@@ -351,6 +352,7 @@ impl CatalogState {
         set(&mut role.replication, alteration.replication);
         role.connection_limit = alteration.connection_limit.unwrap_or(role.connection_limit);
         role.valid_until_us = alteration.valid_until_us.unwrap_or(role.valid_until_us);
+        role.configured_verifier = alteration.configured_verifier.clone().or(role.configured_verifier.take());
         if let Some(verifier) = &alteration.verifier {
             role.verifier.clone_from(verifier);
         }

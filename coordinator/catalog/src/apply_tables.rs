@@ -1,7 +1,8 @@
 //! `CatalogState::apply` for tables, views, their rights and chunks.
 
+use super::alterations::{ColumnAlteration, CommentTarget};
 use super::apply_constraints::check_partitioned;
-use super::change::{CatalogChange, ColumnAlteration, CommentTarget};
+use super::change::CatalogChange;
 use super::dependents::Object;
 use super::errors;
 use super::expressions::expressions;
@@ -74,8 +75,7 @@ impl CatalogState {
             C::SetFurtherDimension { table, dimension } => self.set_further_dimension(*table, *dimension),
             C::SetDataNodes { table, nodes } => {
                 nodes.iter().try_for_each(|node| self.node(node).map(drop))?;
-                self.edit_hypertable(*table)?.data_nodes.clone_from(nodes);
-                Ok(())
+                self.assign_nodes(*table, nodes)
             }
             C::ForgetDefaultIndexes(table) => self.edit_hypertable(*table).map(|own| own.default_indexes = false),
             C::SetCompression { table, compression } => self.set_compression(*table, compression),
@@ -135,6 +135,7 @@ impl CatalogState {
                 Ok(())
             }
             C::MarkChunk { table, chunk, compressed } => self.mark_chunk(*table, *chunk, *compressed),
+            C::Assume(assumptions) => self.check_assumptions(assumptions),
             _ => self.apply_to_constraints(change),
         }
     }
@@ -327,7 +328,9 @@ impl CatalogState {
             return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
         }
         table.keys.iter().try_for_each(|key| check_partitioned(table, key, hypertable))?;
-        hypertable.data_nodes.iter().try_for_each(|node| self.node(node).map(drop))?;
+        if hypertable.data_nodes.iter().any(|node| self.node(node).is_err()) {
+            return Err(errors::changed_meanwhile("the list of data nodes"));
+        }
         self.edit_table(id)?.hypertable = Some(hypertable.clone());
         self.edit_column(id, hypertable.time_column)?.nullable = false;
         self.next_hypertable = self.next_hypertable.max(hypertable.id + 1);

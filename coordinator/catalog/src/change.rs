@@ -1,9 +1,6 @@
 //! Everything that can happen to a catalog. Stored as JSON in the two-phase log: a variant may be added, never changed.
 
-use super::chunks::ChunkKey;
-use super::domains::DomainDef;
-use super::expressions::Part;
-use super::functions::FunctionDef;
+use super::alterations::{ColumnAlteration, CommentTarget, NodeAlteration, RoleAlteration, SettingScope};
 use super::grants::{Grant, Securable};
 use super::jobs::{Job, JobRuns};
 use super::objects::{Database, Extension, Grantee, NodeDef, Privilege, Role, Schema};
@@ -14,6 +11,7 @@ use super::sequences::{SequenceDef, SequencePosition};
 use super::state::CatalogState;
 use super::user_types::TypeDef;
 use super::view::ViewDef;
+use super::{Assumption, ChunkKey, DomainDef, FunctionDef, Part};
 use definitions::continuous::{ContinuousDef, Coverage};
 use definitions::policy::PolicyDef;
 use definitions::view::ViewQuery;
@@ -25,7 +23,6 @@ use proto::{ChunkId, ColumnId, NodeName, ReplicaId, TableId, TimeSlicing};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tree::Stored;
-use types::PgType;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum CatalogChange {
@@ -414,86 +411,6 @@ pub enum CatalogChange {
     },
     Partition(TableId, super::PartitionChange),
     Server(super::ServerChange),
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum SettingScope {
-    /// `ALTER SYSTEM`.
-    System,
-    Database(String),
-    Role(String),
-    RoleInDatabase {
-        role: String,
-        database: String,
-    },
-}
-
-/// `None` leaves a property as it is.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct RoleAlteration {
-    /// `Some(None)` is `PASSWORD NULL`.
-    #[serde(default, with = "present")]
-    pub verifier: Option<Option<String>>,
-    pub login: Option<bool>,
-    pub superuser: Option<bool>,
-    pub create_db: Option<bool>,
-    pub create_role: Option<bool>,
-    pub inherit: Option<bool>,
-    pub bypass_rls: Option<bool>,
-    pub replication: Option<bool>,
-    pub connection_limit: Option<i32>,
-    #[serde(default, with = "present")]
-    pub valid_until_us: Option<Option<i64>>,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct NodeAlteration {
-    pub host: Option<String>,
-    pub port: Option<u16>,
-    pub database: Option<String>,
-    pub available: Option<bool>,
-    #[serde(default)]
-    pub draining: Option<bool>,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct ColumnAlteration {
-    pub nullable: Option<bool>,
-    #[serde(default, with = "present")]
-    pub default: Option<Option<Stored>>,
-    pub ty: Option<PgType>,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum CommentTarget {
-    Database(String),
-    Schema {
-        database: String,
-        name: String,
-    },
-    Role(String),
-    Relation(TableId),
-    Column {
-        table: TableId,
-        column: ColumnId,
-    },
-    /// Anything else, as `pg_description` names it.
-    Object {
-        class: String,
-        oid: u32,
-        part: u32,
-    },
-}
-
-/// JSON has one null, an `Option` of an `Option` two: the outer one is written as an array of none or one.
-mod present {
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    pub fn serialize<T: Serialize, S: Serializer>(value: &Option<Option<T>>, to: S) -> Result<S::Ok, S::Error> {
-        value.iter().collect::<Vec<_>>().serialize(to)
-    }
-
-    pub fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<Option<Option<T>>, D::Error> {
-        Ok(Vec::<Option<T>>::deserialize(from)?.pop())
-    }
+    /// Refused unless they hold. It comes first in a request to commit, and is not logged.
+    Assume(Vec<Assumption>),
 }

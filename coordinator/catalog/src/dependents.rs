@@ -1,6 +1,7 @@
 //! What depends on an object, so that it either keeps the object from being dropped, or goes with it.
 
-use super::change::{CatalogChange, ColumnAlteration};
+use super::alterations::ColumnAlteration;
+use super::change::CatalogChange;
 use super::domains::DomainDef;
 use super::errors;
 use super::expressions::{Part, expressions};

@@ -11,14 +11,18 @@
 //! - Two chunks of a table never overlap in both time and slots; time slices of a table are equal or disjoint.
 //! - A change that is refused leaves the state as it was.
 //! - Every chunk has a replica that is in sync, and no two on one node.
-//! - Dropped replicas stay in `garbage` until their nodes have removed the files.
+//! - Dropped replicas stay in `garbage` until their nodes have removed the files. No new commit lists one again.
+//! - No new commit has a change whose `assumptions` have stopped holding. `claims` says what each change assumes.
 
+mod alterations;
 mod apply;
 mod apply_constraints;
 mod apply_jobs;
 mod apply_tables;
+mod assumptions;
 mod change;
 mod chunks;
+mod claims;
 mod continuous;
 mod dependents;
 mod domains;
@@ -29,6 +33,7 @@ mod functions;
 mod grants;
 mod hints;
 mod jobs;
+mod later_rights;
 mod loss;
 mod objects;
 mod partitions;
@@ -49,11 +54,15 @@ pub mod temporary;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod trust;
 mod user_types;
 mod view;
 
-pub use change::{CatalogChange, ColumnAlteration, CommentTarget, NodeAlteration, RoleAlteration, SettingScope};
+pub use alterations::{ColumnAlteration, CommentTarget, NodeAlteration, RoleAlteration, SettingScope};
+pub use assumptions::Assumption;
+pub use change::CatalogChange;
 pub use chunks::{ChunkIndex, ChunkKey, Slice};
+pub use claims::{Access, Claims, Subject};
 pub use dependents::{Dependent, Object};
 pub use domains::DomainDef;
 pub use expressions::{Part, expressions};

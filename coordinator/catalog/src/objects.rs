@@ -83,6 +83,9 @@ pub struct Role {
     pub name: String,
     /// SCRAM-SHA-256 verifier text, never a password.
     pub verifier: Option<String>,
+    /// Of `postgres`: the verifier of the last password that a server was started with. `ALTER ROLE` leaves it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub configured_verifier: Option<String>,
     pub login: bool,
     pub superuser: bool,
     pub create_db: bool,
@@ -116,6 +119,7 @@ impl Role {
             oid,
             name: name.to_owned(),
             verifier: None,
+            configured_verifier: None,
             login: false,
             superuser: false,
             create_db: false,

@@ -1,7 +1,8 @@
 //! Trees of partitions (`definitions::partition`): how they are walked and changed, and the changes of a table that all
 //! partitions below it follow. Copies of constraints, indexes and triggers need oids and names, so DDL makes those.
 
-use super::change::{CatalogChange, ColumnAlteration};
+use super::alterations::ColumnAlteration;
+use super::change::CatalogChange;
 use super::errors;
 use super::expressions::expressions;
 use super::state::CatalogState;

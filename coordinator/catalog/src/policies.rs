@@ -12,11 +12,13 @@ impl CatalogState {
         self.tables.values().flat_map(|table| table.security.policies.iter().map(move |policy| (&**table, policy)))
     }
 
-    /// Whether the role sees and writes only the rows that the table's policies allow.
+    /// Whether the role sees and writes only the rows that the table's policies allow. The owner is the one in this catalog, because
+    /// a plan keeps its `table` across a change of owner.
     pub fn is_under_policies(&self, role: &str, table: &TableDef) -> bool {
         table.security.is_enabled
             && !self.role(role).is_ok_and(|role| role.superuser || role.bypass_rls)
-            && (table.security.is_forced || !self.acts_as(role, &table.owner))
+            && (table.security.is_forced
+                || !self.acts_as(role, self.tables.get(&table.id).map_or(&table.owner, |now| &now.owner)))
     }
 
     pub(super) fn put_policy(&mut self, table: TableId, policy: &PolicyDef) -> Result<()> {

@@ -10,6 +10,7 @@ use super::objects::{Grantee, Privilege, Role};
 use super::state::CatalogState;
 use proto::{Result, TableId};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 
@@ -81,6 +82,17 @@ pub(super) fn predefined_role(name: &str) -> Option<&'static Arc<Role>> {
 }
 
 impl CatalogState {
+    /// Whether the role with this name is the one with this oid, and no earlier or later one.
+    pub fn has_role(&self, name: &str, oid: u32) -> bool {
+        self.roles.get(name).or_else(|| predefined_role(name)).is_some_and(|role| role.oid == oid)
+    }
+
+    /// The name by which rights are looked up for somebody who became this role earlier. If the role has been dropped, it is a
+    /// reserved name that no role can get, and that so has only the rights of everybody.
+    pub fn name_of_held<'a>(&self, name: &'a str, oid: u32) -> Cow<'a, str> {
+        if self.has_role(name, oid) { Cow::Borrowed(name) } else { Cow::Owned(format!("pg_dropped_role_{oid}")) }
+    }
+
     /// As [`CatalogState::inherited`], with [`DATABASE_OWNER`] for those who inherit from the owner of this database.
     pub fn inherited_in(&self, role: &str, database: &str) -> Vec<String> {
         let mut held = self.inherited(role);

@@ -2,7 +2,7 @@
 //!
 //! Sessions apply them to the rows that are read and to new rows. Foreign keys and definitions see all rows.
 
-use crate::{CatalogState, Relation};
+use crate::{CatalogState, Relation, errors};
 use definitions::TableDef;
 use definitions::policy::{PolicyCommand, PolicyDef};
 use proto::{Error, Result, SqlState, TableId};
@@ -28,7 +28,8 @@ impl<'a> Policies<'a> {
     /// `None`: the role is above them. `row_security` is the session's setting.
     ///
     /// # Errors
-    /// `42501` with `row_security` off, as a dump has it: it must not miss rows.
+    /// `42501` with `row_security` off, as a dump has it: it must not miss rows. `40001` if the policies are newer than the
+    /// transaction's snapshot, and cannot be applied to it.
     pub fn of(
         catalog: &CatalogState,
         table: &'a TableDef,
@@ -39,6 +40,9 @@ impl<'a> Policies<'a> {
         if policies.is_some() && !row_security {
             let text = format!("query would be affected by row-level security policy for table \"{}\"", table.name);
             return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+        }
+        if policies.is_some() && catalog.outdated_policies.contains(&table.id) {
+            return Err(errors::changed_meanwhile(&format!("a policy of table \"{}\"", table.name)));
         }
         Ok(policies)
     }

@@ -58,6 +58,16 @@ impl SequenceDef {
         i64::try_from(next).ok()
     }
 
+    /// Moves the position on to the next number, and returns that.
+    ///
+    /// # Errors
+    /// `2200H` at the end.
+    pub fn advance(&self, position: &mut SequencePosition) -> Result<i64> {
+        let last = self.following(*position).ok_or_else(|| self.exhausted())?;
+        *position = SequencePosition { last, is_called: true };
+        Ok(last)
+    }
+
     /// # Errors
     /// `2200H`, which names the bound that was reached.
     pub fn exhausted(&self) -> Error {

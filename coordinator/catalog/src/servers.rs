@@ -1,7 +1,9 @@
 //! The processes of `seriatim server` that belong to the cluster, and what their coming and going means for tables.
 //!
 //! The replicated log decides who votes. The catalog has the operator's choice, and a copy of the result for the servers that
-//! have no log.
+//! have no log. `late_tables` looks after hypertables that were not yet committed when a server came or went.
+
+mod late_tables;
 
 use super::{CatalogChange, CatalogState, Grantee};
 use definitions::TableDef;

@@ -15,7 +15,7 @@ use super::view::ViewDef;
 use definitions::TableDef;
 use proto::{ClusterId, CommitSeq, NodeName, ReplicaId, Result, TableId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 
 /// Oids below it belong to PostgreSQL's own objects.
@@ -98,6 +98,9 @@ pub struct CatalogState {
     pub(super) rewritten: CommitSeq,
     #[serde(default)]
     pub(super) servers: Arc<super::Servers>,
+    /// After `with_rights_of`: the tables whose later policies read something that this catalog lacks.
+    #[serde(skip)]
+    pub(super) outdated_policies: BTreeSet<TableId>,
 }
 
 /// What a relation's name stands for.
@@ -214,6 +217,7 @@ impl CatalogState {
             aggregates: Arc::default(),
             rewritten: CommitSeq::ZERO,
             servers: Arc::default(),
+            outdated_policies: BTreeSet::new(),
         }
     }
 

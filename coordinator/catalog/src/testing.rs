@@ -33,6 +33,7 @@ pub fn conditions(oid: u32, nodes: &[&str]) -> TableDef {
         hypertable: Some(Hypertable {
             integer_now: None,
             hides_nodes: false,
+            had_all_nodes: None,
             further: Vec::new(),
             id: 1,
             time_column: ColumnId(1),

@@ -44,6 +44,77 @@ fn view(oid: u32, name: &str, depends_on: &[u32]) -> ViewDef {
     serde_json::from_str(&format!(r#"{{{place}, {query}, "columns": []}}"#)).unwrap()
 }
 
+/// Whether `own`, made on `base`, may commit after `other` has.
+fn may_follow(base: &CatalogState, own: CatalogChange, other: CatalogChange) -> bool {
+    let own = vec![own];
+    let assume = CatalogChange::Assume(base.assumptions(base.claims(&own)));
+    // The leader gets them as JSON.
+    let json = serde_json::to_string(&[vec![assume], own].concat()).unwrap();
+    let request: Vec<CatalogChange> = serde_json::from_str(&json).unwrap();
+    base.check_new_commit(&request).unwrap();
+    let mut newest = base.clone();
+    newest.apply(&other).unwrap();
+    let refusal = newest.check_new_commit(&request).err();
+    assert!(refusal.iter().all(|error| error.code == SqlState::SERIALIZATION_FAILURE));
+    refusal.is_none()
+}
+
+#[test]
+fn a_change_is_refused_when_what_it_assumed_no_longer_holds() {
+    use CatalogChange as C;
+    let (table, mut base) = (TableId(20_000), empty());
+    let state = |labels: &[&str]| {
+        let labels = labels.iter().map(|label| (*label).to_owned()).collect();
+        let ty = types::UserType { oid: 30_000, array_oid: 30_001, name: "state".to_owned(), labels, range: None };
+        TypeDef { ty, database: "postgres".to_owned(), schema: "public".to_owned(), owner: "postgres".to_owned() }
+    };
+    let changes = [
+        C::AddNode(node("dn1")),
+        C::CreateTable(conditions(table.0, &["dn1"])),
+        C::CreateEnum(state(&["new"])),
+        C::CreateView(view(30_002, "v", &[])),
+    ];
+    base.apply_commit(CommitSeq(1), &changes).unwrap();
+    let mut orders = TableDef { name: "orders".to_owned(), ..conditions(30_003, &["dn1"]) };
+    orders.columns[2].ty = types::PgType::Enum(state(&["new"]).ty.into());
+    let label = |label| C::AlterEnum(state(&["new", label]));
+    let rename = |relation| C::RenameRelation { relation, name: "renamed".to_owned() };
+    let reader = || C::CreateView(view(30_004, "reader", &[table.0]));
+    let drop_column = || C::DropColumn { table, column: ColumnId(3) };
+    let comment = C::SetComment { target: CommentTarget::Relation(table), text: Some("text".to_owned()) };
+    let owner = C::SetOwner { relation: TableId(30_002), owner: "pg_read_all_data".to_owned() };
+    let pairs = [
+        (label("paid"), label("cancelled"), false),
+        (C::CreateTable(orders.clone()), C::DropEnum(30_000), false),
+        (C::CreateTable(orders), label("paid"), false),
+        (C::ReplaceView(view(30_002, "v", &[])), owner, false),
+        (reader(), drop_column(), false),
+        (drop_column(), reader(), false),
+        (drop_column(), rename(table), false),
+        (drop_column(), comment, true),
+        (drop_column(), C::AddChunk(chunk(1, 0, 0)), true),
+        (C::Truncate(table), drop_column(), true),
+        (reader(), rename(TableId(30_002)), true),
+    ];
+    for (own, other, expected) in pairs {
+        let pair = format!("{own:?} after {other:?}");
+        assert_eq!(may_follow(&base, own, other), expected, "{pair}");
+    }
+}
+
+#[test]
+fn no_new_commit_lists_garbage_but_an_old_record_that_does_is_replayed() {
+    let (table, mut state) = (TableId(20_000), empty());
+    let add = || CatalogChange::AddChunk(chunk(1, 0, 0));
+    state.apply_commit(CommitSeq(1), &[CatalogChange::CreateTable(conditions(table.0, &["dn1"])), add()]).unwrap();
+    state.check_new_commit(&[add()]).unwrap();
+    let changes = [CatalogChange::Truncate(table), add()];
+    assert_eq!(state.check_new_commit(&changes).unwrap_err().code, SqlState::SERIALIZATION_FAILURE);
+    state.clone().apply_commit(CommitSeq(2), &changes).unwrap();
+    state.apply_commit(CommitSeq(2), &changes[..1]).unwrap();
+    assert_eq!(state.check_new_commit(&[add()]).unwrap_err().code, SqlState::SERIALIZATION_FAILURE);
+}
+
 fn empty() -> CatalogState {
     CatalogState::new(ClusterId([1; 16]))
 }

@@ -8,7 +8,7 @@ use binder::{Definition, Violation};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Object, Part, expressions};
 use cluster::txn::locks::Mode;
 use definitions::{ColumnDef, ColumnSource, KeyDef, KeyKind, TableDef};
-use pgcatalog::deparse::{expression_text, trigger_condition_text};
+use pgcatalog::deparse::text_to_rebind;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, DataType};
 use syntax::parse::{IdentityChange, SequenceSetting};
@@ -198,12 +198,7 @@ async fn rebound(
 ) -> Result<Stored> {
     stored.expr()?;
     let (catalog, path) = (session.catalog().await, session.search_path());
-    let text = match definition {
-        Definition::TriggerCondition => {
-            trigger_condition_text(&catalog, session.database(), &path, stored, table, false)
-        }
-        _ => expression_text(&catalog, session.database(), &path, stored, Some(table), false),
-    };
+    let text = text_to_rebind(&catalog, &path, stored, table, matches!(definition, Definition::TriggerCondition));
     let bound = bind(session, of_table(table), &parsed(&text)?, definition).await;
     bound.map_err(|error| Error { location: None, ..error })
 }

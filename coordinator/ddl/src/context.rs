@@ -1,6 +1,6 @@
 //! What DDL asks of the session that runs it, and the operations that are built on that.
 
-use crate::{Caller, validation};
+use crate::{Caller, locks, validation};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Job, Relation, Right};
 use cluster::txn::locks::Mode;
 use cluster::txn::{Cluster, Transaction};
@@ -37,11 +37,17 @@ pub trait Context: Send + 'static {
     /// `25006` in a read-only transaction, `55000` during a restore.
     fn check_writable(&self, what: &str) -> Result<()>;
 
+    /// What exists, as the transaction sees it, with today's rights.
+    fn catalog(&mut self) -> BoxFuture<'_, Arc<CatalogState>>;
+
     /// Locks the tables until the transaction ends. At READ COMMITTED it then takes a new snapshot.
     fn lock_tables<'a>(&'a mut self, tables: &'a [&'a TableDef], mode: Mode) -> BoxFuture<'a, Result<()>>;
 
-    /// As `lock_tables`, for views and materialized views that are about to be dropped.
-    fn lock_views(&mut self, views: Vec<TableId>) -> BoxFuture<'_, Result<()>>;
+    /// Locks objects of any kind by their `CatalogState::lock_key`, in this order, until the transaction ends.
+    fn lock<'a>(&'a mut self, locks: &'a [(TableId, Mode)]) -> BoxFuture<'a, Result<()>>;
+
+    /// After a lock: takes a new snapshot and catalog, if the isolation level allows that.
+    fn look_anew(&mut self) -> BoxFuture<'_, Result<()>>;
 
     /// Locks a table whose rows are about to be checked or rewritten, and sees what its writers wrote.
     fn exclude_writers<'a>(&'a mut self, table: &'a TableDef, mode: Mode) -> BoxFuture<'a, Result<()>>;
@@ -161,13 +167,24 @@ impl dyn Context {
         self.cluster().new_oid()
     }
 
-    /// What exists, as the transaction sees it.
-    pub(crate) async fn catalog(&mut self) -> Arc<CatalogState> {
-        self.transaction().lock().await.catalog().clone()
+    /// Takes the locks that a change needs.
+    ///
+    /// # Errors
+    /// Of the locks; `40001` if another transaction has changed what the change relies on.
+    pub(crate) async fn claim(&mut self, change: &CatalogChange) -> Result<()> {
+        locks::take_for(self, change).await?;
+        let transaction = self.transaction();
+        let transaction = transaction.lock().await;
+        transaction.check_change(change)
     }
 
     /// Adds a change to the open transaction.
+    ///
+    /// # Errors
+    /// As `claim`, and the catalog's own.
     pub(crate) async fn change(&mut self, change: CatalogChange) -> Result<()> {
+        // Every statement of DDL has this future within its own, many times over.
+        Box::pin(self.claim(&change)).await?;
         let transaction = self.transaction();
         let mut transaction = transaction.lock().await;
         transaction.change(change)

@@ -3,6 +3,7 @@
 use super::{foreign_keys, partition, skip_or};
 use crate::{Commits, Context, Upkeep};
 use catalog::{CatalogChange, CatalogState, Object, Relation};
+use cluster::txn::locks::Mode;
 use definitions::TableDef;
 use proto::{Error, Result, SqlState, TableId};
 use service::Notice;
@@ -140,15 +141,15 @@ pub async fn drop_dependants(session: &mut dyn Context, relation: TableId, casca
             }
         }
     }
-    // Another transaction may be dropping the same views with another table that they read.
-    if order.len() > 1 {
-        session.lock_views(order[1..].to_vec()).await?;
-    }
+    // In one order, because another transaction may be dropping the same views with another table that they read.
+    let mut locks = order[1..].iter().map(|view| (*view, Mode::AccessExclusive)).collect::<Vec<_>>();
+    locks.sort_unstable();
+    session.lock(&locks).await?;
     for id in &order {
         super::dependents::drop_parts(session, Object::Relation(*id)).await?;
     }
     order.remove(0);
-    // A view may have gone with a function, or during the wait.
+    // A view may have gone with a function.
     let left = session.catalog().await;
     order.retain(|id| left.relation_by_id(*id).is_some());
     while !order.is_empty() {

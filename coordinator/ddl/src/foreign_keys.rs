@@ -83,7 +83,7 @@ pub async fn resolved(
     }
     if referenced.id != table.id {
         // Its writers do not know of this foreign key, and would remove keys unchecked.
-        session.lock_tables(&[referenced], Mode::ShareRowExclusive).await?;
+        session.lock(&[(referenced.id, Mode::ShareRowExclusive)]).await?;
     }
     let invalid = |text: String| Error::new(SqlState::new("42830"), text);
     let missing = |name: &str| {

@@ -3,8 +3,8 @@
 //! It does not know the session. It reads the [`Caller`]'s role, database and settings, and asks a [`Context`] for the
 //! transaction, for locks, and to run queries and writes.
 //!
-//! The life of `ALTER TABLE t ADD CHECK (…)`: [`run`] routes it to `alter`, which finds the table and checks its owner.
-//! `definition` binds the condition, `validation` keeps writers out and looks for a row that violates it, and a
+//! The life of `ALTER TABLE t ADD CHECK (…)`: the session takes its [`locks`]. [`run`] routes it to `alter`, which finds the
+//! table and checks its owner. `definition` binds the condition, `validation` looks for a row that violates it, and a
 //! `CatalogChange` goes into the transaction.
 //!
 //! - Tables: `table`, `columns`, `like`, `keys`, `computed_key`, `checks`, `foreign_keys`, `index`, `sequence` and `identity`; `alter`,
@@ -17,6 +17,7 @@
 //!
 //! Invariants
 //! - DDL only adds changes to the transaction, so ROLLBACK undoes it.
+//! - A change goes into the transaction only under the locks of what it alters and of what it depends on.
 //! - A password never gets past `role`, which turns it into a verifier.
 
 mod alter;
@@ -46,6 +47,7 @@ mod index;
 mod keys;
 mod label;
 mod like;
+pub mod locks;
 mod maintenance;
 mod materialized;
 mod materialized_columns;

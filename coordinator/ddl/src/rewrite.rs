@@ -31,6 +31,9 @@ impl dyn Context {
         values: &[(ColumnId, Stored)],
         changes: Vec<CatalogChange>,
     ) -> Result<()> {
+        for change in &changes {
+            self.claim(change).await?;
+        }
         let mut builder = Builder::default();
         let row =
             table.columns.iter().map(|column| builder.column(&column.name, column.ty.clone())).collect::<Vec<_>>();

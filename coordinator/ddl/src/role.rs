@@ -97,6 +97,7 @@ impl Options<'_> {
         let valid_until_us = self.valid_until.map(|expr| valid_until(session, expr)).transpose()?;
         Ok(RoleAlteration {
             verifier: self.password.map(|password| verifier(session, password)).transpose()?,
+            configured_verifier: None,
             login: self.login,
             superuser: self.superuser,
             create_db: self.create_db,
@@ -150,11 +151,11 @@ fn valid_until(session: &dyn Context, expr: &Expr) -> Result<Option<i64>> {
 /// Superusers pass. Any other role needs CREATEROLE, and is refused if `reserved` names an action of superusers.
 async fn check_manager(session: &mut dyn Context, reserved: Option<&str>, refusal: &str) -> Result<()> {
     let catalog = session.catalog().await;
-    let user = catalog.role(session.current_user())?;
+    let user = session.current_user();
     let message = match reserved {
-        _ if user.superuser => return Ok(()),
+        _ if catalog.is_superuser(user) => return Ok(()),
         Some(action) => format!("must be superuser to {action}"),
-        None if user.create_role => return Ok(()),
+        None if catalog.role(user).is_ok_and(|role| role.create_role) => return Ok(()),
         None => refusal.to_owned(),
     };
     Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message))

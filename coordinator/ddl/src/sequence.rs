@@ -230,12 +230,7 @@ fn set(sequence: &mut SequenceDef, options: &[SequenceSetting], is_new: bool) ->
         _ if is_new => sequence.start = if rises { min } else { max },
         _ => {}
     }
-    let within = |name: &str, value: i64| match (value < min, value > max) {
-        (true, _) => Err(invalid(format!("{name} value ({value}) cannot be less than MINVALUE ({min})"))),
-        (_, true) => Err(invalid(format!("{name} value ({value}) cannot be greater than MAXVALUE ({max})"))),
-        _ => Ok(()),
-    };
-    within("START", sequence.start)?;
+    check_within(sequence, "START", sequence.start)?;
     if let Some(Some(cache)) = last(&|option| if let S::Cache(cache) = option { Some(Some(*cache)) } else { None }) {
         if cache <= 0 {
             return Err(invalid(format!("CACHE ({cache}) must be greater than zero")));
@@ -248,8 +243,17 @@ fn set(sequence: &mut SequenceDef, options: &[SequenceSetting], is_new: bool) ->
     }
     let restart = last(&|option| if let S::Restart(at) = option { Some(*at) } else { None });
     let restart = restart.map(|at| at.unwrap_or(sequence.start));
-    restart.map_or(Ok(()), |at| within("RESTART", at))?;
+    restart.map_or(Ok(()), |at| check_within(sequence, "RESTART", at))?;
     Ok(restart)
+}
+
+fn check_within(sequence: &SequenceDef, name: &str, value: i64) -> Result<()> {
+    let (min, max) = (sequence.min, sequence.max);
+    match (value < min, value > max) {
+        (true, _) => Err(invalid(format!("{name} value ({value}) cannot be less than MINVALUE ({min})"))),
+        (_, true) => Err(invalid(format!("{name} value ({value}) cannot be greater than MAXVALUE ({max})"))),
+        _ => Ok(()),
+    }
 }
 
 /// CREATE and ALTER SEQUENCE.
@@ -347,6 +351,7 @@ async fn alter(
     let change = match change {
         SequenceChange::Relation(change) => relation::change(&Relation::Sequence(&sequence), change)?,
         SequenceChange::Set(options, owner) => {
+            let (sequence, position) = locked(session, &sequence).await?;
             let mut altered = SequenceDef::clone(&sequence);
             let restart = set(&mut altered, options, false)?;
             if let Some(owner) = owner {
@@ -354,8 +359,10 @@ async fn alter(
             }
             session.change(CatalogChange::AlterSequence(altered.clone())).await?;
             if let Some(last) = restart {
-                let position = SequencePosition { last, is_called: false };
-                session.cluster().clone().set_number(&altered, position).await?;
+                restart_at(session, &altered, last).await?;
+            } else if !options.is_empty() {
+                check_within(&altered, "RESTART", position.last)?;
+                session.transaction().lock().await.continue_sequence(altered.id, position)?;
             }
             return Ok("ALTER SEQUENCE");
         }
@@ -394,8 +401,24 @@ pub async fn drop(
 pub async fn restart_of(session: &mut dyn Context, table: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     for sequence in catalog.owned_sequences(table, None) {
-        let position = SequencePosition { last: sequence.start, is_called: false };
-        session.cluster().clone().set_number(&sequence, position).await?;
+        let (sequence, _) = locked(session, &sequence).await?;
+        restart_at(session, &sequence, sequence.start).await?;
     }
     Ok(())
+}
+
+/// Waits for the transactions that use the sequence. Returns it as they have left it, with its position.
+async fn locked(session: &mut dyn Context, sequence: &SequenceDef) -> Result<(Arc<SequenceDef>, SequencePosition)> {
+    let (transaction, limit) = (session.transaction(), session.caller().variables.lock_timeout());
+    let mut transaction = transaction.lock().await;
+    let position = transaction.lock_sequence(sequence, limit).await?;
+    let (_, catalog) = transaction.newest()?;
+    let newest = catalog.sequence(sequence.id).ok_or_else(|| no_relation(&(None, sequence.name.clone())))?;
+    Ok((Arc::clone(newest), position))
+}
+
+async fn restart_at(session: &mut dyn Context, sequence: &SequenceDef, next: i64) -> Result<()> {
+    let transaction = session.transaction();
+    let mut transaction = transaction.lock().await;
+    transaction.restart_sequence(sequence, SequencePosition { last: next, is_called: false }).await
 }

@@ -15,7 +15,7 @@ mod notifications;
 mod requests;
 mod sessions;
 
-pub use notifications::Subscription;
+pub use notifications::{ChannelChanges, ChannelMark, Subscription};
 pub use requests::{Collected, Signal};
 pub use sessions::{Activity, ActivityDetails, ListedTls, OpenSession, Presence};
 

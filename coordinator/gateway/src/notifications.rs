@@ -2,7 +2,7 @@
 //! to every session that listens to its channel in the same database, the sender's own included.
 //!
 //! Invariants
-//! - What a savepoint takes back is neither sent nor listened to.
+//! - What is rolled back is neither sent nor listened to.
 //! - All listeners get notifications in the same order.
 //! - No more than `UNREAD_BYTES_MAX` wait for a client, but for what is on its way: a transaction that would exceed it does not
 //!   commit.
@@ -66,7 +66,7 @@ impl Channels {
     }
 }
 
-/// What a session listens to and sends. It listens no more when this is dropped.
+/// What a session listens to. It listens no more when this is dropped.
 pub struct Subscription {
     gateway: Arc<Gateway>,
     database: String,
@@ -76,12 +76,23 @@ pub struct Subscription {
     listening: BTreeSet<String>,
     /// Those of `listening` that were added for a commit that is under way.
     provisional: Vec<String>,
-    /// Since the transaction began, each with the generation it belongs to.
-    changes: Vec<(u64, Change)>,
-    sent: Vec<(u64, Arc<Notification>)>,
+}
+
+/// The LISTENs, UNLISTENs and NOTIFYs of one transaction, in their order.
+#[derive(Default)]
+pub struct ChannelChanges {
+    changes: Vec<Change>,
+    sent: Vec<Arc<Notification>>,
     /// Those in `sent`: the same one is sent once.
     known: HashSet<Arc<Notification>>,
     sent_bytes: usize,
+}
+
+/// How far a [`ChannelChanges`] had come.
+#[derive(Debug, Clone, Copy)]
+pub struct ChannelMark {
+    changes_count: usize,
+    sent_count: usize,
 }
 
 enum Change {
@@ -89,20 +100,31 @@ enum Change {
     Unlisten(Option<String>),
 }
 
+impl ChannelChanges {
+    pub fn is_empty(&self) -> bool {
+        self.changes.is_empty() && self.sent.is_empty()
+    }
+
+    pub fn mark(&self) -> ChannelMark {
+        ChannelMark { changes_count: self.changes.len(), sent_count: self.sent.len() }
+    }
+
+    pub fn roll_back_to(&mut self, mark: ChannelMark) {
+        self.changes.truncate(mark.changes_count);
+        for notification in self.sent.drain(mark.sent_count.min(self.sent.len())..) {
+            self.sent_bytes -= notification.bytes();
+            self.known.remove(&notification);
+        }
+    }
+
+    fn sent_channels(&self) -> BTreeSet<String> {
+        self.sent.iter().map(|sent| sent.channel.clone()).collect()
+    }
+}
+
 impl Subscription {
     pub fn new(gateway: Arc<Gateway>, database: String, pid: i32) -> Subscription {
-        Subscription {
-            gateway,
-            database,
-            pid,
-            inbox: None,
-            listening: BTreeSet::new(),
-            provisional: Vec::new(),
-            changes: Vec::new(),
-            sent: Vec::new(),
-            known: HashSet::new(),
-            sent_bytes: 0,
-        }
+        Subscription { gateway, database, pid, inbox: None, listening: BTreeSet::new(), provisional: Vec::new() }
     }
 
     pub fn deliver_to(&mut self, inbox: Arc<Inbox>) {
@@ -115,35 +137,35 @@ impl Subscription {
 
     /// # Errors
     /// `0A000` without an inbox, `54000` for too many channels.
-    pub fn listen(&mut self, generation: u64, channel: &str) -> Result<()> {
+    pub fn listen(&self, pending: &mut ChannelChanges, channel: &str) -> Result<()> {
         if self.inbox.is_none() {
             return Err(Error::unsupported("LISTEN over Arrow Flight")
                 .hint("Listen on a connection that uses the PostgreSQL protocol."));
         }
-        self.change(generation, Change::Listen(channel.to_owned()))
+        self.change(pending, Change::Listen(channel.to_owned()))
     }
 
     /// `None` stands for all channels.
     ///
     /// # Errors
     /// `54000` for too many changes in one transaction.
-    pub fn unlisten(&mut self, generation: u64, channel: Option<String>) -> Result<()> {
-        self.change(generation, Change::Unlisten(channel))
+    pub fn unlisten(&self, pending: &mut ChannelChanges, channel: Option<String>) -> Result<()> {
+        self.change(pending, Change::Unlisten(channel))
     }
 
-    fn change(&mut self, generation: u64, change: Change) -> Result<()> {
+    fn change(&self, pending: &mut ChannelChanges, change: Change) -> Result<()> {
         let listening = if matches!(change, Change::Listen(_)) { self.listening.len() } else { 0 };
-        if listening + self.changes.len() >= CHANNELS_MAX {
+        if listening + pending.changes.len() >= CHANNELS_MAX {
             let text = format!("a session cannot listen to more than {CHANNELS_MAX} channels");
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
         }
-        self.changes.push((generation, change));
+        pending.changes.push(change);
         Ok(())
     }
 
     /// # Errors
     /// `22023` for a channel or a payload that cannot be, `54000` for too much in one transaction.
-    pub fn notify(&mut self, generation: u64, channel: &str, payload: &str) -> Result<()> {
+    pub fn notify(&self, pending: &mut ChannelChanges, channel: &str, payload: &str) -> Result<()> {
         let invalid = |text: &str| Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
         if channel.is_empty() {
             return invalid("channel name cannot be empty");
@@ -156,44 +178,27 @@ impl Subscription {
         }
         let notification = Notification { channel: channel.to_owned(), payload: payload.to_owned(), pid: self.pid };
         let notification = Arc::new(notification);
-        if !self.known.insert(notification.clone()) {
+        if !pending.known.insert(notification.clone()) {
             return Ok(());
         }
-        self.sent_bytes += notification.bytes();
-        self.sent.push((generation, notification));
-        if self.sent_bytes > UNREAD_BYTES_MAX { Err(full()) } else { Ok(()) }
+        pending.sent_bytes += notification.bytes();
+        pending.sent.push(notification);
+        if pending.sent_bytes > UNREAD_BYTES_MAX { Err(full()) } else { Ok(()) }
     }
 
-    /// Behind the way back to a savepoint.
-    pub fn keep(&mut self, is_alive: impl Fn(u64) -> bool) {
-        self.changes.retain(|(generation, _)| is_alive(*generation));
-        self.sent.retain(|(generation, _)| is_alive(*generation));
-        self.known = self.sent.iter().map(|(_, sent)| sent.clone()).collect();
-        self.sent_bytes = self.known.iter().map(|sent| sent.bytes()).sum();
-    }
-
-    /// The transaction is rolled back.
+    /// The commit that `prepare` was called for has failed.
     pub fn forget(&mut self) {
         for channel in std::mem::take(&mut self.provisional) {
             self.remove(&channel);
         }
-        self.changes.clear();
-        self.sent.clear();
-        self.known.clear();
-        self.sent_bytes = 0;
-    }
-
-    /// Whether the transaction has said LISTEN, UNLISTEN or NOTIFY. If not, `prepare` and `commit` have nothing to do.
-    pub fn has_changes(&self) -> bool {
-        !self.changes.is_empty() || !self.sent.is_empty()
     }
 
     /// Before the transaction commits: starts to listen, so that nothing is missed. Returns what is to be sent with the commit.
     ///
     /// # Errors
     /// `54000` when a client that listens has not taken what it was sent; the end of the lease.
-    pub async fn prepare(&mut self, cluster: &Cluster) -> Result<Option<Notifications>> {
-        let added = self.changes.iter().filter_map(|(_, change)| match change {
+    pub async fn prepare(&mut self, pending: &ChannelChanges, cluster: &Cluster) -> Result<Option<Notifications>> {
+        let added = pending.changes.iter().filter_map(|change| match change {
             Change::Listen(channel) if !self.listening.contains(channel) => Some(channel.clone()),
             _ => None,
         });
@@ -202,21 +207,21 @@ impl Subscription {
             self.gateway.subscribe(cluster, &self.database).await?;
             added.into_iter().for_each(|channel| self.add(channel));
         }
-        if self.sent.is_empty() {
+        if pending.sent.is_empty() {
             return Ok(None);
         }
-        let elsewhere = cluster.unread_bytes(&self.database, self.sent_channels()).await?;
-        if elsewhere.max(self.unread_here().unwrap_or(0)) + self.sent_bytes > UNREAD_BYTES_MAX {
+        let elsewhere = cluster.unread_bytes(&self.database, pending.sent_channels()).await?;
+        if elsewhere.max(self.unread_here(pending).unwrap_or(0)) + pending.sent_bytes > UNREAD_BYTES_MAX {
             return Err(full());
         }
-        let sent = self.sent.iter().map(|(_, sent)| (sent.channel.clone(), sent.payload.clone())).collect();
+        let sent = pending.sent.iter().map(|sent| (sent.channel.clone(), sent.payload.clone())).collect();
         Ok(Some(Notifications { database: self.database.clone(), pid: self.pid, sent }))
     }
 
     /// The transaction has committed. On return, this server's listeners have its notifications.
-    pub async fn commit(&mut self, cluster: &Cluster) {
+    pub async fn commit(&mut self, mut pending: ChannelChanges, cluster: &Cluster) {
         let mut removed = BTreeSet::new();
-        for (_, change) in std::mem::take(&mut self.changes) {
+        for change in std::mem::take(&mut pending.changes) {
             match change {
                 Change::Listen(channel) => {
                     removed.remove(&channel);
@@ -228,22 +233,17 @@ impl Subscription {
             }
         }
         removed.iter().for_each(|channel| self.remove(channel));
-        let has_listeners = self.unread_here().is_some();
+        let has_listeners = self.unread_here(&pending).is_some();
         self.provisional.clear();
-        self.forget();
         if has_listeners {
             // If the lease ends, so do the sessions that listen.
             let _ = self.gateway.subscribe(cluster, &self.database).await;
         }
     }
 
-    fn sent_channels(&self) -> BTreeSet<String> {
-        self.sent.iter().map(|(_, sent)| sent.channel.clone()).collect()
-    }
-
     /// The most that a listener of this server has unread, among those that the transaction notifies.
-    fn unread_here(&self) -> Option<usize> {
-        let (sent, channels) = (self.sent_channels(), self.gateway.channels.lock());
+    fn unread_here(&self, pending: &ChannelChanges) -> Option<usize> {
+        let (sent, channels) = (pending.sent_channels(), self.gateway.channels.lock());
         sent.into_iter().filter_map(|channel| channels.unread_bytes(&(self.database.clone(), channel))).max()
     }
 
@@ -305,19 +305,35 @@ mod tests {
         (world, gateway)
     }
 
-    fn subscriber(gateway: &Arc<Gateway>, database: &str, pid: i32) -> (Subscription, Arc<Inbox>) {
+    /// A session, and its open transaction.
+    struct Subscriber {
+        subscription: Subscription,
+        pending: ChannelChanges,
+    }
+
+    impl Subscriber {
+        fn listen(&mut self, channel: &str) {
+            self.subscription.listen(&mut self.pending, channel).unwrap();
+        }
+
+        fn notify(&mut self, channel: &str, payload: &str) {
+            self.subscription.notify(&mut self.pending, channel, payload).unwrap();
+        }
+    }
+
+    fn subscriber(gateway: &Arc<Gateway>, database: &str, pid: i32) -> (Subscriber, Arc<Inbox>) {
         let mut subscription = Subscription::new(gateway.clone(), database.to_owned(), pid);
         let inbox = Arc::new(Inbox::default());
         subscription.deliver_to(inbox.clone());
-        (subscription, inbox)
+        (Subscriber { subscription, pending: ChannelChanges::default() }, inbox)
     }
 
-    async fn commit(subscription: &mut Subscription) -> Result<()> {
+    async fn commit(Subscriber { subscription, pending }: &mut Subscriber) -> Result<()> {
         let cluster = subscription.gateway.latest()?;
-        if let Some(notifications) = subscription.prepare(&cluster).await? {
+        if let Some(notifications) = subscription.prepare(pending, &cluster).await? {
             cluster.notify(notifications).await?;
         }
-        subscription.commit(&cluster).await;
+        subscription.commit(std::mem::take(pending), &cluster).await;
         Ok(())
     }
 
@@ -332,20 +348,20 @@ mod tests {
         let (mut b, inbox_b) = subscriber(&gateway, "d", 2);
         let (mut other, inbox_other) = subscriber(&gateway, "e", 3);
         for subscription in [&mut a, &mut b, &mut other] {
-            subscription.listen(0, "jobs").unwrap();
+            subscription.listen("jobs");
             commit(subscription).await.unwrap();
         }
-        a.notify(0, "jobs", "1").unwrap();
-        a.notify(0, "others", "1").unwrap();
-        a.notify(0, "jobs", "2").unwrap();
-        a.notify(0, "jobs", "1").unwrap();
+        a.notify("jobs", "1");
+        a.notify("others", "1");
+        a.notify("jobs", "2");
+        a.notify("jobs", "1");
         assert!(taken(&inbox_b).is_empty(), "nothing is sent before the commit");
         commit(&mut a).await.unwrap();
         assert_eq!(taken(&inbox_a), ["1 jobs 1", "1 jobs 2"]);
         assert_eq!(taken(&inbox_b), ["1 jobs 1", "1 jobs 2"]);
         assert!(taken(&inbox_other).is_empty());
         drop(b);
-        a.unlisten_all();
+        a.subscription.unlisten_all();
         assert_eq!(gateway.channels.lock().listeners.len(), 1);
     }
 
@@ -353,35 +369,36 @@ mod tests {
     async fn a_savepoint_or_a_failed_commit_takes_changes_back() {
         let (_world, gateway) = gateway().await;
         let (mut a, inbox) = subscriber(&gateway, "d", 1);
-        a.listen(0, "c").unwrap();
-        a.notify(0, "c", "kept").unwrap();
-        a.notify(1, "c", "lost").unwrap();
-        a.unlisten(1, None).unwrap();
-        a.keep(|generation| generation == 0);
-        a.notify(2, "c", "lost").unwrap();
+        a.listen("c");
+        a.notify("c", "kept");
+        let mark = a.pending.mark();
+        a.notify("c", "lost");
+        a.subscription.unlisten(&mut a.pending, None).unwrap();
+        a.pending.roll_back_to(mark);
+        a.notify("c", "lost");
         commit(&mut a).await.unwrap();
         assert_eq!(taken(&inbox), ["1 c kept", "1 c lost"]);
 
-        a.listen(0, "c").unwrap();
-        a.listen(0, "never").unwrap();
-        a.prepare(&gateway.latest().unwrap()).await.unwrap();
-        a.forget();
-        assert_eq!(a.listening().collect::<Vec<_>>(), ["c"]);
+        a.listen("c");
+        a.listen("never");
+        a.subscription.prepare(&a.pending, &gateway.latest().unwrap()).await.unwrap();
+        a.subscription.forget();
+        assert_eq!(a.subscription.listening().collect::<Vec<_>>(), ["c"]);
     }
 
     #[tokio::test]
     async fn a_client_that_takes_nothing_stops_the_sender_not_the_server() {
         let (_world, gateway) = gateway().await;
         let (mut listener, inbox) = subscriber(&gateway, "d", 1);
-        listener.listen(0, "c").unwrap();
+        listener.listen("c");
         commit(&mut listener).await.unwrap();
         let payload = "x".repeat(UNREAD_BYTES_MAX - 10_000);
         inbox.put(Arc::new(Notification { channel: "c".to_owned(), payload, pid: 2 }));
-        let mut sender = Subscription::new(gateway.clone(), "d".to_owned(), 2);
-        sender.notify(0, "c", &"x".repeat(7990)).unwrap();
+        let (mut sender, _) = subscriber(&gateway, "d", 2);
+        sender.notify("c", &"x".repeat(7990));
         commit(&mut sender).await.unwrap();
         assert_eq!(gateway.channels.lock().backlog().len(), 1, "senders on other servers are stopped, too");
-        sender.notify(0, "c", &"x".repeat(7990)).unwrap();
+        sender.notify("c", &"x".repeat(7990));
         assert_eq!(commit(&mut sender).await.unwrap_err().code.as_str(), "54000");
         inbox.take();
         commit(&mut sender).await.unwrap();

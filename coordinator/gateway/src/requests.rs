@@ -129,15 +129,17 @@ impl Gateway {
         Ok(match question {
             Question::Activity => {
                 let waits = cluster.waits().await?;
-                json!(self.listed(waits))
+                json!(self.listed(cluster, waits))
             }
             Question::SessionsIn { database } => json!(self.count(|session| session.database == database)),
-            Question::ClientsOf { role } => json!(self.count(|session| session.is_client() && session.user == role)),
+            Question::ClientsOf { role } => {
+                json!(self.count(|session| session.is_client() && session.role_name(cluster) == role))
+            }
             Question::CloseResting { role } => {
                 self.cancels.close_resting(&role).await;
                 Value::Null
             }
-            Question::Owner { pid } => json!(self.with_session(pid, |session| session.user.clone())),
+            Question::Owner { pid } => json!(self.with_session(pid, |session| session.role_name(cluster))),
             Question::Signal { pid, signal: Signal::Cancel } => json!(self.cancels.cancel_backend(pid)),
             Question::Signal { pid, signal: Signal::Terminate } => json!(self.cancels.terminate_backend(pid)),
             Question::Signal { pid, signal: Signal::CancelRequest { secret } } => {
@@ -148,8 +150,9 @@ impl Gateway {
     }
 
     /// What a session waits for in the cluster says more than its own wait.
-    fn listed(&self, mut waits: BTreeMap<i32, (String, String)>) -> Vec<Activity> {
-        let mut all = self.sessions.lock().iter().map(|(pid, session)| session.listed(*pid)).collect::<Vec<_>>();
+    fn listed(&self, cluster: &Cluster, mut waits: BTreeMap<i32, (String, String)>) -> Vec<Activity> {
+        let mut all =
+            self.sessions.lock().iter().map(|(pid, session)| session.listed(cluster, *pid)).collect::<Vec<_>>();
         for session in &mut all {
             if let (Some(details), Some(wait)) = (&mut session.details, waits.remove(&session.pid)) {
                 details.wait = Some(wait);

@@ -17,7 +17,9 @@ const QUERY_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug, Clone)]
 pub struct OpenSession {
+    /// The name under which it logged in. A later role may have the same one.
     pub user: String,
+    pub role_oid: u32,
     pub database: String,
     pub application_name: String,
     pub origin: Origin,
@@ -75,7 +77,12 @@ impl OpenSession {
         self.origin.peer.is_some()
     }
 
-    pub(crate) fn listed(&self, pid: i32) -> Activity {
+    /// The name of its role today.
+    pub(crate) fn role_name(&self, cluster: &Cluster) -> String {
+        cluster.catalog().name_of_held(&self.user, self.role_oid).into_owned()
+    }
+
+    pub(crate) fn listed(&self, cluster: &Cluster, pid: i32) -> Activity {
         let wait = if self.state.starts_with("idle") { Some(SessionWait::CLIENT_READ) } else { self.wait.get() };
         let details = ActivityDetails {
             tls: self.origin.tls.as_ref().map(|tls| ListedTls {
@@ -96,7 +103,7 @@ impl OpenSession {
         };
         Activity {
             pid,
-            user: self.user.clone(),
+            user: self.role_name(cluster),
             database: self.database.clone(),
             application: self.application_name.clone(),
             details: Some(details),

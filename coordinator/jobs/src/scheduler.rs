@@ -124,7 +124,9 @@ impl Scheduler {
         {
             return self.runner.run(job, success).await;
         }
-        let (table, chunks) = due_chunks(&catalog, job, self.clock.now_us())?;
+        let now_us = self.clock.now_us();
+        self.cluster.check_clock(now_us)?;
+        let (table, chunks) = due_chunks(&catalog, job, now_us)?;
         let mut changes = Vec::new();
         for chunk in chunks {
             if drops {

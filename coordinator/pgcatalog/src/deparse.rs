@@ -20,7 +20,25 @@ pub fn expression_text(
 ) -> String {
     let columns = table.map(column_names).unwrap_or_default();
     let owner = table.map_or(Owner::Domain, |table| Owner::Table { name: &table.name, columns: &columns });
-    print::expression(expr, owner, &PathNames { catalog, database, path }, pretty)
+    print::expression(expr, owner, &PathNames { catalog, database, path, rebound_for: None }, pretty)
+}
+
+/// The text of a table's expression that is to be bound again. A call of a built-in function is qualified if a role that the
+/// table's owner does not trust has an overload of it.
+pub fn text_to_rebind(
+    catalog: &CatalogState,
+    path: &[String],
+    expr: &Stored,
+    table: &TableDef,
+    is_of_trigger: bool,
+) -> String {
+    let columns = column_names(table);
+    let owner = match is_of_trigger {
+        true => Owner::Trigger { columns: &columns },
+        false => Owner::Table { name: &table.name, columns: &columns },
+    };
+    let names = PathNames { catalog, database: &table.database, path, rebound_for: Some(&table.owner) };
+    print::expression(expr, owner, &names, false)
 }
 
 pub fn trigger_condition_text(
@@ -32,7 +50,7 @@ pub fn trigger_condition_text(
     pretty: bool,
 ) -> String {
     let owner = Owner::Trigger { columns: &column_names(table) };
-    print::expression(expr, owner, &PathNames { catalog, database, path }, pretty)
+    print::expression(expr, owner, &PathNames { catalog, database, path, rebound_for: None }, pretty)
 }
 
 /// The query of a view, a materialized view or a continuous aggregate.
@@ -51,7 +69,7 @@ pub fn query_text(
     let Ok(stored) = query.bound() else { return Some(UserType::shown(&query.unbound()?.sql).into_owned()) };
     // The columns of a materialized view are renamed as those of any table.
     let names = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>();
-    Some(print::query(stored, &names, &PathNames { catalog, database, path }, pretty))
+    Some(print::query(stored, &names, &PathNames { catalog, database, path, rebound_for: None }, pretty))
 }
 
 fn column_names(table: &TableDef) -> ColumnNames {
@@ -62,6 +80,8 @@ struct PathNames<'a> {
     catalog: &'a CatalogState,
     database: &'a str,
     path: &'a [String],
+    /// The owner of a definition whose text is to be bound again.
+    rebound_for: Option<&'a str>,
 }
 
 impl PathNames<'_> {
@@ -111,6 +131,14 @@ impl Names for PathNames<'_> {
     }
 
     fn builtin(&self, name: &str) -> Option<String> {
+        if let Some(role) = self.rebound_for
+            && self
+                .catalog
+                .functions(self.database)
+                .any(|own| own.name == name && !self.catalog.trusts(role, &own.owner))
+        {
+            return Some(in_schema("pg_catalog", name, false));
+        }
         tree::signatures::is_of_extension(name).then(|| {
             match self.catalog.functions(self.database).any(|own| own.name == name) {
                 true => in_schema("pg_catalog", name, false),

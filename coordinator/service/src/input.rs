@@ -34,7 +34,7 @@ fn nul_character() -> Error {
     Error::new(SqlState::CHARACTER_NOT_IN_REPERTOIRE, "invalid byte sequence for encoding \"UTF8\": 0x00")
 }
 
-fn check_text(text: &str) -> Result<()> {
+pub(crate) fn check_text(text: &str) -> Result<()> {
     if text.contains('\0') { Err(nul_character()) } else { Ok(()) }
 }
 
@@ -72,6 +72,22 @@ impl PointTables for Checked {
             check_text(schema)?;
             check_text(table)?;
             self.0.points()?.column_names(schema, table).await
+        })
+    }
+
+    fn writable_columns<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
+        Box::pin(async move {
+            check_text(schema)?;
+            check_text(table)?;
+            self.0.points()?.writable_columns(schema, table).await
+        })
+    }
+
+    fn check_owner<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            check_text(schema)?;
+            check_text(table)?;
+            self.0.points()?.check_owner(schema, table).await
         })
     }
 
@@ -171,6 +187,10 @@ impl SqlSession for Checked {
 
     fn sync_alone(&mut self) -> BoxFuture<'_, Result<bool>> {
         self.0.sync_alone()
+    }
+
+    fn take_committed(&mut self) -> bool {
+        self.0.take_committed()
     }
 
     fn fail(&mut self) -> BoxFuture<'_, ()> {

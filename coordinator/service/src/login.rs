@@ -3,6 +3,7 @@
 //! The access rules judge every call by where that call comes from. A [`Login`] therefore admits nobody by itself: a front end
 //! that keeps one, behind a token for example, calls [`Login::check`] each time that it is used.
 
+use super::input::check_text;
 use super::{Authentication, Connector, audit};
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -38,8 +39,16 @@ impl Logins {
         origin: &Origin,
     ) -> Result<Login> {
         front.refresh().await?;
+        let role_oid = front.role_oid(user);
+        let login = |verifier: Option<String>| match role_oid {
+            Some(role_oid) => Ok(Login { user: user.to_owned(), role_oid, verifier }),
+            None => {
+                check_text(user)?;
+                Err(Error::new(SqlState::INVALID_AUTHORIZATION, format!("role \"{user}\" does not exist")))
+            }
+        };
         let (verifier, known) = match front.authentication(user, database, origin) {
-            Authentication::Trust => return Ok(Login { user: user.to_owned(), verifier: None }),
+            Authentication::Trust => return login(None),
             Authentication::Refuse(error) => {
                 audit::turned_away(user, database, origin, &error.message);
                 return Err(error);
@@ -65,14 +74,27 @@ impl Logins {
             ));
         }
         self.0.lock().put(digest, ());
-        Ok(Login { user: user.to_owned(), verifier: Some(text) })
+        login(Some(text))
     }
+}
+
+/// Checks that the name still means the role that [`Connector::role_oid`] gave before the client was authenticated. Oids are never
+/// reused, so a session that was opened in between is that role's.
+///
+/// # Errors
+/// `28000` if the role has been dropped, even if there is another of its name.
+pub fn check_same_role(front: &dyn Connector, user: &str, role_oid: Option<u32>) -> Result<()> {
+    if front.role_oid(user) == role_oid {
+        return Ok(());
+    }
+    Err(Error::new(SqlState::INVALID_AUTHORIZATION, "the role has been dropped: log in again"))
 }
 
 /// A role that has logged in, and what it has proved.
 #[derive(Clone)]
 pub struct Login {
     user: String,
+    role_oid: u32,
     /// The verifier that its password matched. `None`: the rules asked for no password.
     verifier: Option<String>,
 }
@@ -82,6 +104,18 @@ impl Login {
         &self.user
     }
 
+    pub fn role_oid(&self) -> u32 {
+        self.role_oid
+    }
+
+    /// As [`check_same_role`], after a session was opened for this login.
+    ///
+    /// # Errors
+    /// `28000` if the role has been dropped.
+    pub fn check_role(&self, front: &dyn Connector) -> Result<()> {
+        check_same_role(front, &self.user, Some(self.role_oid))
+    }
+
     pub fn gave_password(&self) -> bool {
         self.verifier.is_some()
     }
@@ -89,15 +123,15 @@ impl Login {
     /// Checks that what was proved at the login admits a call from `origin`, as of the last [`Connector::refresh`].
     ///
     /// # Errors
-    /// `28000` if the rules refuse the call, or ask for a password that was not given or has changed; `57P03` where nobody is
-    /// let in.
+    /// `28000` if the role has been dropped, if the rules refuse the call, or if they ask for a password that was not given or
+    /// has changed; `57P03` where nobody is let in.
     pub fn check(&self, front: &dyn Connector, database: &str, origin: &Origin) -> Result<()> {
         let refusal = |text: &str| Err(Error::new(SqlState::INVALID_AUTHORIZATION, text));
         match (front.authentication(&self.user, database, origin), &self.verifier) {
             (Authentication::Refuse(error), _) => Err(error),
-            (Authentication::Trust, _) => Ok(()),
+            (Authentication::Trust, _) => self.check_role(front),
             (Authentication::Scram { verifier, known: true }, Some(matched)) if verifier.to_string() == *matched => {
-                Ok(())
+                self.check_role(front)
             }
             (Authentication::Scram { .. }, Some(_)) => refusal("the role or its password has changed: log in again"),
             (Authentication::Scram { .. }, None) => refusal("a password is required for this connection: log in again"),

@@ -1,13 +1,26 @@
 //! What the front ends of agents need of a session beyond SQL. A point is a row that is known by its series and its time.
 
-use crate::{BatchSink, RowStream};
+use crate::{BatchSink, OutputColumn, RowStream};
 use futures::future::BoxFuture;
 use proto::Result;
 
-/// Each call runs in the session's transaction, as a statement does.
+/// Each call runs in the session's transaction, as a statement does. The server has picked these tables by name, so each is
+/// used only if the role trusts its owner.
 pub trait PointTables: Send {
-    /// The names of a relation's columns, or none if it is no table. Every role may know them.
+    /// The names of a relation's columns, or none if it is no table or a stranger's. Every role may know them.
     fn column_names<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<String>>>;
+
+    /// The columns that can be written. Call `SqlSession::fail` afterwards.
+    ///
+    /// # Errors
+    /// Those of `check_owner`, and of a COPY into the table.
+    fn writable_columns<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<OutputColumn>>>;
+
+    /// Comes before a statement of our own that writes to the table.
+    ///
+    /// # Errors
+    /// `42501` if the table exists, and the role does not trust its owner.
+    fn check_owner<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<()>>;
 
     /// As `SqlSession::ingest`. Where the table and the role's privileges allow it, a row replaces the stored row with its key,
     /// and keeps the stored value wherever it has none.

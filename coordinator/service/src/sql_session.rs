@@ -66,6 +66,13 @@ pub trait Connector: Send + Sync + 'static {
     /// `Scram { verifier: Verifier::mock(..), known: false }`.
     fn authentication(&self, user: &str, database: &str, origin: &Origin) -> Authentication;
 
+    /// The role that has this name now. A front end asks before `authentication`, and passes the answer to
+    /// [`check_same_role`](crate::login::check_same_role) after `connect`.
+    fn role_oid(&self, user: &str) -> Option<u32> {
+        let _ = user;
+        None
+    }
+
     /// Whether the password was right. The answer to a wrong one waits for this to end.
     fn note_password<'a>(&'a self, user: &'a str, origin: &'a Origin, right: bool) -> BoxFuture<'a, ()> {
         Box::pin(async move {
@@ -211,6 +218,9 @@ pub trait SqlSession: Send {
 
     /// A statement failed: a transaction block becomes a failed one, an implicit transaction is rolled back.
     fn fail(&mut self) -> BoxFuture<'_, ()>;
+
+    /// Whether a commit of changes has begun since the last call, and is not known to have failed.
+    fn take_committed(&mut self) -> bool;
 
     fn transaction_status(&self) -> TransactionStatus;
 

@@ -12,6 +12,7 @@ const STATEMENTS_COUNT_MAX: usize = 10_000;
 /// One parsed statement. The wire only passes it back.
 #[derive(Clone)]
 pub struct Statement {
+    /// What monitoring and the logs show of it. Its passwords are masked.
     pub text: Arc<str>,
     /// False for statements whose effect must be known when they return (COMMIT): a cancel request waits for them.
     pub interruptible: bool,

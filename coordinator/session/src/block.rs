@@ -1,6 +1,7 @@
 //! The transaction block as a client sees it: whether one is open or failed, its savepoints, what `SET` is to go back to,
 //! and the statements that move between these states. No I/O: the session acts on what this says.
 
+use super::effects::{Effects, Mark};
 use cluster::txn;
 use pgcatalog::privileges::HiddenKeys;
 use proto::{Error, Result, SqlState};
@@ -79,8 +80,11 @@ pub struct Block {
     pub characteristics: Characteristics,
     /// What it began with, before SET and the words behind BEGIN.
     first: Characteristics,
-    /// Whether a statement has read anything yet.
+    /// Whether a statement has begun that may read anything.
     pub queried: bool,
+    /// Whether rows of a table were read or written. Above READ COMMITTED, the snapshot must not change from then on.
+    pub has_read_rows: bool,
+    pub effects: Effects,
     /// The statement time of the transaction: its `now()`.
     pub now_us: i64,
     /// Of the tables that the transaction writes to.
@@ -103,6 +107,13 @@ struct Savepoint {
     /// The first generation behind it, and the first one since it was last gone back to.
     generations: (u64, u64),
     kept: Arc<Kept>,
+    effects: Mark,
+}
+
+/// The settings and the effects at the start of a statement that may have to run again.
+pub struct StatementStart {
+    kept: Kept,
+    effects: Mark,
 }
 
 /// Settings as they were. Savepoints between which none was set share them.
@@ -157,6 +168,21 @@ impl Block {
         }
     }
 
+    /// Whether each statement gets a new snapshot. Above READ COMMITTED, the first query fixes it: `LOCK TABLE` and `SET` do not.
+    pub fn renews_snapshot(&self) -> bool {
+        self.reads_committed() || !(self.queried || self.has_read_rows)
+    }
+
+    /// Whether a statement that has waited for a table's lock may take a new snapshot and catalog. Above READ COMMITTED, only a
+    /// transaction without BEGIN may, and only while it has read nothing.
+    pub fn may_look_anew(&self) -> bool {
+        self.reads_committed() || (self.state == State::Implicit && !self.has_read_rows)
+    }
+
+    pub fn reads_committed(&self) -> bool {
+        self.characteristics.isolation == Isolation::ReadCommitted
+    }
+
     pub fn has_savepoints(&self) -> bool {
         !self.savepoints.is_empty()
     }
@@ -178,12 +204,29 @@ impl Block {
 
     /// SAVEPOINT. One of the same name is hidden by it.
     pub fn open_savepoint(&mut self, name: String, place: txn::Savepoint, variables: &Variables) {
-        let read_only = self.characteristics.read_only;
-        let kept = Kept { variables: variables.clone(), local: self.local.clone(), read_only };
+        let StatementStart { kept, effects } = self.statement_start(variables);
         let same = self.savepoints.last().filter(|last| *last.kept == kept).map(|last| Arc::clone(&last.kept));
         let kept = same.unwrap_or_else(|| Arc::new(kept));
         self.generation += 1;
-        self.savepoints.push(Savepoint { name, place, generations: (self.generation, self.generation), kept });
+        self.savepoints.push(Savepoint { name, place, generations: (self.generation, self.generation), kept, effects });
+    }
+
+    pub fn statement_start(&self, variables: &Variables) -> StatementStart {
+        let read_only = self.characteristics.read_only;
+        let kept = Kept { variables: variables.clone(), local: self.local.clone(), read_only };
+        StatementStart { kept, effects: self.effects.mark() }
+    }
+
+    /// Rolls back what the statement has set and announced.
+    pub fn restart_statement(&mut self, start: &StatementStart, variables: &mut Variables) {
+        self.restore(&start.kept, start.effects, variables);
+    }
+
+    fn restore(&mut self, kept: &Kept, effects: Mark, variables: &mut Variables) {
+        variables.clone_from(&kept.variables);
+        self.local.clone_from(&kept.local);
+        self.characteristics.read_only = kept.read_only;
+        self.effects.roll_back_to(effects);
     }
 
     /// The youngest of that name, as the others take it.
@@ -205,9 +248,8 @@ impl Block {
         self.generation += 1;
         let target = &mut self.savepoints[savepoint];
         target.generations.1 = self.generation;
-        variables.clone_from(&target.kept.variables);
-        self.local.clone_from(&target.kept.local);
-        self.characteristics.read_only = target.kept.read_only;
+        let (kept, effects) = (Arc::clone(&target.kept), target.effects);
+        self.restore(&kept, effects, variables);
         if self.state == State::Failed {
             self.state = State::Open;
         }

@@ -52,6 +52,10 @@ impl Context for Session {
         Session::notice(self, notice);
     }
 
+    fn catalog(&mut self) -> BoxFuture<'_, Arc<catalog::CatalogState>> {
+        Box::pin(Session::catalog(self))
+    }
+
     fn transaction(&mut self) -> SharedTransaction {
         Session::transaction(self)
     }
@@ -69,18 +73,23 @@ impl Context for Session {
         })
     }
 
-    fn lock_views(&mut self, mut views: Vec<TableId>) -> BoxFuture<'_, Result<()>> {
+    fn lock<'a>(&'a mut self, locks: &'a [(TableId, Mode)]) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let (term, owner, limit) = (self.transaction_term().await, self.lock_owner(), self.lock_timeout());
-            let locks = self.cluster.locks().clone();
-            // In one order, so that two drops do not deadlock.
-            views.sort_unstable();
-            for view in views {
-                locks
-                    .acquire(Wanted { owner, object: Object::Table(view), mode: Mode::AccessExclusive, term }, limit)
-                    .await?;
+            let table = Arc::clone(self.cluster.locks());
+            for &(key, mode) in locks {
+                table.acquire(Wanted { owner, object: Object::Table(key), mode, term }, limit).await?;
             }
-            self.refresh().await
+            Ok(())
+        })
+    }
+
+    fn look_anew(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            if self.may_look_anew() {
+                self.transaction().lock().await.refresh()?;
+            }
+            Ok(())
         })
     }
 
@@ -93,7 +102,7 @@ impl Context for Session {
     }
 
     fn on_commit(&mut self, table: TableId, action: OnCommit) {
-        self.temporary.remember(table, action);
+        self.block.effects.on_commit.push((table, action));
     }
 
     fn query_context(&mut self) -> BoxFuture<'_, Result<QueryContext>> {

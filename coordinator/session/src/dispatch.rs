@@ -167,6 +167,22 @@ pub(super) async fn execute(
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
             .hint("Connect to the other database, or keep the tables in two schemas of one database."));
     }
+    match ddl::locks::Locks::of(&parsed.command) {
+        Some(locks) => Box::pin(super::ddl_statements::run(session, locks, parsed, variables, prepared)).await,
+        None => route(session, parsed, variables, plan, prepared, params, texts).await,
+    }
+}
+
+/// DDL comes here once it has its locks.
+pub(super) async fn route(
+    session: &mut Session,
+    parsed: &Parsed,
+    variables: &Variables,
+    plan: Option<&Plan>,
+    prepared: &Prepared,
+    params: Vec<ScalarValue>,
+    texts: TextForm,
+) -> Result<Outcome> {
     match (&parsed.command, plan) {
         (_, Some(Plan::Query(plan))) => query::run(session, plan, &params, prepared.columns.clone(), texts).await,
         (_, Some(Plan::Shared(shape, values))) => match (&shape.plan, &shape.parsed.command) {
@@ -273,9 +289,7 @@ pub(super) async fn execute(
             done("ALTER TABLE")
         }
         (Command::Backup(command), _) => Box::pin(backup::run(session, command)).await,
-        (Command::Channel(command), _) => {
-            notifications::run(&mut session.subscription, session.block.savepoint_generation(), command)
-        }
+        (Command::Channel(command), _) => notifications::run(session, command),
         (Command::Maintenance { tag, kind, relations }, _) => {
             Box::pin(ddl::check_maintenance(session, tag, kind, relations)).await?;
             done(*tag)

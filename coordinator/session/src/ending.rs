@@ -47,13 +47,18 @@ impl Session {
             }
         };
         match ended {
-            Ok(Ending::Commit) if self.subscription.has_changes() => {
-                Box::pin(self.subscription.commit(&cluster)).await;
+            Ok(Ending::Commit) if !self.block.effects.channels.is_empty() => {
+                let changes = std::mem::take(&mut self.block.effects.channels);
+                Box::pin(self.subscription.commit(changes, &cluster)).await;
                 self.update_pin();
             }
             _ => self.subscription.forget(),
         }
+        let has_failed = self.block.state == State::Failed;
         self.block.end(*ended.as_ref().unwrap_or(&Ending::Rollback), &mut self.variables);
+        if has_failed || (wrote && ended.is_ok()) {
+            self.use_up_key();
+        }
         ended.map(|_| ())
     }
 
@@ -66,9 +71,9 @@ impl Session {
         temporary::run_on_commit(self).await?;
         Box::pin(write::run_deferred_checks(self, true)).await?;
         write::check_exclusions(self, 0).await?;
-        let notifications = match self.subscription.has_changes() {
-            true => Box::pin(self.subscription.prepare(&self.cluster)).await?,
-            false => None,
+        let notifications = match &self.block.effects.channels {
+            changes if changes.is_empty() => None,
+            changes => Box::pin(self.subscription.prepare(changes, &self.cluster)).await?,
         };
         let engine = &self.engine();
         self.cursors.hold(|cursor| cursor.holdable, || engine.memory("rows of a cursor")).await?;
@@ -99,8 +104,6 @@ impl Session {
         Ok(Ending::Commit)
     }
 
-    /// An idempotency key is used up by the first transaction that may write, whether or not it found anything to change:
-    /// else it would name the next one, which is another.
     async fn commit_rows(&mut self, mut transaction: Transaction, wrote: bool) -> Result<()> {
         if !wrote || !self.variables.has_idempotency_key() {
             let started = transaction.has_changes().then(|| self.server.clock.elapsed());
@@ -117,8 +120,15 @@ impl Session {
             transaction.abort().await;
             return Err(error);
         }
-        self.commit_transaction(transaction).await?;
-        self.variables.set(IDEMPOTENCY_KEY, "")
+        self.commit_transaction(transaction).await
+    }
+
+    /// An idempotency key is used up by the first transaction that may write, however that ends, and by any that fails. Else the
+    /// key would name a later transaction of this session, which would be discarded once the retry has committed on another.
+    pub(super) fn use_up_key(&mut self) {
+        if self.variables.has_idempotency_key() {
+            self.variables.set_own(IDEMPOTENCY_KEY, Some(String::new()));
+        }
     }
 
     /// Rolls the open transaction's rows and definitions back; the block's state is the caller's.

@@ -15,6 +15,7 @@ use datafusion::scalar::ScalarValue;
 use gateway::failover::{explained, guarded, is_lease_lost, lease_lost, started};
 use proto::{Error, Result, SqlState, TableId};
 use service::{Outcome, Prepared, SqlSession, Statement};
+use settings::IDEMPOTENCY_KEY;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,6 +34,8 @@ pub(super) struct Failover {
     /// Those that last until they are released, each as often as it was taken.
     pub advisory_locks_count: usize,
     is_committing: Arc<AtomicBool>,
+    /// For `SqlSession::take_committed`.
+    pub may_have_committed: bool,
 }
 
 /// Whether the next statement must ask the leader for news.
@@ -155,7 +158,13 @@ impl Session {
     pub(crate) async fn commit_transaction(&mut self, transaction: Transaction) -> Result<()> {
         self.failover.is_repeatable = false;
         self.failover.is_committing.store(true, Ordering::Relaxed);
+        // The commit goes on if this future is dropped.
+        let before = self.failover.may_have_committed;
+        self.failover.may_have_committed |= transaction.has_changes();
         let committed = transaction.commit().await;
+        if committed.as_ref().is_err_and(|error| error.code != SqlState::TRANSACTION_RESOLUTION_UNKNOWN) {
+            self.failover.may_have_committed = before;
+        }
         self.failover.is_committing.store(false, Ordering::Relaxed);
         committed.map(drop)
     }
@@ -179,7 +188,7 @@ impl Session {
             if !is_first || !is_lease_lost(&error) || reruns.next().is_none() {
                 return Err(error);
             }
-            self.fail().await;
+            self.fail_before_rerun().await;
         }
     }
 
@@ -198,8 +207,15 @@ impl Session {
                 done => return done,
             }
             self.notices.truncate(notices_count);
-            self.fail().await;
+            self.fail_before_rerun().await;
         }
+    }
+
+    /// The client learns nothing of this failure, so its idempotency key still holds.
+    async fn fail_before_rerun(&mut self) {
+        let key = self.variables.own(IDEMPOTENCY_KEY).cloned();
+        self.fail().await;
+        self.variables.set_own(IDEMPOTENCY_KEY, key);
     }
 
     /// The statement is given up when the lease ends, because nobody then tells it that a node it waits for is down.

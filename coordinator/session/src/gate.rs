@@ -43,6 +43,10 @@ impl Connector for Gate {
         self.server.authentication(user, database, origin)
     }
 
+    fn role_oid(&self, user: &str) -> Option<u32> {
+        self.server.role_oid(user)
+    }
+
     fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn SqlSession>>> {
         Box::pin(input::connect(&*self.server, startup))
     }

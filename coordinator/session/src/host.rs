@@ -5,7 +5,7 @@
 
 use super::relations::StatementRelations;
 use super::routines::Reading;
-use super::{Session, functions, routines};
+use super::{Session, functions, lock_calls, routines};
 use crate::system::System;
 use arrow::array::{Array, ArrayRef};
 use arrow::compute::concat;
@@ -21,7 +21,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
-use tree::signatures::{Kind, Place};
+use tree::signatures::{Kind, Place, lock_wait_of};
 use tree::stack::with_large_stack_async;
 use tree::{Builtin, Volatility};
 use types::PgType;
@@ -142,7 +142,12 @@ pub(super) async fn answering<T>(
             relations.check_readable(session.current_user())?;
         }
         // The statement ends at the first error, so no later call has an effect.
-        let answer = answer(session, &relations.host, call, &mut afterwards, &mut known).await?;
+        let answer = match call.callee {
+            Callee::Builtin(function) if let Some(wait) = lock_wait_of(function) => {
+                Box::pin(lock_calls::answer(session, relations, &call, wait)).await?
+            }
+            _ => answer(session, &relations.host, call, &mut afterwards, &mut known).await?,
+        };
         drop(reply.send(Ok(answer)));
     }
 }
@@ -182,6 +187,7 @@ fn answer<'a>(
                     // Some of them commit by themselves.
                     session.failover.is_repeatable &=
                         function.volatility != Volatility::Volatile || timescale::is_resumable(&arguments);
+                    ddl::locks::take_for_call(session, &arguments).await?;
                     timescale::call(session, &host.system.statistics, afterwards, &arguments)?
                 }
             });

@@ -97,6 +97,7 @@ impl Session {
 
     async fn run_action(&mut self, job: &Job, commits: Commits) -> Result<()> {
         let catalog = self.catalog().await;
+        self.cluster().check_clock(self.block.now_us)?;
         match &job.action {
             Action::Backup(policy) => Arc::clone(self.cluster()).run_backup(job, policy).await,
             Action::Call(call) => {

@@ -38,14 +38,13 @@ impl SqlServer {
         cluster.catalog().role(SUPERUSER).is_ok_and(|role| role.verifier.is_some())
     }
 
-    /// On a new leader, before any server serves clients. Role `postgres` gets the `password`, if there is one, and definitions that
-    /// an earlier release has stored as text are bound.
+    /// On a new leader, before any server serves clients. Definitions that an earlier release has stored as text are bound.
     ///
     /// # Errors
-    /// `28P01` without `trust`, when role `postgres` would be left without any password; those of the commit.
-    pub async fn begin_leadership(&self, cluster: &Arc<Cluster>, password: Option<&str>) -> Result<()> {
+    /// Those of the commit.
+    pub async fn begin_leadership(&self, cluster: &Arc<Cluster>) -> Result<()> {
         cluster.compute_keys_with(KeyValues::default());
-        let mut changes = Vec::from_iter(self.password_change(cluster, password)?);
+        let mut changes = Vec::new();
         if cluster.catalog().mock_secret().is_none() {
             let mut secret = [0; 32];
             self.shared.rng.fill(&mut secret);
@@ -73,12 +72,17 @@ impl SqlServer {
         })
     }
 
-    fn password_change(&self, cluster: &Cluster, password: Option<&str>) -> Result<Option<CatalogChange>> {
-        let catalog = cluster.catalog();
+    /// Once, under the first lease of the process. Role `postgres` gets the `password` if this server leads, or if no server was
+    /// last started with it. So a server that returns to a running cluster does not undo an `ALTER ROLE`.
+    ///
+    /// # Errors
+    /// `28P01` on a leader without `trust`, when the role would be left without any password; those of the commit.
+    pub async fn apply_configured_password(&self, cluster: &Arc<Cluster>, password: Option<&str>) -> Result<()> {
+        let (catalog, leads) = (cluster.catalog(), !cluster.is_remote());
         let superuser = catalog.role(SUPERUSER)?;
         let Some(password) = password else {
-            return match superuser.verifier.is_some() || self.shared.options.trust {
-                true => Ok(None),
+            return match superuser.verifier.is_some() || self.shared.options.trust || !leads {
+                true => Ok(()),
                 false => Err(Error::new(
                     SqlState::INVALID_PASSWORD,
                     "role postgres has no password yet: give --superuser-password-file FILE or set \
@@ -86,13 +90,25 @@ impl SqlServer {
                 )),
             };
         };
-        let known = superuser.verifier.as_deref().and_then(Verifier::parse);
-        if known.is_some_and(|verifier| verifier.matches(password)) {
-            return Ok(None);
+        let matches =
+            |verifier: Option<&str>| verifier.and_then(Verifier::parse).is_some_and(|it| it.matches(password));
+        let is_current = matches(superuser.verifier.as_deref());
+        if (is_current || !leads) && matches(superuser.configured_verifier.as_deref()) {
+            return Ok(());
         }
-        let verifier = Some(Some(Verifier::from_password(password, &*self.shared.rng).to_string()));
-        let alteration = RoleAlteration { verifier, ..RoleAlteration::default() };
-        Ok(Some(CatalogChange::AlterRole { name: SUPERUSER.to_owned(), alteration }))
+        // A new salt would end the tokens of clients.
+        let verifier = superuser.verifier.clone().filter(|_| is_current);
+        let verifier = verifier.or_else(|| Some(Verifier::from_password(password, &*self.shared.rng).to_string()));
+        let alteration = RoleAlteration {
+            verifier: (!is_current).then(|| verifier.clone()),
+            configured_verifier: verifier,
+            ..RoleAlteration::default()
+        };
+        cluster.change(vec![CatalogChange::AlterRole { name: SUPERUSER.to_owned(), alteration }]).await?;
+        if !is_current && superuser.verifier.is_some() {
+            tracing::warn!("the password that this server was started with has replaced that of role postgres");
+        }
+        Ok(())
     }
 }
 

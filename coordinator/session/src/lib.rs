@@ -7,10 +7,10 @@
 //! The life of a statement: `server` lets the client in. `sql_session` has the text parsed, or finds its plan in the
 //! `statement_cache`. `dispatch` routes it, `block` tracks its transaction, and `ending` commits that.
 //!
-//! - Queries: `query`, `explain`, `cursor` and `locking`. `relations`, `past` and `lookups` resolve their names, `restricted`
-//!   limits what a role sees, and `host` answers the calls of their plans.
+//! - Queries: `query`, `explain`, `cursor`, `locking` and `lock_calls`. `relations`, `past` and `lookups` resolve their names, `restricted`
+//!   limits what a role sees by the current `rights`, and `host` answers the calls of their plans.
 //! - Writes: `write/`, `copy` and `points`. Routines: `routines/` calls them, and `procedure/` runs PL/pgSQL.
-//! - The session's own state: `control`, `savepoint`, `snapshots`,
+//! - The session's own state: `control`, `effects`, `savepoint`, `snapshots`,
 //!   `setting_statements`, `prepared`, `notifications`, `sequences` and `temporary`.
 //! - For the crates below: `ddl_context` answers `ddl`, `system` answers `pgcatalog`, and `job` runs jobs.
 //! - Changes of the leader: `leases` prepares the server for each, and `failover` takes a session across.
@@ -35,7 +35,9 @@ mod cursor;
 mod cursor_sources;
 mod cursor_statements;
 mod ddl_context;
+mod ddl_statements;
 mod dispatch;
+mod effects;
 mod ending;
 mod endpoints;
 mod explain;
@@ -46,6 +48,7 @@ mod host;
 mod job;
 mod key_values;
 mod leases;
+mod lock_calls;
 mod locking;
 mod lookups;
 mod measure;
@@ -59,6 +62,7 @@ mod procedure;
 mod query;
 mod relations;
 mod restricted;
+mod rights;
 mod routines;
 mod savepoint;
 mod scroll;
@@ -109,6 +113,7 @@ pub struct Session {
     presence: gateway::Presence,
     /// Who logged in.
     login_user: String,
+    merged_catalog: Option<rights::MergedCatalog>,
     database: String,
     variables: Variables,
     /// What the client was last told of the reported settings.
@@ -200,8 +205,8 @@ impl Session {
     /// # Errors
     /// When another transaction committed what makes this one's definitions impossible.
     pub(crate) async fn refresh(&mut self) -> Result<()> {
-        match (&self.transaction, self.block.characteristics.isolation) {
-            (Some(transaction), Isolation::ReadCommitted) => transaction.lock().await.refresh(),
+        match &self.transaction {
+            Some(transaction) if self.block.renews_snapshot() => transaction.lock().await.refresh(),
             _ => Ok(()),
         }
     }
@@ -209,18 +214,18 @@ impl Session {
     /// In the middle of a statement or a commit: lets the next `refresh` see all that other servers have committed by now.
     /// Returns whether it had to ask the leader.
     pub(crate) async fn sync_within_statement(&mut self) -> Result<bool> {
-        let renews = self.transaction.is_none() || self.block.characteristics.isolation == Isolation::ReadCommitted;
+        let renews = self.transaction.is_none() || self.block.renews_snapshot();
         if !renews || !self.cluster.is_remote() {
             return Ok(false);
         }
         self.cluster.wait_for_lease().await.map(|()| true)
     }
 
-    /// What exists, as this transaction sees it.
+    /// What exists, as this transaction sees it, with today's rights.
     pub(crate) async fn catalog(&mut self) -> Arc<CatalogState> {
         let transaction = self.transaction();
         let transaction = transaction.lock().await;
-        transaction.catalog().clone()
+        self.catalog_of(&transaction)
     }
 
     /// What the current statement reads, and the transaction's own rows.
@@ -235,7 +240,7 @@ impl Session {
             Reading::Latest => transaction.own_changes().await?,
             Reading::AsOf(own) => own,
         };
-        Ok((Arc::clone(transaction.snapshot()), own))
+        Ok((self.parts.snapshot(&transaction)?, own))
     }
 
     /// Where to note what a SERIALIZABLE transaction reads.

@@ -1,30 +1,32 @@
 //! SELECT … FOR UPDATE and FOR SHARE: the rows are read with their addresses, locked on their nodes until the transaction
 //! ends, and shown then. Who meets one that another transaction holds waits, as a statement that writes does (`write::rerun`).
 //!
-//! The tables that FROM names are locked, also through updatable views. What other views and sub-queries read is not.
+//! This is the way of an outermost query over tables and simple views. All other plans lock their rows through `lock_calls`.
 
 use super::Session;
 use super::cursor_sources::{Opened, Scan, Sources, identity_columns};
 use super::query::{self, QueryPlan};
 use super::relations::LocalRelations;
 use super::write::{self, Basis, Start, Target, is_unchanged};
-use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
+use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, is_not_null, take_record_batch};
-use binder::{BoundLocking, Environment, LockStrength, RowsCount, Variables, Waiting, bind_locking};
-use catalog::{Privilege, Securable};
+use binder::{BoundLocking, Environment, RowsCount, Variables, Waiting, bind_locking};
 use cluster::ingest::{Addresses, Met};
+use cluster::txn::Savepoint;
 use cluster::txn::locks::{Mode, RowName, RowTurn};
 use datafusion::scalar::ScalarValue;
+use definitions::TableDef;
 use futures::StreamExt;
 use planner::target::ADDRESS;
 use planner::{Bindable, ForClient};
-use proto::{ColumnId, Error, Result, SqlState, TableId, WriteKind};
+use proto::{ColumnId, Error, Result, SqlState, WriteKind};
 use resources::Spool;
 use service::{Outcome, OutputColumn, Tag};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use syntax::ast::Query;
+use tree::LockStrength;
 use types::PgType;
 
 pub struct LockingPlan {
@@ -55,7 +57,7 @@ impl LockingPlan {
     }
 }
 
-/// `None` when the query locks no table's rows.
+/// `None` when the query is to be planned as any other.
 ///
 /// # Errors
 /// `0A000` for what has no rows of a table to lock; `42501` without the right to change them.
@@ -79,17 +81,16 @@ async fn prepare_for(
         return Ok(None);
     }
     let bind = |environment: &Environment| bind_locking(query, declared, &Environment { variables, ..*environment });
-    let (BoundLocking { query: mut bound, targets, unlocked, waiting }, basis) =
-        Box::pin(write::bound(session, bind)).await?;
-    let catalog = session.catalog().await;
-    let role = session.current_user();
-    let may = |view: &TableId| catalog.may_with_columns(role, *view, Privilege::Update, &[]);
-    if let Some(view) = unlocked.into_iter().find(|view| !may(view)) {
-        return Err(catalog.denied(Securable::Relation(view)));
-    }
-    if targets.is_empty() {
+    let (Some(BoundLocking { query: mut bound, targets, waiting }), basis) =
+        Box::pin(write::bound(session, bind)).await?
+    else {
+        return Ok(None);
+    };
+    // The rows that OFFSET passes over are locked too, and the query would not give them.
+    if bound.query.offset.is_some() && !is_cursor {
         return Ok(None);
     }
+    let catalog = session.catalog().await;
     let basis = basis.with_time(session, bound.reads_zone, bound.reads_clock);
     let targets = targets.iter().map(|(target, strength)| {
         let kind = if *strength == LockStrength::Share { WriteKind::Share } else { WriteKind::Lock };
@@ -255,39 +256,50 @@ async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValu
 
 /// Locks the rows of each table that the batch comes from.
 async fn lock(session: &mut Session, plan: &LockingPlan, batch: &RecordBatch, at_once: bool) -> Result<()> {
-    let limit = session.lock_timeout();
-    let transaction = session.transaction();
-    let mut transaction = transaction.lock().await;
-    transaction.set_lock_timeout(if at_once { Some(Duration::ZERO) } else { limit });
     for (number, (target, kind)) in plan.targets.iter().enumerate() {
-        let found = addresses(plan, batch, number)?;
-        let found = found.chosen(&Met::default().first(&found))?;
-        let locked = match transaction.claim(&target.table, &found, *kind).await {
-            Ok(()) => transaction.flush().await,
-            refused => refused,
-        };
-        locked.map_err(|error| match error.code {
-            SqlState::LOCK_NOT_AVAILABLE if at_once => {
-                let text = format!("could not obtain lock on row in relation \"{}\"", target.table.name);
-                Error::new(SqlState::LOCK_NOT_AVAILABLE, text)
-            }
-            _ => error,
-        })?;
+        lock_rows(session, &target.table, &addresses(plan, batch, number)?, *kind, at_once).await?;
     }
     Ok(())
 }
 
-/// The target's rows, without those that an outer join has made up.
+/// # Errors
+/// `55P03` if it must not wait, or after `lock_timeout`; `40001` for a row that has changed since it was read; `40P01`.
+pub(super) async fn lock_rows(
+    session: &mut Session,
+    table: &TableDef,
+    rows: &Addresses,
+    kind: WriteKind,
+    at_once: bool,
+) -> Result<()> {
+    let limit = session.lock_timeout();
+    let transaction = session.transaction();
+    let mut transaction = transaction.lock().await;
+    transaction.set_lock_timeout(if at_once { Some(Duration::ZERO) } else { limit });
+    let locked = match transaction.claim(table, &rows.chosen(&Met::default().first(rows))?, kind).await {
+        Ok(()) => transaction.flush().await,
+        refused => refused,
+    };
+    transaction.set_lock_timeout(limit);
+    locked.map_err(|error| match error.code {
+        SqlState::LOCK_NOT_AVAILABLE if at_once => {
+            let text = format!("could not obtain lock on row in relation \"{}\"", table.name);
+            Error::new(SqlState::LOCK_NOT_AVAILABLE, text)
+        }
+        _ => error,
+    })
+}
+
 fn addresses(plan: &LockingPlan, batch: &RecordBatch, target: usize) -> Result<Addresses> {
+    found_addresses(&batch.columns()[plan.shown_count + target * ADDRESS.len()..])
+}
+
+/// Those in the first columns, without the rows that an outer join has made up.
+pub(super) fn found_addresses(columns: &[ArrayRef]) -> Result<Addresses> {
     let failed = |error: arrow::error::ArrowError| Error::internal(error.to_string());
-    let first = plan.shown_count + target * ADDRESS.len();
-    let addresses = batch.project(&(first..first + ADDRESS.len()).collect::<Vec<_>>()).map_err(failed)?;
-    let there = is_not_null(addresses.column(0)).map_err(failed)?;
-    let there: BooleanArray = there;
-    match there.true_count() == there.len() {
-        true => Addresses::of(&addresses),
-        false => Addresses::of(&filter_record_batch(&addresses, &there).map_err(failed)?),
-    }
+    let named = columns[..ADDRESS.len()].iter().map(|column| ("", Arc::clone(column)));
+    let addresses = RecordBatch::try_from_iter(named).map_err(failed)?;
+    let is_found = is_not_null(addresses.column(0)).map_err(failed)?;
+    Addresses::of(&filter_record_batch(&addresses, &is_found).map_err(failed)?)
 }
 
 /// SKIP LOCKED: the first rows that nobody else holds, now locked. Others had the turn at `held` when the statement began.
@@ -362,20 +374,32 @@ async fn lock_free(
     let (mut tries, mut locked) = (vec![rows], Vec::new());
     while let Some(mut tried) = tries.pop().filter(|tried| !tried.is_empty()) {
         let rows = tried.iter().map(|(row, _)| *row).collect::<Vec<_>>();
-        match lock(session, plan, &taken(batch, &rows)?, true).await {
-            Ok(()) => {
-                locked.extend(rows);
-                session.transaction().lock().await.keep_turns(tried.into_iter().filter_map(|(_, turn)| turn));
-            }
-            Err(error) if error.code != SqlState::LOCK_NOT_AVAILABLE => return Err(error),
-            Err(_) if tried.len() == 1 => {}
-            Err(_) => {
-                let later = tried.split_off(tried.len() / 2);
-                tries.extend([later, tried]);
-            }
+        let wanted = taken(batch, &rows)?;
+        let before = session.transaction().lock().await.savepoint().await?;
+        let attempt = lock(session, plan, &wanted, true).await;
+        if unless_held(session, before, attempt).await? {
+            locked.extend(rows);
+            session.transaction().lock().await.keep_turns(tried.into_iter().filter_map(|(_, turn)| turn));
+        } else if tried.len() > 1 {
+            let later = tried.split_off(tried.len() / 2);
+            tries.extend([later, tried]);
         }
     }
     Ok(locked)
+}
+
+/// Whether an attempt of SKIP LOCKED has its rows. If another transaction holds one, the attempt is rolled back: a node that has
+/// refused the first block of a transaction does not know it, and could not commit it.
+///
+/// # Errors
+/// Any other of the attempt.
+pub(super) async fn unless_held(session: &mut Session, before: Savepoint, attempt: Result<()>) -> Result<bool> {
+    match attempt {
+        Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE => {
+            session.transaction().lock().await.rollback_to(before).await.map(|()| false)
+        }
+        attempt => attempt.map(|()| true),
+    }
 }
 
 fn taken(batch: &RecordBatch, rows: &[u32]) -> Result<RecordBatch> {

@@ -56,6 +56,16 @@ impl binder::Catalog for StatementRelations {
         )
     }
 
+    fn would_escalate(&self, routine: u32) -> bool {
+        let role = self.host.system.current_user();
+        self.catalog.function(routine).is_some_and(|def| self.catalog.would_escalate(&role, &def.owner))
+    }
+
+    fn check_trusted(&self, name: &RelationName) -> Result<()> {
+        let role = self.host.system.current_user();
+        self.find(name).map_or(Ok(()), |found| self.catalog.check_trusted_source(&role, found))
+    }
+
     fn routine(&self, oid: u32) -> Result<Arc<binder::Routine>> {
         let def = routines::executable(&self.catalog, &self.host.system.current_user(), oid)?;
         Ok(Arc::new(routines::declared(&def)))

@@ -56,6 +56,7 @@ impl Session {
         self.server.gateway.with_session(self.presence.pid(), |activity| {
             activity.transaction_started_us = (self.block.state == State::Open).then_some(self.block.now_us);
             activity.state_changed_us = self.server.clock.now_us();
+            self.variables.raw("application_name").clone_into(&mut activity.application_name);
             activity.state = match self.block.state {
                 State::Idle | State::Implicit => "idle",
                 State::Open => "idle in transaction",
@@ -102,18 +103,13 @@ impl Drop for Measure {
     fn drop(&mut self) {
         let duration = self.elapsed();
         let who =
-            || self.server.gateway.with_session(self.pid, |session| (session.user.clone(), session.database.clone()));
-        let Some((user, database)) = (duration >= SLOW_FROM).then(who).flatten() else { return };
+            || self.server.gateway.with_session(self.pid, |it| (it.role_oid, it.user.clone(), it.database.clone()));
+        let Some((role_oid, user, database)) = (duration >= SLOW_FROM).then(who).flatten() else { return };
         let (text, mut slow) =
             (self.text[..self.text.floor_char_boundary(TEXT_BYTES_MAX)].into(), self.server.slow_queries.lock());
         slow.truncate(SLOW_QUERIES_MAX - 1);
-        slow.push_front(SlowQuery {
-            user,
-            database,
-            text,
-            duration,
-            started_us: self.server.clock.now_us() - duration.as_micros() as i64,
-        });
+        let started_us = self.server.clock.now_us() - duration.as_micros() as i64;
+        slow.push_front((role_oid, SlowQuery { user, database, text, duration, started_us }));
     }
 }
 

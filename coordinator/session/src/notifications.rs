@@ -2,17 +2,17 @@
 
 use super::Session;
 use super::dispatch::done;
-use gateway::Subscription;
 use proto::Result;
 use service::Outcome;
 use syntax::parse::ChannelCommand;
 
-pub(super) fn run(subscription: &mut Subscription, generation: u64, command: &ChannelCommand) -> Result<Outcome> {
+pub(super) fn run(session: &mut Session, command: &ChannelCommand) -> Result<Outcome> {
+    let (subscription, pending) = (&session.subscription, &mut session.block.effects.channels);
     match command {
-        ChannelCommand::Listen(channel) => subscription.listen(generation, channel).and(done("LISTEN")),
-        ChannelCommand::Unlisten(channel) => subscription.unlisten(generation, channel.clone()).and(done("UNLISTEN")),
+        ChannelCommand::Listen(channel) => subscription.listen(pending, channel).and(done("LISTEN")),
+        ChannelCommand::Unlisten(channel) => subscription.unlisten(pending, channel.clone()).and(done("UNLISTEN")),
         ChannelCommand::Notify { channel, payload } => {
-            subscription.notify(generation, channel, payload).and(done("NOTIFY"))
+            subscription.notify(pending, channel, payload).and(done("NOTIFY"))
         }
     }
 }
@@ -23,7 +23,7 @@ impl Session {
     /// # Errors
     /// As NOTIFY.
     pub(crate) fn notify(&mut self, channel: &str, payload: &str) -> Result<()> {
-        self.subscription.notify(self.block.savepoint_generation(), channel, payload)
+        self.subscription.notify(&mut self.block.effects.channels, channel, payload)
     }
 
     /// `pg_listening_channels`.

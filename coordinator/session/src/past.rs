@@ -8,6 +8,7 @@ use catalog::temporary::is_temporary;
 use catalog::{CatalogState, Privilege, Relation as Found, Securable};
 use cluster::txn::{Cluster, Snapshot};
 use definitions::TableDef;
+use definitions::policy::PolicyCommand;
 use pgcatalog::SystemCatalog;
 use planner::{Relation, Restricted};
 use proto::{Error, Result, SqlState};
@@ -99,7 +100,8 @@ fn visible_part(
         return Err(then.denied(object));
     }
     let hides_rows = today.is_under_policies(&role, current);
-    let conditions = if hides_rows { relations.visible(current, &role)? } else { Vec::new() };
+    let conditions =
+        if hides_rows { relations.policy_conditions(current, &role, &[PolicyCommand::Select])? } else { Vec::new() };
     for read in conditions.iter().flatten().flat_map(|condition| condition.columns()) {
         if table.column_by_id(read.id).map(|it| &it.ty) != current.column_by_id(read.id).map(|it| &it.ty) {
             return Err(then.denied(object).detail("A policy reads a column that has been added or changed since."));

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use gateway::failover::{guarded_batches, unless_ended};
 use proto::upsert::{ColumnRule, Overwrite};
 use proto::{Error, Result, SqlState};
-use service::{BatchSink, PointTables, PointTarget, RowStream, SeriesQuery};
+use service::{BatchSink, OutputColumn, PointTables, PointTarget, RowStream, SeriesQuery};
 use std::sync::Arc;
 use tree::{ArrayTest, Body, Builder, Coercion, Comparison, Distinct, Expr, ExprKind, FromItem, RelationName};
 use types::PgType;
@@ -22,17 +22,29 @@ impl PointTables for Session {
         Box::pin(async move {
             self.begin_call().await?;
             let catalog = self.catalog().await;
-            Ok(match self.find(&catalog, &(Some(schema.to_owned()), table.to_owned())) {
+            let found = self.find(&catalog, &(Some(schema.to_owned()), table.to_owned()));
+            Ok(match found.filter(|found| !catalog.belongs_to_stranger(self.current_user(), *found)) {
                 Some(Relation::Table(table)) => table.columns.iter().map(|column| column.name.clone()).collect(),
                 _ => Vec::new(),
             })
         })
     }
 
-    fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>> {
+    fn writable_columns<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
+        Box::pin(async move { Ok(self.open_trusted(schema, table, Vec::new(), None).await?.columns().to_vec()) })
+    }
+
+    fn check_owner<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            self.open_columns(Some(target.schema), &target.table, target.columns.clone(), Some(&target)).await
+            self.begin_call().await?;
+            self.check_trusted_target(&(Some(schema.to_owned()), table.to_owned())).await
         })
+    }
+
+    fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>> {
+        Box::pin(
+            async move { self.open_trusted(target.schema, &target.table, target.columns.clone(), Some(&target)).await },
+        )
     }
 
     fn new_series_per_hour(&mut self) -> Option<u32> {
@@ -65,14 +77,43 @@ impl Session {
         schema: Option<&str>,
         table: &str,
         columns: Vec<String>,
+    ) -> Result<Box<dyn BatchSink>> {
+        self.begin_call().await?;
+        self.open_sink(&(schema.map(str::to_owned), table.to_owned()), columns, None).await
+    }
+
+    async fn open_trusted(
+        &mut self,
+        schema: &str,
+        table: &str,
+        columns: Vec<String>,
         points: Option<&PointTarget>,
     ) -> Result<Box<dyn BatchSink>> {
         self.begin_call().await?;
-        let text = Arc::<str>::from(format!("COPY {} FROM STDIN (columns)", pgcatalog::quote_ident(table)));
+        let name = (Some(schema.to_owned()), table.to_owned());
+        self.check_trusted_target(&name).await?;
+        let sink = self.open_sink(&name, columns, points).await?;
+        // The table may have changed while its lock was awaited.
+        self.check_trusted_target(&name).await?;
+        Ok(sink)
+    }
+
+    async fn check_trusted_target(&mut self, name: &(Option<String>, String)) -> Result<()> {
+        let catalog = self.catalog().await;
+        self.find(&catalog, name).map_or(Ok(()), |found| catalog.check_trusted_target(self.current_user(), found))
+    }
+
+    async fn open_sink(
+        &mut self,
+        name: &(Option<String>, String),
+        columns: Vec<String>,
+        points: Option<&PointTarget>,
+    ) -> Result<Box<dyn BatchSink>> {
+        let text = Arc::<str>::from(format!("COPY {} FROM STDIN (columns)", pgcatalog::quote_ident(&name.1)));
         self.note_activity(&text);
         let execution = self.start_execution(&text);
-        let (cluster, name) = (Arc::clone(&self.cluster), (schema.map(str::to_owned), table.to_owned()));
-        let sink = unless_ended(&cluster, copy::columns_in(self, &name, columns, points)).await?;
+        let cluster = Arc::clone(&self.cluster);
+        let sink = unless_ended(&cluster, copy::columns_in(self, name, columns, points)).await?;
         let sink = guarded_batches(&cluster, sink);
         Ok(match execution {
             Some(execution) => execution.follow_batches(sink),

@@ -3,9 +3,11 @@
 use super::Session;
 use super::endpoints::Source;
 use super::host::{StatementHost, answering, served};
+use super::lock_calls;
 use super::nodes::{ClusterNodes, with_failover};
 use super::past::Present;
 use super::relations::{LocalRelations, StatementRelations};
+use super::write::Start;
 use crate::system::System;
 use catalog::{CatalogState, Relation as Found};
 use cluster::txn::{Reads, Snapshot};
@@ -154,7 +156,7 @@ async fn context_noting(
     let settings = session.settings();
     let (snapshot, txn) = session.snapshot().await?;
     let host = StatementHost::new(System::new(session, catalog.clone()), txn);
-    let replicas = session.transaction().lock().await.replica_choice().await?;
+    let replicas = session.transaction().lock().await.replica_choice_showing(txn).await?;
     let chunks = (replicas, session.transaction().lock().await.change_view());
     let relations = StatementRelations::new(
         catalog.clone(),
@@ -224,8 +226,9 @@ pub(super) async fn rows_at(
     snapshot: Arc<Snapshot>,
 ) -> Result<RowStream> {
     let catalog = session.catalog().await;
-    let txn = session.transaction().lock().await.own_changes().await?;
     let (context, relations) = context_noting(session, &catalog, own, None).await?;
+    // After the choice of replicas, so that it includes what they were handed.
+    let txn = session.transaction().lock().await.own_changes().await?;
     let context = QueryContext { snapshot: snapshot.seq(), txn, ..context };
     let mut stream = session.server.engine.run(&plan.prepared, params, &context).await?.stream;
     if relations.replicas.has_alternatives() {
@@ -237,9 +240,28 @@ pub(super) async fn rows_at(
     Ok(stream.boxed())
 }
 
+/// A query that locks rows runs again if one of them has changed. With relations of the statement's own, the statement does that.
+async fn start(
+    session: &mut Session,
+    plan: &QueryPlan,
+    params: &[ScalarValue],
+    own: &LocalRelations,
+    is_alone: bool,
+    texts: TextForm,
+) -> Result<(RowStream, Option<Source>)> {
+    let may_run_again = own.is_empty() && plan.prepared.dependencies().locks_rows();
+    let mut start = if may_run_again { Some(Start::from_here(session, false).await?) } else { None };
+    loop {
+        match (start_once(session, plan, params, own, is_alone, texts).await, &mut start) {
+            (Err(error), Some(start)) => Box::pin(start.again(session, error, false)).await?,
+            (started, _) => return started,
+        }
+    }
+}
+
 /// A stream cannot borrow the session, so a plan that calls it is run here for as long as it may do that. `is_alone`: the query
 /// is all that its statement does.
-async fn start(
+async fn start_once(
     session: &mut Session,
     plan: &QueryPlan,
     params: &[ScalarValue],
@@ -249,6 +271,7 @@ async fn start(
 ) -> Result<(RowStream, Option<Source>)> {
     let catalog = session.catalog().await;
     let (context, relations) = context(session, &catalog, own).await?;
+    session.block.has_read_rows |= plan.prepared.dependencies().tables().next().is_some();
     session.functions.note_reads(plan.prepared.dependencies());
     session.functions.check_complete(plan.prepared.dependencies())?;
     let result = session.server.engine.run_for(&plan.prepared, params, &context, texts).await?;
@@ -256,6 +279,7 @@ async fn start(
     // A cursor is read long after its statement. The context knows no more than a number, for plans keep it.
     let (snapshot, _) = session.snapshot().await?;
     if result.calls_session && !result.only_calls_first {
+        Box::pin(lock_calls::lock_tables(session, &relations)).await?;
         let spooling = session.spool().filled(result.stream);
         let (rows, afterwards) = Box::pin(answering(session, &relations, spooling)).await?;
         drop((snapshot, relations, context));
@@ -315,6 +339,9 @@ pub(super) async fn explain(
     let (catalog, engine) = (session.catalog().await, session.server.engine.clone());
     let (context, relations) = context(session, &catalog, own).await?;
     let _snapshot = session.snapshot().await?;
+    if options.analyze && plan.prepared.dependencies().locks_rows() {
+        session.check_writable("SELECT FOR UPDATE")?;
+    }
     let explained = served(session, &relations, engine.explain(&plan.prepared, params, &context, options)).await?;
     relations.check_readable(session.current_user()).map(|()| explained)
 }

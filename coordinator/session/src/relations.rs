@@ -5,6 +5,7 @@
 //! it has `security_invoker`.
 
 use super::host::StatementHost;
+use super::lock_calls::LockedRelations;
 use super::past::Present;
 use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation as Found, Securable};
@@ -34,6 +35,7 @@ pub(super) struct StatementRelations {
     changes: ChangeView,
     /// Every table and view the statement named, for the check of its rights; those a definition named with their reader.
     named: Mutex<Vec<(TableId, Option<String>)>>,
+    pub(super) locked: Mutex<LockedRelations>,
     /// Why a policy could not be applied; its table then shows no rows.
     pub(super) failure: Mutex<Option<Error>>,
     /// Of a SERIALIZABLE transaction.
@@ -63,6 +65,7 @@ impl StatementRelations {
             replicas,
             changes,
             named,
+            locked: Mutex::default(),
             failure,
             reads,
             sequences,
@@ -131,15 +134,21 @@ impl StatementRelations {
         }
         let may = |id: TableId, reader: &str| self.catalog.may_with_columns(reader, id, Privilege::Select, &[]);
         match named.iter().find(|(id, owner)| !may(*id, owner.as_deref().unwrap_or(role))) {
-            None => self.failure.lock().clone().map_or(Ok(()), Err),
+            None => self.check_lockable().and(self.failure.lock().clone().map_or(Ok(()), Err)),
             Some((id, _)) => Err(self.catalog.denied(Securable::Relation(*id))),
         }
     }
 
-    /// The table, view or sequence that a name means. The catalogs of `pg_catalog` come before every search path.
+    /// The table, view or sequence that a name means. The catalogs of `pg_catalog` come before every search path, and a
+    /// user's schema that is named like one of the system's hides nothing.
     pub(super) fn find(&self, name: &RelationName) -> Option<Found<'_>> {
         let (schema, name) = match name {
-            RelationName::Written { schema: None, name } if pgcatalog::relation_exists(None, name) => return None,
+            RelationName::Written { schema, name }
+                if schema.as_deref().is_none_or(pgcatalog::is_system_schema)
+                    && pgcatalog::relation_exists(schema.as_deref(), name) =>
+            {
+                return None;
+            }
             RelationName::Written { schema, name } => (schema.as_deref(), name),
             RelationName::Id { id, .. } => return self.catalog.relation_by_id(*id),
             _ => return None,
@@ -252,6 +261,9 @@ impl Relations for StatementRelations {
     fn relation(&self, name: &RelationName) -> Option<Relation> {
         if let Some((_, own)) = self.own.iter().find(|(own, _)| own == name) {
             return Some(self.at_replicas(own.clone(), None));
+        }
+        if let RelationName::Locked(name) = name {
+            return self.lockable(name);
         }
         if let Some(chunks) = self.chunk_relation(name) {
             return Some(chunks);

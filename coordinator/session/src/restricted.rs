@@ -38,11 +38,7 @@ impl StatementRelations {
         if !hides_rows && hidden.is_empty() {
             return None;
         }
-        let conditions = guarded.map_or(Ok(Vec::new()), |table| self.visible(table, role)).unwrap_or_else(|error| {
-            // The statement fails when its rights are checked. Until then no row passes.
-            self.failure.lock().get_or_insert(error);
-            vec![Vec::new()]
-        });
+        let conditions = guarded.map_or_else(Vec::new, |table| self.visible(table, role, &[PolicyCommand::Select]));
         Some(Relation::Restricted(Arc::new(Restricted {
             source: RelationName::unchecked(found.id()),
             table: table.cloned(),
@@ -54,11 +50,25 @@ impl StatementRelations {
         })))
     }
 
-    pub(super) fn visible(&self, table: &TableDef, role: &str) -> Result<Vec<Vec<Stored>>> {
+    /// What a row must pass so that all these commands see it. If that is not known, no row passes, and the statement fails when
+    /// its rights are checked.
+    pub(super) fn visible(&self, table: &TableDef, role: &str, commands: &[PolicyCommand]) -> Vec<Vec<Stored>> {
+        self.policy_conditions(table, role, commands).unwrap_or_else(|error| {
+            self.failure.lock().get_or_insert(error);
+            vec![Vec::new()]
+        })
+    }
+
+    pub(super) fn policy_conditions(
+        &self,
+        table: &TableDef,
+        role: &str,
+        commands: &[PolicyCommand],
+    ) -> Result<Vec<Vec<Stored>>> {
         check_not_circular(&self.catalog, table.id, role, &self.host.system.current_user())?;
         let row_security = self.host.system.setting("row_security").as_deref() != Some("off");
         let policies = Policies::of(&self.catalog, table, role, row_security)?;
-        Ok(policies.map_or_else(Vec::new, |policies| policies.visible(&[PolicyCommand::Select])))
+        Ok(policies.map_or_else(Vec::new, |policies| policies.visible(commands)))
     }
 }
 

@@ -1,6 +1,6 @@
 //! SAVEPOINT, ROLLBACK TO, RELEASE: places by name that the open block can be taken back to.
 //!
-//! Rows and definitions go back in the transaction (`txn::Savepoint`), settings in the block; cursors close. What is not
+//! Rows and definitions go back in the transaction (`txn::Savepoint`), settings and effects in the block; cursors close. What is not
 //! part of a transaction stays: prepared statements, the snapshot, how far a cursor has read.
 
 use super::Session;
@@ -49,7 +49,6 @@ pub(super) async fn go_back(session: &mut Session, at: usize) -> Result<()> {
     session.block.go_back(at, &mut session.variables);
     let block = &session.block;
     session.cursors.keep(|generation| block.is_alive(generation));
-    session.subscription.keep(|generation| block.is_alive(generation));
     Ok(())
 }
 

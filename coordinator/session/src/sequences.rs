@@ -3,15 +3,20 @@
 use super::{Session, read_only};
 use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation, SequenceDef, SequencePosition};
-use cluster::txn::Cluster;
 use cluster::txn::leader::wait;
+use cluster::txn::{Cluster, SequenceUser};
 use functions::sequences::Sequences;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState, TableId};
+use resources::{abandon, interrupt};
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 use syntax::parse::qualified_name;
+
+/// How often a statement that waits for a sequence looks whether it is still wanted.
+const INTERRUPT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The last number a session got of each sequence, and of which it got one last.
 #[derive(Debug, Default)]
@@ -23,6 +28,7 @@ pub(super) struct Given {
 /// For one statement.
 struct SessionSequences {
     cluster: Arc<Cluster>,
+    user: SequenceUser,
     catalog: Arc<CatalogState>,
     database: String,
     search_path: Vec<String>,
@@ -41,6 +47,7 @@ impl Session {
     pub(super) fn sequences(&self, catalog: &Arc<CatalogState>) -> Arc<dyn Sequences> {
         Arc::new(SessionSequences {
             cluster: self.cluster.clone(),
+            user: SequenceUser { owner: self.lock_owner(), lock_timeout: self.lock_timeout() },
             catalog: Arc::clone(catalog),
             database: self.database.clone(),
             search_path: self.caller().usable_path(catalog),
@@ -102,7 +109,7 @@ impl Sequences for SessionSequences {
         let sequence = self.found(sequence, &[Privilege::Usage, Privilege::Update])?;
         self.check_writable(&sequence, "nextval()")?;
         let before = self.given.lock().numbers.get(&sequence.id).copied();
-        let numbers = wait(self.cluster.next_numbers(&sequence, count))?;
+        let numbers = wait_while_wanted(self.cluster.next_numbers(self.user, &sequence, count))?;
         if let Some(last) = numbers.last() {
             let mut given = self.given.lock();
             // Another thread of the statement may have drawn later numbers, and have been here first.
@@ -141,10 +148,23 @@ impl Sequences for SessionSequences {
             let text = format!("setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})");
             return Err(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, text));
         }
-        wait(self.cluster.set_number(&sequence, SequencePosition { last: value, is_called }))?;
+        wait_while_wanted(self.cluster.set_number(self.user, &sequence, SequencePosition { last: value, is_called }))?;
         if is_called {
             self.given.lock().numbers.insert(sequence.id, value);
         }
         Ok(())
     }
+}
+
+/// The wait blocks the statement's thread, so a cancel request or a timeout cannot end it by dropping a future.
+fn wait_while_wanted<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
+    wait(async {
+        let mut request = std::pin::pin!(request);
+        loop {
+            if let Ok(answer) = tokio::time::timeout(INTERRUPT_INTERVAL, &mut request).await {
+                return answer;
+            }
+            interrupt::check().and_then(|()| abandon::check())?;
+        }
+    })
 }

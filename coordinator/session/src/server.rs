@@ -22,7 +22,7 @@ use service::statistics::{SessionWait, StatementStatistics};
 use service::{
     Authentication, Cancels, Configuration, Connector, CopyFiles, Notice, SqlSession, Startup, Statements, audit,
 };
-use settings::{Variables, check_settable, is_on};
+use settings::{Variables, check_settable, is_on, stored_role};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -61,8 +61,8 @@ pub(crate) struct Shared {
     pub(super) cancels: Arc<Cancels>,
     pub(super) started_us: i64,
     pub(super) statistics: Arc<StatementStatistics>,
-    /// The newest first.
-    pub(super) slow_queries: Mutex<VecDeque<SlowQuery>>,
+    /// The newest first, each with the oid of its role.
+    pub(super) slow_queries: Mutex<VecDeque<(u32, SlowQuery)>>,
 }
 
 impl Drop for Session {
@@ -158,6 +158,11 @@ impl Connector for SqlServer {
         access.authentication(claim, || Verifier::mock(&catalog.mock_secret().unwrap_or_default(), user))
     }
 
+    fn role_oid(&self, user: &str) -> Option<u32> {
+        let catalog = self.shared.gateway.latest().ok()?.catalog();
+        catalog.role(user).ok().map(|role| role.oid)
+    }
+
     fn note_password<'a>(&'a self, user: &'a str, origin: &'a Origin, right: bool) -> BoxFuture<'a, ()> {
         let access = &self.shared.options.configuration.access;
         Box::pin(async move {
@@ -225,6 +230,7 @@ impl SqlServer {
         let now_us = self.shared.clock.now_us();
         let activity = OpenSession {
             user: startup.user.clone(),
+            role_oid: role.oid,
             database: startup.database.clone(),
             application_name: variables.raw("application_name").to_owned(),
             origin: startup.origin,
@@ -249,6 +255,7 @@ impl SqlServer {
             failover: Default::default(),
             presence,
             login_user: startup.user,
+            merged_catalog: None,
             database: startup.database,
             variables,
             told: None,
@@ -283,7 +290,7 @@ impl SqlServer {
     /// `53300` at the role's `CONNECTION LIMIT`, and when only the connections reserved for superusers are left.
     fn check_room(&self, open: &BTreeMap<i32, OpenSession>, role: &Role, variables: &Variables) -> Result<()> {
         let clients = || open.values().filter(|other| other.is_client());
-        check_role_limit(role, clients().filter(|other| other.user == role.name).count())?;
+        check_role_limit(role, clients().filter(|other| other.role_oid == role.oid).count())?;
         let reserved = variables.raw("superuser_reserved_connections").parse::<usize>().unwrap_or(0);
         if reserved > 0 && clients().count() + reserved >= self.shared.options.connections_max {
             let message = "remaining connection slots are reserved for non-replication superuser connections";
@@ -309,16 +316,15 @@ impl SqlServer {
             // They were checked when the file was read.
             let _ = variables.set_configured(name, value);
         }
-        variables.set_base("session_authorization", &startup.user);
+        variables.set_base("session_authorization", &stored_role(&role.name, role.oid));
         variables.set_base("port", &self.shared.options.port.to_string());
         variables.set_base("max_connections", &self.shared.options.connections_max.to_string());
         variables.set_base("ssl", if self.shared.options.encrypts { "on" } else { "off" });
         let start = |variables: &mut Variables, name: &str, value: &str| match name {
-            "session_authorization" if value != startup.user => {
-                Err(Error::unsupported("session_authorization as an option of the connection")
-                    .hint("Run SET SESSION AUTHORIZATION after you have connected."))
-            }
-            "role" => check_role(catalog, &startup.user, value).and_then(|()| variables.set_start(name, value)),
+            "session_authorization" if value == startup.user => Ok(()),
+            "session_authorization" => Err(Error::unsupported("session_authorization as an option of the connection")
+                .hint("Run SET SESSION AUTHORIZATION after you have connected.")),
+            "role" => check_role(catalog, &startup.user, value).and_then(|stored| variables.set_start(name, &stored)),
             _ => variables.set_start(name, value),
         };
         let own_database = role.database_settings.get(&startup.database);

@@ -13,7 +13,8 @@ use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use service::{Notice, Outcome, OutputColumn, OwnSettings, Tag};
 use settings::Variables;
-use settings::{all_definitions, check_settable, is_on, needs_superuser};
+use settings::{all_definitions, check_settable, is_on, needs_superuser, role_of, stored_role};
+use std::borrow::Cow;
 use std::sync::Arc;
 use syntax::ast::{
     ContextModifier, DiscardObject, Expr, Ident, Reset, ResetStatement, Set, SetSessionAuthorizationParamKind,
@@ -100,23 +101,24 @@ pub(crate) async fn assign(session: &mut Session, name: &str, value: Option<Stri
         check_settable(name, session.is_superuser().await)?;
     }
     let name = name.to_ascii_lowercase();
-    match (name.as_str(), &value) {
-        ("transaction_isolation" | "transaction_read_only" | "transaction_deferrable", _) => {
+    let value = match name.as_str() {
+        "transaction_isolation" | "transaction_read_only" | "transaction_deferrable" => {
             return set_characteristic(session, &name, value);
         }
-        ("session_authorization", user) => {
+        "session_authorization" => {
             let catalog = session.catalog().await;
-            user.iter().try_for_each(|user| check_user(&catalog, &session.login_user, user))?;
+            let user = value.map(|user| check_user(&catalog, &session.login_user, &user)).transpose()?;
             // As this user from now on: a role that was taken is given back.
             Box::pin(assign(session, "role", None, local)).await?;
+            user
         }
-        ("role", role) => {
+        "role" => {
             session.check_no_definer("role")?;
             let catalog = session.catalog().await;
-            role.iter().try_for_each(|role| check_role(&catalog, session.session_user(), role))?;
+            value.map(|role| check_role(&catalog, session.session_user(), &role)).transpose()?
         }
-        _ => {}
-    }
+        _ => value,
+    };
     match local {
         true => session.block.remember_local(&name, &session.variables),
         false => session.block.forget_local(&name),
@@ -152,39 +154,53 @@ fn set_characteristic(session: &mut Session, name: &str, value: Option<String>) 
 /// # Errors
 /// `22023` for a role that does not exist, `42501` for a role or a setting that it has lost the right to.
 pub(super) fn check_carried(catalog: &CatalogState, login_user: &str, settings: &OwnSettings) -> Result<()> {
-    let user = settings.get("session_authorization").map_or(login_user, String::as_str);
-    check_user(catalog, login_user, user)?;
-    settings.get("role").into_iter().try_for_each(|role| check_role(catalog, user, role))?;
+    let held = |setting: &str| {
+        let stored = settings.get(setting)?;
+        Some(role_of(stored).map_or(Cow::Borrowed(stored.as_str()), |(name, oid)| catalog.name_of_held(name, oid)))
+    };
+    let user = held("session_authorization").unwrap_or(Cow::Borrowed(login_user));
+    check_user(catalog, login_user, &user)?;
+    if let Some(role) = held("role") {
+        check_role(catalog, &user, &role)?;
+    }
     let may_be_superuser = catalog.is_superuser(login_user)
         || catalog.memberships(login_user).iter().any(|role| catalog.is_superuser(role));
     settings.keys().try_for_each(|name| check_settable(name, may_be_superuser))
 }
 
+/// Returns the stored form of the user.
+///
 /// # Errors
 /// `22023` for a role that does not exist, `42501` unless a superuser has logged in.
-fn check_user(catalog: &CatalogState, login_user: &str, user: &str) -> Result<()> {
-    if catalog.role(user).is_err() {
-        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("role \"{user}\" does not exist")));
-    }
+fn check_user(catalog: &CatalogState, login_user: &str, user: &str) -> Result<String> {
+    let stored = identified(catalog, user)?;
     match user == login_user || catalog.role(login_user).is_ok_and(|role| role.superuser) {
-        true => Ok(()),
+        true => Ok(stored),
         false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied to set session authorization")),
     }
 }
 
+/// The stored form of the role that has this name now.
+///
+/// # Errors
+/// `22023` if there is none.
+pub(super) fn identified(catalog: &CatalogState, name: &str) -> Result<String> {
+    let role = catalog.role(name).map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error.message))?;
+    Ok(stored_role(name, role.oid))
+}
+
+/// Returns the stored form of the role.
+///
 /// # Errors
 /// `22023` for a role that does not exist, `42501` for one that the user is no member of.
-pub(super) fn check_role(catalog: &CatalogState, user: &str, role: &str) -> Result<()> {
+pub(super) fn check_role(catalog: &CatalogState, user: &str, role: &str) -> Result<String> {
     if role == "none" {
-        return Ok(());
+        return Ok(role.to_owned());
     }
-    if catalog.role(role).is_err() {
-        let message = format!("role \"{role}\" does not exist");
-        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
-    }
+    let stored = identified(catalog, role)?;
     let superuser = catalog.role(user).is_ok_and(|role| role.superuser);
     match superuser || catalog.memberships(user).iter().any(|member| member == role) {
-        true => Ok(()),
+        true => Ok(stored),
         false => {
             let message = format!("permission denied to set role \"{role}\"");
             Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message))

@@ -9,6 +9,7 @@ pub(super) async fn export(session: &mut Session) -> Result<String> {
     if session.block.has_savepoints() {
         return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, "cannot export a snapshot from a subtransaction"));
     }
+    session.block.has_read_rows = true;
     let mut secret = [0; 8];
     session.server.rng.fill(&mut secret);
     let (exporter, transaction) = (described(session), session.transaction());

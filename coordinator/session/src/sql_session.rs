@@ -85,7 +85,7 @@ impl SqlSession for Session {
         table: &'a str,
         columns: Vec<String>,
     ) -> BoxFuture<'a, Result<Box<dyn BatchSink>>> {
-        Box::pin(self.open_columns(schema, table, columns, None))
+        Box::pin(self.open_columns(schema, table, columns))
     }
 
     fn points(&mut self) -> Result<&mut dyn service::PointTables> {
@@ -165,8 +165,15 @@ impl SqlSession for Session {
                 }
                 State::Idle | State::Failed => {}
             }
+            if self.block.state == State::Idle {
+                self.use_up_key();
+            }
             self.rest();
         })
+    }
+
+    fn take_committed(&mut self) -> bool {
+        std::mem::take(&mut self.failover.may_have_committed)
     }
 
     fn transaction_status(&self) -> TransactionStatus {
@@ -376,6 +383,7 @@ impl Session {
         params: Vec<ScalarValue>,
     ) -> Result<Outcome> {
         if !dispatch::leaves_failed_block(&parsed.command) {
+            self.check_held_roles().await;
             // The rows of a COPY are still unchecked.
             write::check_exclusions(self, 0).await?;
         }

@@ -154,7 +154,8 @@ impl SystemCatalog for System {
     }
 
     fn positions(&self, sequences: &[Arc<SequenceDef>]) -> Vec<SequencePosition> {
-        let known = self.cluster.number_positions(sequences.iter().map(|sequence| sequence.id).collect());
+        let ids = sequences.iter().map(|sequence| sequence.id).collect();
+        let known = self.cluster.positions_for(cluster::txn::locks::Owner::session(self.pid), ids);
         sequences
             .iter()
             .zip(known.unwrap_or_default())
@@ -384,7 +385,7 @@ impl SystemCatalog for System {
         let listed = self.cluster.locks().everything().unwrap_or_default().into_iter().map(|(wanted, granted)| {
             let database = match &wanted.object {
                 Object::Transaction(_) | Object::Row(_) => None,
-                Object::Table(table) => self.catalog.table_by_id(*table).map(|table| table.database.clone()),
+                Object::Table(id) => self.catalog.relation_by_id(*id).map(|found| found.place().0.to_owned()),
                 Object::Job(job) => self.catalog.job(*job).and_then(|job| Some(self.catalog.job_owner(job)?.0.clone())),
                 Object::Advisory { database, .. } => Some(database.clone()),
             };
@@ -434,7 +435,11 @@ impl SystemCatalog for System {
 
     fn slow_queries(&self) -> Vec<SlowQuery> {
         let sees = sees_statements(&self.catalog, &self.current_user);
-        self.server.slow_queries.lock().iter().filter(|query| sees(&query.user)).cloned().collect()
+        let named = |(oid, query): &(u32, SlowQuery)| SlowQuery {
+            user: self.catalog.name_of_held(&query.user, *oid).into_owned(),
+            ..query.clone()
+        };
+        self.server.slow_queries.lock().iter().map(named).filter(|query| sees(&query.user)).collect()
     }
 
     fn activity(&self) -> Vec<Activity> {

@@ -5,7 +5,6 @@
 //! old rows.
 
 use super::Session;
-use super::block::{Isolation, State};
 use catalog::{Privilege, Relation};
 use cluster::txn::locks::{Mode, Object, Wanted};
 use ddl::no_relation;
@@ -60,7 +59,7 @@ impl Session {
 
     /// Whether the current statement may take a new snapshot and catalog.
     pub(super) fn may_look_anew(&self) -> bool {
-        self.block.characteristics.isolation == Isolation::ReadCommitted || self.block.state == State::Implicit
+        self.block.may_look_anew()
     }
 
     /// Before rows of the table are written or locked. The session's catalog then has the definition that counts, which may be
@@ -159,6 +158,6 @@ pub(super) async fn run(session: &mut Session, lock: &Lock) -> Result<Outcome> {
         }
         session.lock_table(&table, mode, !lock.nowait).await?;
     }
-    // What was committed while it waited is to be seen by the next statement, whose snapshot is its own.
+    // What was committed while it waited is seen by the next statement, unless an earlier query has fixed the snapshot.
     Ok(Outcome::Done { tag: "LOCK TABLE".to_owned() })
 }

@@ -18,17 +18,13 @@ const OWNER: &str = "postgres";
 pub(super) struct Temporary {
     /// The schema, once it has had one.
     schema: Option<String>,
-    /// Tables that lose their rows, or go, at the end of each transaction.
-    on_commit: Vec<(TableId, OnCommit)>,
+    /// The tables that lose their rows at the end of each transaction.
+    emptied: Vec<TableId>,
 }
 
 impl Temporary {
     pub(super) fn schema(&self) -> Option<&str> {
         self.schema.as_deref()
-    }
-
-    pub(super) fn remember(&mut self, table: TableId, on_commit: OnCommit) {
-        self.on_commit.push((table, on_commit));
     }
 }
 
@@ -64,21 +60,25 @@ pub(super) async fn schema(session: &mut Session) -> Result<String> {
 
 /// Before a commit: what `ON COMMIT` asked for.
 pub(super) async fn run_on_commit(session: &mut Session) -> Result<()> {
-    if session.temporary.on_commit.is_empty() {
+    if session.temporary.emptied.is_empty() && session.block.effects.on_commit.is_empty() {
         return Ok(());
     }
-    let listed = std::mem::take(&mut session.temporary.on_commit);
-    for (table, on_commit) in listed {
-        // It may be gone, or never have been.
-        if session.catalog().await.table_by_id(table).is_none() {
-            continue;
-        }
-        match on_commit {
+    let (own, committed) = (session.catalog().await, session.cluster.catalog());
+    let (schema, database) = (session.temporary.schema.clone(), session.database.clone());
+    let is_in = |catalog: &CatalogState, table: TableId| {
+        catalog.table_by_id(table).is_some_and(|it| Some(&it.schema) == schema.as_ref() && it.database == database)
+    };
+    for (table, action) in std::mem::take(&mut session.block.effects.on_commit) {
+        match action {
             OnCommit::Drop => drop_one(&mut *session.transaction().lock().await, table)?,
-            _ => {
-                session.change(CatalogChange::Truncate(table)).await?;
-                session.temporary.on_commit.push((table, on_commit));
-            }
+            _ => session.temporary.emptied.push(table),
+        }
+    }
+    // A table that this transaction drops is back if the commit fails.
+    session.temporary.emptied.retain(|table| is_in(&own, *table) || is_in(&committed, *table));
+    for table in session.temporary.emptied.clone() {
+        if is_in(&*session.catalog().await, table) {
+            session.change(CatalogChange::Truncate(table)).await?;
         }
     }
     Ok(())

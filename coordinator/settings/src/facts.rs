@@ -17,6 +17,7 @@ pub(super) struct Facts {
     tcp: TcpSettings,
     commits_asynchronously: bool,
     has_key: bool,
+    held_roles: Vec<(String, u32)>,
 }
 
 impl Facts {
@@ -48,6 +49,7 @@ impl Facts {
             },
             commits_asynchronously: variables.raw("synchronous_commit") == "off",
             has_key: !variables.raw(IDEMPOTENCY_KEY).is_empty(),
+            held_roles: variables.find_held_roles(),
         }
     }
 }
@@ -55,6 +57,11 @@ impl Facts {
 impl Variables {
     fn facts(&self) -> &Facts {
         self.0.facts.get_or_init(|| Facts::of(self))
+    }
+
+    /// The names and oids of the roles that the session acts as, or can go back to.
+    pub fn held_roles(&self) -> &[(String, u32)] {
+        &self.facts().held_roles
     }
 
     /// How values are written, and in which order days and months are read.

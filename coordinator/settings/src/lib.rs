@@ -2,7 +2,7 @@
 //!
 //! `definitions` which exist, with their defaults · `recorded` what PostgreSQL says of them · `check` what values they take,
 //! and how they are shown · `unit` numbers · `zone` time zones · `facts` what every statement asks for ·
-//! `unserved` values that are refused because they would have no effect.
+//! `roles` who the session is · `unserved` values that are refused because they would have no effect.
 //!
 //! It runs no statements: `SET` and `SHOW` are the session's.
 //!
@@ -13,6 +13,7 @@ mod check;
 mod definitions;
 mod facts;
 mod recorded;
+mod roles;
 mod unit;
 mod unserved;
 mod zone;
@@ -22,12 +23,14 @@ pub use definitions::{
     FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, QUERY_MEMORY_LIMIT, SERVER_VERSION, SHUFFLE, UNNEST,
     USE_AGGREGATES, all_definitions,
 };
+pub use roles::{role_of, stored_role};
 
 use check::{checked, fixed, is_custom, of_any_kind, unknown, with_unit};
 use definitions::{Definition, Kind, definition};
 use facts::Facts;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
+use roles::without_oid;
 use service::Severity;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -99,7 +102,7 @@ impl Variables {
     pub fn show(&self, name: &str) -> Result<String> {
         let definition = definition(name);
         let key = key(name);
-        let raw = self.0.values.get(&key).or_else(|| self.0.base.get(&key)).map(String::as_str);
+        let raw = self.0.values.get(&key).or_else(|| self.0.base.get(&key)).map(|stored| without_oid(stored));
         match (raw.or(definition.map(|definition| definition.default)), definition) {
             (Some(raw), Some(definition)) => Ok(with_unit(raw, definition.kind)),
             (Some(raw), None) => Ok(raw.to_owned()),
@@ -108,11 +111,11 @@ impl Variables {
         }
     }
 
-    /// The stored form: milliseconds and kilobytes as plain numbers.
+    /// The stored form: milliseconds and kilobytes as plain numbers. Of a role, it gives only the name.
     pub fn raw(&self, name: &str) -> &str {
         let definition = definition(name).expect("asked for by a name in the table");
         let set = self.0.values.get(definition.name).or_else(|| self.0.base.get(definition.name));
-        set.map_or(definition.default, String::as_str)
+        set.map_or(definition.default, |stored| without_oid(stored))
     }
 
     pub fn is_on(&self, name: &str) -> bool {
@@ -271,7 +274,7 @@ impl Variables {
                 _ => &[],
             },
             default: definition.default.to_owned(),
-            reset: self.0.base.get(definition.name).map_or(definition.default, String::as_str).to_owned(),
+            reset: self.0.base.get(definition.name).map_or(definition.default, |it| without_oid(it)).to_owned(),
         }
     }
 
@@ -282,14 +285,6 @@ impl Variables {
             (true, _) => "session",
             (false, true) => "client",
             (false, false) => "default",
-        }
-    }
-
-    /// The role whose rights count: that of SET ROLE, else the session's user.
-    pub fn current_user(&self) -> &str {
-        match self.raw("role") {
-            "none" => self.raw("session_authorization"),
-            role => role,
         }
     }
 

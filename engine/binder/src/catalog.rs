@@ -12,7 +12,7 @@ pub trait Catalog {
     /// When the relation exists and cannot be read.
     fn relation(&self, name: &RelationName) -> Result<Option<Relation>>;
 
-    /// A user-defined type. It is asked for before the built-in ones. A domain is its base type.
+    /// A user-defined type. It is not asked for under the name of a built-in one. A domain is its base type.
     ///
     /// # Errors
     /// `0A000` for a domain with constraints, which the caller would not check.
@@ -74,6 +74,19 @@ pub trait Catalog {
     /// When the schema does not exist, or may not be used.
     fn routines(&self, _schema: Option<&str>, _name: &str) -> Result<Vec<(usize, Arc<Routine>)>> {
         Ok(Vec::new())
+    }
+
+    /// Whether the current role is a superuser, and the routine belongs to a role that it does not trust.
+    fn would_escalate(&self, _routine: u32) -> bool {
+        false
+    }
+
+    /// For a relation that is read without the statement naming it.
+    ///
+    /// # Errors
+    /// `42501` if it exists, and the current role does not trust its owner.
+    fn check_trusted(&self, _: &RelationName) -> Result<()> {
+        Ok(())
     }
 
     /// A routine that is about to be executed.

@@ -7,7 +7,8 @@
 //! 3. Aggregates, window functions and set-returning functions become columns of the level that they belong to.
 //! 4. `query::grouping` replaces grouped expressions by their keys, and refuses the columns that are left.
 //!
-//! Before a query is lowered, `routines` puts the bodies of users' functions in the places of their calls.
+//! Before a query is lowered, `routines` puts the bodies of users' functions in the places of their calls, and `locking` adds the calls
+//! that lock rows.
 //!
 //! It knows no session, no transaction and no DataFusion. It looks relations and types up in a [`Catalog`].
 //!
@@ -22,6 +23,7 @@ mod domains;
 mod errors;
 mod expr;
 mod extensions;
+mod locking;
 mod names;
 mod objects;
 mod policies;
@@ -49,6 +51,7 @@ use types::{PgType, TimeContext};
 pub use catalog::{Catalog, Domain, Relation, RelationColumn};
 pub use definition::{DefinedTable, Definition, bind_definition};
 pub use domains::{DeclaredType, bind_element_check, constrain, element_type, unconstrained};
+pub use locking::{with_addresses, with_lock_calls};
 pub use policies::bind_policies;
 pub use query::add_grouped_column;
 pub use routines::{

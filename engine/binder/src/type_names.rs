@@ -27,9 +27,10 @@ impl Binder<'_> {
 }
 
 /// The name of a type that may be user-defined. The parser also has variants for other databases' types, such as `datetime`,
-/// which in PostgreSQL are ordinary names.
+/// which in PostgreSQL are ordinary names. The types of `pg_catalog` come before every search path.
 pub fn user_type_name(written: &SqlType) -> Option<ObjectName> {
     match written {
+        SqlType::Custom(name, _) if is_of_pg_catalog(name) => None,
         SqlType::Custom(name, _) => Some(name.clone()),
         _ if builtin_type(written).is_ok() => None,
         _ => {
@@ -37,6 +38,11 @@ pub fn user_type_name(written: &SqlType) -> Option<ObjectName> {
             word.bytes().all(|byte| byte.is_ascii_alphanumeric()).then(|| ObjectName::from(vec![Ident::new(word)]))
         }
     }
+}
+
+fn is_of_pg_catalog(name: &ObjectName) -> bool {
+    let is_named = |ty: PgType, name: &str| ty.as_user_type().is_none() && ty.internal_name() == name;
+    matches!(&parts(name)[..], [name] if PgType::parse(name).is_some_and(|ty| is_named(ty, name)))
 }
 
 /// The type that stands in for one of which only the catalogs have values. No table can have a column of it.

@@ -84,6 +84,9 @@ pub struct Hypertable {
     pub hides_nodes: bool,
     pub replication_factor: u16,
     pub data_nodes: Vec<NodeName>,
+    /// Whether `data_nodes` were all the cluster's nodes when they were chosen. `None`: an earlier release has chosen them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub had_all_nodes: Option<bool>,
     pub chunk_schema: String,
     /// `_dist_hyper_1` or `_hyper_1`; a chunk is `<prefix>_<chunk id>_chunk`.
     pub chunk_prefix: String,

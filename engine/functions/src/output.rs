@@ -11,6 +11,7 @@ use datafusion::config::ConfigOptions;
 use datafusion::error::DataFusionError;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use proto::{Error, SqlState};
+use std::fmt;
 use std::sync::Arc;
 
 /// PostgreSQL allocates no more for one value.
@@ -48,6 +49,19 @@ struct Counted {
 impl AsRef<[u8]> for Counted {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
+    }
+}
+
+/// Keeps the error that `fmt` cannot carry.
+struct Printer<'a> {
+    output: &'a mut Output,
+    pushed: Result<()>,
+}
+
+impl fmt::Write for Printer<'_> {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        self.pushed = self.output.push(text);
+        if self.pushed.is_ok() { Ok(()) } else { Err(fmt::Error) }
     }
 }
 
@@ -157,6 +171,19 @@ impl Output {
             }
         };
         (OffsetBuffer::new(ScalarBuffer::from(self.offsets)), bytes, self.nulls.finish())
+    }
+
+    /// Appends a value piece by piece as it is printed, so that its text is counted before it exists.
+    ///
+    /// # Errors
+    /// As `reserve`.
+    pub fn append_printed(&mut self, value: &impl fmt::Display) -> Result<()> {
+        let mut printer = Printer { output: self, pushed: Ok(()) };
+        let printed = fmt::write(&mut printer, format_args!("{value}"));
+        printer.pushed?;
+        printed.map_err(|_| raise(Error::internal("a value could not be printed")))?;
+        self.end();
+        Ok(())
     }
 
     /// # Errors

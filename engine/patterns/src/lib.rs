@@ -1,10 +1,12 @@
 //! The two pattern languages of PostgreSQL: regular expressions (`regexp`) and JSON paths (`json_path`).
 //!
-//! It works on single values. The crate `functions` applies it to columns.
+//! It works on single values. The crate `functions` applies it to columns. PromQL's patterns share its `automaton`.
 //!
 //! Invariants
 //! - A pattern finds the match that PostgreSQL 15 finds, and errors carry PostgreSQL's SQLSTATE and words.
 //! - A search that backtracks is bounded by its [`regexp::Steps`].
+//! - What a pattern is compiled to is charged to [`proto::budget::PATTERNS`] first.
 
+pub mod automaton;
 pub mod json_path;
 pub mod regexp;

@@ -34,7 +34,8 @@ impl Dependencies {
     pub fn hold(&self, context: &QueryContext) -> bool {
         let scope = Scope::new(context);
         let is_stored = |name: &RelationName| {
-            matches!(name, RelationName::Written { .. } | RelationName::Id { .. } | RelationName::AsOf { .. })
+            use RelationName::{AsOf, Id, Locked, Written};
+            matches!(name, Written { .. } | Id { .. } | AsOf { .. } | Locked(_))
         };
         let mut stored = self.relations.iter().filter(|(name, _)| is_stored(name));
         stored.all(|used| is_unchanged(used, &scope)) && self.has_same_answers(context)
@@ -56,6 +57,11 @@ impl Dependencies {
 
     pub fn tables(&self) -> impl Iterator<Item = TableId> {
         self.relations.iter().filter_map(|(_, used)| if let Used::Table(def) = used { Some(def.id) } else { None })
+    }
+
+    /// Whether the plan itself locks rows.
+    pub fn locks_rows(&self) -> bool {
+        self.relations.iter().any(|(name, _)| matches!(name, RelationName::Locked(_)))
     }
 
     pub(super) fn has_changed_rows(&self) -> bool {

@@ -106,6 +106,15 @@ impl Catalog for Planner<'_> {
         self.asked(format!("routines {schema:?} {name}"), move |catalog| catalog.routines(schema.as_deref(), &name))
     }
 
+    fn would_escalate(&self, routine: u32) -> bool {
+        self.asked(format!("escalates {routine}"), move |catalog| catalog.would_escalate(routine))
+    }
+
+    fn check_trusted(&self, name: &RelationName) -> Result<()> {
+        let name = name.clone();
+        self.asked(format!("trusted {name:?}"), move |catalog| catalog.check_trusted(&name))
+    }
+
     fn routine(&self, oid: u32) -> Result<Arc<binder::Routine>> {
         self.asked(format!("routine {oid}"), move |catalog| catalog.routine(oid))
     }

@@ -127,17 +127,21 @@ impl<'a> Planner<'a> {
     /// # Errors
     /// Those of binding and lowering.
     pub fn view(&self, id: TableId, query: &ViewQuery) -> Result<LogicalPlan> {
-        Ok(self.view_source(id, query)?.plan)
+        Ok(self.view_source(id, query, false)?.plan)
     }
 
-    fn view_source(&self, id: TableId, query: &ViewQuery) -> Result<Source> {
+    fn view_source(&self, id: TableId, query: &ViewQuery, is_locked: bool) -> Result<Source> {
         let name = self.scope.context.relations.aggregates().map(|all| all.name(id)).unwrap_or_default();
-        self.nested(|environment| bind_stored(query.bound_as(&name)?, Reader::OwnerOf(id), environment))
+        self.nested(|environment| {
+            let bound = bind_stored(query.bound_as(&name)?, Reader::OwnerOf(id), environment)?;
+            if is_locked { binder::with_addresses(bound, environment) } else { Ok(bound) }
+        })
     }
 
     fn lowered(&self, bound: &BoundQuery) -> Result<LogicalPlan> {
         let bound = binder::inline(bound, &self.environment())?;
         self.check_sources(&bound.query)?;
+        let bound = binder::with_lock_calls(&bound, &self.environment())?;
         check_columns(&bound.query, &self.hidden.borrow())?;
         interrupt::check()?;
         let plan = lower(&bound.query, self, self.state.config_options()).map_err(from_datafusion)?;
@@ -203,7 +207,9 @@ impl<'a> Planner<'a> {
                 Source { columns: typed_columns(&table.schema())?, plan }
             }
             Relation::Rows(rows) => scan(name, RowsProvider::new(name.clone(), rows.schema()))?,
-            Relation::View { id, query } => named(name, self.view_source(id, &query)?)?,
+            Relation::View { id, query } => {
+                named(name, self.view_source(id, &query, matches!(name, RelationName::Locked(_)))?)?
+            }
             Relation::Restricted(part) => {
                 let Source { columns, plan } = self.nested(|environment| part.bind(environment))?;
                 let hidden = part.hidden(columns.iter().map(|(name, _)| name));

@@ -16,7 +16,7 @@ pub(crate) fn reference(name: &RelationName) -> TableReference {
             let table = reference(table);
             return TableReference::full(format!("{AS_OF}{time}"), table.schema().unwrap_or_default(), table.table());
         }
-        RelationName::WithCtid(table) => return reference(table),
+        RelationName::WithCtid(table) | RelationName::Locked(table) => return reference(table),
         RelationName::Written { schema: None, name } => return TableReference::bare(name.as_str()),
         RelationName::Id { id, reader: Reader::Session } => ("session", 0, id.0),
         RelationName::Id { id, reader: Reader::OwnerOf(view) } => ("view", view.0, id.0),

@@ -1,4 +1,5 @@
-//! The operators of a cut plan that call the session: they take one row at a time.
+//! The operators of a cut plan that call the session: they take one row at a time. Rows that are only waited for and locked
+//! come in growing batches, so that a small limit locks few and a large statement makes few calls.
 
 use crate::prometheus::PromqlExec;
 use crate::subquery::ApplyExec;
@@ -10,7 +11,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::execution_plan::replace_children_if_necessary;
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
-use resources::cooperative::{is_row_by_row, one_row_at_a_time};
+use resources::cooperative::{in_growing_batches, is_row_by_row, one_row_at_a_time};
 use semantics::host::HostFunction;
 use std::sync::Arc;
 
@@ -29,7 +30,8 @@ pub(crate) fn row_by_row(plan: Plan) -> Result<Plan> {
 
         // The last input of a join is the one that is streamed.
         let mut children = node.children().into_iter().cloned().collect::<Vec<_>>();
-        let last = children.pop().map(one_row_at_a_time);
+        let needs_single_rows = makes_call(&node, |function| function.needs_session() && !function.takes_batches());
+        let last = children.pop().map(if needs_single_rows { one_row_at_a_time } else { in_growing_batches });
         children.extend(last);
         replace_children_if_necessary(node, children).map(Transformed::yes)
     });

@@ -3,27 +3,35 @@
 //! The two differ in what is a literal character, above all inside brackets. So a pattern is read by Go's rules, and each
 //! literal is written as its code point. Some patterns that Go refuses pass here.
 
-use foldhash::HashSet;
-use regex::{Regex, RegexBuilder};
+use foldhash::{HashMap, HashSet};
+use patterns::automaton::{Automaton, Refusal};
+use proto::budget::{Charge, PATTERNS};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Enough for a list of 30,000 hosts.
 const TEXT_BYTES_MAX: usize = 1 << 20;
 const GROUP: &str = "(?:";
-/// A pattern is kept for later queries if its text, its program and its lazy automaton each fit into so many bytes.
-const KEPT_BYTES_MAX: usize = 64 << 10;
+/// What reading takes for each byte of the text.
+const PIECE_BYTES: usize = 48;
+/// What a listed value takes beside its text.
+pub(super) const VALUE_BYTES: usize = 64;
+const AUTOMATON_BYTES_MAX: usize = 256 << 20;
 const KEPT_MAX: usize = 32;
+/// A match looks a value up once for each layout of dots.
+const LAYOUTS_MAX: usize = 64;
 
 /// The latest small patterns, newest first. Dashboards repeat them, and compiling one takes longer than reading a few series.
-static KEPT: Mutex<VecDeque<Arc<Regex>>> = Mutex::new(VecDeque::new());
+static KEPT: Mutex<VecDeque<Arc<Automaton>>> = Mutex::new(VecDeque::new());
 
 /// What a label's whole value must match.
 #[derive(Debug)]
 pub(super) enum Pattern {
     /// Dashboards send lists of thousands of values.
     Values(HashSet<String>),
-    Regex(Arc<Regex>),
+    /// A list whose dots are not escaped, by the places of those dots. An automaton would take a kilobyte for each dot.
+    Dotted(Layouts),
+    Regex(Arc<Automaton>),
 }
 
 impl Pattern {
@@ -31,63 +39,83 @@ impl Pattern {
         Pattern::Values(HashSet::from_iter([value.to_owned()]))
     }
 
+    /// A list of values is charged to `memory`. An automaton has a charge of its own.
+    ///
     /// # Errors
-    /// What is wrong with the text, or that it compiles to more than `compiled_bytes_max`.
-    pub(super) fn parse(text: &str, compiled_bytes_max: usize) -> Result<Pattern, String> {
-        if text.len() > TEXT_BYTES_MAX {
-            return Err(format!("it has more than {TEXT_BYTES_MAX} bytes"));
-        }
-        let pieces = Reader { rest: text }.pieces()?;
-        if let Some(values) = listed_values(&pieces) {
-            return Ok(Pattern::Values(values));
+    /// What is wrong with the text, or that there is no memory for it.
+    pub(super) fn parse(text: &str, memory: &mut Charge) -> Result<Pattern, Refusal> {
+        let (pieces, reading) = read(text)?;
+        if let Some(list) = list_in(&pieces) {
+            let values = list.split(|piece| piece.is("|"));
+            memory.grow(text.len() + values.clone().count() * VALUE_BYTES)?;
+            if !list.iter().any(|piece| piece.is(".")) {
+                return Ok(Pattern::Values(values.map(spelled).collect()));
+            }
+            if let Some(layouts) = by_layout(values, memory)? {
+                return Ok(Pattern::Dotted(layouts));
+            }
         }
         let source = anchored(pieces.iter().map(Piece::translated));
-        let kept =
-            (source.len() <= KEPT_BYTES_MAX && KEPT_BYTES_MAX <= compiled_bytes_max).then(|| kept(&source)).flatten();
-        kept.map_or_else(|| compile(&source, compiled_bytes_max).map(Arc::new), Ok).map(Pattern::Regex)
+        drop((pieces, reading));
+        kept_or_compiled(&source).map(Pattern::Regex)
     }
 
     pub(super) fn matches(&self, value: &str) -> bool {
         match self {
             Pattern::Values(values) => values.contains(value),
+            Pattern::Dotted(layouts) => layouts.iter().any(|(places, values)| {
+                let masked = |(place, own): (usize, char)| if places.binary_search(&place).is_ok() { '.' } else { own };
+                values.contains(&value.chars().enumerate().map(masked).collect::<String>())
+            }),
             Pattern::Regex(regex) => regex.is_match(value),
         }
     }
 }
 
-/// As [`Pattern::parse`], with groups that capture.
-pub(super) fn capturing(text: &str, compiled_bytes_max: usize) -> Result<Regex, String> {
-    let pieces = Reader { rest: text }.pieces()?;
-    let translated = pieces.iter().map(|piece| match piece {
-        Piece::Capture(Some(name)) => format!("(?P<{name}>"),
-        Piece::Capture(None) => "(".to_owned(),
-        other => other.translated(),
-    });
-    compile(&anchored(translated), compiled_bytes_max)
+/// As [`Pattern::parse`], with groups that capture. Each of them makes a search larger, so those after the last one that
+/// `template` can refer to by number capture only if they have a name.
+pub(super) fn capturing(text: &str, template: &str) -> Result<Automaton, Refusal> {
+    let numbers = template.split(|next: char| !next.is_ascii_digit()).filter_map(|digits| digits.parse::<usize>().ok());
+    let (last_number, mut number) = (numbers.max().unwrap_or(0), 0);
+    let (pieces, reading) = read(text)?;
+    let source = anchored(pieces.iter().map(|piece| {
+        number += usize::from(matches!(piece, Piece::Capture(_)));
+        match piece {
+            Piece::Capture(Some(name)) => format!("(?P<{name}>"),
+            Piece::Capture(None) if number <= last_number => "(".to_owned(),
+            other => other.translated(),
+        }
+    }));
+    drop((pieces, reading));
+    Automaton::compile(&source, false, AUTOMATON_BYTES_MAX)
+}
+
+fn read(text: &str) -> Result<(Vec<Piece>, Charge), Refusal> {
+    if text.len() > TEXT_BYTES_MAX {
+        return Err(Refusal::Invalid(format!("it has more than {TEXT_BYTES_MAX} bytes")));
+    }
+    let memory = PATTERNS.charge(text.len() * PIECE_BYTES)?;
+    let pieces = Reader { rest: text }.pieces().map_err(|why| Refusal::Invalid(why.to_owned()))?;
+    Ok((pieces, memory))
 }
 
 fn anchored(translated: impl Iterator<Item = String>) -> String {
     format!("^(?s:{})$", translated.collect::<String>())
 }
 
-/// `None` if the pattern is invalid or too large to be kept.
-fn kept(source: &str) -> Option<Arc<Regex>> {
+fn kept_or_compiled(source: &str) -> Result<Arc<Automaton>, Refusal> {
     let all = || KEPT.lock().unwrap_or_else(PoisonError::into_inner);
-    let known = all().iter().find(|regex| regex.as_str() == source).cloned();
-    known.or_else(|| {
-        let regex =
-            Arc::new(RegexBuilder::new(source).size_limit(KEPT_BYTES_MAX).dfa_size_limit(KEPT_BYTES_MAX).build().ok()?);
+    let known = all().iter().find(|automaton| automaton.as_str() == source).cloned();
+    if let Some(known) = known {
+        return Ok(known);
+    }
+    let automaton = Arc::new(Automaton::compile(source, false, AUTOMATON_BYTES_MAX)?);
+    if automaton.is_small() {
         let mut all = all();
-        all.push_front(Arc::clone(&regex));
+        all.push_front(Arc::clone(&automaton));
         all.truncate(KEPT_MAX);
-        Some(regex)
-    })
-}
-
-fn compile(source: &str, bytes_max: usize) -> Result<Regex, String> {
-    let built = RegexBuilder::new(source).size_limit(bytes_max).build();
-    // The last line of a syntax error says what it is; the others show the translated text.
-    built.map_err(|error| error.to_string().lines().last().unwrap_or_default().to_owned())
+    }
+    Ok(automaton)
 }
 
 enum Piece {
@@ -107,19 +135,45 @@ impl Piece {
         }
     }
 
+    fn literal(&self) -> Option<char> {
+        if let Piece::Literal(literal) = self { Some(*literal) } else { None }
+    }
+
     fn is(&self, wanted: &str) -> bool {
         matches!(self, Piece::Syntax(syntax) if syntax == wanted)
     }
 }
 
-/// The values of `a|b|c` or `(a|b|c)`; `None` for any other pattern.
-fn listed_values(pieces: &[Piece]) -> Option<HashSet<String>> {
+/// A value of a list, with a dot for each dot.
+fn spelled(value: &[Piece]) -> String {
+    value.iter().map(|piece| piece.literal().unwrap_or('.')).collect()
+}
+
+type Layouts = HashMap<Vec<usize>, HashSet<String>>;
+
+/// `None` if there are too many layouts.
+fn by_layout<'a>(values: impl Iterator<Item = &'a [Piece]>, memory: &mut Charge) -> Result<Option<Layouts>, Refusal> {
+    let mut layouts = Layouts::default();
+    for value in values {
+        let places = (0..value.len()).filter(|place| value[*place].is(".")).collect::<Vec<_>>();
+        if !layouts.contains_key(&places) {
+            if layouts.len() == LAYOUTS_MAX {
+                return Ok(None);
+            }
+            memory.grow(size_of_val(places.as_slice()) + 4 * VALUE_BYTES)?;
+        }
+        layouts.entry(places).or_default().insert(spelled(value));
+    }
+    Ok(Some(layouts))
+}
+
+/// The values and bars of `a|b.c` or `(a|b.c)`; `None` for any other pattern.
+fn list_in(pieces: &[Piece]) -> Option<&[Piece]> {
     let list = match pieces {
         [first, list @ .., last] if first.translated() == GROUP && last.is(")") => list,
         list => list,
     };
-    let literal = |piece: &Piece| if let Piece::Literal(literal) = piece { Some(*literal) } else { None };
-    list.split(|piece| piece.is("|")).map(|value| value.iter().map(literal).collect::<Option<String>>()).collect()
+    list.iter().all(|piece| piece.literal().is_some() || piece.is("|") || piece.is(".")).then_some(list)
 }
 
 struct Reader<'a> {
@@ -128,7 +182,7 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn pieces(mut self) -> Result<Vec<Piece>, &'static str> {
-        let mut pieces = Vec::new();
+        let mut pieces = Vec::with_capacity(self.rest.len());
         while let Some(first) = self.take_char() {
             if first == '\\' && self.skip("Q") {
                 let (quoted, rest) = self.rest.split_once(r"\E").unwrap_or((self.rest, ""));
@@ -290,7 +344,9 @@ impl<'a> Reader<'a> {
 mod tests {
     use super::*;
 
-    const BYTES_MAX: usize = 64 << 20;
+    fn parsed(text: &str) -> Result<Pattern, Refusal> {
+        Pattern::parse(text, &mut PATTERNS.empty_charge())
+    }
 
     /// By the syntax that Go documents in `regexp/syntax`.
     #[test]
@@ -318,23 +374,40 @@ mod tests {
             ("(?P<1st>a)(?<b>b)(?i:c)", "abC", "Abc"),
             (r"\Aa\b.b\z", "a\nb", "axb"),
             ("a|", "", "|"),
+            (r"a.c\.d|.", "aéc.d", "abcxd"),
+            ("(a.|.b|cd)", "\nb", "a"),
             ("(a|b)", "b", "ab"),
             ("(a)|(b)", "b", "a)"),
             ("", "", "a"),
         ] {
-            let pattern = Pattern::parse(text, BYTES_MAX).unwrap_or_else(|why| panic!("{text}: {why}"));
+            let pattern = parsed(text).unwrap_or_else(|why| panic!("{text}: {why:?}"));
             assert!(pattern.matches(matching) && !pattern.matches(other), "{text}");
         }
         for text in ["[a", "(a", "a)|(b", r"a\", r"\1", r"\y", r"\x4", "(?=a)", "[b-a]", "*"] {
-            assert!(Pattern::parse(text, BYTES_MAX).is_err(), "{text}");
+            assert!(parsed(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn groups_that_a_template_cannot_use_do_not_capture() {
+        let many = (0..3000).map(|n| format!("(host-{n}-.*)")).collect::<Vec<_>>().join("|");
+        for (text, template, value, expected) in [
+            ("(a)(b)(c)(?P<last>d)", "${2}-$last-$0", "abcd", "b-d-abcd"),
+            ("(?P<first>a)(b)(c)", "$2$7", "abc", "b"),
+            (many.as_str(), "$2", "host-1-a", "host-1-a"),
+        ] {
+            let mut expanded = String::new();
+            capturing(text, template).unwrap().captures(value).unwrap().expand(template, &mut expanded);
+            assert_eq!(expanded, expected);
         }
     }
 
     #[test]
     fn lists_may_be_long() {
         let hosts = |dot: &str| (0..3000).map(|n| format!("host-{n}{dot}example:9100")).collect::<Vec<_>>().join("|");
-        for (text, bytes_max) in [(format!("({})", hosts(r"\.")), 0), (hosts("."), BYTES_MAX)] {
-            let pattern = Pattern::parse(&text, bytes_max).unwrap();
+        for (text, is_list) in [(format!("({})", hosts(r"\.")), true), (hosts("."), false)] {
+            let pattern = parsed(&text).unwrap();
+            assert_eq!(matches!(pattern, Pattern::Values(_)), is_list);
             assert!(pattern.matches("host-2999.example:9100") && !pattern.matches("host-3000.example:9100"));
         }
     }

@@ -69,12 +69,17 @@ pub fn interruptible(plan: Plan) -> Result<Plan> {
 
 /// The rows of `plan`, each in a batch of its own.
 pub fn one_row_at_a_time(plan: Plan) -> Plan {
-    Arc::new(InterruptibleExec::new(plan, Place::Calling))
+    Arc::new(InterruptibleExec::new(plan, Place::Calling { growth: 1 }))
 }
 
-/// Whether [`one_row_at_a_time`] has made this operator.
+/// The rows of `plan` in batches of 1, 2, 4 and more rows.
+pub fn in_growing_batches(plan: Plan) -> Plan {
+    Arc::new(InterruptibleExec::new(plan, Place::Calling { growth: 2 }))
+}
+
+/// Whether [`one_row_at_a_time`] or [`in_growing_batches`] has made this operator.
 pub fn is_row_by_row(plan: &Plan) -> bool {
-    plan.downcast_ref::<InterruptibleExec>().is_some_and(|own| own.place == Place::Calling)
+    plan.downcast_ref::<InterruptibleExec>().is_some_and(|own| matches!(own.place, Place::Calling { .. }))
 }
 
 /// What a plan is scheduled by; an extension of the task's config.
@@ -92,8 +97,8 @@ enum Place {
     Probing,
     /// Below a nested-loop join: the side that is kept in memory.
     Kept,
-    /// Below an operator that calls the session.
-    Calling,
+    /// Below an operator that calls the session. The first batch has one row, and each further one `growth` times as many.
+    Calling { growth: usize },
 }
 
 #[derive(Debug)]
@@ -166,11 +171,17 @@ impl ExecutionPlan for InterruptibleExec {
                 "No side of a nested-loop join fits into the memory that is left.".to_owned(),
             )),
             Place::Kept => self.input.execute(partition, context),
-            Place::Calling => {
-                let input = self.input.execute(partition, context)?;
-
-                let rows =
-                    input.map_ok(|batch| stream::iter((0..batch.num_rows()).map(move |row| one_row(&batch, row))));
+            Place::Calling { growth } => {
+                let mut rows_count = 1_usize;
+                let rows = self.input.execute(partition, context)?.map_ok(move |batch| {
+                    let (mut ranges, mut start) = (Vec::new(), 0);
+                    while start < batch.num_rows() {
+                        let end = start.saturating_add(rows_count).min(batch.num_rows());
+                        ranges.push(start..end);
+                        (start, rows_count) = (end, rows_count.saturating_mul(growth));
+                    }
+                    stream::iter(ranges).map(move |rows| copied(&batch, rows))
+                });
                 Ok(make_cooperative(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows.try_flatten()))))
             }
             Place::Probing => {
@@ -191,10 +202,10 @@ impl ExecutionPlan for InterruptibleExec {
 }
 
 /// A copy, because operators count a slice as all of its batch.
-fn one_row(batch: &RecordBatch, row: usize) -> Result<RecordBatch> {
+fn copied(batch: &RecordBatch, rows: std::ops::Range<usize>) -> Result<RecordBatch> {
     match batch.num_columns() {
-        0 => Ok(batch.slice(row, 1)),
-        _ => Ok(take_record_batch(batch, &UInt64Array::from(vec![row as u64]))?),
+        0 => Ok(batch.slice(rows.start, rows.len())),
+        _ => Ok(take_record_batch(batch, &UInt64Array::from_iter_values(rows.map(|row| row as u64)))?),
     }
 }
 

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 /// The constraint in SQL.
 pub fn definition() -> String {
-    format!("CONSTRAINT series_key CHECK ({FUNCTION}({KEY}, {METRIC}, {LABELS}))")
+    format!("CONSTRAINT series_key CHECK (pg_catalog.{FUNCTION}({KEY}, {METRIC}, {LABELS}))")
 }
 
 /// Whether the table has the constraint, and on the columns that PromQL reads.

@@ -1,6 +1,6 @@
 //! Queries. The fields of a [`Select`] are in the order of evaluation, and each step may read the columns of earlier ones.
 
-use crate::{Builtin, Call, ColumnRef, CteSpelling, Expr, JoinSpelling, RelationName, StoredRelation};
+use crate::{Builtin, Call, ColumnRef, CteSpelling, Expr, JoinSpelling, RelationName, RowLock, StoredRelation};
 use serde::{Deserialize, Serialize};
 use types::PgType;
 
@@ -103,6 +103,9 @@ pub struct Select {
     /// The select list, and then the keys of ORDER BY and DISTINCT ON that are not in it.
     pub outputs: Vec<Computed<Expr>>,
     pub distinct: Distinct,
+    /// They apply to the rows that the query gives, after its limit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub locks: Vec<RowLock>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -264,6 +267,10 @@ impl FromItem {
 }
 
 impl Query {
+    pub fn locks(&self) -> &[RowLock] {
+        if let Body::Select(select) = &self.body { &select.locks } else { &[] }
+    }
+
     /// A query without WITH, ORDER BY and LIMIT.
     pub fn new(body: Body, columns: Vec<Column>) -> Query {
         Query { with: Vec::new(), body, columns, order_by: Vec::new(), offset: None, limit: None, with_ties: false }

@@ -24,6 +24,8 @@ pub enum RelationName {
     ListedChunks(TableId, Vec<ChunkId>),
     /// A table with two more columns, the `ctid` and the `tableoid` of its rows.
     WithCtid(Box<RelationName>),
+    /// A table or a view whose rows are locked. Three further columns give the address of a row, for each table that it comes from.
+    Locked(Box<RelationName>),
     /// A table as it was at an earlier time: a timestamp, or an interval from the start of the reader's transaction.
     AsOf { table: Box<RelationName>, time: String },
 }
@@ -71,7 +73,9 @@ impl RelationName {
         match self {
             RelationName::Id { reader, .. } | RelationName::System { reader, .. } => *reader,
             RelationName::Chunks(_) | RelationName::ListedChunks(..) => Reader::System,
-            RelationName::WithCtid(table) | RelationName::AsOf { table, .. } => table.reader(),
+            RelationName::WithCtid(table) | RelationName::Locked(table) | RelationName::AsOf { table, .. } => {
+                table.reader()
+            }
             RelationName::Written { .. }
             | RelationName::Target(_)
             | RelationName::WholeTarget(_)

@@ -44,7 +44,7 @@ impl<'a> Json<'a> {
 /// # Errors
 /// 22P02 for a text that is no JSON.
 pub fn check_json(text: &str) -> Result<()> {
-    Parser { text, at: 0, keep_escapes: true }.document().map(|_| ())
+    Parser { text, at: 0, only_checks: true }.document().map(|_| ())
 }
 
 /// The text `jsonb` prints: object keys sorted by length and then by bytes, the last of equal keys kept.
@@ -64,14 +64,15 @@ pub fn normalize_jsonb(text: &str) -> Result<String> {
 pub(super) struct Parser<'a> {
     text: &'a str,
     at: usize,
-    /// `json` stores its text as it came, so escapes that mean no character are left alone.
-    keep_escapes: bool,
+    /// `json` stores its text as it came, so escapes that mean no character are left alone. Nor does it need a tree,
+    /// which is many times as large as the text: arrays and objects stay empty.
+    only_checks: bool,
 }
 
 impl<'a> Parser<'a> {
     /// Of a `jsonb`.
     pub(super) fn new(text: &'a str) -> Parser<'a> {
-        Parser { text, at: 0, keep_escapes: false }
+        Parser { text, at: 0, only_checks: false }
     }
 
     pub(super) fn document(mut self) -> Result<Json<'a>> {
@@ -139,19 +140,23 @@ impl<'a> Parser<'a> {
 
     fn object(&mut self, depth: usize) -> Result<Json<'a>> {
         self.at += 1;
-        let mut members = Vec::new();
+        let (mut members, mut is_first) = (Vec::new(), true);
         if self.peek() == Some(b'}') {
             self.at += 1;
             return Ok(Json::Object(members));
         }
         loop {
             if self.peek() != Some(b'"') {
-                return Err(self.unexpected(match members.is_empty() {
+                return Err(self.unexpected(match is_first {
                     true => "Expected string or \"}\", but found",
                     false => "Expected string, but found",
                 }));
             }
-            members.push((self.name()?, self.value(depth + 1)?));
+            let member = (self.name()?, self.value(depth + 1)?);
+            if !self.only_checks {
+                members.push(member);
+            }
+            is_first = false;
             match self.peek() {
                 Some(b',') => self.at += 1,
                 Some(b'}') => break,
@@ -170,7 +175,10 @@ impl<'a> Parser<'a> {
             return Ok(Json::Array(elements));
         }
         loop {
-            elements.push(self.value(depth + 1)?);
+            let element = self.value(depth + 1)?;
+            if !self.only_checks {
+                elements.push(element);
+            }
             match self.peek() {
                 Some(b',') => self.at += 1,
                 Some(b']') => break,
@@ -250,7 +258,7 @@ impl<'a> Parser<'a> {
 
     fn unicode_escape(&mut self, value: &mut String) -> Result<()> {
         let unit = self.four_hex()?;
-        if self.keep_escapes {
+        if self.only_checks {
             return Ok(());
         }
         let surrogate = |message: &str| invalid(message.to_owned());

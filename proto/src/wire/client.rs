@@ -164,6 +164,21 @@ fn retry(status: Status) -> Error {
     error::from_status(status, Reaction::Retry)
 }
 
+impl GrpcNode {
+    async fn call_identify(&self, txn: TxnId, claims: Vec<ChunkWrite>, only_checks: bool) -> Result<Vec<Bytes>> {
+        let claims = claims.into_iter().map(convert::write_to).collect();
+        let request = checked(v1::IdentifyRequest { txn: Some(convert::txn_to(txn)), claims, only_checks })?;
+        if request.encoded_len() <= FEW_ADDRESSES_BYTES {
+            let answer = self.small_calls.call(Request::Identify(request)).await;
+            return match answer.map_err(|failed| failed.into_error(Reaction::Retry))? {
+                Some(Answer::Identified(reply)) => Ok(reply.bodies),
+                _ => Err(Error::internal("a data node answered without the identities of rows")),
+            };
+        }
+        Ok(self.client().identify(request).await.map_err(retry)?.into_inner().bodies)
+    }
+}
+
 #[async_trait]
 impl DataNode for GrpcNode {
     async fn hello(&self) -> Result<NodeStatus> {
@@ -209,14 +224,17 @@ impl DataNode for GrpcNode {
         Ok(())
     }
 
-    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()> {
+    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
         let request = checked(convert::stage_to(txn, sub, continues, writes))?;
         if request.encoded_len() <= REQUEST_BYTES_MAX {
             let staged = self.small_calls.call(Request::Stage(request)).await;
-            return staged.map(drop).map_err(|failed| failed.into_error(Reaction::Abort));
+            return match staged.map_err(|failed| failed.into_error(Reaction::Abort))? {
+                Some(Answer::Staged(reply)) => Ok(CommitSeq(reply.predecessor)),
+                _ => Ok(CommitSeq::ZERO),
+            };
         }
-        self.client().stage(request).await.map_err(|s| error::from_status(s, Reaction::Abort))?;
-        Ok(())
+        let reply = self.client().stage(request).await.map_err(|s| error::from_status(s, Reaction::Abort))?;
+        Ok(CommitSeq(reply.into_inner().predecessor))
     }
 
     async fn change(&self, txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Result<Option<Changed>> {
@@ -226,7 +244,8 @@ impl DataNode for GrpcNode {
             return Ok(None);
         };
         let writes = changed.writes.into_iter().map(convert::write_from).collect::<Result<_>>()?;
-        Ok(Some(Changed { writes, deleted: changed.deleted, is_quick: changed.is_quick }))
+        let predecessor = CommitSeq(changed.predecessor);
+        Ok(Some(Changed { writes, deleted: changed.deleted, is_quick: changed.is_quick, predecessor }))
     }
 
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
@@ -353,16 +372,11 @@ impl DataNode for GrpcNode {
     }
 
     async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
-        let claims = claims.into_iter().map(convert::write_to).collect();
-        let request = checked(v1::IdentifyRequest { txn: Some(convert::txn_to(txn)), claims })?;
-        if request.encoded_len() <= FEW_ADDRESSES_BYTES {
-            let answer = self.small_calls.call(Request::Identify(request)).await;
-            return match answer.map_err(|failed| failed.into_error(Reaction::Retry))? {
-                Some(Answer::Identified(reply)) => Ok(reply.bodies),
-                _ => Err(Error::internal("a data node answered without the identities of rows")),
-            };
-        }
-        Ok(self.client().identify(request).await.map_err(retry)?.into_inner().bodies)
+        self.call_identify(txn, claims, false).await
+    }
+
+    async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
+        self.call_identify(txn, rows, true).await.map(drop)
     }
 
     async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {

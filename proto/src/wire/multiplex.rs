@@ -227,20 +227,21 @@ async fn answer(node: Arc<dyn DataNode>, request: Option<call::Request>) -> crat
     match request.ok_or_else(|| Error::internal("a call without a request"))? {
         call::Request::Stage(request) => {
             let convert::Stage { txn, sub, continues, writes } = convert::stage_from(request)?;
-            node.stage(txn, sub, continues, writes).await.map(|()| None)
+            let predecessor = node.stage(txn, sub, continues, writes).await?.0;
+            Ok(Some(call_reply::Answer::Staged(v1::StageReply { predecessor })))
         }
         call::Request::Change(request) => {
             let convert::Stage { txn, sub, continues, mut writes } = convert::stage_from(request)?;
             let write = writes.pop().ok_or_else(|| Error::internal("a change without a write"))?;
-            Ok(node.change(txn, sub, continues, write).await?.map(|Changed { writes, deleted, is_quick }| {
-                let writes = writes.into_iter().map(convert::write_to).collect();
-                call_reply::Answer::Changed(v1::Changed { writes, deleted, is_quick })
-            }))
+            Ok(node.change(txn, sub, continues, write).await?.map(
+                |Changed { writes, deleted, is_quick, predecessor }| {
+                    let writes = writes.into_iter().map(convert::write_to).collect();
+                    call_reply::Answer::Changed(v1::Changed { writes, deleted, is_quick, predecessor: predecessor.0 })
+                },
+            ))
         }
-        call::Request::Identify(v1::IdentifyRequest { txn, claims }) => {
-            let claims = claims.into_iter().map(convert::write_from).collect::<crate::Result<_>>()?;
-            let bodies = node.identify(convert::txn_from(txn)?, claims).await?;
-            Ok(Some(call_reply::Answer::Identified(v1::IdentifyReply { bodies })))
+        call::Request::Identify(request) => {
+            Ok(Some(call_reply::Answer::Identified(server::identify(node.as_ref(), request).await?)))
         }
         call::Request::Discard(request) => {
             let subs = SubTxn(request.from)..SubTxn(request.until);

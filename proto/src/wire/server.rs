@@ -79,6 +79,16 @@ struct Adapter<N: ?Sized> {
 
 type Reply<T> = Result<Response<T>, Status>;
 
+pub(super) async fn identify(node: &dyn DataNode, request: v1::IdentifyRequest) -> crate::Result<v1::IdentifyReply> {
+    let txn = convert::txn_from(request.txn)?;
+    let claims = request.claims.into_iter().map(convert::write_from).collect::<crate::Result<Vec<_>>>()?;
+    let bodies = match request.only_checks {
+        true => node.check_unremoved(txn, claims).await.map(|()| Vec::new())?,
+        false => node.identify(txn, claims).await?,
+    };
+    Ok(v1::IdentifyReply { bodies })
+}
+
 fn empty(result: Result<(), Error>) -> Reply<v1::Empty> {
     result.map(|()| Response::new(v1::Empty {})).map_err(error::to_status)
 }
@@ -119,10 +129,11 @@ impl Service for Adapter<dyn DataNode> {
         empty(self.node.adopt_time_zones(request.into_inner().rules).await)
     }
 
-    async fn stage(&self, request: Request<v1::StageRequest>) -> Reply<v1::Empty> {
+    async fn stage(&self, request: Request<v1::StageRequest>) -> Reply<v1::StageReply> {
         let Stage { txn, sub, continues, writes } =
             convert::stage_from(request.into_inner()).map_err(error::to_status)?;
-        empty(self.node.stage(txn, sub, continues, writes).await)
+        let predecessor = self.node.stage(txn, sub, continues, writes).await.map_err(error::to_status)?;
+        Ok(Response::new(v1::StageReply { predecessor: predecessor.0 }))
     }
 
     type MultiplexStream = BoxStream<'static, Result<v1::CallReply, Status>>;
@@ -219,11 +230,7 @@ impl Service for Adapter<dyn DataNode> {
     }
 
     async fn identify(&self, request: Request<v1::IdentifyRequest>) -> Reply<v1::IdentifyReply> {
-        let v1::IdentifyRequest { txn, claims } = request.into_inner();
-        let txn = convert::txn_from(txn).map_err(error::to_status)?;
-        let claims = claims.into_iter().map(convert::write_from).collect::<crate::Result<_>>();
-        let bodies = self.node.identify(txn, claims.map_err(error::to_status)?).await.map_err(error::to_status)?;
-        Ok(Response::new(v1::IdentifyReply { bodies }))
+        identify(self.node.as_ref(), request.into_inner()).await.map(Response::new).map_err(error::to_status)
     }
 
     type StagedStream = BoxStream<'static, Result<v1::ChunkWrite, Status>>;

@@ -2,13 +2,16 @@
 //!
 //! Looked at under the state lock, with the removal registered before the lock is given up. Who finds a row removed by a
 //! transaction that is still open waits for its end, and looks again.
+//!
+//! A commit frees its rows and keys here before snapshots show it, and a store does not learn when they do. So it names that
+//! commit to the next holder, whose gateway waits until it is visible.
 
-use super::Core;
 use super::state::{RowLock, StagedWrite, State};
+use super::{Core, Store};
 use crate::deletes::{Part, Removal};
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
-use proto::{ReplicaId, SubTxn, TxnId};
+use proto::{ChunkWrite, CommitSeq, ReplicaId, SubTxn, TxnId};
 use roaring::RoaringBitmap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +24,60 @@ pub(super) struct Staging {
     pub(super) removals: Vec<(ReplicaId, Arc<Removal>)>,
     pub(super) locks: Vec<RowLock>,
     pub(super) bytes: usize,
+}
+
+impl Staging {
+    /// The last commit that may have held its rows or keys. It is known by chunks, so it may have held only others.
+    ///
+    /// Whoever has read a row sees the commit that wrote it, and an update keeps its keys. So updates of different rows never wait
+    /// for each other's commits.
+    pub(super) fn predecessor(&self, state: &State) -> CommitSeq {
+        let claimed = self.removals.iter().map(|(chunk, _)| *chunk).chain(self.locks.iter().map(|lock| lock.chunk));
+        let locked = claimed.filter_map(|id| Some(state.chunks.get(&id)?.last_locked.max(state.last_recovered)));
+        let keyed = self.writes.iter().filter(|(_, write)| self.removals.is_empty() && !write.layout.keys.is_empty());
+        let removed = keyed.filter_map(|(_, write)| Some(state.chunks.get(&write.chunk)?.last_removed));
+        locked.chain(removed).fold(CommitSeq::ZERO, CommitSeq::max)
+    }
+}
+
+impl Store {
+    /// The last commit that may have held rows or keys which the open transaction has taken here.
+    pub fn predecessor(&self, txn: TxnId) -> CommitSeq {
+        self.core.state.lock().txns.get(&txn).map_or(CommitSeq::ZERO, |entry| entry.predecessor)
+    }
+
+    /// Checks that no other transaction removes or has removed the rows whose addresses the writes have. It takes nothing, and
+    /// ignores locks.
+    ///
+    /// # Errors
+    /// `LockTimeout` names an open transaction that removes one. If there is none, `Conflict` says that one was removed or moved.
+    pub fn check_unremoved(&self, txn: TxnId, writes: &[ChunkWrite]) -> Result<(), StorageError> {
+        self.core.check()?;
+        let mut changed = None;
+        for write in writes {
+            let (id, mut wanted) = (write.chunk, Arc::new(Removal::decode(&write.body)?));
+            let state = self.core.state.lock();
+            state.relocations.translate(id, &mut wanted);
+            for (part, rows) in &wanted.parts {
+                if state.staged(txn, id).is_some_and(|own| own.rows_of(*part).is_some()) {
+                    continue;
+                }
+                let others = state.txns.iter().filter(|(other, _)| **other != txn);
+                let mut removed =
+                    others.filter_map(|(other, entry)| Some((*other, entry.staged.get(&id)?.removed().get(part)?)));
+                if let Some((holder, _)) = removed.find(|(_, removed)| !removed.is_disjoint(rows)) {
+                    return Err(StorageError::LockTimeout { chunk: id, holder: Some(holder) });
+                }
+                let are_there = state.chunks.get(&id).is_some_and(|chunk| {
+                    chunk.rows_of(*part) > rows.max().map(u64::from) && !chunk.is_any_removed(*part, rows)
+                });
+                if !are_there {
+                    changed = Some(id);
+                }
+            }
+        }
+        changed.map_or(Ok(()), |id| Err(StorageError::Conflict(id)))
+    }
 }
 
 /// Why a change cannot be registered yet.

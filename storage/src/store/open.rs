@@ -187,6 +187,7 @@ fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &HashSet<String
         incarnation: manifest.incarnation,
         damaged: chunks.iter().filter(|(_, chunk)| chunk.damage.is_some()).map(|(id, _)| *id).collect(),
         importing: BTreeSet::new(),
+        last_recovered: CommitSeq::ZERO,
         vacuumed_at_start: manifest.vacuumed,
         chunks,
         dropped: manifest.dropped.clone(),
@@ -309,6 +310,7 @@ fn end_replay(state: &mut State, manifest: &Manifest) {
     staged.collect::<Vec<_>>().into_iter().for_each(|txn| state.forget(txn));
     // Which files are useless is decided from the final state alone.
     state.garbage.take();
+    state.last_recovered = state.commit_seq_max;
     let replayed = std::mem::take(&mut state.ended);
     manifest.committed.iter().for_each(|(txn, seq)| state.ended.insert(*txn, Some(*seq)));
     replayed.into_iter().for_each(|(txn, outcome)| state.ended.insert(txn, outcome));

@@ -58,10 +58,19 @@ impl State {
                 if chunk.remove(&removal, seq) {
                     self.vacuumable.insert(id);
                 }
+                chunk.last_removed = chunk.last_removed.max(seq);
                 chunk.removals_bytes += removal.bytes;
                 chunk.removals.push(DeltaRemoval { removal, seq, first_lsn, commit_lsn });
             }
             self.bytes = self.bytes + chunk.delta_bytes() - before;
+        }
+        if ended.recovered {
+            self.last_recovered = self.last_recovered.max(seq);
+        }
+        for lock in &ended.locks {
+            if let Some(chunk) = self.chunks.get_mut(&lock.chunk) {
+                chunk.last_locked = chunk.last_locked.max(seq);
+            }
         }
         self.commit_seq_max = self.commit_seq_max.max(seq);
         self.ended.insert(txn, Some(seq));

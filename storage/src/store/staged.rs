@@ -255,6 +255,13 @@ impl StagedChunk {
         self.removed.get(&part).is_some_and(|rows| rows.contains(row))
     }
 
+    /// Whether the row is in a private segment, and no rollback can bring it back. Discarded rows are among these.
+    pub(super) fn has_dropped(&self, part: Part, row: u32) -> bool {
+        self.segments.iter().find(|private| private.part() == part).is_some_and(|private| {
+            self.removals.iter().any(|staged| staged.sub == private.sub_min && staged.removal.contains(part, row))
+        })
+    }
+
     /// The rows that are hidden from a reader of the subtransactions before `until`: those that they have removed, and those
     /// in memory that later ones have added.
     pub(super) fn hidden(&self, until: SubTxn) -> Arc<RowSet> {

@@ -40,6 +40,8 @@ pub(super) struct State {
     pub(super) ended: Ended,
     pub(super) epoch_max: u64,
     pub(super) commit_seq_max: CommitSeq,
+    /// The last commit of a transaction that began before the store was opened. Nobody knows which rows it has locked.
+    pub(super) last_recovered: CommitSeq,
     /// Staged and unsealed rows and removals.
     pub(super) bytes: usize,
     pub(super) memory: Memory,
@@ -79,6 +81,9 @@ pub(super) struct Chunk {
     pub(super) delta_since: Duration,
     /// When the newest one came, and where its commit is in the log.
     pub(super) last_write: (Duration, Lsn),
+    /// The last commit that held locks on its rows, and the last one that removed some.
+    pub(super) last_locked: CommitSeq,
+    pub(super) last_removed: CommitSeq,
     pub(super) sealed_before: Lsn,
     pub(super) segments: Arc<Vec<Arc<Segment>>>,
     /// Those of `segments` that the manifest does not list yet.
@@ -124,6 +129,8 @@ pub(super) struct Txn {
     pub(super) staged: BTreeMap<ReplicaId, StagedChunk>,
     /// Only in memory: they end with the transaction.
     pub(super) locks: Vec<RowLock>,
+    /// See `Store::predecessor`.
+    pub(super) predecessor: CommitSeq,
     pub(super) bytes: usize,
     /// Nothing is staged under lower numbers any more: some of them were discarded.
     pub(super) sub_min: SubTxn,
@@ -186,6 +193,8 @@ impl Chunk {
             dead: BTreeSet::new(),
             delta_since: Duration::ZERO,
             last_write: (Duration::ZERO, Lsn(0)),
+            last_locked: CommitSeq::ZERO,
+            last_removed: CommitSeq::ZERO,
             sealed_before: Lsn(0),
             segments: Arc::default(),
             adopted: Vec::new(),
@@ -292,6 +301,7 @@ impl Txn {
             staging: 0,
             staged: BTreeMap::new(),
             locks: Vec::new(),
+            predecessor: CommitSeq::ZERO,
             bytes: 0,
             sub_min: SubTxn::FIRST,
             broken: None,

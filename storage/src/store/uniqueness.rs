@@ -6,7 +6,7 @@
 //! What rows a key can collide with:
 //! - rows of the same write and of the same transaction: a violation, unless the transaction removes them,
 //! - committed rows: the same; when another open transaction removes one, wait for its end,
-//! - rows of another open transaction: wait for its end.
+//! - rows of another open transaction: wait for its end, even if it has removed them, since it may roll that back.
 
 use super::Core;
 use super::conflicts::{Busy, Staging};
@@ -82,9 +82,9 @@ impl Look<'_> {
         address: Option<(Part, u32)>,
     ) -> Result<Option<Busy>> {
         match address {
-            Some((part, old)) if staged.removes(part, old) => Ok(None),
+            Some((part, old)) if owner != self.txn && staged.has_dropped(part, old) => Ok(None),
             _ if owner != self.txn => Ok(Some(self.busy(owner))),
-            Some((part, old)) if self.removed_now(part, old) => Ok(None),
+            Some((part, old)) if staged.removes(part, old) || self.removed_now(part, old) => Ok(None),
             _ => Err(self.violation(row)),
         }
     }

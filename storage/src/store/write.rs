@@ -304,7 +304,9 @@ impl Core {
     /// Returns the transaction's first position in the log, and whether it is unlogged. `is_relocated`: the removals came with
     /// addresses that recovery would not find.
     fn register(&self, state: &mut State, txn: TxnId, staging: Staging, is_relocated: bool) -> (Lsn, bool) {
+        let predecessor = staging.predecessor(state);
         let entry = state.txns.entry(txn).or_insert_with(|| Txn::new(self.log.end()));
+        entry.predecessor = entry.predecessor.max(predecessor);
         entry.staging += 1;
         if is_relocated {
             entry.unlog();

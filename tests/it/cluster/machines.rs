@@ -35,6 +35,19 @@ impl Machines {
         Machines { processes: Default::default(), network: None, addrs, flags, preload: None, dir: scratch_dir() }
     }
 
+    /// Three servers on loopback that have formed a cluster, and their machines with the leader's first.
+    pub async fn three(flags: &[&str]) -> (Machines, [usize; FOUNDERS]) {
+        // A busy machine must not cause an election.
+        let mut machines = Machines::on_loopback(&[&["--election-timeout", "1500ms"][..], flags].concat());
+        (0..FOUNDERS).for_each(|machine| machines.start(machine));
+        let all_up = "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')";
+        for machine in 0..FOUNDERS {
+            machines.until(machine, all_up).await;
+        }
+        let leader = (0..FOUNDERS).find(|machine| machines.leads(*machine)).unwrap();
+        (machines, [0, 1, 2].map(|next| (leader + next) % FOUNDERS))
+    }
+
     pub fn on_hosts(flags: &[&str]) -> Machines {
         let mut machines = Machines::on_loopback(flags);
         machines.network = Network::start(COUNT as u32);
@@ -112,7 +125,7 @@ impl Machines {
         command.args(self.flags.iter().map(|flag| flag.replace("{}", &member)));
         if host.is_none() && place.starts_with("server") {
             // A former `embedded` also takes the next port, which may be in use.
-            let node = if place.contains("--peers") { own(2) } else { "127.0.0.1:0".to_owned() };
+            let node = if place.contains("--peers") || machine > 0 { own(2) } else { "127.0.0.1:0".to_owned() };
             command.args(["--node-addr", &node]);
         }
         Process::try_start(command, "sql listening on ", &self.data_dir(machine).with_extension("log"))

@@ -6,6 +6,8 @@ contract! {
     removed_rows_are_gone_with_the_commit,
     a_row_is_removed_once,
     a_row_that_is_held_is_refused_with_its_holder,
+    the_next_holder_is_told_of_the_previous_holders_commit,
+    a_check_of_rows_meets_removers_and_no_locks,
     addresses_of_nothing_are_refused,
     a_key_is_there_once,
     a_discarded_part_leaves_nothing,
@@ -71,6 +73,35 @@ async fn a_row_that_is_held_is_refused_with_its_holder(over_grpc: bool) {
     stage(3, WriteKind::Delete).await.unwrap();
     subject.node.commit(txn(3), CommitSeq(2), CommitMode::OnePhase).await.unwrap();
     assert_eq!(subject.rows(1).await, Some(9));
+}
+
+async fn the_next_holder_is_told_of_the_previous_holders_commit(over_grpc: bool) {
+    let subject = sealed(over_grpc).await;
+    // After a restart, the last commit may have held any row.
+    let mut previous = CommitSeq(1);
+    for (number, kind) in (2..).zip([WriteKind::Lock, WriteKind::Share, WriteKind::Lock, WriteKind::Delete]) {
+        let claim = ChunkWrite { kind, ..removal(1, &[0]) };
+        assert_eq!(subject.node.stage(txn(number), SubTxn::FIRST, false, vec![claim]).await.unwrap(), previous);
+        previous = CommitSeq(number);
+        subject.node.commit(txn(number), previous, CommitMode::OnePhase).await.unwrap();
+    }
+    let mut keyed = write(1, 1);
+    keyed.layout.keys = vec![UniqueKey { name: "t_pkey".into(), columns: vec![ColumnId(1)] }];
+    assert_eq!(subject.node.stage(txn(6), SubTxn::FIRST, false, vec![keyed]).await.unwrap(), previous);
+    assert_eq!(subject.node.stage(txn(7), SubTxn::FIRST, false, vec![write(1, 1)]).await.unwrap(), CommitSeq::ZERO);
+}
+
+async fn a_check_of_rows_meets_removers_and_no_locks(over_grpc: bool) {
+    let subject = sealed(over_grpc).await;
+    let check = async || subject.node.check_unremoved(txn(3), vec![removal(1, &[4, 5])]).await;
+    let lock = ChunkWrite { kind: WriteKind::Lock, ..removal(1, &[5]) };
+    subject.node.stage(txn(2), SubTxn::FIRST, false, vec![lock]).await.unwrap();
+    check().await.unwrap();
+    subject.node.stage(txn(2), SubTxn::FIRST, true, vec![removal(1, &[5])]).await.unwrap();
+    assert_eq!(check().await.unwrap_err().blocked_by(), Some(&txn(2)));
+    subject.node.commit(txn(2), CommitSeq(2), CommitMode::OnePhase).await.unwrap();
+    assert_code(check().await, SqlState::SERIALIZATION_FAILURE);
+    assert_eq!(subject.node.outcome(txn(3)).await.unwrap(), TxnOutcome::Unknown);
 }
 
 async fn addresses_of_nothing_are_refused(over_grpc: bool) {

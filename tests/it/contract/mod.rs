@@ -120,7 +120,7 @@ pub(crate) fn fragment(snapshot: CommitSeq) -> FragmentRequest {
     }
 }
 
-fn assert_code(result: Result<(), Error>, code: SqlState) {
+fn assert_code<T: std::fmt::Debug>(result: Result<T, Error>, code: SqlState) {
     let error = result.expect_err("refused");
     assert_eq!(error.code, code, "{}", error.message);
 }

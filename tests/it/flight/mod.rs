@@ -2,6 +2,7 @@
 //! Flight has does what it says.
 
 pub mod client;
+mod memory;
 mod metadata;
 mod nodes;
 mod one_call;

@@ -1,11 +1,14 @@
 //! The HTTP port by hand-made requests: who is let in, and bodies that are cut, huge or many. `lines` and `prometheus` are about
 //! what they say; real agents, HTTPS and the way to the leader are in `tests/clients/examples.py`.
 
+mod admission;
 mod lines;
 mod metrics;
+mod neighbours;
 mod overwrites;
 mod prometheus;
 mod promql;
+mod strangers;
 
 use crate::backup;
 use crate::cluster::{Cluster, Machines, Session, Shape, free_addrs, scratch_dir};

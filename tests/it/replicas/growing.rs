@@ -63,6 +63,40 @@ async fn embedded_grows_into_three_servers_that_all_move_and_outlive_the_first()
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn transactions_that_are_open_while_servers_come_and_go_leave_whole_tables() {
+    let create = |table: &str, function: &str| {
+        format!(
+            "CREATE TABLE {table} (time timestamptz NOT NULL, device int); SELECT {function}('{table}', 'time', 'device')"
+        )
+    };
+    let fill = |table: &str| format!("INSERT INTO {table} SELECT '2025-01-01', generate_series(1, 300)");
+    let placements = "SELECT replication_factor, data_nodes FROM timescaledb_information.hypertables";
+    let mut machines = Machines::on_loopback(&BRISK);
+    machines.start_as(0, &format!("server --advertise {}", machines.peer(0)));
+    let first = machines.until(0, "SELECT ping_data_node('dn1')").await;
+    let second = machines.until(0, "SELECT true").await;
+    first.run(&format!("BEGIN; {}; {}", create("loaded", "create_hypertable"), fill("loaded"))).await;
+    second.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM pg_class").await;
+    join(&mut machines, 1, 0, "");
+    machines.until(0, "SELECT ping_data_node('dn2')").await;
+    first.run("COMMIT").await;
+    assert_eq!(first.lines(placements).await, ["2|{dn1,dn2}"]);
+
+    join(&mut machines, 2, 0, "");
+    machines.until(0, "SELECT ping_data_node('dn3')").await;
+    second.run(&format!("{}; COMMIT", create("t", "create_distributed_hypertable"))).await;
+    assert_eq!(first.lines(placements).await, ["2|{dn1,dn2,dn3}"; 2]);
+    until_whole(&first).await;
+
+    // An idle transaction has new chunks on a server that leaves.
+    first.run(&format!("BEGIN; {}", fill("t"))).await;
+    second.run("SELECT seriatim.remove_server(3)").await;
+    assert_eq!(second.run(&fill("t")).await, 300);
+    assert_eq!(first.code(&format!("{}; COMMIT", fill("t"))).await, "40001");
+    assert_eq!(second.number("SELECT count(*) FROM t").await, 300);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_new_server_takes_chunks_and_the_vote_of_a_dead_one_that_cannot_return() {
     let mut machines = Machines::on_loopback(&BRISK);
     (0..3).for_each(|machine| machines.start(machine));

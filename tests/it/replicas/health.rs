@@ -34,16 +34,73 @@ fn safe_to_stop(machines: &Machines, machine: usize, flags: &[&str]) -> (i32, St
     (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 
+/// Compiles a library that the servers are started with.
+#[cfg(target_os = "linux")]
+fn preload(machines: &mut Machines, source: &[u8]) {
+    let library = machines.dir.path().join("preloaded.so");
+    let arguments = ["-shared", "-fPIC", "-x", "c", "-", "-o"];
+    let mut compiler = Command::new("cc").args(arguments).arg(&library).stdin(Stdio::piped()).spawn().unwrap();
+    compiler.stdin.take().unwrap().write_all(source).unwrap();
+    assert!(compiler.wait().unwrap().success());
+    machines.preload = Some(library);
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_clock_that_is_a_year_ahead_for_a_while_drops_nothing_and_leaves_the_history_right() {
+    let mut machines = Machines::on_loopback(&["--history", "1h"]);
+    preload(&mut machines, include_bytes!("wrong_clock.c"));
+    let switches = [0, 1, 2].map(|machine| machines.data_dir(machine).with_extension("ahead"));
+    for (machine, switch) in switches.iter().enumerate() {
+        machines.start_with(machine, &[("WRONG_CLOCK", switch.to_str().unwrap())]);
+    }
+    let session = machines.until(0, THREE_UP).await;
+    session.run("CREATE TABLE t (time timestamptz NOT NULL, n int); SELECT create_hypertable('t', 'time')").await;
+    session.run("INSERT INTO t VALUES (now(), 1)").await;
+    let job = session.value("SELECT add_retention_policy('t', INTERVAL '30 days')").await;
+    let before = session.value("SELECT now()::text").await;
+
+    let [leader, other, _] = roles(&machines).await;
+    std::fs::write(&switches[leader], "").unwrap();
+    machines.until_http(leader, "/readyz", "not ready: its clock").await;
+    machines.until(other, "CREATE TABLE IF NOT EXISTS busy (n int); SELECT true").await;
+    while machines.leads(leader) {
+        whole(&machines, other).await;
+    }
+    let wrong = machines.until(leader, "SELECT count(*) = 1 FROM t").await;
+    assert_eq!(wrong.code(&format!("CALL run_job({job})")).await, "55000");
+    assert_eq!(wrong.code("SELECT drop_chunks('t', now() - INTERVAL '30 days')").await, "55000");
+    std::fs::remove_file(&switches[leader]).unwrap();
+    machines.until_http(leader, "/readyz", "ready").await;
+
+    let session = machines.until(other, THREE_UP).await;
+    session.run("INSERT INTO t VALUES (now(), 2)").await;
+    let after = session.value("SELECT now()::text").await;
+    session.run("DELETE FROM t").await;
+    assert_eq!(session.lines(&format!("SELECT n FROM t FOR SYSTEM_TIME AS OF '{after}' ORDER BY n")).await, ["1", "2"]);
+    // The new leader may not know the very last commits of that time, but the time itself can still be read.
+    let past = session.try_rows(&format!("SELECT n FROM t FOR SYSTEM_TIME AS OF '{before}'")).await;
+    assert!(past.err().is_none_or(|error| error.code().is_some_and(|code| code.code() != "72000")));
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_new_server_at_the_address_of_a_dead_one_is_not_taken_for_its_new_disk() {
+    // The leader calls the dead server's node again and again before the new server can announce its own.
+    let mut machines = started(Machines::on_loopback(&["--node-check-interval", "50ms"])).await;
+    machines.take(2).kill();
+    std::fs::remove_dir_all(machines.data_dir(2)).unwrap();
+    machines.start_as(2, &format!("server --join {} --advertise {}", machines.peer(0), machines.peer(2)));
+    machines.until(0, "SELECT ping_data_node('dn4')").await;
+    machines.until(0, "SELECT seriatim.remove_server(3)::text = ''").await;
+    machines.until_http(2, "/readyz", "ready").await;
+    machines.until(2, WRITE).await;
+}
+
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn writes_go_on_without_a_hung_disk_of_a_follower_or_the_leader() {
     let mut machines = Machines::on_loopback(&[&BRISK[..], &NO_TIMEOUTS[..]].concat());
-    let library = machines.dir.path().join("hanging_fsync.so");
-    let arguments = ["-shared", "-fPIC", "-x", "c", "-", "-o"];
-    let mut compiler = Command::new("cc").args(arguments).arg(&library).stdin(Stdio::piped()).spawn().unwrap();
-    compiler.stdin.take().unwrap().write_all(include_bytes!("hanging_fsync.c")).unwrap();
-    assert!(compiler.wait().unwrap().success());
-    machines.preload = Some(library);
+    preload(&mut machines, include_bytes!("hanging_fsync.c"));
     let machines = started(machines).await;
 
     for (role, is_whole_disk) in [(1, false), (0, false), (0, true)] {

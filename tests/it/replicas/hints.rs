@@ -83,6 +83,21 @@ async fn hints_end_with_their_chunk_and_at_their_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_new_chunk_gets_hints_when_only_one_of_its_nodes_is_up() {
+    let (mut cluster, session) = replicated(3, &NO_REPLACEMENT).await;
+    session.run("CREATE TABLE t (time timestamptz NOT NULL)").await;
+    session.run("SELECT create_distributed_hypertable('t', 'time', data_nodes => '{dn1,dn2}')").await;
+    cluster.kill(Member::Node(0));
+    until(&session, "SELECT ping_data_node('dn1')", &["f"]).await;
+    session.run("INSERT INTO t VALUES ('2024-01-05'), ('2024-01-06')").await;
+    assert_eq!(session.lines(HINTED).await, ["dn1|dn3"]);
+    cluster.kill(Member::Node(1));
+    cluster.restart(Member::Node(0));
+    until(&session, "SELECT state FROM seriatim_information.replicas WHERE node_name = 'dn1'", &["in sync"]).await;
+    assert_eq!(session.number("SELECT count(*) FROM t").await, 2);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn only_replicas_that_are_behind_are_replaced_early() {
     let (mut cluster, session) = replicated(3, &["--replace-behind-after", "200ms"]).await;
     readings(&session, 100).await;

@@ -1,5 +1,5 @@
 //! Chunks on more than one node: `failures` of nodes, `hints` for those that are away,
-//! `moves` while people write, `repair` of files, the SQL `functions`,
+//! `moves` while people write, `open_transactions` that follow them, `repair` of files, the SQL `functions`,
 //! three `servers` of which any one dies, `stale` directories that lack what they acknowledged, the `health` of
 //! servers that still answer, `sessions` on all of them, their `leases`, a `paused_gateway`,
 //! one `survivor`, and `growing` and shrinking.
@@ -11,6 +11,7 @@ mod health;
 mod hints;
 mod leases;
 mod moves;
+mod open_transactions;
 #[cfg(feature = "failpoints")]
 mod paused_gateway;
 mod repair;

@@ -5,7 +5,7 @@ use crate::cluster::Member;
 use std::sync::Arc;
 
 /// To the other of two nodes.
-async fn move_over(session: &Session, table: &str) {
+pub(super) async fn move_over(session: &Session, table: &str) {
     let node = session
         .value(&format!("SELECT node_name FROM seriatim_information.replicas WHERE table_name = '{table}'"))
         .await;
@@ -72,7 +72,7 @@ async fn open_transactions_follow_a_chunk_that_moves() {
     writer.run("BEGIN; INSERT INTO t VALUES (6, 'first')").await;
     move_over(&mover, "t").await;
     mover.run("INSERT INTO t VALUES (6, 'second')").await;
-    assert_eq!(writer.code("COMMIT").await, "23505");
+    assert_eq!(writer.code("COMMIT").await, "40001");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -1,6 +1,5 @@
 //! Sessions on different servers: what they see of each other, and what becomes of them when the leader dies.
 
-use super::servers::THREE_UP;
 use super::*;
 use crate::cluster::{Machines, RawClient, connect, error_of};
 use crate::flight::client::Client;
@@ -8,18 +7,6 @@ use bytes::Bytes;
 use futures::SinkExt;
 use tokio::net::TcpStream;
 use tokio_postgres::NoTls;
-
-/// With the leader's machine first.
-async fn three(flags: &[&str]) -> (Machines, [usize; 3]) {
-    // A busy machine must not cause an election.
-    let mut machines = Machines::on_loopback(&[&["--election-timeout", "1500ms"][..], flags].concat());
-    (0..3).for_each(|machine| machines.start(machine));
-    for machine in 0..3 {
-        machines.until(machine, THREE_UP).await;
-    }
-    let leader = (0..3).find(|machine| machines.leads(*machine)).unwrap();
-    (machines, [0, 1, 2].map(|next| (leader + next) % 3))
-}
 
 async fn after(machines: &Machines, machine: usize, statements: &str) -> Session {
     let session = connect(&machines.config(machine)).await.unwrap();
@@ -58,7 +45,7 @@ async fn checks_see_late_commits(session: &Session, other: &Session) {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn sessions_of_different_servers_see_and_reach_each_other() {
-    let (machines, [leader, here, there]) = three(&[]).await;
+    let (machines, [leader, here, there]) = Machines::three(&[]).await;
     let a =
         after(&machines, here, "CREATE TABLE t (n serial PRIMARY KEY); CREATE TABLE child (n int REFERENCES t)").await;
     let b = after(&machines, there, "CREATE ROLE app LOGIN PASSWORD 'old' CONNECTION LIMIT 1").await;
@@ -127,7 +114,7 @@ async fn sessions_of_different_servers_see_and_reach_each_other() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn sessions_outlive_the_leader_and_their_transactions_do_not() {
-    let (mut machines, [leader, here, there]) = three(&["--trust"]).await;
+    let (mut machines, [leader, here, there]) = Machines::three(&["--trust"]).await;
     let idle = after(&machines, here, "CREATE TABLE t (what text); CREATE TEMP TABLE own AS SELECT 7 AS n").await;
     idle.run("SET work_mem = '9MB'; DECLARE held CURSOR WITH HOLD FOR SELECT n FROM own").await;
     idle.run("SELECT pg_advisory_lock(3); SELECT pg_advisory_unlock(3)").await;

@@ -5,7 +5,7 @@ use crate::cluster::{RawClient, free_addrs};
 use crate::flight::client::Client;
 use arrow::array::{ArrayRef, AsArray, RecordBatch, StringArray};
 use arrow_flight::flight_service_client::FlightServiceClient;
-use arrow_flight::sql::{CommandPreparedStatementUpdate, CommandStatementIngest};
+use arrow_flight::sql::{CommandPreparedStatementUpdate, CommandStatementIngest, CommandStatementQuery};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -145,6 +145,17 @@ impl Server {
     /// The body of a success; or the SQLSTATE of a failure, its status where it has none.
     async fn post(&self, caller: Caller, path: &str, body: &str) -> Result<serde_json::Value, String> {
         let authorization = caller.authorization().map_or(String::new(), |text| format!("Authorization: {text}\r\n"));
+        self.post_with(caller, &authorization, path, body).await
+    }
+
+    /// As `post`, with a header line instead of the caller's credentials.
+    async fn post_with(
+        &self,
+        caller: Caller,
+        authorization: &str,
+        path: &str,
+        body: &str,
+    ) -> Result<serde_json::Value, String> {
         let request = format!(
             "POST {path} HTTP/1.1\r\n{authorization}Host: {}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
             self.http,
@@ -242,5 +253,34 @@ async fn every_call_is_judged_by_where_it_comes_from() {
         let refusal = other.rows(sql, None).await.err().map(|status| flight_state(&status));
         assert_eq!(refusal.as_deref(), (!is_let_in).then_some("28000"), "{login_from} to {call_from}");
         owner.rows(sql, None).await.unwrap();
+    }
+}
+
+/// Nobody is asked for a password here, so only the oid tells the two roles apart.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn nothing_of_a_dropped_role_passes_to_the_next_of_its_name() {
+    let (server, sql) = (Server::start().await, "SELECT v FROM private");
+    server.admin("CREATE TABLE private AS SELECT 'hidden' AS v").await;
+    server.admin("CREATE DATABASE app").await;
+    let connection = server.postgres(APP).await.unwrap();
+    connection.simple_query("SELECT 'of the former role'").await.unwrap();
+    let mut flight = server.flight(APP).await;
+    flight.log_in("app", "secret").await.unwrap();
+    let query = CommandStatementQuery { query: "SELECT 1".to_owned(), transaction_id: None };
+    let tickets = flight.info(query).await.unwrap();
+    let token = server.post(APP, "/console/login?db=postgres", "").await.unwrap();
+    let token = format!("X-Console-Token: {}\r\n", token["token"].as_str().unwrap());
+    server.post_with(APP, &token, "/console/sql?db=postgres", "SELECT 1").await.unwrap();
+
+    server.admin("DROP ROLE app; CREATE ROLE app LOGIN CONNECTION LIMIT 1; GRANT SELECT ON private TO app").await;
+    let seen = "SELECT count(*)::text FROM pg_stat_activity WHERE query LIKE '%of the former role_'";
+    assert_eq!(server.ask(FrontEnd::Postgres, APP, seen).await.unwrap(), "0");
+    server.admin("ALTER ROLE app CONNECTION LIMIT -1").await;
+    assert_eq!(postgres_state(&connection.simple_query(sql).await.unwrap_err()), "42501");
+    assert_eq!(flight_state(&flight.rows(sql, None).await.unwrap_err()), "28000");
+    assert_eq!(server.post_with(APP, &token, "/console/sql?db=postgres", sql).await.unwrap_err(), "28000");
+    assert_eq!(flight_state(&server.flight(APP).await.read(&tickets).await.unwrap_err()), "34000");
+    for front_end in FRONT_ENDS {
+        assert_eq!(server.ask(front_end, APP, sql).await.unwrap(), "hidden", "{front_end:?}");
     }
 }

@@ -4,6 +4,7 @@ mod access;
 mod clients;
 mod front_ends;
 mod members;
+mod passwords;
 mod strangers;
 
 use crate::cluster::{Process, binary, scratch_dir};

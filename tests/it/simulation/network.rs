@@ -234,7 +234,7 @@ calls! {
     Retry hello() -> NodeStatus;
     Retry attach(identity: NodeIdentity) -> ();
     Retry fence(cluster: ClusterId, epoch: u64) -> ();
-    Abort stage(txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> ();
+    Abort stage(txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> CommitSeq;
     Abort change(txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Option<proto::Changed>;
     Abort discard(txn: TxnId, subs: Range<SubTxn>) -> ();
     Abort prepare(txn: TxnId) -> ();
@@ -253,6 +253,7 @@ calls! {
     Retry seal_chunks(chunks: Vec<ReplicaId>, layout: ChunkLayout) -> ();
     Retry drop_chunks(chunks: Vec<ReplicaId>) -> ();
     Retry identify(txn: TxnId, claims: Vec<ChunkWrite>) -> Vec<Bytes>;
+    Retry check_unremoved(txn: TxnId, rows: Vec<ChunkWrite>) -> ();
     Retry import(replica: ReplicaId, frames: FrameStream) -> ();
     Retry digest(replica: ReplicaId, snapshot: CommitSeq) -> Digest;
 }

@@ -2,14 +2,14 @@
 
 use crate::executor::{Host, between, now, one_of, percent, sleep_ms};
 use crate::history::{Attempt, Read, View};
-use crate::tables::{self, Key, REPLICATED, SINGLE};
+use crate::tables::{self, Key, REPLICATED, RowId, SINGLE};
 use crate::world::{Stage, World};
 use arrow::array::RecordBatch;
 use catalog::testing::WEEK_US;
 use cluster::ingest::Addresses;
 use cluster::txn::locks::{AdvisoryKey, Mode, Object, Owner, Term, Wanted};
 use cluster::txn::{Cluster, InjectedBug, Transaction};
-use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId};
+use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId, WriteKind};
 use std::sync::Arc;
 
 pub struct Client {
@@ -31,6 +31,8 @@ pub enum Write {
     Idempotent(u64),
     UnderTransactionLock,
     UnderSessionLock,
+    /// It locks the oldest row, and does not change it.
+    UnderRowLock,
     Alter,
 }
 
@@ -62,7 +64,7 @@ impl Client {
     }
 
     async fn act(&mut self, cluster: &Arc<Cluster>) -> Result<()> {
-        match between(0..20) {
+        match between(0..22) {
             0..4 => self.read(cluster).await,
             4..8 => self.write(cluster, Write::Insert).await,
             8..10 => self.write(cluster, Write::Contend).await,
@@ -70,6 +72,7 @@ impl Client {
             11 => self.write(cluster, Write::Idempotent(now().as_secs() / 2)).await,
             12..16 => self.write(cluster, Write::UnderTransactionLock).await,
             16..18 => self.write(cluster, Write::Alter).await,
+            18..20 => self.write(cluster, Write::UnderRowLock).await,
             _ => self.with_session_lock(cluster).await,
         }
     }
@@ -163,7 +166,8 @@ impl Client {
             .acquire(Wanted { owner: self.owner, object: Object::Table(REPLICATED), mode, term }, None)
             .await?;
         txn.refresh()?;
-        let (number, rows) = self.note_attempt(txn, write);
+        let locked = if write == Write::UnderRowLock { lock_oldest_row(txn).await? } else { None };
+        let (number, rows) = self.note_attempt(txn, write, locked);
         match write {
             Write::Alter => txn.change(tables::alter(txn.catalog(), number))?,
             Write::Idempotent(key) => txn.set_key(&[], &key.to_string())?,
@@ -189,7 +193,7 @@ impl Client {
         Ok(number)
     }
 
-    fn note_attempt(&self, txn: &Transaction, write: Write) -> (usize, Vec<Key>) {
+    fn note_attempt(&self, txn: &Transaction, write: Write, locked: Option<RowId>) -> (usize, Vec<Key>) {
         let mut history = self.world.history.lock();
         let (number, table) = (history.attempts.len(), one_of(&[REPLICATED, REPLICATED, SINGLE]));
         // New chunks are needed every few seconds.
@@ -212,6 +216,7 @@ impl Client {
             view: view_of(txn),
             rows: rows.clone(),
             removed: None,
+            locked,
             has_advisory_lock: matches!(write, Write::UnderTransactionLock | Write::UnderSessionLock),
             idempotency_key: if let Write::Idempotent(key) = write { Some(key) } else { None },
             has_happened: Some(false),
@@ -231,6 +236,21 @@ impl Client {
         }
         Ok(())
     }
+}
+
+/// Locks it, and takes the snapshot of the next statement.
+async fn lock_oldest_row(txn: &mut Transaction) -> Result<Option<RowId>> {
+    let table = Arc::clone(txn.catalog().table_by_id(REPLICATED).unwrap());
+    let mut rows = Vec::new();
+    for (_, batch) in scan(txn, REPLICATED).await? {
+        rows.extend(tables::ids(&batch).into_iter().enumerate().map(|(at, id)| (id, batch.slice(at, 1))));
+    }
+    let Some((id, row)) = rows.into_iter().min_by_key(|(id, _)| *id) else { return Ok(None) };
+    txn.claim(&table, &Addresses::of(&row)?, WriteKind::Lock).await?;
+    txn.flush().await?;
+    Arc::clone(txn.cluster()).wait_for_lease().await?;
+    txn.refresh()?;
+    Ok(Some(id))
 }
 
 /// No fault of the simulation explains these errors.

@@ -24,6 +24,7 @@ pub struct Attempt {
     /// The first row is never removed, so it shows whether the attempt has happened.
     pub rows: Vec<Key>,
     pub removed: Option<RowId>,
+    pub locked: Option<RowId>,
     pub has_advisory_lock: bool,
     pub idempotency_key: Option<u64>,
     /// `None`: not known yet.
@@ -115,6 +116,7 @@ impl History {
         commits.sort_unstable();
         let (mut last, mut last_locked, mut last_alteration) = (CommitSeq::ZERO, CommitSeq::ZERO, None);
         let (mut keys, mut idempotency_keys, mut removed) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut last_holders = BTreeMap::new();
         for (seq, number) in commits {
             let attempt = &self.attempts[number];
             let View { snapshot, alterations } = &attempt.view;
@@ -133,6 +135,12 @@ impl History {
                     "the holder of an advisory lock has missed the commit {last_locked}: {attempt:?}"
                 );
                 last_locked = seq;
+            }
+            if let Some(previous) = attempt.locked.and_then(|row| last_holders.insert(row, seq)) {
+                assert!(
+                    *snapshot >= previous,
+                    "the holder of a row lock has missed the commit {previous}: {attempt:?}"
+                );
             }
             assert!(attempt.rows.iter().all(|key| keys.insert(*key)), "a unique key was committed twice: {attempt:?}");
             assert!(attempt.removed.is_none_or(|row| removed.insert(row)), "a row was removed twice: {attempt:?}");

@@ -152,8 +152,10 @@ impl DataNode for Connection {
         self.call(Reaction::Retry, move |node| node.store.fence(cluster, epoch)).await
     }
 
-    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()> {
-        self.call(Reaction::Abort, move |node| node.stage(txn, sub, continues, writes)).await
+    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
+        let stage =
+            move |node: &mut Node| node.stage(txn, sub, continues, writes).map(|()| node.store.predecessor(txn));
+        self.call(Reaction::Abort, stage).await
     }
 
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {

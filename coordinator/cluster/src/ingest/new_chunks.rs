@@ -1,11 +1,13 @@
 //! Chunks that do not exist yet. The first transaction that needs one makes it here; others that need the same one
-//! before it is committed share it. The commit of any of them publishes it; when all abort, it is forgotten.
+//! before it is committed share it. The commit of any of them publishes it; when all abort, it is forgotten. So is one that
+//! can take no rows any more: it is planned again, and the commits of those who have written to it fail.
 //!
 //! Placement: partition i of a time slice goes to data node i modulo their number; without a space dimension, slices
 //! go round the nodes; a plain table's only chunk goes where its oid falls. Further replicas go to the nodes that
 //! follow, and nodes that are down are passed over. A slice that exists keeps its time range
 //! and the slots its chunks took, whatever the table's settings became since.
 
+use crate::txn::leader::commit_request::replicas_changed;
 use catalog::{CatalogState, ChunkIndex, Placement};
 use definitions::{ChunkDef, Replica, TableDef};
 use parking_lot::Mutex;
@@ -47,10 +49,16 @@ impl NewChunks {
         NewChunks { state, next_replica: AtomicU32::new(catalog.next_replica()) }
     }
 
-    /// No number below this one is given from now on.
-    pub(crate) fn skip_to(&self, next: u32) {
+    /// No lower ids are given from now on.
+    pub(crate) fn skip_to(&self, next_chunk: u32, next_replica: u32) {
         let mut state = self.state.lock();
-        state.next = state.next.max(next);
+        state.next = state.next.max(next_chunk);
+        self.next_replica.fetch_max(next_replica, Ordering::Relaxed);
+    }
+
+    /// Those of the next chunk and of the next further replica.
+    pub(crate) fn next_ids(&self) -> (u32, u32) {
+        (self.state.lock().next, self.next_replica.load(Ordering::Relaxed))
     }
 
     /// For a replica that is not the first of its chunk.
@@ -64,6 +72,19 @@ impl NewChunks {
         let mut state = self.state.lock();
         let newest = newest();
         let id = ChunkId(state.next);
+        // The transaction's catalog may be older than the removal of a node.
+        let nodes = site.placement.nodes.iter().filter(|node| newest.node(node).is_ok()).cloned().collect::<Vec<_>>();
+        if nodes.is_empty() && !site.placement.nodes.is_empty() {
+            return Err(replicas_changed());
+        }
+        // A replica on a node that is down serves only to get hints, and those need a second node that is up.
+        let has_hints = newest.nodes().filter(|node| (site.is_up)(&node.name)).nth(1).is_some();
+        let placement = Placement { nodes, factor: if has_hints { site.placement.factor } else { 1 } };
+        let site = &Site { placement: &placement, ..*site };
+        let shared = state.tables.get(&site.table.id).and_then(|pending| pending.index.find(site.time, site.slot));
+        if let Some(unusable) = shared.filter(|chunk| !is_usable(chunk, site, &newest)).map(|chunk| chunk.id) {
+            state.forget(site.table.id, unusable);
+        }
         let pending = state.tables.entry(site.table.id).or_default();
         if let Some(chunk) = pending.index.find(site.time, site.slot).cloned() {
             *pending.users.entry(chunk.id).or_default() += 1;
@@ -125,6 +146,14 @@ impl State {
     }
 }
 
+/// Whether a chunk that is not committed yet could be, and has a node that is up if any of the table's is.
+fn is_usable(chunk: &ChunkDef, site: &Site<'_>, newest: &CatalogState) -> bool {
+    let is_reachable = chunk.nodes().any(site.is_up) || !site.placement.nodes.iter().any(site.is_up);
+    is_reachable
+        && chunk.nodes().all(|node| newest.node(node).is_ok())
+        && newest.chunks(chunk.table).conflict(chunk).is_none()
+}
+
 /// The chunk to make for a site that none of `existing` covers.
 pub(crate) fn plan_chunk(
     site: &Site<'_>,
@@ -159,13 +188,18 @@ pub(crate) fn plan_chunk(
     Ok(ChunkDef { id, table: table.id, time: range, slots, replicas, created_us: site.now_us, compressed: false })
 }
 
-/// As many as the factor says, of those that are up. When none is, one that is down: the write then says why.
+/// As many as the factor says, of those that are up. When none is, one that is down: the write then says why. A replicated chunk
+/// with only one gets a second that is down: that replica falls behind with the first commit, which therefore gets hints.
 fn data_nodes(site: &Site<'_>, position: i64) -> Result<Vec<NodeName>> {
     let placement = site.placement;
     let up = placement.from(position).filter(|node| (site.is_up)(node));
     let mut nodes = up.take(placement.factor).cloned().collect::<Vec<_>>();
     if nodes.is_empty() {
         nodes.extend(placement.from(position).next().cloned());
+    }
+    if nodes.len() == 1 && placement.factor > 1 {
+        let absent = placement.from(position).find(|node| **node != nodes[0]);
+        nodes.extend(absent.cloned());
     }
     match nodes.is_empty() {
         false => Ok(nodes),

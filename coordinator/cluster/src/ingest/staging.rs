@@ -141,7 +141,10 @@ impl Lane {
                 let (link, writes) = (link.clone(), writes.clone());
                 async move { link.stage(txn, sub, continues, writes).await }
             };
-            waiter.repeat(turn, stage).await
+            match waiter.repeat(turn, stage).await {
+                Ok(predecessor) => waiter.await_visible(predecessor).await,
+                Err(error) => Err(Box::pin(waiter.refused(&link, &writes, error)).await),
+            }
         };
         if continues {
             self.under_way.push_back(Call::Spawned(crate::runtime::spawn(call)));
@@ -226,6 +229,10 @@ impl Staging {
     /// How long a block waits for a transaction that stands in its way; `None`: till it ends.
     pub(crate) fn set_wait_limit(&mut self, limit: Option<Duration>) {
         self.waiter.limit = limit;
+    }
+
+    pub(crate) fn waiter(&mut self) -> &mut Waiter {
+        &mut self.waiter
     }
 
     /// What is sent, or still waits for others, is not wanted any more.

@@ -2,12 +2,13 @@
 //! jobs and retention do: a leader whose clock is hours ahead would drop rows that are to be kept.
 //!
 //! A reading of another member's clock is carried forward by this member's monotonic clock. So a jump of the own wall
-//! clock shows at once, and a member that has failed still counts with its last reading.
+//! clock shows at once, and a member that has failed still counts with its last reading. A server without a vote compares
+//! its clock with the leader's.
 
-use super::Sequencer;
+use super::{Mirror, Sequencer};
 use parking_lot::Mutex;
-use proto::Clock;
 use proto::peer::ClockReading;
+use proto::{Clock, Error, Result, SqlState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,12 +26,12 @@ pub(super) enum Verdict {
     Trusted,
     /// Clocks disagree, and no majority says which is right. The member may lead, but runs no jobs.
     Doubtful,
-    /// A majority agrees on another time. The member does not lead.
+    /// A majority agrees on another time. The member does not lead, and is not ready.
     Wrong,
 }
 
 pub(crate) struct Clocks {
-    clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<dyn Clock>,
     state: Mutex<State>,
 }
 
@@ -38,6 +39,8 @@ pub(crate) struct Clocks {
 struct State {
     voters_count: usize,
     readings: BTreeMap<u64, ClockReading>,
+    /// Of a leader whose clock was trusted. Only a server without a vote has one.
+    leader: Option<ClockReading>,
     /// What the log has said: whose clocks differ from this one, and the verdict.
     differing: BTreeSet<u64>,
     verdict: Verdict,
@@ -51,6 +54,20 @@ struct Offset {
 }
 
 impl Offset {
+    /// `now_us` and `elapsed` are this member's clocks.
+    fn of(reading: &ClockReading, now_us: i64, elapsed: Duration) -> Offset {
+        let if_read_at = |moment: Duration| {
+            let since_us = i64::try_from(elapsed.saturating_sub(moment).as_micros()).unwrap_or(i64::MAX);
+            reading.now_us.saturating_add(since_us).saturating_sub(now_us)
+        };
+        Offset { min_us: if_read_at(reading.answered), max_us: if_read_at(reading.asked) }
+    }
+
+    /// By how much the clock is certainly ahead, or behind if negative.
+    fn certain_us(self) -> i64 {
+        self.min_us.max(0) + self.max_us.min(0)
+    }
+
     /// By how much the two clocks differ for certain.
     fn distance_us(self, other: Offset) -> i64 {
         self.min_us.saturating_sub(other.max_us).max(other.min_us.saturating_sub(self.max_us)).max(0)
@@ -62,10 +79,16 @@ impl Clocks {
         Clocks { clock, state: Mutex::new(State { voters_count, ..State::default() }) }
     }
 
-    pub(super) fn follow_voters(&self, voters: &[u64]) {
+    pub(super) fn follow_voters(&self, voters: &[u64], votes: bool) {
         let mut state = self.state.lock();
+        state.leader = state.leader.filter(|_| !votes);
         state.voters_count = voters.len();
         state.readings.retain(|member, _| voters.contains(member));
+    }
+
+    /// For a server without a vote.
+    pub(super) fn note_leader(&self, reading: ClockReading) {
+        self.state.lock().leader = Some(reading);
     }
 
     /// Takes a reading in, and logs what has changed by it.
@@ -98,7 +121,28 @@ impl Clocks {
     /// By how much the member's clock is certainly ahead of this one, or behind it if negative.
     pub(super) fn certain_offset_us(&self, member: u64) -> i64 {
         let offset = self.state.lock().readings.get(&member).map(|reading| self.offset(reading)).unwrap_or_default();
-        offset.min_us.max(0) + offset.max_us.min(0)
+        offset.certain_us()
+    }
+
+    /// The time by this voter's clock, or by the majority's if that differs noticeably. `None` if no majority says what time it is.
+    pub(super) fn agreed_now_us(&self) -> Option<i64> {
+        let (state, now_us, elapsed) = (self.state.lock(), self.clock.now_us(), self.clock.elapsed());
+        let others = state.readings.values().map(|reading| Offset::of(reading, now_us, elapsed));
+        let all = std::iter::once(Offset::default()).chain(others);
+        let majority = (state.voters_count / 2 + 1).min(state.readings.len() + 1);
+        let agreed_within = |limit_us: i64| {
+            all.clone().find(|one| all.clone().filter(|other| one.distance_us(*other) <= limit_us).count() >= majority)
+        };
+        let agreed = agreed_within(WARN_OFFSET_US).or_else(|| agreed_within(OFFSET_MAX_US))?;
+        Some(now_us.saturating_add(agreed.certain_us()))
+    }
+
+    /// Whether rows may be dropped by this time, which was read from this member's clock some time ago.
+    fn vouches_for(&self, time_us: i64) -> bool {
+        let state = self.state.lock();
+        let is_alone = state.readings.is_empty() && state.leader.is_none();
+        is_alone
+            || (self.judge(&state) == Verdict::Trusted && time_us.saturating_sub(self.clock.now_us()) <= OFFSET_MAX_US)
     }
 
     pub(super) fn verdict(&self) -> Verdict {
@@ -107,6 +151,13 @@ impl Clocks {
 
     fn judge(&self, state: &State) -> Verdict {
         let own = Offset::default();
+        if let Some(leader) = &state.leader {
+            return if self.offset(leader).distance_us(own) <= OFFSET_MAX_US {
+                Verdict::Trusted
+            } else {
+                Verdict::Wrong
+            };
+        }
         let all = state.readings.values().map(|reading| self.offset(reading)).chain([own]).collect::<Vec<_>>();
         let agreeing = |one: Offset| all.iter().filter(|other| one.distance_us(**other) <= OFFSET_MAX_US).count();
         let majority = state.voters_count / 2 + 1;
@@ -120,16 +171,33 @@ impl Clocks {
     }
 
     fn offset(&self, reading: &ClockReading) -> Offset {
-        let (now_us, elapsed) = (self.clock.now_us(), self.clock.elapsed());
-        let if_read_at = |moment: Duration| {
-            let since_us = i64::try_from(elapsed.saturating_sub(moment).as_micros()).unwrap_or(i64::MAX);
-            reading.now_us.saturating_add(since_us).saturating_sub(now_us)
-        };
-        Offset { min_us: if_read_at(reading.answered), max_us: if_read_at(reading.asked) }
+        Offset::of(reading, self.clock.now_us(), self.clock.elapsed())
+    }
+}
+
+impl Mirror {
+    /// Before something is dropped or run because of its age. `now_us` is the time that the age is counted from.
+    ///
+    /// # Errors
+    /// 55000 if the other servers do not bear that time out.
+    pub fn check_clock(&self, now_us: i64) -> Result<()> {
+        if self.clocks.get().is_none_or(|clocks| clocks.vouches_for(now_us)) {
+            return Ok(());
+        }
+        Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "this server's clock cannot be trusted")
+            .detail(
+                "It differs from those of the other servers by more than a minute, or did when the transaction began.",
+            )
+            .hint("Correct the clock, or connect to another server."))
     }
 }
 
 impl Sequencer {
+    /// See `Clocks::agreed_now_us`.
+    pub(crate) fn agreed_now_us(&self) -> Option<i64> {
+        self.clocks.get().map_or_else(|| Some(self.clock.now_us()), |clocks| clocks.agreed_now_us())
+    }
+
     /// Whether jobs may act on this coordinator's wall clock.
     pub fn is_clock_trusted(&self) -> bool {
         self.clocks.get().is_none_or(|clocks| clocks.verdict() == Verdict::Trusted)
@@ -192,6 +260,29 @@ mod tests {
         clock.0.store(9 * HOUR_US, Ordering::Relaxed);
         assert_eq!(clocks.verdict(), Verdict::Wrong);
         assert_eq!(clocks.certain_offset_us(2), -9 * HOUR_US);
+    }
+
+    #[test]
+    fn a_clock_that_has_jumped_neither_tells_the_time_nor_lets_rows_be_dropped() {
+        let (clock, clocks) = of_three();
+        clocks.compare(2, just_read(0));
+        clock.0.store(9 * HOUR_US, Ordering::Relaxed);
+        assert_eq!((clocks.agreed_now_us(), clocks.vouches_for(9 * HOUR_US)), (None, false), "one against one");
+        clocks.compare(3, just_read(0));
+        assert_eq!((clocks.agreed_now_us(), clocks.vouches_for(9 * HOUR_US)), (Some(0), false));
+        clock.0.store(30_000_000, Ordering::Relaxed);
+        assert_eq!(clocks.agreed_now_us(), Some(0), "it may lead, but it is not right");
+        clock.0.store(0, Ordering::Relaxed);
+        assert!(clocks.vouches_for(0) && !clocks.vouches_for(9 * HOUR_US), "a transaction may have begun meanwhile");
+    }
+
+    #[test]
+    fn a_server_without_a_vote_goes_by_the_leader() {
+        let (_, clocks) = of_three();
+        clocks.note_leader(just_read(-9 * HOUR_US));
+        assert_eq!((clocks.verdict(), clocks.vouches_for(0)), (Verdict::Wrong, false));
+        clocks.follow_voters(&[1, 2, 3], true);
+        assert_eq!(clocks.verdict(), Verdict::Trusted);
     }
 
     #[test]

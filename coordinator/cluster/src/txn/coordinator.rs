@@ -218,15 +218,14 @@ impl Coordinator {
             let mut cluster = ClusterId::NONE;
             self.rng.fill(&mut cluster.0);
             let me = (self.driver.member(), self.driver.incarnation());
-            let (clock, connector) = (Arc::clone(&self.clock), Arc::clone(&self.connector));
+            let (clocks, connector) = (Arc::clone(&self.clocks), Arc::clone(&self.connector));
             self.met.lock().insert(me.0, me.1);
             let opened =
-                Sequencer::begin_leadership(clock, self.options.clone(), log, machine, epoch, cluster, connector);
+                Sequencer::begin_leadership(clocks, self.options.clone(), log, machine, epoch, cluster, connector);
             match opened.await {
                 Ok(sequencer) => {
                     sequencer.follow_members(Arc::clone(&self.met));
                     sequencer.roster.get_or_init(|| Arc::clone(&self.roster));
-                    sequencer.clocks.get_or_init(|| Arc::clone(&self.clocks));
                     if self.driver.voters().len() > 1 {
                         sequencer.record_members().await;
                     }
@@ -244,7 +243,9 @@ impl Coordinator {
     /// # Errors
     /// Those of [`Mirror::join`].
     pub fn mirror(&self, welcome: Welcome) -> Result<Arc<Mirror>> {
-        Mirror::join(welcome, Arc::clone(&self.clock), Arc::clone(&self.connector), self.options.clone())
+        let mirror = Mirror::join(welcome, Arc::clone(&self.clock), Arc::clone(&self.connector), self.options.clone())?;
+        mirror.clocks.get_or_init(|| Arc::clone(&self.clocks));
+        Ok(mirror)
     }
 
     pub fn roster(&self) -> &Roster {

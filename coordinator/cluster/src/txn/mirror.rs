@@ -7,6 +7,7 @@
 //! - A mirror never goes back.
 //! - Its catalog, node states and removals are no older than its snapshot.
 
+use super::clocks::Clocks;
 use super::leader::requests::wrong_answer;
 use super::leader::update::CatalogUpdate;
 use super::leader::{Update, Welcome};
@@ -23,6 +24,8 @@ use tokio_util::sync::CancellationToken;
 
 pub struct Mirror {
     pub(crate) clock: Arc<dyn Clock>,
+    /// Of the coordinators' group.
+    pub(crate) clocks: OnceLock<Arc<Clocks>>,
     pub(crate) options: ClusterOptions,
     pub(crate) id: ClusterId,
     pub(crate) epoch: u64,
@@ -55,6 +58,7 @@ impl Mirror {
         nodes.follow(&catalog);
         Mirror {
             clock,
+            clocks: OnceLock::new(),
             options,
             id: catalog.cluster(),
             epoch,

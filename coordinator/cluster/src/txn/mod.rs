@@ -76,6 +76,7 @@ pub use gateway::choice::ReplicaChoice;
 pub use gateway::cluster::Cluster;
 pub use gateway::commit::outcome::Succession;
 pub use gateway::keyed::KeyedChange;
+pub use gateway::numbers::SequenceUser;
 pub use gateway::partial_restore::PartialRestore;
 pub use gateway::savepoint::Savepoint;
 pub use gateway::snapshots::{ExportedSnapshot, Exporter};

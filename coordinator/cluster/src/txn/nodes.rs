@@ -1,11 +1,12 @@
 //! The links to all data nodes of the catalog, and how a connection to an address is made.
 
+use super::leader::commit_request::replicas_changed;
 use super::{Link, Timeouts};
 use catalog::CatalogState;
 use definitions::{ChunkDef, Replica};
 use futures::future::join_all;
 use parking_lot::RwLock;
-use proto::{ChunkLayout, ChunkStats, DataNode, Error, NodeName, ReplicaId, Result, SqlState};
+use proto::{ChunkLayout, ChunkStats, DataNode, NodeName, ReplicaId, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -42,9 +43,9 @@ impl Nodes {
     }
 
     /// # Errors
-    /// 42704 for a name that is no data node.
+    /// `40001` for a name that is no data node: the caller has it from a catalog, so the node was removed since.
     pub fn link(&self, name: &NodeName) -> Result<Link> {
-        let missing = || Error::new(SqlState::UNDEFINED_OBJECT, format!("server \"{name}\" does not exist"));
+        let missing = || replicas_changed().detail(format!("Data node \"{name}\" was removed."));
         self.links.read().get(name).cloned().ok_or_else(missing)
     }
 

@@ -8,6 +8,7 @@ pub use recent::Logged;
 
 use super::recorded_history::RecordedHistory;
 use super::repeats::Repeats;
+use super::sequencer::ids::NextIds;
 use catalog::{CatalogChange, CatalogState, ServerChange, VACANT};
 use proto::{ClusterId, CommitSeq, NodeName, Result, TxnId};
 use recent::RecentCommits;
@@ -50,6 +51,8 @@ pub enum Record {
     Forget { node: NodeName, until: CommitSeq },
     /// These snapshots became the newest at these times. Those before `oldest` may no longer be read, and with `None` no past is kept.
     History { moments: Vec<(i64, CommitSeq)>, oldest: Option<CommitSeq> },
+    /// Lower ids may have been given, even if no commit has them.
+    ReserveIds(NextIds),
 }
 
 /// A commit that participants may still have to be told of.
@@ -75,6 +78,9 @@ pub struct Machine {
     pub acknowledged: BTreeMap<NodeName, CommitSeq>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<RecordedHistory>,
+    /// Of the last `ReserveIds`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reserved_ids: Option<NextIds>,
     /// How often the cluster has gone on from one surviving server.
     #[serde(default)]
     pub recoveries: u64,
@@ -95,6 +101,7 @@ impl Machine {
             undone: BTreeMap::new(),
             acknowledged: BTreeMap::new(),
             history: None,
+            reserved_ids: None,
             recoveries: 0,
             has_sole_voter: false,
             recent: RecentCommits::default(),
@@ -196,6 +203,7 @@ impl Machine {
                 self.history = oldest.and_then(|oldest| history.advanced(moments, oldest));
             }
             Record::Forget { node, until } => self.forget(node, *until),
+            Record::ReserveIds(until) => self.reserved_ids = Some(*until),
         }
     }
 

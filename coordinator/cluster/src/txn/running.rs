@@ -2,6 +2,7 @@
 
 use super::leader::requests::Report;
 use super::locks::{Mode, Owner};
+use catalog::SequencePosition;
 use proto::{NodeName, TableId, TxnId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,16 @@ pub(crate) struct OpenTransaction {
     pub(crate) is_announced: bool,
     /// The leader is not asked for these again.
     pub(crate) table_locks: BTreeSet<(TableId, Mode)>,
+    /// Of each sequence the last one counts. They are here because a statement takes numbers without its `Transaction`.
+    pub(crate) positions: Vec<OwnPosition>,
+}
+
+/// How far a sequence has come since a transaction altered it.
+pub(crate) struct OwnPosition {
+    pub(crate) sequence: TableId,
+    pub(crate) position: SequencePosition,
+    /// How many catalog changes the transaction had after that one.
+    pub(crate) changes_count: usize,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -53,8 +64,17 @@ impl Running {
 
     pub(crate) fn begin(&mut self, owner: Owner, since_us: i64) -> u64 {
         let (number, progress) = (self.next_number(), Progress { owner, since_us, phase: Phase::Open });
-        self.open.insert(number, OpenTransaction { progress, is_announced: false, table_locks: BTreeSet::new() });
+        self.open.insert(
+            number,
+            OpenTransaction { progress, is_announced: false, table_locks: BTreeSet::new(), positions: Vec::new() },
+        );
         number
+    }
+
+    /// The transaction that the owner's statements run in, with its number.
+    pub(crate) fn open_for(&mut self, owner: Owner) -> Option<(u64, &mut OpenTransaction)> {
+        let (number, open) = self.open.iter_mut().rfind(|(_, open)| open.progress.owner == owner)?;
+        (open.progress.phase == Phase::Open).then_some((*number, open))
     }
 
     pub(crate) fn set_phase(&mut self, txn: u64, phase: Phase) {

@@ -66,6 +66,23 @@ pub struct ReadSet {
     tables: Vec<(TableId, BTreeSet<ChunkId>)>,
 }
 
+impl ReadSet {
+    /// One chunk, as this snapshot shows it.
+    pub(crate) fn of_chunk(chunk: ChunkId, snapshot: CommitSeq) -> ReadSet {
+        ReadSet { snapshot, chunks: BTreeSet::from([chunk]), tables: Vec::new() }
+    }
+}
+
+impl ReadSet {
+    /// What it has of these tables and their partitions. None of them is a partition itself.
+    pub(crate) fn within(mut self, roots: &BTreeSet<TableId>, base: &CatalogState) -> ReadSet {
+        let chunks = roots.iter().flat_map(|root| chunk_ids(base, *root)).collect::<BTreeSet<_>>();
+        self.chunks.retain(|chunk| chunks.contains(chunk));
+        self.tables.retain(|(table, _)| roots.contains(&base.root_of(*table)));
+        self
+    }
+}
+
 fn chunk_ids(catalog: &CatalogState, table: TableId) -> BTreeSet<ChunkId> {
     catalog.chunks_in(table).map(|chunk| chunk.id).collect()
 }

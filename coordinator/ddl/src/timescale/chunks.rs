@@ -87,6 +87,8 @@ pub fn show(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
 pub fn drop(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (table, hypertable, chunks, no_bounds) = selected(host, args)?;
     host.check_owner(&table)?;
+    // Even a bound that is given as a time was most likely computed from `now()`.
+    host.session.cluster().check_clock(host.session.caller().now_us)?;
     if no_bounds {
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "invalid time range for dropping chunks")
             .hint("At least one of older_than/newer_than or created_before/created_after must be provided."));

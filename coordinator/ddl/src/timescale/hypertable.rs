@@ -75,9 +75,11 @@ pub fn create(host: &mut Host<'_>, args: &Arguments, function: Function) -> Resu
         slicing,
         space,
         distributed,
-        hides_nodes: !asks_for_nodes
-            && ["data_nodes", "replication_factor"].iter().all(|name| args.value(name).is_null()),
+        // A table that shows its nodes proves that its maker had a right to them, and agents rely on that.
+        hides_nodes: host.usable_nodes().is_empty()
+            || (!asks_for_nodes && ["data_nodes", "replication_factor"].iter().all(|name| args.value(name).is_null())),
         replication_factor,
+        had_all_nodes: Some(host.catalog().are_all_nodes(&nodes)),
         data_nodes: nodes,
         chunk_schema: args.text("associated_schema_name").unwrap_or(INTERNAL_SCHEMA).to_owned(),
         chunk_prefix: args.text("associated_table_prefix").map_or_else(|| format!("{prefix}_{id}"), str::to_owned),

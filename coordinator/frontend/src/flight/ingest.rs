@@ -8,7 +8,9 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use exec::client::{column_type, incoming};
 use futures::TryStreamExt;
+use proto::budget::WRITES;
 use proto::flight::{BatchStream, Ingest, IngestMode};
+use proto::footprint::expansion_bytes;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, SqlSession, TransactionStatus};
 use std::sync::Arc;
@@ -83,6 +85,7 @@ async fn written(place: &mut Place, target: &Ingest, mut rows: BatchStream, key:
         }
         for start in (0..batch.num_rows()).step_by(ROWS_MAX) {
             let part = batch.slice(start, ROWS_MAX.min(batch.num_rows() - start));
+            let _memory = WRITES.charge(expansion_bytes(&part))?;
             let columns = part.columns().iter().zip(sink.columns()).map(|(array, column)| {
                 let within = |error: Error| error.context(format!("column {}", column.name));
                 incoming(array, &column.ty, &context).map_err(within)
@@ -92,6 +95,8 @@ async fn written(place: &mut Place, target: &Ingest, mut rows: BatchStream, key:
             let converted = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns);
             sink.write(converted.map_err(|error| Error::internal(error.to_string()))?).await?;
         }
+        // A call is charged for one message at a time.
+        drop(batch);
         next = rows.try_next().await?;
     }
     sink.finish().await

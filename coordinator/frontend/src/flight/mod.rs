@@ -311,12 +311,12 @@ impl FlightServer for Flight {
 
     async fn read(&self, caller: &Caller, ticket: &Bytes) -> Result<(SchemaRef, BatchStream)> {
         let session = self.session(caller).await?;
-        self.results.read(session.user(), ticket)
+        self.results.read(session.role_oid(), ticket)
     }
 
     async fn cancel(&self, caller: &Caller, ticket: &Bytes) -> Result<bool> {
         let session = self.session(caller).await?;
-        Ok(self.results.cancel(session.user(), ticket))
+        Ok(self.results.cancel(session.role_oid(), ticket))
     }
 
     async fn ingest(&self, caller: &Caller, target: Ingest, rows: BatchStream) -> Result<u64> {

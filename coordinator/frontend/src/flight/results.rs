@@ -31,7 +31,7 @@ pub(super) struct Results {
     complete: Mutex<CompleteResults>,
     running: Mutex<HashMap<Bytes, Running>>,
     /// Those being read, to be cancelled.
-    read: Mutex<HashMap<Bytes, (String, CancellationToken)>>,
+    read: Mutex<HashMap<Bytes, (u32, CancellationToken)>>,
 }
 
 #[derive(Default)]
@@ -50,7 +50,7 @@ struct Rank {
 }
 
 struct Complete {
-    user: String,
+    role_oid: u32,
     since: Duration,
     rank: Rank,
     schema: SchemaRef,
@@ -61,7 +61,7 @@ struct Complete {
 
 /// A result whose statement has not ended.
 struct Running {
-    user: String,
+    role_oid: u32,
     since: Duration,
     schema: SchemaRef,
     head: Vec<RecordBatch>,
@@ -101,9 +101,9 @@ impl CompleteResults {
         }
     }
 
-    /// A result of this user, which counts as read from now on.
-    fn read(&mut self, user: &str, ticket: &Bytes) -> Option<(SchemaRef, Again)> {
-        let result = self.by_ticket.get_mut(ticket).filter(|result| result.user == user)?;
+    /// A result of this role, which counts as read from now on.
+    fn read(&mut self, role_oid: u32, ticket: &Bytes) -> Option<(SchemaRef, Again)> {
+        let result = self.by_ticket.get_mut(ticket).filter(|result| result.role_oid == role_oid)?;
         self.by_rank.remove(&result.rank);
         result.rank.is_unread = false;
         self.by_rank.insert(result.rank, ticket.clone());
@@ -127,28 +127,28 @@ impl Results {
     }
 
     /// Keeps all rows of a statement that has ended: `batches`, and then `tail`, which is on disk.
-    pub(super) fn keep(&self, ticket: Bytes, user: &str, schema: SchemaRef, batches: Vec<RecordBatch>, tail: Spool) {
+    pub(super) fn keep(&self, ticket: Bytes, role_oid: u32, schema: SchemaRef, batches: Vec<RecordBatch>, tail: Spool) {
         let bytes = batches.iter().map(RecordBatch::get_array_memory_size).sum();
         let rows: Again = Arc::new(move || {
             stream::iter(batches.clone().into_iter().map(Ok)).chain(tail.batches().into_stream()).boxed()
         });
-        self.add(ticket, user, schema, rows, bytes);
+        self.add(ticket, role_oid, schema, rows, bytes);
     }
 
     /// Keeps a part of a result that its client may read here or at a data node.
-    pub(super) fn offer(&self, ticket: Bytes, user: &str, schema: SchemaRef, rows: Again) {
-        self.add(ticket, user, schema, rows, 0);
+    pub(super) fn offer(&self, ticket: Bytes, role_oid: u32, schema: SchemaRef, rows: Again) {
+        self.add(ticket, role_oid, schema, rows, 0);
     }
 
-    fn add(&self, ticket: Bytes, user: &str, schema: SchemaRef, rows: Again, bytes: usize) {
-        let (user, since) = (user.to_owned(), self.clock.elapsed());
+    fn add(&self, ticket: Bytes, role_oid: u32, schema: SchemaRef, rows: Again, bytes: usize) {
+        let since = self.clock.elapsed();
         let mut complete = self.complete.lock();
         complete.make_room(bytes);
         let rank = Rank { is_unread: true, number: complete.added_count };
         complete.added_count += 1;
         complete.bytes += bytes;
         complete.by_rank.insert(rank, ticket.clone());
-        complete.by_ticket.insert(ticket, Complete { user, since, rank, schema, bytes, rows });
+        complete.by_ticket.insert(ticket, Complete { role_oid, since, rank, schema, bytes, rows });
     }
 
     /// Keeps the first rows of a query, and the means to compute the rest.
@@ -158,7 +158,7 @@ impl Results {
     pub(super) fn keep_running(
         &self,
         ticket: Bytes,
-        user: &str,
+        role_oid: u32,
         schema: SchemaRef,
         head: Vec<RecordBatch>,
         rest: Rest,
@@ -167,55 +167,56 @@ impl Results {
         if running.len() >= RESULTS_MAX {
             return Err(Error::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, "too many results wait to be read"));
         }
-        running.insert(ticket, Running { user: user.to_owned(), since: self.clock.elapsed(), schema, head, rest });
+        running.insert(ticket, Running { role_oid, since: self.clock.elapsed(), schema, head, rest });
         Ok(())
     }
 
-    fn take_running(&self, user: &str, ticket: &Bytes) -> Option<Running> {
+    fn take_running(&self, role_oid: u32, ticket: &Bytes) -> Option<Running> {
         let mut running = self.running.lock();
-        running.get(ticket).filter(|result| result.user == user)?;
+        running.get(ticket).filter(|result| result.role_oid == role_oid)?;
         running.remove(ticket)
     }
 
     /// # Errors
     /// `34000` for a ticket that is not known, or was used.
-    pub(super) fn read(self: &Arc<Self>, user: &str, ticket: &Bytes) -> Result<(SchemaRef, BatchStream)> {
-        let complete = self.complete.lock().read(user, ticket);
+    pub(super) fn read(self: &Arc<Self>, role_oid: u32, ticket: &Bytes) -> Result<(SchemaRef, BatchStream)> {
+        let complete = self.complete.lock().read(role_oid, ticket);
         if let Some((schema, rows)) = complete {
             return Ok((schema, rows()));
         }
-        let Running { user, schema, head, mut rest, .. } = self.take_running(user, ticket).ok_or_else(|| {
-            Error::new(SqlState::INVALID_CURSOR_NAME, "this result was read, or nobody asked for it in time")
-                .hint("Run the query again.")
-        })?;
+        let Running { role_oid, schema, head, mut rest, .. } =
+            self.take_running(role_oid, ticket).ok_or_else(|| {
+                Error::new(SqlState::INVALID_CURSOR_NAME, "this result was read, or nobody asked for it in time")
+                    .hint("Run the query again.")
+            })?;
         let cancelled = CancellationToken::new();
         rest.watch.for_reader(cancelled.clone());
-        self.read.lock().insert(ticket.clone(), (user, cancelled));
+        self.read.lock().insert(ticket.clone(), (role_oid, cancelled));
         let reader = Reader { results: Arc::clone(self), ticket: ticket.clone() };
         let rows = stream::iter(head.into_iter().map(Ok)).chain(read_on(rest, reader));
         Ok((schema, rows.boxed()))
     }
 
     /// As `read`, for a ticket that nobody will present again.
-    pub(super) fn take(self: &Arc<Self>, user: &str, ticket: &Bytes) -> Result<(SchemaRef, BatchStream)> {
-        let rows = self.read(user, ticket)?;
+    pub(super) fn take(self: &Arc<Self>, role_oid: u32, ticket: &Bytes) -> Result<(SchemaRef, BatchStream)> {
+        let rows = self.read(role_oid, ticket)?;
         self.complete.lock().remove(ticket);
         Ok(rows)
     }
 
     /// Whether there was such a result.
-    pub(super) fn cancel(&self, user: &str, ticket: &Bytes) -> bool {
+    pub(super) fn cancel(&self, role_oid: u32, ticket: &Bytes) -> bool {
         let mut complete = self.complete.lock();
-        if complete.by_ticket.get(ticket).is_some_and(|result| result.user == user) {
+        if complete.by_ticket.get(ticket).is_some_and(|result| result.role_oid == role_oid) {
             complete.remove(ticket);
             return true;
         }
         drop(complete);
-        if self.take_running(user, ticket).is_some() {
+        if self.take_running(role_oid, ticket).is_some() {
             return true;
         }
         let read = self.read.lock();
-        let running = read.get(ticket).filter(|(reader, _)| reader == user);
+        let running = read.get(ticket).filter(|(reader, _)| *reader == role_oid);
         running.inspect(|(_, cancelled)| cancelled.cancel()).is_some()
     }
 }
@@ -283,15 +284,15 @@ mod tests {
     fn results_that_were_read_make_room_first() {
         let (results, schema) = (Arc::new(Results::new(Arc::new(SystemClock::new()))), Arc::new(Schema::empty()));
         let ticket = |number: usize| Bytes::from(number.to_string());
-        let tail = Spool::new(&Arc::default());
-        let keep = |number: usize| results.keep(ticket(number), "ann", Arc::clone(&schema), Vec::new(), tail.clone());
-        let can_be_read = |number: usize| results.read("ann", &ticket(number)).is_ok();
+        let (tail, ann, bob) = (Spool::new(&Arc::default()), 1, 2);
+        let keep = |number: usize| results.keep(ticket(number), ann, Arc::clone(&schema), Vec::new(), tail.clone());
+        let can_be_read = |number: usize| results.read(ann, &ticket(number)).is_ok();
         keep(0);
         for number in 1..=2 * RESULTS_MAX {
             keep(number);
             assert!(can_be_read(number), "{number}");
         }
-        assert!(results.read("bob", &ticket(0)).is_err());
+        assert!(results.read(bob, &ticket(0)).is_err());
         assert!(can_be_read(0), "it was the oldest, but unread");
         assert!(!can_be_read(1));
 

@@ -167,6 +167,10 @@ impl Session {
         self.access.login.user()
     }
 
+    pub(super) fn role_oid(&self) -> u32 {
+        self.access.login.role_oid()
+    }
+
     /// Grafana's plugin names the library alone that it is written with, and draws neither decimals nor microseconds.
     pub(super) fn forms(&self) -> Forms {
         if self.access.application.starts_with("grpc-go/") { Forms::Charts } else { Forms::Exact }
@@ -226,6 +230,7 @@ impl Session {
             pid: registration.pid,
         };
         let sql_session = front.connect(startup).await?;
+        login.check_role(&**front)?;
         Ok(Worker::new(sql_session, registration, terminated, vec![seat, place]))
     }
 

@@ -12,7 +12,9 @@ use exec::client::{ClientRows, Forms, client_field, incoming};
 use functions::scalar_value::parse_scalar;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
+use proto::budget::WRITES;
 use proto::flight::{Answer, BatchStream, Part, PreparedQuery, Query};
+use proto::footprint::expansion_bytes;
 use proto::{Error, Result, SqlState};
 use service::{OfferRequest, OfferedRows, Outcome, OutputColumn, Prepared, RowStream, Spool, SqlSession, Tag};
 use std::sync::Arc;
@@ -121,6 +123,10 @@ fn parameters(prepared: &Prepared, batch: &RecordBatch, context: &TimeContext) -
         let text = format!("bind message supplies {given} parameters, but prepared statement requires {wanted}");
         return Err(Error::new(SqlState::PROTOCOL_VIOLATION, text));
     }
+    // A batch can have any number of rows without having a byte for each.
+    let row_bytes = size_of::<Vec<ScalarValue>>() + wanted * size_of::<ScalarValue>();
+    let mut memory = WRITES.charge(batch.num_rows().saturating_mul(row_bytes))?;
+    memory.grow(expansion_bytes(batch).saturating_mul(2))?;
     let mut rows = vec![Vec::with_capacity(wanted); batch.num_rows()];
     for (ty, array) in prepared.params.iter().zip(batch.columns()) {
         let column = incoming(array, ty, context)?;
@@ -265,7 +271,7 @@ pub(super) async fn run_and_read(
     if answer.parts.is_empty() {
         return Ok((answer.columns, stream::empty().boxed()));
     }
-    results.take(session.user(), &ticket)
+    results.take(session.role_oid(), &ticket)
 }
 
 /// With `may_split`, a large result may be left in parts at the data nodes.
@@ -296,7 +302,7 @@ pub(super) async fn run(
             drop(ran.rest);
             let mut parts = Vec::with_capacity(offered.len());
             for OfferedRows { ticket, node, rows } in offered {
-                results.offer(ticket.clone(), session.user(), Arc::clone(&schema), rows);
+                results.offer(ticket.clone(), session.role_oid(), Arc::clone(&schema), rows);
                 parts.push(Part { ticket, node });
             }
             session.done(place, false, tag_of(&ran.tag)).await?;
@@ -319,7 +325,7 @@ pub(super) async fn run(
     }
     let Some(stream) = ran.rest else {
         session.done(place, ran.wrote, tag_of(&ran.tag)).await?;
-        results.keep(ticket.clone(), session.user(), Arc::clone(&schema), head, tail);
+        results.keep(ticket.clone(), session.role_oid(), Arc::clone(&schema), head, tail);
         return Ok(Answer {
             columns: schema,
             parts: vec![Part { ticket, node: None }],
@@ -336,7 +342,13 @@ pub(super) async fn run(
             Owner::Inside(transaction)
         }
     };
-    results.keep_running(ticket.clone(), session.user(), Arc::clone(&schema), head, Rest { stream, watch, owner })?;
+    results.keep_running(
+        ticket.clone(),
+        session.role_oid(),
+        Arc::clone(&schema),
+        head,
+        Rest { stream, watch, owner },
+    )?;
     Ok(Answer { columns: schema, parts: vec![Part { ticket, node: None }], rows_count: None })
 }
 

@@ -1,5 +1,6 @@
 //! The session of one request.
 
+use super::memory::Memory;
 use crate::worker::Worker;
 use arrow::array::{AsArray, RecordBatch};
 use datafusion::scalar::ScalarValue;
@@ -15,6 +16,8 @@ pub struct Client {
     pub worker: Worker,
     /// The sender has hung up.
     pub gone: CancellationToken,
+    /// All that the request holds outside of its statements, beginning with its body.
+    pub memory: Memory,
 }
 
 /// Takes rows; says whether it wants more.

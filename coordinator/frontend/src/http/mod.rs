@@ -1,6 +1,6 @@
 //! HTTP over `service`: what agents write, Prometheus' queries, and the console.
 //!
-//! `server` connections · `request` credentials, parameters and bodies · `client` a request's
+//! `server` connections · `seats` admission control · `request` credentials, parameters and bodies · `client` a request's
 //! session · `answer` errors as statuses. The endpoints: `influx`, `prometheus` and `console`; `points` stores what the first two bring,
 //! within the `series_limit` of their role.
 //!
@@ -8,14 +8,18 @@
 //! - Each request has a session of its own, as its role and under the access rules. No body is read before its sender is known.
 //! - What a request writes is one transaction, which is committed before the answer. A status of 4xx says that sending the same
 //!   again is useless; one of 5xx asks for it.
+//! - What grows with a request is charged to its client's `memory` before it is allocated. Writes share neither seats nor memory
+//!   with other requests, and the writes of one role never get all of either.
 
 mod answer;
 mod client;
 mod console;
 mod influx;
+mod memory;
 mod points;
 mod prometheus;
 mod request;
+mod seats;
 mod series_limit;
 mod server;
 
@@ -34,20 +38,13 @@ use points::{WriteContext, WriteState};
 use prometheus::Api;
 use proto::tls::Origin;
 use proto::{Clock, Error, Result, Rng, SqlState};
-use request::{BODY_BYTES_MAX, Request};
+use request::Request;
+use seats::{Class, Seats};
 use serde_json::json;
 use service::login::{Login, Logins};
 use service::{Cancels, Connector, Startup, audit};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
-
-/// Requests that are read or run at a time. Others wait, for so long.
-const REQUESTS_MAX: usize = 16;
-const WAIT_MAX: Duration = Duration::from_secs(10);
-/// How many of those requests may be PromQL queries, so that slow dashboards cannot keep agents from writing.
-const QUERIES_MAX: usize = 10;
 
 #[derive(Clone)]
 pub struct HttpOptions {
@@ -71,30 +68,43 @@ enum Endpoint {
     Console(Call),
 }
 
+impl Endpoint {
+    fn class(self) -> Class {
+        match self {
+            Endpoint::Lines(_) | Endpoint::RemoteWrite | Endpoint::Otlp => Class::Write,
+            Endpoint::RemoteRead | Endpoint::Promql(_) | Endpoint::Console(Call::Promql(_)) => Class::Query,
+            Endpoint::Console(_) => Class::Console,
+        }
+    }
+
+    /// How the endpoint's protocol answers an error.
+    fn failure(self, headers: &HeaderMap) -> fn(&Error) -> Response {
+        match self {
+            Endpoint::Promql(_) => prometheus::failure,
+            Endpoint::Otlp => prometheus::export_failure(headers),
+            _ => answer::failure,
+        }
+    }
+}
+
 pub struct Http {
     options: HttpOptions,
     logins: Logins,
     tokens: Tokens,
     samples: Samples,
     writes: WriteState,
-    seats: Arc<Semaphore>,
-    query_seats: Arc<Semaphore>,
-    /// Bytes of the bodies that are being taken apart, which needs many times as much.
-    room: Arc<Semaphore>,
+    seats: Seats,
 }
 
 impl Http {
     pub fn new(options: HttpOptions) -> Arc<Http> {
-        let [seats, query_seats, room] = [REQUESTS_MAX, QUERIES_MAX, BODY_BYTES_MAX].map(Semaphore::new).map(Arc::new);
         Arc::new(Http {
             options,
             logins: Logins::default(),
             tokens: Tokens::default(),
             samples: Samples::default(),
             writes: WriteState::default(),
-            seats,
-            query_seats,
-            room,
+            seats: Seats::default(),
         })
     }
 
@@ -106,12 +116,13 @@ impl Http {
     pub fn routes(self: &Arc<Self>) -> Router {
         let to = |endpoint: Endpoint| {
             let http = Arc::clone(self);
-            let (methods, failure): (MethodFilter, fn(&Error) -> Response) = match endpoint {
-                Endpoint::Promql(_) => (MethodFilter::GET.or(MethodFilter::POST), prometheus::failure),
-                _ => (MethodFilter::POST, answer::failure),
+            let methods = match endpoint {
+                Endpoint::Promql(_) => MethodFilter::GET.or(MethodFilter::POST),
+                _ => MethodFilter::POST,
             };
             on(methods, async move |request: axum::extract::Request| {
                 let is_browser = matches!(endpoint, Endpoint::Console(_)) || request.headers().contains_key("origin");
+                let failure = endpoint.failure(request.headers());
                 let answered = http.handle(endpoint, request).await;
                 answer::with_challenge(answered.unwrap_or_else(|error| failure(&error)), is_browser)
             })
@@ -167,11 +178,11 @@ impl Http {
             let (head, body) = request.into_parts();
             let request = Request(head);
             let (login, database) = self.log_in(endpoint, &request, &origin).await?;
-            let _query_seat = if is_promql { Some(waited_for(&self.query_seats, 1).await?) } else { None };
             let mut client = self.admit(endpoint, &request, (login.user(), &database), origin, gone).await?;
+            login.check_role(&*self.options.front)?;
             let work = async {
-                let body = request.body(body).await?;
-                let room = waited_for(&self.room, body.len()).await?;
+                let body = request.body(body, &mut client.memory).await?;
+                let _room = self.seats.room(endpoint.class(), login.user(), body.len()).await?;
                 let (state, clock) = (&self.writes, &*self.options.clock);
                 let context = WriteContext { request: &request, role: login.user(), database: &database, state, clock };
                 match endpoint {
@@ -180,16 +191,12 @@ impl Http {
                     Endpoint::Otlp => prometheus::export(&mut client, &context, &body).await,
                     Endpoint::RemoteRead => prometheus::read(&mut client, &body).await,
                     Endpoint::Promql(api) | Endpoint::Console(Call::Promql(api)) => {
-                        // A large write must not wait for the end of a slow query.
-                        drop(room);
                         prometheus::query(&mut client, api, &request, &body, clock.now_us(), lines).await
                     }
                     Endpoint::Console(Call::Sql) => {
                         console::run(&mut client, &request, &body, &*self.options.process, lines).await
                     }
                     Endpoint::Console(Call::Import) => {
-                        // Another process takes it apart.
-                        drop(room);
                         console::import(&mut client, &request, body, &*self.options.uploads).await
                     }
                     Endpoint::Console(Call::Metrics) => {
@@ -249,18 +256,19 @@ impl Http {
     ) -> Result<Client> {
         let author = console::author(request)
             .filter(|author| matches!(endpoint, Endpoint::Console(Call::Sql)) && author != user);
-        let mut client = self.open(request, user.to_owned(), database, &origin, &gone).await?;
+        let mut client = self.open(endpoint.class(), request, user.to_owned(), database, &origin, &gone).await?;
         let Some(author) = author else { return Ok(client) };
         let allowed = console::check_may_plan_as(&mut client, &author).await;
         client.worker.close().await;
         allowed?;
         audit::plans_as(user, &author, database, &origin);
         // A session of the author's own: after SET ROLE, its functions could go back to the viewer's role.
-        self.open(request, author, database, &origin, &gone).await
+        self.open(endpoint.class(), request, author, database, &origin, &gone).await
     }
 
     async fn open(
         &self,
+        class: Class,
         request: &Request,
         user: String,
         database: &str,
@@ -269,7 +277,8 @@ impl Http {
     ) -> Result<Client> {
         let HttpOptions { front, cancels, .. } = &self.options;
         let (database, origin, gone) = (database.to_owned(), origin.clone(), gone.clone());
-        let (seat, terminated) = (waited_for(&self.seats, 1).await?, CancellationToken::new());
+        let (seats, terminated) = (self.seats.seat(class, &user).await?, CancellationToken::new());
+        let memory = self.seats.memory(class, &user);
         let registration = cancels.register(4, terminated.clone());
         let options = [(
             "application_name".to_owned(),
@@ -277,14 +286,7 @@ impl Http {
         )];
         let sql_session =
             front.connect(Startup { user, database, options: options.into(), origin, pid: registration.pid }).await?;
-        Ok(Client { worker: Worker::new(sql_session, registration, terminated, vec![seat]), gone })
+        let worker = Worker::new(sql_session, registration, terminated, seats);
+        Ok(Client { worker, gone, memory })
     }
-}
-
-async fn waited_for(permits: &Arc<Semaphore>, count: usize) -> Result<OwnedSemaphorePermit> {
-    let permit = tokio::time::timeout(WAIT_MAX, Arc::clone(permits).acquire_many_owned(count as u32)).await;
-    permit
-        .ok()
-        .and_then(Result::ok)
-        .ok_or_else(|| Error::new(SqlState::TOO_MANY_CONNECTIONS, "too many requests at a time"))
 }

@@ -77,10 +77,11 @@ fn busy(table: &str) -> Error {
 /// The columns that can be written.
 ///
 /// # Errors
-/// `42P01` if there is no such table, `42809` if the name is something else's; `55000` while the cluster takes no writes.
+/// `42P01` if there is no such table, `42809` if the name is something else's; `42501` if the role does not trust its
+/// owner; `55000` while the cluster takes no writes.
 pub async fn columns(client: &mut Client, table: &str) -> Result<Vec<OutputColumn>> {
     let sql_session = client.worker.sql_session();
-    let found = sql_session.ingest(Some(SCHEMA), table, Vec::new()).await.map(|sink| sink.columns().to_vec());
+    let found = sql_session.points()?.writable_columns(SCHEMA, table).await;
     sql_session.fail().await;
     // A view is refused with the same code as a write during a restore, which is worth sending again.
     if found.as_ref().is_err_and(|error| error.code == SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE) {
@@ -122,7 +123,7 @@ pub async fn defined(
                 format!("ALTER TABLE {name} {}", additions.join(", "))
             }
             Err(error) if error.code == SqlState::UNDEFINED_TABLE => format!(
-                "CREATE TABLE {name} ({}, PRIMARY KEY ({})); SELECT create_distributed_hypertable({}, '{TIME}', '{SERIES}')",
+                "CREATE TABLE {name} ({}, PRIMARY KEY ({})); SELECT pg_catalog.create_distributed_hypertable({}, '{TIME}', '{SERIES}')",
                 wanted.iter().map(declared).chain(constraint.clone()).collect::<Vec<_>>().join(", "),
                 key_among(wanted.iter().map(|(name, _)| *name)),
                 literal(&name)
@@ -140,6 +141,18 @@ pub async fn defined(
         was_taken = is_taken;
     }
     Err(busy(table))
+}
+
+/// Whether the name is taken by a relation that the role does not trust with its rows.
+///
+/// # Errors
+/// Those of the session.
+pub async fn is_distrusted(client: &mut Client, table: &str) -> Result<bool> {
+    let checked = client.worker.sql_session().points()?.check_owner(SCHEMA, table).await;
+    match client.end(checked).await {
+        Err(error) if error.code == SqlState::INSUFFICIENT_PRIVILEGE => Ok(true),
+        checked => checked.map(|()| false),
+    }
 }
 
 fn key_among<'a>(names: impl Iterator<Item = &'a str> + Clone) -> String {
@@ -201,6 +214,7 @@ impl Points {
     }
 
     async fn upsert(&self, client: &mut Client) -> Result<()> {
+        client.worker.sql_session().points()?.check_owner(SCHEMA, &self.table).await?;
         let rows_count = self.columns.first().map_or(0, |(_, values)| values.len());
         for first in (0..rows_count).step_by(UPSERT_ROWS_MAX) {
             self.upsert_rows(client, first, UPSERT_ROWS_MAX.min(rows_count - first)).await?;
@@ -223,7 +237,7 @@ impl Points {
                 PgType::Enum(_) => String::new(),
                 _ => format!("::{}", column.ty.in_sql()),
             };
-            sources.push(format!("unnest(${}::{}[]){cast} AS {name}", arrays.len(), sent_as.in_sql()));
+            sources.push(format!("pg_catalog.unnest(${}::{}[]){cast} AS {name}", arrays.len(), sent_as.in_sql()));
             updates.extend(
                 (!KEY.contains(&column.name.as_str()))
                     .then(|| format!("{name} = coalesce(excluded.{name}, known.{name})")),

@@ -1,6 +1,7 @@
 //! What a request says: who sends it, for which database, and its body unpacked.
 
 use super::answer::{UNKNOWN_MEDIA, invalid, too_large};
+use super::memory::Memory;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
@@ -22,6 +23,8 @@ pub const BODY_BYTES_MAX: usize = 25_000_000;
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Without a byte of it. Shorter than others wait for a seat.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
+/// How much of a body in gzip is counted and decompressed at a time.
+const STEP_BYTES: usize = 256 << 10;
 
 pub struct Request(pub Parts);
 
@@ -117,8 +120,8 @@ impl Request {
     }
 
     /// # Errors
-    /// `54000` when it is too large, `08006` when it does not come whole, `22P02` when it cannot be unpacked.
-    pub async fn body(&self, body: Body) -> Result<Vec<u8>> {
+    /// `54000` when it is too large, `08006` when it does not come whole, `22P02` when it cannot be unpacked; of `memory`.
+    pub async fn body(&self, body: Body, memory: &mut Memory) -> Result<Vec<u8>> {
         check_size(self.header("content-length").and_then(|length| length.parse().ok()).unwrap_or(0))?;
         let cut =
             || Error::new(SqlState::CONNECTION_FAILURE, "the body did not arrive whole in time; nothing was written");
@@ -128,6 +131,7 @@ impl Request {
                 timeout(PAUSE_MAX, pieces.try_next()).await.ok().and_then(Result::ok).ok_or_else(cut)?
             {
                 check_size(bytes.len() + piece.len())?;
+                memory.grow(piece.len())?;
                 bytes.extend_from_slice(&piece);
             }
             Ok::<_, Error>(())
@@ -135,24 +139,33 @@ impl Request {
         timeout(BODY_TIMEOUT, read).await.map_err(|_| cut())??;
         match self.header("content-encoding").map(str::to_ascii_lowercase).as_deref() {
             None | Some("" | "identity") => Ok(bytes),
-            Some(encoding) => tokio::task::block_in_place(|| unpacked(&bytes, encoding)),
+            Some(encoding) => {
+                let plain = tokio::task::block_in_place(|| unpacked(&bytes, encoding, memory))?;
+                memory.shrink(bytes.len());
+                Ok(plain)
+            }
         }
     }
 }
 
-fn unpacked(packed: &[u8], encoding: &str) -> Result<Vec<u8>> {
+fn unpacked(packed: &[u8], encoding: &str, memory: &mut Memory) -> Result<Vec<u8>> {
     let damaged = |error: &dyn std::fmt::Display| invalid(format!("the body is not valid {encoding}: {error}"));
     match encoding {
         "gzip" => {
-            let mut bytes = Vec::new();
-            MultiGzDecoder::new(packed)
-                .take(BODY_BYTES_MAX as u64 + 1)
-                .read_to_end(&mut bytes)
-                .map_err(|error| damaged(&error))?;
-            check_size(bytes.len()).map(|()| bytes)
+            let (mut decoder, mut bytes) = (MultiGzDecoder::new(packed), Vec::new());
+            loop {
+                memory.grow(STEP_BYTES)?;
+                let read = decoder.by_ref().take(STEP_BYTES as u64).read_to_end(&mut bytes);
+                check_size(bytes.len())?;
+                if read.map_err(|error| damaged(&error))? < STEP_BYTES {
+                    return Ok(bytes);
+                }
+            }
         }
         "snappy" => {
-            check_size(snap::raw::decompress_len(packed).map_err(|error| damaged(&error))?)?;
+            let bytes_count = snap::raw::decompress_len(packed).map_err(|error| damaged(&error))?;
+            check_size(bytes_count)?;
+            memory.grow(bytes_count)?;
             snap::raw::Decoder::new().decompress_vec(packed).map_err(|error| damaged(&error))
         }
         _ => Err(Error::new(

@@ -8,11 +8,13 @@
 //!   message.
 //! - After an error in an extended message nothing is answered until Sync.
 //! - Every error has passed through `SqlSession::fail` before the client learns of it.
+//! - A client whose write has committed gets its answer or `08007`, never the `57P01` that tells it to try again.
 
 use super::decoder::{Frame, Frontend, is_extended};
 use super::extended::Portals;
 use super::failure::{End, Failure};
 use super::interrupts::Interrupts;
+use super::large::Reservation;
 use super::report::{Gravity, error_response, notice_response, ready_for_query, row_description};
 use super::rows::{Format, Progress, RowSource};
 use super::wire::{Inlet, Outlet};
@@ -49,6 +51,8 @@ pub(super) struct Connection {
     pub(super) held: Option<usize>,
     /// Where, after how many flushes, the first statement of an implicit transaction was answered that is not committed.
     pub(super) promised: Option<(u64, usize)>,
+    /// Changes were committed since the last ReadyForQuery, as far as the session has been asked.
+    has_committed: bool,
 }
 
 /// What follows an answered message.
@@ -85,6 +89,7 @@ impl Connection {
             portals: Portals::default(),
             held: None,
             promised: None,
+            has_committed: false,
         }
     }
 
@@ -92,6 +97,9 @@ impl Connection {
     pub(super) async fn serve(mut self) -> (Outlet, End) {
         let end = match self.converse().await {
             Ok(never) => match never {},
+            Err(End::Fatal(error)) if error.code == SqlState::ADMIN_SHUTDOWN && self.has_committed() => {
+                End::after_commit(error)
+            }
             Err(end) => end,
         };
         self.take_promises_back();
@@ -105,8 +113,8 @@ impl Connection {
         self.ready().await?;
         let mut skip_to_sync = false;
         loop {
-            let frame = self.next_frame().await?;
-            let kind = frame.kind;
+            let mut frame = self.next_frame().await?;
+            let (kind, memory) = (frame.kind, frame.memory.take());
             match kind {
                 // What a client still sends after its COPY failed.
                 b'd' | b'c' | b'f' => continue,
@@ -117,7 +125,7 @@ impl Connection {
             }
             self.cancel = self.running.start();
             let answered = match Frontend::decode(frame) {
-                Ok(message) => self.answer(message).await,
+                Ok(message) => self.answer(message, memory).await,
                 Err(error) => Err(error.into()),
             };
             let answered = self.after_held(answered).await;
@@ -143,6 +151,10 @@ impl Connection {
 
     /// A client that asks for nothing is told at once what it is notified of, and is disconnected at its idle timeout.
     async fn next_frame(&mut self) -> Result<Frame, End> {
+        // Only the answer to this Sync tells the client of its commit.
+        if self.inlet.has_sync() && self.has_committed() {
+            return self.inlet.frame(self.message_bytes_max).await;
+        }
         let rests = self.rests.take();
         let is_idle = rests == Some(TransactionStatus::Idle);
         let timeout = rests.and_then(|_| self.sql_session.idle_timeout());
@@ -166,7 +178,13 @@ impl Connection {
         }
     }
 
-    async fn answer(&mut self, message: Frontend) -> Result<Then, Failure> {
+    fn has_committed(&mut self) -> bool {
+        self.has_committed |= self.sql_session.take_committed();
+        self.has_committed
+    }
+
+    /// `memory` is that of the message.
+    async fn answer(&mut self, message: Frontend, memory: Option<Reservation>) -> Result<Then, Failure> {
         // What a pipeline of one statement consists of; Execute looks for itself.
         let goes_on = matches!(
             message,
@@ -178,7 +196,7 @@ impl Connection {
         match message {
             Frontend::Query { sql } => self.simple_query(&sql).await.map(|()| Then::Ready),
             Frontend::Parse { name, sql, param_types } => self.parse(name, &sql, &param_types).await,
-            Frontend::Bind(bind) => self.bind(bind),
+            Frontend::Bind(bind) => self.bind(bind, memory),
             Frontend::Describe(target) => self.describe(&target),
             Frontend::Execute { portal, rows_max } => self.execute_portal(portal, rows_max).await,
             Frontend::Close(target) => self.close(&target),
@@ -389,6 +407,8 @@ impl Connection {
             self.feed_notifications()?;
         }
         self.outlet.feed(&ready_for_query(status))?;
+        self.sql_session.take_committed();
+        self.has_committed = false;
         self.flush().await
     }
 

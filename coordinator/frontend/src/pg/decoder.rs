@@ -4,6 +4,7 @@
 //! truncated body and replaces invalid UTF-8. Here a body is cut to its frame first, and a field that does not fit is
 //! `08P01`.
 
+use super::large::Reservation;
 use bytes::{Buf, Bytes};
 use proto::{Error, Result, SqlState};
 use types::utf8;
@@ -13,6 +14,16 @@ use types::utf8;
 pub(super) struct Frame {
     pub kind: u8,
     pub body: Bytes,
+    /// Of a large message. Whoever keeps the message's contents takes it.
+    pub memory: Option<Reservation>,
+    /// Why the body was not kept.
+    pub refusal: Option<Box<Error>>,
+}
+
+impl Frame {
+    pub(super) fn new(kind: u8, body: Bytes) -> Frame {
+        Frame { kind, body, memory: None, refusal: None }
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -80,8 +91,11 @@ pub(super) fn length_max(kind: u8, message_bytes_max: usize) -> Option<usize> {
 
 impl Frontend {
     /// # Errors
-    /// `08P01` for a body that does not have the form of its kind, `22021` for text that is not UTF-8.
+    /// `08P01` for a body that does not have the form of its kind, `22021` for text that is not UTF-8; the frame's refusal.
     pub(super) fn decode(frame: Frame) -> Result<Frontend> {
+        if let Some(refusal) = frame.refusal {
+            return Err(*refusal);
+        }
         let mut body = Body(frame.body);
         let message = match frame.kind {
             b'Q' => Frontend::Query { sql: body.text()? },
@@ -194,7 +208,7 @@ mod tests {
     use super::*;
 
     fn decode(kind: u8, body: &'static [u8]) -> Result<Frontend> {
-        Frontend::decode(Frame { kind, body: Bytes::from_static(body) })
+        Frontend::decode(Frame::new(kind, Bytes::from_static(body)))
     }
 
     #[test]
@@ -226,7 +240,7 @@ mod tests {
                 assert_eq!(error.code, SqlState::PROTOCOL_VIOLATION, "{} bytes of {}", end, kind as char);
             }
             let longer = [body, b"\0"].concat();
-            let frame = Frame { kind, body: Bytes::from(longer) };
+            let frame = Frame::new(kind, Bytes::from(longer));
             assert_eq!(Frontend::decode(frame).unwrap_err().code, SqlState::PROTOCOL_VIOLATION);
         }
     }
@@ -237,7 +251,7 @@ mod tests {
             let mut body = b"\0\0\0\0\0\x01".to_vec();
             body.extend_from_slice(&length.to_be_bytes());
             body.extend_from_slice(b"abcd\0\0");
-            let frame = Frame { kind: b'B', body: body.into() };
+            let frame = Frame::new(b'B', body.into());
             assert_eq!(Frontend::decode(frame).unwrap_err().code, SqlState::PROTOCOL_VIOLATION);
         }
     }

@@ -5,6 +5,7 @@ use super::connection::{Connection, Then};
 use super::decoder::{Bind, Target};
 use super::encode::read_param;
 use super::failure::Failure;
+use super::large::Reservation;
 use super::report::row_description;
 use super::rows::{Format, Progress, RowSource};
 use datafusion::scalar::ScalarValue;
@@ -26,6 +27,8 @@ pub(super) struct Portal {
     prepared: Prepared,
     formats: Vec<Format>,
     state: State,
+    /// Of its Bind message, until the portal has finished.
+    memory: Option<Reservation>,
 }
 
 enum State {
@@ -129,7 +132,7 @@ impl Connection {
         })
     }
 
-    pub(super) fn bind(&mut self, bind: Bind) -> Result<Then, Failure> {
+    pub(super) fn bind(&mut self, bind: Bind, memory: Option<Reservation>) -> Result<Then, Failure> {
         let prepared = self.statement(&bind.statement)?;
         let params = self.params(&bind, &prepared)?;
         let columns_count = prepared.columns.as_ref().map_or(0, |columns| columns.len());
@@ -146,7 +149,8 @@ impl Connection {
             }
         };
         let generation = self.sql_session.savepoint_generation();
-        self.portals.insert(bind.portal, Portal { generation, prepared, formats, state: State::Bound(params) })?;
+        let state = State::Bound(params);
+        self.portals.insert(bind.portal, Portal { generation, prepared, formats, state, memory })?;
         self.outlet.feed(&BindComplete::new())?;
         Ok(Then::Continue)
     }
@@ -204,12 +208,12 @@ impl Connection {
     }
 
     pub(super) async fn execute_portal(&mut self, name: String, rows_max: Option<u64>) -> Result<Then, Failure> {
-        let Some(Portal { generation, prepared, formats, state }) = self.portals.remove(&name) else {
+        let Some(Portal { generation, prepared, formats, state, memory }) = self.portals.remove(&name) else {
             return self.execute_cursor(&name, rows_max).await;
         };
         if prepared.statement.is_empty() {
             self.outlet.feed(&EmptyQueryResponse::new())?;
-            self.portals.insert(name, Portal { generation, prepared, formats, state })?;
+            self.portals.insert(name, Portal { generation, prepared, formats, state, memory })?;
             return Ok(Then::Continue);
         }
         // Then there is nothing to gather, and nothing before it that its commit would end too.
@@ -220,7 +224,8 @@ impl Connection {
         {
             let status = self.sql_session.transaction_status();
             self.complete(tag, status)?;
-            self.portals.insert(name, Portal { generation, prepared, formats, state: State::Finished(None) })?;
+            let state = State::Finished(None);
+            self.portals.insert(name, Portal { generation, prepared, formats, state, memory: None })?;
             if is_full {
                 self.release().await?;
             }
@@ -263,11 +268,12 @@ impl Connection {
                 State::Finished(is_select.then_some(tag))
             }
         };
+        let memory = memory.filter(|_| matches!(state, State::Suspended(_)));
         // COMMIT and ROLLBACK close all portals, this one among them.
         let status = self.sql_session.transaction_status();
         match status_before != TransactionStatus::Idle && status == TransactionStatus::Idle {
             true => self.portals.clear(),
-            false => self.portals.insert(name, Portal { generation, prepared, formats, state })?,
+            false => self.portals.insert(name, Portal { generation, prepared, formats, state, memory })?,
         }
         Ok(Then::Continue)
     }

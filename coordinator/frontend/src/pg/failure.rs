@@ -33,6 +33,12 @@ impl End {
     pub(super) fn shutdown() -> End {
         End::Fatal(Error::new(SqlState::ADMIN_SHUTDOWN, "terminating connection due to administrator command"))
     }
+
+    /// In the place of `error`, for a client that has not been answered since a commit of its changes began.
+    pub(super) fn after_commit(error: Error) -> End {
+        let error = Error::new(SqlState::TRANSACTION_RESOLUTION_UNKNOWN, error.message);
+        End::Fatal(error.detail("Changes of the last request may have been committed."))
+    }
 }
 
 impl From<Error> for Failure {

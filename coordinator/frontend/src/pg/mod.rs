@@ -13,6 +13,7 @@
 //! Invariants
 //! - Results are never collected: the stream is polled when the client has taken what was written.
 //! - No message is buffered before its kind and length are known to be acceptable; 32 KiB before authentication.
+//! - The memory of a `large` message is reserved before it is allocated, and until the message is answered or its portal has run.
 //! - An unknown role and a wrong password cost the same messages and give the same answer.
 
 mod connection;
@@ -23,6 +24,7 @@ mod encode;
 mod extended;
 mod failure;
 mod interrupts;
+mod large;
 mod negotiation;
 mod report;
 mod rows;

@@ -3,6 +3,7 @@
 
 use super::connection::Connection;
 use super::failure::End;
+use super::large::MessageMemory;
 use super::negotiation::{self, Met};
 use super::report::{Gravity, error_response};
 use super::startup::{self, Greeting, Opening};
@@ -31,6 +32,9 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The wait after the listener failed, which it does when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// How long a large message may stop arriving before it loses its memory.
+const MESSAGE_PAUSE_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Clone)]
 pub struct ServeOptions {
@@ -81,6 +85,8 @@ pub async fn serve(
         seats: Arc::new(Semaphore::new(options.connections_max)),
         flight_seats: Arc::new(Semaphore::new(options.connections_max)),
         arrivals: Arrivals::default(),
+        // At the least size, a role's share still holds the largest message.
+        message_memory: MessageMemory::new(proto::budget::share(4, 128 << 20..=2 << 30), MESSAGE_PAUSE_MAX),
         options,
     });
     let mut clients = JoinSet::new();
@@ -129,6 +135,7 @@ struct Server {
     flight_seats: Arc<Semaphore>,
     /// Each may make us hold about 48 KiB.
     arrivals: Arrivals,
+    message_memory: Arc<MessageMemory>,
 }
 
 impl Server {
@@ -226,22 +233,23 @@ impl Server {
     ) -> Result<Option<Arrived>, End> {
         let identified = self.identify(inlet, outlet, &origin);
         let identified = tokio::time::timeout(self.options.auth_timeout, identified).await;
-        let Some((greeting, seat)) = identified.map_err(|_| End::Gone)?? else {
+        let Some((greeting, role_oid, seat)) = identified.map_err(|_| End::Gone)?? else {
             return Ok(None);
         };
+        inlet.allowance = Some(self.message_memory.allowance(&greeting.user));
         let registration = self.options.cancels.register(greeting.secret_bytes, shutdown.clone());
         let (pid, secret) = (registration.pid, &registration.secret);
-        let sql_session = startup::welcome(outlet, &*self.front, greeting, origin, pid, secret).await?;
+        let sql_session = startup::welcome(outlet, &*self.front, greeting, role_oid, origin, pid, secret).await?;
         Ok(Some(Arrived { sql_session, registration, seat }))
     }
 
-    /// Who it is, proven; and a seat.
+    /// Who it is, proven, with its role's oid; and a seat.
     async fn identify(
         &self,
         inlet: &mut Inlet,
         outlet: &mut Outlet,
         origin: &Origin,
-    ) -> Result<Option<(Greeting, OwnedSemaphorePermit)>, End> {
+    ) -> Result<Option<(Greeting, Option<u32>, OwnedSemaphorePermit)>, End> {
         let greeting = match startup::open(inlet, outlet).await? {
             Opening::Session(greeting) => greeting,
             Opening::Cancel { pid, secret } => {
@@ -253,8 +261,9 @@ impl Server {
         let seat = Arc::clone(&self.seats)
             .try_acquire_owned()
             .map_err(|_| End::Fatal(Error::new(SqlState::TOO_MANY_CONNECTIONS, "sorry, too many clients already")))?;
-        startup::authenticate(inlet, outlet, &*self.front, &greeting, origin, &*self.options.rng).await?;
-        Ok(Some((greeting, seat)))
+        let role_oid =
+            startup::authenticate(inlet, outlet, &*self.front, &greeting, origin, &*self.options.rng).await?;
+        Ok(Some((greeting, role_oid, seat)))
     }
 }
 

@@ -13,6 +13,7 @@ use pgwire::messages::startup::{
 };
 use proto::tls::Origin;
 use proto::{Error, Rng, SqlState};
+use service::login::check_same_role;
 use service::scram;
 use service::scram::Exchange;
 use service::{Authentication, Connector, SqlSession, Startup, audit};
@@ -151,7 +152,7 @@ fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// Lets the client prove who it is. An unknown role costs it the same messages as a wrong password.
+/// Lets the client prove who it is. An unknown role costs it the same messages as a wrong password. Returns the role's oid.
 pub(super) async fn authenticate(
     inlet: &mut Inlet,
     outlet: &mut Outlet,
@@ -159,8 +160,9 @@ pub(super) async fn authenticate(
     greeting: &Greeting,
     origin: &Origin,
     rng: &dyn Rng,
-) -> Result<(), End> {
+) -> Result<Option<u32>, End> {
     front.refresh().await?;
+    let role_oid = front.role_oid(&greeting.user);
     match front.authentication(&greeting.user, &greeting.database, origin) {
         Authentication::Trust => {}
         Authentication::Refuse(error) => {
@@ -185,7 +187,7 @@ pub(super) async fn authenticate(
         }
     }
     outlet.feed(&AuthenticationMessage::Ok)?;
-    Ok(())
+    Ok(role_oid)
 }
 
 async fn sasl(
@@ -225,12 +227,14 @@ pub(super) async fn welcome(
     outlet: &mut Outlet,
     front: &dyn Connector,
     greeting: Greeting,
+    role_oid: Option<u32>,
     origin: Origin,
     pid: i32,
     secret: &[u8],
 ) -> Result<Box<dyn SqlSession>, End> {
     let Greeting { user, database, options, .. } = greeting;
-    let mut sql_session = front.connect(Startup { user, database, options, origin, pid }).await?;
+    let mut sql_session = front.connect(Startup { user: user.clone(), database, options, origin, pid }).await?;
+    check_same_role(front, &user, role_oid)?;
     for (name, value) in sql_session.take_parameter_changes() {
         outlet.feed(&ParameterStatus::new(name, value))?;
     }

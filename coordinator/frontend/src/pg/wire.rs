@@ -8,6 +8,7 @@
 
 use super::decoder::{Frame, length_max};
 use super::failure::End;
+use super::large::{Allowance, LargeMessage, SMALL_BYTES_MAX};
 use super::tcp::Tcp;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use pgwire::messages::Message;
@@ -31,6 +32,10 @@ pub(super) struct Inlet {
     input: BytesMut,
     /// Bytes of the current CopyData message not yet passed on.
     copy_left_bytes: usize,
+    /// The current message, if it is large and not yet complete.
+    large: Option<Box<LargeMessage>>,
+    /// `None` until the client has logged in. Its messages are small until then.
+    pub(super) allowance: Option<Allowance>,
     /// Whether nothing was read from the socket since the last Parse began.
     pub(super) is_pipelined: bool,
     /// `None` if the system has refused access to the options of the socket.
@@ -40,12 +45,29 @@ pub(super) struct Inlet {
 impl Inlet {
     /// Behind bytes that were read already.
     pub(super) fn new(socket: impl AsyncRead + Send + Unpin + 'static, input: BytesMut) -> Inlet {
-        Inlet { socket: Box::new(socket), input, copy_left_bytes: 0, is_pipelined: false, tcp: None }
+        Inlet {
+            socket: Box::new(socket),
+            input,
+            copy_left_bytes: 0,
+            large: None,
+            allowance: None,
+            is_pipelined: false,
+            tcp: None,
+        }
+    }
+
+    fn is_between_messages(&self) -> bool {
+        self.copy_left_bytes == 0 && self.large.is_none()
     }
 
     /// Whether a message of this kind has come behind the last one.
     pub(super) fn is_next(&self, kind: u8) -> bool {
-        self.copy_left_bytes == 0 && self.input.first() == Some(&kind)
+        self.is_between_messages() && self.input.first() == Some(&kind)
+    }
+
+    /// Whether all of a Sync has come behind the last message.
+    pub(super) fn has_sync(&self) -> bool {
+        self.is_between_messages() && self.input.starts_with(b"S\0\0\0\x04")
     }
 
     async fn fill(&mut self) -> Result<(), End> {
@@ -73,6 +95,9 @@ impl Inlet {
     pub(super) async fn frame(&mut self, message_bytes_max: usize) -> Result<Frame, End> {
         if self.copy_left_bytes > 0 {
             return self.copy_piece().await;
+        }
+        if self.large.is_some() {
+            return self.large_frame().await;
         }
         self.limited_frame(|kind| length_max(kind, message_bytes_max)).await
     }
@@ -106,16 +131,30 @@ impl Inlet {
             self.copy_left_bytes = length - 4;
             return self.copy_piece().await;
         }
+        if length > SMALL_BYTES_MAX
+            && let Some(allowance) = &self.allowance
+        {
+            self.large = Some(Box::new(LargeMessage::new(kind, length as u32 - 4, allowance)));
+            self.input.advance(5);
+            return self.large_frame().await;
+        }
         self.fill_to(1 + length).await?;
         self.input.advance(5);
-        Ok(Frame { kind, body: self.input.split_to(length - 4).freeze() })
+        Ok(Frame::new(kind, self.input.split_to(length - 4).freeze()))
+    }
+
+    async fn large_frame(&mut self) -> Result<Frame, End> {
+        let large = self.large.as_mut().expect("a large message has begun");
+        let frame = large.receive(&mut self.socket, &mut self.input).await?;
+        (self.large, self.is_pipelined) = (None, false);
+        Ok(frame)
     }
 
     async fn copy_piece(&mut self) -> Result<Frame, End> {
         self.fill_to(1).await?;
         let piece_bytes = self.copy_left_bytes.min(self.input.len()).min(COPY_PIECE_BYTES_MAX);
         self.copy_left_bytes -= piece_bytes;
-        Ok(Frame { kind: b'd', body: self.input.split_to(piece_bytes).freeze() })
+        Ok(Frame::new(b'd', self.input.split_to(piece_bytes).freeze()))
     }
 
     /// A packet of the start-up phase, which has a length but no kind; without its length.

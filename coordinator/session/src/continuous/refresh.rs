@@ -1,7 +1,7 @@
 //! A refresh: the dirty spans of a window get new partials, in steps, the newest first.
 
 use crate::Session;
-use crate::block::State;
+use crate::block::{Isolation, State};
 use crate::nodes::{FAILOVERS_MAX, may_fail_over};
 use crate::write::Start;
 use ddl::{Commits, Partials, Refresh};
@@ -57,6 +57,10 @@ impl Session {
     pub(crate) async fn refresh_aggregate(&mut self, mut refresh: Refresh, commits: Commits) -> Result<()> {
         let (mut slices, mut uncommitted, mut is_first) = (1, 0, true);
         let replaced = Replaced::by(&refresh);
+        if commits == Commits::AsItGoes {
+            // Each step has a snapshot of its own anyway, and must be able to run again.
+            self.block.characteristics.isolation = Isolation::ReadCommitted;
+        }
         while !refresh.window.is_empty() {
             let catalog = Partials::lock(self, &[refresh.view]).await?;
             let mut start = Start::of(self, catalog.partials_of(catalog.aggregate(refresh.view)?), false).await?;
@@ -65,7 +69,9 @@ impl Session {
                 match self.refresh_step(&mut refresh, replaced, slices).await {
                     Ok(added) => break added,
                     // A step has shown nobody a row, so it can run again on the replicas that are left.
-                    Err(error) if may_fail_over(&error) && self.may_look_anew() && failovers_count < FAILOVERS_MAX => {
+                    Err(error)
+                        if may_fail_over(&error) && self.block.reads_committed() && failovers_count < FAILOVERS_MAX =>
+                    {
                         failovers_count += 1;
                         Arc::clone(self.cluster()).nodes().probe().await;
                         start.again(self, Error { code: SqlState::SERIALIZATION_FAILURE, ..error }, false).await?;

@@ -4,7 +4,7 @@
 use crate::Session;
 use catalog::CatalogChange;
 use cluster::txn::locks::Mode;
-use ddl::{Commits, Partials, Refresh};
+use ddl::{Commits, Context, Partials, Refresh};
 use definitions::ChunkDef;
 use planner::Maintenance;
 use proto::{ChunkId, Result, TableId, TimeRanges};
@@ -42,6 +42,11 @@ impl Session {
         chunks: &[Arc<ChunkDef>],
         commits: Commits,
     ) -> Result<()> {
+        let (ids, times): (BTreeSet<_>, Vec<_>) = chunks.iter().map(|chunk| (chunk.id, chunk.time)).unzip();
+        let Some(end) = times.iter().map(|time| time.end()).max() else { return Ok(()) };
+        let mode = ddl::locks::of_dropping_chunks(&*self.catalog().await, table);
+        Context::lock(self, &[(table, mode)]).await?;
+        Context::look_anew(self).await?;
         let catalog = self.catalog().await;
         let source = catalog.aggregate_in(table).map_or(table, |own| own.view);
         let concerned = catalog
@@ -49,8 +54,6 @@ impl Session {
             .values()
             .filter(|other| [other.hypertable, other.source, other.view].contains(&source));
         let views = concerned.map(|aggregate| aggregate.view).collect::<Vec<_>>();
-        let (ids, times): (BTreeSet<_>, Vec<_>) = chunks.iter().map(|chunk| (chunk.id, chunk.time)).unzip();
-        let Some(end) = times.iter().map(|time| time.end()).max() else { return Ok(()) };
         // What was never refreshed may be too much for one transaction.
         let notices_count = self.notices.len();
         for aggregate in catalog.aggregates().values() {

@@ -38,7 +38,7 @@ impl Run<'_> {
         opened.sources.watch_volatile_reads(session, volatile_reads).await;
         let declared = Declared {
             name: name.clone(),
-            text: statement.text().into(),
+            text: statement.text(),
             made_us: session.server.clock.now_us(),
             columns: opened.columns.clone(),
             generation: session.block.savepoint_generation(),

@@ -22,7 +22,7 @@ use proto::{Error, Result};
 use service::{Outcome, OutputColumn, Prepared, Statement as Text};
 use std::sync::Arc;
 use syntax::ast;
-use syntax::parse::{Command, Parsed};
+use syntax::parse::{Command, Parsed, without_passwords};
 use tree::program::assigned;
 use tree::{Expr, ExprKind};
 use types::PgType;
@@ -99,8 +99,9 @@ impl Statement {
         answer(outcome, outputs, session.engine().memory("rows of a DO block"), kept_count).await
     }
 
-    pub(super) fn text(&self) -> &str {
-        &self.parsed.text
+    /// As monitoring shows it.
+    pub(super) fn text(&self) -> Arc<str> {
+        without_passwords(&self.parsed.text).into()
     }
 
     pub(super) fn writes(&self) -> bool {
@@ -207,7 +208,7 @@ async fn executed(
     values: Vec<ScalarValue>,
 ) -> Result<Outcome> {
     let prepared = Prepared {
-        statement: Text { text: parsed.text.as_str().into(), interruptible: true, body: None },
+        statement: Text { text: without_passwords(&parsed.text).into(), interruptible: true, body: None },
         params: typed.params.clone().into(),
         columns: typed.columns.clone().map(Arc::from),
         made_us: session.server.clock.now_us(),

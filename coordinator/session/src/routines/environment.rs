@@ -6,6 +6,7 @@ use super::Reading;
 use crate::Session;
 use crate::block::Ending;
 use crate::cursor::Opener;
+use crate::setting_statements::identified;
 use catalog::FunctionDef;
 use ddl::Commits;
 use proto::{Error, Result, SqlState, TableId};
@@ -34,7 +35,7 @@ impl Session {
     /// Returns `None` when `owner` is the current role already.
     ///
     /// # Errors
-    /// None for the name of a role.
+    /// `22023` if the owner has been dropped.
     pub(crate) async fn enter_owner(&mut self, owner: &str) -> Result<Option<Invoker>> {
         if owner == self.current_user() {
             return Ok(None);
@@ -42,7 +43,7 @@ impl Session {
         let catalog = self.catalog().await;
         let (was_definer, was_restricted) = (self.functions.is_definer, self.functions.is_restricted);
         let invoker = Invoker { variables: self.variables.clone(), was_definer, was_restricted };
-        self.variables.set("role", owner)?;
+        self.variables.set("role", &identified(&catalog, owner)?)?;
         self.note_superuser(&catalog);
         self.functions.is_definer = true;
         self.functions.is_restricted = true;

@@ -5,6 +5,8 @@
 //!
 //! All other constants are part of what a shape is found by. When a relation is not what it was, the shape is forgotten: a
 //! parameter might have another type.
+//!
+//! A statement with a password is never cached, because the text of a hit is both shown to others and parsed again if needed.
 
 mod exchange;
 
@@ -18,11 +20,12 @@ use lru::LruCache;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
 use service::OutputColumn;
+use std::borrow::Cow;
 use std::fmt;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Weak};
 use syntax::ast::Statement;
-use syntax::parse::{Command, Constant, Parsed, normalize, with_placeholders};
+use syntax::parse::{Command, Constant, Parsed, normalize, with_placeholders, without_passwords};
 use types::{PgType, TimeContext};
 
 /// Shapes that are remembered.
@@ -112,9 +115,9 @@ impl Default for StatementCache {
     }
 }
 
-/// `None` for what is not one statement with a plan.
+/// `None` for what is not one statement with a plan, and for a statement with a password.
 pub(super) fn look_up(session: &Session, sql: &str) -> Option<CacheKey> {
-    if sql.len() > TEXT_BYTES_MAX || !may_have_plan(sql) {
+    if sql.len() > TEXT_BYTES_MAX || !may_have_plan(sql) || matches!(without_passwords(sql), Cow::Owned(_)) {
         return None;
     }
     let user = session.current_user();

@@ -1,9 +1,8 @@
 //! Foreign keys at work. While a statement writes it is noted which keys its rows refer to, and which keys of its table went;
 //! at its end, or at the commit, each is looked for in the cluster's key cache, and else with one query (`key_lookups`).
 //!
-//! Who writes to a table holds a lock on it till the transaction ends. Who takes keys away waits for all of them, and both
-//! look at what is committed by then: so neither misses the other. A transaction whose snapshot is older looks again when
-//! it commits.
+//! A transaction that refers to a key and one that takes it away both lock it until they end, and then look at what is committed:
+//! so neither misses the other. A transaction whose snapshot is older looks again when it commits.
 
 use super::expressions::internal;
 use super::key_lookups::KeyRows;
@@ -16,8 +15,10 @@ use arrow::compute::kernels::cmp::distinct;
 use arrow::compute::{cast, filter, filter_record_batch, or};
 use arrow::error::ArrowError;
 use catalog::CatalogState;
-use cluster::txn::locks::Mode;
+use cluster::ingest::Addresses;
+use cluster::txn::locks::{KeyUse, Mode};
 use definitions::{ForeignKeyDef, ReferenceAction, TableDef};
+use futures::TryStreamExt;
 use pgcatalog::privileges::may_see_values;
 use proto::{ColumnId, Error, Result, SqlState};
 use std::collections::VecDeque;
@@ -26,6 +27,10 @@ use types::PgType;
 
 /// More keys bypass the key cache: one query for all of them costs little for each.
 const CACHED_KEYS_MAX: usize = 8192;
+/// From this cluster version on, every server locks the keys that it refers to.
+const KEY_LOCKS_VERSION: u32 = 24;
+/// How often a removal of keys waits for a transaction that changes a row which still refers to one.
+const WAITS_MAX: usize = 16;
 
 pub(super) fn columns_of(table: &TableDef, rows: &RecordBatch, wanted: &[ColumnId]) -> Result<Vec<ArrayRef>> {
     let column = |id: &ColumnId| {
@@ -112,7 +117,7 @@ pub(crate) async fn check_pending(session: &mut Session, at_commit: bool) -> Res
         }
         keys.follow_columns(&*session.catalog().await);
         match keys.event {
-            KeyEvent::Referred => check_referred(session, &keys).await?,
+            KeyEvent::Referred => check_referred(session, &keys, at_commit).await?,
             KeyEvent::Deleted | KeyEvent::Updated => Box::pin(react(session, &keys, at_commit)).await?,
         }
         if keys.has_partitions() {
@@ -134,8 +139,32 @@ async fn tables(session: &mut Session, keys: &Keys) -> Option<(Arc<TableDef>, Ar
     is_there.then_some((referring, referenced))
 }
 
-async fn check_referred(session: &mut Session, keys: &Keys) -> Result<()> {
-    session.refresh().await?;
+/// Returns whether it has taken a new lock.
+async fn lock_keys(session: &mut Session, keys: &Keys, usage: KeyUse) -> Result<bool> {
+    use PgType::{Date, Int2, Int4, Int8, Text, Uuid, Varchar};
+    let Some((referring, referenced)) = tables(session, keys).await else { return Ok(false) };
+    let key = &keys.key;
+    let has_one_text = |id: &ColumnId| {
+        let column = referenced.column_by_id(*id);
+        column.is_some_and(|column| matches!(column.ty, Int2 | Int4 | Int8 | Text | Varchar(_) | Uuid | Date))
+    };
+    let are_named = key.referenced.iter().all(has_one_text) && compares_stored_values(key, &referring, &referenced);
+    let named = (keys.rows.in_memory().filter(|_| are_named), key.columns.len());
+    let (transaction, limit) = (session.transaction(), session.lock_timeout());
+    transaction.lock().await.lock_referenced(key.references, named, usage, limit).await
+}
+
+/// Takes a new snapshot, where the isolation level or the commit allows it.
+async fn look_anew(session: &mut Session, at_commit: bool) -> Result<()> {
+    match at_commit {
+        true => session.transaction().lock().await.refresh_for_commit(),
+        false => session.refresh().await,
+    }
+}
+
+async fn check_referred(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()> {
+    let is_newly_locked = lock_keys(session, keys, KeyUse::Refer).await?;
+    look_anew(session, at_commit && is_newly_locked).await?;
     let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
     let (key, transaction) = (&keys.key, session.transaction());
     let is_cached = keys.rows.rows_count() <= CACHED_KEYS_MAX && compares_stored_values(key, &referring, &referenced);
@@ -219,11 +248,11 @@ async fn shown_key(session: &mut Session, table: &TableDef, keys: &KeyRows) -> R
 /// What becomes of rows that refer to keys which are gone.
 async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()> {
     let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
-    session.lock_table(&referring, Mode::ShareRowExclusive, true).await?;
-    match at_commit {
-        true => session.transaction().lock().await.refresh_for_commit()?,
-        false => session.refresh().await?,
-    }
+    let has_key_locks = session.cluster.catalog().cluster_version() >= KEY_LOCKS_VERSION;
+    let mode = if has_key_locks { Mode::RowExclusive } else { Mode::ShareRowExclusive };
+    session.lock_table(&referring, mode, true).await?;
+    lock_keys(session, keys, KeyUse::Remove).await?;
+    look_anew(session, at_commit).await?;
     let key = &keys.key;
     let has_new_keys = keys.event == KeyEvent::Updated && key.on_update == ReferenceAction::Cascade && !keys.deferred;
     let columns = key.referenced.repeat(1 + usize::from(has_new_keys));
@@ -243,8 +272,7 @@ async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()
         // The rows were added after the transaction's snapshot, and the key may have changed several times since.
         ReferenceAction::Cascade if keys.deferred => {
             let left = gone.present_in(session, &referring, &key.columns).await?;
-            let text = "could not serialize access due to concurrent update";
-            return left.map_or(Ok(()), |_| Err(Error::new(SqlState::SERIALIZATION_FAILURE, text)));
+            return left.map_or(Ok(()), |_| Err(concurrent_update()));
         }
         ReferenceAction::Cascade => return change_referring(session, &referring, key, &gone, Change::SetNewKey).await,
         ReferenceAction::SetNull => return change_referring(session, &referring, key, &gone, Change::SetNull).await,
@@ -258,7 +286,7 @@ async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()
             }
         }
     }
-    let Some(left) = gone.present_in(session, &referring, &key.columns).await? else { return Ok(()) };
+    let Some(left) = still_referred(session, &gone, &referring, key, at_commit).await? else { return Ok(()) };
     let (name, other) = (&referenced.name, &referring.name);
     let shown = shown_key(session, &referenced, &left).await?;
     let constraint = format!("violates foreign key constraint \"{}\" on table \"{other}\"", key.name);
@@ -266,4 +294,39 @@ async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()
     let detail = format!("{shown} is still referenced from table \"{other}\".");
     let error = Error::new(SqlState::FOREIGN_KEY_VIOLATION, text).detail(detail).constraint(&key.name);
     Err(error.of_table(&referring.schema, other, None))
+}
+
+/// Those of the keys that rows refer to. A row counts only once no open transaction is deleting or updating it.
+async fn still_referred(
+    session: &mut Session,
+    gone: &KeyRows,
+    referring: &Arc<TableDef>,
+    key: &ForeignKeyDef,
+    at_commit: bool,
+) -> Result<Option<KeyRows>> {
+    for _ in 0..WAITS_MAX {
+        let Some(left) = gone.present_in(session, referring, &key.columns).await? else { return Ok(None) };
+        let mut rows = left.rows_in(session, referring, &key.columns).await?;
+        let mut first = None;
+        while first.is_none()
+            && let Some(batch) = rows.try_next().await?
+        {
+            first = Some(batch).filter(|batch| batch.num_rows() > 0);
+        }
+        drop(rows);
+        let Some(first) = first else { return Ok(Some(left)) };
+        let addresses = Addresses::of(&first)?;
+        if session.transaction().lock().await.outlast_removers(referring, &addresses).await? {
+            return Ok(Some(left));
+        }
+        if !at_commit && session.block.characteristics.isolation != Isolation::ReadCommitted {
+            return Err(concurrent_update());
+        }
+        look_anew(session, at_commit).await?;
+    }
+    gone.present_in(session, referring, &key.columns).await
+}
+
+pub(super) fn concurrent_update() -> Error {
+    Error::new(SqlState::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
 }

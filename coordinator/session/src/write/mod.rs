@@ -147,7 +147,12 @@ async fn run_as(
     };
     let mut renewed = None;
     if let Some(statement) = statement {
+        let checked = session.catalog().await;
         renew(session, statement, plan, &mut renewed).await?;
+        // The previous holder of the table's lock may have revoked something.
+        if !Arc::ptr_eq(&checked, &session.catalog().await) {
+            renewed.as_ref().unwrap_or(plan).target().check_rights(session).await?;
+        }
     }
     let mut start = Start::from_here(session, renewed.as_ref().unwrap_or(plan).never_races()).await?;
     session.begin_alone(renewed.as_ref().unwrap_or(plan)).await;
@@ -190,6 +195,8 @@ async fn run_as(
                 }
                 return outcome(session, plan, params, rows_count, returned).await;
             }
+            // The whole WITH runs again.
+            Err(error) if session.parts.is_running() => return Err(error),
             Err(error) => {
                 session.pending_keys.lock().forget_statement();
                 session.fired.lock().clear();

@@ -1,7 +1,11 @@
-//! A statement that lost a race runs again. It has told the client nothing yet: what it wrote is taken back, and it sees what
-//! others have committed meanwhile, as each statement does at READ COMMITTED.
+//! A statement that lost a race runs again, as a whole and only at READ COMMITTED. It has told the client nothing yet. What it
+//! wrote, set, announced and noticed is rolled back, and it sees what others have committed meanwhile.
+//!
+//! At the higher levels the transaction may have acted on its snapshot, so the statement fails with `40001`. Only after a deadlock
+//! does it run again there too, on the same snapshot.
 
 use crate::Session;
+use crate::block::StatementStart;
 use cluster::txn::Savepoint;
 use cluster::txn::locks::Mode;
 use definitions::TableDef;
@@ -24,6 +28,8 @@ const PATIENT_AFTER: u32 = 3;
 pub struct Start {
     /// `None`: it cannot be taken back alone.
     place: Option<Savepoint>,
+    block: StatementStart,
+    notices_count: usize,
     races: u32,
     /// The latest races in a row that ended with a duplicate key.
     duplicates: u32,
@@ -52,16 +58,22 @@ impl Start {
         Start::from_here(session, false).await
     }
 
-    /// Of a statement that has its locks.
-    pub(super) async fn from_here(session: &mut Session, unseen: bool) -> Result<Start> {
+    /// Of a statement that has its locks. A part of a WITH never runs again alone.
+    ///
+    /// # Errors
+    /// Of rows still on their way to the nodes.
+    pub async fn from_here(session: &mut Session, unseen: bool) -> Result<Start> {
+        session.block.has_read_rows = true;
         let transaction = session.transaction();
         let mut transaction = transaction.lock().await;
         let place = match transaction.has_changes() {
-            true if unseen => return Ok(Start { place: None, races: 0, duplicates: 0, deadlocks: 0 }),
-            true => transaction.savepoint().await?,
-            false => Savepoint::START,
+            _ if session.parts.is_running() => None,
+            true if unseen => None,
+            true => Some(transaction.savepoint().await?),
+            false => Some(Savepoint::START),
         };
-        Ok(Start { place: Some(place), races: 0, duplicates: 0, deadlocks: 0 })
+        let (block, notices_count) = (session.block.statement_start(&session.variables), session.notices.len());
+        Ok(Start { place, block, notices_count, races: 0, duplicates: 0, deadlocks: 0 })
     }
 
     /// Takes back what the statement did, when another run may end otherwise than with this error.
@@ -72,11 +84,11 @@ impl Start {
         if session.cluster.has_ended() {
             return Err(error);
         }
-        let may_look_anew = session.may_look_anew();
+        let reads_committed = session.block.reads_committed();
         let lost = match error.code {
-            SqlState::SERIALIZATION_FAILURE => may_look_anew && self.races < RACES_MAX,
+            SqlState::SERIALIZATION_FAILURE => reads_committed && self.races < RACES_MAX,
             SqlState::UNIQUE_VIOLATION | SqlState::EXCLUSION_VIOLATION => {
-                upserts && may_look_anew && self.duplicates < DUPLICATES_MAX
+                upserts && reads_committed && self.duplicates < DUPLICATES_MAX
             }
             SqlState::DEADLOCK_DETECTED if self.place == Some(Savepoint::START) => self.deadlocks < OWN_DEADLOCKS_MAX,
             SqlState::DEADLOCK_DETECTED => self.deadlocks < DEADLOCKS_MAX,
@@ -90,11 +102,13 @@ impl Start {
         }
         let transaction = session.transaction();
         transaction.lock().await.rollback_to(place).await?;
+        session.block.restart_statement(&self.block, &mut session.variables);
+        session.notices.truncate(self.notices_count);
         let tries = self.races + self.deadlocks;
         if tries > PATIENT_AFTER {
             tokio::time::sleep(Duration::from_millis(1 << (tries - PATIENT_AFTER).min(5))).await;
         }
-        match may_look_anew {
+        match reads_committed {
             true => transaction.lock().await.refresh(),
             false => Ok(()),
         }

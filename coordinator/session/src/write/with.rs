@@ -1,10 +1,10 @@
 //! `WITH gone AS (DELETE … RETURNING *) INSERT …`. The binder splits such a statement into parts. They run one after another, each
-//! with the rows of those before it. All read the data as it was when the statement began.
+//! with the rows of those before it. All read the data as it was when the statement began. If one loses a race, all run again.
 
 use super::expressions::{internal, schema_of};
 use lowering::fitted_array;
 
-use super::{Basis, WritePlan};
+use super::{Basis, Start, WritePlan, foreign_keys};
 use crate::query::{self, QueryPlan};
 use crate::relations::LocalRelations;
 use crate::routines::Reading;
@@ -12,10 +12,11 @@ use crate::{Session, write};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use binder::{Environment, Part, Variables, bind_parts};
 use cluster::txn::locks::Mode;
+use cluster::txn::{Snapshot, Transaction};
 use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
 use planner::{Bindable, ForClient, Relation, TextForm};
-use proto::{Error, Result, SqlState};
+use proto::{CommitSeq, Error, Result, SqlState};
 use resources::Spool;
 use service::{Outcome, OutputColumn};
 use std::sync::Arc;
@@ -32,11 +33,25 @@ pub(crate) struct WithParts {
     rows: LocalRelations,
     /// Until all are done nobody looks for foreign keys.
     is_running: bool,
+    /// What all parts read, although a trigger or a function renews the transaction's snapshot. With it, the catalog's `rewritten`.
+    snapshot: Option<(Arc<Snapshot>, CommitSeq)>,
 }
 
 impl WithParts {
     pub fn is_running(&self) -> bool {
         self.is_running
+    }
+
+    /// The snapshot that a query is to read.
+    ///
+    /// # Errors
+    /// `40001` if the transaction's catalog has chunks whose rows the snapshot of the parts would miss.
+    pub fn snapshot(&self, transaction: &Transaction) -> Result<Arc<Snapshot>> {
+        match &self.snapshot {
+            None => Ok(Arc::clone(transaction.snapshot())),
+            Some((snapshot, rewritten)) if transaction.catalog().rewritten() <= *rewritten => Ok(Arc::clone(snapshot)),
+            Some(_) => Err(Error::new(SqlState::SERIALIZATION_FAILURE, "a table was rewritten during the statement")),
+        }
     }
 
     /// Relations of a query, with the rows of the parts before it.
@@ -88,10 +103,14 @@ impl WithPlan {
         }
     }
 
+    fn writes(&self) -> impl Iterator<Item = &WritePlan> {
+        self.parts.iter().filter_map(|(part, _)| part.writing())
+    }
+
     /// Locks the tables that it writes to, and tells whether the plan is good for them as they are then.
     async fn lock(&self, session: &mut Session) -> Result<bool> {
         let mut is_current = true;
-        for plan in self.parts.iter().filter_map(|(part, _)| part.writing()) {
+        for plan in self.writes() {
             session.lock_for_rows(plan.table(), Mode::RowExclusive).await?;
             is_current &= write::is_unchanged(&*session.catalog().await, plan.table());
         }
@@ -173,19 +192,34 @@ pub(crate) async fn run(
     params: &[ScalarValue],
 ) -> Result<Outcome> {
     session.forget_alone();
-    let renewed = renewed(session, statement, prepared).await?;
-    let plan = renewed.as_ref().unwrap_or(prepared);
-    let before = Reading::AsOf(session.snapshot().await?.1);
-    let reading = std::mem::replace(&mut session.functions.reading, before);
-    let own = WithParts { is_running: true, ..WithParts::default() };
-    let outer = std::mem::replace(&mut session.parts, own);
+    let mut current = renewed(session, statement, prepared).await?;
+    let mut start = Start::from_here(session, false).await?;
+    loop {
+        let plan = current.as_ref().unwrap_or(prepared);
+        let error = match attempt(session, plan, params).await {
+            Ok(outcome) => return Box::pin(write::run_deferred_checks(session, false)).await.map(|()| outcome),
+            Err(error) => error,
+        };
+        session.pending_keys.lock().forget_statement();
+        session.fired.lock().clear();
+        let may_have_raced = plan.writes().any(|part| part.may_have_raced(&error));
+        let blamed = |error| plan.writes().fold(error, |error, part| part.blamed(error));
+        start.again(session, error, may_have_raced).await.map_err(blamed)?;
+        current = renewed(session, statement, prepared).await?;
+    }
+}
+
+async fn attempt(session: &mut Session, plan: &WithPlan, params: &[ScalarValue]) -> Result<Outcome> {
+    let (snapshot, own) = session.snapshot().await?;
+    let snapshot = Some((snapshot, session.catalog().await.rewritten()));
+    let reading = std::mem::replace(&mut session.functions.reading, Reading::AsOf(own));
+    let outer = std::mem::replace(&mut session.parts, WithParts { is_running: true, snapshot, rows: Vec::new() });
     let outcome = run_parts(session, plan, params).await;
     (session.parts, session.functions.reading) = (outer, reading);
     // Nobody else has the rows of the parts.
     session.source = None;
     let outcome = outcome?;
-    Box::pin(write::run_deferred_checks(session, false)).await?;
-    Ok(outcome)
+    Box::pin(foreign_keys::check_pending(session, false)).await.map(|()| outcome)
 }
 
 /// Locks the tables. `None`: `prepared` is still good.
@@ -207,12 +241,8 @@ async fn renewed(session: &mut Session, statement: &Statement, prepared: &WithPl
 }
 
 async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue]) -> Result<Outcome> {
-    // A part that runs again forgets its keys and triggers, and only those.
-    let mut noted = Vec::new();
     for (part, columns) in &plan.parts[..plan.parts.len() - 1] {
         let outcome = run_one(session, part, params).await?;
-        let fired = std::mem::take(&mut *session.fired.lock());
-        noted.push((session.pending_keys.lock().take_noted(), fired));
         let (schema, context, mut rows) = (schema_of(columns), session.times()?, session.spool());
         if let Outcome::Rows { mut stream, .. } = outcome {
             while let Some(batch) = stream.next().await.transpose()? {
@@ -226,12 +256,7 @@ async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue
         }
         session.parts.add(columns, rows);
     }
-    let outcome = run_one(session, plan.last(), params).await?;
-    for (keys, fired) in noted.into_iter().rev() {
-        session.pending_keys.lock().put_back(keys);
-        session.fired.lock().put_back(fired);
-    }
-    Ok(outcome)
+    run_one(session, plan.last(), params).await
 }
 
 async fn run_one(session: &mut Session, part: &PartPlan, params: &[ScalarValue]) -> Result<Outcome> {

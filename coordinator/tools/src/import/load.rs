@@ -1,9 +1,10 @@
 //! Rows on their way to the server: read once more, converted and copied by several connections at once, each part in a
 //! transaction that also notes the part. Who begins again after an interruption leaves out what is noted.
 
+use super::notes::{Notes, WHOLE};
 use super::plan::Plan;
 use super::record::Record;
-use super::table::{NOTES, Table, WHOLE};
+use super::table::Table;
 use crate::client::Login;
 use anyhow::{Context, anyhow, bail};
 use futures::SinkExt;
@@ -49,16 +50,22 @@ struct Part {
 ///
 /// # Errors
 /// Of the first row that the server does not take, with its line. What was loaded before stays, and is not loaded twice.
-pub async fn load(plan: Plan, table: &Table, login: &Login, connections: usize, again: bool) -> anyhow::Result<u64> {
+pub async fn load(
+    plan: Plan,
+    table: &Table,
+    notes: &Notes,
+    login: &Login,
+    connections: usize,
+    again: bool,
+) -> anyhow::Result<u64> {
     let client = connect(login).await?;
-    client.batch_execute(NOTES).await.map_err(|error| server_error(&error))?;
     let (contents, target) = (plan.source.contents.digest.clone(), table.sql());
     if again {
-        let forget = "DELETE FROM seriatim_imports WHERE contents = $1 AND target = $2";
-        client.execute(forget, &[&contents, &target]).await.map_err(|error| server_error(&error))?;
+        let forget = format!("DELETE FROM {} WHERE contents = $1 AND target = $2", notes.name);
+        client.execute(&forget, &[&contents, &target]).await.map_err(|error| server_error(&error))?;
     }
-    let noted = "SELECT part FROM seriatim_imports WHERE contents = $1 AND target = $2";
-    let noted = client.query(noted, &[&contents, &target]).await.map_err(|error| server_error(&error))?;
+    let noted = format!("SELECT part FROM {} WHERE contents = $1 AND target = $2", notes.name);
+    let noted = client.query(&noted, &[&contents, &target]).await.map_err(|error| server_error(&error))?;
     let noted = noted.iter().map(|row| row.get(0)).collect::<BTreeSet<i64>>();
     if noted.contains(&WHOLE) {
         return Ok(0);
@@ -74,11 +81,11 @@ pub async fn load(plan: Plan, table: &Table, login: &Login, connections: usize, 
     for _ in 0..connections {
         let (plan, done, receiver) = (Arc::clone(&plan), Arc::clone(&done), Arc::clone(&receiver));
         let client = connect(login).await?;
-        let (statement, target) = (table.copy_statement(&plan), target.clone());
+        let (statement, note, target) = (table.copy_statement(&plan), notes.insert(), target.clone());
         loaders.spawn(async move {
             loop {
                 let Some(part) = receiver.lock().await.recv().await else { return Ok(()) };
-                copy(&client, &plan, &statement, &target, &part).await?;
+                copy(&client, &plan, &statement, &note, &target, &part).await?;
                 done.fetch_add(part.rows.len() as u64, Ordering::Relaxed);
             }
         });
@@ -106,9 +113,9 @@ pub async fn load(plan: Plan, table: &Table, login: &Login, connections: usize, 
         print_progress("\r\u{1b}[K");
     }
     reader.await.context("the reader stopped")??;
-    let whole = "INSERT INTO seriatim_imports (contents, target, part, rows) VALUES ($1, $2, $3, $4)";
+    let whole = notes.insert();
     let rows = i64::try_from(plan.rows).unwrap_or(i64::MAX);
-    client.execute(whole, &[&contents, &target, &WHOLE, &rows]).await.map_err(|error| server_error(&error))?;
+    client.execute(&whole, &[&contents, &target, &WHOLE, &rows]).await.map_err(|error| server_error(&error))?;
     Ok(done.load(Ordering::Relaxed))
 }
 
@@ -129,7 +136,14 @@ fn read(plan: &Plan, noted: &BTreeSet<i64>, sender: &mpsc::Sender<Part>) -> anyh
     Ok(())
 }
 
-async fn copy(client: &Client, plan: &Plan, statement: &str, target: &str, part: &Part) -> anyhow::Result<()> {
+async fn copy(
+    client: &Client,
+    plan: &Plan,
+    statement: &str,
+    note: &str,
+    target: &str,
+    part: &Part,
+) -> anyhow::Result<()> {
     let (file, contents, mut text) = (&plan.source.label, &plan.source.contents.digest, String::new());
     part.rows.iter().try_for_each(|row| write_row(plan, row, &mut text))?;
     let copied = async {
@@ -138,7 +152,6 @@ async fn copy(client: &Client, plan: &Plan, statement: &str, target: &str, part:
         let mut sink = pin!(sink);
         sink.send(bytes::Bytes::from(text)).await?;
         sink.finish().await?;
-        let note = "INSERT INTO seriatim_imports (contents, target, part, rows) VALUES ($1, $2, $3, $4)";
         client.execute(note, &[&contents, &target, &part.number, &(part.rows.len() as i64)]).await?;
         client.batch_execute("COMMIT").await
     };

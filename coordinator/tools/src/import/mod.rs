@@ -4,7 +4,8 @@
 //! `source` finds the tables in a file, and `encoding` reads them as text. `layout` and `text_rows` find the rows of delimited
 //! text, `objects` those of JSON and `parquet` those of Parquet, each as a `record`. A `profile` of all values decides what a
 //! `column` is, with the help of `names`, `number` and `time`. `plan` does all that for one file, and `report` says the result.
-//! `table` defines the target and `load` fills it; `upload` prepares both for the console. `database` copies another server's.
+//! `table` defines the target, `load` fills it and `notes` records that; `upload` prepares all three for the console. `database`
+//! copies another server's.
 
 mod column;
 mod database;
@@ -12,6 +13,7 @@ mod encoding;
 mod layout;
 mod load;
 mod names;
+mod notes;
 mod number;
 mod objects;
 mod options;
@@ -28,11 +30,13 @@ mod text_rows;
 mod time;
 pub mod upload;
 
+pub use notes::notes_query;
 pub use table::Table;
 
 use crate::client::Login;
 use anyhow::{Context, bail};
 use load::server_error;
+use notes::Notes;
 use options::ReadOptions;
 use plan::Plan;
 use source::{Source, has_table_ending};
@@ -105,13 +109,19 @@ pub async fn run(mut args: Import) -> anyhow::Result<()> {
         bail!("there is no table \"{name}\"; --create makes it");
     }
     let mut plans = plans(&args).await?;
+    let notes = Notes::open(&client, Some(&table)).await?;
+    say(&notes.remark());
     if is_new {
-        let definition = block_in_place(|| table.definition(&mut plans, &args.read))?;
+        let definition = block_in_place(|| table.definition(&mut plans, &args.read, &notes))?;
         client.batch_execute(&definition).await.map_err(|error| server_error(&error))?;
     } else {
         plans.iter().try_for_each(|plan| table::check_columns(plan, &args.read.existing))?;
+        for plan in plans.iter().filter(|_| !args.again) {
+            let checked = client.batch_execute(&notes.guard(&plan.source.contents.digest, &table)).await;
+            checked.map_err(|error| server_error(&error)).with_context(|| plan.source.label.clone())?;
+        }
     }
-    let loaded = load_all(plans, &table, &args).await;
+    let loaded = load_all(plans, &table, &notes, &args).await;
     if loaded.is_err()
         && is_new
         && let Err(error) = drop_if_empty(&client, &table).await
@@ -138,11 +148,11 @@ async fn plans(args: &Import) -> anyhow::Result<Vec<Plan>> {
     Ok(plans)
 }
 
-async fn load_all(plans: Vec<Plan>, table: &Table, args: &Import) -> anyhow::Result<()> {
+async fn load_all(plans: Vec<Plan>, table: &Table, notes: &Notes, args: &Import) -> anyhow::Result<()> {
     let connections = args.connections.or_else(|| std::thread::available_parallelism().ok()).map_or(2, usize::from);
     for plan in plans {
         let (name, rows) = (plan.source.label.clone(), plan.rows);
-        match load::load(plan, table, &args.login, connections, args.again).await? {
+        match load::load(plan, table, notes, &args.login, connections, args.again).await? {
             0 if rows > 0 => say(&format!("{name}: was loaded before; --again loads it once more\n")),
             loaded => say(&format!("{name}: {loaded} rows loaded\n")),
         }

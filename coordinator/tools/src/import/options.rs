@@ -66,7 +66,7 @@ pub struct ReadOptions {
     pub(super) null: Vec<String>,
 
     /// Gives a column a type of SQL, as in `serial_number=text`
-    #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = assignment)]
+    #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = column_type)]
     pub(super) types: Vec<(String, String)>,
 
     /// Takes this column as text, whatever it looks like
@@ -171,4 +171,47 @@ fn assignment(text: &str) -> anyhow::Result<(String, String)> {
     let (column, value) =
         text.rsplit_once('=').filter(|(_, value)| !value.is_empty()).context("it has the form COLUMN=VALUE")?;
     Ok((column.trim().to_owned(), value.trim().to_owned()))
+}
+
+/// The type becomes part of a `CREATE TABLE`.
+fn column_type(text: &str) -> anyhow::Result<(String, String)> {
+    let (column, ty) = assignment(text)?;
+    if !is_type(&ty) {
+        bail!("it takes only a type, such as integer, numeric(8, 2) or text[]");
+    }
+    Ok((column, ty))
+}
+
+/// Whether the text has the form of a type: a name, and after it only modifiers, brackets and the further words of SQL's types.
+fn is_type(text: &str) -> bool {
+    const WORDS: &str =
+        "array char character day hour minute month precision second time to varying with without year zone";
+    // Each quoted name becomes one letter.
+    let unquoted = text.split('"').step_by(2).collect::<Vec<_>>().join("q");
+    let (head, rest) = unquoted.split_once('(').unwrap_or((unquoted.as_str(), "0)"));
+    let Some((modifiers, tail)) = rest.split_once(')') else { return false };
+    let mut words =
+        [head, tail].into_iter().flat_map(|part| part.split([' ', '[', ']'])).filter(|word| !word.is_empty());
+    text.matches('"').count().is_multiple_of(2)
+        && modifiers.split(',').all(|number| number.trim().parse::<i32>().is_ok())
+        && words.next().is_some_and(|name| name.chars().all(|c| c.is_alphanumeric() || c == '_' || c == '.'))
+        && words
+            .all(|word| word.parse::<u32>().is_ok() || WORDS.split(' ').any(|known| known.eq_ignore_ascii_case(word)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_type;
+
+    #[test]
+    fn a_type_is_only_a_type() {
+        for ty in ["int", "numeric(8, -2)", "timestamp(3) WITH time zone", "double precision[3][]", r#"s."a;""b""#] {
+            assert!(is_type(ty), "{ty}");
+        }
+        for text in
+            ["int); DROP TABLE t; --", "int, b int", "int DEFAULT f(1)", "int --", "numeric(1); END", "\"a", "f(g(1))"]
+        {
+            assert!(!is_type(text), "{text}");
+        }
+    }
 }

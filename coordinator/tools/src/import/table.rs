@@ -1,15 +1,11 @@
-//! The table that the rows go to: its name, its definition if it is new, and the notes of what was loaded into it.
+//! The table that the rows go to: its name, and its definition if it is new.
 
+use super::notes::Notes;
 use super::options::ReadOptions;
 use super::plan::Plan;
 use super::time::moment::DAY_US;
 use anyhow::bail;
 
-/// Where the parts are noted that were loaded.
-pub const NOTES: &str = "CREATE TABLE IF NOT EXISTS seriatim_imports (contents text, target text, part bigint, rows bigint, \
-     loaded_at timestamptz DEFAULT now(), PRIMARY KEY (contents, target, part))";
-/// The part that says that all others are there.
-pub const WHOLE: i64 = -1;
 /// Decades of daily values get longer chunks than a week: about this many, unless each has `CHUNK_ROWS` rows.
 const SMALL_CHUNKS_MAX: u64 = 50;
 const CHUNK_ROWS: u64 = 100_000;
@@ -52,15 +48,19 @@ impl Table {
         )
     }
 
-    /// The statements that make it for these files. A file whose column gets a wider type is read again as that. Blocks.
-    pub(super) fn definition(&self, plans: &mut [Plan], options: &ReadOptions) -> anyhow::Result<String> {
+    /// The statements that make it for these files. A file whose column gets a wider type is read again as that. The notes
+    /// must exist by then. Blocks.
+    pub(super) fn definition(
+        &self,
+        plans: &mut [Plan],
+        options: &ReadOptions,
+        notes: &Notes,
+    ) -> anyhow::Result<String> {
         let (columns, table) = (widest(plans), self.sql());
         let items = columns.iter().map(|(name, ty)| format!("{} {ty}", quoted(name))).collect::<Vec<_>>().join(", ");
         // An earlier table of this name has left its notes.
-        let mut sql = format!(
-            "CREATE TABLE {table} ({items}); {NOTES}; DELETE FROM seriatim_imports WHERE target = {}",
-            literal(&table)
-        );
+        let mut sql =
+            format!("CREATE TABLE {table} ({items}); DELETE FROM {} WHERE target = {}", notes.name, literal(&table));
         let has_it = |plan: &Plan, time: &str| {
             plan.columns
                 .iter()
@@ -70,7 +70,7 @@ impl Table {
         if let Some(time) = times.find(|time| plans.iter().all(|plan| plan.rows == 0 || has_it(plan, time))) {
             let (table, days) = (literal(&table), chunk_days(plans, time));
             sql += &format!(
-                "; SELECT create_hypertable({table}, {}, chunk_time_interval => interval '{days} days')",
+                "; SELECT pg_catalog.create_hypertable({table}, {}, chunk_time_interval => interval '{days} days')",
                 literal(time)
             );
         }

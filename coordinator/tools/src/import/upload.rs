@@ -2,10 +2,11 @@
 //! connects to anything. The two share a folder: `REQUEST` and `FILE` go in, and `PREPARED` and the rows come out.
 
 use super::load::write_row;
+use super::notes::{Notes, WHOLE};
 use super::options::ReadOptions;
 use super::plan::Plan;
 use super::source::Source;
-use super::table::{NOTES, Table, WHOLE, check_columns, existing_columns, literal};
+use super::table::{Table, check_columns, existing_columns, literal};
 use anyhow::{Context, anyhow, ensure};
 use clap::Parser;
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,8 @@ pub struct Request {
     pub flags: String,
     /// The result of `Table::columns_query`.
     pub existing: Vec<String>,
+    /// The result of `notes_query`.
+    pub notes: Vec<String>,
     pub is_preview: bool,
 }
 
@@ -87,11 +90,13 @@ fn prepare(dir: &Path, request: &Request) -> anyhow::Result<Prepared> {
     };
     let (table, sources) = (Table::named(&request.table)?, Source::all_in(&dir.join(FILE), &request.name, &options)?);
     let mut plans = sources.into_iter().map(|source| Plan::of(source, &options)).collect::<anyhow::Result<Vec<_>>>()?;
-    let report = plans.iter().map(Plan::described).collect();
-    let mut setup = match options.existing.is_empty() {
-        true => table.definition(&mut plans, &options)?,
-        false => plans.iter().try_for_each(|plan| check_columns(plan, &options.existing)).map(|()| NOTES.to_owned())?,
-    };
+    let notes = Notes::chosen(&request.notes)?;
+    let report = plans.iter().map(Plan::described).chain([notes.remark()]).collect();
+    let mut setup = Vec::from_iter(notes.definition());
+    match options.existing.is_empty() {
+        true => setup.push(table.definition(&mut plans, &options, &notes)?),
+        false => plans.iter().try_for_each(|plan| check_columns(plan, &options.existing))?,
+    }
     let (mut loads, mut bytes) = (Vec::new(), 0);
     for (place, plan) in plans.iter().enumerate().filter(|_| !request.is_preview) {
         let (mut file, mut line) = (BufWriter::new(File::create(dir.join(place.to_string()))?), String::new());
@@ -108,14 +113,16 @@ fn prepare(dir: &Path, request: &Request) -> anyhow::Result<Prepared> {
         }
         file.flush()?;
         let (contents, target) = (literal(&plan.source.contents.digest), literal(&table.sql()));
-        let noted = format!("FROM seriatim_imports WHERE contents = {contents} AND target = {target}");
+        let noted = format!("FROM {} WHERE contents = {contents} AND target = {target}", notes.name);
         if flags.again {
-            setup += &format!("; DELETE {noted}");
+            setup.push(format!("DELETE {noted}"));
+        } else if !options.existing.is_empty() {
+            setup.push(notes.guard(&plan.source.contents.digest, &table));
         }
         let claim = format!(
-            "INSERT INTO seriatim_imports (contents, target, part, rows) SELECT {contents}, {target}, {WHOLE}, {} \
+            "INSERT INTO {} (contents, target, part, rows) SELECT {contents}, {target}, {WHOLE}, {} \
              WHERE NOT EXISTS (SELECT 1 {noted}) RETURNING part",
-            plan.rows
+            notes.name, plan.rows
         );
         loads.push((claim, table.copy_statement(plan)));
     }
@@ -125,7 +132,7 @@ fn prepare(dir: &Path, request: &Request) -> anyhow::Result<Prepared> {
         *value = value.chars().take(PREVIEW_CHARS_MAX).chain(['…']).collect();
     }
     let columns = first.columns.iter().map(|column| (column.name.clone(), column.sql_type.clone())).collect();
-    Ok(Prepared { report, columns, rows, setup, loads })
+    Ok(Prepared { report, columns, rows, setup: setup.join("; "), loads })
 }
 
 /// Splits at spaces outside of quotes.

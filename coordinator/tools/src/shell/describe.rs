@@ -42,7 +42,8 @@ const COLUMNS: &str = r#"SELECT a.attname AS "Column", pg_catalog.format_type(a.
 
 impl Shell {
     pub(super) async fn describe(&mut self, name: &str) -> anyhow::Result<()> {
-        let found = self.connection.rows(&format!("SELECT pg_catalog.to_regclass({})::oid", literal(name))).await?;
+        let found =
+            self.connection.rows(&format!("SELECT pg_catalog.to_regclass({})::pg_catalog.oid", literal(name))).await?;
         let oid = found
             .concat()
             .pop()

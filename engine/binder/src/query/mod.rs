@@ -1,11 +1,12 @@
 //! Queries. This file has their bodies, VALUES and limits. `select` has the clauses of a SELECT, with `from`, `functions`
 //! (in FROM), `grouping` and `ordering`; `sets` has set operations, and `with` the named queries, with SEARCH and
-//! CYCLE in `traversal`.
+//! CYCLE in `traversal`. `locks` has FOR UPDATE and FOR SHARE.
 
 mod added_column;
 mod from;
 mod functions;
 mod grouping;
+mod locks;
 mod ordering;
 mod populated;
 mod quoted_label;
@@ -25,6 +26,7 @@ use types::PgType;
 
 pub use added_column::add_grouped_column;
 pub(crate) use from::Item;
+pub(crate) use locks::{row_locks, unlockable};
 pub(crate) use with::{NamedQuery, mentions};
 
 impl Binder<'_> {
@@ -48,7 +50,11 @@ impl Binder<'_> {
 
     /// A query whose untyped result columns wait for the other side of a set operation.
     pub(crate) fn open_query(&mut self, written: &ast::Query) -> Result<Query> {
-        self.with_scope(written.with.as_ref(), |binder| binder.after_with(written))
+        self.with_scope(written.with.as_ref(), |binder| {
+            let mut query = binder.after_with(written)?;
+            binder.add_locks(&mut query, &written.locks);
+            Ok(query)
+        })
     }
 
     fn after_with(&mut self, written: &ast::Query) -> Result<Query> {

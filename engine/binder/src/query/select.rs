@@ -62,6 +62,7 @@ impl Binder<'_> {
             sets,
             outputs: outputs.all,
             distinct,
+            locks: Vec::new(),
         };
         self.group(&mut select, groups)?;
         if let Some(from) = &mut select.from {

@@ -9,7 +9,7 @@ use sqlparser::ast::{self, CteAsMaterialized, LimitClause, SetExpr};
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 use syntax::Traversal;
-use tree::{Column, Cte, CteRef, FromItem, Query, Rows, Select, SetOperation, SetOperator};
+use tree::{Column, Cte, CteRef, FromItem, LockWait, Query, Rows, Select, SetOperation, SetOperator};
 use types::PgType;
 
 /// A query of a WITH, as those who read it see it.
@@ -46,7 +46,10 @@ impl Binder<'_> {
         let mut query = bind(self)?;
         for ((cte, named), written) in ctes.iter_mut().zip(self.ctes.drain(first..)).zip(ordered) {
             let is_materialized = written.materialized == Some(CteAsMaterialized::Materialized);
-            cte.shared = named.uses_count > 1 && (is_materialized || !named.is_repeatable);
+            // No condition of a reader may narrow the rows that it locks. But the rows that SKIP LOCKED takes are kept from other
+            // workers, so a reader's limit must stop it.
+            let locks_rows = named.uses_count > 0 && cte.query.locks().iter().any(|lock| lock.wait != LockWait::Skip);
+            cte.shared = locks_rows || (named.uses_count > 1 && (is_materialized || !named.is_repeatable));
         }
         query.with.splice(..0, ctes);
         Ok(query)

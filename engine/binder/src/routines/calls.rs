@@ -12,7 +12,10 @@ use crate::{Binder, BoundQuery, Environment, Variables, bind_expression};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast;
 use std::sync::Arc;
-use tree::signatures::{CallForm, Chosen, Overload, Passed, Unresolved, functions, is_of_extension, resolve_call};
+use tree::signatures::{
+    CallForm, Chosen, Overload, Passed, Unresolved, functions, is_administrative, is_of_extension, resolve_call,
+    resolve_function,
+};
 use tree::{Body, Call, Expr, ExprKind, Function, Query, Select, Volatility};
 use types::PgType;
 
@@ -119,10 +122,19 @@ impl Binder<'_> {
     pub(crate) fn chosen_routine(&self, written: &ast::ObjectName, given: &[Given]) -> Result<Option<Choice>> {
         let (schema, name) = self.qualified(parts(written))?;
         let has_builtins = schema.as_deref().is_some_and(|schema| FUNCTION_SCHEMAS.contains(&schema));
-        let found = match self.environment.catalog.routines(schema.as_deref(), &name) {
+        let mut found = match self.environment.catalog.routines(schema.as_deref(), &name) {
             Err(error) if has_builtins && error.code == SqlState::INVALID_SCHEMA_NAME => return Ok(None),
             found => found?,
         };
+        let form = CallForm { variadic: is_variadic(given), ..CallForm::default() };
+        // Superusers call `create_hypertable` and its relatives with untyped literals, which any overload with `text` fits better.
+        if !found.is_empty()
+            && (schema.is_none() || has_builtins)
+            && is_administrative(&name)
+            && !matches!(resolve_function(&name, &signature_arguments(given), form), Err(Unresolved::NoMatch))
+        {
+            found.retain(|(_, routine)| !self.environment.catalog.would_escalate(routine.oid));
+        }
         if found.is_empty() {
             return Ok(None);
         }
@@ -131,7 +143,6 @@ impl Binder<'_> {
             Overload::new(parameters, own.is_variadic, *rank)
         };
         let builtins = if schema.is_none() { functions(&name) } else { &[] };
-        let form = CallForm { variadic: is_variadic(given), ..CallForm::default() };
         let overloads = found.iter().map(overload).collect::<Vec<_>>();
         let mut chosen = resolve_call(builtins, &overloads, &signature_arguments(given), form);
         // A user's function hides that of an extension with the same parameters.

@@ -16,6 +16,7 @@ use types::PgType;
 
 pub use calls::{bind_call_with, bind_default, bind_procedure_call};
 pub use inline::{inline, inline_expression};
+pub(crate) use substitute::Ids;
 
 /// Everything about a routine that a plan may depend on.
 #[derive(Debug, Clone, PartialEq)]

@@ -48,6 +48,9 @@ impl Facts {
 
     fn note_query(&mut self, query: &Query) {
         self.has_query = true;
+        if !query.locks().is_empty() {
+            (self.is_volatile, self.calls_host, self.calls_session, self.has_effects) = (true, true, true, true);
+        }
         query.set_calls().into_iter().for_each(|set| self.note_call(&set.call));
     }
 
@@ -63,7 +66,7 @@ impl Facts {
 
 /// The ids that a statement has not used.
 #[derive(Default)]
-pub(super) struct Ids {
+pub(crate) struct Ids {
     columns_count: u32,
     ctes_count: u32,
 }
@@ -83,6 +86,14 @@ impl Ids {
     fn next(&mut self) -> ColumnRef {
         self.columns_count += 1;
         ColumnRef(self.columns_count - 1)
+    }
+
+    pub fn column(&mut self, name: &str, ty: PgType) -> Column {
+        Column { id: self.next(), name: name.to_owned(), ty }
+    }
+
+    pub fn column_like(&mut self, other: &Column) -> Column {
+        self.column(&other.name, other.ty.clone())
     }
 
     /// A copy of a query that reads nothing around it.
@@ -113,8 +124,8 @@ impl Ids {
         Query::new(Body::Select(Box::new(Select { from, filter, outputs, ..Select::default() })), columns)
     }
 
-    fn filtered(&mut self, query: Query, filter: Option<Expr>) -> Query {
-        let columns = query.columns.iter().map(|own| Column { id: self.next(), ..own.clone() }).collect::<Vec<_>>();
+    pub fn filtered(&mut self, query: Query, filter: Option<Expr>) -> Query {
+        let columns = query.columns.iter().map(|own| self.column_like(own)).collect::<Vec<_>>();
         let values = columns.iter().map(Column::read).collect();
         let source = Source { name: "subquery".to_owned(), rows: Rows::Query(query), columns, presence: None };
         self.select(values, Some(FromItem::Source(Box::new(source))), filter)

@@ -1,21 +1,19 @@
-//! SELECT … FOR UPDATE and FOR SHARE. The tables in the query's own FROM become targets, as do those below its updatable views, and
-//! the query also gives the addresses of their rows. What other views and sub-queries read is not locked.
+//! The usual SELECT … FOR UPDATE or FOR SHARE: an outermost query that locks rows of tables and simple views. These become targets,
+//! and the query also gives the addresses of their rows, so that the session can lock them in batches and a cursor can change them.
+//! All other queries take their locks as `crate::locking` has it.
 
 use super::target::Writable;
-use crate::names::parts;
-use crate::query::selection;
+use crate::locking::limit_before_locks;
+use crate::query::{row_locks, selection};
 use crate::scope::Role;
 use crate::{Binder, BoundQuery, Environment, errors};
-use proto::{Error, Result, SqlState, TableId};
-use sqlparser::ast::{self, LockClause, LockType, NonBlock, SetExpr};
-use tree::signatures::resolve_operator;
+use proto::{Error, Result, SqlState};
+use sqlparser::ast;
 use tree::{
-    Body, Call, Column, Constant, Distinct, Expr, ExprKind, Query, RelationName, Right, Rows, Select, Source, Target,
+    Body, Column, Constant, Expr, ExprKind, LockStrength, LockWait, Query, RelationName, Right, RowLock, Rows, Select,
+    Source, Target,
 };
 use types::PgType;
-
-/// So many locked rows are passed over in the search for free ones.
-const SKIPPED_ROWS_MAX: i64 = 1000;
 
 /// The errors of a view that cannot be written through.
 const NOT_UPDATABLE: [SqlState; 2] = [SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, SqlState::WRONG_OBJECT_TYPE];
@@ -25,15 +23,7 @@ pub struct BoundLocking {
     /// Behind the columns that were asked for come three for each target: the address of its row.
     pub query: BoundQuery,
     pub targets: Vec<(Target, LockStrength)>,
-    /// The views whose rows are not locked. They take the same privilege as those whose rows are.
-    pub unlocked: Vec<TableId>,
     pub waiting: Waiting,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LockStrength {
-    Share,
-    Update,
 }
 
 /// What happens at a row that another transaction holds.
@@ -55,7 +45,7 @@ pub enum RowsCount {
     Parameter(usize),
 }
 
-/// There may be no targets: the query then locks nothing.
+/// `None`: it is not of the usual kind, and is to be bound as any other query.
 ///
 /// # Errors
 /// `0A000` for a query whose rows are not rows of tables; those of [`bind_query`](crate::bind_query).
@@ -63,92 +53,77 @@ pub fn bind_locking(
     written: &ast::Query,
     parameters: &[Option<PgType>],
     environment: &Environment,
-) -> Result<BoundLocking> {
-    let [first, ..] = &written.locks[..] else { return Err(Error::internal("the query locks nothing")) };
-    if !matches!(*written.body, SetExpr::Select(_)) {
-        return Err(refused(first, "UNION/INTERSECT/EXCEPT"));
-    }
+) -> Result<Option<BoundLocking>> {
     let mut binder = Binder::new(environment, parameters);
     let mut query = binder.query(written)?;
-    let mut unlocked = Vec::new();
-    let targets = binder.locked_tables(&mut query, &written.locks, &mut unlocked)?;
-    let waiting = match first.nonblock.filter(|_| !targets.is_empty()) {
-        None => Waiting::Wait,
-        Some(NonBlock::Nowait) => Waiting::NoWait,
-        Some(NonBlock::SkipLocked) => skipping(&mut query)?,
+    let locks = match row_locks(&query, &written.locks) {
+        // An aggregate over rows that are no table's has nothing to lock.
+        Err(_) if has_only_aggregates(&query) && !reads_table(&query, environment) => return Ok(None),
+        locks => locks?,
     };
-    Ok(BoundLocking { query: binder.finish(query, parameters.len())?, targets, unlocked, waiting })
+    let Some(wait) = locks.first().map(|first| first.wait).filter(|wait| locks.iter().all(|it| it.wait == *wait))
+    else {
+        return Ok(None);
+    };
+    if query.locks() != locks {
+        return Ok(None);
+    }
+    let waiting = match wait {
+        LockWait::Wait => Some(Waiting::Wait),
+        LockWait::Fail => Some(Waiting::NoWait),
+        LockWait::Skip => skipping(&mut query)?,
+    };
+    let (Some(waiting), Some(targets)) = (waiting, binder.locked_tables(&mut query, &locks)?) else { return Ok(None) };
+    Ok(Some(BoundLocking { query: binder.finish(query, parameters.len())?, targets, waiting }))
+}
+
+fn has_only_aggregates(query: &Query) -> bool {
+    crate::query::unlockable(query) == Some("aggregate functions")
+}
+
+fn reads_table(query: &Query, environment: &Environment) -> bool {
+    let is_table = |name| matches!(environment.catalog.writable(name), Ok(Some(Writable::Table(_))));
+    query.sources().into_iter().any(|source| matches!(&source.rows, Rows::Relation(name) if is_table(name)))
 }
 
 impl Binder<'_> {
-    fn locked_tables(
-        &mut self,
-        query: &mut Query,
-        locks: &[LockClause],
-        unlocked: &mut Vec<TableId>,
-    ) -> Result<Vec<(Target, LockStrength)>> {
-        let locked_name = |lock: &LockClause| lock.of.as_ref().and_then(|name| parts(name).pop());
-        for (lock, name) in locks.iter().filter_map(|lock| Some((lock, locked_name(lock)?))) {
-            if query.sources().iter().all(|source| source.name != name) {
-                let message = format!("relation \"{name}\" in FOR {} clause not found in FROM clause", lock.lock_type);
-                return Err(errors::undefined_table(message));
-            }
-        }
+    /// `None` unless each locked source is a table or a simple view.
+    fn locked_tables(&mut self, query: &mut Query, locks: &[RowLock]) -> Result<Option<Vec<(Target, LockStrength)>>> {
         let (catalog, mut targets, mut addresses) = (self.environment.catalog, Vec::new(), Vec::new());
-        for source in query.sources_mut() {
-            let applying = locks.iter().filter(|lock| locked_name(lock).is_none_or(|name| name == source.name));
-            let strength = match applying.map(|lock| lock.lock_type == LockType::Share).min() {
-                None => continue,
-                Some(true) => LockStrength::Share,
-                Some(false) => LockStrength::Update,
-            };
+        for lock in locks {
+            let source = query.sources_mut().swap_remove(lock.source);
             let found = match &source.rows {
-                Rows::Relation(RelationName::AsOf { .. }) => {
-                    return Err(
-                        Error::unsupported("locking rows of the past").hint("Name the other tables in FOR UPDATE OF.")
-                    );
-                }
-                Rows::Relation(RelationName::WithCtid(_)) => {
-                    return Err(Error::unsupported("tableoid or ctid in a query that locks rows")
-                        .hint("Select the key instead, or change the rows through a cursor with WHERE CURRENT OF."));
-                }
+                Rows::Relation(RelationName::WithCtid(_)) => None,
                 Rows::Relation(name) if catalog.stored_relation(name).is_some() || catalog.is_chunk(name) => {
                     catalog.writable(name)?
                 }
                 _ => None,
             };
-            let Some(found) = found else { continue };
-            let view = if let Writable::View { id, .. } = found { Some(id) } else { None };
-            let target = match (self.found_target(found, source.name.clone(), "UPDATE"), view) {
-                (Ok(mut target), None) => {
+            let Some(found) = found else { return Ok(None) };
+            let is_view = matches!(found, Writable::View { .. });
+            let target = match self.found_target(found, source.name.clone(), "UPDATE") {
+                Ok(mut target) if !is_view => {
                     target.bound.columns.clone_from(&source.columns);
                     source.columns.extend(target.bound.address.iter().cloned());
                     source.rows = Rows::Relation(RelationName::Target(target.table.id));
                     target
                 }
-                (Ok(target), Some(_)) if !target.is_barrier => {
+                Ok(target) if !target.is_barrier => {
                     self.read_through(source, &target);
                     target
                 }
-                (Err(error), _) if view.is_none() || !NOT_UPDATABLE.contains(&error.code) => return Err(error),
-                _ => {
-                    unlocked.extend(view);
-                    continue;
-                }
+                Err(error) if !is_view || !NOT_UPDATABLE.contains(&error.code) => return Err(error),
+                _ => return Ok(None),
             };
             // All targets of one table are one relation, under one role's policies.
             let is_rival = |(other, _): &(super::target::Target, _)| {
                 other.table.id == target.table.id && other.bound.views.last() != target.bound.views.last()
             };
             if targets.iter().any(is_rival) {
-                return Err(Error::unsupported(format!(
-                    "locking rows of \"{}\" through several relations",
-                    target.table.name
-                ))
-                .hint("Name only one of them, as in FOR UPDATE OF name."));
+                return Ok(None);
             }
             addresses.extend_from_slice(&source.columns[source.columns.len() - target.bound.address.len()..]);
-            targets.push((target, strength));
+            targets.push((target, lock.strength));
         }
         for (target, _) in &mut targets {
             target.bound.needs.extend([(Right::Update, Vec::new()), (Right::Select, Vec::new())]);
@@ -158,19 +133,13 @@ impl Binder<'_> {
         let Body::Select(select) = &mut query.body else {
             return Err(Error::internal("a SELECT was bound as something else"));
         };
-        match &select.grouping {
-            _ if select.distinct != Distinct::No => return Err(refused(&locks[0], "DISTINCT clause")),
-            Some(groups) if !groups.keys.is_empty() => return Err(refused(&locks[0], "GROUP BY clause")),
-            _ if select.having.is_some() => return Err(refused(&locks[0], "HAVING clause")),
-            Some(_) if !targets.is_empty() => return Err(refused(&locks[0], "aggregate functions")),
-            _ => {}
-        }
+        select.locks.clear();
         for part in addresses {
             let output = self.computed(&part.name, part.read());
             query.columns.push(output.column.clone());
             select.outputs.insert(query.columns.len() - 1, output);
         }
-        Ok(targets.into_iter().map(|(target, strength)| (target.bound, strength)).collect())
+        Ok(Some(targets.into_iter().map(|(target, strength)| (target.bound, strength)).collect()))
     }
 
     /// Puts the query over a view's table in the place of the view, with the addresses as further columns.
@@ -187,47 +156,24 @@ impl Binder<'_> {
     }
 }
 
-/// Takes the OFFSET out of the query, and raises its LIMIT.
-fn skipping(query: &mut Query) -> Result<Waiting> {
+/// Takes the OFFSET out of the query, and raises its LIMIT. `None` if one of them is computed.
+fn skipping(query: &mut Query) -> Result<Option<Waiting>> {
     if query.with_ties {
         return Err(errors::syntax("SKIP LOCKED and WITH TIES options cannot be used together"));
     }
-    let (limit, offset) = (rows_count(query.limit.as_ref())?, rows_count(query.offset.as_ref())?);
-    let (mut known, mut parameters) = (SKIPPED_ROWS_MAX, Vec::new());
-    for (count, expr) in [(limit, query.limit.take()), (offset, query.offset.take())] {
-        match count {
-            RowsCount::Absent => {}
-            RowsCount::Known(count) => known = known.saturating_add(count.max(0)),
-            RowsCount::Parameter(_) => parameters.extend(expr),
-        }
-    }
-    if limit != RowsCount::Absent {
-        let plus = resolve_operator("+", &[&PgType::Int8, &PgType::Int8]).expect("integers can be added").function;
-        let sum = |sum, count| {
-            Expr::new(
-                PgType::Int8,
-                ExprKind::Call(Call { function: plus.into(), args: vec![count, sum], variadic: false }),
-            )
-        };
-        query.limit = Some(parameters.into_iter().fold(Expr::integer(PgType::Int8, known), sum));
-    }
-    Ok(Waiting::Skip { limit, offset })
+    let counts = rows_count(query.limit.as_ref()).zip(rows_count(query.offset.as_ref()));
+    query.limit = limit_before_locks(query.limit.as_ref(), query.offset.take().as_ref(), true);
+    Ok(counts.map(|(limit, offset)| Waiting::Skip { limit, offset }))
 }
 
-fn rows_count(expr: Option<&Expr>) -> Result<RowsCount> {
+fn rows_count(expr: Option<&Expr>) -> Option<RowsCount> {
     match expr.map(|expr| &expr.kind) {
-        None | Some(ExprKind::Constant(Constant::Null)) => Ok(RowsCount::Absent),
-        Some(ExprKind::Constant(Constant::Integer(count))) => Ok(RowsCount::Known(*count)),
-        Some(ExprKind::Parameter(at)) => Ok(RowsCount::Parameter(*at)),
+        None | Some(ExprKind::Constant(Constant::Null)) => Some(RowsCount::Absent),
+        Some(ExprKind::Constant(Constant::Integer(count))) => Some(RowsCount::Known(*count)),
+        Some(ExprKind::Parameter(at)) => Some(RowsCount::Parameter(*at)),
         Some(ExprKind::Cast(count, _)) if matches!(count.ty, PgType::Int2 | PgType::Int4 | PgType::Int8) => {
             rows_count(Some(count))
         }
-        Some(_) => Err(Error::unsupported("SKIP LOCKED with a computed LIMIT or OFFSET")
-            .hint("Compute the number first, and pass it as a constant or a parameter.")),
+        Some(_) => None,
     }
-}
-
-fn refused(lock: &LockClause, with: &str) -> Error {
-    errors::not_allowed(format!("FOR {} is not allowed with {with}", lock.lock_type))
-        .hint("Lock the rows with a plain SELECT first, and then run this query in the same transaction.")
 }

@@ -21,7 +21,7 @@ mod with;
 pub use assign::is_default;
 pub use copy::bind_copy_condition;
 pub use insert::bare_values;
-pub use locking::{BoundLocking, LockStrength, RowsCount, Waiting, bind_locking};
+pub use locking::{BoundLocking, RowsCount, Waiting, bind_locking};
 pub use target::{Generation, Table, TableColumn, TableKey, Writable, column_positions};
 pub use view::View;
 pub use with::{Part, bind_parts, writes_in_with};

@@ -45,6 +45,8 @@ pub struct Resolved {
     /// As `proto::Changed::deleted`.
     pub deleted: Bytes,
     pub wants_identity: bool,
+    /// The address of the row that made DO NOTHING do nothing. The change is to be declined if another transaction removes that row.
+    pub met: Option<ChunkWrite>,
 }
 
 struct Compiled {
@@ -91,10 +93,16 @@ impl Resolver {
             return Some(resolved);
         };
         let old = &found.columns()[..width];
+        let removal = || Some(write(WriteKind::Delete, encode_body(&found.project(&[width, width + 1]).ok()?).ok()?));
         if evaluate(&compiled.condition, old)?.iter().any(|outcome| truth(outcome) != Some(true)) {
+            if program.inserts {
+                // DO UPDATE must lock the row on all replicas, which is left to its query.
+                program.set.as_ref().filter(|set| set.is_empty())?;
+                resolved.met = Some(removal()?);
+            }
             return Some(resolved);
         }
-        resolved.writes.push(write(WriteKind::Delete, encode_body(&found.project(&[width, width + 1]).ok()?).ok()?));
+        resolved.writes.push(removal()?);
         let Some(set) = &program.set else {
             let deleted = if request.wants_deleted { compiled.body(old)? } else { Bytes::new() };
             return Some(Resolved { deleted, ..resolved });

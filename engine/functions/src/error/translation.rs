@@ -145,6 +145,12 @@ fn of_text(text: &str) -> Error {
         return Error::unsupported("comparing arrays with different numbers of dimensions")
             .hint("Cast both arrays to text.");
     }
+    // DataFusion checks the conditions of an as-of join whenever a rule has rewritten them.
+    if text.trim_start_matches("Error during planning: ").starts_with("ASOF ") {
+        return Error::unsupported("a volatile or constant expression in the conditions of an ASOF JOIN")
+            .detail(first_line(text))
+            .hint("Compute it in a MATERIALIZED query of WITH, and join on that column.");
+    }
     if let Some((_, code, message)) = SAID.iter().find(|(said, ..)| text.contains(said)) {
         return new(SqlState::parse(code), (*message).to_owned());
     }

@@ -150,7 +150,11 @@ fn texts(call: &Call, text: fn(Vec<JsonValue>) -> Option<JsonValue>) -> Result<A
     let mut output = Output::new(call);
     each(call, false, |found| {
         let value = found.map(Found::into_values).transpose().map_err(raise)?.and_then(text);
-        output.append_option(value.map(|value| value.to_string()))
+        match value {
+            Some(value) => output.append_printed(&value)?,
+            None => output.null(),
+        }
+        Ok(())
     })?;
     output.texts()
 }
@@ -172,7 +176,7 @@ fn list(call: &Call) -> Result<ArrayRef> {
         nulls.append(found.is_some());
         let values = found.map(Found::into_values).transpose().map_err(raise)?.unwrap_or_default();
         lengths.push(values.len());
-        values.iter().try_for_each(|value| elements.append_option(Some(value.to_string())))
+        values.iter().try_for_each(|value| elements.append_printed(value))
     })?;
     let offsets = OffsetBuffer::from_lengths(lengths);
     Ok(Arc::new(ListArray::new(Arc::clone(field), offsets, elements.texts()?, nulls.finish())))

@@ -7,6 +7,8 @@ use arrow::array::{ArrayBuilder, ArrayRef, ListBuilder, StringBuilder};
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
+use proto::budget::{Charge, PATTERNS};
+use std::ops::Range;
 use std::sync::Arc;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -34,11 +36,26 @@ fn list_builder<T: ArrayBuilder>(values: T, element: DataType) -> ListBuilder<T>
     ListBuilder::new(values).with_field(Arc::new(Field::new("item", element, true)))
 }
 
+/// Groups may overlap, so together they can be many times as long as the text.
+fn append_groups(
+    groups: &[Option<Range<usize>>],
+    text: &str,
+    out: &mut StringBuilder,
+    memory: &mut Charge,
+) -> Result<()> {
+    for group in groups {
+        let part = group.clone().map(|range| &text[range]);
+        memory.grow(size_of::<i32>() + part.map_or(0, str::len)).map_err(raise)?;
+        out.append_option(part);
+    }
+    Ok(())
+}
+
 /// The groups of the first match, or all of it where there are no groups; NULL without a match.
 fn first(call: &Call) -> Result<ArrayRef> {
     let mut rows = Rows::new(call)?;
     let texts = Arc::clone(&rows.arrays[0]);
-    let mut results = list_builder(StringBuilder::new(), TEXT);
+    let (mut results, mut memory) = (list_builder(StringBuilder::new(), TEXT), PATTERNS.empty_charge());
     for row in 0..call.rows {
         if rows.has_null(row) {
             results.append_null();
@@ -53,9 +70,7 @@ fn first(call: &Call) -> Result<ArrayRef> {
         match regex.find(text, 0, steps).map_err(raise)? {
             None => results.append_null(),
             Some(groups) => {
-                for group in &groups[regex.groups_count().min(1)..] {
-                    results.values().append_option(group.clone().map(|range| &text[range]));
-                }
+                append_groups(&groups[regex.groups_count().min(1)..], text, results.values(), &mut memory)?;
                 results.append(true);
             }
         }
@@ -68,15 +83,14 @@ fn all(call: &Call) -> Result<ArrayRef> {
     let mut rows = Rows::new(call)?;
     let texts = Arc::clone(&rows.arrays[0]);
     let mut results = list_builder(list_builder(StringBuilder::new(), TEXT), list_of(TEXT));
+    let mut memory = PATTERNS.empty_charge();
     for row in 0..call.rows {
         if !rows.has_null(row) {
             let (text, flags) = (text_at(&texts, row).unwrap_or(""), rows.text(2, row).to_owned());
             let found = rows.regex(row, &flags)?;
             let first = found.0.groups_count().min(1);
             each_match(found, text, 0, |groups| {
-                for group in &groups[first..] {
-                    results.values().values().append_option(group.clone().map(|range| &text[range]));
-                }
+                append_groups(&groups[first..], text, results.values().values(), &mut memory)?;
                 results.values().append(true);
                 Ok(flags.contains('g'))
             })?;

@@ -2,15 +2,19 @@
 
 use super::tokens::{Token, syntax, tokens};
 use crate::regexp::{Options, Regex};
+use proto::budget::{Charge, PATTERNS};
 use proto::{Error, Result, SqlState};
 use types::JsonValue;
 
 /// Parentheses, filters and operators within each other.
 const DEPTH_MAX: usize = 100;
+/// What the tokens and the tree take for each byte of the text.
+const NODE_BYTES: usize = 128;
 
 pub struct Path {
     pub is_strict: bool,
     pub root: Node,
+    _memory: Charge,
 }
 
 pub enum Node {
@@ -107,8 +111,9 @@ impl Parsed {
 }
 
 /// # Errors
-/// 42601 for what is no path.
+/// 42601 for what is no path; of [`Charge::grow`].
 pub fn parse(text: &str) -> Result<Path> {
+    let memory = PATTERNS.charge(text.len() * NODE_BYTES)?;
     let mut parser = Parser { tokens: tokens(text)?, next: 0, depth: 0, in_filter: 0, in_subscript: 0 };
     if parser.tokens.is_empty() {
         let text = "invalid input syntax for type jsonpath: \"\"";
@@ -120,7 +125,7 @@ pub fn parse(text: &str) -> Result<Path> {
     }
     let root = parser.any()?.value();
     match parser.tokens.get(parser.next) {
-        None => Ok(Path { is_strict, root }),
+        None => Ok(Path { is_strict, root, _memory: memory }),
         Some(_) => Err(parser.unexpected()),
     }
 }

@@ -3,6 +3,7 @@
 
 use super::parse::{Accessor, Arithmetic, Comparison, Method, Node, Path, Predicate};
 use crate::regexp::Steps;
+use proto::budget::{Charge, PATTERNS};
 use proto::{Error, Result, SqlState};
 use std::rc::Rc;
 use types::JsonValue;
@@ -39,6 +40,8 @@ pub struct Run<'a> {
     root: &'a JsonValue,
     variables: &'a [(Rc<str>, JsonValue)],
     found: usize,
+    /// For the longest list of elements that lax mode has made, and their number.
+    unwrapped: (Charge, usize),
 }
 
 /// Where an expression stands.
@@ -52,7 +55,7 @@ struct Scope<'a> {
 
 impl<'a> Run<'a> {
     pub fn new(path: &'a Path, root: &'a JsonValue, variables: &'a [(Rc<str>, JsonValue)]) -> Run<'a> {
-        Run { path, root, variables, found: 0 }
+        Run { path, root, variables, found: 0, unwrapped: (PATTERNS.empty_charge(), 0) }
     }
 
     /// What the path finds; on an error `out` has what came before it.
@@ -122,6 +125,12 @@ impl<'a> Run<'a> {
         if self.path.is_strict || !values.iter().any(|value| matches!(value, JsonValue::Array(_))) {
             return Ok(values);
         }
+        // A path can find one long array many times.
+        let length = |value: &JsonValue| if let JsonValue::Array(elements) = value { elements.len() } else { 1 };
+        let (memory, counted) = &mut self.unwrapped;
+        let more_count = values.iter().map(length).sum::<usize>().saturating_sub(*counted);
+        memory.grow(2 * more_count * size_of::<JsonValue>()).map_err(Stop::Hard)?;
+        *counted += more_count;
         let elements = values.into_iter().flat_map(|value| match value {
             JsonValue::Array(elements) => elements.to_vec(),
             other => vec![other],

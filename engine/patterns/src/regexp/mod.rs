@@ -1,8 +1,10 @@
-//! Regular expressions. `pattern` reads PostgreSQL's syntax, `set` has its sets of characters, and `search` finds matches.
+//! Regular expressions. `pattern` reads PostgreSQL's syntax, `set` has its sets of characters, and `search` finds matches,
+//! with an automaton of what `translate` writes.
 
 mod pattern;
 mod search;
 mod set;
+mod translate;
 
 pub use pattern::Options;
 pub use search::{Groups, Regex, Steps};

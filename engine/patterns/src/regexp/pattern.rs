@@ -2,11 +2,15 @@
 //! older syntaxes (`(?b)`, `(?e)`) are not supported.
 
 use super::set::{Set, Sets};
+use proto::budget::{Charge, PATTERNS};
 use proto::{Error, SqlState};
+use std::sync::Arc;
 
-/// Parentheses within parentheses.
+/// Parentheses within parentheses. A reference counts as the group that it stands for.
 const DEPTH_MAX: usize = 100;
 const REPETITIONS_MAX: u32 = 255;
+/// What the tree takes for each byte of the text, without the ranges of its sets.
+const NODE_BYTES: usize = 256;
 
 #[derive(Debug, Clone)]
 pub enum Node {
@@ -18,9 +22,9 @@ pub enum Node {
         inner: Box<Node>,
     },
     /// Numbered from one.
-    Group(usize, Box<Node>),
+    Group(usize, Arc<Node>),
     /// The text of a group, which is one that its node matches.
-    Reference(usize, Box<Node>),
+    Reference(usize, Arc<Node>),
     /// Without members it matches the empty text.
     Sequence(Vec<Node>),
     Choice(Vec<Node>),
@@ -60,6 +64,7 @@ pub struct Pattern {
     /// It has look-around or references, which no automaton can follow.
     pub is_irregular: bool,
     pub ignores_case: bool,
+    _memory: Charge,
 }
 
 impl Node {
@@ -91,6 +96,7 @@ pub fn invalid(reason: &str) -> Error {
     Error::new(SqlState::new("2201B"), format!("invalid regular expression: {reason}"))
 }
 
+pub const TOO_COMPLEX: &str = "regular expression is too complex";
 const PARENTHESES: &str = "parentheses () not balanced";
 const OPERAND: &str = "quantifier operand invalid";
 const ESCAPE: &str = "invalid escape \\ sequence";
@@ -141,14 +147,17 @@ struct Parser<'a> {
     rest: &'a str,
     options: Options,
     sets: Sets,
-    /// Those that are closed, by number.
-    groups: Vec<Option<Node>>,
+    /// Those that are closed, by number, each with the levels of parentheses that it has.
+    groups: Vec<Option<(Arc<Node>, usize)>>,
     is_irregular: bool,
     depth: usize,
+    /// The greatest depth so far within the innermost open group.
+    deepest: usize,
+    memory: Charge,
 }
 
 /// # Errors
-/// 2201B in PostgreSQL's words.
+/// 2201B in PostgreSQL's words; of [`Charge::grow`].
 pub fn parse(text: &str, mut options: Options) -> Result<Pattern, Error> {
     let mut rest = text;
     if let Some(literal) = text.strip_prefix("***=") {
@@ -175,7 +184,9 @@ pub fn parse(text: &str, mut options: Options) -> Result<Pattern, Error> {
         rest = after;
     }
     let sets = Sets { ignore_case: options.ignore_case, newline_ends: options.newline_ends_sets };
-    let mut parser = Parser { rest, options, sets, groups: Vec::new(), is_irregular: false, depth: 0 };
+    let memory = PATTERNS.charge(rest.len() * NODE_BYTES)?;
+    let mut parser =
+        Parser { rest, options, sets, groups: Vec::new(), is_irregular: false, depth: 0, deepest: 0, memory };
     let root = match options.literal {
         true => Node::Sequence(rest.chars().map(|c| parser.character(c)).collect::<Result<_, _>>()?),
         false => parser.choice()?,
@@ -186,6 +197,7 @@ pub fn parse(text: &str, mut options: Options) -> Result<Pattern, Error> {
             groups_count: parser.groups.len(),
             is_irregular: parser.is_irregular,
             ignores_case: options.ignore_case,
+            _memory: parser.memory,
         }),
         false => Err(invalid(PARENTHESES)),
     }
@@ -227,11 +239,14 @@ impl Parser<'_> {
         }
     }
 
+    fn reach(&mut self, depth: usize) -> Result<(), Error> {
+        self.deepest = self.deepest.max(depth);
+        if depth > DEPTH_MAX { Err(invalid(TOO_COMPLEX)) } else { Ok(()) }
+    }
+
     /// Up to a closing parenthesis or the end.
     fn choice(&mut self) -> Result<Node, Error> {
-        if self.depth > DEPTH_MAX {
-            return Err(invalid("regular expression is too complex"));
-        }
+        self.reach(self.depth)?;
         let mut branches = vec![self.sequence()?];
         while self.take("|") {
             branches.push(self.sequence()?);
@@ -247,6 +262,9 @@ impl Parser<'_> {
                 return Ok(if parts.len() == 1 { parts.remove(0) } else { Node::Sequence(parts) });
             }
             let part = self.atom()?;
+            if let Node::Set(set) = &part {
+                self.memory.grow(set.ranges_bytes())?;
+            }
             parts.push(self.quantified(part)?);
         }
     }
@@ -311,9 +329,11 @@ impl Parser<'_> {
             '(' => {
                 self.groups.push(None);
                 let number = self.groups.len();
-                let inner = self.parenthesised()?;
-                self.groups[number - 1] = Some(inner.clone());
-                Node::Group(number, Box::new(inner))
+                let outer = std::mem::replace(&mut self.deepest, self.depth);
+                let inner = Arc::new(self.parenthesised()?);
+                self.groups[number - 1] = Some((Arc::clone(&inner), self.deepest - self.depth));
+                self.deepest = self.deepest.max(outer);
+                Node::Group(number, inner)
             }
             '*' | '+' | '?' => return Err(invalid(OPERAND)),
             '{' if self.rest.starts_with(|c: char| c.is_ascii_digit()) => return Err(invalid(OPERAND)),
@@ -359,8 +379,9 @@ impl Parser<'_> {
         if let Some(number) = self.reference()? {
             self.is_irregular = true;
             let group = self.groups.get(number - 1).cloned().flatten();
-            let group = group.ok_or_else(|| invalid("invalid backreference number"))?;
-            return Ok(Node::Reference(number, Box::new(group)));
+            let (group, levels) = group.ok_or_else(|| invalid("invalid backreference number"))?;
+            self.reach(self.depth + levels)?;
+            return Ok(Node::Reference(number, group));
         }
         let c = escaped_character(&mut self.rest)?;
         self.character(c)

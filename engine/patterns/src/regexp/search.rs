@@ -5,8 +5,11 @@
 //! that each position is looked at once per node and not once per way to it. Look-around and references need that for every
 //! place; all work is counted, and a pattern that takes too much of it ends with an error.
 
-use super::pattern::{Assertion, Node, Options, Pattern, Preference, invalid, parse};
+use super::pattern::{Assertion, Node, Options, Pattern, Preference, TOO_COMPLEX, invalid, parse};
 use super::set::is_word;
+use super::translate::translate;
+use crate::automaton::{Automaton, Refusal};
+use proto::budget::{Charge, PATTERNS};
 use proto::{Error, SqlState};
 use std::collections::HashSet;
 use std::ops::Range;
@@ -17,11 +20,13 @@ const AUTOMATON_BYTES_MAX: usize = 4 << 20;
 const STEPS_MIN: u64 = 20_000_000;
 /// More of them for each byte that is searched.
 const STEPS_PER_BYTE: u64 = 200;
+/// Copies of up to so many groups take memory in proportion to the steps, and are not charged.
+const FEW_GROUPS_MAX: usize = 16;
 
 pub struct Regex {
     pattern: Pattern,
-    /// Finds where a match begins; `None` for what no automaton can follow.
-    automaton: Option<regex::Regex>,
+    /// Finds where a match begins; `None` for what no automaton of a bounded size can follow.
+    automaton: Option<Automaton>,
 }
 
 /// The work that is left to a call.
@@ -49,20 +54,22 @@ pub type Groups = Vec<Option<Range<usize>>>;
 
 impl Regex {
     /// # Errors
-    /// 2201B for what is no regular expression.
+    /// 2201B for what is no regular expression or is too large, 53200 while other patterns hold the memory.
     pub fn new(pattern: &str, options: Options) -> Result<Regex, Error> {
-        let pattern = parse(pattern, options)?;
-        let automaton = match pattern.is_irregular {
-            true => None,
-            false => {
-                let mut source = String::new();
-                translate(&pattern.root, &mut source);
-                let mut builder = regex::RegexBuilder::new(&source);
-                builder.case_insensitive(pattern.ignores_case).size_limit(AUTOMATON_BYTES_MAX);
-                Some(builder.build().map_err(|_| invalid("regular expression is too complex"))?)
-            }
-        };
-        Ok(Regex { pattern, automaton })
+        let worded =
+            |error: Error| if error.code == SqlState::PROGRAM_LIMIT_EXCEEDED { invalid(TOO_COMPLEX) } else { error };
+        let pattern = parse(pattern, options).map_err(worded)?;
+        if pattern.is_irregular {
+            return Ok(Regex { pattern, automaton: None });
+        }
+        let mut source = String::new();
+        translate(&pattern.root, &mut source);
+        match Automaton::compile(&source, pattern.ignores_case, AUTOMATON_BYTES_MAX) {
+            Ok(automaton) => Ok(Regex { pattern, automaton: Some(automaton) }),
+            // An automaton has a copy of a class for each repetition. The tree has one, and the steps bound its search.
+            Err(Refusal::Invalid(_)) => Ok(Regex { pattern, automaton: None }),
+            Err(Refusal::Memory(error)) => Err(worded(error)),
+        }
     }
 
     pub fn groups_count(&self) -> usize {
@@ -105,42 +112,6 @@ impl Regex {
     }
 }
 
-/// The same language for the `regex` crate; which of several matches is taken does not matter to it.
-fn translate(node: &Node, source: &mut String) {
-    match node {
-        Node::Set(set) => source.push_str(&set.source),
-        Node::Assertion(assertion) => source.push_str(match assertion {
-            Assertion::TextStart => "\\A",
-            Assertion::TextEnd => "\\z",
-            Assertion::LineStart => "(?m:^)",
-            Assertion::LineEnd => "(?m:$)",
-            Assertion::WordStart => "\\b{start}",
-            Assertion::WordEnd => "\\b{end}",
-            Assertion::WordEdge => "\\b",
-            Assertion::NoWordEdge => "\\B",
-        }),
-        Node::Group(_, inner) => translate(inner, source),
-        Node::Sequence(parts) => parts.iter().for_each(|part| translate(part, source)),
-        Node::Choice(branches) => {
-            source.push_str("(?:");
-            for (index, branch) in branches.iter().enumerate() {
-                if index > 0 {
-                    source.push('|');
-                }
-                translate(branch, source);
-            }
-            source.push(')');
-        }
-        Node::Repeat { inner, min, max, .. } => {
-            source.push_str("(?:");
-            translate(inner, source);
-            let max = max.map(|max| max.to_string()).unwrap_or_default();
-            source.push_str(&format!("){{{min},{max}}}"));
-        }
-        Node::Look { .. } | Node::Reference(..) => unreachable!("an irregular pattern is not translated"),
-    }
-}
-
 struct Matcher<'a> {
     text: &'a str,
     /// No match goes beyond it; assertions see what follows.
@@ -165,6 +136,12 @@ fn in_order(mut positions: Positions, preference: Option<Preference>) -> Positio
 impl Matcher<'_> {
     fn next_char(&self, at: usize) -> Option<char> {
         self.text[at..self.limit].chars().next()
+    }
+
+    /// A copy of the groups to go back to. A search can hold one for each character of the text.
+    fn saved_groups(&self) -> Result<(Groups, Charge), Error> {
+        let bytes = if self.groups.len() > FEW_GROUPS_MAX { size_of_val(self.groups.as_slice()) } else { 0 };
+        PATTERNS.charge(bytes).map(|memory| (self.groups.clone(), memory))
     }
 
     /// Whether a match begins there; notes it and its groups.
@@ -206,6 +183,11 @@ impl Matcher<'_> {
                 let mut ends = Vec::new();
                 for branch in branches {
                     ends.extend(self.advance(branch, starts.clone())?);
+                    // Many branches may end at the same positions.
+                    if ends.len() > 2 * (self.limit + 1) {
+                        ends.sort_unstable();
+                        ends.dedup();
+                    }
                 }
                 ends.sort_unstable();
                 ends.dedup();
@@ -228,6 +210,9 @@ impl Matcher<'_> {
     fn repeated(&mut self, inner: &Node, min: u32, max: Option<u32>, starts: Positions) -> Result<Positions, Error> {
         let mut frontier = starts;
         for _ in 0..min {
+            if frontier.is_empty() {
+                break;
+            }
             frontier = self.advance(inner, frontier)?;
         }
         if let (Node::Set(set), None) = (inner, max) {
@@ -355,7 +340,7 @@ impl Matcher<'_> {
                 continue;
             }
             for middle in middles {
-                let before = self.groups.clone();
+                let (before, _memory) = self.saved_groups()?;
                 if self.is_exact(rest, middle, end)?
                     && self.dissect(first, start, middle)?
                     && self.dissect_sequence(rest, middle, end)?
@@ -385,7 +370,7 @@ impl Matcher<'_> {
             /// Where it may end, the best last.
             ends: Positions,
             /// Kept for references only.
-            groups: Option<Groups>,
+            groups: Option<(Groups, Charge)>,
         }
         let (min, max, _) = bounds;
         if start == end && min == 0 {
@@ -403,11 +388,12 @@ impl Matcher<'_> {
         let counts_as = |count: u32| count.min(max.unwrap_or(min));
         let mut seen = HashSet::new();
         let ends = self.repetition_ends(inner, bounds, (start, end), 0)?;
-        let mut places = vec![Place { at: start, count: 0, ends, groups: refers.then(|| self.groups.clone()) }];
+        let mut places =
+            vec![Place { at: start, count: 0, ends, groups: refers.then(|| self.saved_groups()).transpose()? }];
         while let Some(place) = places.last_mut() {
             let (at, count) = (place.at, place.count + 1);
             let next = place.ends.pop();
-            if let Some(groups) = &place.groups {
+            if let Some((groups, _)) = &place.groups {
                 self.groups.clone_from(groups);
             }
             if next.is_none() || (place.ends.is_empty() && !refers) {
@@ -426,7 +412,7 @@ impl Matcher<'_> {
             }
             if refers || seen.insert((next, counts_as(count))) {
                 let ends = self.repetition_ends(inner, bounds, (next, end), count)?;
-                places.push(Place { at: next, count, ends, groups: refers.then(|| self.groups.clone()) });
+                places.push(Place { at: next, count, ends, groups: refers.then(|| self.saved_groups()).transpose()? });
             }
         }
         Ok(false)
@@ -470,7 +456,8 @@ impl Matcher<'_> {
 fn has_references(node: &Node) -> bool {
     match node {
         Node::Reference(..) => true,
-        Node::Group(_, inner) | Node::Repeat { inner, .. } => has_references(inner),
+        Node::Group(_, inner) => has_references(inner),
+        Node::Repeat { inner, .. } => has_references(inner),
         Node::Sequence(parts) | Node::Choice(parts) => parts.iter().any(has_references),
         Node::Set(_) | Node::Assertion(_) | Node::Look { .. } => false,
     }

@@ -40,6 +40,10 @@ impl Set {
         Ok(set)
     }
 
+    pub fn ranges_bytes(&self) -> usize {
+        size_of_val(&*self.ranges)
+    }
+
     fn has(&self, c: char) -> bool {
         let after = self.ranges.partition_point(|(first, _)| *first <= c);
         after > 0 && c <= self.ranges[after - 1].1

@@ -19,16 +19,18 @@ use datafusion::physical_plan::{
 use functions::error::{from_datafusion, to_datafusion};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use promql::{Filter, Grid, Query, When};
+use promql::{Budget, Filter, Grid, Query, When};
 use proto::{Error, SqlState};
 use resources::workers::Rows;
-use samples::{PartWriter, PointRows, Request, parts_schema, points_schema, write_answer};
+use samples::{Account, PartWriter, PointRows, Request, parts_schema, points_schema, write_answer};
 use std::fmt;
 use std::sync::Arc;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
 const DAY_MS: i64 = 86_400_000;
+/// What a request takes for each byte of its text, once it is decoded and has become the parameters of scans.
+const REQUEST_BYTES_PER_BYTE: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct PromqlExec {
@@ -103,6 +105,8 @@ fn answer(reading: Arc<Reading>, row: RecordBatch) -> BoxFuture<'static, proto::
         if let [request] = &arguments[..]
             && let Some(request) = request.try_as_str().flatten()
         {
+            let account = Account::new(&reading.context);
+            account.resize(request.len() * REQUEST_BYTES_PER_BYTE)?;
             return serve(&reading, Request::decode(request)?).await;
         }
         let Some(query) = query_of(&arguments)? else { return Ok(stream::empty().boxed()) };
@@ -129,7 +133,7 @@ async fn serve(reading: &Reading, request: Request) -> proto::Result<Rows> {
             Ok(holding(stream::iter(write_answer(answer).map(Ok)).boxed(), account))
         }
         Request::List { listing, selectors, times_ms } => {
-            // The patterns of a selector have one limit of size together.
+            // An invalid pattern is an error even if there is no table to read.
             selectors.iter().try_for_each(|matchers| Filter::new(matchers).map(drop))?;
             let (items, account) = reading.list(listing, selectors, times_ms).await?;
             Ok(holding(stream::iter(PartWriter(items.into_parts()).map(Ok)).boxed(), account))

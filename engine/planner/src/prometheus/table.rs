@@ -34,14 +34,18 @@ impl Planner<'_> {
     /// `None` until the first samples are written.
     fn samples_table(&self) -> Result<Option<Table>> {
         let written = |table: &str| RelationName::written(Some("public"), table);
-        // Choosing between the tables takes no privilege on either.
+        // Choosing between the tables takes no privilege on either. A stranger's table has no say in it.
         let name = written(samples::table_name(|table, column| {
             let name = written(table);
+            if binder::Catalog::check_trusted(self, &name).is_err() {
+                return false;
+            }
             let stored = self.asked(format!("samples {table}"), move |catalog| catalog.stored_relation(&name));
             let Some(StoredRelation::Id { id, .. }) = stored else { return false };
             let relation = self.scope.context.relations.relation(&RelationName::unchecked(id));
             relation.as_ref().and_then(Relation::table).is_some_and(|def| def.column(column).is_some())
         }));
+        binder::Catalog::check_trusted(self, &name)?;
         let Some(relation) = self.scope.relation(&name) else { return Ok(None) };
         let is_readable = |name: &str, ty: PgType| {
             relation.table().and_then(|def| def.column(name)).is_some_and(|column| column.ty == ty)

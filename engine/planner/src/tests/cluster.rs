@@ -171,7 +171,7 @@ impl DataNode for MemoryNode {
     async fn fence(&self, _: ClusterId, _: u64) -> Result<()> {
         Err(Error::unsupported("fence"))
     }
-    async fn stage(&self, _: TxnId, _: SubTxn, _: bool, _: Vec<ChunkWrite>) -> Result<()> {
+    async fn stage(&self, _: TxnId, _: SubTxn, _: bool, _: Vec<ChunkWrite>) -> Result<CommitSeq> {
         Err(Error::unsupported("stage"))
     }
     async fn discard(&self, _: TxnId, _: Range<SubTxn>) -> Result<()> {
@@ -275,6 +275,7 @@ pub fn hypertable(id: u32, name: &str, nodes: &[&str], days: i64) -> TableDef {
         hypertable: Some(Hypertable {
             integer_now: None,
             hides_nodes: false,
+            had_all_nodes: None,
             further: Vec::new(),
             id,
             time_column: ColumnId(1),

@@ -2,12 +2,13 @@
 
 use super::operators::{constant, fold_named};
 use super::{Instruction, LabelSource, Order, Planner, Windows};
-use super::{bare, experimental, invalid, label_name, offset_ms, positive_ms, regex_bytes_max, string, syntax_error};
+use super::{bare, experimental, invalid, label_name, offset_ms, positive_ms, string, syntax_error};
 use crate::labels::{Labels, NAME};
 use crate::leaf::{Aggregation, Fold, Grid, Grouping, RangeFunction};
 use crate::matcher::{Comparison, Matcher};
 use crate::pattern;
 use chrono::{Datelike, NaiveDateTime, Timelike};
+use patterns::automaton::Refusal;
 use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{Call, Expr};
 use proto::Result;
@@ -121,8 +122,12 @@ impl Planner<'_> {
 
     fn replacement(&mut self, label: String, text: &str, template: String) -> Result<LabelSource> {
         self.reads_name |= label == NAME;
-        let pattern = pattern::capturing(text, regex_bytes_max(self.scanned))
-            .map_err(|why| invalid(format!("invalid regular expression in label_replace(): {text}")).detail(why))?;
+        let pattern = pattern::capturing(text, &template).map_err(|refusal| match refusal {
+            Refusal::Invalid(why) => {
+                invalid(format!("invalid regular expression in label_replace(): {text}")).detail(why)
+            }
+            Refusal::Memory(error) => error,
+        })?;
         Ok(LabelSource::Replace { label, pattern, template })
     }
 }

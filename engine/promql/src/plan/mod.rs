@@ -10,7 +10,7 @@ pub(crate) use program::{Instruction, LabelSource, Layout, Matching, Operator, O
 
 use crate::labels::{Labels, NAME};
 use crate::leaf::{Grid, Leaf, RangeFunction, checked_time};
-use crate::matcher::{Comparison, Filter, Matcher, PATTERNS_BYTES_MAX};
+use crate::matcher::{Comparison, Filter, Matcher};
 use crate::query::When;
 use promql_parser::label::MatchOp;
 use promql_parser::parser::value::ValueType;
@@ -220,14 +220,10 @@ fn matchers(selector: &VectorSelector, scanned: &Scanned) -> Result<Vec<Matcher>
         };
         matchers.push(Matcher { name: matcher.name.clone(), comparison, value });
     }
-    if Filter::within(&matchers, regex_bytes_max(scanned))?.matches(&Labels::default()) {
+    if Filter::new(&matchers)?.matches(&Labels::default()) {
         return Err(syntax_error("vector selector must contain at least one non-empty matcher"));
     }
     Ok(matchers)
-}
-
-fn regex_bytes_max(scanned: &Scanned) -> usize {
-    PATTERNS_BYTES_MAX / scanned.regexes_count.max(1)
 }
 
 /// The expression without the parentheses around it.

@@ -6,7 +6,7 @@
 use crate::labels::Labels;
 use crate::leaf::{Aggregation, Grid, Grouping, Leaf, RangeFunction};
 use chrono::NaiveDateTime;
-use regex::Regex;
+use patterns::automaton::Automaton;
 
 #[derive(Debug)]
 pub(crate) struct Program {
@@ -91,7 +91,7 @@ pub(crate) enum Side {
 
 #[derive(Debug)]
 pub(crate) enum LabelSource {
-    Replace { label: String, pattern: Regex, template: String },
+    Replace { label: String, pattern: Automaton, template: String },
     Join { labels: Vec<String>, separator: String },
 }
 

@@ -25,8 +25,6 @@ const OPERATORS_MAX: usize = 500;
 pub(super) struct Scanned {
     pub text: String,
     pub patterns: Vec<String>,
-    /// How many regular expressions the query compiles, with those of `label_replace`.
-    pub regexes_count: usize,
     /// The parser's tree is no deeper than about this.
     pub depth: usize,
 }
@@ -55,7 +53,6 @@ pub(super) fn scan(text: &str) -> Result<Scanned> {
         match token {
             "(" => nesting += 1,
             ")" => nesting = nesting.saturating_sub(1),
-            "label_replace" | "~" => scanned.regexes_count += 1,
             _ => operators_count += usize::from(place != Place::Braces && is_operator(token)),
         }
         place = match (place, token) {

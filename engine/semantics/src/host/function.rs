@@ -17,8 +17,8 @@ use proto::Error;
 use std::any::Any;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Weak};
-use tree::signatures::{Kind, Place};
-use tree::{Builtin, Volatility};
+use tree::signatures::{Kind, Place, lock_wait_of};
+use tree::{Builtin, LockWait, Volatility};
 use types::PgType;
 
 /// What is called, and how.
@@ -87,6 +87,12 @@ impl HostFunction {
 
     pub fn needs_session(&self) -> bool {
         self.target.callee.place() == Place::Session
+    }
+
+    /// Whether it may be called for a row before the operators above have taken the earlier ones.
+    pub fn takes_batches(&self) -> bool {
+        let Callee::Builtin(function) = self.target.callee else { return false };
+        matches!(lock_wait_of(function), Some(LockWait::Wait | LockWait::Fail))
     }
 
     pub fn has_effects(&self) -> bool {

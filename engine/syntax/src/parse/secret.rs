@@ -5,33 +5,84 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::borrow::Cow;
 
 const MASK: &str = "'********'";
-const WORD: &[u8] = b"password";
+const WORD: &str = "password";
+/// The built-in function that takes a password, and how many arguments come before it.
+const FUNCTION: (&str, usize) = ("add_data_node", 6);
 /// Statements in statements that are searched: `distributed_exec($$ … $$)`.
 const DEPTH_MAX: usize = 4;
 
-/// The text with `'********'` for every password: a literal behind the word (`PASSWORD 'x'`, `password => 'x'`), also in a
-/// statement that is itself a literal.
+/// The text with `'********'` for every password: a literal after the word (`PASSWORD 'x'`), and every literal in an argument
+/// that is a password (`password => 'x'`), also in a statement that is itself a literal. A text without one is borrowed.
 pub fn without_passwords(text: &str) -> Cow<'_, str> {
     hidden(text, DEPTH_MAX).map_or(Cow::Borrowed(text), Cow::Owned)
 }
 
-/// Whether the word stands in a text, in any case.
+/// Whether the word or the function stands in a text, in any case.
 pub(super) fn mentions_password(text: &str) -> bool {
-    text.as_bytes().windows(WORD.len()).any(|window| window.eq_ignore_ascii_case(WORD))
+    let bytes = text.as_bytes();
+    let is_at = |at: usize, word: &str| {
+        bytes.get(at..at + word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word.as_bytes()))
+    };
+    bytes.iter().enumerate().any(|(at, first)| match first {
+        b'p' | b'P' => is_at(at, WORD),
+        b'a' | b'A' => is_at(at, FUNCTION.0),
+        _ => false,
+    })
+}
+
+/// The parentheses and brackets that are open at a token, the innermost last.
+#[derive(Default)]
+struct OpenLists(Vec<List>);
+
+#[derive(Default)]
+struct List {
+    /// It has the arguments of [`FUNCTION`].
+    is_of_function: bool,
+    commas_count: usize,
+    /// The current argument is a password.
+    is_at_password: bool,
+}
+
+impl OpenLists {
+    fn advance(&mut self, token: &Token, before: &[&TokenWithSpan]) {
+        match token {
+            Token::LParen | Token::LBracket => {
+                self.0.push(List { is_of_function: ends_with_word(before, FUNCTION.0), ..List::default() });
+            }
+            Token::RParen | Token::RBracket => self.0.truncate(self.0.len().saturating_sub(1)),
+            Token::Comma if let Some(list) = self.0.last_mut() => {
+                list.commas_count += 1;
+                list.is_at_password = list.is_of_function && list.commas_count == FUNCTION.1;
+            }
+            Token::RArrow | Token::Assignment if let Some(list) = self.0.last_mut() => {
+                list.is_at_password = ends_with_word(before, WORD);
+            }
+            _ => {}
+        }
+    }
+
+    fn is_in_password(&self) -> bool {
+        self.0.iter().any(|list| list.is_at_password)
+    }
 }
 
 /// `None`: there is nothing to hide.
 fn hidden(text: &str, depth: usize) -> Option<String> {
-    if depth == 0 || !mentions_password(text) {
+    if !mentions_password(text) {
         return None;
     }
-    let tokens = crate::tokens(text).ok()?;
+    let Some(tokens) = crate::tokens(text).ok().filter(|_| depth > 0) else {
+        // A routine may build a statement from pieces, each of which has an open quote.
+        return has_quote_after_word(text).then(|| MASK.trim_matches('\'').to_owned());
+    };
     let tokens = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF));
     let tokens = tokens.collect::<Vec<_>>();
     let (mut shown, mut copied) = (String::with_capacity(text.len()), 0);
+    let mut lists = OpenLists::default();
     for (at, token) in tokens.iter().enumerate() {
+        lists.advance(&token.token, &tokens[..at]);
         let Some(literal) = literal(&token.token) else { continue };
-        let mask = match is_password(&tokens[..at]) {
+        let mask = match lists.is_in_password() || is_password(&tokens[..at]) {
             true => MASK.to_owned(),
             false => match hidden(literal, depth - 1) {
                 Some(inner) => format!("'{}'", inner.replace('\'', "''")),
@@ -48,7 +99,7 @@ fn hidden(text: &str, depth: usize) -> Option<String> {
 
 fn literal(token: &Token) -> Option<&str> {
     match token {
-        Token::SingleQuotedString(text) => Some(text),
+        Token::SingleQuotedString(text) | Token::NationalStringLiteral(text) => Some(text),
         _ => None,
     }
 }
@@ -59,8 +110,19 @@ fn is_password(before: &[&TokenWithSpan]) -> bool {
         Some((last, rest)) if matches!(last.token, Token::RArrow | Token::Assignment) => rest,
         _ => before,
     };
-    let word = before.last().map(|token| &token.token);
-    matches!(word, Some(Token::Word(word)) if word.value.as_bytes().eq_ignore_ascii_case(WORD))
+    ends_with_word(before, WORD)
+}
+
+fn ends_with_word(tokens: &[&TokenWithSpan], wanted: &str) -> bool {
+    let last = tokens.last().map(|token| &token.token);
+    matches!(last, Some(Token::Word(word)) if word.value.eq_ignore_ascii_case(wanted))
+}
+
+/// As [`is_password`], anywhere in a text that cannot be split into tokens.
+fn has_quote_after_word(text: &str) -> bool {
+    let is_between = |c: char| c.is_whitespace() || matches!(c, '=' | '>' | ':' | 'e');
+    let text = text.to_ascii_lowercase();
+    text.split(WORD).skip(1).any(|rest| rest.trim_start_matches(is_between).starts_with(['\'', '$']))
 }
 
 #[cfg(test)]
@@ -85,6 +147,15 @@ mod tests {
                 "CALL distributed_exec($$ ALTER ROLE a PASSWORD 'x' $$)",
                 "CALL distributed_exec(' ALTER ROLE a PASSWORD ''********'' ')",
             ),
+            (
+                "SELECT f(password => concat('x', 'y')::text, b => 'z')",
+                "SELECT f(password => concat('********', '********')::text, b => 'z')",
+            ),
+            (
+                "SELECT add_data_node('d', lower('h'), 'db', 1, true, true, 'x'), 'y'",
+                "SELECT add_data_node('d', lower('h'), 'db', 1, true, true, '********'), 'y'",
+            ),
+            ("SELECT $$ALTER ROLE a PASSWORD 'x' VALID UNTIL '$$ || t", "SELECT '********' || t"),
             ("ALTER ROLE é PASSWORD 'é' VALID UNTIL 'é'", "ALTER ROLE é PASSWORD '********' VALID UNTIL 'é'"),
         ] {
             assert_eq!(without_passwords(text), shown);
@@ -93,7 +164,12 @@ mod tests {
 
     #[test]
     fn other_texts_stay() {
-        for text in ["ALTER ROLE a PASSWORD NULL", "SELECT password, 'x' FROM t WHERE password = 'x'", "SELECT 1"] {
+        for text in [
+            "ALTER ROLE a PASSWORD NULL",
+            "SELECT password, 'x' FROM t WHERE password = 'x'",
+            "SELECT 'Ann''s password is lost'",
+            "SELECT 1",
+        ] {
             assert!(matches!(without_passwords(text), Cow::Borrowed(same) if same == text));
         }
     }

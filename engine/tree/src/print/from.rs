@@ -130,6 +130,7 @@ impl Printer<'_> {
         if let Some((relation, columns)) = self.relation(source) {
             let has_alias = !matches!(source.rows, Rows::Stored { has_alias: false, .. });
             let alias = unique(if has_alias { &source.name } else { &relation.name }, &mut self.aliases);
+            self.source_names.insert(source, alias.clone());
             if let Some(layout) = layout.filter(|layout| layout.is_renamed()) {
                 return format!("{} {}", relation.sql, self.renamed(&alias, layout));
             }
@@ -153,6 +154,7 @@ impl Printer<'_> {
             Rows::Relation(_) | Rows::Stored { .. } => (quote_ident(&source.name), None, Vec::new()),
         };
         let (alias, columns) = (unique(&source.name, &mut self.aliases), unique_names(source, false));
+        self.source_names.insert(source, alias.clone());
         self.name_columns(source, &alias, &columns, false);
         match columns == own_columns {
             true if own_name.as_ref() == Some(&alias) => sql,

@@ -111,6 +111,8 @@ struct Printer<'a> {
     relation_names: HashSet<String>,
     /// The names of the sources of the queries that are being printed.
     aliases: HashSet<String>,
+    /// The name under which each source was printed.
+    source_names: HashMap<*const crate::Source, String>,
 }
 
 /// An expression, without parentheses around it.
@@ -152,7 +154,19 @@ impl Text {
 impl<'a> Printer<'a> {
     fn new(names: &'a dyn Names, pretty: bool) -> Printer<'a> {
         let (columns, parameters, rows, fields, ctes, relation_names, aliases) = Default::default();
-        Printer { names, pretty, depth: 0, columns, parameters, rows, fields, ctes, relation_names, aliases }
+        Printer {
+            names,
+            pretty,
+            depth: 0,
+            columns,
+            parameters,
+            rows,
+            fields,
+            ctes,
+            relation_names,
+            aliases,
+            source_names: HashMap::new(),
+        }
     }
 
     fn own(&mut self, read: &[StoredColumn], owner: Owner) {

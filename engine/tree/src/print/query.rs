@@ -2,7 +2,10 @@
 
 use super::calls::direction;
 use super::{Precedence, Printer, Text, quote_ident, unique};
-use crate::{Body, Column, Computed, Distinct, Expr, Grouping, Query, Select, SetCall, SetOperation, SetOperator};
+use crate::{
+    Body, Column, Computed, Distinct, Expr, Grouping, LockStrength, LockWait, Query, RowLock, Select, SetCall,
+    SetOperation, SetOperator,
+};
 
 impl Printer<'_> {
     pub(super) fn query(&mut self, query: &Query) -> String {
@@ -38,8 +41,24 @@ impl Printer<'_> {
             Some(limit) => sql += &format!("{}LIMIT {limit}", self.line(1)),
             None => {}
         }
+        sql += &self.locks(query);
         self.aliases = aliases;
         sql
+    }
+
+    fn locks(&self, query: &Query) -> String {
+        let sources = query.sources();
+        let clause = |lock: &RowLock| {
+            let name = self.source_names.get(&std::ptr::from_ref(sources[lock.source]))?;
+            let strength = if lock.strength == LockStrength::Share { "SHARE" } else { "UPDATE" };
+            let wait = match lock.wait {
+                LockWait::Wait => "",
+                LockWait::Skip => " SKIP LOCKED",
+                LockWait::Fail => " NOWAIT",
+            };
+            Some(format!("{}FOR {strength} OF {}{wait}", self.line(1), quote_ident(name)))
+        };
+        query.locks().iter().filter_map(clause).collect()
     }
 
     fn with(&mut self, query: &Query) -> String {
@@ -84,8 +103,9 @@ impl Printer<'_> {
         let of_right =
             if self.depth == 1 && !matches!(right.body, Body::Values(_)) { shown } else { &right.columns[..] };
         let mut side = |side: &Query, shown: &[Column], is_first: bool| {
-            let has_clauses =
-                side.with.len() + side.order_by.len() > 0 || side.limit.is_some() || side.offset.is_some();
+            let has_clauses = side.with.len() + side.order_by.len() + side.locks().len() > 0
+                || side.limit.is_some()
+                || side.offset.is_some();
             let is_bare = match &side.body {
                 Body::SetOperation(inner) => is_first && inner.operator == *operator,
                 Body::Select(_) | Body::Values(_) => true,

@@ -42,7 +42,7 @@ mod table;
 pub use casts::{cast_context, common_type};
 pub use resolve::{resolve_call, resolve_function, resolve_operator};
 pub use routine::{Function, Overload, Routine, instantiate};
-pub use table::{all, functions, is_of_extension};
+pub use table::{all, functions, is_administrative, is_of_extension, lock_wait_of, row_locking};
 
 use pattern::Pattern;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

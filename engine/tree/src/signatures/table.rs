@@ -2,6 +2,7 @@
 
 use super::pattern::Pattern;
 use super::{Builtin, Kind, Parameter, Place, Returns, Signature, Volatility};
+use crate::LockWait;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -9,6 +10,7 @@ type Index = HashMap<&'static str, Vec<Signature>>;
 
 pub(super) const OPERATOR_FILE: &str = include_str!("operators.txt");
 const EXTENSION_FILE: &str = include_str!("extensions.txt");
+const ADMIN_FILE: &str = include_str!("admin.txt");
 
 pub(super) const FUNCTION_FILES: [&str; 17] = [
     include_str!("math.txt"),
@@ -24,7 +26,7 @@ pub(super) const FUNCTION_FILES: [&str; 17] = [
     include_str!("timescale.txt"),
     include_str!("hyperfunctions.txt"),
     include_str!("prometheus.txt"),
-    include_str!("admin.txt"),
+    ADMIN_FILE,
     include_str!("session.txt"),
     include_str!("catalog.txt"),
     EXTENSION_FILE,
@@ -53,8 +55,35 @@ pub fn is_of_extension(name: &str) -> bool {
     EXTENSIONS.contains_key(name)
 }
 
+/// The function by which a plan locks a row, given its address and whether the lock is shared. It returns whether the row is to
+/// be shown. No statement can name it.
+pub fn row_locking(wait: LockWait) -> Builtin {
+    static LOCKING: LazyLock<[Signature; 3]> = LazyLock::new(|| {
+        let lines = [
+            "lock_row(int8, int8, int8, bool) -> bool session volatile called_on_null",
+            "lock_row_or_skip(int8, int8, int8, bool) -> bool session volatile called_on_null",
+            "lock_row_or_fail(int8, int8, int8, bool) -> bool session volatile called_on_null",
+        ];
+        lines.map(|line| signature(line).expect("the line is a signature"))
+    });
+    Builtin(&LOCKING[wait as usize])
+}
+
+/// The inverse of [`row_locking`].
+pub fn lock_wait_of(function: Builtin) -> Option<LockWait> {
+    [LockWait::Wait, LockWait::Skip, LockWait::Fail]
+        .into_iter()
+        .find(|wait| std::ptr::eq(row_locking(*wait).0, function.0))
+}
+
 pub(super) fn operators(symbol: &str) -> &'static [Signature] {
     OPERATORS.get(symbol).map_or(&[], Vec::as_slice)
+}
+
+/// Whether the function manages hypertables, jobs or nodes.
+pub fn is_administrative(name: &str) -> bool {
+    static ADMINISTRATIVE: LazyLock<Index> = LazyLock::new(|| index(&[ADMIN_FILE]));
+    ADMINISTRATIVE.contains_key(name)
 }
 
 /// Every function and operator, in no particular order.

@@ -5,8 +5,10 @@
 //! ask for the rows of a small result in its `FlightInfo`.
 
 mod commands;
+mod compression;
 mod connection;
 mod keys;
+mod memory;
 mod metadata;
 mod options;
 mod rows;
@@ -43,6 +45,7 @@ use commands::{command, command_or_sql, ingest, ingest_by_path, query};
 use connection::Source;
 use futures::stream::{BoxStream, Peekable};
 use futures::{StreamExt, TryStreamExt, stream};
+use memory::Charged;
 use options::{OptionError, SetSessionOptionsRequest, SetSessionOptionsResult};
 use prost::Message;
 use rows::data;
@@ -96,7 +99,7 @@ async fn serve<S: FlightService>(
         .max_concurrent_streams(STREAMS_MAX)
         .http2_max_header_list_size(HEADER_BYTES_MAX)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .add_service(Framed(service.max_encoding_message_size(usize::MAX)))
+        .add_service(Charged(Framed(service.max_encoding_message_size(usize::MAX))))
         .serve_with_incoming_shutdown(connections, shutdown)
         .await
         .map_err(io::Error::other)
@@ -175,7 +178,9 @@ fn endpoint(part: Part, encrypted: bool) -> FlightEndpoint {
 /// The batches behind a command; its first message may hold the command only.
 fn batches(messages: Messages) -> BatchStream {
     let with_data = messages.try_filter(|message| std::future::ready(!message.data_header.is_empty()));
-    let decoded = FlightRecordBatchStream::new_from_flight_data(with_data.map_err(|e| FlightError::Tonic(Box::new(e))));
+    let mut charge = compression::charging();
+    let charged = with_data.map(move |message| charge(message.map_err(|e| FlightError::Tonic(Box::new(e)))?));
+    let decoded = FlightRecordBatchStream::new_from_flight_data(charged);
     decoded.map_err(status::from_client).boxed()
 }
 

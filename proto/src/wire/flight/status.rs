@@ -53,8 +53,15 @@ pub(super) fn from_client(error: FlightError) -> Error {
             Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "a message is too large").detail(status.message().to_owned())
         }
         FlightError::Tonic(status) => {
-            Error::new(SqlState::CONNECTION_FAILURE, format!("the client's rows ended: {}", status.message()))
+            let own = std::error::Error::source(&*status).and_then(|source| source.downcast_ref::<Error>());
+            own.cloned().unwrap_or_else(|| {
+                Error::new(SqlState::CONNECTION_FAILURE, format!("the client's rows ended: {}", status.message()))
+            })
         }
+        FlightError::ExternalError(other) => match other.downcast::<Error>() {
+            Ok(own) => *own,
+            Err(other) => Error::internal(other.to_string()),
+        },
         other => Error::new(SqlState::PROTOCOL_VIOLATION, format!("unreadable record batch: {other}")),
     }
 }

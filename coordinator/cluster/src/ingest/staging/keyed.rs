@@ -38,7 +38,11 @@ impl Staging {
         let lane = Lane { is_replicated, ..Lane::new(link.clone()) };
         let answer = async move { link.change(txn, sub, continues, write).await }.boxed();
         self.change = Some(Box::new(ChangeCall { lane, answer }));
-        self.finish_change().await
+        let changed = self.finish_change().await?;
+        if let Some(changed) = &changed {
+            self.waiter.await_visible(changed.predecessor).await?;
+        }
+        Ok(changed)
     }
 
     pub(super) async fn finish_change(&mut self) -> Result<Option<Changed>> {

@@ -2,11 +2,13 @@
 //! statement's own transaction. The order of a chunk's replicas outlasts failures, so that a node that is back gets its share
 //! of the load again, and the rows of one device are read on one node.
 
-use crate::txn::leader::commit_request::Touched;
+use super::savepoint::Noted;
+use crate::txn::leader::commit_request::{Touched, replicas_changed};
 use crate::txn::{Cluster, Transaction};
 use catalog::{CatalogState, ChunkKey};
 use definitions::{ChunkDef, Replica};
-use proto::{NodeName, Result};
+use proto::{NodeName, OwnChanges, Result, SubTxn};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use storage::failpoint::has_bug;
@@ -26,14 +28,49 @@ impl Transaction {
     /// # Errors
     /// When no replica of some chunk has the transaction's own rows any more.
     pub async fn replica_choice(&mut self) -> Result<ReplicaChoice> {
+        self.replica_choice_showing(None).await
+    }
+
+    /// For a statement that has fixed which of the transaction's changes it sees.
+    ///
+    /// # Errors
+    /// As `replica_choice`; `40001` when a chunk with such changes has moved away since.
+    pub async fn replica_choice_showing(&mut self, own: Option<OwnChanges>) -> Result<ReplicaChoice> {
         self.follow_replicas().await?;
+        let touched = match own {
+            Some(own) => self.holders_since(own.until)?,
+            None => Arc::clone(&self.touched),
+        };
         Ok(ReplicaChoice {
             cluster: Arc::clone(&self.cluster),
             catalog: Arc::clone(&self.followed),
-            touched: Arc::clone(&self.touched),
+            touched,
             left_out: self.staging.left_out().keys().cloned().collect(),
             has_alternatives: AtomicBool::new(false),
         })
+    }
+
+    /// The holders, without those that were handed a chunk in this sub-transaction or later. They have the earlier changes under
+    /// the number of the hand-over, so that a reader of the sub-transactions before `sub` would see none of them.
+    fn holders_since(&self, sub: SubTxn) -> Result<Arc<Touched>> {
+        let (mut touched, notes) = (Arc::clone(&self.touched), self.journal.since(sub));
+        if !notes.iter().any(|(_, noted)| matches!(noted, Noted::Touched(_, Some(_)))) {
+            return Ok(touched);
+        }
+        let mut seen = BTreeSet::new();
+        for (_, noted) in notes {
+            let Noted::Touched(chunk, former) = noted else { continue };
+            // The first note of a chunk has its holders at that time.
+            let (true, Some(former)) = (seen.insert(*chunk), former) else { continue };
+            let held = &self.touched[chunk];
+            let has_stayed = |holder: &&Replica| former.replica(holder.id).is_some() && self.takes_part(&holder.node);
+            let holders = held.replicas.iter().filter(has_stayed).cloned().collect::<Vec<_>>();
+            if holders.is_empty() {
+                return Err(replicas_changed());
+            }
+            Arc::make_mut(&mut touched).insert(*chunk, Arc::new(held.with(holders)));
+        }
+        Ok(touched)
     }
 }
 

@@ -8,7 +8,7 @@ use crate::txn::leader::requests::{IdKind, Sites, wrong_answer};
 use crate::txn::leader::{Answer, Notice, Request};
 use arrow::array::RecordBatch;
 use catalog::{CatalogChange, Placement};
-use definitions::{ChunkDef, Replica, TableDef};
+use definitions::{ChunkDef, TableDef};
 use proto::{ChunkId, Error, NodeName, Result, Slot, TableId};
 use std::sync::Arc;
 
@@ -37,6 +37,9 @@ impl Transaction {
     /// On return there is a chunk at each of these times and slots.
     async fn add_chunks(&mut self, table: &TableDef, points: Vec<(i64, Slot)>) -> Result<()> {
         self.announce();
+        if self.has_truncated(table.id) {
+            return points.into_iter().try_for_each(|point| self.add_private_chunk(table, point));
+        }
         let (Placement { nodes, factor }, left_out) =
             (self.view.placement(table), self.staging.left_out().keys().cloned().collect());
         let sites = Box::new(Sites { table: table.clone(), nodes, factor, left_out, points: points.clone() });
@@ -49,26 +52,44 @@ impl Transaction {
         added
     }
 
-    fn add_chunk(&mut self, table: &TableDef, point: (i64, Slot), mut chunk: Arc<ChunkDef>) -> Result<()> {
+    fn add_chunk(&mut self, table: &TableDef, point: (i64, Slot), chunk: Arc<ChunkDef>) -> Result<()> {
         if self.view.chunks(table.id).find(point.0, point.1).is_some() {
             return Ok(());
         }
         // What this transaction has dropped must not come back through its own later rows.
-        let is_garbage =
-            |replica: &Replica| self.view.garbage().values().any(|of_node| of_node.contains_key(&replica.id));
         if self.base.chunks(table.id).contains(&chunk)
             || self.touched.contains_key(&chunk.id)
-            || chunk.replicas.iter().any(is_garbage)
+            || chunk.replicas.iter().any(|replica| self.view.is_garbage(replica))
         {
-            chunk = Arc::new(self.private_chunk(table, point, self.cluster.clock.now_us())?);
-        } else if self.shared.insert((table.id, chunk.id)) {
+            return self.add_private_chunk(table, point);
+        }
+        if self.shared.insert((table.id, chunk.id)) {
             self.journal.push(self.staging.sub(), Noted::Shared(table.id, chunk.id));
         }
         self.touch(&chunk)?;
         self.change(CatalogChange::AddChunk(chunk))
     }
 
-    /// Plans a chunk that nobody else may use, for instance for rows after a TRUNCATE in the same transaction.
+    /// Its commit then discards every chunk that others have added to the table by that time, so it must share none with them.
+    fn has_truncated(&self, table: TableId) -> bool {
+        // The partials of an aggregate go with the rows of its hypertable.
+        let source = self.view.aggregate_in(table).map_or(table, |aggregate| aggregate.hypertable);
+        self.changes.iter().any(|change| match change {
+            CatalogChange::Truncate(other) => *other == table || self.view.ancestors(source).any(|it| it.id == *other),
+            _ => false,
+        })
+    }
+
+    fn add_private_chunk(&mut self, table: &TableDef, point: (i64, Slot)) -> Result<()> {
+        if self.view.chunks(table.id).find(point.0, point.1).is_some() {
+            return Ok(());
+        }
+        let chunk = Arc::new(self.private_chunk(table, point, self.cluster.clock.now_us())?);
+        self.touch(&chunk)?;
+        self.change(CatalogChange::AddChunk(chunk))
+    }
+
+    /// Plans a chunk that nobody else may use.
     pub(crate) fn private_chunk(
         &mut self,
         table: &TableDef,

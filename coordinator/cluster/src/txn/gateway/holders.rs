@@ -1,8 +1,15 @@
 //! The holders of a chunk that a transaction writes to: the replicas that have all its writes there.
 //!
 //! At the first write they are the replicas in sync on nodes that are up. One whose node is left out (`Staging`) holds nothing
-//! any more. One that gets in sync later is given what the transaction has staged so far, so that neither a move nor a catch-up
-//! costs anybody an error. Whichever replica is in sync at the commit point and no holder is marked as behind.
+//! any more. One that gets in sync later is given what the transaction has staged so far, before it next reads, writes or commits.
+//! Whichever replica is in sync at the commit point and no holder is marked as behind.
+//!
+//! Invariants
+//! - A hand-over has a sub-transaction of its own, and happens as a whole or not at all. A statement whose own changes were
+//!   fixed before it does not read the new holder (`choice`).
+//! - Locks and removals keep others away only while a holder is in sync. After a time without one, the transaction goes on only
+//!   if nobody has committed on that chunk.
+//! - A hand-over that fails reports `40001`, because the statement that runs into it is not at fault.
 
 use super::savepoint::Noted;
 use crate::ingest::{Block, is_node_failure};
@@ -10,10 +17,11 @@ use crate::txn::InjectedBug;
 use crate::txn::Transaction;
 use crate::txn::leader::commit_request::{Holders, check_held, outdated_holders, replicas_changed};
 use crate::txn::leader::{Notice, Request};
+use crate::txn::serializable::ReadSet;
 use catalog::{CatalogState, ChunkKey};
 use definitions::{ChunkDef, Replica};
 use futures::TryStreamExt;
-use proto::{ChunkWrite, DataNode, NodeName, Result};
+use proto::{ChunkWrite, CommitSeq, DataNode, Error, NodeName, Result, SqlState, WriteKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use storage::failpoint::has_bug;
@@ -34,7 +42,7 @@ impl Transaction {
         self.can_write_to(&replica.node) && !(nodes.is_avoided(&replica.node) && listed.in_sync().any(is_better))
     }
 
-    fn takes_part(&self, node: &NodeName) -> bool {
+    pub(super) fn takes_part(&self, node: &NodeName) -> bool {
         !self.staging.left_out().contains_key(node)
     }
 
@@ -73,6 +81,7 @@ impl Transaction {
         let catalog = self.cluster.catalog();
         if self.must_follow || !Arc::ptr_eq(&catalog, &self.followed) {
             self.must_follow = true;
+            self.check_new_chunks(&catalog)?;
             self.leave_out_outdated(&catalog);
             for (held, listed) in self.unsettled(&catalog) {
                 Box::pin(self.hand_over(&held, &listed)).await?;
@@ -80,6 +89,13 @@ impl Transaction {
             (self.followed, self.must_follow) = (catalog, false);
         }
         self.check_holders()
+    }
+
+    /// Nobody moves the replicas of an uncommitted chunk away from a node that is removed.
+    fn check_new_chunks(&self, catalog: &CatalogState) -> Result<()> {
+        let listed = self.touched.values().filter_map(|held| self.listed(catalog, held));
+        let has_lost_node = listed.flat_map(|chunk| chunk.nodes()).any(|node| catalog.node(node).is_err());
+        if has_lost_node { Err(replicas_changed()) } else { Ok(()) }
     }
 
     fn leave_out_outdated(&mut self, catalog: &CatalogState) {
@@ -116,33 +132,66 @@ impl Transaction {
         let lacking = self.lacking(held, listed);
         let holds = |replica: &&Replica| held.replica(replica.id).is_some() || lacking.contains(replica);
         let holders = listed.in_sync().filter(holds).cloned().collect::<Vec<_>>();
-        for target in lacking.iter().filter(|_| !has_bug("staged-rows-not-handed-over")) {
-            self.check_holders()?;
-            let source = held.replicas.iter().find(|holder| self.takes_part(&holder.node)).expect("it was checked");
-            match self.restage(source, target).await {
-                Err(error) if is_node_failure(&error) => self.staging.leave_out(&target.node, error),
-                restaged => restaged?,
-            }
-        }
         if holders.is_empty() {
             return Err(replicas_changed());
         }
+        let sub = self.staging.open_sub()?;
+        for target in lacking.iter().filter(|_| !has_bug("staged-rows-not-handed-over")) {
+            self.check_holders()?;
+            let Err(error) = self.restage(held, target).await else { continue };
+            let reason = replicas_changed().detail(error.message.clone());
+            if !is_node_failure(&error) {
+                self.staging.discard(sub).await?;
+                return Err(reason);
+            }
+            self.staging.leave_out(&target.node, reason);
+        }
         self.set_holders(in_write_order(listed, holders));
-        Ok(())
+        self.staging.open_sub().map(drop)
     }
 
-    /// Reads back what the transaction has staged on one replica, and stages it on another, which judges it like any write.
-    async fn restage(&mut self, source: &Replica, target: &Replica) -> Result<()> {
+    /// Reads back what the transaction has staged on a holder, and stages it on another replica, which judges it like any write.
+    async fn restage(&mut self, held: &ChunkDef, target: &Replica) -> Result<()> {
+        let source = self.source_among(held);
         let link = self.cluster.nodes.link(&target.node)?;
         let mut staged = self.cluster.nodes.link(&source.node)?.staged(self.id, source.id).await?;
+        let mut has_claims = false;
         while let Some(write) = staged.try_next().await? {
+            has_claims |= write.kind != WriteKind::Insert;
             let writes = vec![ChunkWrite { chunk: target.id, ..write }];
             self.staging
                 .send(link.clone(), Block { rank: 0, node: target.node.clone(), is_replicated: true, writes })
                 .await?;
             self.staging.flush().await?;
         }
-        Ok(())
+        if has_claims { self.check_claims_kept(held).await } else { Ok(()) }
+    }
+
+    /// A holder that takes part, and preferably one that is up.
+    fn source_among<'a>(&self, held: &'a ChunkDef) -> &'a Replica {
+        let sources = held.replicas.iter().filter(|holder| self.takes_part(&holder.node));
+        sources.min_by_key(|holder| !self.cluster.nodes.is_up(&holder.node)).expect("`check_holders` has passed")
+    }
+
+    /// A lock leaves no trace on a node, so the new holder cannot tell that somebody else has had these rows meanwhile. The leader
+    /// knows the last commit on each chunk, even one that only locked rows.
+    async fn check_claims_kept(&mut self, held: &ChunkDef) -> Result<()> {
+        let first_write = self.first_snapshot.as_ref().map_or(CommitSeq::ZERO, |snapshot| snapshot.seq());
+        let held_until = first_write.max(self.followed.seq());
+        if self.cluster.leader.call(Request::CheckReads(ReadSet::of_chunk(held.id, held_until))).await.is_ok() {
+            return Ok(());
+        }
+        self.cluster.leader.sync().await?;
+        let catalog = self.cluster.catalog();
+        let Some(listed) = self.listed(&catalog, held) else { return Ok(()) };
+        let has_stayed = |holder: &Replica| {
+            self.takes_part(&holder.node) && listed.replica(holder.id).is_some_and(|now| now.state == holder.state)
+        };
+        if held.replicas.iter().any(has_stayed) {
+            return Ok(());
+        }
+        let text = format!("chunk {} has moved, and another transaction may have locked the same rows", held.id);
+        Err(Error::new(SqlState::SERIALIZATION_FAILURE, text))
     }
 
     /// The first step of a commit: its rows have arrived on every replica that can have them. Returns whether other

@@ -10,6 +10,7 @@
 //! - Rows that go without a removal (TRUNCATE, a restore, an asynchronous commit lost in a crash) change the table's `Basis`.
 
 use crate::txn::Transaction;
+use crate::txn::locks::Mode;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::{DataType, Int16Type, Int32Type, Int64Type};
 use definitions::TableDef;
@@ -34,6 +35,8 @@ pub(crate) struct OwnKeys {
     known: KnownKeys,
     /// Tables of which it may have removed keys. A rollback to a savepoint leaves them here.
     pub(crate) removals: BTreeSet<TableId>,
+    /// What it holds of `key_locks`.
+    pub(crate) locked: BTreeSet<(u64, Mode)>,
 }
 
 #[derive(Default)]

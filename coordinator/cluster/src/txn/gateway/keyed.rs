@@ -35,7 +35,12 @@ impl Transaction {
     /// # Errors
     /// As `write`.
     pub async fn chunk_of_key(&mut self, table: &TableDef, time: i64, slot: Slot) -> Result<Option<Arc<ChunkDef>>> {
+        let sub = self.staging.sub();
         self.follow_replicas().await?;
+        // A hand-over has come after the statement fixed its own changes, so the primary may not show them.
+        if self.staging.sub() != sub {
+            return Ok(None);
+        }
         let has_all_columns = self.view.table_by_id(table.id).is_some_and(|now| now.next_column == table.next_column);
         let Some(chunk) = self.view.chunks(table.id).find(time, slot).cloned() else { return Ok(None) };
         // Cursors follow rows by their addresses.
@@ -55,7 +60,13 @@ impl Transaction {
         let replicas = &change.chunk.replicas;
         let primary = self.cluster.nodes.link(&replicas[0].node)?;
         self.announce();
-        let changed = self.staging.change(primary, change.write(), replicas.len() > 1).await?;
+        let changed = match self.staging.change(primary.clone(), change.write(), replicas.len() > 1).await {
+            Ok(changed) => changed,
+            Err(error) => {
+                self.lend_reads();
+                return Err(Box::pin(self.staging.waiter().refused(&primary, &[change.write()], error)).await);
+            }
+        };
         if let Some(changed) = changed.as_ref().filter(|changed| !changed.writes.is_empty()) {
             self.note_change(change)?;
             let mut blocks = Blocks::default();

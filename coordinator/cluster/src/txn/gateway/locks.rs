@@ -9,8 +9,10 @@ use crate::txn::leader::requests::wrong_answer;
 use crate::txn::leader::{Answer, Leader, Notice, Request, wait};
 use crate::txn::locks::{Mode, Object, Owner, Term, Wanted};
 use crate::txn::running::{OpenTransaction, first_number};
+use crate::txn::serializable::ReadSet;
+use futures::future::try_join_all;
 use parking_lot::Mutex;
-use proto::{Result, TableId};
+use proto::{CommitSeq, Result, TableId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -76,6 +78,29 @@ impl Locks {
         self.note_holder(&wanted);
         self.leader.call(Request::Lock { wanted: wanted.clone(), patience, limit }).await?;
         self.with_table_locks(&wanted, BTreeSet::insert);
+        Ok(())
+    }
+
+    /// Takes all of them, in one round trip if they are free. While it waits for one it holds no later one, so two callers with the
+    /// same order do not deadlock.
+    ///
+    /// # Errors
+    /// As [`Locks::acquire`].
+    pub(crate) async fn acquire_all(&self, wanted: &[Wanted], limit: Option<Duration>) -> Result<()> {
+        let mut tries = Vec::new();
+        for lock in wanted {
+            self.note_holder(lock);
+            tries.push(self.leader.call(Request::TryLock(lock.clone())));
+        }
+        let answers = try_join_all(tries).await?;
+        let are_taken = answers.into_iter().map(|answer| matches!(answer, Answer::Flag(true))).collect::<Vec<_>>();
+        let Some(first) = are_taken.iter().position(|is_taken| !is_taken) else { return Ok(()) };
+        for (lock, _) in wanted.iter().zip(are_taken).skip(first).filter(|(_, is_taken)| *is_taken) {
+            self.leader.notify(Notice::Unlock(lock.clone()));
+        }
+        for lock in &wanted[first..] {
+            self.acquire(lock.clone(), limit).await?;
+        }
         Ok(())
     }
 
@@ -161,6 +186,20 @@ impl Locks {
         let Answer::Waited(clock) = self.leader.call(request).await? else { return Err(wrong_answer()) };
         self.clock.fetch_max(clock.unwrap_or(0), Ordering::Relaxed);
         Ok(clock.is_some())
+    }
+
+    /// On return the mirror shows this commit.
+    pub(crate) async fn await_visible(&self, seq: CommitSeq) -> Result<()> {
+        if self.mirror.sequence.snapshot() >= seq {
+            return Ok(());
+        }
+        self.leader.call(Request::AwaitVisible(seq)).await.map(drop)
+    }
+
+    /// # Errors
+    /// `40001` if something that was read has changed.
+    pub(crate) async fn check_reads(&self, reads: ReadSet) -> Result<()> {
+        self.leader.call(Request::CheckReads(reads)).await.map(drop)
     }
 
     fn note_holder(&self, wanted: &Wanted) {

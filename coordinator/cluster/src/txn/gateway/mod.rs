@@ -3,15 +3,16 @@
 //!
 //! `cluster` begins a `transaction`. `writes` stages its rows, in the `chunks` that they belong to and on their
 //! `holders`; `savepoint` takes some back, and `commit` ends it. `choice` picks the replicas that a statement reads.
-//! `keyed` has a node change one row by its key.
+//! `keyed` has a node change one row by its key. `assumptions` checks its changes of the catalog against those of others.
 //!
 //! `locks` reaches the leader's lock table, `waiter` repeats calls that met another transaction's rows, and
 //! `row_queues` saves most of these at hot rows. `unchecked` has the rows that exclusion constraints have yet to admit,
-//! `key_cache` remembers keys for foreign keys, and `watch` follows the rows of cursors.
+//! `key_cache` and `key_locks` serve foreign keys, and `watch` follows the rows of cursors.
 //!
 //! `numbers`, `changes` and `snapshots` fetch ids, changed times and older snapshots. `backup`, `backup_job` and
 //! `partial_restore` give one snapshot away, and take the catalog of another cluster.
 
+mod assumptions;
 pub(crate) mod backup;
 pub(crate) mod backup_job;
 pub(crate) mod changes;
@@ -21,6 +22,7 @@ pub(crate) mod cluster;
 pub(crate) mod commit;
 pub(crate) mod holders;
 pub(crate) mod key_cache;
+pub(crate) mod key_locks;
 pub(crate) mod keyed;
 pub(crate) mod locks;
 pub(crate) mod numbers;

@@ -41,6 +41,11 @@ impl Journal {
         self.0.push((sub, noted));
     }
 
+    /// Those of this sub-transaction and of later ones.
+    pub(crate) fn since(&self, sub: SubTxn) -> &[(SubTxn, Noted)] {
+        &self.0[self.0.partition_point(|(before, _)| *before < sub)..]
+    }
+
     fn take_since(&mut self, sub: SubTxn) -> Vec<(SubTxn, Noted)> {
         let at = self.0.partition_point(|(before, _)| *before < sub);
         self.0.split_off(at)
@@ -54,6 +59,8 @@ impl Transaction {
     /// Of what came before.
     pub async fn savepoint(&mut self) -> Result<Savepoint> {
         self.staging.flush().await?;
+        // Going back to the savepoint would undo a later hand-over, and cannot mend one that fails.
+        self.follow_replicas().await?;
         Ok(Savepoint { sub: self.staging.open_sub()?, changes_count: self.changes.len() })
     }
 
@@ -79,6 +86,7 @@ impl Transaction {
         self.watches.rollback_to(savepoint.sub);
         self.view = view;
         self.changes.truncate(savepoint.changes_count);
+        self.roll_back_positions();
         let mut released = Vec::new();
         for (_, noted) in self.journal.take_since(savepoint.sub).into_iter().rev() {
             match noted {

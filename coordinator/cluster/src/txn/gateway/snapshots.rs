@@ -40,7 +40,12 @@ impl Transaction {
         Ok(())
     }
 
-    /// Returns the identifier. It has the `secret` in it, because an importer gets the privileges that it had at the snapshot.
+    /// Whether it reads an earlier time, by `go_back` or through an import.
+    pub fn is_in_past(&self) -> bool {
+        self.as_of_us.is_some()
+    }
+
+    /// Returns the identifier. It has the `secret` in it, because an importer sees rows that have been deleted since.
     ///
     /// # Errors
     /// 54000 for too many.

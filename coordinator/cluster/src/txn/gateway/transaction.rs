@@ -234,6 +234,7 @@ impl Transaction {
         if self.changes.is_empty() {
             return Ok(Arc::clone(base));
         }
+        self.check_assumptions(&self.changes, base)?;
         let mut view = CatalogState::clone(base);
         view.apply_commit(base.seq(), &self.changes)?;
         Ok(Arc::new(view))
@@ -303,6 +304,8 @@ impl Transaction {
     /// What it has written so far, and nothing that it writes later; `None` when that is nothing. Waits for rows on their way.
     pub async fn own_changes(&mut self) -> Result<Option<OwnChanges>> {
         self.staging.flush().await?;
+        // What a new holder is given must lie below `until`.
+        self.follow_replicas().await?;
         let until = self.staging.close_sub()?;
         Ok(self.has_rows().then_some(OwnChanges { txn: self.id, until }))
     }
@@ -343,11 +346,18 @@ impl Transaction {
             return Err(Error::internal("rows were not checked against an exclusion constraint"));
         }
         self.note_new_sequences()?;
+        self.note_own_positions()?;
         if !self.has_changes() {
             let snapshot = self.snapshot.seq();
             // Nodes that hold nothing of it any more are to forget it.
             self.abort().await;
             return Ok(snapshot);
+        }
+        if !self.changes.is_empty()
+            && let Err(error) = self.check_assumptions(&self.changes, &self.cluster.catalog())
+        {
+            Box::pin(self.abort()).await;
+            return Err(error);
         }
         let (cluster, id, before) = (Arc::clone(&self.cluster), self.id, self.cluster.snapshot());
         let ended = cluster.mirror.see_through(AssertUnwindSafe(super::commit::run(self)).catch_unwind());

@@ -1,8 +1,15 @@
 //! How a transaction's calls to nodes wait for others that hold the same rows or keys.
+//!
+//! A row or a key is held until its holder's commit is visible. A node frees it earlier, so whoever gets it there, or is refused
+//! because of that commit, waits here for the rest of the time. That wait has no limit and cannot deadlock, because a commit
+//! that has its sequence waits for no lock.
 
 use crate::runtime::sleep;
 use crate::txn::locks::{Locks, Mode, Object, Owner, Term, Wanted};
-use proto::{ChunkWrite, Error, Result, SqlState, TxnId, WriteKind};
+use crate::txn::{Link, Reads};
+use catalog::CatalogState;
+use proto::{ChunkWrite, CommitSeq, DataNode, Error, Result, SqlState, TxnId, WriteKind};
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,12 +33,14 @@ pub(crate) struct Waiter {
     pub limit: Option<Duration>,
     /// Else the refusal of who is held up stands.
     pub waits: bool,
+    /// What a SERIALIZABLE transaction has read, with its snapshot and the catalog of that.
+    pub reads: Option<(Arc<Reads>, CommitSeq, Arc<CatalogState>)>,
     given_up: CancellationToken,
 }
 
 impl Waiter {
     pub(crate) fn new(locks: Arc<Locks>, epoch: u64, owner: Owner) -> Waiter {
-        Waiter { locks, epoch, owner, limit: None, waits: true, given_up: CancellationToken::new() }
+        Waiter { locks, epoch, owner, limit: None, waits: true, reads: None, given_up: CancellationToken::new() }
     }
 
     /// Nobody needs what it waits for any more: calls under way come back. Later ones wait again.
@@ -55,6 +64,41 @@ impl Waiter {
         (row.chunk, &row.body).hash(&mut hasher);
         let object = Object::Row(hasher.finish());
         Some(Wanted { owner: self.owner, object, mode, term: Term::Transaction(txn.number) })
+    }
+
+    /// Waits until snapshots show the commit, or the wait is given up.
+    ///
+    /// # Errors
+    /// The lease has ended.
+    pub(crate) async fn await_visible(&self, seq: CommitSeq) -> Result<()> {
+        tokio::select! {
+            biased;
+            visible = self.locks.await_visible(seq) => visible,
+            () = self.given_up.cancelled() => Ok(()),
+        }
+    }
+
+    /// As `await_visible`, for all commits that have changed the chunks of the writes so far.
+    ///
+    /// # Errors
+    /// Also the node's.
+    pub(crate) async fn await_changes(&self, link: &Link, writes: &[ChunkWrite]) -> Result<()> {
+        let chunks = writes.iter().map(|write| write.chunk).collect::<Vec<_>>();
+        let last = link.last_commits(chunks).await?.into_iter().fold(CommitSeq::ZERO, CommitSeq::max);
+        self.await_visible(last).await
+    }
+
+    /// The error to report for writes that a node has refused. After a duplicate key, the next snapshot shows the row that has it.
+    /// A SERIALIZABLE transaction that may have read the key as absent gets `40001` instead.
+    pub(crate) async fn refused(&self, link: &Link, writes: &[ChunkWrite], error: Error) -> Error {
+        if error.code != SqlState::UNIQUE_VIOLATION {
+            return error;
+        }
+        // The key is taken, whatever becomes of the node or the lease now.
+        let _ = self.await_changes(link, writes).await;
+        let Some((reads, snapshot, base)) = &self.reads else { return error };
+        let roots = writes.iter().map(|write| base.root_of(write.layout.table)).collect::<BTreeSet<_>>();
+        self.locks.check_reads(reads.at(*snapshot, base).within(&roots, base)).await.err().unwrap_or(error)
     }
 
     /// The call's answer, repeated as often as another transaction stood in its way and has ended since.

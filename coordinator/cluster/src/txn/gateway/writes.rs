@@ -101,8 +101,16 @@ impl Transaction {
         self.view.aggregates_over(table.id).next().is_some()
     }
 
+    /// Lets the waiter judge a duplicate key by what the transaction has read.
+    pub(super) fn lend_reads(&mut self) {
+        if let Some(reads) = &self.reads {
+            self.staging.waiter().reads = Some((Arc::clone(reads), self.snapshot.seq(), Arc::clone(&self.base)));
+        }
+    }
+
     /// Rank by rank.
     pub(super) async fn send(&mut self, blocks: Vec<Block>) -> Result<()> {
+        self.lend_reads();
         let mut rank = 0;
         for block in blocks {
             if std::mem::replace(&mut rank, block.rank) < block.rank {
@@ -154,6 +162,37 @@ impl Transaction {
         self.send_claims(claims).await
     }
 
+    /// Waits for the open transactions that remove or update these rows, and takes no lock. Returns whether all rows are still at
+    /// their addresses. If they are not, the newest snapshot shows what has become of them.
+    ///
+    /// # Errors
+    /// Those of waiting for a lock; 40001 when the replica that was read is gone.
+    pub async fn outlast_removers(&mut self, table: &TableDef, rows: &Addresses) -> Result<bool> {
+        let writes = rows.writes(&table.layout(), WriteKind::Delete)?;
+        let (mut read, mut by_node) = (self.chunks_of(table, &writes), BTreeMap::<NodeName, Vec<ChunkWrite>>::new());
+        for write in writes {
+            let (_, node) = read.remove(&write.chunk).ok_or_else(replica_gone)?;
+            by_node.entry(node).or_default().push(write);
+        }
+        let (txn, waiter, mut are_unchanged) = (self.id, self.staging.waiter().clone(), true);
+        for (node, writes) in by_node {
+            let link = self.cluster.nodes.link(&node)?;
+            let check = || {
+                let (link, writes) = (link.clone(), writes.clone());
+                async move { link.check_unremoved(txn, writes).await }
+            };
+            let checked = match waiter.repeat(None, check).await {
+                Err(error) if error.code == SqlState::SERIALIZATION_FAILURE => {
+                    are_unchanged = false;
+                    waiter.await_changes(&link, &writes).await
+                }
+                checked => checked,
+            };
+            checked.map_err(gone_if_failed)?;
+        }
+        Ok(are_unchanged)
+    }
+
     /// An address means something only to the replica that was read. The others get what that one says of the row.
     async fn claims(&mut self, table: &TableDef, rows: &Addresses, kind: WriteKind) -> Result<Vec<Block>> {
         // A successor would lack the values of columns that the statement does not know.
@@ -195,8 +234,7 @@ impl Transaction {
         }
         for (node, (chunks, writes)) in to_identify {
             let bodies = self.cluster.nodes.link(&node)?.identify(self.id, writes.clone()).await;
-            let bodies = bodies
-                .map_err(|error| if is_node_failure(&error) { replica_gone().detail(error.message) } else { error })?;
+            let bodies = bodies.map_err(gone_if_failed)?;
             for ((held, write), identities) in chunks.iter().zip(writes).zip(bodies) {
                 for (rank, replica) in held.replicas.iter().enumerate() {
                     let body = if replica.id == write.chunk { write.body.clone() } else { identities.clone() };
@@ -281,6 +319,11 @@ impl Transaction {
 pub fn redefined(table: &str) -> Error {
     let text = format!("could not serialize access due to a concurrent change of table \"{table}\"");
     Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("The transaction might succeed if retried.")
+}
+
+/// For an error of the replica that was read.
+fn gone_if_failed(error: Error) -> Error {
+    if is_node_failure(&error) { replica_gone().detail(error.message) } else { error }
 }
 
 /// The statement can run again, and reads another one then.

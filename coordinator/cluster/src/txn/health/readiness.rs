@@ -4,6 +4,7 @@
 
 use super::fitness::Handicap;
 use crate::runtime::sleep;
+use crate::txn::clocks::Verdict;
 use crate::txn::{Coordinator, Link, Sequencer};
 use catalog::node_of_member;
 use definitions::{ChunkDef, ReplicaState};
@@ -63,12 +64,16 @@ impl Coordinator {
     /// Why this process cannot do its part.
     pub fn check_ready(&self) -> Result<(), String> {
         let (me, leader, missing) = (self.driver.member(), self.leader(), self.missing_members());
+        let clock = self.clocks.verdict();
         let mut state = self.health.state.lock();
         if state.own.is_stopping {
             return Err("it is stopping".to_owned());
         }
         if let Some(failure) = state.own.disk.failure() {
             return Err(failure);
+        }
+        if clock == Verdict::Wrong {
+            return Err("its clock is more than a minute off those of the other members".to_owned());
         }
         // A disk that is no slower than the others does not count, or a load balancer would be left without servers.
         match state.handicap {
@@ -109,7 +114,7 @@ impl Coordinator {
                 (Some(member), catalog.servers().get(member).map(|server| server.nodes.clone()).unwrap_or_default())
             }
             StopTarget::Node(node) => {
-                cluster.nodes.link(&node)?;
+                catalog.node(&node)?;
                 (catalog.servers().of_node(&node).map(|server| server.number), vec![node])
             }
         };

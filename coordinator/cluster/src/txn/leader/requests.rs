@@ -14,6 +14,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The first cluster version whose leader knows [`Request::LockAndNextNumbers`], and follows the positions that a gateway commits.
+pub(crate) const OWN_POSITIONS_VERSION: u32 = 24;
+
 /// Each is answered by [`Answer::Done`], unless its comment names another answer.
 #[derive(Serialize, Deserialize)]
 pub enum Request {
@@ -117,6 +120,14 @@ pub enum Request {
     Import(String),
     /// `Admin`.
     Admin(#[serde(with = "proto::json")] Box<AdminRequest>),
+    /// `Numbers`. It is `Lock` on the sequence and then `NextNumbers`, in one round trip.
+    LockAndNextNumbers {
+        wanted: Wanted,
+        limit: Option<Duration>,
+        #[serde(with = "proto::json")]
+        sequence: Box<SequenceDef>,
+        count: usize,
+    },
 }
 
 impl Request {

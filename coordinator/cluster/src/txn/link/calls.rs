@@ -51,7 +51,7 @@ impl DataNode for Link {
             .await
     }
 
-    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()> {
+    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
         let limit = self.shared.timeouts.stage;
         self.call_with_rows(limit, |node| async move { node.stage(txn, sub, continues, writes).await }).await
     }
@@ -170,6 +170,11 @@ impl DataNode for Link {
     async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
         self.call(self.shared.timeouts.stage, Reaction::Retry, |node| async move { node.identify(txn, claims).await })
             .await
+    }
+
+    async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
+        let limit = self.shared.timeouts.stage;
+        self.call(limit, Reaction::Retry, |node| async move { node.check_unremoved(txn, rows).await }).await
     }
 
     async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {

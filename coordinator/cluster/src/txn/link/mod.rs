@@ -287,12 +287,14 @@ impl Link {
     }
 
     /// A node's own error. One whose store has stopped, or that has restarted unseen with votes in doubt, needs a handshake.
+    /// To the caller, a node whose store has stopped is lost like any other that goes away.
     fn refusal(&self, generation: u64, error: Error) -> Error {
         let has_stopped = error.code == SqlState::IO_ERROR && error.reaction == Reaction::GiveUp;
         if (has_stopped || error.code == SqlState::CANNOT_CONNECT_NOW) && !error.names_node {
             self.lost(generation, error.clone());
         }
-        error.on_node(&self.shared.name)
+        let error = error.on_node(&self.shared.name);
+        if has_stopped { Error { code: SqlState::CONNECTION_FAILURE, ..error } } else { error }
     }
 
     /// A call whose answer is a stream, over another connection than `hello`.

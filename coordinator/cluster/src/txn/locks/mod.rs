@@ -9,6 +9,7 @@ pub(crate) mod core;
 mod key_ranges;
 
 pub use self::core::{AdvisoryKey, Mode, Object, Owner, Term, Wanted};
+pub use super::gateway::key_locks::KeyUse;
 pub use super::gateway::locks::Locks;
 pub use super::gateway::row_queues::{RowName, RowTurn};
 pub use key_ranges::KeyRange;

@@ -5,11 +5,12 @@
 //!
 //! Invariants
 //! - What the durable log says can be read is still on the nodes: a snapshot is released only after a record has given it up.
+//! - Times are those that a majority of the voters agrees on. Without one, they follow the monotonic clock.
 
 use crate::txn::recorded_history::thinned;
 use crate::txn::{Machine, Record, Sequence, Sequencer, Snapshot};
 use catalog::{CatalogState, ChunkKey};
-use proto::{CommitSeq, Error, Result, SqlState};
+use proto::{Clock, CommitSeq, Error, Result, SqlState};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +20,8 @@ const MOMENTS_MAX: usize = 4 << 20;
 const CATALOGS_MAX: usize = 4096;
 /// One record has about this many moments at most.
 const RECORDED_MAX: usize = 64;
+/// A time that differs by more from what the monotonic clock leads to expect has jumped.
+const JUMP_MIN_US: i64 = 2_000_000;
 
 pub(crate) struct History {
     length_us: i64,
@@ -31,6 +34,19 @@ pub(crate) struct History {
     /// The oldest and the newest snapshot that the durable log knows.
     recorded_oldest: Option<Arc<Snapshot>>,
     recorded_newest: Option<CommitSeq>,
+    /// The latest time that was noted, and the monotonic clock then.
+    noted: (i64, Duration),
+    jump: Option<Jump>,
+}
+
+/// A jump of the time ahead. A single server cannot know whether its clock was wrong before or is wrong now, so the jump makes
+/// nothing expire, and is taken out of the moments if the clock comes back.
+struct Jump {
+    ahead_us: i64,
+    /// The newest snapshot before it.
+    after: CommitSeq,
+    /// On the monotonic clock. After the length of the history it no longer matters.
+    at: Duration,
 }
 
 /// A snapshot, and the catalog with exactly the commits that it shows.
@@ -42,13 +58,25 @@ pub(crate) struct Moment {
 
 impl History {
     /// Goes on from what earlier leaders have recorded. Their commits after that count as made now.
-    pub(crate) fn new(length: Duration, now_us: i64, sequence: &Sequence, machine: &Machine) -> History {
+    pub(crate) fn new(
+        length: Duration,
+        agreed_us: Option<i64>,
+        clock: &dyn Clock,
+        sequence: &Sequence,
+        machine: &Machine,
+    ) -> History {
         let recorded = machine.history.as_ref();
         let recorded = recorded.and_then(|past| Some((past.moments.clone(), past.catalogs(&machine.catalog)?)));
         let (mut moments, mut catalogs) = recorded.unwrap_or_default();
         catalogs.pop_back();
         catalogs.push_back(Arc::clone(&machine.catalog));
-        let last = moments.back().copied();
+        // Moments that were recorded during a jump are no later than those that follow them.
+        for at in (1..moments.len()).rev() {
+            moments[at - 1].0 = moments[at - 1].0.min(moments[at].0);
+        }
+        let (last, now_us, elapsed) =
+            (moments.back().copied(), agreed_us.unwrap_or_else(|| clock.now_us()), clock.elapsed());
+        let jump = last.filter(|(last_us, _)| agreed_us.is_none() && now_us > *last_us);
         moments.push_back((last.map_or(now_us, |(last_us, _)| now_us.max(last_us)), sequence.snapshot()));
         let recorded_oldest =
             (machine.history.is_some() || !length.is_zero()).then(|| sequence.inherit(moments[0].1, None));
@@ -59,6 +87,8 @@ impl History {
             catalogs,
             recorded_oldest,
             recorded_newest: last.map(|(_, seq)| seq),
+            noted: (now_us, elapsed),
+            jump: jump.map(|(last_us, after)| Jump { ahead_us: now_us - last_us, after, at: elapsed }),
         }
     }
 
@@ -77,16 +107,41 @@ impl History {
         }
     }
 
-    fn note(&mut self, now_us: i64, snapshot: CommitSeq) {
+    /// Returns what time it is.
+    fn follow_clock(&mut self, agreed_us: Option<i64>, elapsed: Duration) -> i64 {
+        let since_us = |moment: Duration| elapsed.saturating_sub(moment).as_micros() as i64;
+        let expected_us = self.noted.0 + since_us(self.noted.1);
+        let now_us = agreed_us.unwrap_or(expected_us);
+        self.noted = (now_us, elapsed);
+        self.jump.take_if(|jump| since_us(jump.at) >= self.length_us);
+        if now_us - expected_us > JUMP_MIN_US {
+            let newest = self.moments.back().expect("it is never empty").1;
+            let (earlier_us, after) = self.jump.take().map_or((0, newest), |jump| (jump.ahead_us, jump.after));
+            self.jump = Some(Jump { ahead_us: earlier_us + now_us - expected_us, after, at: elapsed });
+        } else if let Some(jump) = self.jump.as_mut().filter(|_| expected_us - now_us > JUMP_MIN_US) {
+            let back_us = jump.ahead_us.min(expected_us - now_us);
+            jump.ahead_us -= back_us;
+            let mut previous_us = i64::MIN;
+            for (time_us, seq) in &mut self.moments {
+                if *seq > jump.after {
+                    *time_us = previous_us.max(*time_us - back_us);
+                }
+                previous_us = *time_us;
+            }
+        }
+        now_us
+    }
+
+    fn note(&mut self, agreed_us: Option<i64>, elapsed: Duration, snapshot: CommitSeq) {
+        let now_us = self.follow_clock(agreed_us, elapsed);
         let (last_us, last) = *self.moments.back().expect("it is never empty");
         let now_us = now_us.max(last_us);
         if last < snapshot {
             self.moments.push_back((now_us, snapshot));
         }
+        let kept_us = self.jump.as_ref().map_or(0, |jump| jump.ahead_us) + self.length_us;
         while let Some(&(next_us, next)) = self.moments.get(1)
-            && (next_us <= now_us - self.length_us
-                || self.moments.len() > MOMENTS_MAX
-                || self.catalogs.len() > CATALOGS_MAX)
+            && (next_us <= now_us - kept_us || self.moments.len() > MOMENTS_MAX || self.catalogs.len() > CATALOGS_MAX)
         {
             self.moments.pop_front();
             self.catalogs.drain(..self.catalog_at(next));
@@ -102,7 +157,10 @@ impl History {
 impl Sequencer {
     /// After each commit, before its client hears of it; and now and then, so that the past goes.
     pub(crate) fn note_moment(&self) {
-        self.history.lock().note(self.clock.now_us(), self.sequence.snapshot());
+        let mut history = self.history.lock();
+        // Without a past to read, a commit need not pay for comparing clocks.
+        let agreed_us = if history.length_us == 0 { None } else { self.agreed_now_us() };
+        history.note(agreed_us, self.clock.elapsed(), self.sequence.snapshot());
     }
 
     /// Brings the log up to date with the history. A log that has ended is noticed by `watch`.
@@ -159,4 +217,33 @@ fn check_nodes(then: &CatalogState, today: &CatalogState) -> Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::txn::testing::{FixedClock, NEW_YEAR_US};
+    use proto::ClusterId;
+
+    const SECOND_US: i64 = 1_000_000;
+
+    /// The seconds of the moments that are kept, if commit N comes in second 10 N, and the clock is wrong for the second one.
+    fn seconds_with(wrong_us: Option<i64>) -> Vec<i64> {
+        let (sequence, machine) = (Sequence::new(1), Machine::new(CatalogState::new(ClusterId::NONE)));
+        let mut history = History::new(Duration::from_hours(1), Some(NEW_YEAR_US), &FixedClock, &sequence, &machine);
+        for (second, error_us) in [(10_i64, Some(0)), (20, wrong_us), (30, Some(0))] {
+            let seq = sequence.open();
+            sequence.close(seq);
+            let now_us = error_us.map(|error_us| NEW_YEAR_US + second * SECOND_US + error_us);
+            history.note(now_us, Duration::from_secs(second.unsigned_abs()), seq);
+        }
+        history.moments.iter().map(|(time_us, _)| (time_us - NEW_YEAR_US) / SECOND_US).collect()
+    }
+
+    #[test]
+    fn a_clock_that_is_ahead_or_doubted_for_a_while_leaves_the_past_as_it_was() {
+        for wrong_us in [Some(0), None, Some(600 * SECOND_US), Some(7200 * SECOND_US)] {
+            assert_eq!(seconds_with(wrong_us), [0, 10, 20, 30], "{wrong_us:?}");
+        }
+    }
 }

@@ -8,6 +8,7 @@ use crate::txn::InjectedBug;
 use crate::txn::leader::Notice;
 use crate::txn::leader::requests::{SharedSnapshot, Sites};
 use crate::txn::locks::{KeyRangeLocks, Owner, Term, Wanted, has_ended};
+use crate::txn::running::OWN_LEASE;
 use crate::txn::{Sequencer, Snapshot};
 use catalog::Placement;
 use definitions::ChunkDef;
@@ -115,7 +116,9 @@ impl Holdings {
     /// The chunk for each site: one that exists, another transaction's, or a new one.
     pub(crate) fn open_chunks(&self, txn: u64, sites: Sites) -> Result<Vec<Arc<ChunkDef>>> {
         let (sequencer, Sites { table, nodes, factor, left_out, points }) = (&self.sequencer, sites);
-        let (placement, now_us) = (Placement { nodes, factor }, sequencer.clock.now_us());
+        let placement = Placement { nodes, factor };
+        // Retention may go by the time at which a chunk was created.
+        let now_us = sequencer.agreed_now_us().unwrap_or_else(|| sequencer.clock.now_us());
         let is_up = &|node: &NodeName| sequencer.node_up(node) && !left_out.contains(node);
         let mut chunks = Vec::new();
         for (time, slot) in points {
@@ -173,9 +176,13 @@ impl Holdings {
 impl Drop for Holdings {
     fn drop(&mut self) {
         // After the leadership a commit may stay invisible here, so nobody must get its locks.
-        if self.sequencer.check().is_ok() {
+        let leads = self.sequencer.check().is_ok();
+        if leads {
             self.release_all();
         }
         self.sequencer.leases.lock().release(self.lease);
+        if leads && self.lease != OWN_LEASE {
+            self.sequencer.start_sweep();
+        }
     }
 }

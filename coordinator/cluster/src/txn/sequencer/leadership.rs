@@ -2,6 +2,7 @@
 
 use super::change_map::ChangeMaps;
 use super::history::History;
+use super::ids::Ids;
 use super::leases::Leases;
 use super::owed::Owed;
 use super::replicas::Replication;
@@ -13,7 +14,7 @@ use crate::txn::InjectedBug;
 use crate::txn::admin::Mailboxes;
 use crate::txn::clocks::Clocks;
 use crate::txn::coordinator::Met;
-use crate::txn::leader::requests::{IdKind, SharedSnapshot};
+use crate::txn::leader::requests::SharedSnapshot;
 use crate::txn::locks::LockTable;
 use crate::txn::running::OWN_LEASE;
 use crate::txn::serializable::Changes;
@@ -21,12 +22,11 @@ use crate::txn::status::Roster;
 use crate::txn::tasks::repeat_for;
 use crate::txn::{ClusterOptions, DecisionLog, Machine, Mirror, NodeConnector, Phase, Position, Record, Snapshot};
 use catalog::CatalogState;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use parking_lot::{Mutex, RwLock};
-use proto::{Clock, ClusterId, CommitSeq, DataNode, NodeName, Result};
+use proto::{ClusterId, CommitSeq, DataNode, NodeName, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -63,14 +63,11 @@ pub struct Sequencer {
     pub(crate) mailboxes: Mailboxes,
     pub(crate) history: Mutex<History>,
     pub(crate) replication: Replication,
-    next_oid: AtomicU32,
-    next_hypertable: AtomicU32,
-    next_job: AtomicU32,
+    pub(crate) ids: Ids,
     /// Names in the middle of `add_node`.
     pub(crate) joining: Mutex<BTreeSet<NodeName>>,
     met: OnceLock<Met>,
     /// Of the coordinators' group.
-    pub(crate) clocks: OnceLock<Arc<Clocks>>,
     pub(crate) roster: OnceLock<Arc<Roster>>,
 }
 
@@ -89,7 +86,7 @@ impl Sequencer {
     /// # Errors
     /// The log's. A node that does not answer is none: it stays down and is called again.
     pub(crate) async fn begin_leadership(
-        clock: Arc<dyn Clock>,
+        clocks: Arc<Clocks>,
         options: ClusterOptions,
         log: Arc<dyn DecisionLog>,
         mut machine: Machine,
@@ -103,7 +100,7 @@ impl Sequencer {
             machine.apply(&record)?;
         }
         let has_history = machine.history.is_some();
-        let sequencer = Arc::new(Sequencer::new(clock, options, log, machine, epoch, connector));
+        let sequencer = Arc::new(Sequencer::new(clocks, options, log, machine, epoch, connector));
         // The log keeps changes to the catalog only from its first record of the history on.
         if !has_history {
             sequencer.record_history().await;
@@ -117,13 +114,15 @@ impl Sequencer {
         sequencer.keep_change_maps();
         sequencer
             .repeat(sequencer.options.horizon_interval, |sequencer| async move { sequencer.record_history().await });
+        let checked = join(checked, sequencer.reserve_first_ids());
         // Who takes longer comes up while clients are served.
         let _ = timeout(NODES_TIMEOUT, checked).await;
+        sequencer.repair_removed_replicas().await;
         Ok(sequencer)
     }
 
     fn new(
-        clock: Arc<dyn Clock>,
+        clocks: Arc<Clocks>,
         options: ClusterOptions,
         log: Arc<dyn DecisionLog>,
         machine: Machine,
@@ -135,7 +134,10 @@ impl Sequencer {
         for (txn, decision) in machine.undone.iter().filter(|_| !InjectedBug::ForgetUndone.is_on()) {
             owed.owe_commit(*txn, decision.seq, decision.participants.iter().cloned());
         }
+        let clock = Arc::clone(&clocks.clock);
         let mirror = Arc::new(Mirror::new(epoch, OWN_LEASE, Arc::clone(&catalog), clock, connector, options));
+        let agreed_us = mirror.clocks.get_or_init(|| clocks).agreed_now_us();
+        let new_chunks = NewChunks::new(&catalog);
         Sequencer {
             log,
             newest: RwLock::new(Arc::clone(&catalog)),
@@ -150,46 +152,21 @@ impl Sequencer {
             mailboxes: Mailboxes::default(),
             history: Mutex::new(History::new(
                 mirror.options.history,
-                mirror.clock.now_us(),
+                agreed_us,
+                mirror.clock.as_ref(),
                 &mirror.sequence,
                 &machine,
             )),
             replication: Replication::new(mirror.clock.elapsed()),
-            new_chunks: NewChunks::new(&catalog),
+            ids: Ids::new(&machine, &new_chunks),
+            new_chunks,
             sequence_cache: SequenceCache::default(),
-            next_oid: AtomicU32::new(catalog.next_oid()),
-            next_hypertable: AtomicU32::new(catalog.next_hypertable()),
-            next_job: AtomicU32::new(catalog.next_job()),
             joining: Mutex::default(),
             met: OnceLock::new(),
-            clocks: OnceLock::new(),
             roster: OnceLock::new(),
             tip: Mutex::new(machine),
             mirror,
         }
-    }
-
-    /// Never given before, in this cluster.
-    pub(crate) fn new_id(&self, kind: IdKind) -> u32 {
-        match kind {
-            IdKind::Oid => self.new_oid(),
-            IdKind::Hypertable => self.next_hypertable.fetch_add(1, Ordering::Relaxed),
-            IdKind::Job => self.next_job.fetch_add(1, Ordering::Relaxed),
-            IdKind::Chunk => self.new_chunks.chunk_id().0,
-            IdKind::Replica => self.new_replica_id().0,
-        }
-    }
-
-    pub fn new_oid(&self) -> u32 {
-        self.next_oid.fetch_add(1, Ordering::Relaxed)
-    }
-
-    /// No number that this catalog has is given from now on.
-    pub(crate) fn skip_ids_of(&self, catalog: &CatalogState) {
-        self.next_oid.fetch_max(catalog.next_oid(), Ordering::Relaxed);
-        self.next_hypertable.fetch_max(catalog.next_hypertable(), Ordering::Relaxed);
-        self.next_job.fetch_max(catalog.next_job(), Ordering::Relaxed);
-        self.new_chunks.skip_to(catalog.next_chunk());
     }
 
     pub(crate) fn repeat<F: Future<Output = ()> + Send>(
@@ -208,6 +185,7 @@ impl Sequencer {
             self.all_tasks().await;
             self.record_history().await;
             self.record_acknowledged_at_stop().await;
+            self.return_unused_ids().await;
         };
         tokio::select! {
             biased;
@@ -332,6 +310,7 @@ impl Sequencer {
         }
         self.note_members();
         self.record_acknowledged();
+        self.keep_ids_reserved();
         self.nodes.follow(&self.catalog());
         self.check_nodes().await;
         self.owed.lock().forget_nodes(|node| self.catalog().node(node).is_err());

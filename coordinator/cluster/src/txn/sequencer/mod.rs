@@ -9,7 +9,7 @@
 //!
 //! `replicas` makes, moves and mends the copies of chunks. `history` keeps the recent past readable, `sequence_cache`
 //! holds the numbers that sequences give, and `change_map` notes which times each commit has changed.
-//! `indexes` tells the nodes which indexes to build.
+//! `indexes` tells the nodes which indexes to build, and `ids` gives each id once.
 
 pub(crate) mod acknowledged;
 pub(crate) mod census;
@@ -18,6 +18,7 @@ pub(crate) mod commit;
 pub(crate) mod handshake;
 pub(crate) mod history;
 pub(crate) mod holdings;
+pub(crate) mod ids;
 mod indexes;
 pub(crate) mod leadership;
 pub(crate) mod leases;

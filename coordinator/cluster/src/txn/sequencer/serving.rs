@@ -42,7 +42,10 @@ impl Holdings {
             Request::ListLocks => Ok(Answer::Locks(locks.everything())),
             Request::BlockingPids(pid) => Ok(Answer::Pids(locks.blocking_pids(pid))),
             Request::ListTransactions => Ok(Answer::Transactions(sequencer.transactions())),
-            Request::NewChunks { txn, sites } => self.open_chunks(txn, *sites).map(Answer::Chunks),
+            Request::NewChunks { txn, sites } => {
+                let chunks = self.open_chunks(txn, *sites)?;
+                Box::pin(sequencer.secure_ids()).await.map(|()| Answer::Chunks(chunks))
+            }
             Request::Enter { txn, chunks } => {
                 let passage = sequencer.replication.barriers.pass(chunks).await;
                 self.with(txn, |held| held.passage = Some(passage)).map(done)
@@ -54,9 +57,12 @@ impl Holdings {
                 sequencer.check().map(done)
             }
             Request::CheckReads(reads) => sequencer.changes.lock().check(&reads, &sequencer.catalog()).map(done),
-            Request::NewId(kind) => Ok(Answer::Id(sequencer.new_id(kind))),
+            Request::NewId(kind) => Box::pin(sequencer.new_id(kind)).await.map(Answer::Id),
             Request::NextNumbers { sequence, count } => {
                 Box::pin(sequencer.next_numbers(&sequence, count)).await.map(Answer::Numbers)
+            }
+            Request::LockAndNextNumbers { wanted, limit, sequence, count } => {
+                Box::pin(sequencer.lock_and_next_numbers(wanted, limit, &sequence, count)).await.map(Answer::Numbers)
             }
             Request::SetNumber { sequence, position } => {
                 Box::pin(sequencer.set_number(&sequence, position)).await.map(done)

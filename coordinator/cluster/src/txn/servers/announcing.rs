@@ -9,6 +9,7 @@ use futures::future::join;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use proto::health::MemberHealth;
+use proto::peer::ClockReading;
 use proto::tls::Encryption;
 use proto::wire::PeerClient;
 use proto::{Error, PeerIdentity, Result, SqlState};
@@ -165,13 +166,16 @@ impl Coordinator {
     /// Returns as soon as the leader has admitted this server.
     async fn announce(&self, server: &Server, caller: &Caller<'_>, addresses: BTreeSet<String>) {
         let (me, announcement, asked_us) = (&self.introduce(), &self.announcement(server), self.clock.now_us());
+        let asked = self.clock.elapsed();
         caller.clients.lock().retain(|address, _| addresses.contains(address));
         let mut calls = FuturesUnordered::new();
         for address in addresses {
             calls.push(async move { (caller.call(&address, me, announcement).await, address) });
         }
         while let Some((reply, address)) = calls.next().await {
-            let Ok(Reply { member, incarnation, now_us, listing, verdict, .. }) = reply else { continue };
+            let Ok(Reply { member, incarnation, now_us, is_clock_doubted, listing, verdict, .. }) = reply else {
+                continue;
+            };
             let known = self.listing().map(|known| known.version());
             if let Some(listing) = listing
                 && me.cluster.is_none_or(|own| own == listing.cluster)
@@ -185,6 +189,9 @@ impl Coordinator {
             match verdict {
                 Some(Verdict::Admitted { backlog, .. }) => {
                     if !self.votes() {
+                        if !is_clock_doubted {
+                            self.clocks.note_leader(ClockReading { now_us, asked, answered: self.clock.elapsed() });
+                        }
                         let backlogs = backlog.map(|backlog| (me.member, backlog)).into_iter().collect();
                         self.health.note(
                             member,

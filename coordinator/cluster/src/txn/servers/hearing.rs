@@ -2,7 +2,7 @@
 
 use super::{Announcement, Heard, Reply, Server, Verdict, decode, encode, refused};
 use crate::txn::admission::recovered_without;
-use crate::txn::{Coordinator, Sequencer};
+use crate::txn::{Coordinator, Sequencer, clocks};
 use bytes::Bytes;
 use catalog::{CatalogChange, ServerChange, ServerDef, node_of_member};
 use proto::{Error, PeerIdentity, Result, SqlState};
@@ -36,6 +36,7 @@ impl Coordinator {
             incarnation: self.driver.incarnation(),
             address: server.address.clone(),
             now_us: self.clock.now_us(),
+            is_clock_doubted: self.clocks.verdict() != clocks::Verdict::Trusted,
             listing: self.listing().filter(|listing| Some(listing.version()) != version),
             verdict: verdict.filter(|_| leading.is_some()),
         };

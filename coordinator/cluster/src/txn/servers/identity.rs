@@ -94,6 +94,15 @@ impl ServerIdentity {
         Ok(wants_data.then_some(own).into_iter().chain(has_second.then_some(second)).collect())
     }
 
+    /// The cluster that it has joined, if this is its first start.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn newly_joined(&self) -> Result<Option<ClusterId>> {
+        let is_first_start = self.stored.has_joined && !self.has_log()?;
+        Ok(self.stored.admission.filter(|_| is_first_start).map(|(cluster, _)| cluster))
+    }
+
     /// A server that joins has drawn it before its log is made.
     pub(in crate::txn) fn promised_incarnation(&self) -> Option<u64> {
         self.stored.has_joined.then_some(self.stored.incarnation)

@@ -82,6 +82,9 @@ struct Reply {
     incarnation: u64,
     address: String,
     now_us: i64,
+    /// No majority bears `now_us` out.
+    #[serde(default)]
+    is_clock_doubted: bool,
     /// `None` if the caller has it.
     listing: Option<Arc<Listing>>,
     /// Only the leader gives one.
@@ -248,7 +251,7 @@ impl Coordinator {
             }
         }
         self.roster().watch(&watched, &voters);
-        self.clocks.follow_voters(&voters);
+        self.clocks.follow_voters(&voters, votes);
     }
 }
 

@@ -110,6 +110,7 @@ struct State {
     votes_no: bool,
     refuses_rows: Option<Error>,
     blocks_count: usize,
+    predecessor: CommitSeq,
 }
 
 pub struct FakeNode {
@@ -169,6 +170,11 @@ impl FakeNode {
     /// From now on rows are taken when the gate has a permit.
     pub fn wait_at(&self, gate: &Arc<Semaphore>) {
         *self.gate.lock() = Some(Arc::clone(gate));
+    }
+
+    /// It names this commit as the previous holder of whatever is staged.
+    pub fn set_predecessor(&self, seq: CommitSeq) {
+        self.state.lock().predecessor = seq;
     }
 
     /// How often rows came.
@@ -269,7 +275,7 @@ impl DataNode for FakeNode {
         })
     }
 
-    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()> {
+    async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
         let gate = self.gate.lock().clone();
         if let Some(gate) = gate {
             gate.acquire().await.unwrap().forget();
@@ -290,7 +296,7 @@ impl DataNode for FakeNode {
             for write in writes {
                 staged.rows.push((sub, write.chunk, decode_body(write.body)?.num_rows()));
             }
-            Ok(())
+            Ok(state.predecessor)
         })
     }
 

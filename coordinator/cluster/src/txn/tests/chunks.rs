@@ -72,6 +72,21 @@ async fn rows_for_a_chunk_that_was_dropped_meanwhile_are_refused() {
     assert_eq!(fresh, Some(3), "chunk ids are never given twice");
 }
 
+#[tokio::test]
+async fn rows_after_a_truncate_share_no_chunk_with_another_transaction() {
+    let (world, cluster, table) = World::with_table(3).await;
+    let mut truncate = cluster.begin();
+    truncate.change(CatalogChange::Truncate(table.id)).unwrap();
+    insert(&cluster, &table, &DEVICES).await.1.unwrap();
+    truncate.write(&table, rows(&table, [NEW_YEAR_US].into_iter(), &DEVICES)).await.unwrap();
+    truncate.commit().await.unwrap();
+    cluster.tick().await;
+    let (catalog, dropped) = (cluster.catalog(), [world.dn1.dropped(), world.dn2.dropped()]);
+    let mut listed = catalog.chunks(table.id).iter().flat_map(|chunk| &chunk.replicas);
+    assert_eq!(catalog.chunks(table.id).len(), 2);
+    assert!(listed.all(|replica| dropped.iter().all(|of_node| !of_node.contains(&replica.id))));
+}
+
 /// The state a leadership began with must not be held by whoever handed it over.
 #[tokio::test]
 async fn chunks_dropped_after_a_restart_go_too() {

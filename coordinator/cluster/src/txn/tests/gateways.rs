@@ -86,6 +86,22 @@ async fn the_rows_locks_and_snapshots_of_a_lease_last_exactly_as_long_as_it_does
 }
 
 #[tokio::test]
+async fn the_end_of_a_lease_frees_its_rows_without_the_regular_check_and_beside_a_silent_node() {
+    let (world, leader, table) = World::with_table(6).await;
+    let gateway = join(&world, &leader, 2).await;
+    let _open = begin_insert(&gateway, &table).await;
+    world.dn1.set_silent(true);
+    leader.sequencer().unwrap().end_lease_of(2);
+    let swept = async {
+        while !world.dn2.is_idle() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(std::time::Duration::from_secs(60), swept).await.expect("the node that answers was swept");
+    assert!(!world.dn1.is_idle());
+}
+
+#[tokio::test]
 async fn a_commit_without_an_answer_learns_its_outcome_under_the_next_lease() {
     for was_taken in [true, false] {
         let (world, leader, table) = World::with_table(3).await;

@@ -1,5 +1,6 @@
 //! A leadership's beginning, its end, and what it notices in between.
 
+use crate::txn::clocks::Clocks;
 use crate::txn::log::{DecisionLog, Position, RaftLog};
 use crate::txn::record::{Machine, Record};
 use crate::txn::testing::{DEVICES, FixedClock, World, begin_insert, insert, rows};
@@ -10,6 +11,7 @@ use consensus::{Driver, DriverOptions, Outbox, Standing};
 use proto::{ClusterId, Error, Result, SqlState};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
@@ -65,12 +67,13 @@ async fn a_commit_does_not_wait_for_a_node_that_hangs_once_another_leads() {
     }
 }
 
-/// Takes a record, and has whoever waits for it panic.
-struct PanickingLog(RaftLog);
+/// Takes a commit, which it notes in the flag, and has whoever waits for it panic.
+struct PanickingLog(RaftLog, AtomicBool);
 
 #[async_trait]
 impl DecisionLog for PanickingLog {
     fn append(&self, record: &Record) -> Result<Position> {
+        self.1.fetch_or(matches!(record, Record::Commit { .. }), Ordering::Relaxed);
         self.0.append(record)
     }
 
@@ -80,7 +83,8 @@ impl DecisionLog for PanickingLog {
 
     async fn sync(&self, position: Position) -> Result<()> {
         self.0.sync(position).await?;
-        panic!("a bug, as far as this test is concerned");
+        assert!(!self.1.load(Ordering::Relaxed), "a bug, as far as this test is concerned");
+        Ok(())
     }
 
     fn flush(&self) {
@@ -118,11 +122,11 @@ async fn with_panicking_log(world: &World) -> Arc<Cluster> {
     let standing = driver.standing().borrow().clone();
     let Standing::Leading { leadership, machine } = standing else { panic!("who is alone leads at once") };
     let (epoch, machine) = (leadership.term(), machine.take().unwrap());
-    let log = Arc::new(PanickingLog(RaftLog::new(leadership, Arc::new(driver), false)));
+    let log = Arc::new(PanickingLog(RaftLog::new(leadership, Arc::new(driver), false), AtomicBool::new(false)));
     let options = ClusterOptions { check_interval: Duration::from_secs(3600), ..ClusterOptions::default() };
     let connector = Arc::clone(&world.network) as _;
-    let cluster =
-        Sequencer::begin_leadership(Arc::new(FixedClock), options, log, machine, epoch, ClusterId::NONE, connector);
+    let clocks = Arc::new(Clocks::new(Arc::new(FixedClock), 1));
+    let cluster = Sequencer::begin_leadership(clocks, options, log, machine, epoch, ClusterId::NONE, connector);
     cluster.await.unwrap().own_gateway()
 }
 

@@ -1,8 +1,10 @@
 //! Nodes that come, are refused, go and come back.
 
-use crate::txn::testing::{DEVICES, World, add, insert};
+use crate::txn::testing::{DEVICES, World, add, begin_insert, insert};
 use bytes::Bytes;
-use proto::{ClusterId, DataNode, FragmentRequest, NodeIdentity, NodeName, QueryId, Shuffle, SqlState};
+use proto::{
+    ClusterId, DataNode, Error, FragmentRequest, NodeIdentity, NodeName, QueryId, Reaction, Shuffle, SqlState,
+};
 use std::path::Path;
 use storage::Vfs;
 
@@ -39,6 +41,26 @@ async fn a_dead_node_fails_calls_at_once_and_comes_back() {
     world.dn2.restart();
     cluster.tick().await;
     insert(&cluster, &table, &DEVICES).await.1.unwrap();
+}
+
+#[tokio::test]
+async fn a_node_whose_store_has_closed_is_lost_like_any_other() {
+    let (world, cluster, table) = World::with_table(9).await;
+    world.dn2.refuse_rows(Error::new(SqlState::IO_ERROR, "the store is closed").reaction(Reaction::GiveUp));
+    let error = insert(&cluster, &table, &DEVICES).await.1.unwrap_err();
+    assert_eq!(error.code, SqlState::CONNECTION_FAILURE);
+    assert!(!cluster.node_up(&"dn2".into()));
+}
+
+#[tokio::test]
+async fn a_new_chunk_whose_node_is_down_is_planned_again() {
+    let (world, cluster, table) = World::with_table(10).await;
+    let idle = begin_insert(&cluster, &table).await;
+    world.dn2.kill();
+    cluster.tick().await;
+    insert(&cluster, &table, &DEVICES).await.1.unwrap();
+    assert_eq!(world.dn1.rows(), DEVICES.len());
+    assert!(idle.commit().await.is_err());
 }
 
 #[tokio::test]

@@ -6,6 +6,8 @@ mod damage;
 mod gateways;
 mod leadership;
 mod membership;
+mod numbers;
 mod retries;
 mod savepoints;
 mod stale;
+mod visibility;

@@ -18,6 +18,9 @@ pub trait UploadReader: Send + Sync + 'static {
     /// The query for `Upload::existing`.
     fn columns_query(&self, table: &str) -> Result<String>;
 
+    /// The query for `Upload::notes`.
+    fn notes_query(&self, table: &str) -> Result<String>;
+
     fn read(&self, upload: Upload) -> BoxFuture<'_, Result<ReadUpload>>;
 }
 
@@ -26,6 +29,8 @@ pub struct Upload {
     pub contents: Vec<u8>,
     pub table: String,
     pub existing: Vec<String>,
+    /// The tables in which the import could note what it has loaded.
+    pub notes: Vec<String>,
     /// Those of `seriatim import` that say how to read a file.
     pub flags: String,
     pub is_preview: bool,
@@ -57,8 +62,9 @@ pub async fn import(
     let [name, table, flags, dry_run] =
         ["name", "table", "options", "dry_run"].map(|key| request.parameter(key).unwrap_or_default());
     let (existing, is_preview) = (client.texts(&reader.columns_query(&table)?).await?, !dry_run.is_empty());
+    let notes = client.texts(&reader.notes_query(&table)?).await?;
     let ReadUpload { mut report, columns, first_rows, setup, loads } =
-        reader.read(Upload { name, contents, table, existing, flags, is_preview }).await?;
+        reader.read(Upload { name, contents, table, existing, notes, flags, is_preview }).await?;
     let mut loaded = 0;
     if !is_preview {
         let done = load(client, &setup, loads, &mut report).await;

@@ -8,6 +8,7 @@ use crate::http::request::Request;
 use arrow::array::RecordBatch;
 use axum::http::StatusCode;
 use axum::response::Response;
+use proto::budget::{Charge, READS};
 use proto::{Error, Result, SqlState};
 use serde_json::{Value, json};
 use service::{OutputColumn, TransactionStatus};
@@ -18,6 +19,8 @@ const WHOLE_MAX: (usize, usize) = (10_000, 16 << 20);
 /// The same for a result that is sent while it is read. The browser holds that.
 const STREAMED_MAX: (usize, usize) = (1_000_000, 256 << 20);
 const LINE_BYTES: usize = 256 << 10;
+/// Rows are held as texts, as a tree of JSON, and as its text with escapes.
+const COPIES: usize = 4;
 
 /// The role whose slow query is to be explained. Planning runs the query's stable functions, and these must not get the rights
 /// of whoever looks at the plan.
@@ -48,6 +51,7 @@ pub async fn run(
     process: &dyn Process,
     lines: Lines,
 ) -> Result<Response> {
+    client.memory.grow(body.len())?;
     let prefix = if request.parameter("explain").is_some() { "EXPLAIN (FORMAT JSON) " } else { "" };
     let done = last_result(client, prefix, utf8(body)?, request.parameter("stream").map(|_| lines)).await;
     let done = done.map_err(|mut error| {
@@ -75,10 +79,10 @@ async fn last_result(client: &mut Client, prefix: &str, sql: &str, mut lines: Op
         // It may be somebody else's slow query.
         client.run("BEGIN READ ONLY", Vec::new()).await?;
     }
-    let (mut shown, mut tag, mut columns) = (Shown::default(), String::new(), [].into());
+    let (mut shown, mut tag, mut columns) = (Shown::new(None), String::new(), [].into());
     let statements = statements.iter().filter(|statement| !statement.is_empty()).collect::<Vec<_>>();
     for (number, statement) in (1..).zip(&statements) {
-        shown = Shown { lines: lines.take_if(|_| number == statements.len()), ..Shown::default() };
+        shown = Shown::new(lines.take_if(|_| number == statements.len()));
         (tag, columns) = client.execute(statement, Vec::new(), &mut shown).await?;
     }
     if explains {
@@ -86,10 +90,12 @@ async fn last_result(client: &mut Client, prefix: &str, sql: &str, mut lines: Op
     }
     let columns =
         columns.iter().map(|column| json!({"name": column.name, "type": column.ty.to_string()})).collect::<Vec<_>>();
+    // The request's own charge lasts until the answer is written.
+    drop(shown.memory);
+    client.memory.grow(COPIES * (shown.bytes - shown.sent_bytes))?;
     Ok(json!({"tag": tag, "columns": columns, "rows": shown.rows, "truncated": shown.is_truncated}))
 }
 
-#[derive(Default)]
 struct Shown {
     lines: Option<Lines>,
     /// The rows that have not been sent yet.
@@ -98,6 +104,8 @@ struct Shown {
     bytes: usize,
     sent_bytes: usize,
     is_truncated: bool,
+    /// For `rows`.
+    memory: Charge,
 }
 
 impl RowSink for Shown {
@@ -107,6 +115,7 @@ impl RowSink for Shown {
             row += self.add(&batch.slice(row, batch.num_rows() - row), columns, context)?;
             if let Some(lines) = self.lines.as_ref().filter(|_| self.has_line()) {
                 lines.send(&json!({"rows": std::mem::take(&mut self.rows)})).await?;
+                self.memory.shrink(COPIES * (self.bytes - self.sent_bytes));
                 self.sent_bytes = self.bytes;
             }
         }
@@ -115,6 +124,11 @@ impl RowSink for Shown {
 }
 
 impl Shown {
+    fn new(lines: Option<Lines>) -> Shown {
+        let memory = READS.empty_charge();
+        Shown { lines, rows: Vec::new(), rows_count: 0, bytes: 0, sent_bytes: 0, is_truncated: false, memory }
+    }
+
     fn has_line(&self) -> bool {
         self.lines.is_some() && self.bytes - self.sent_bytes >= LINE_BYTES
     }
@@ -136,7 +150,9 @@ impl Shown {
                 String::from_utf8_lossy(&text).into_owned()
             };
             let cells = texts.iter().map(|column| (!column.is_null(row)).then(|| text(column))).collect::<Vec<_>>();
-            self.bytes += size_of_val(&cells[..]) + cells.iter().flatten().map(String::len).sum::<usize>();
+            let bytes = size_of_val(&cells[..]) + cells.iter().flatten().map(String::len).sum::<usize>();
+            self.memory.grow(COPIES * bytes)?;
+            self.bytes += bytes;
             self.rows_count += 1;
             self.rows.push(cells);
         }

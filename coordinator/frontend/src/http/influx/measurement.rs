@@ -40,9 +40,11 @@ struct Column<'a> {
 }
 
 impl<'a> Measurement<'a> {
+    /// Returns how many columns are new.
+    ///
     /// # Errors
     /// For names that cannot be columns.
-    pub fn add(&mut self, line: &mut Line<'a>) -> Result<()> {
+    pub fn add(&mut self, line: &mut Line<'a>) -> Result<usize> {
         if line.tags.iter().any(|(name, _)| KEY.contains(&&**name)) {
             return Err("time, _series and _nanos cannot be tags");
         }
@@ -72,7 +74,7 @@ impl<'a> Measurement<'a> {
             at += 1;
         }
         self.points.push(Point { line: line.number, series: start..self.series.len(), time_ns: line.time_ns });
-        Ok(())
+        Ok(room - (KEYS_MAX - self.columns.len()))
     }
 
     pub fn lines(&self) -> impl Iterator<Item = usize> {
@@ -207,12 +209,14 @@ fn type_of(value: &Value<'_>) -> PgType {
     }
 }
 
-/// Each type takes one kind of values.
+/// Each type takes one kind of values, within its range.
 fn is_of(value: &Value<'_>, ty: &PgType) -> bool {
     match ty {
         PgType::Numeric(Some((20, 0))) => matches!(value, Value::Unsigned(_)),
         PgType::Float4 | PgType::Float8 | PgType::Numeric(_) => matches!(value, Value::Float(_)),
-        PgType::Int2 | PgType::Int4 | PgType::Int8 => matches!(value, Value::Integer(_)),
+        PgType::Int2 => matches!(value, Value::Integer(number) if i16::try_from(*number).is_ok()),
+        PgType::Int4 => matches!(value, Value::Integer(number) if i32::try_from(*number).is_ok()),
+        PgType::Int8 => matches!(value, Value::Integer(_)),
         PgType::Bool => matches!(value, Value::Boolean(_)),
         _ => matches!(value, Value::Text(_)),
     }

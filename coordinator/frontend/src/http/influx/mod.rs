@@ -6,6 +6,7 @@ mod measurement;
 
 use super::answer::{failure, in_json, invalid, too_large};
 use super::client::Client;
+use super::memory::Memory;
 use super::points::{self, SERIES, WriteContext};
 use super::series_limit;
 use axum::http::StatusCode;
@@ -24,6 +25,14 @@ const MEASUREMENTS_MAX: usize = 1000;
 /// Lines times columns, with the NULLs.
 const CELLS_MAX: usize = 16_000_000;
 const REPORTED_MAX: usize = 100;
+/// What a line, each of its values and each column take beside their texts, until they are stored.
+const LINE_BYTES: usize = 192;
+const VALUE_BYTES: usize = 48;
+const COLUMN_BYTES: usize = 256;
+/// A cell is in an array, and in its copy for a node.
+const CELL_BYTES: usize = 16;
+/// Texts are copied into the series and into the columns.
+const TEXT_COPIES: usize = 3;
 
 pub async fn ping() -> impl IntoResponse {
     (StatusCode::NO_CONTENT, [("x-influxdb-version", VERSION)])
@@ -88,7 +97,9 @@ pub async fn write(client: &mut Client, api: Api, context: &WriteContext<'_>, bo
     let (mut rejected, mut tables) = (Rejected::default(), Vec::new());
     let now_ns = context.clock.now_us().saturating_mul(1000);
     let lines = Lines::new(body, unit_ns, now_ns - now_ns % unit_ns.unwrap_or(1));
-    for (name, measurement) in block_in_place(|| measurements(lines, &mut rejected))? {
+    client.memory.grow(body.len() * TEXT_COPIES)?;
+    let all = block_in_place(|| measurements(lines, &mut rejected, &mut client.memory))?;
+    for (name, measurement) in all {
         match points::defined(client, &name, &measurement.wanted(), None).await {
             Ok(columns) => {
                 let has_series = columns.iter().any(|column| column.name == SERIES);
@@ -96,11 +107,18 @@ pub async fn write(client: &mut Client, api: Api, context: &WriteContext<'_>, bo
                 let refusal = series_limit::admit(client, context, &name, keys).await?;
                 tables.extend(block_in_place(|| measurement.points(&name, &columns, refusal, &mut rejected)));
             }
-            // It is no table, or has too many columns.
-            Err(error) if matches!(error.code.as_str(), "42809" | "42P07" | "54011") => {
-                measurement.lines().for_each(|line| rejected.add(line, &error.message))
+            Err(error) => {
+                let spares_others = match error.code.as_str() {
+                    // The name is not that of a table, or the table would have too many columns.
+                    "42809" | "42P07" | "42710" | "54011" => true,
+                    "42501" => points::is_distrusted(client, &name).await?,
+                    _ => false,
+                };
+                if !spares_others {
+                    return Err(error);
+                }
+                measurement.lines().for_each(|line| rejected.add(line, &error.message));
             }
-            Err(error) => return Err(error),
         }
     }
     if accepts_partial || rejected.count == 0 {
@@ -119,19 +137,27 @@ pub async fn write(client: &mut Client, api: Api, context: &WriteContext<'_>, bo
     ))
 }
 
-fn measurements<'a>(mut lines: Lines<'a>, rejected: &mut Rejected) -> Result<BTreeMap<Cow<'a, str>, Measurement<'a>>> {
+fn measurements<'a>(
+    mut lines: Lines<'a>,
+    rejected: &mut Rejected,
+    memory: &mut Memory,
+) -> Result<BTreeMap<Cow<'a, str>, Measurement<'a>>> {
     let (mut all, mut line) = (BTreeMap::<_, Measurement<'a>>::new(), Line::default());
     while let Some(read) = lines.read(&mut line) {
-        if let Err(why) = read.and_then(|()| all.entry(line.measurement.clone()).or_default().add(&mut line)) {
-            rejected.add(line.number, why);
+        let values_count = line.tags.len() + line.fields.len();
+        match read.and_then(|()| all.entry(line.measurement.clone()).or_default().add(&mut line)) {
+            Ok(new_count) => memory.grow(LINE_BYTES + values_count * VALUE_BYTES + new_count * COLUMN_BYTES)?,
+            Err(why) => rejected.add(line.number, why),
         }
         if all.len() > MEASUREMENTS_MAX {
             return Err(too_large(MEASUREMENTS_MAX, "measurements"));
         }
     }
     all.retain(|_, measurement| measurement.cells_count() > 0);
-    if all.values().map(Measurement::cells_count).sum::<usize>() > CELLS_MAX {
+    let cells_count = all.values().map(Measurement::cells_count).sum::<usize>();
+    if cells_count > CELLS_MAX {
         return Err(too_large(CELLS_MAX, "cells (lines times columns)"));
     }
+    memory.grow(cells_count * CELL_BYTES)?;
     Ok(all)
 }

@@ -1,8 +1,8 @@
 //! The endpoints of Prometheus' query API that Grafana and vmalert call.
 
 use super::json::{self, Found};
-use super::parameters::{Parameters, invalid_parameter};
-use super::{metadata, source};
+use super::parameters::{Parameters, refused_parameter};
+use super::{QUERY_BYTES_PER_BYTE, metadata, source};
 use crate::http::answer::{Lines, invalid};
 use crate::http::client::Client;
 use crate::http::request::Request;
@@ -54,6 +54,7 @@ pub async fn query(
     now_us: i64,
     ahead: Lines,
 ) -> Result<Response> {
+    client.memory.grow(body.len() * QUERY_BYTES_PER_BYTE)?;
     let parameters = Parameters::read(request, body)?;
     let limit = if api == Api::Metadata { usize::MAX } else { parameters.limit()? };
     let timeout = Duration::from_millis(parameters.duration_ms("timeout", Some(TIMEOUT_MS))?.max(0) as u64);
@@ -103,7 +104,7 @@ async fn evaluate(client: &mut Client, parameters: &Parameters, when: When) -> R
         // Clients tell an invalid query from one that failed while it ran.
         match block_in_place(|| Query::with_lookback(text, when, lookback_ms)) {
             Ok(_) => error,
-            Err(error) => invalid_parameter("query", error.message),
+            Err(error) => refused_parameter("query", error),
         }
     })
 }

@@ -5,7 +5,7 @@
 
 use super::table;
 use crate::http::client::Client;
-use crate::http::points::{WriteContext, is_race, literal, qualified};
+use crate::http::points::{SCHEMA, WriteContext, is_race, literal, qualified};
 use arrow::array::{ArrayRef, AsArray, StringArray};
 use datafusion::common::utils::SingleRowListArrayBuilder;
 use datafusion::scalar::ScalarValue;
@@ -118,8 +118,8 @@ async fn write(client: &mut Client, rows: &[Row]) -> Result<()> {
                 "; CREATE TABLE {name} (metric text PRIMARY KEY, type text NOT NULL, help text NOT NULL, unit text NOT NULL); \
                  ALTER TABLE {name} ENABLE ROW LEVEL SECURITY; GRANT SELECT, INSERT, UPDATE ON {name} TO PUBLIC; \
                  CREATE POLICY like_samples ON {name} \
-                 USING (has_table_privilege({samples}, 'SELECT, INSERT') AND NOT row_security_active({samples})) \
-                 WITH CHECK (has_table_privilege({samples}, 'INSERT') AND NOT row_security_active({samples}))"
+                 USING (pg_catalog.has_table_privilege({samples}, 'SELECT, INSERT') AND NOT pg_catalog.row_security_active({samples})) \
+                 WITH CHECK (pg_catalog.has_table_privilege({samples}, 'INSERT') AND NOT pg_catalog.row_security_active({samples}))"
             )
         }
         None => {
@@ -129,14 +129,17 @@ async fn write(client: &mut Client, rows: &[Row]) -> Result<()> {
     }
     let upsert = format!(
         "INSERT INTO {name} AS known (metric, type, help, unit) \
-         SELECT unnest($1::text[]), unnest($2::text[]), unnest($3::text[]), unnest($4::text[]) \
+         SELECT pg_catalog.unnest($1::text[]), pg_catalog.unnest($2::text[]), \
+         pg_catalog.unnest($3::text[]), pg_catalog.unnest($4::text[]) \
          ON CONFLICT (metric) DO UPDATE SET type = excluded.type, help = excluded.help, unit = excluded.unit \
          WHERE known.type <> excluded.type OR known.help <> excluded.help OR known.unit <> excluded.unit"
     );
-    let mut done = client.run(&first, Vec::new()).await;
-    if done.is_ok() {
-        done = client.run(&upsert, arrays(rows)).await;
-    }
+    let done = async {
+        client.run(&first, Vec::new()).await?;
+        client.worker.sql_session().points()?.check_owner(SCHEMA, TABLE).await?;
+        client.run(&upsert, arrays(rows)).await
+    };
+    let done = done.await;
     client.end(done).await
 }
 
@@ -149,7 +152,7 @@ fn arrays(rows: &[Row]) -> Vec<ScalarValue> {
 }
 
 fn regclass(table: &str) -> String {
-    format!("to_regclass({})", literal(&qualified(table)))
+    format!("pg_catalog.to_regclass({})", literal(&qualified(table)))
 }
 
 /// `None` unless the table belongs to an owner of the samples, or would if this role created it. A stranger's triggers and
@@ -158,7 +161,8 @@ async fn exists(client: &mut Client, samples: &str) -> Result<Option<bool>> {
     let sql = format!(
         "SELECT (m.oid IS NOT NULL)::text FROM pg_catalog.pg_class s \
          LEFT JOIN pg_catalog.pg_class m ON m.relnamespace = s.relnamespace AND m.relname = '{TABLE}' \
-         WHERE s.oid = {samples} AND pg_has_role(coalesce(pg_get_userbyid(m.relowner), current_user), s.relowner, 'MEMBER')"
+         WHERE s.oid = {samples} AND (m.oid IS NULL OR m.relkind = 'r') \
+         AND pg_catalog.pg_has_role(coalesce(pg_catalog.pg_get_userbyid(m.relowner), current_user), s.relowner, 'MEMBER')"
     );
     Ok(client.texts(&sql).await?.first().map(|exists| exists == "true"))
 }

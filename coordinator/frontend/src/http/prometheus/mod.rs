@@ -20,14 +20,10 @@ mod write;
 pub use api::{Api, query};
 pub use json::failure;
 pub use metadata::RecentDescriptions;
-pub use otlp::export;
+pub use otlp::{export, export_failure};
 pub use read::read;
 pub use series_texts::SeriesCache;
 pub use write::write;
-
-use super::answer::invalid;
-use proto::Result;
-use proto::wire::prometheus::Message;
 
 /// The label that is the column `metric`.
 const NAME: &str = "__name__";
@@ -35,7 +31,5 @@ const NAME: &str = "__name__";
 const STALE_BITS: u64 = 0x7ff0_0000_0000_0002;
 /// The years 1 to 9999.
 const TIMES_MS: std::ops::RangeInclusive<i64> = -62_135_596_800_000..=253_402_300_799_999;
-
-fn decoded<M: Message + Default>(body: &[u8]) -> Result<M> {
-    M::decode(body).map_err(|error| invalid(format!("the body is no message of Prometheus: {error}")))
-}
+/// What a query takes for each byte of its body: as matchers, and in the texts that carry it to the planner.
+const QUERY_BYTES_PER_BYTE: usize = 16;

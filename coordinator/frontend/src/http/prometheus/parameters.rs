@@ -4,7 +4,7 @@ use crate::http::answer::{invalid, too_large};
 use crate::http::request::Request;
 use chrono::DateTime;
 use promql::{Matcher, parse_duration_ms, parse_selector};
-use proto::{Error, Result};
+use proto::{Error, Result, SqlState};
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 
@@ -60,7 +60,7 @@ impl Parameters {
 
     pub(super) fn selectors(&self) -> Result<Vec<Vec<Matcher>>> {
         let selectors = self.0.iter().filter(|pair| pair.0 == "match[]").map(|pair| parse_selector(&pair.1));
-        selectors.collect::<Result<_>>().map_err(|error| invalid_parameter("match[]", error.message))
+        selectors.collect::<Result<_>>().map_err(|error| refused_parameter("match[]", error))
     }
 
     fn parsed(&self, name: &str, kind: &str, default: Option<i64>, parse: impl Fn(&str) -> Option<i64>) -> Result<i64> {
@@ -71,7 +71,12 @@ impl Parameters {
     }
 }
 
-pub(super) fn invalid_parameter(name: &str, why: impl Display) -> Error {
+/// A parameter is not invalid because other requests hold the memory for its patterns.
+pub(super) fn refused_parameter(name: &str, error: Error) -> Error {
+    if error.code == SqlState::OUT_OF_MEMORY { error } else { invalid_parameter(name, error.message) }
+}
+
+fn invalid_parameter(name: &str, why: impl Display) -> Error {
     invalid(format!("invalid parameter \"{name}\": {why}"))
 }
 

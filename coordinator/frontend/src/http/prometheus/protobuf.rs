@@ -3,12 +3,13 @@
 use crate::http::answer::invalid;
 
 /// Why the bytes are not the expected message.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Malformed(pub &'static str);
 
 pub type Decoded<T> = Result<T, Malformed>;
 
 pub const WRONG_TYPE: Malformed = Malformed("a field has the wrong type");
+pub const NOT_UTF8: Malformed = Malformed("a text is not UTF-8");
 const TRUNCATED: Malformed = Malformed("it ends within a field");
 
 impl From<Malformed> for proto::Error {
@@ -40,7 +41,7 @@ impl<'a> Value<'a> {
     }
 
     pub fn text(self) -> Decoded<&'a str> {
-        str::from_utf8(self.bytes()?).map_err(|_| Malformed("a text is not UTF-8"))
+        str::from_utf8(self.bytes()?).map_err(|_| NOT_UTF8)
     }
 
     pub fn fields(self) -> Decoded<Fields<'a>> {

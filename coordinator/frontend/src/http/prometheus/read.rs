@@ -1,13 +1,18 @@
 //! Remote read, answered with samples. The data nodes apply all matchers, and return the samples of a series in one or more parts.
+//!
+//! ```text
+//! request  1 query, 2 accepted form      query  1 start, 2 end, 3 matcher      matcher  1 comparison, 2 name, 3 value
+//! ```
 
-use super::{decoded, source};
+use super::protobuf::{Fields, Value};
+use super::{QUERY_BYTES_PER_BYTE, source};
 use crate::http::answer::{invalid, too_large};
 use crate::http::client::Client;
+use crate::http::memory::Memory;
 use axum::response::{IntoResponse, Response};
-use promql::Labels;
-use proto::wire::prometheus::{
-    Comparison, Label, Matcher, Message, QueryResult, ReadRequest, ReadResponse, Sample, Series,
-};
+use bytes::Bytes;
+use promql::{Comparison, Labels, Matcher};
+use proto::wire::prometheus::{Label, Message, QueryResult, ReadResponse, Sample, Series};
 use proto::{Error, Result};
 use samples::{Part, Request};
 use std::collections::BTreeMap;
@@ -17,36 +22,94 @@ const MATCHERS_MAX: usize = 100;
 const ANSWER_BYTES_MAX: usize = 128 << 20;
 
 pub async fn read(client: &mut Client, body: &[u8]) -> Result<Response> {
-    let ReadRequest { queries, accepted_forms } = decoded(body)?;
-    if !accepted_forms.is_empty() && !accepted_forms.contains(&0) {
-        return Err(Error::unsupported("remote read as streamed chunks")
-            .hint("Let the client accept the response type SAMPLES."));
-    }
-    if queries.iter().map(|query| query.matchers.len().max(1)).sum::<usize>() > MATCHERS_MAX {
-        return Err(too_large(MATCHERS_MAX, "matchers"));
-    }
+    client.memory.grow(body.len() * QUERY_BYTES_PER_BYTE)?;
     let (mut results, mut found) = (Vec::new(), Found::default());
-    for query in queries {
-        let matchers = query.matchers.into_iter().map(matcher).collect::<Result<_>>()?;
-        let request = Request::Read { matchers, times_ms: query.start_ms..=query.end_ms };
+    for request in requests(body)? {
         source::ask(client, request, |part| found.add(part)).await?;
         results.push(QueryResult { series: std::mem::take(&mut found.series).into_iter().map(series).collect() });
     }
+    // For the message, and for its compressed form.
+    client.memory.grow(found.bytes)?;
     let packed = tokio::task::block_in_place(|| {
         snap::raw::Encoder::new().compress_vec(&ReadResponse { results }.encode_to_vec())
     });
     let headers = [("content-type", "application/x-protobuf"), ("content-encoding", "snappy")];
-    Ok((headers, packed.map_err(|error| Error::internal(error.to_string()))?).into_response())
+    let bytes = packed.map_err(|error| Error::internal(error.to_string()))?;
+    Ok((headers, Bytes::from_owner(Answer { bytes, _memory: client.memory.take() })).into_response())
 }
 
-fn matcher(sent: Matcher) -> Result<promql::Matcher> {
-    let comparison = match Comparison::try_from(sent.comparison).map_err(|_| invalid("unknown kind of matcher"))? {
-        Comparison::Equal => promql::Comparison::Equal,
-        Comparison::Unequal => promql::Comparison::Unequal,
-        Comparison::Matching => promql::Comparison::Matching,
-        Comparison::NotMatching => promql::Comparison::NotMatching,
+/// An answer counts until its client has read it.
+struct Answer {
+    bytes: Vec<u8>,
+    _memory: Memory,
+}
+
+impl AsRef<[u8]> for Answer {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// The matchers are counted while they are read. A query without any counts as one.
+fn requests(body: &[u8]) -> Result<Vec<Request>> {
+    let (mut fields, mut requests, mut matchers_count) = (Fields(body), Vec::new(), 0);
+    let mut accepts_samples = None;
+    let mut accept = |form: u64| *accepts_samples.get_or_insert(false) |= form == 0;
+    while let Some(field) = fields.read()? {
+        match field {
+            (1, query) => requests.push(request(query.fields()?, &mut matchers_count)?),
+            (2, Value::Bytes(packed)) => {
+                let mut packed = Fields(packed);
+                while !packed.0.is_empty() {
+                    accept(packed.varint()?);
+                }
+            }
+            (2, form) => accept(form.varint()?),
+            _ => {}
+        }
+    }
+    if accepts_samples == Some(false) {
+        return Err(Error::unsupported("remote read as streamed chunks")
+            .hint("Let the client accept the response type SAMPLES."));
+    }
+    Ok(requests)
+}
+
+fn request(mut query: Fields<'_>, matchers_count: &mut usize) -> Result<Request> {
+    let (mut matchers, mut start_ms, mut end_ms) = (Vec::new(), 0, 0);
+    while let Some((number, value)) = query.read()? {
+        match number {
+            1 => start_ms = value.varint()?.cast_signed(),
+            2 => end_ms = value.varint()?.cast_signed(),
+            3 if matchers.len() <= MATCHERS_MAX => matchers.push(matcher(value.fields()?)?),
+            _ => {}
+        }
+    }
+    *matchers_count += matchers.len().max(1);
+    if *matchers_count > MATCHERS_MAX {
+        return Err(too_large(MATCHERS_MAX, "matchers"));
+    }
+    Ok(Request::Read { matchers, times_ms: start_ms..=end_ms })
+}
+
+fn matcher(mut fields: Fields<'_>) -> Result<Matcher> {
+    let (mut kind, mut name, mut value) = (0, "", "");
+    while let Some((number, field)) = fields.read()? {
+        match number {
+            1 => kind = field.varint()?,
+            2 => name = field.text()?,
+            3 => value = field.text()?,
+            _ => {}
+        }
+    }
+    let comparison = match kind {
+        0 => Comparison::Equal,
+        1 => Comparison::Unequal,
+        2 => Comparison::Matching,
+        3 => Comparison::NotMatching,
+        _ => return Err(invalid("unknown kind of matcher")),
     };
-    Ok(promql::Matcher { name: sent.name, comparison, value: sent.value })
+    Ok(Matcher { name: name.to_owned(), comparison, value: value.to_owned() })
 }
 
 fn series((labels, mut samples): (Labels, Vec<Sample>)) -> Series {

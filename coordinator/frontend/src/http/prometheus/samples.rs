@@ -3,8 +3,8 @@
 use super::metadata::{self, Descriptions};
 use super::series_texts::SeriesTexts;
 use super::{STALE_BITS, TIMES_MS, table};
-use crate::http::answer::too_large;
 use crate::http::client::Client;
+use crate::http::memory::Memory;
 use crate::http::points::{self, Points, SERIES, TIME, WriteContext};
 use crate::http::series_limit;
 use arrow::array::{ArrayRef, BooleanArray, Float64Array, StringBuilder, TimestampMicrosecondArray};
@@ -28,15 +28,18 @@ pub const COLUMNS: [(&str, PgType); 5] = [
     ("value", PgType::Float8),
     (SERIES, PgType::Text),
 ];
-/// Each sample counts the labels of its series.
-const LABEL_BYTES_MAX: usize = 50_000_000;
+/// A row has its labels in two columns, and is copied once on its way to the nodes.
+const LABEL_COPIES: usize = 4;
+/// What a row takes beside its labels.
+const ROW_BYTES: usize = 96;
+/// Labels are printed twice, and an escape takes up to six bytes.
+const PRINTED_BYTES_PER_BYTE: usize = 12;
 /// For a first guess at the size of the columns.
 const USUAL_SAMPLE_BYTES: usize = 100;
 
 /// Milliseconds since 1970, and the value.
 pub type Sample = (i64, f64);
 
-#[derive(Default)]
 pub struct Samples {
     times_us: Vec<i64>,
     values: Vec<f64>,
@@ -46,7 +49,8 @@ pub struct Samples {
     /// The hash of each row's series and time, and the row.
     rows: HashTable<(u64, usize)>,
     hasher: RandomState,
-    label_bytes: usize,
+    /// The request's.
+    pub memory: Memory,
     /// With those that were repeated within the request.
     pub count: usize,
     /// How many were left out, by the reason.
@@ -62,11 +66,23 @@ pub struct Limited {
 }
 
 impl Samples {
-    pub fn new(body_bytes: usize) -> Samples {
+    pub fn new(body_bytes: usize, memory: Memory) -> Samples {
         let rows_count = body_bytes / USUAL_SAMPLE_BYTES;
         let [metrics, labels, series] =
             [4, 1, 1].map(|part| StringBuilder::with_capacity(rows_count, body_bytes / part));
-        Samples { metrics, labels, series, rows: HashTable::with_capacity(rows_count), ..Samples::default() }
+        Samples {
+            times_us: Vec::new(),
+            values: Vec::new(),
+            metrics,
+            labels,
+            series,
+            rows: HashTable::with_capacity(rows_count),
+            hasher: RandomState::default(),
+            memory,
+            count: 0,
+            rejected: BTreeMap::new(),
+            descriptions: Descriptions::default(),
+        }
     }
 
     pub fn rows_count(&self) -> usize {
@@ -82,34 +98,38 @@ impl Samples {
     /// Returns the series' texts, which it prints into `out`. `None`: the labels are invalid, and the samples were rejected.
     ///
     /// # Errors
-    /// `54000` if the request has too many labels.
+    /// Of [`Memory::grow`].
     pub fn add_labelled<'a>(
         &mut self,
         labels: &mut Vec<(&str, &str)>,
         samples: &[Sample],
         out: &'a mut String,
     ) -> Result<Option<SeriesTexts<'a>>> {
-        self.count_labels(labels.iter().map(|(name, value)| name.len() + value.len() + 6).sum(), samples)?;
+        let bytes = labels.iter().map(|(name, value)| name.len() + value.len() + 6).sum::<usize>();
+        if bytes * PRINTED_BYTES_PER_BYTE > out.capacity() {
+            let capacity = (bytes * PRINTED_BYTES_PER_BYTE).next_power_of_two();
+            self.memory.grow(capacity)?;
+            *out = String::with_capacity(capacity);
+        }
         let texts = SeriesTexts::print(labels, out);
         match texts {
-            Some(texts) => self.add(texts, samples),
-            None => self.reject("without a name, with a label twice or with a NUL character", samples.len()),
+            Some(texts) => self.add(texts, samples)?,
+            None => {
+                // It bounds the work that a request can cause with series that are left out.
+                self.memory.grow(bytes)?;
+                self.reject("without a name, with a label twice or with a NUL character", samples.len());
+            }
         }
         Ok(texts)
     }
 
+    /// Of two samples with the same series and time, the later one counts, unless it only marks the series as stale.
+    ///
     /// # Errors
     /// As `add_labelled`.
-    pub fn count_labels(&mut self, bytes: usize, samples: &[Sample]) -> Result<()> {
-        self.label_bytes = self.label_bytes.saturating_add(bytes.saturating_mul(samples.len().max(1)));
-        match self.label_bytes > LABEL_BYTES_MAX {
-            true => Err(too_large(LABEL_BYTES_MAX, "bytes of labels, counted for each sample")),
-            false => Ok(()),
-        }
-    }
-
-    /// Of two samples with the same series and time, the later one counts.
-    pub fn add(&mut self, texts: SeriesTexts<'_>, samples: &[Sample]) {
+    pub fn add(&mut self, texts: SeriesTexts<'_>, samples: &[Sample]) -> Result<()> {
+        let row_bytes = ROW_BYTES + LABEL_COPIES * (texts.metric.len() + texts.labels.len());
+        self.memory.grow(row_bytes.saturating_mul(samples.len().max(1)))?;
         let series_hash = self.hasher.hash_one((texts.metric, texts.key));
         for &(time_ms, value) in samples {
             if !TIMES_MS.contains(&time_ms) {
@@ -124,7 +144,9 @@ impl Samples {
                     && self.series_of(row).strip_prefix(texts.metric.as_bytes()) == Some(texts.key.as_bytes())
             };
             if let Some(&(_, row)) = self.rows.find(hash, is_same) {
-                self.values[row] = value;
+                if value.to_bits() != STALE_BITS {
+                    self.values[row] = value;
+                }
                 continue;
             }
             self.rows.insert_unique(hash, (hash, self.values.len()), |entry| entry.0);
@@ -135,6 +157,7 @@ impl Samples {
             self.series.write_str(texts.metric).expect("a builder takes any text");
             self.series.append_value(texts.key);
         }
+        Ok(())
     }
 
     fn series_of(&self, row: usize) -> &[u8] {

@@ -5,10 +5,13 @@ use super::description;
 use crate::http::client::Client;
 use promql::{Answer, Labels, Matcher, When};
 use proto::Result;
+use proto::footprint::bytes_of;
 use samples::{Listing, Part, Request, answer_of, read_parts};
 use std::ops::RangeInclusive;
 
 const STATEMENT: &str = "SELECT * FROM pg_catalog.promql_request($1)";
+/// What a part takes beside its texts and numbers, which take up to twice as much as their encoding.
+const PART_BYTES: usize = 2 * size_of::<Part>();
 
 pub async fn evaluate(client: &mut Client, text: &str, when: When, lookback_ms: i64) -> Result<Answer> {
     answer_of(parts(client, Request::Evaluate { query: text.to_owned(), when, lookback_ms }).await?)
@@ -67,19 +70,24 @@ async fn parts(client: &mut Client, request: Request) -> Result<Vec<Part>> {
     Ok(parts)
 }
 
-/// Hands each part of the answer to `take`.
+/// Hands each part of the answer to `take`. The parts count as the request's memory, because the query's ends before they are sent.
 pub(super) async fn ask(
     client: &mut Client,
     request: Request,
     mut take: impl FnMut(Part) -> Result<()> + Send,
 ) -> Result<()> {
+    let mut memory = client.memory.take();
     let done = client
         .query_shown_as(
             STATEMENT,
             description::statement(&request),
             vec![request.encode().into()],
-            &mut |rows, _, _| read_parts(rows)?.into_iter().try_for_each(&mut take).map(|()| true),
+            &mut |rows, _, _| {
+                memory.grow(2 * bytes_of(rows) + rows.num_rows() * PART_BYTES)?;
+                read_parts(rows)?.into_iter().try_for_each(&mut take).map(|()| true)
+            },
         )
         .await;
+    client.memory = memory;
     client.end(done).await
 }

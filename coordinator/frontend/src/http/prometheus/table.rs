@@ -1,7 +1,8 @@
 //! Which table holds the samples.
 //!
 //! It is `prometheus`, unless line protocol took that name first: Telegraf gives it to all metrics that it scrapes. The samples
-//! are then in `prometheus_samples`, and stay there when the other table is dropped.
+//! are then in `prometheus_samples`, and stay there when the other table is dropped. A stranger's table of the first name is
+//! passed over likewise. One of the second name is refused.
 
 use super::samples::COLUMNS;
 use crate::http::client::Client;
@@ -39,7 +40,10 @@ async fn with_columns(client: &mut Client) -> Result<(&'static str, Vec<String>)
         return Ok((USUAL, usual));
     }
     let fallback = column_names(client, FALLBACK).await?;
-    Ok(if has(&usual, NANOS) || holds_samples(&fallback) { (FALLBACK, fallback) } else { (USUAL, usual) })
+    let is_passed_over = has(&usual, NANOS)
+        || holds_samples(&fallback)
+        || (usual.is_empty() && points::is_distrusted(client, USUAL).await?);
+    Ok(if is_passed_over { (FALLBACK, fallback) } else { (USUAL, usual) })
 }
 
 async fn column_names(client: &mut Client, table: &str) -> Result<Vec<String>> {

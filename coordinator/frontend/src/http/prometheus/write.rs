@@ -1,19 +1,21 @@
-//! Remote write, 1.0 and 2.0. Samples and metadata are stored; exemplars are not.
+//! Remote write, 1.0 and 2.0. Samples and metadata are stored; exemplars are not. Whatever is wrong within a series leaves out only
+//! that series.
 //!
 //! ```text
 //! 1.0  request  1 series, 3 metadata               2.0  request  4 symbol, 5 series
-//!      series   1 label, 2 sample, 4 histogram          series   1 symbols of labels, 2 sample, 3 histogram, 5 metadata
+//!      series   1 label, 2 sample, 4 histogram          series   1 symbols of labels, 2 sample, 3 histogram, 4 exemplar, 5 metadata
 //!      metadata 1 type, 2 metric, 4 help, 5 unit        metadata 1 type, 3 symbol of help, 4 symbol of unit
 //!      label    1 name, 2 value                    both sample   1 value, 2 milliseconds
 //! ```
 
 use super::NAME;
 use super::metadata::type_name;
-use super::protobuf::{Decoded, Fields, Malformed, Value};
+use super::protobuf::{Decoded, Fields, Malformed, NOT_UTF8, Value};
 use super::samples::{Limited, Sample, Samples};
 use super::series_texts::{CachedLabels, SeriesCache};
 use crate::http::answer::{UNKNOWN_MEDIA, failure, invalid};
 use crate::http::client::Client;
+use crate::http::memory::Memory;
 use crate::http::points::WriteContext;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -26,12 +28,46 @@ const NO_SYMBOL: Malformed = Malformed("a label is not among the symbols");
 /// For the requests that are reading the cache. What is not added now is added at the next scrape.
 const CACHE_WAIT_MAX: Duration = Duration::from_millis(1);
 
+/// Why a series was not added.
+enum Failure {
+    Series(Malformed),
+    /// The request has run out of memory.
+    Request(Error),
+}
+
+impl From<Malformed> for Failure {
+    fn from(why: Malformed) -> Failure {
+        Failure::Series(why)
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        Failure::Request(error)
+    }
+}
+
+impl Failure {
+    /// Leaves out the series with the samples that were read of it, or fails the request.
+    fn settle(self, samples: &[Sample], all: &mut Samples) -> Result<()> {
+        let why = match self {
+            Failure::Request(error) => return Err(error),
+            Failure::Series(NOT_UTF8) => "with a label that is not UTF-8",
+            Failure::Series(NO_SYMBOL) => "with a label that is not among the symbols",
+            Failure::Series(_) => "in a malformed series",
+        };
+        all.reject(why, samples.len().max(1));
+        Ok(())
+    }
+}
+
 pub async fn write(client: &mut Client, context: &WriteContext<'_>, body: &[u8]) -> Result<Response> {
     let media = context.request.header("content-type").unwrap_or_default();
     let message = media.split(';').find_map(|part| part.trim().strip_prefix("proto="));
-    let samples = tokio::task::block_in_place(|| match message {
-        None | Some("prometheus.WriteRequest") => read_v1(body, &context.state.series),
-        Some("io.prometheus.write.v2.Request") => read_v2(body),
+    let memory = client.memory.take();
+    let (samples, exemplars_count) = tokio::task::block_in_place(|| match message {
+        None | Some("prometheus.WriteRequest") => read_v1(body, &context.state.series, memory).map(|all| (all, 0)),
+        Some("io.prometheus.write.v2.Request") => read_v2(body, memory),
         Some(other) => Err(Error::new(UNKNOWN_MEDIA, format!("message \"{other}\" is not supported"))),
     })?;
     let mut reasons = samples.rejected.iter().map(|(why, count)| format!("{count} {why}")).collect::<Vec<_>>();
@@ -44,13 +80,14 @@ pub async fn write(client: &mut Client, context: &WriteContext<'_>, body: &[u8])
         "" => StatusCode::NO_CONTENT.into_response(),
         reasons => failure(&invalid(format!("partial write: {count} samples were stored; left out: {reasons}"))),
     };
-    let written = [("samples", count), ("histograms", 0), ("exemplars", 0)];
+    // Exemplars count as accepted, as in a Prometheus that stores none. A sender takes counts that are all 0 for a failure.
+    let written = [("samples", count), ("histograms", 0), ("exemplars", exemplars_count)];
     Ok((written.map(|(kind, count)| (format!("x-prometheus-remote-write-{kind}-written"), count)), status)
         .into_response())
 }
 
-fn read_v1(body: &[u8], shared: &RwLock<SeriesCache>) -> Result<Samples> {
-    let (mut all, mut request, cache) = (Samples::new(body.len()), Fields(body), shared.read());
+fn read_v1(body: &[u8], shared: &RwLock<SeriesCache>, memory: Memory) -> Result<Samples> {
+    let (mut all, mut request, cache) = (Samples::new(body.len(), memory), Fields(body), shared.read());
     let (mut labels, mut samples, mut buffer, mut joined) = (Vec::new(), Vec::new(), String::new(), Vec::new());
     let (mut new, mut misses_count, mut next, has_room) = (Vec::new(), 0, 0, cache.has_room());
     while let Some((number, value)) = request.read()? {
@@ -61,14 +98,23 @@ fn read_v1(body: &[u8], shared: &RwLock<SeriesCache>) -> Result<Samples> {
         if number != 1 {
             continue;
         }
-        let sent = split_v1(value.bytes()?, &mut samples, &mut all)?;
+        let series = value.bytes()?;
+        let sent = match split_v1(series, &mut samples, &mut all) {
+            Ok(sent) => sent,
+            Err(failure) => {
+                failure.settle(&samples, &mut all)?;
+                continue;
+            }
+        };
         let named = split_name(sent, &mut joined);
         if let Some(texts) = named.and_then(|(metric, others)| cache.get(metric, others, &mut next)) {
-            all.count_labels(sent.len().min(texts.metric.len() + texts.key.len()), &samples)?;
-            all.add(texts, &samples);
+            all.add(texts, &samples)?;
             continue;
         }
-        labels_v1(Fields(sent), &mut labels)?;
+        if let Err(failure) = labels_v1(Fields(sent), &mut labels, &mut all.memory) {
+            failure.settle(&samples, &mut all)?;
+            continue;
+        }
         let texts = all.add_labelled(&mut labels, &samples, &mut buffer)?;
         new.extend(texts.zip(named).filter(|_| has_room).map(|(texts, (_, others))| CachedLabels::new(others, texts)));
         misses_count += 1;
@@ -84,14 +130,14 @@ fn read_v1(body: &[u8], shared: &RwLock<SeriesCache>) -> Result<Samples> {
 }
 
 /// Reads the samples of a series, and returns its bytes from the first label to the last.
-fn split_v1<'a>(series: &'a [u8], samples: &mut Vec<Sample>, all: &mut Samples) -> Decoded<&'a [u8]> {
+fn split_v1<'a>(series: &'a [u8], samples: &mut Vec<Sample>, all: &mut Samples) -> Result<&'a [u8], Failure> {
     let (mut fields, mut start, mut end) = (Fields(series), 0, 0);
     samples.clear();
     while let Some((number, value)) = fields.read()? {
         let position = series.len() - fields.0.len();
         match number {
             1 => end = position,
-            2 => samples.push(sample(value.fields()?)?),
+            2 => all.memory.push(samples, sample(value.fields()?)?)?,
             4 => all.reject(HISTOGRAMS, 1),
             _ => {}
         }
@@ -124,11 +170,15 @@ fn split_name<'a>(sent: &'a [u8], joined: &'a mut Vec<u8>) -> Option<(&'a str, &
     Some((metric, joined.as_slice()))
 }
 
-fn labels_v1<'a>(mut series: Fields<'a>, labels: &mut Vec<(&'a str, &'a str)>) -> Decoded<()> {
+fn labels_v1<'a>(
+    mut series: Fields<'a>,
+    labels: &mut Vec<(&'a str, &'a str)>,
+    memory: &mut Memory,
+) -> Result<(), Failure> {
     labels.clear();
     while let Some((number, value)) = series.read()? {
         if number == 1 {
-            labels.push(label_v1(value)?);
+            memory.push(labels, label_v1(value)?)?;
         }
     }
     Ok(())
@@ -162,60 +212,86 @@ fn describe_v1(metadata: Value<'_>, all: &mut Samples) -> Decoded<()> {
     Ok(())
 }
 
-fn read_v2(body: &[u8]) -> Result<Samples> {
-    let (mut symbols, mut request) = (Vec::<&str>::new(), Fields(body));
+/// Also returns the number of exemplars.
+fn read_v2(body: &[u8], mut memory: Memory) -> Result<(Samples, usize)> {
+    let (mut symbols, mut request) = (Vec::<Symbol<'_>>::new(), Fields(body));
     while let Some((number, value)) = request.read()? {
         if number == 4 {
-            symbols.push(value.text()?);
+            memory.push(&mut symbols, str::from_utf8(value.bytes()?).ok())?;
         }
     }
-    let (mut all, mut request, mut buffer) = (Samples::new(body.len()), Fields(body), String::new());
-    let (mut references, mut labels, mut samples) = (Vec::<u64>::new(), Vec::new(), Vec::new());
+    let (mut all, mut request, mut buffer) = (Samples::new(body.len(), memory), Fields(body), String::new());
+    let (mut series, mut labels, mut exemplars_count) = (SeriesV2::default(), Vec::new(), 0);
     while let Some((number, value)) = request.read()? {
         if number != 5 {
             continue;
         }
-        let metadata = split_v2(value.fields()?, &mut references, &mut samples, &mut all)?;
-        labels.clear();
-        for pair in references.chunks(2) {
-            labels.push((symbol(&symbols, pair[0])?, symbol(&symbols, *pair.get(1).ok_or(NO_SYMBOL)?)?));
+        let read = series.read(value.fields()?, &mut all);
+        if let Err(failure) = read.and_then(|()| series.labels(&symbols, &mut labels, &mut all.memory)) {
+            failure.settle(&series.samples, &mut all)?;
+            continue;
         }
-        if let Some((texts, metadata)) = all.add_labelled(&mut labels, &samples, &mut buffer)?.zip(metadata) {
+        let Some(texts) = all.add_labelled(&mut labels, &series.samples, &mut buffer)? else { continue };
+        exemplars_count += series.exemplars_count;
+        if let Some(metadata) = series.metadata {
             describe_v2(texts.metric, metadata, &symbols, &mut all).ok();
         }
     }
-    Ok(all)
+    Ok((all, exemplars_count))
 }
 
-/// Reads the samples of a series and the symbols of its labels, and returns its metadata.
-fn split_v2<'a>(
-    mut series: Fields<'a>,
-    references: &mut Vec<u64>,
-    samples: &mut Vec<Sample>,
-    all: &mut Samples,
-) -> Decoded<Option<Value<'a>>> {
-    let mut metadata = None;
-    references.clear();
-    samples.clear();
-    while let Some(field) = series.read()? {
-        match field {
-            (1, Value::Bytes(packed)) => {
-                let mut packed = Fields(packed);
-                while !packed.0.is_empty() {
-                    references.push(packed.varint()?);
+/// `None` if it is not UTF-8.
+type Symbol<'a> = Option<&'a str>;
+
+/// The series that was read last.
+#[derive(Default)]
+struct SeriesV2<'a> {
+    /// The symbols of its labels.
+    references: Vec<u64>,
+    samples: Vec<Sample>,
+    exemplars_count: usize,
+    metadata: Option<Value<'a>>,
+}
+
+impl<'a> SeriesV2<'a> {
+    fn read(&mut self, mut fields: Fields<'a>, all: &mut Samples) -> Result<(), Failure> {
+        self.references.clear();
+        self.samples.clear();
+        (self.exemplars_count, self.metadata) = (0, None);
+        while let Some(field) = fields.read()? {
+            match field {
+                (1, Value::Bytes(packed)) => {
+                    let mut packed = Fields(packed);
+                    while !packed.0.is_empty() {
+                        all.memory.push(&mut self.references, packed.varint()?)?;
+                    }
                 }
+                (1, value) => all.memory.push(&mut self.references, value.varint()?)?,
+                (2, value) => all.memory.push(&mut self.samples, sample(value.fields()?)?)?,
+                (3, _) => all.reject(HISTOGRAMS, 1),
+                (4, _) => self.exemplars_count += 1,
+                (5, value) => self.metadata = Some(value),
+                _ => {}
             }
-            (1, value) => references.push(value.varint()?),
-            (2, value) => samples.push(sample(value.fields()?)?),
-            (3, _) => all.reject(HISTOGRAMS, 1),
-            (5, value) => metadata = Some(value),
-            _ => {}
         }
+        Ok(())
     }
-    Ok(metadata)
+
+    fn labels(
+        &self,
+        symbols: &[Symbol<'a>],
+        labels: &mut Vec<(&'a str, &'a str)>,
+        memory: &mut Memory,
+    ) -> Result<(), Failure> {
+        labels.clear();
+        for pair in self.references.chunks(2) {
+            memory.push(labels, (symbol(symbols, pair[0])?, symbol(symbols, *pair.get(1).ok_or(NO_SYMBOL)?)?))?;
+        }
+        Ok(())
+    }
 }
 
-fn describe_v2(metric: &str, metadata: Value<'_>, symbols: &[&str], all: &mut Samples) -> Decoded<()> {
+fn describe_v2(metric: &str, metadata: Value<'_>, symbols: &[Symbol<'_>], all: &mut Samples) -> Decoded<()> {
     let (mut fields, mut kind, mut help, mut unit) = (metadata.fields()?, type_name(0), "", "");
     while let Some((number, value)) = fields.read()? {
         match number {
@@ -236,8 +312,8 @@ fn describe_v2(metric: &str, metadata: Value<'_>, symbols: &[&str], all: &mut Sa
     Ok(())
 }
 
-fn symbol<'a>(symbols: &[&'a str], at: u64) -> Decoded<&'a str> {
-    symbols.get(at as usize).copied().ok_or(NO_SYMBOL)
+fn symbol<'a>(symbols: &[Symbol<'a>], at: u64) -> Decoded<&'a str> {
+    symbols.get(at as usize).copied().ok_or(NO_SYMBOL)?.ok_or(NOT_UTF8)
 }
 
 fn sample(mut fields: Fields<'_>) -> Decoded<Sample> {
@@ -273,7 +349,9 @@ mod tests {
         let labels = [(NAME, "a"), (NAME, "b"), (NAME, ""), (NAME, "\0"), ("A", "x"), ("job", "x"), ("job", "")];
         let requests = (0..7 * 7 * 7_usize).map(|n| request(&[labels[n % 7], labels[n / 7 % 7], labels[n / 49]]));
         let (body, cache) = (requests.collect::<Vec<_>>().concat(), RwLock::default());
-        let [cold, warm] = [(); 2].map(|()| read_v1(&body, &cache).unwrap());
+        let [cold, warm] = [(); 2].map(|()| {
+            read_v1(&body, &cache, Memory::new(crate::http::memory::Account::new(&proto::budget::WRITES))).unwrap()
+        });
         // Two names, each with any subset of two labels.
         assert_eq!((cold.rows_count(), warm.rows_count()), (8, 8));
         assert_eq!(cold.rejected, warm.rejected);

@@ -280,6 +280,10 @@ impl SqlSession for Session {
         })
     }
 
+    fn take_committed(&mut self) -> bool {
+        false
+    }
+
     fn fail(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.log.add("fail");

@@ -4,16 +4,18 @@
 //! then written in their order, a portion at a time. An update that only chooses between new and stored values is first left to
 //! the nodes, which need no join.
 //!
+//! DO UPDATE locks the rows that it meets and leaves as they are. DO NOTHING locks none, but waits for their removers (`occupied`).
 //! A concurrent transaction that adds an equal key in between is found by the nodes when the rows are staged; the
 //! statement then runs again (see `write::run`).
 
 mod join;
+mod occupied;
 mod repeats;
 mod update;
 
 use super::computed::{RowRules, refer};
 use super::exclusions::Arbiter;
-use super::expressions::{internal, numbered, numbers, spooled};
+use super::expressions::{internal, numbered, spooled};
 use super::keyed::{KeyedPlan, KeyedStatement};
 use super::returning::Returned;
 use super::target::{Target, Writing};
@@ -22,15 +24,15 @@ use crate::Session;
 use crate::query::{self, QueryPlan};
 use crate::relations::LocalRelations;
 use crate::routines::Reading;
-use arrow::array::{RecordBatch, UInt32Array};
-use arrow::compute::take_record_batch;
-use arrow::datatypes::SchemaRef;
+use arrow::array::{AsArray, BooleanArray, RecordBatch, UInt32Array};
+use arrow::compute::{filter_record_batch, take_record_batch};
+use arrow::datatypes::{Int64Type, SchemaRef};
 use binder::BoundWrite;
-use cluster::ingest::{self, RowSet};
+use catalog::CatalogState;
+use cluster::ingest::{self, Addresses, RowSet};
 use datafusion::scalar::ScalarValue;
 use definitions::{ColumnSource, IndexDef, KeyDef, TableDef};
 use exec::change::{KeyedWrite, conflict_rules};
-use futures::TryStreamExt;
 use join::{Sides, only_if};
 use lowering::Evaluator;
 use planner::target::Narrowing;
@@ -49,6 +51,12 @@ const VALUES_FEW: usize = 16;
 pub struct Conflict {
     /// Each with the query that finds the rows it meets.
     arbiters: Vec<(KeyDef, QueryPlan)>,
+    /// For DO NOTHING: the same queries with the addresses of the rows. A scan for addresses holds up seals, so these run only for
+    /// incoming rows that have met one.
+    locators: Vec<QueryPlan>,
+    /// Under row security, the query that finds the rows as they are for the policies, before a WHERE that reads them runs. It has
+    /// the columns of `screen`.
+    guard: Option<QueryPlan>,
     /// The exclusion constraints that are arbiters. Only DO NOTHING has any.
     exclusions: Vec<IndexDef>,
     /// The query that evaluates WHERE and finds the rows as they are. The arbiter's query then computes SET only for the rows
@@ -84,16 +92,21 @@ impl Conflict {
         let keyed = with_key_columns(table);
         let schema = numbered(&RecordBatch::new_empty(keyed.schema()), 0)?.schema();
         let incoming = spooled(Arc::clone(&schema), &session.spool());
-        let own = own(session, target, &keyed, incoming, Vec::new()).await;
+        let catalog = session.catalog().await;
+        let own = own(&catalog, target, &keyed, incoming, Vec::new());
         let mut sides = Sides::new(bound, &keyed, update.map_or(&[], |update| &update.excluded));
         let set = update.iter().flat_map(|update| &update.set).map(|(id, _)| *id).collect::<Vec<_>>();
         let sets_key = table.keys.iter().any(|key| set.iter().any(|id| key.reads(*id)));
         let event = Event { writing: Writing::Update, set };
-        let (mut values, mut screened) = (vec![sides.number.read()], None);
+        let (mut values, mut guarded, mut screened) = (vec![sides.number.read()], None, None);
+        let address = bound.write.target.address.iter().map(Column::read).collect::<Vec<_>>();
         if let Some(update) = update {
-            values.extend(bound.write.target.address.iter().map(Column::read));
+            values.extend_from_slice(&address);
             let old = bound.write.target.columns.iter().map(Column::read).collect::<Vec<_>>();
             let mut condition = update.condition.clone();
+            if table.security.is_enabled && condition.as_ref().is_some_and(|it| reads_stored(it, &update.excluded)) {
+                guarded = Some([&values[..], &[Expr::boolean(true)], &old].concat());
+            }
             let is_costly = |it: &Expr| !Evaluator::serves(it) || it.volatility() == Volatility::Volatile;
             if table.security.is_enabled || condition.as_ref().is_some_and(is_costly) {
                 let condition = condition.take().unwrap_or_else(|| Expr::boolean(true));
@@ -106,8 +119,15 @@ impl Conflict {
             }
             values.extend(old.into_iter().filter(|_| needs_old(table, &event)));
         }
-        let (mut arbiters, mut screen) = (Vec::new(), None);
+        let (mut arbiters, mut locators, mut guard, mut screen) = (Vec::new(), Vec::new(), None, None);
         for key in table.keys.iter().filter(|key| conflict.arbiters.contains(&key.oid)) {
+            if update.is_none() {
+                let query = Arc::new(sides.join(key, [&values[..], &address].concat())?);
+                locators.push(query::prepare_bindable(session, query, &own).await?);
+            }
+            if let Some(values) = guarded.take() {
+                guard = Some(query::prepare_bindable(session, Arc::new(sides.join(key, values)?), &own).await?);
+            }
             if let Some(values) = screened.take() {
                 screen = Some(query::prepare_bindable(session, Arc::new(sides.join(key, values)?), &own).await?);
             }
@@ -119,6 +139,8 @@ impl Conflict {
         let always_writes = update.is_some_and(|update| update.condition.is_none());
         Ok(Conflict {
             arbiters,
+            locators,
+            guard,
             exclusions,
             screen,
             keyed,
@@ -133,17 +155,16 @@ impl Conflict {
     }
 
     pub fn queries(&self) -> impl Iterator<Item = &QueryPlan> {
-        self.arbiters.iter().map(|(_, query)| query).chain(&self.screen)
+        self.arbiters.iter().map(|(_, query)| query).chain(&self.locators).chain(&self.guard).chain(&self.screen)
     }
 
     /// For other sessions too.
     pub fn shared(self) -> Option<Conflict> {
         let arbiters = self.arbiters.into_iter().map(|(key, query)| Some((key, query.shared()?)));
-        let screen = match self.screen {
-            Some(screen) => Some(screen.shared()?),
-            None => None,
-        };
-        Some(Conflict { arbiters: arbiters.collect::<Option<_>>()?, screen, ..self })
+        let locators = self.locators.into_iter().map(QueryPlan::shared).collect::<Option<_>>()?;
+        let shared = |plan: Option<QueryPlan>| plan.map_or(Some(None), |plan| plan.shared().map(Some));
+        let (guard, screen) = (shared(self.guard)?, shared(self.screen)?);
+        Some(Conflict { arbiters: arbiters.collect::<Option<_>>()?, locators, guard, screen, ..self })
     }
 
     /// Whether this looked for rows of the key. A row that DO UPDATE gave another key may violate it all the same.
@@ -263,11 +284,8 @@ impl Upsert<'_> {
     /// DO NOTHING: inserts the rows that meet none in the table and none before them.
     async fn insert_free(&self, session: &mut Session, returned: &mut Returned) -> Result<u64> {
         let (mut met, mut keys) = (RowSet::default(), Vec::new());
-        for (key, query) in &self.conflict.arbiters {
-            let mut found = self.found(session, &self.incoming, key, query).await?;
-            while let Some(batch) = found.try_next().await? {
-                numbers(&batch)?.values().iter().for_each(|number| _ = met.insert(*number));
-            }
+        for (at, (key, _)) in self.conflict.arbiters.iter().enumerate() {
+            occupied::note(session, self, at, &mut met).await?;
             keys.push(Repeats::of(&self.incoming, &self.conflict.places(key)).await?);
         }
         let rows_max = Arbiter::rows_max(self.incoming.portion_bytes());
@@ -321,6 +339,13 @@ impl Upsert<'_> {
         if rows.is_empty() {
             return Ok(rows.batches().into_stream());
         }
+        let catalog = session.catalog().await;
+        let own = self.relations(&catalog, rows, key).await?;
+        Ok(query::rows_with(session, query, self.params, &own).await?.1)
+    }
+
+    /// What a query of the key reads for these of the incoming rows.
+    async fn relations(&self, catalog: &CatalogState, rows: &Spool, key: &KeyDef) -> Result<LocalRelations> {
         let Conflict { keyed, schema, .. } = self.conflict;
         let (places, mut portions, mut only) =
             (self.conflict.places(key), rows.portions(), Vec::<Option<Narrowing>>::new());
@@ -335,9 +360,30 @@ impl Upsert<'_> {
             }
         }
         let only = only.into_iter().flatten().collect();
-        let own = own(session, self.target, keyed, spooled(Arc::clone(schema), rows), only).await;
-        Ok(query::rows_with(session, query, self.params, &own).await?.1)
+        Ok(own(catalog, self.target, keyed, spooled(Arc::clone(schema), rows), only))
     }
+}
+
+/// Whether it reads anything but the incoming row.
+fn reads_stored(condition: &Expr, excluded: &[Column]) -> bool {
+    let mut reads = false;
+    condition.visit(&mut |part| reads |= part.as_column().is_some_and(|id| excluded.iter().all(|it| it.id != id)));
+    reads
+}
+
+/// Those of the incoming rows whose numbers are in the set, or else those whose numbers are not.
+async fn filtered(incoming: &Spool, set: &RowSet, are_in_set: bool) -> Result<Spool> {
+    let left = incoming.mapped(|rows| {
+        let numbers = rows.column(rows.num_columns() - 1).as_primitive::<Int64Type>();
+        let wanted = BooleanArray::from_unary(numbers, |number| set.contains(number) == are_in_set);
+        filter_record_batch(&rows, &wanted).map_err(internal)
+    });
+    left.await
+}
+
+/// The addresses of the rows that a query has found. They follow the numbers.
+fn addresses(found: &RecordBatch) -> Result<Addresses> {
+    Addresses::of(&found.project(&[1, 2, 3]).map_err(internal)?)
 }
 
 /// Whether the row as it was is wanted.
@@ -365,14 +411,14 @@ fn with_key_columns(table: &Arc<TableDef>) -> Arc<TableDef> {
     Arc::new(TableDef { columns: [table.columns.clone(), stored].concat(), ..TableDef::clone(table) })
 }
 
-async fn own(
-    session: &mut Session,
+fn own(
+    catalog: &CatalogState,
     target: &Target,
     keyed: &Arc<TableDef>,
     incoming: LocalRelations,
     only: Vec<Narrowing>,
 ) -> LocalRelations {
-    let (name, mut relation) = target.relation(&*session.catalog().await, only);
+    let (name, mut relation) = target.relation(catalog, only);
     if let Relation::Target { def, .. } = &mut relation {
         *def = Arc::clone(keyed);
     }

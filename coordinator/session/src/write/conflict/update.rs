@@ -1,8 +1,9 @@
 //! DO UPDATE. What the join has found is sorted by the numbers of the incoming rows, and both are then read side by side.
 
 use super::repeats::{ByNumber, Repeats};
-use super::{Upsert, needs_old, taken};
+use super::{Upsert, addresses, filtered, needs_old, taken};
 use crate::Session;
+use crate::query::QueryPlan;
 use crate::write::assign::RowCoercion;
 use crate::write::change_buffer::{ChangeBuffer, Effects};
 use crate::write::computed::{RowRules, begin, refer};
@@ -13,12 +14,11 @@ use crate::write::returning::Returned;
 use crate::write::row_checks::RowChecks;
 use arrow::array::{Array, AsArray, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, take};
-use arrow::datatypes::Int64Type;
 use catalog::row_security::Clause;
-use cluster::ingest::{Addresses, RowSet};
-use definitions::KeyDef;
+use cluster::ingest::{Addresses, Met, RowSet};
 use definitions::policy::PolicyCommand;
-use proto::{Error, Result, SqlState};
+use definitions::{KeyDef, TableDef};
+use proto::{Error, Result, SqlState, WriteKind};
 use resources::Spool;
 use std::ops::Range;
 use std::sync::Arc;
@@ -33,9 +33,20 @@ pub(super) async fn run(session: &mut Session, upsert: &Upsert<'_>, returned: &m
     let [(key, query), ..] = &conflict.arbiters[..] else { return Err(Error::internal("DO UPDATE has an arbiter")) };
     let rules = RowRules::of(session, &target.table, Some(&conflict.event)).await?;
     begin(session, rules.as_ref()).await?;
-    let skipped = Box::pin(screened_out(session, upsert, key)).await?;
-    let found = upsert.found(session, &without(incoming, &skipped).await?, key, query).await?;
-    let found = incoming.new_empty().filled(found).await?;
+    if let Some(guard) = &conflict.guard {
+        Box::pin(permitted(session, upsert, key, guard)).await?;
+    }
+    let mut skipped = RowSet::default();
+    if let Some(screen) = &conflict.screen {
+        let found = Box::pin(permitted(session, upsert, key, screen)).await?;
+        skipped = Box::pin(lock_skipped(session, &target.table, &found)).await?;
+    }
+    let left = if skipped.is_empty() { incoming.clone() } else { filtered(incoming, &skipped, false).await? };
+    let found = incoming.new_empty().filled(upsert.found(session, &left, key, query).await?).await?;
+    drop(left);
+    if conflict.screen.is_none() && !conflict.always_writes {
+        Box::pin(lock_skipped(session, &target.table, &found)).await?;
+    }
     let checks = match found.is_empty() {
         true => RowChecks::default(),
         false => RowChecks::of(session, target, PolicyCommand::Update, Clause::Check).await?,
@@ -66,42 +77,46 @@ pub(super) async fn run(session: &mut Session, upsert: &Upsert<'_>, returned: &m
     Ok(count)
 }
 
-/// Holds the policies against the rows that are to be updated. Returns the incoming rows for which WHERE does not hold.
+/// What the guard or the screen finds, once the policies have passed the rows for which its condition holds.
 ///
 /// # Errors
 /// `42501` for a row that the role may not update.
-async fn screened_out(session: &mut Session, upsert: &Upsert<'_>, key: &KeyDef) -> Result<RowSet> {
-    let (mut skipped, target) = (RowSet::default(), upsert.target);
-    let Some(screen) = &upsert.conflict.screen else { return Ok(skipped) };
+async fn permitted(session: &mut Session, upsert: &Upsert<'_>, key: &KeyDef, query: &QueryPlan) -> Result<Spool> {
+    let target = upsert.target;
     let checks = RowChecks::of(session, target, PolicyCommand::Update, Clause::Using).await?;
     let coercion = RowCoercion::new(&target.table, session.times()?);
     let old_columns = (ROW_FROM..ROW_FROM + target.table.columns.len()).collect::<Vec<_>>();
-    let found = upsert.found(session, &upsert.incoming, key, screen).await?;
-    let mut found = upsert.incoming.new_empty().filled(found).await?.portions();
-    while let Some(batch) = found.next().await? {
+    let found = upsert.found(session, &upsert.incoming, key, query).await?;
+    let found = upsert.incoming.new_empty().filled(found).await?;
+    let mut portions = found.portions();
+    while let Some(batch) = portions.next().await? {
         let applies = batch.column(ROW_FROM - 1).as_boolean();
-        for (number, applies) in numbers(&batch)?.values().iter().zip(applies.iter()) {
-            if applies != Some(true) {
-                skipped.insert(*number);
-            }
-        }
         let old = filter_record_batch(&batch.project(&old_columns).map_err(internal)?, applies);
         let old = coercion.fit(&old.map_err(internal)?)?;
         checks.check(session, &old).await?;
     }
-    Ok(skipped)
+    Ok(found)
 }
 
-async fn without(incoming: &Spool, skipped: &RowSet) -> Result<Spool> {
-    if skipped.is_empty() {
-        return Ok(incoming.clone());
+/// Locks the rows that were found and for which WHERE does not hold. Returns the incoming rows that have met them.
+async fn lock_skipped(session: &mut Session, table: &TableDef, found: &Spool) -> Result<RowSet> {
+    let (mut portions, mut skipped, mut locked) = (found.portions(), RowSet::default(), Met::default());
+    let transaction = session.transaction();
+    while let Some(batch) = portions.next().await? {
+        let applies = batch.column(ROW_FROM - 1).as_boolean();
+        let left = applies.iter().map(|applies| Some(applies != Some(true))).collect::<BooleanArray>();
+        if left.true_count() == 0 {
+            continue;
+        }
+        let batch = filter_record_batch(&batch, &left).map_err(internal)?;
+        numbers(&batch)?.values().iter().for_each(|number| _ = skipped.insert(*number));
+        let rows = addresses(&batch)?;
+        let rows = rows.chosen(&locked.first(&rows))?;
+        let mut transaction = transaction.lock().await;
+        transaction.claim(table, &rows, WriteKind::Lock).await?;
+        transaction.flush().await?;
     }
-    let left = incoming.mapped(|rows| {
-        let numbers = rows.column(rows.num_columns() - 1).as_primitive::<Int64Type>();
-        filter_record_batch(&rows, &BooleanArray::from_unary(numbers, |number| !skipped.contains(number)))
-            .map_err(internal)
-    });
-    left.await
+    Ok(skipped)
 }
 
 /// What becomes of some consecutive incoming rows.
@@ -165,9 +180,8 @@ impl Update<'_> {
             let rows = taken(rows, &places.into())?;
             return Ok(Written::all_new(rows));
         };
-        let of_address = found.project(&[1, 2, 3]).map_err(internal)?;
         let updated = UInt32Array::from(updated);
-        let mut removed = Addresses::of(&of_address)?.chosen(&updated)?;
+        let mut removed = addresses(&found)?.chosen(&updated)?;
         if let Some((time, _)) = table.time_column() {
             // The time is part of the key in which they met.
             removed =

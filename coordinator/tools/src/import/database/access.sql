@@ -67,15 +67,15 @@ WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_da
 -- step: jobs, timescaledb
 SELECT format('job %s (%s%s)', job_id, proc_name, ' of ' || c.name), c.name, CASE
     WHEN proc_schema !~ '^_timescaledb_' THEN ARRAY[format('SET LOCAL ROLE %s', j.owner),
-        format('SELECT add_job(%L, %L, config => %L, scheduled => %s%s)', format('%I.%I', proc_schema, proc_name), schedule_interval,
+        format('SELECT pg_catalog.add_job(%L, %L, config => %L, scheduled => %s%s)', format('%I.%I', proc_schema, proc_name), schedule_interval,
             config, scheduled::text, start), 'RESET ROLE']
     WHEN proc_name = 'policy_refresh_continuous_aggregate' THEN ARRAY[
-        format('SELECT add_continuous_aggregate_policy(%L, %s, %s, %L%s)', c.name, coalesce(spans ->> 'start_offset', 'NULL'),
+        format('SELECT pg_catalog.add_continuous_aggregate_policy(%L, %s, %s, %L%s)', c.name, coalesce(spans ->> 'start_offset', 'NULL'),
             coalesce(spans ->> 'end_offset', 'NULL'), schedule_interval, start)]
     WHEN proc_name = 'policy_retention' AND spans ? 'drop_after' THEN ARRAY[
-        format('SELECT add_retention_policy(%L, %s, schedule_interval => %L%s)', c.name, spans ->> 'drop_after', schedule_interval, start)]
+        format('SELECT pg_catalog.add_retention_policy(%L, %s, schedule_interval => %L%s)', c.name, spans ->> 'drop_after', schedule_interval, start)]
     WHEN proc_name = 'policy_compression' AND spans ? 'compress_after' THEN ARRAY[
-        format('SELECT add_compression_policy(%L, %s, schedule_interval => %L%s)', c.name, spans ->> 'compress_after', schedule_interval,
+        format('SELECT pg_catalog.add_compression_policy(%L, %s, schedule_interval => %L%s)', c.name, spans ->> 'compress_after', schedule_interval,
             start)]
     END, CASE WHEN proc_schema ~ '^_timescaledb_' AND NOT scheduled THEN 'it is paused at the source' END
 FROM timescaledb_information.jobs j

@@ -18,14 +18,14 @@ SELECT format('sequence of %s.%I', c.name, attname), c.name, CASE deptype
         format('ALTER TABLE %s ALTER COLUMN %I ADD GENERATED %s AS IDENTITY (INCREMENT BY %s MINVALUE %s MAXVALUE %s START WITH %s %sCYCLE)',
             c.name, attname, CASE attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END, seqincrement, seqmin, seqmax, seqstart,
             CASE WHEN NOT seqcycle THEN 'NO ' END),
-        format('SELECT setval(pg_get_serial_sequence(%L, %L), %s, %s)', c.name, attname, last, called::text)]
+        format('SELECT pg_catalog.setval(pg_catalog.pg_get_serial_sequence(%L, %L), %s, %s)', c.name, attname, last, called::text)]
     END, NULL
 FROM pg_depend JOIN sequences ON seqrelid = objid JOIN relations c ON c.oid = refobjid
     JOIN pg_attribute ON attrelid = refobjid AND attnum = refobjsubid
 WHERE classid = 'pg_class'::regclass AND refclassid = classid AND deptype IN ('a', 'i') ORDER BY 1;
 
 -- step: values of sequences
-SELECT format('value of sequence %s', c.name), c.name, ARRAY[format('SELECT setval(%L, %s, %s)', c.name, last, called::text)], NULL
+SELECT format('value of sequence %s', c.name), c.name, ARRAY[format('SELECT pg_catalog.setval(%L, %s, %s)', c.name, last, called::text)], NULL
 FROM relations c JOIN sequences ON seqrelid = c.oid
 WHERE NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'i')
 ORDER BY 1;
@@ -37,7 +37,7 @@ FROM pg_constraint k JOIN relations c ON c.oid = conrelid WHERE contype IN ('c',
 
 -- step: integer time, timescaledb
 SELECT format('integer_now function of %s', c.name), c.name,
-    ARRAY[format('SELECT set_integer_now_func(%L, %L)', c.name, format('%I.%I', integer_now_func_schema, integer_now_func))], NULL
+    ARRAY[format('SELECT pg_catalog.set_integer_now_func(%L, %L)', c.name, format('%I.%I', integer_now_func_schema, integer_now_func))], NULL
 FROM _timescaledb_catalog.dimension d JOIN _timescaledb_catalog.hypertable h ON h.id = hypertable_id
     JOIN relations c ON (nspname, relname) = (schema_name, table_name)
 WHERE integer_now_func IS NOT NULL ORDER BY 1;

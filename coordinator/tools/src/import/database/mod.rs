@@ -1,11 +1,12 @@
 //! `seriatim import postgres://…`: a database of a TimescaleDB or a PostgreSQL, into one of the server's.
 //!
 //! `source` the database at one snapshot · `steps` its definitions, as statements that the queries in `*.sql` make of its
-//! catalog · `target` what was done already · `rows` the rows of a table, slice by slice.
+//! catalog · `target` what was done already · `strangers` what others have put there · `rows` the rows of a table, slice by slice.
 
 mod rows;
 mod source;
 mod steps;
+mod strangers;
 mod target;
 
 use super::Import;
@@ -81,6 +82,9 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
         return Ok(());
     }
     let target = Target::open(&args.login, &source.name).await?;
+    say(&target.notes.remark());
+    let all = before.iter().chain(&definitions).chain(&access).collect::<Vec<_>>();
+    strangers::check(&target.client, &all).await?;
     apply(&target, before, &mut omissions).await?;
     for table in &tables {
         if omissions.relations.contains(&table.name) {

@@ -16,20 +16,20 @@ const TRANSACTION_BYTES: usize = 16 << 20;
 const MESSAGE_BYTES: usize = 256 << 10;
 
 const TABLES: &str = "SELECT name, relname::text, nspname::text, relkind = 'p', \
-    (SELECT string_agg(quote_ident(attname), ', ' ORDER BY attnum) FROM pg_attribute \
+    (SELECT pg_catalog.string_agg(pg_catalog.quote_ident(attname), ', ' ORDER BY attnum) FROM pg_attribute \
      WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attgenerated = '') \
     FROM relations c WHERE relkind IN ('r', 'p') ORDER BY c.oid";
 
 /// The time column of each hypertable, and where its chunks begin, as literals.
-const SLICES: &str = "SELECT format('%I.%I', hypertable_schema, hypertable_name), quote_ident(column_name), ARRAY( \
-    SELECT quote_literal(coalesce(range_start_integer::text, CASE column_type WHEN 'date'::regtype THEN range_start::date::text \
+const SLICES: &str = "SELECT pg_catalog.format('%I.%I', hypertable_schema, hypertable_name), pg_catalog.quote_ident(column_name), ARRAY( \
+    SELECT pg_catalog.quote_literal(coalesce(range_start_integer::text, CASE column_type WHEN 'date'::regtype THEN range_start::date::text \
         WHEN 'timestamp'::regtype THEN range_start::timestamp::text ELSE range_start::text END)) || '::' || column_type \
     FROM timescaledb_information.chunks c WHERE (c.hypertable_schema, c.hypertable_name) = (d.hypertable_schema, d.hypertable_name) \
     GROUP BY range_start, range_start_integer ORDER BY range_start, range_start_integer OFFSET 1) \
     FROM timescaledb_information.dimensions d WHERE dimension_number = 1";
 
 /// Each with its column of buckets.
-const AGGREGATES: &str = "SELECT name, quote_ident(column_name) FROM timescaledb_information.continuous_aggregates \
+const AGGREGATES: &str = "SELECT name, pg_catalog.quote_ident(column_name) FROM timescaledb_information.continuous_aggregates \
     JOIN relations c ON (nspname, relname) = (view_schema, view_name) JOIN timescaledb_information.dimensions d \
     ON (d.hypertable_schema, d.hypertable_name) = (materialization_hypertable_schema, materialization_hypertable_name) \
     WHERE dimension_number = 1 ORDER BY c.oid";
@@ -78,8 +78,10 @@ fn slices(column: &str, bounds: &[&str]) -> Vec<String> {
 }
 
 async fn count(client: &Client, rows: &str) -> anyhow::Result<u64> {
-    let row =
-        client.query_one(&format!("SELECT count(*) FROM {rows}"), &[]).await.map_err(|error| server_error(&error))?;
+    let row = client
+        .query_one(&format!("SELECT pg_catalog.count(*) FROM {rows}"), &[])
+        .await
+        .map_err(|error| server_error(&error))?;
     Ok(row.get::<_, i64>(0).unsigned_abs())
 }
 
@@ -169,9 +171,9 @@ pub async fn refresh(source: &Source, target: &Target, Aggregate { name, bucket 
     if target.is_done(&what) {
         return Ok(());
     }
-    let refresh = format!("CALL refresh_continuous_aggregate({}, NULL, NULL)", literal(name));
+    let refresh = format!("CALL pg_catalog.refresh_continuous_aggregate({}, NULL, NULL)", literal(name));
     target.client.batch_execute(&refresh).await.map_err(|error| server_error(&error))?;
-    let first = target.client.query_one(&format!("SELECT min({bucket})::text FROM {name}"), &[]).await;
+    let first = target.client.query_one(&format!("SELECT pg_catalog.min({bucket})::text FROM {name}"), &[]).await;
     let first = first.map_err(|error| server_error(&error))?.get::<_, Option<String>>(0);
     let rows = |up_to| {
         first.as_ref().map_or_else(|| name.clone(), |first| format!("{name} WHERE {bucket} {up_to} {}", literal(first)))

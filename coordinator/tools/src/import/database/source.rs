@@ -12,13 +12,14 @@ use tokio_postgres::{Client, Config, Row};
 const SETTINGS: &str = "SET TimeZone = 'UTC'; SET DateStyle = 'ISO'; SET IntervalStyle = 'postgres'; SET extra_float_digits = 3; \
     SET bytea_output = 'hex'; SET lc_monetary = 'C'; SET standard_conforming_strings = on; SET row_security = off; \
     SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET jit = off; SET search_path = pg_catalog; \
-    SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout')";
+    SELECT pg_catalog.set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout')";
 
-/// Names in `public`, and those of extensions wherever they are, are written without their schema.
-const FACTS: &str = "SELECT current_database()::text, current_setting('server_version'), \
-    (SELECT extversion FROM pg_extension WHERE extname = 'timescaledb'), has_table_privilege('pg_authid', 'SELECT'), \
-    set_config('search_path', (SELECT concat_ws(', ', 'public', string_agg(extnamespace::regnamespace::text, ', ')) \
-        FROM pg_extension WHERE extname LIKE 'timescaledb%'), false)";
+/// The last column is the search path under which definitions are printed: names in `public`, and those of extensions wherever
+/// they are, are written without their schema.
+const FACTS: &str = "SELECT pg_catalog.current_database()::text, pg_catalog.current_setting('server_version'), \
+    (SELECT extversion FROM pg_extension WHERE extname = 'timescaledb'), pg_catalog.has_table_privilege('pg_authid', 'SELECT'), \
+    (SELECT pg_catalog.concat_ws(', ', 'public', pg_catalog.string_agg(extnamespace::regnamespace::text, ', ')) \
+        FROM pg_extension WHERE extname LIKE 'timescaledb%')";
 
 /// They may lie in any schema.
 const CHUNKS: &str = "SELECT c.oid FROM _timescaledb_catalog.chunk, pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
@@ -31,6 +32,7 @@ pub struct Source {
     pub version: String,
     pub has_timescaledb: bool,
     objects: String,
+    printing_path: String,
     target_database: String,
 }
 
@@ -81,18 +83,28 @@ impl Source {
             ),
             has_timescaledb: timescaledb.is_some(),
             objects,
+            printing_path: facts.get(4),
             target_database: target_database.to_owned(),
             client,
         })
     }
 
-    /// The rows of a query, which may name what `objects.sql` defines.
+    /// The rows of a query, which may name what `objects.sql` defines. Its own names are resolved in `pg_catalog` alone, when
+    /// its cursor is declared, so that it calls no function or operator of the source's users.
     ///
     /// # Errors
     /// The source's.
     pub async fn ask(&self, query: &str) -> anyhow::Result<Vec<Row>> {
-        let query = format!("{}{query}", self.objects);
-        self.client.query(&query, &[&self.target_database]).await.map_err(|error| server_error(&error))
+        let declare = format!("DECLARE asked NO SCROLL CURSOR FOR {}{query}", self.objects);
+        let asked = async {
+            self.client.execute(&declare, &[&self.target_database]).await?;
+            self.client
+                .execute("SELECT pg_catalog.set_config('search_path', $1, false)", &[&self.printing_path])
+                .await?;
+            let rows = self.client.query("FETCH ALL FROM asked", &[]).await?;
+            self.client.batch_execute("CLOSE asked; SET search_path = pg_catalog").await.map(|()| rows)
+        };
+        asked.await.map_err(|error| server_error(&error))
     }
 
     /// Goes on at the same snapshot after a statement has failed.

@@ -73,17 +73,17 @@ ORDER BY indexrelid;
 
 -- step: hypertables, vital, timescaledb
 SELECT format('hypertable %s', c.name), c.name, array_agg(CASE
-    WHEN dimension_number = 1 THEN format('SELECT create_hypertable(%L, %L, chunk_time_interval => %s, create_default_indexes => false)',
+    WHEN dimension_number = 1 THEN format('SELECT pg_catalog.create_hypertable(%L, %L, chunk_time_interval => %s, create_default_indexes => false)',
         c.name, column_name, width)
-    WHEN num_partitions IS NULL THEN format('SELECT add_dimension(%L, %L, chunk_time_interval => %s)', c.name, column_name, width)
-    ELSE format('SELECT add_dimension(%L, %L, number_partitions => %s)', c.name, column_name, num_partitions) END
+    WHEN num_partitions IS NULL THEN format('SELECT pg_catalog.add_dimension(%L, %L, chunk_time_interval => %s)', c.name, column_name, width)
+    ELSE format('SELECT pg_catalog.add_dimension(%L, %L, number_partitions => %s)', c.name, column_name, num_partitions) END
     ORDER BY dimension_number), NULL
 FROM timescaledb_information.dimensions JOIN relations c ON (nspname, relname) = (hypertable_schema, hypertable_name),
     coalesce('interval ' || quote_literal(time_interval), integer_interval::text) AS width
 GROUP BY c.name ORDER BY 1;
 
 -- step: replication, timescaledb
-SELECT format('replication factor of %s', c.name), c.name, ARRAY[format('SELECT set_replication_factor(%L, %s)', c.name, factor)], NULL
+SELECT format('replication factor of %s', c.name), c.name, ARRAY[format('SELECT pg_catalog.set_replication_factor(%L, %s)', c.name, factor)], NULL
 FROM timescaledb_information.hypertables h JOIN relations c ON (nspname, relname) = (hypertable_schema, hypertable_name),
     CAST(to_jsonb(h) ->> 'replication_factor' AS integer) AS factor
 WHERE factor > 1 ORDER BY 1;

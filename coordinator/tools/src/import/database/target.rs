@@ -1,7 +1,7 @@
 //! The database that takes another, and its notes of what is done: each in the transaction that did it.
 
 use super::super::load::{self, server_error};
-use super::super::table::NOTES;
+use super::super::notes::Notes;
 use super::steps::Step;
 use crate::client::Login;
 use anyhow::Context;
@@ -13,6 +13,7 @@ const EXISTS: [&str; 5] = ["42P06", "42710", "42P07", "42723", "TS110"];
 
 pub struct Target {
     pub client: Client,
+    pub notes: Notes,
     source: String,
     done: HashSet<String>,
 }
@@ -22,11 +23,12 @@ impl Target {
     /// When there is no server, or it does not let one in.
     pub async fn open(login: &Login, source: &str) -> anyhow::Result<Target> {
         let client = load::connect(login).await?;
-        let prepare = format!("SET search_path = public; SET DateStyle = 'ISO'; SET statement_timeout = 0; {NOTES}");
-        client.batch_execute(&prepare).await.map_err(|error| server_error(&error))?;
-        let done = client.query("SELECT target FROM seriatim_imports WHERE contents = $1", &[&source]).await;
+        let prepare = "SET search_path = public; SET DateStyle = 'ISO'; SET statement_timeout = 0";
+        client.batch_execute(prepare).await.map_err(|error| server_error(&error))?;
+        let notes = Notes::open(&client, None).await?;
+        let done = client.query(&format!("SELECT target FROM {} WHERE contents = $1", notes.name), &[&source]).await;
         let done = done.map_err(|error| server_error(&error))?.iter().map(|row| row.get(0)).collect();
-        Ok(Target { client, source: source.to_owned(), done })
+        Ok(Target { client, notes, source: source.to_owned(), done })
     }
 
     pub fn is_done(&self, what: &str) -> bool {
@@ -36,8 +38,11 @@ impl Target {
     /// # Errors
     /// The server's.
     pub async fn note(&self, what: &str) -> Result<(), tokio_postgres::Error> {
-        let note = "INSERT INTO seriatim_imports (contents, target, part) VALUES ($1, $2, 0) ON CONFLICT DO NOTHING";
-        self.client.execute(note, &[&self.source, &what]).await.map(drop)
+        let note = format!(
+            "INSERT INTO {} (contents, target, part) VALUES ($1, $2, 0) ON CONFLICT DO NOTHING",
+            self.notes.name
+        );
+        self.client.execute(&note, &[&self.source, &what]).await.map(drop)
     }
 
     /// Gives why the step was refused, if it was. What is there already stays as it is.
@@ -52,7 +57,7 @@ impl Target {
         self.recover().await?;
         // Somebody has made by hand what cannot be made as it is at the source.
         let is_there = async |name: &String| {
-            let found = self.client.query_one("SELECT to_regclass($1) IS NOT NULL", &[name]).await;
+            let found = self.client.query_one("SELECT pg_catalog.to_regclass($1) IS NOT NULL", &[name]).await;
             found.is_ok_and(|row| row.get(0))
         };
         if let Some(name) = step

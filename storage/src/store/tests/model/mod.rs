@@ -293,7 +293,7 @@ impl Life {
                 let expected = match &error {
                     StorageError::ChunkDropped(_) => self.twin.dropped.contains(&chunk),
                     StorageError::Duplicate { .. } => refused,
-                    StorageError::LockTimeout { .. } => locked,
+                    StorageError::LockTimeout { .. } => locked || self.twin.was_added(id, chunk, &rows),
                     StorageError::Conflict(_) => removed.iter().any(|(_, row)| self.twin.taken(id, *row)),
                     _ => false,
                 };

@@ -140,6 +140,13 @@ impl Twin {
         (refused, locked)
     }
 
+    /// Whether another open transaction has added one of the keys, even if it has removed that row again.
+    pub(super) fn was_added(&self, id: u64, chunk: u32, rows: &[Row]) -> bool {
+        let others = self.staged.iter().chain(&self.prepared).filter(|(other, _)| **other != id);
+        let mut added = others.flat_map(|(_, work)| &work.added).filter(|(at, _)| *at == chunk && chunk == KEYED);
+        added.any(|(_, row)| rows.iter().any(|new| new.host.is_some() && new.host == row.host && new.time == row.time))
+    }
+
     pub(super) fn closed(&self, chunk: u32) -> bool {
         self.in_doubt.iter().any(|id| self.prepared[id].touches(|at| at == chunk))
     }

@@ -236,7 +236,7 @@ impl<'a> Ending<'a> {
                 .and_then(|node| txn.staging.unsent(node)),
             holders: txn.holders(),
             unreached: if self.cluster.is_remote() { self.cluster.nodes.unreached() } else { Vec::new() },
-            changes: txn.changes.clone(),
+            changes: txn.changes_to_commit(),
             private: txn.private.clone(),
             keys: txn.keys.clone(),
             removals: txn.own_keys.removals.clone(),

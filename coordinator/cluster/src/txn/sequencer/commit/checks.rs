@@ -68,11 +68,13 @@ impl Sequencer {
             return Err(Error::new(SqlState::SERIALIZATION_FAILURE, text));
         }
         self.check_commit(&tip.catalog, request)?;
-        let marks = request.marks(&tip.catalog)?;
+        let mut marks = request.marks(&tip.catalog)?;
+        marks.extend(tip.catalog.overdue_placements_after(&request.changes));
         let Some(hinted) = hints.plan(self, &tip.catalog, &request.holders) else { return Ok(None) };
         let participants = request.remaining().cloned().collect();
         let seq = self.place(request);
-        let changes = request.changes.iter().cloned().chain(marks).chain(hinted).collect::<Vec<_>>();
+        let logged = request.changes.iter().filter(|change| !matches!(change, CatalogChange::Assume(_)));
+        let changes = logged.cloned().chain(marks).chain(hinted).collect::<Vec<_>>();
         let (txn, key) = (self.txn_id(request.txn), request.key.clone());
         let record = hints.record(Record::Commit { txn, seq, participants, changes: changes.clone(), key });
         let appended = tip.apply_once(&record, || self.log.append(&record));
@@ -108,6 +110,7 @@ impl Sequencer {
             newest.check_not_restoring()?;
         }
         self.check_claims(newest, request)?;
+        newest.check_new_commit(&request.changes)?;
         self.change_maps.read().check_archived(&request.archived)?;
         request.reads.as_ref().map_or(Ok(()), |reads| self.changes.lock().check(reads, newest))
     }

@@ -204,6 +204,8 @@ impl Ending {
                 sequencer.catalog.publish(Arc::clone(&self.appended().catalog));
                 if self.request.begins_restore() {
                     sequencer.sequence_cache.reset();
+                } else if self.holdings.is_some() {
+                    sequencer.sequence_cache.follow(&self.request.changes);
                 }
             }
             Output::Commit(node, seq, mode) => {

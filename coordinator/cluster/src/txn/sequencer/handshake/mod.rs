@@ -112,14 +112,39 @@ impl Sequencer {
         let _ = timeout(REPORT_TIMEOUT, reported).await;
     }
 
-    /// What a commit or abort could not tell an up node, although it never was seen down.
-    async fn resend_decisions(&self, link: &Link, before: &Census, status: &NodeStatus) {
+    /// Frees the rows of transactions that are over, on each node as soon as it answers. The regular check does the same, but its
+    /// round may be waiting for a silent node.
+    pub(crate) fn start_sweep(self: &Arc<Self>) {
+        if self.stop.is_cancelled() || tokio::runtime::Handle::try_current().is_err() {
+            return;
+        }
+        for link in self.nodes.all().into_iter().filter(Link::is_up) {
+            let sequencer = Arc::clone(self);
+            self.spawn(async move {
+                let sweeping = async {
+                    let before = sequencer.census();
+                    // A node that does not answer is down, and is swept when it comes up.
+                    if let Ok(status) = link.hello().await {
+                        sequencer.sweep(&link, &before, &status).await;
+                    }
+                };
+                sequencer.stop.run_until_cancelled(sweeping).await;
+            });
+        }
+    }
+
+    async fn sweep(&self, link: &Link, before: &Census, status: &NodeStatus) {
         let undecided = never_decided(status, before, self.leadership(), &self.owed.lock());
         for txn in undecided {
             tracing::info!(node = %link.name(), %txn, "aborting a transaction that was never decided");
             let _ = link.abort(txn).await;
         }
         self.tell_aborts(link).await;
+    }
+
+    /// What a commit or abort could not tell an up node, although it never was seen down.
+    async fn resend_decisions(&self, link: &Link, before: &Census, status: &NodeStatus) {
+        self.sweep(link, before, status).await;
         let commits = self.owed.lock().commits_of(link.name());
         let commits = overdue(commits, self.epoch, &self.deciding.lock());
         for (txn, seq) in commits {
@@ -236,7 +261,7 @@ impl Sequencer {
             }
             let Ok(node) = self.nodes.get(name) else { continue };
             let forget = CatalogChange::ForgetGarbage { node: name.clone(), chunks: chunks.clone() };
-            let outcome = match node.drop_chunks(chunks).await {
+            let outcome = match node.drop_chunks(catalog.unlisted(name, chunks)).await {
                 Ok(()) => self.change(vec![forget]).await,
                 Err(error) => Err(error),
             };

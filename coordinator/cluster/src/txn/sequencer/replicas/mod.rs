@@ -5,7 +5,7 @@
 //! one a statement reads. In the background: `balance` decides what to add and remove, `upkeep` does it · `catch_up` brings a
 //! replica in sync, at the end under a `barrier` · `renewal` takes an empty disk for a lost one · `stale` renews a node
 //! that has lost commits · `scrub` checks files and compares. `hints` are the second copy while a node is away.
-//! For people: `loss` and `status`.
+//! `removed` repairs replicas that are listed although they were dropped. For people: `loss` and `status`.
 //!
 //! Invariants
 //! - A commit is on every replica that is in sync behind it. Its own record marks the others as behind: the mark and the first
@@ -22,6 +22,7 @@ pub(crate) mod barrier;
 mod catch_up;
 pub(crate) mod hints;
 mod loss;
+mod removed;
 mod renewal;
 mod scrub;
 mod stale;

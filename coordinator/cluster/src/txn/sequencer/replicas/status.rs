@@ -25,7 +25,7 @@ pub struct ListedReplica {
     pub hints_on: Option<NodeName>,
 }
 
-/// The replicas of all databases. A healthy one is in sync, undamaged, and on a node that is up.
+/// The replicas of all databases. A healthy one is in sync, undamaged, not garbage, and on a node that is up.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ReplicaReport {
     pub chunks: usize,
@@ -64,9 +64,11 @@ impl Sequencer {
         let progress = self.replication.progress.lock().get(&replica.id).cloned();
         let progress = (!replica.is_in_sync()).then(|| progress.unwrap_or_default());
         let is_running = progress.as_ref().is_some_and(|progress| progress.is_running);
+        let catalog = self.catalog();
         let state = match replica.state {
             ReplicaState::EMPTY if is_running => "copying",
             _ if self.nodes.link(&replica.node).is_ok_and(|link| link.is_damaged(replica.id)) => "damaged",
+            _ if is_garbage(&catalog, replica) => "damaged",
             ReplicaState::EMPTY => "empty",
             ReplicaState::Behind { .. } if is_running => "catching up",
             ReplicaState::Behind { .. } => "behind",
@@ -76,7 +78,6 @@ impl Sequencer {
         };
         let copied_bytes = progress.as_ref().map(|progress| progress.copied_bytes);
         let error = progress.and_then(|progress| Some(progress.error?.message));
-        let catalog = self.catalog();
         let hints_on =
             catalog.hints(chunk.id).filter(|hints| hints.complete(replica)).map(|hints| hints.place.node.clone());
         ListedReplica { state: state.to_owned(), node_up: self.node_up(&replica.node), copied_bytes, error, hints_on }
@@ -87,9 +88,10 @@ impl Sequencer {
         let (behind, longest) = self.note_behind();
         let mut report = ReplicaReport { behind, behind_seconds: longest.as_secs_f64(), ..ReplicaReport::default() };
         for table in catalog.tables() {
-            let factor = catalog.placement(table).factor;
+            let factor = catalog.due_factor(table);
             for chunk in catalog.chunks(table.id).iter() {
-                let healthy = chunk.in_sync().filter(|replica| self.nodes.is_sound(replica)).count();
+                let stored = chunk.in_sync().filter(|replica| !is_garbage(&catalog, replica));
+                let healthy = stored.filter(|replica| self.nodes.is_sound(replica)).count();
                 let is_hinted = catalog.hints(chunk.id).is_some();
                 report.chunks += 1;
                 report.chunks_hinted += usize::from(is_hinted);
@@ -173,6 +175,11 @@ impl Sequencer {
         let failed = tries.find_map(|progress| progress.error.as_ref().filter(|_| progress.failures >= FAILURES_MAX));
         failed.map_or(Ok(()), |error| Err(stalled(&error.message)))
     }
+}
+
+/// Its node is about to drop it, although a chunk lists it.
+fn is_garbage(catalog: &CatalogState, replica: &Replica) -> bool {
+    catalog.garbage().get(&replica.node).is_some_and(|of_node| of_node.contains_key(&replica.id))
 }
 
 fn stalled(reason: &str) -> Error {

@@ -32,6 +32,10 @@ impl Sequencer {
                 .decide_on(down_for, std::mem::replace(&mut settled, catalog.seq()), |situation| situation.repairs());
             sequencer.carry_out(changes)
         });
+        self.repeat(interval, |sequencer| {
+            let changes = sequencer.catalog().overdue_placements();
+            sequencer.carry_out(changes)
+        });
         if let Some(bytes_max) = self.options.replicas.imbalance_bytes_max {
             self.repeat(interval * SELDOM, move |sequencer| sequencer.rebalance(bytes_max));
         }

@@ -2,7 +2,7 @@
 
 use super::message::{Field, Node};
 use super::names;
-use crate::http::answer::too_large;
+use crate::http::answer::invalid;
 use proto::Result;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ fn pairs(message: Node<'_>, field: Field, depth: usize) -> Result<Attributes<'_>
 /// An `AnyValue`. Arrays, maps and what they contain are JSON.
 fn shown<'a>(value: Node<'a>, depth: usize) -> Result<Cow<'a, str>> {
     if depth > DEPTH_MAX {
-        return Err(too_large(DEPTH_MAX, "levels in an attribute"));
+        return Err(invalid(format!("an attribute has more than {DEPTH_MAX} levels")));
     }
     let string = |text: Cow<'a, str>| if depth == 0 { text } else { Cow::Owned(quoted(&text)) };
     Ok(if let Some(text) = value.get((1, "stringValue"))? {

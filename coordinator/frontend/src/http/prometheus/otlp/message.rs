@@ -41,6 +41,14 @@ impl<'a> Node<'a> {
         }
     }
 
+    /// The size of its encoding.
+    pub fn bytes_count(self) -> usize {
+        match self {
+            Node::Protobuf(value) => value.bytes().map_or(0, <[u8]>::len),
+            Node::Json(value) => value.len(),
+        }
+    }
+
     pub fn get(self, field: Field) -> Result<Option<Node<'a>>> {
         let mut last = None;
         self.each(field, |value| {

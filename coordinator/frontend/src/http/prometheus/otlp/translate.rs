@@ -3,10 +3,11 @@
 use super::attributes::{self, Labels};
 use super::message::{Field, Node};
 use super::names;
-use crate::http::answer::too_large;
+use crate::http::answer::invalid;
+use crate::http::memory::Memory;
 use crate::http::prometheus::samples::{Sample, Samples};
 use crate::http::prometheus::{NAME, STALE_BITS};
-use proto::Result;
+use proto::{Result, SqlState};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -18,6 +19,8 @@ const TARGET_INFO: &str = "target_info";
 const TARGET_INFO_STEP_MS: i64 = 150_000;
 const PARTS_MAX: usize = 10_000;
 const REASONS_MAX: usize = 100;
+/// The most that a resource, a name or a data point takes for each byte of its encoding, while it is translated.
+const TRANSLATED_BYTES_PER_BYTE: usize = 40;
 const BAD_ATTRIBUTE: &str = "an attribute has a NUL character, or a key without letters and digits";
 
 #[derive(Clone, Copy, PartialEq)]
@@ -37,7 +40,6 @@ const KINDS: [(Field, Kind); 5] = [
     ((11, "summary"), Kind::Summary),
 ];
 
-#[derive(Default)]
 pub struct Translation {
     pub samples: Samples,
     /// The rows of each data point.
@@ -48,6 +50,8 @@ pub struct Translation {
     /// `job` and `instance` of the current resource, and the times of its points.
     target: Labels,
     times_ms: BTreeSet<i64>,
+    /// Why the points of the current resource are left out.
+    resource_problem: Option<String>,
     buffer: String,
 }
 
@@ -60,16 +64,37 @@ struct Part {
 
 impl Translation {
     /// # Errors
-    /// `22P02` for a malformed message, `54000` for one that is too large.
-    pub fn of(request: Node<'_>) -> Result<Translation> {
-        let mut all = Translation::default();
-        request.each((1, "resourceMetrics"), |resource| all.add_resource(resource))?;
+    /// `22P02` for a message that is malformed outside of its data points and attributes; of [`Memory::grow`].
+    pub fn of(request: Node<'_>, memory: Memory) -> Result<Translation> {
+        let mut all = Translation {
+            samples: Samples::new(0, memory),
+            point_rows: Vec::new(),
+            rejected_count: 0,
+            reasons: Vec::new(),
+            target: Labels::new(),
+            times_ms: BTreeSet::new(),
+            resource_problem: None,
+            buffer: String::new(),
+        };
+        request.each((1, "resourceMetrics"), |message| {
+            let resource = message.get((1, "resource"))?;
+            all.counted(resource.map_or(0, Node::bytes_count), |all| all.add_resource(message, resource))
+        })?;
         Ok(all)
     }
 
-    fn add_resource(&mut self, message: Node<'_>) -> Result<()> {
-        let resource = message.get((1, "resource"))?.map(|resource| attributes::read(resource, (1, "attributes")));
-        let mut others = resource.transpose()?.unwrap_or_default();
+    /// Holds the memory for translating so many bytes while `work` runs.
+    fn counted<T>(&mut self, bytes_count: usize, work: impl FnOnce(&mut Translation) -> Result<T>) -> Result<T> {
+        self.samples.memory.grow(bytes_count * TRANSLATED_BYTES_PER_BYTE)?;
+        let done = work(self);
+        self.samples.memory.shrink(bytes_count * TRANSLATED_BYTES_PER_BYTE);
+        done
+    }
+
+    fn add_resource(&mut self, message: Node<'_>, resource: Option<Node<'_>>) -> Result<()> {
+        let read = resource.map(|resource| attributes::read(resource, (1, "attributes"))).transpose();
+        self.resource_problem = read.as_ref().err().map(|error| error.message.clone());
+        let mut others = read.ok().flatten().unwrap_or_default();
         let [namespace, service, instance] =
             ["service.namespace", "service.name", "service.instance.id"].map(|key| others.remove(key));
         let job = match (namespace, service) {
@@ -105,7 +130,8 @@ impl Translation {
         let sent_name = metric.read((1, "name"), Node::text)?;
         for (field, kind) in KINDS {
             if let Some(data) = metric.get(field)? {
-                return self.add_data(metric, &sent_name, kind, data);
+                let bytes_count = sent_name.len() + metric.get((3, "unit"))?.map_or(0, Node::bytes_count);
+                return self.counted(bytes_count, |all| all.add_data(metric, &sent_name, kind, data));
             }
         }
         self.report(&sent_name, "its type is not supported");
@@ -132,15 +158,19 @@ impl Translation {
         let mut problem = None;
         data.each((1, "dataPoints"), |point| {
             let why = match &name {
-                Ok(name) => self.add_point(name, kind, point)?,
-                Err(why) => Some(*why),
+                _ if self.resource_problem.is_some() => self.resource_problem.clone(),
+                Ok(name) => match self.counted(point.bytes_count(), |all| all.add_point(name, kind, point)) {
+                    Err(error) if error.code == SqlState::INVALID_TEXT_REPRESENTATION => Some(error.message),
+                    added => added?.map(str::to_owned),
+                },
+                Err(why) => Some((*why).to_owned()),
             };
             self.rejected_count += usize::from(why.is_some());
-            problem = problem.or(why);
+            problem = problem.take().or(why);
             Ok(())
         })?;
         if let Some(why) = problem {
-            self.report(sent_name, why);
+            self.report(sent_name, &why);
         }
         if let Ok(name) = name {
             let help = metric.read((2, "description"), Node::text)?;
@@ -205,7 +235,7 @@ fn parts(kind: Kind, point: Node<'_>) -> Result<Vec<Part>> {
         parts.push(plain("_sum", sum.unwrap_or_default()));
         point.each((6, "quantileValues"), |pair| {
             if parts.len() > PARTS_MAX {
-                return Err(too_large(PARTS_MAX, "quantiles in a data point"));
+                return Err(invalid(format!("a data point has more than {PARTS_MAX} quantiles")));
             }
             let label = Some(("quantile", pair.read((1, "quantile"), Node::double)?));
             parts.push(Part { suffix: "", label, value: pair.read((2, "value"), Node::double)? });

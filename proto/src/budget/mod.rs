@@ -1,6 +1,11 @@
 //! The memory budget of this process, from which its caches and buffers take their bounds.
 //!
 //! Like the allocator, it belongs to the process. The binary sets it before it builds anything; libraries and tests run without one.
+//! What a client can make large is counted in a `pool` before it is allocated.
+
+mod pool;
+
+pub use pool::{Charge, PATTERNS, Pool, READS, WRITES};
 
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,0 +1,253 @@
+//! The conditions under which a transaction's changes may be applied to a newer catalog than the one that it saw.
+//!
+//! They are checked before a commit is decided, and are not logged. Applying a record therefore never depends on them, and the
+//! logs of earlier releases replay as they were written.
+
+use super::change::CatalogChange;
+use super::claims::{Aspect, Claims, Subject};
+use super::dependents::Object;
+use super::domains::DomainDef;
+use super::errors;
+use super::functions::FunctionDef;
+use super::grants::Grants;
+use super::jobs::Job;
+use super::sequences::{SequenceDef, SequencePosition};
+use super::state::{CatalogState, Relation};
+use super::user_types::TypeDef;
+use super::view::ViewDef;
+use definitions::{ChunkDef, ColumnDef, Hypertable, Replica, TableDef};
+use proto::{ColumnId, NodeName, ReplicaId, Result, TableId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tree::{Dependencies, replace_type};
+use types::{PgType, UserType};
+
+/// One aspect of one object, as a transaction saw it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Assumption {
+    subject: Subject,
+    aspect: Aspect,
+    fact: Fact,
+}
+
+/// The value of an aspect. A definition lacks the parts that others may change meanwhile without harm.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+enum Fact {
+    Oid(u32),
+    Columns(String, Vec<(ColumnId, String, PgType)>),
+    Table(Box<TableDef>),
+    Placement(Option<Box<Hypertable>>),
+    View(Arc<ViewDef>),
+    Sequence(Box<SequenceDef>),
+    Type(Arc<TypeDef>),
+    Domain(Arc<DomainDef>),
+    Function(Box<FunctionDef>),
+    Job(Arc<Job>),
+    /// There may be more of them later.
+    Keys(BTreeSet<u32>),
+    /// There may be fewer of them later.
+    Dependents(BTreeSet<String>),
+}
+
+impl CatalogState {
+    /// What the claims assume of this catalog. An object that it lacks is the transaction's own, which nobody else can change.
+    pub fn assumptions(&self, claims: Claims) -> Vec<Assumption> {
+        let assumption = |(subject, aspect): (Subject, Aspect)| {
+            let fact = self.fact(&subject, aspect)?;
+            Some(Assumption { subject, aspect, fact })
+        };
+        claims.assumed.into_iter().filter_map(assumption).collect()
+    }
+
+    /// # Errors
+    /// `40001` if one of them does not hold here.
+    pub fn check_assumptions(&self, assumptions: &[Assumption]) -> Result<()> {
+        let holds =
+            |assumption: &Assumption| match (&assumption.fact, self.fact(&assumption.subject, assumption.aspect)) {
+                (Fact::Keys(before), Some(Fact::Keys(now))) => before.is_subset(&now),
+                (Fact::Dependents(before), Some(Fact::Dependents(now))) => now.is_subset(before),
+                (before, now) => now.as_ref() == Some(before),
+            };
+        match assumptions.iter().find(|assumption| !holds(assumption)) {
+            Some(broken) => Err(errors::changed_meanwhile(&self.subject_name(&broken.subject))),
+            None => Ok(()),
+        }
+    }
+
+    /// For a column whose type was looked up in an older catalog.
+    ///
+    /// # Errors
+    /// `40001` if the change gives a column a type that does not exist.
+    pub fn check_column_types(&self, change: &CatalogChange) -> Result<()> {
+        let mut used = Dependencies::default();
+        match change {
+            CatalogChange::CreateTable(table) => table.columns.iter().for_each(|column| used.note_type(&column.ty)),
+            CatalogChange::AddColumn { column, .. } => used.note_type(&column.ty),
+            CatalogChange::AlterColumn { alteration, .. } => alteration.ty.iter().for_each(|ty| used.note_type(ty)),
+            _ => {}
+        }
+        match used.types.iter().all(|oid| self.enums.contains_key(oid)) {
+            true => Ok(()),
+            false => Err(errors::changed_meanwhile("the type of a column")),
+        }
+    }
+
+    /// What a commit must pass, in addition to `apply_commit`, before it is logged.
+    ///
+    /// # Errors
+    /// `40001` if an assumption does not hold, or if a chunk that is garbage would be listed again.
+    pub fn check_new_commit(&self, changes: &[CatalogChange]) -> Result<()> {
+        let adds_chunk = |change: &CatalogChange| matches!(change, CatalogChange::AddChunk(_));
+        // Other changes can make garbage. The commits of ingest have none, and need no copy of the catalog.
+        let mut trial = (changes.iter().any(adds_chunk) && !changes.iter().all(adds_chunk)).then(|| self.clone());
+        for change in changes {
+            match change {
+                CatalogChange::Assume(assumptions) => {
+                    self.check_assumptions(assumptions)?;
+                    continue;
+                }
+                CatalogChange::AddChunk(chunk) => trial.as_ref().unwrap_or(self).check_not_garbage(chunk)?,
+                _ => {}
+            }
+            if let Some(trial) = &mut trial {
+                trial.apply(change)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub fn is_garbage(&self, replica: &Replica) -> bool {
+        self.garbage.get(&replica.node).is_some_and(|of_node| of_node.contains_key(&replica.id))
+    }
+
+    /// Those of a node's replicas that no table lists. A catalog of an earlier release may list one that is also garbage.
+    pub fn unlisted(&self, node: &NodeName, mut replicas: Vec<ReplicaId>) -> Vec<ReplicaId> {
+        let listed = self.all_chunks().filter_map(|chunk| Some(chunk.replica_on(node)?.id)).collect::<BTreeSet<_>>();
+        replicas.retain(|id| !listed.contains(id));
+        replicas
+    }
+
+    fn check_not_garbage(&self, chunk: &ChunkDef) -> Result<()> {
+        // A chunk that is listed keeps the replicas that it has now.
+        match !self.chunks(chunk.table).contains(chunk) && chunk.replicas.iter().any(|own| self.is_garbage(own)) {
+            true => Err(errors::changed_meanwhile(&format!("chunk {}", chunk.id))),
+            false => Ok(()),
+        }
+    }
+
+    /// `None` if the object does not exist, or has no such aspect.
+    fn fact(&self, subject: &Subject, aspect: Aspect) -> Option<Fact> {
+        let oid = self.oid_of(subject)?;
+        Some(match (aspect, subject) {
+            (Aspect::Identity, _) => Fact::Oid(oid),
+            (Aspect::Definition, _) => self.definition(subject)?,
+            (Aspect::Columns, Subject::Relation(id)) => {
+                let relation = self.relation_by_id(*id)?;
+                let columns: &[ColumnDef] = match relation {
+                    Relation::Table(table) => &table.columns,
+                    Relation::View(view) => &view.columns,
+                    Relation::Sequence(_) => &[],
+                };
+                let columns = columns.iter().map(|column| (column.id, column.name.clone(), by_oid(&column.ty)));
+                Fact::Columns(relation.name().to_owned(), columns.collect())
+            }
+            (Aspect::Placement, Subject::Relation(id)) => {
+                Fact::Placement(self.table_by_id(*id)?.hypertable.clone().map(Box::new))
+            }
+            (Aspect::Keys, Subject::Relation(id)) => {
+                Fact::Keys(self.table_by_id(*id)?.keys.iter().map(|key| key.oid).collect())
+            }
+            (Aspect::Dependents, Subject::Relation(id)) => self.all_dependents(Object::Relation(*id)),
+            (Aspect::Dependents, Subject::Type(_)) => self.all_dependents(Object::Type(oid)),
+            (Aspect::Dependents, Subject::Routine(_)) => self.all_dependents(Object::Routine(oid)),
+            (Aspect::Aggregates, Subject::Routine(_)) => {
+                let views = self.dependent_views(Object::Routine(oid)).into_iter().map(|view| view.id());
+                Fact::Dependents(views.filter(|id| self.aggregates.contains_key(id)).map(|id| id.to_string()).collect())
+            }
+            _ => return None,
+        })
+    }
+
+    fn definition(&self, subject: &Subject) -> Option<Fact> {
+        Some(match subject {
+            Subject::Relation(id) => match self.relation_by_id(*id)? {
+                Relation::Table(table) => Fact::Table(Box::new(own_parts(table))),
+                Relation::View(view) => Fact::View(Arc::clone(view)),
+                Relation::Sequence(sequence) => {
+                    let position = SequencePosition { last: 0, is_called: false };
+                    Fact::Sequence(Box::new(SequenceDef { position, ..SequenceDef::clone(sequence) }))
+                }
+            },
+            Subject::Type(oid) => match self.enums.get(oid) {
+                Some(def) => Fact::Type(Arc::clone(def)),
+                None => Fact::Domain(Arc::clone(self.domains.get(oid)?)),
+            },
+            Subject::Routine(oid) => {
+                let def = FunctionDef::clone(self.function(*oid)?);
+                Fact::Function(Box::new(FunctionDef { grants: Grants::of_new_function(), ..def }))
+            }
+            Subject::Job(id) => Fact::Job(Arc::clone(self.job(*id)?)),
+            Subject::Database(_) | Subject::Schema { .. } | Subject::Role(_) => return None,
+        })
+    }
+
+    /// Relations are named by their oids, and parts by their descriptions.
+    fn all_dependents(&self, object: Object) -> Fact {
+        let mut relations = self.dependent_views(object).iter().map(Relation::id).collect::<Vec<TableId>>();
+        let mut parts = self.dependent_parts(object);
+        match object {
+            Object::Relation(id) => {
+                relations.extend(self.table_by_id(id).into_iter().flat_map(|table| &table.referenced_by));
+            }
+            Object::Type(oid) => {
+                let has_it =
+                    |column: &ColumnDef| column.ty.innermost().0.as_user_type().is_some_and(|it| it.oid == oid);
+                relations.extend(self.tables().filter(|table| table.columns.iter().any(has_it)).map(|table| table.id));
+                parts.extend(self.declared_with(oid));
+            }
+            Object::Column(..) | Object::PrimaryKey(_) | Object::Routine(_) => {}
+        }
+        let relations = relations.iter().map(ToString::to_string);
+        Fact::Dependents(relations.chain(parts.into_iter().map(|part| part.described)).collect())
+    }
+
+    fn subject_name(&self, subject: &Subject) -> String {
+        let named = match subject {
+            Subject::Database(name) => Some(format!("database \"{name}\"")),
+            Subject::Schema { name, .. } => Some(format!("schema \"{name}\"")),
+            Subject::Role(name) => Some(format!("role \"{name}\"")),
+            Subject::Relation(id) => self.relation_by_id(*id).map(|it| format!("{} \"{}\"", it.kind(), it.name())),
+            Subject::Type(oid) => self.type_by_oid(*oid).map(|def| format!("type \"{}\"", def.ty.name)),
+            Subject::Routine(oid) => self.function(*oid).map(|def| format!("{} {}", def.kind(), def.signature())),
+            Subject::Job(id) => Some(format!("job {id}")),
+        };
+        named.unwrap_or_else(|| "an object that the transaction uses".to_owned())
+    }
+}
+
+/// The table without what follows from changes of other objects: its schema, its tree, its types, other tables and nodes.
+fn own_parts(table: &TableDef) -> TableDef {
+    let mut own = table.clone();
+    own.schema.clear();
+    own.referenced_by.clear();
+    (own.comment, own.partition) = (None, Default::default());
+    for column in &mut own.columns {
+        (column.comment, column.ty) = (None, by_oid(&column.ty));
+    }
+    if let Some(hypertable) = &mut own.hypertable {
+        hypertable.data_nodes.clear();
+        hypertable.replication_factor = 0;
+        hypertable.space.iter_mut().for_each(|space| space.partitions = 0);
+    }
+    own
+}
+
+/// The type without the name and the labels of an enum.
+fn by_oid(ty: &PgType) -> PgType {
+    let mut bare = ty.clone();
+    if let Some(own) = ty.innermost().0.as_user_type() {
+        replace_type(&mut bare, &UserType { name: String::new(), labels: Vec::new(), ..own.clone() });
+    }
+    bare
+}

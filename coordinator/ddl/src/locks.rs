@@ -1,0 +1,317 @@
+//! The locks of DDL: the table of statements and functions with their modes, which are PostgreSQL's and TimescaleDB's.
+//!
+//! A statement locks the objects that it names before it looks at them, so after a wait it sees what the previous holder has
+//! committed. It locks everything else as it makes its changes: what a new definition depends on, what CASCADE reaches, and
+//! functions, whose names are not enough to find them. If the holder has changed such an object, the change fails with `40001`,
+//! and the session runs the statement again where the isolation level allows that.
+//!
+//! Queries take no locks, because they read snapshots.
+
+use crate::timescale::Arguments;
+use crate::{Context, foreign_keys, index, trigger};
+use catalog::{Access, CatalogChange, CatalogState, Privilege, Subject};
+use cluster::txn::locks::Mode;
+use pgcatalog::chunk_oid;
+use proto::{Result, TableId};
+use sqlparser::ast::{
+    AlterTableOperation, ColumnDef, CreateIndex, CreateTable, ForeignKeyConstraint, ObjectName, ObjectType, Statement,
+    TableConstraint,
+};
+use syntax::parse::{Command, PartitionCommand, RelationKind, SequenceChange, SequenceCommand, object_name};
+
+type Name = (Option<String>, String);
+
+/// An object as a statement names it. Only a role that may run the statement locks it, so nobody else can hold up its users.
+enum Target {
+    /// A table, a view or a sequence of the role's own.
+    Relation(Name),
+    /// A table on which the role has this privilege, if only for a column.
+    Granted(Name, Privilege),
+    /// The table that has this index.
+    Index(Name),
+    Type(Name),
+    Schema(String),
+}
+
+/// The locks with which a command begins.
+pub struct Locks(Vec<(Target, Mode)>);
+
+impl Locks {
+    /// `None` for a command that is not DDL, or that only runs other commands.
+    pub fn of(command: &Command) -> Option<Locks> {
+        use Mode::{AccessExclusive, ShareRowExclusive, ShareUpdateExclusive};
+        let relation = |name: &Name, mode| vec![(Target::Relation(name.clone()), mode)];
+        Some(Locks(match command {
+            Command::Sql(statement) => of_statement(statement)?,
+            Command::MaterializedColumns(statement) => of_statement(statement)?,
+            Command::MaterializedView { create, .. } => of_statement(create)?,
+            Command::Partition(PartitionCommand::Attach { parent, partition, .. }) => {
+                // The rows of the whole tree are checked, so its writers wait.
+                let partition = (Target::Relation(partition.clone()), AccessExclusive);
+                vec![(Target::Relation(parent.clone()), ShareRowExclusive), partition]
+            }
+            Command::Partition(PartitionCommand::Detach { parent, .. }) => relation(parent, AccessExclusive),
+            Command::Partition(PartitionCommand::AttachIndex { parent, .. }) => {
+                vec![(Target::Index(parent.clone()), ShareRowExclusive)]
+            }
+            Command::Partition(PartitionCommand::IndexOnly(create)) => of_index(create),
+            Command::TableOptions { table, .. } | Command::ColumnStorage { table, .. } => {
+                relation(table, ShareUpdateExclusive)
+            }
+            Command::TableAction { table: name, .. }
+            | Command::Identity { table: name, .. }
+            | Command::Label { table: name, .. }
+            | Command::Refresh { view: name, .. }
+            | Command::AggregateOptions { view: name, .. }
+            | Command::AlterView { name, .. } => relation(name, AccessExclusive),
+            Command::AlterRelation { kind, name, .. } => match kind {
+                RelationKind::Index => vec![(Target::Index(name.clone()), AccessExclusive)],
+                RelationKind::Type | RelationKind::Domain => vec![(Target::Type(name.clone()), AccessExclusive)],
+                RelationKind::Table | RelationKind::View | RelationKind::MaterializedView => {
+                    relation(name, AccessExclusive)
+                }
+            },
+            Command::Sequence { name, command } => match command {
+                SequenceCommand::Create { .. } => Vec::new(),
+                SequenceCommand::Alter { change: SequenceChange::Set(..), .. } => relation(name, ShareRowExclusive),
+                SequenceCommand::Alter { .. } => relation(name, AccessExclusive),
+            },
+            Command::Grant(_)
+            | Command::Members(_)
+            | Command::DefaultPrivileges(_)
+            | Command::Owned { .. }
+            | Command::Comment { .. }
+            | Command::Domain(_)
+            | Command::Procedure(_)
+            | Command::DropRoutine(_) => Vec::new(),
+            _ => return None,
+        }))
+    }
+
+    /// Takes them. A name may stand for another object after a wait, and that one is then locked too.
+    ///
+    /// # Errors
+    /// `55P03` after `lock_timeout`, `40P01` for a deadlock.
+    pub async fn take(&self, session: &mut dyn Context) -> Result<()> {
+        let mut held = Vec::new();
+        // The statement itself reports why it may not write.
+        while session.check_writable("DDL").is_ok() {
+            let (catalog, newest) = (session.catalog().await, session.cluster().catalog());
+            let mut wanted = Vec::new();
+            for (target, mode) in &self.0 {
+                let key = target.find(session, &catalog).and_then(|subject| newest.lock_key(&subject));
+                let Some(key) = key else { continue };
+                // Whoever changes a tree of partitions keeps its writers out. Two that began with less would deadlock.
+                let is_tree = newest.table_by_id(key).is_some_and(|root| root.is_partitioned());
+                let lock = (key, if is_tree { Mode::ShareRowExclusive.max(*mode) } else { *mode });
+                if !held.contains(&lock) {
+                    wanted.push(lock);
+                }
+            }
+            if wanted.is_empty() {
+                break;
+            }
+            session.lock(&wanted).await?;
+            session.look_anew().await?;
+            held.extend(wanted);
+        }
+        Ok(())
+    }
+}
+
+fn of_statement(statement: &Statement) -> Option<Vec<(Target, Mode)>> {
+    use Mode::{AccessExclusive, ShareRowExclusive};
+    let relation = |name: &ObjectName, mode| vec![(Target::Relation(object_name(name)), mode)];
+    Some(match statement {
+        Statement::CreateTable(create) => of_new_table(create),
+        Statement::AlterTable(alter) => {
+            let mut locks = relation(&alter.name, alter.operations.iter().map(of_operation).max()?);
+            for operation in &alter.operations {
+                match operation {
+                    AlterTableOperation::AddColumn { column_def, .. } => locks.extend(of_column(column_def)),
+                    AlterTableOperation::AddConstraint { constraint, .. } => {
+                        locks.extend(foreign_keys::of_constraint(constraint).map(of_foreign_key));
+                    }
+                    _ => {}
+                }
+            }
+            locks
+        }
+        Statement::Truncate(truncate) => {
+            let names = truncate.table_names.iter().map(|target| object_name(&target.name));
+            names.map(|name| (Target::Granted(name, Privilege::Truncate), AccessExclusive)).collect()
+        }
+        Statement::CreateIndex(create) => of_index(create),
+        Statement::CreateTrigger(create) => relation(&create.table_name, ShareRowExclusive),
+        Statement::DropTrigger(drop) => relation(drop.table_name.as_ref()?, AccessExclusive),
+        Statement::CreatePolicy(create) => relation(&create.table_name, AccessExclusive),
+        Statement::AlterPolicy(alter) => relation(&alter.table_name, AccessExclusive),
+        Statement::DropPolicy(drop) => relation(&drop.table_name, AccessExclusive),
+        Statement::CreateView(create) if create.or_replace => relation(&create.name, AccessExclusive),
+        Statement::AlterType(alter) => vec![(Target::Type(object_name(&alter.name)), AccessExclusive)],
+        Statement::DropDomain(drop) => vec![(Target::Type(object_name(&drop.name)), AccessExclusive)],
+        Statement::Drop { object_type, names, .. } => {
+            let target: fn(Name) -> Target = match object_type {
+                ObjectType::Table | ObjectType::View | ObjectType::MaterializedView | ObjectType::Sequence => {
+                    Target::Relation
+                }
+                ObjectType::Index => Target::Index,
+                ObjectType::Type => Target::Type,
+                ObjectType::Schema => |name: Name| Target::Schema(name.1),
+                ObjectType::Role | ObjectType::User => return Some(Vec::new()),
+                _ => return None,
+            };
+            names.iter().map(|name| (target(object_name(name)), AccessExclusive)).collect()
+        }
+        Statement::CreateView(_)
+        | Statement::CreateSchema { .. }
+        | Statement::AlterSchema(_)
+        | Statement::CreateType { .. }
+        | Statement::CreateFunction(_)
+        | Statement::AlterFunction(_)
+        | Statement::DropFunction(_)
+        | Statement::DropProcedure { .. }
+        | Statement::Comment { .. } => Vec::new(),
+        _ => return None,
+    })
+}
+
+fn of_operation(operation: &AlterTableOperation) -> Mode {
+    match operation {
+        // PostgreSQL lets writers go on during VALIDATE CONSTRAINT, but here the check of the rows keeps them out.
+        AlterTableOperation::ValidateConstraint { .. }
+        | AlterTableOperation::AddConstraint { constraint: TableConstraint::ForeignKey(_), .. } => {
+            Mode::ShareRowExclusive
+        }
+        _ if trigger::switched(operation).is_some() => Mode::ShareRowExclusive,
+        _ => Mode::AccessExclusive,
+    }
+}
+
+fn of_index(create: &CreateIndex) -> Vec<(Target, Mode)> {
+    let mode = match (create.unique, create.concurrently) {
+        (true, _) => Mode::ShareRowExclusive,
+        (false, true) => Mode::ShareUpdateExclusive,
+        (false, false) => Mode::Share,
+    };
+    vec![(Target::Relation(object_name(&create.table_name)), mode)]
+}
+
+fn of_new_table(create: &CreateTable) -> Vec<(Target, Mode)> {
+    let parent = create.partition_of.iter().map(|name| (Target::Relation(object_name(name)), Mode::AccessExclusive));
+    let keys = create.constraints.iter().filter_map(foreign_keys::of_constraint).map(of_foreign_key);
+    // IF NOT EXISTS may find that there is nothing to do.
+    parent.chain(create.columns.iter().flat_map(of_column)).chain(keys).filter(|_| !create.if_not_exists).collect()
+}
+
+fn of_column(column: &ColumnDef) -> Vec<(Target, Mode)> {
+    foreign_keys::of_column(column).iter().map(of_foreign_key).collect()
+}
+
+fn of_foreign_key(key: &ForeignKeyConstraint) -> (Target, Mode) {
+    (Target::Granted(object_name(&key.foreign_table), Privilege::References), Mode::ShareRowExclusive)
+}
+
+/// The lock that one of TimescaleDB's functions takes on its table.
+fn of_function(function: &str, catalog: &CatalogState, table: TableId) -> Option<Mode> {
+    let is_hypertable = catalog.table_by_id(table).is_some_and(|table| table.hypertable.is_some());
+    Some(match function {
+        "create_hypertable" | "create_distributed_hypertable" if !is_hypertable => Mode::AccessExclusive,
+        "add_dimension" => Mode::AccessExclusive,
+        "set_chunk_time_interval" | "set_number_partitions" | "set_replication_factor" | "set_integer_now_func" => {
+            Mode::ShareUpdateExclusive
+        }
+        "drop_chunks" => of_dropping_chunks(catalog, table),
+        "add_retention_policy" | "add_compression_policy" | "add_reorder_policy" => Mode::AccessShare,
+        "compress_chunk" | "decompress_chunk" => Mode::AccessShare,
+        _ => return None,
+    })
+}
+
+/// The lock of `drop_chunks` and of retention, which lets ingest go on. It makes one drop wait for another, unless the locks of
+/// continuous aggregates do that: with both, two drops could deadlock.
+pub fn of_dropping_chunks(catalog: &CatalogState, table: TableId) -> Mode {
+    if catalog.is_aggregated(table) { Mode::AccessShare } else { Mode::ShareUpdateExclusive }
+}
+
+fn of_access(access: Access) -> Mode {
+    match access {
+        Access::Use => Mode::AccessShare,
+        Access::Materialize => Mode::Share,
+        Access::Amend => Mode::ShareUpdateExclusive,
+        Access::Redefine => Mode::AccessExclusive,
+    }
+}
+
+/// Before a call of one of TimescaleDB's functions, whose first argument names the table, its aggregate or its chunk. The function
+/// itself refuses a table that is missing or somebody else's.
+///
+/// # Errors
+/// As [`Locks::take`].
+pub async fn take_for_call(session: &mut dyn Context, args: &Arguments) -> Result<()> {
+    let oid = args.given.first().and_then(|first| u32::try_from(first.value.as_int()?).ok());
+    let (Some(oid), function) = (oid, args.function.implementation) else { return Ok(()) };
+    let catalog = session.catalog().await;
+    let id = match function {
+        "compress_chunk" | "decompress_chunk" => {
+            catalog.all_chunks().find(|chunk| chunk_oid(chunk.id) == oid).map(|chunk| chunk.table)
+        }
+        _ => Some(catalog.aggregates().get(&TableId(oid)).map_or(TableId(oid), |aggregate| aggregate.partials)),
+    };
+    let Some(table) = id.and_then(|id| catalog.table_by_id(id)) else { return Ok(()) };
+    let key = session.cluster().catalog().lock_key(&Subject::Relation(table.id));
+    let Some(lock) = key.zip(of_function(function, &catalog, table.id)) else { return Ok(()) };
+    let is_own = table.database == session.database() && catalog.acts_as(session.current_user(), &table.owner);
+    if is_own && session.check_writable("this function").is_ok() {
+        session.lock(&[lock]).await?;
+        session.look_anew().await?;
+    }
+    Ok(())
+}
+
+/// Locks what the change alters and what it depends on. The transaction keeps its snapshot.
+///
+/// # Errors
+/// As [`Locks::take`].
+pub(crate) async fn take_for(session: &mut dyn Context, change: &CatalogChange) -> Result<()> {
+    let claims = session.catalog().await.claims(std::slice::from_ref(change));
+    let (newest, mut wanted) = (session.cluster().catalog(), Vec::new());
+    // The strongest lock on an object comes first. Two transactions that each held a weaker one would deadlock.
+    for (subject, access) in claims.accesses.iter().rev() {
+        wanted.extend(newest.lock_key(subject).map(|key| (key, of_access(*access))));
+    }
+    session.lock(&wanted).await
+}
+
+impl Target {
+    /// `None` if there is no such object, or the role may not change it.
+    fn find(&self, session: &dyn Context, catalog: &CatalogState) -> Option<Subject> {
+        let (caller, role) = (session.caller(), session.current_user());
+        let (subject, owner) = match self {
+            Target::Relation(name) => {
+                let found = caller.find(catalog, name)?;
+                (Subject::Relation(found.id()), found.owner())
+            }
+            Target::Granted(name, privilege) => {
+                let id = caller.find(catalog, name)?.id();
+                let mut columns = catalog.table_by_id(id)?.columns.iter();
+                let may = catalog.may(role, id, *privilege)
+                    || columns.any(|column| catalog.may_with_columns(role, id, *privilege, &[column.id]));
+                return may.then_some(Subject::Relation(id));
+            }
+            Target::Index(name) => {
+                let table = index::table_with(session, catalog, name)?;
+                (Subject::Relation(table.id), table.owner.as_str())
+            }
+            Target::Type(name) => match caller.find_user_type(catalog, name) {
+                Some(def) => (Subject::Type(def.ty.oid), def.owner.as_str()),
+                None => caller.find_domain(catalog, name).map(|def| (Subject::Type(def.oid), def.owner.as_str()))?,
+            },
+            Target::Schema(name) => {
+                let schema = Subject::Schema { database: caller.database.to_owned(), name: name.clone() };
+                return catalog.owns_schema(role, caller.database, name).then_some(schema);
+            }
+        };
+        catalog.acts_as(role, owner).then_some(subject)
+    }
+}

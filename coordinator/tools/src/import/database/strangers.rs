@@ -1,0 +1,71 @@
+//! Objects of the target database that must not take the place of the source's.
+//!
+//! The source's definitions call functions by plain names, and an object that exists already stays as it is. So a role that may
+//! create in the target could otherwise get the rows, or have its code run as the importer.
+
+use super::super::load::server_error;
+use super::super::notes::TRUSTS_OWNER;
+use super::printable;
+use super::steps::Step;
+use anyhow::bail;
+use tokio_postgres::Client;
+
+/// The kind, the name as the steps spell it, and the owner.
+const OBJECTS: &str = "SELECT 'relation' AS kind, \
+        pg_catalog.quote_ident(n.nspname::text) || '.' || pg_catalog.quote_ident(c.relname::text) AS name, c.relowner AS owned_by \
+    FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
+    UNION ALL SELECT 'function', pg_catalog.quote_ident(p.proname::text), p.proowner \
+    FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace WHERE n.nspname = 'public' \
+    UNION ALL SELECT 'type', pg_catalog.format_type(oid, NULL), typowner FROM pg_catalog.pg_type WHERE typtype IN ('e', 'd', 'r') \
+    UNION ALL SELECT 'schema', pg_catalog.quote_ident(nspname::text), nspowner FROM pg_catalog.pg_namespace WHERE nspname <> 'public'";
+
+/// # Errors
+/// If a step names an object of a role that the importer does not trust and that the source does not have.
+pub async fn check(client: &Client, steps: &[&Step]) -> anyhow::Result<()> {
+    let sql = format!(
+        "SELECT objects.kind, objects.name, pg_catalog.quote_ident(owner.rolname::text) FROM ({OBJECTS}) AS objects \
+         JOIN pg_catalog.pg_roles owner ON owner.oid = objects.owned_by \
+         JOIN pg_catalog.pg_roles me ON me.rolname = current_user WHERE NOT {TRUSTS_OWNER}"
+    );
+    let roles = steps.iter().filter_map(|step| step.what.strip_prefix("role ")).collect::<Vec<_>>();
+    for row in client.query(&sql, &[]).await.map_err(|error| server_error(&error))? {
+        let (kind, name, owner): (&str, &str, &str) = (row.get(0), row.get(1), row.get(2));
+        if !roles.contains(&owner) && steps.iter().any(|step| names(step, kind, name)) {
+            let (name, owner) = (printable(name), printable(owner));
+            bail!(
+                "the {kind} {name} of role {owner} has a name that the source uses; drop or rename it, or change its owner"
+            );
+        }
+    }
+    Ok(())
+}
+
+fn names(step: &Step, kind: &str, name: &str) -> bool {
+    match kind {
+        "relation" => step.relation.as_deref() == Some(name),
+        "function" => step.statements.iter().any(|statement| calls(statement, name)),
+        _ => step.what.split_once(' ') == Some((kind, name)),
+    }
+}
+
+/// The source prints a call without a space before its parenthesis.
+fn calls(statement: &str, function: &str) -> bool {
+    let call = format!("{function}(");
+    statement.match_indices(call.as_str()).any(|(at, _)| {
+        let before = &statement[..at];
+        !before.ends_with("pg_catalog.") && !before.ends_with(|c: char| c.is_alphanumeric() || c == '_')
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::calls;
+
+    #[test]
+    fn only_a_call_that_could_mean_the_function_counts() {
+        assert!(calls("CHECK (array_length(a, 1) > 0)", "array_length"));
+        assert!(calls("SELECT public.time_bucket('1 day', t)", "time_bucket"));
+        assert!(!calls("CHECK (array_length(a, 1) > 0)", "length"));
+        assert!(!calls("SELECT pg_catalog.setval('s', 1)", "setval"));
+    }
+}

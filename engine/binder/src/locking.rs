@@ -1,0 +1,191 @@
+//! Makes a plan take the row locks of its queries, wherever they stand. Just before lowering, a query with locks becomes
+//!
+//! ```text
+//! SELECT columns FROM (the query, with the addresses of its rows) WHERE lock_row(address) AND …
+//! ```
+//!
+//! A barrier keeps the calls above the query's joins, sort and limit. Simple conditions of the queries around it pass the barrier,
+//! so they narrow the locked rows as they do in PostgreSQL. With SKIP LOCKED or an offset, the limit comes after the calls.
+//!
+//! A sub-query or a view with groups, DISTINCT or a set operation has no addresses, and its rows are not locked.
+
+use crate::query::unlockable;
+use crate::routines::Ids;
+use crate::{BoundQuery, Environment};
+use proto::Result;
+use std::borrow::Cow;
+use tree::signatures::{resolve_operator, row_locking};
+use tree::{
+    Body, Call, Case, Column, Comparison, Computed, Constant, Expr, ExprKind, FromItem, LockStrength, LockWait, Query,
+    RelationName, Rows, Source,
+};
+use types::PgType;
+
+/// So many locked rows are passed over in the search for free ones.
+const SKIPPED_ROWS_MAX: i64 = 1000;
+/// More rows than any table has.
+const COUNT_MAX: i64 = 1 << 60;
+/// Chunk, part and row.
+const ADDRESS_COLUMNS_COUNT: usize = 3;
+/// `ctid` and `tableoid`, which come after the address.
+const SYSTEM_COLUMNS_COUNT: usize = 2;
+
+/// The query with calls in the place of its locks.
+///
+/// # Errors
+/// When a relation cannot be read.
+pub fn with_lock_calls<'a>(bound: &'a BoundQuery, environment: &Environment) -> Result<Cow<'a, BoundQuery>> {
+    let mut has_locks = false;
+    bound.query.visit_queries(&mut |query| has_locks |= !query.locks().is_empty());
+    if !has_locks {
+        return Ok(Cow::Borrowed(bound));
+    }
+    let (mut locking, mut bound) = (Locking { environment, ids: Ids::after(&bound.query) }, bound.clone());
+    let mut done = Ok(());
+    bound.query.visit_queries_mut(&mut |query| {
+        if done.is_ok() && !query.locks().is_empty() {
+            done = locking.rewrite(query);
+        }
+    });
+    done.map(|()| Cow::Owned(bound))
+}
+
+/// The query of a view, as [`RelationName::Locked`] has it.
+///
+/// # Errors
+/// When a relation cannot be read.
+pub fn with_addresses(mut bound: BoundQuery, environment: &Environment) -> Result<BoundQuery> {
+    Locking { environment, ids: Ids::after(&bound.query) }.add_all_addresses(&mut bound.query)?;
+    bound.origins.resize(bound.query.columns.len(), None);
+    Ok(bound)
+}
+
+/// How many rows a query must give for its locks: its limit, its offset, and with SKIP LOCKED the rows that may be skipped.
+pub(crate) fn limit_before_locks(limit: Option<&Expr>, offset: Option<&Expr>, skips: bool) -> Option<Expr> {
+    let (mut known, mut unknown) = (if skips { SKIPPED_ROWS_MAX } else { 0 }, Vec::new());
+    let is_given = |count: &&Expr| count.as_constant() != Some(&Constant::Null);
+    for count in [limit.filter(is_given)?].into_iter().chain(offset.filter(is_given)) {
+        match count.as_constant() {
+            Some(Constant::Integer(count)) => known = known.saturating_add((*count).max(0)),
+            _ => unknown.push(count.clone()),
+        }
+    }
+    let plus = resolve_operator("+", &[&PgType::Int8, &PgType::Int8]).expect("integers can be added").function;
+    let sum = |sum, count| {
+        Expr::new(PgType::Int8, ExprKind::Call(Call { function: plus.into(), args: vec![count, sum], variadic: false }))
+    };
+    Some(unknown.into_iter().map(capped).fold(Expr::integer(PgType::Int8, known.min(COUNT_MAX)), sum))
+}
+
+/// Drivers pass the largest `bigint` for no limit, and the sum of the counts must not overflow.
+fn capped(count: Expr) -> Expr {
+    let most = Expr::integer(PgType::Int8, COUNT_MAX);
+    let (left, right) = (Box::new(count.clone()), Box::new(most.clone()));
+    let branches = vec![(Expr::condition(ExprKind::Compare { left, op: Comparison::Gt, right }), most)];
+    Expr::new(PgType::Int8, ExprKind::Case(Box::new(Case { operand: None, branches, otherwise: Some(count) })))
+}
+
+struct Locking<'a> {
+    environment: &'a Environment<'a>,
+    ids: Ids,
+}
+
+impl Locking<'_> {
+    fn rewrite(&mut self, query: &mut Query) -> Result<()> {
+        let Body::Select(select) = &mut query.body else { return Ok(()) };
+        let (locks, shown) = (std::mem::take(&mut select.locks), query.columns.clone());
+        let mut modes = Vec::new();
+        for lock in locks {
+            let address = self.addresses(query.sources_mut().swap_remove(lock.source))?;
+            modes.extend(std::iter::repeat_n(lock, address.len() / ADDRESS_COLUMNS_COUNT));
+            self.add_outputs(query, &address);
+        }
+        if modes.is_empty() {
+            return Ok(());
+        }
+        let mut rows = std::mem::replace(query, Query::new(Body::Values(Vec::new()), Vec::new()));
+        let (with, mut limit, mut offset) = (std::mem::take(&mut rows.with), None, None);
+        let skips = modes.iter().any(|lock| lock.wait == LockWait::Skip);
+        // A limit that reads rows is applied by numbering all of its input, which would lock everything.
+        let mut reads_rows = rows.with_ties;
+        for count in rows.limit.iter().chain(&rows.offset) {
+            count.visit(&mut |part| reads_rows |= matches!(part.kind, ExprKind::Column(_) | ExprKind::Subquery(_)));
+        }
+        if (skips || rows.offset.is_some()) && !reads_rows {
+            (limit, offset) = (rows.limit.take(), rows.offset.take());
+            rows.limit = limit_before_locks(limit.as_ref(), offset.as_ref(), skips);
+        }
+        let mut barrier = self.ids.filtered(rows, None);
+        if let Body::Select(select) = &mut barrier.body {
+            select.is_barrier = true;
+        }
+        let columns = barrier.columns.iter().map(|column| self.ids.column_like(column)).collect::<Vec<_>>();
+        let (values, addresses) = columns.split_at(shown.len());
+        let calls = addresses.chunks(ADDRESS_COLUMNS_COUNT).zip(modes).map(|(address, lock)| {
+            let is_shared = Expr::boolean(lock.strength == LockStrength::Share);
+            let args = address.iter().map(Column::read).chain([is_shared]).collect();
+            Expr::condition(ExprKind::Call(Call { function: row_locking(lock.wait).into(), args, variadic: false }))
+        });
+        let (filter, values) = (Expr::all(calls.collect()), values.iter().map(Column::read).collect());
+        let source = Source { name: "locked".to_owned(), rows: Rows::Query(barrier), columns, presence: None };
+        let mut locked = self.ids.select(values, Some(FromItem::Source(Box::new(source))), Some(filter));
+        if let Body::Select(select) = &mut locked.body {
+            for ((output, column), own) in select.outputs.iter_mut().zip(&mut locked.columns).zip(shown) {
+                output.column.name.clone_from(&own.name);
+                column.name = own.name;
+            }
+        }
+        *query = Query { with, limit, offset, ..locked };
+        Ok(())
+    }
+
+    /// Gives the source further columns with the addresses of its rows, and returns them. It may have them already.
+    fn addresses(&mut self, source: &mut Source) -> Result<Vec<Column>> {
+        let (position, count) = match &mut source.rows {
+            Rows::Query(query) => (source.columns.len(), self.add_all_addresses(query)?),
+            Rows::Relation(name) => {
+                let (name, system_count) = match name {
+                    RelationName::WithCtid(table) => (&mut **table, SYSTEM_COLUMNS_COUNT),
+                    name => (name, 0),
+                };
+                let columns_count = |name: &RelationName| {
+                    Ok::<_, proto::Error>(self.environment.catalog.relation(name)?.map(|found| found.columns.len()))
+                };
+                let end = source.columns.len() - system_count;
+                if let RelationName::Locked(plain) = name {
+                    return Ok(source.columns[columns_count(plain)?.unwrap_or(end)..end].to_vec());
+                }
+                let locked = RelationName::Locked(Box::new(name.clone()));
+                let Some(count) = columns_count(&locked)? else { return Ok(Vec::new()) };
+                *name = locked;
+                (end, count - end)
+            }
+            Rows::Stored { .. } | Rows::Cte(_) | Rows::Functions { .. } => return Ok(Vec::new()),
+        };
+        let address = (0..count).map(|_| self.ids.column("address", PgType::Int8)).collect::<Vec<_>>();
+        source.columns.splice(position..position, address.iter().cloned());
+        Ok(address)
+    }
+
+    /// Adds the addresses of all its sources to the query's columns. Returns how many columns that are.
+    fn add_all_addresses(&mut self, query: &mut Query) -> Result<usize> {
+        if unlockable(query).is_some() {
+            return Ok(0);
+        }
+        let mut all = Vec::new();
+        for source in query.sources_mut() {
+            all.extend(self.addresses(source)?);
+        }
+        self.add_outputs(query, &all);
+        Ok(all.len())
+    }
+
+    fn add_outputs(&mut self, query: &mut Query, read: &[Column]) {
+        let Body::Select(select) = &mut query.body else { return };
+        for own in read {
+            let column = self.ids.column_like(own);
+            select.outputs.insert(query.columns.len(), Computed { column: column.clone(), value: own.read() });
+            query.columns.push(column);
+        }
+    }
+}

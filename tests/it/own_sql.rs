@@ -1,0 +1,82 @@
+//! The product's own SQL calls functions as `pg_catalog.name`, so that no overload of a user's is a candidate.
+//!
+//! That holds under every search path and with servers of earlier releases, and leaves the path to the triggers that the statement
+//! fires. Operators cannot be defined, and the types and relations of the system come before every search path.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+/// Where SQL is written. Sessions, jobs and DDL build trees instead.
+const FOLDERS: [&str; 4] =
+    ["coordinator/bin", "coordinator/frontend/console", "coordinator/frontend/src", "coordinator/tools/src"];
+/// Their SQL is shown to users as an example or as advice.
+const EXAMPLES: [&str; 4] = ["demo/mod.rs", "console/page.js", "console/workbench.js", "status/problems.rs"];
+/// Forms of the grammar, which only look like calls.
+const FORMS: [&str; 5] = ["coalesce", "extract", "greatest", "least", "nullif"];
+
+fn files(folder: &Path) -> Vec<PathBuf> {
+    let paths = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let own =
+        paths.filter(|path| !["vendor", "node_modules", "tests", "tests.rs"].iter().any(|name| path.ends_with(name)));
+    own.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+}
+
+/// The names before opening parentheses, with their schemas.
+fn calls(sql: &str) -> impl Iterator<Item = &str> {
+    let is_of_name = |c: char| c.is_ascii_alphanumeric() || "_.{".contains(c);
+    sql.match_indices('(').map(move |(at, _)| &sql[sql[..at].trim_end_matches(is_of_name).len()..at])
+}
+
+/// The string literals of a file, without its comments and its tests.
+fn literals(source: &str, quotes: &[char]) -> Vec<String> {
+    let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let lines =
+        product.lines().filter(|line| !["//", "/*", "* "].iter().any(|mark| line.trim_start().starts_with(mark)));
+    let code = lines.collect::<Vec<_>>().join("\n").replace("'\"'", "");
+    let (mut all, mut open, mut chars) = (Vec::<String>::new(), None, code.chars());
+    while let Some(c) = chars.next() {
+        match open {
+            _ if c == '\\' => _ = chars.next(),
+            Some(quote) if c == quote => open = None,
+            Some(_) => all.last_mut().unwrap().push(c),
+            None if quotes.contains(&c) => {
+                open = Some(c);
+                all.push(String::new());
+            }
+            None => {}
+        }
+    }
+    all
+}
+
+#[test]
+fn every_call_names_its_schema() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let read = |path: &PathBuf| std::fs::read_to_string(path).unwrap();
+    let tables = files(&root.join("engine/tree/src/signatures"));
+    let tables =
+        tables.iter().filter(|path| path.extension().is_some_and(|it| it == "txt")).map(read).collect::<String>();
+    let signatures = tables.lines().filter(|line| !line.starts_with('#')).filter_map(|line| calls(line).next());
+    let builtins = signatures.filter(|name| !name.is_empty() && !FORMS.contains(name)).collect::<BTreeSet<_>>();
+    assert!(builtins.contains("quote_ident") && builtins.contains("count"));
+
+    let mut plain = Vec::new();
+    for path in FOLDERS.iter().flat_map(|folder| files(&root.join(folder))) {
+        let texts = match path.extension().and_then(|it| it.to_str()) {
+            _ if EXAMPLES.iter().any(|example| path.ends_with(example)) => continue,
+            Some("rs") => literals(&read(&path), &['"']),
+            Some("js") => literals(&read(&path), &['"', '`']),
+            // These run at the source of an import, under the search path `pg_catalog`, and print statements for the target.
+            Some("sql") => {
+                read(&path).split('\'').filter(|text| text.starts_with("SELECT ")).map(str::to_owned).collect()
+            }
+            _ => continue,
+        };
+        for text in texts {
+            let has_keyword = ["SELECT ", "CALL ", "CREATE ", " FROM ", " AS "].iter().any(|word| text.contains(word));
+            let found = calls(&text).filter(|name| builtins.contains(name) && (has_keyword || text.starts_with(name)));
+            plain.extend(found.map(|name| format!("{}: {name}", path.display())));
+        }
+    }
+    assert!(plain.is_empty(), "write pg_catalog. before these calls: {plain:#?}");
+}
