@@ -1,7 +1,7 @@
 //! Named places at which a test has the process die, as kill -9 would: nothing is flushed, nobody is told.
 //!
-//! `SERIATIM_FAILPOINT=d3:2` means at the second passage of `d3` since the process started. Only builds with the feature
-//! `failpoints` know of it; in all others the functions are empty and the points leave nothing behind.
+//! `SERIATIM_FAILPOINT=d3:2` means at the second passage of `d3` since the process started. Only builds with debug assertions
+//! read it. In a release build the functions are empty and the points leave nothing behind.
 //!
 //! With `SERIATIM_FAILPOINT_PAUSES` set, the process gets SIGSTOP there instead, and goes on after SIGCONT.
 //!
@@ -10,55 +10,40 @@
 //! It is not for errors: those come from `SimVfs`. The points are named after the list that `tests/it/killpoints.rs`
 //! goes through.
 
+/// Whether this build has failpoints.
+pub const ENABLED: bool = cfg!(debug_assertions);
+
 /// Dies here if it is the passage asked for.
 pub fn pass(name: &str) {
-    #[cfg(feature = "failpoints")]
-    armed::pass(name);
-    #[cfg(not(feature = "failpoints"))]
-    let _ = name;
+    if ENABLED {
+        armed::pass(name);
+    }
 }
 
 /// As `pass`, but what was begun or answered just before still goes out: the process dies some milliseconds later. Until
 /// then `is_dying` says so.
 pub fn soon(name: &str) {
-    #[cfg(feature = "failpoints")]
-    armed::soon(name);
-    #[cfg(not(feature = "failpoints"))]
-    let _ = name;
+    if ENABLED {
+        armed::soon(name);
+    }
 }
 
 /// For what must not happen any more between `soon` and the end.
 pub fn is_dying() -> bool {
-    #[cfg(feature = "failpoints")]
-    return armed::is_dying();
-    #[cfg(not(feature = "failpoints"))]
-    false
+    ENABLED && armed::is_dying()
 }
 
 /// Whether the next passage is the last: for a point that leaves something half done.
 pub fn is_next(name: &str) -> bool {
-    #[cfg(feature = "failpoints")]
-    return armed::is_next(name);
-    #[cfg(not(feature = "failpoints"))]
-    {
-        let _ = name;
-        false
-    }
+    ENABLED && armed::is_next(name)
 }
 
 /// Whether the code is to be wrong here, as `SERIATIM_BUG` says: `tests/it/simulation` must notice.
 #[inline]
 pub fn has_bug(name: &str) -> bool {
-    #[cfg(feature = "failpoints")]
-    return armed::BUG.as_deref() == Some(name);
-    #[cfg(not(feature = "failpoints"))]
-    {
-        let _ = name;
-        false
-    }
+    ENABLED && armed::BUG.as_deref() == Some(name)
 }
 
-#[cfg(feature = "failpoints")]
 mod armed {
     use std::path::Path;
     use std::sync::LazyLock;

@@ -60,7 +60,6 @@ mod interleavings;
 mod jobs;
 mod join_order;
 mod keyed_writes;
-#[cfg(feature = "failpoints")]
 mod killpoints;
 mod large_results;
 mod large_statements;
@@ -94,7 +93,6 @@ mod spilling;
 mod texts;
 mod tsbs;
 mod tutorial;
-#[cfg(feature = "failpoints")]
 mod upgrades;
 mod watched;
 mod wire;

@@ -116,7 +116,6 @@ async fn run_each(scripts: Vec<PathBuf>, shape: Shape, push_down: PushDown) -> V
 }
 
 /// Runs these scripts, or those that `SERIATIM_SLT` chooses, each in a new database of a running cluster.
-#[cfg(feature = "failpoints")]
 pub(crate) async fn run_named(names: &[&str], server: &Config) {
     let is_chosen = std::env::var_os("SERIATIM_SLT").is_some();
     for script in scripts().into_iter().filter(|script| is_chosen || names.contains(&stem(script).as_str())) {

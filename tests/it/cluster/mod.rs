@@ -5,7 +5,6 @@
 //! - Only processes started here are ever signalled, by their own id.
 //! - Nothing waits for time to pass: a process is ready when it has printed its address.
 
-#[cfg(feature = "failpoints")]
 mod failpoints;
 mod host;
 mod machines;

@@ -115,7 +115,6 @@ impl Process {
     }
 
     /// How it ended, if it has.
-    #[cfg(feature = "failpoints")]
     pub fn ended(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().unwrap()
     }

@@ -12,7 +12,6 @@ mod hints;
 mod leases;
 mod moves;
 mod open_transactions;
-#[cfg(feature = "failpoints")]
 mod paused_gateway;
 mod repair;
 mod servers;

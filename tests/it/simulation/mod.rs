@@ -8,7 +8,6 @@ mod aggregates;
 mod client;
 mod dice;
 mod hints;
-#[cfg(feature = "failpoints")]
 mod injected;
 mod ledger;
 mod network;
