@@ -1,11 +1,16 @@
-# From the root of the repository: docker build -f coordinator/package/Dockerfile -t seriatim:0.1.0 .
+# From the root of the repository: docker build -f coordinator/package/Dockerfile -t seriatim:0.4.0 .
+# build.sh uses this file too. It brings its own base, and a folder that takes the place of the stage "build".
+ARG BASE=debian:bookworm-slim
+
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
+# The commit that --version names, because .git is not copied.
+ARG SERIATIM_COMMIT=""
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
     cargo build --release --locked && install target/release/seriatim /usr/local/bin/seriatim
 
-FROM debian:bookworm-slim
+FROM ${BASE}
 # The roots for backups to S3.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /usr/local/bin/seriatim /usr/local/bin/
