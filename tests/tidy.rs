@@ -64,7 +64,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "honest tests",
-        why: "a test that is skipped, unfinished or waits for time to pass says nothing",
+        why: "a test that is skipped silently, is unfinished or waits for time to pass says nothing",
         check: honest_tests,
     },
     Rule {
@@ -101,7 +101,7 @@ fn the_house_is_tidy() {
 
 fn crates_introduce_themselves(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
-    for known in tree.crates().filter(|known| known.name != "bench") {
+    for known in tree.crates().filter(|known| !matches!(known.name, "bench" | "unified-features")) {
         let path = format!("{}/src/lib.rs", known.folder);
         match tree.file(&path) {
             None => found.push(format!("{path} is missing")),
@@ -122,6 +122,7 @@ fn modules_introduce_themselves(tree: &Tree) -> Vec<String> {
 const TOP_LEVEL: &[&str] = &[
     "Cargo.toml",
     "Cargo.lock",
+    "CHANGELOG.md",
     "LICENSE",
     "README.md",
     "docs",

@@ -9,6 +9,9 @@ pub struct Crate {
     edges: &'static [&'static str],
 }
 
+/// It has no code, and only turns on features. All tests depend on it, and it may name any crate of others.
+const FEATURES: &str = "unified-features";
+
 /// From the bottom up. The root package is the only one that sees everything.
 pub const CRATES: &[Crate] = &[
     Crate { name: "proto", folder: "proto", edges: &[] },
@@ -194,6 +197,7 @@ pub const CRATES: &[Crate] = &[
         folder: "tests/simulation",
         edges: &["proto", "storage", "types", "definitions", "consensus", "catalog", "cluster", "lease"],
     },
+    Crate { name: FEATURES, folder: "tests/features", edges: &[] },
     Crate { name: "bench", folder: "bench", edges: &["kernels"] },
 ];
 
@@ -251,11 +255,12 @@ pub fn crate_edges(tree: &Tree) -> Vec<String> {
     let manifests = tree.files.iter().filter_map(|file| file.path.strip_suffix("/Cargo.toml"));
     let unknown = manifests.filter(|folder| CRATES.iter().all(|known| known.folder != *folder));
     let mut found = unknown.map(|folder| format!("{folder} is not among the CRATES")).collect::<Vec<_>>();
-    for Crate { name, folder, edges } in tree.crates() {
+    for Crate { name, folder, edges } in tree.crates().filter(|known| known.name != FEATURES) {
         for (dependency, for_tests) in tree.dependencies(folder) {
             let dependency = dependency.as_str();
             let ours = dependency == "seriatim" || CRATES.iter().any(|known| known.name == dependency);
-            let allowed = edges.contains(&dependency) || (for_tests && TEST_EDGES.contains(&(name, dependency)));
+            let is_test_edge = dependency == FEATURES || TEST_EDGES.contains(&(name, dependency));
+            let allowed = edges.contains(&dependency) || (for_tests && is_test_edge);
             let confined = CONFINED.iter().any(|(other, users)| *other == dependency && !users.contains(name));
             if (ours && !allowed) || confined || STRANGERS.contains(&(name, dependency)) {
                 found.push(format!("{name} must not depend on {dependency}"));
@@ -294,7 +299,7 @@ pub fn without_datafusion(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
     for known in tree.crates().filter(|known| WITHOUT_DATAFUSION.contains(&known.name)) {
         for (dependency, _) in tree.dependencies(known.folder) {
-            let ours = CRATES.iter().any(|other| other.name == dependency);
+            let ours = dependency != FEATURES && CRATES.iter().any(|other| other.name == dependency);
             if dependency.starts_with("datafusion") || (ours && !WITHOUT_DATAFUSION.contains(&dependency.as_str())) {
                 found.push(format!("{} must not depend on {dependency}", known.name));
             }
