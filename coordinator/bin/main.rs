@@ -53,6 +53,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, fmt};
 
 fn main() -> ExitCode {
+    proto::version::set_build(env!("SERIATIM_BUILD"));
     if let Some(dir) = std::env::var_os(uploads::FOLDER_VARIABLE) {
         return uploads::read_as_child(dir.as_ref()).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS);
     }
@@ -118,18 +119,22 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 }
 
 fn run(args: Args) -> anyhow::Result<()> {
-    match &args.command {
+    let budget = match &args.command {
         Command::Verify(verify) => return inspect::verify(verify),
         Command::DumpSegment(dump) => return inspect::dump_segment(dump),
         Command::Completions(shell) => return manual::completions(shell),
         Command::Man(pages) => return manual::man_pages(pages),
         Command::Cert(cert) => return security::certificates(cert),
-        Command::Demo(demo) => demo.budget.apply(args.config.as_deref()),
-        Command::Embedded(embedded) => embedded.sql.budget.apply(args.config.as_deref()),
-        Command::Server(server) => server.sql.budget.apply(args.config.as_deref()),
-        Command::Coordinator(coordinator) => coordinator.sql.budget.apply(args.config.as_deref()),
-        Command::Node(node) => node.budget.apply(args.config.as_deref()),
-        _ => {}
+        Command::Demo(demo) => Some(&demo.budget),
+        Command::Embedded(embedded) => Some(&embedded.sql.budget),
+        Command::Server(server) => Some(&server.sql.budget),
+        Command::Coordinator(coordinator) => Some(&coordinator.sql.budget),
+        Command::Node(node) => Some(&node.budget),
+        _ => None,
+    };
+    if let Some(budget) = budget {
+        budget.apply(args.config.as_deref());
+        tracing::info!("starting seriatim {}", proto::version::build());
     }
     if !matches!(
         args.command,

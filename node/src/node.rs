@@ -207,7 +207,7 @@ impl DataNode for Node {
     async fn hello(&self) -> Result<NodeStatus> {
         let status = self.stored(|store| Ok(NodeStatus { usage: store.usage(), ..store.status() })).await?;
         let flight_addr = self.flight_addr.get().cloned().unwrap_or_default();
-        let build = env!("CARGO_PKG_VERSION").to_owned();
+        let build = proto::version::build().to_owned();
         Ok(NodeStatus { build, time_zones: TimeZone::digest(), flight_addr, ..status })
     }
 

@@ -5,11 +5,13 @@
 //! until `seriatim.finalize_upgrade()` raises it. Plans are the exception: a node runs only those of its own build.
 
 use crate::{Error, Result, SqlState};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Version 23 is that of `d63bcdb`. From 24 on, ids are reserved in the log, and sequences and referenced keys are locked.
 pub const WIRE: Window = Window { previous: 23, current: 24 };
 
+static BUILD: OnceLock<&str> = OnceLock::new();
 static POSES_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
 
 /// The versions of the wire or of a stored format that this build can write.
@@ -33,6 +35,16 @@ impl Window {
     pub fn at(self, cluster_version: u32) -> u32 {
         if cluster_version < protocol() { self.oldest() } else { self.newest() }
     }
+}
+
+/// The release and the commit of this program, as in `0.4.0 (1a2b3c4)`.
+pub fn build() -> &'static str {
+    BUILD.get().copied().unwrap_or(env!("CARGO_PKG_VERSION"))
+}
+
+/// The binary calls this at its start. If this crate knew the commit itself, each commit would compile all crates again.
+pub fn set_build(build: &'static str) {
+    BUILD.get_or_init(|| build);
 }
 
 /// The wire version with which this build introduces itself.

@@ -211,6 +211,16 @@ async fn a_taken_port_is_named_with_the_flag_that_changes_it() {
 }
 
 #[test]
+fn the_flag_and_the_log_name_the_version_and_the_commit() {
+    let build = concat!("seriatim ", env!("SERIATIM_BUILD"));
+    assert_eq!(String::from_utf8(binary().arg("--version").output().unwrap().stdout).unwrap().trim_end(), build);
+    let (dir, mut command) = (crate::cluster::scratch_dir(), binary());
+    command.args(["node", "--node-addr", "127.0.0.1:0", "--data-dir"]).arg(dir.path().join("data"));
+    let log = Process::try_start(command, "node listening on ", &dir.path().join("log")).unwrap().log_tail();
+    assert!(log.contains(&format!("starting {build}")), "{log}");
+}
+
+#[test]
 fn help_names_every_command_and_flag() {
     let help = |arguments: &[&str]| String::from_utf8(binary().args(arguments).output().unwrap().stdout).unwrap();
     let overview = help(&["--help"]);

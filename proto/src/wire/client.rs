@@ -183,7 +183,7 @@ impl GrpcNode {
 impl DataNode for GrpcNode {
     async fn hello(&self) -> Result<NodeStatus> {
         let request =
-            v1::HelloRequest { protocol: crate::version::protocol(), build: env!("CARGO_PKG_VERSION").to_owned() };
+            v1::HelloRequest { protocol: crate::version::protocol(), build: crate::version::build().to_owned() };
         let response = self.client().hello(request).await.map_err(retry)?;
         self.process.learn(&response);
         convert::status_from(response.into_inner())

@@ -76,7 +76,7 @@ async fn status_and_metrics_follow_a_cluster_from_health_to_the_loss_of_all_serv
     let report = status(&machines);
     assert_eq!(problems(&report), [""; 0]);
     assert_eq!(report["leader"], leader + 1);
-    assert_eq!(report["members"][first]["version"], env!("CARGO_PKG_VERSION"));
+    assert_eq!(report["members"][first]["version"], env!("SERIATIM_BUILD"));
     assert!(report["nodes"][first]["disk_free_bytes"].as_u64().unwrap() > 0, "{report}");
     let text = String::from_utf8(client(&["status", "-h", &host, "-p", &port]).stdout).unwrap();
     assert!(text.contains(&format!("(pid {pid})")) && text.contains("follower"), "{text}");

@@ -275,7 +275,7 @@ impl Coordinator {
         };
         PeerIdentity {
             protocol: proto::version::protocol(),
-            build: env!("CARGO_PKG_VERSION").to_owned(),
+            build: proto::version::build().to_owned(),
             cluster: Some(cluster).filter(|cluster| *cluster != ClusterId::NONE),
             member: self.driver.member(),
             incarnation: self.driver.incarnation(),

@@ -39,7 +39,7 @@ pub struct Roster {
 impl Roster {
     pub(in crate::txn) fn new(group: &Group, clocks: Arc<Clocks>) -> Roster {
         let roster = Roster { own: group.member, clocks, members: Mutex::default(), watched: Mutex::default() };
-        roster.note_version(group.member, env!("CARGO_PKG_VERSION"), proto::version::protocol());
+        roster.note_version(group.member, proto::version::build(), proto::version::protocol());
         roster.note_contact(group.member, None);
         roster
     }
