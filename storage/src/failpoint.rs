@@ -106,7 +106,7 @@ mod armed {
     fn pause(name: &str) {
         let thread =
             Path::new("/proc/thread-self").read_link().unwrap_or_else(|_| std::process::id().to_string().into());
-        let stopped = std::process::Command::new("kill").arg("-STOP").args(thread.file_name()).status();
+        let stopped = std::process::Command::new("sh").args(["-c", "kill -STOP $0"]).args(thread.file_name()).status();
         assert!(stopped.is_ok_and(|status| status.success()), "could not pause at failpoint {name}");
     }
 

@@ -1,7 +1,7 @@
 //! `seriatim backup` and `seriatim restore`, and transactions in the past.
 
 use crate::bank::{Bank, Clients};
-use crate::cluster::{Cluster, Member, Process, Session, Shape, binary, connect, scratch_dir};
+use crate::cluster::{Cluster, Member, Process, Session, Shape, binary, connect, required, scratch_dir};
 use arrow::array::{ArrayRef, Int32Array, RecordBatch};
 use bytes::Bytes;
 use flate2::read::GzDecoder;
@@ -375,10 +375,9 @@ async fn the_past_can_be_read_and_backed_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: Python with moto"]
 async fn a_bucket_serves_as_a_folder_does() {
-    let (Ok(python), Ok(_)) = (std::env::var("SERIATIM_PYTHON"), std::env::var("SERIATIM_CLIENTS")) else {
-        return println!("skipped: SERIATIM_CLIENTS and SERIATIM_PYTHON are not set");
-    };
+    let python = required("SERIATIM_PYTHON");
     let (dir, mut command) = (scratch_dir(), Command::new(python));
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/s3_server.py"));
     let server = Process::try_start(command, "s3 listening on ", &dir.path().join("log")).unwrap();

@@ -1,7 +1,7 @@
 //! Programs with the clients that people use. What those send in between, catalog queries and COPY in its binary form, no
 //! test of ours would guess.
 //!
-//! - Python, where `SERIATIM_CLIENTS=1` says that `SERIATIM_PYTHON` (else `python3`) has the packages: psycopg 3,
+//! - Python, where `SERIATIM_PYTHON` (else `python3`) has the packages: psycopg 3,
 //!   adbc-driver-postgresql, connectorx, polars; asyncpg; Django, SQLAlchemy and Alembic with their migrations; and over Arrow
 //!   Flight SQL its ADBC driver, polars, pyarrow and flightsql-dbapi. Each program knows what must come back.
 //! - Likewise the files of `docs/examples` with InfluxDB's clients and `prometheus`, and the console in `chromium`.
@@ -12,68 +12,61 @@
 //!
 //! `.ci/run` sees to all of them.
 
-use crate::cluster::{Cluster, Machines, Server, Shape, reference};
+use crate::cluster::{Cluster, Machines, Server, Shape, required};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tokio_postgres::config::Host;
 
 #[test]
+#[ignore = "needs clients: Chromium, and Python with psycopg and playwright"]
 fn the_demo_opens_a_console_that_queries_imports_and_cancels() {
-    if std::env::var("SERIATIM_CLIENTS").as_deref() != Ok("1") {
-        println!("skipped: needs Chromium, and Python with psycopg and playwright (SERIATIM_CLIENTS=1)");
-        return;
-    }
     run("console_demo.py", &[crate::cluster::binary().get_program().to_string_lossy().into_owned()]);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: Python with psycopg, adbc, connectorx and polars"]
 async fn python_clients_read_back_what_they_wrote() {
-    if std::env::var("SERIATIM_CLIENTS").as_deref() != Ok("1") {
-        println!("skipped: needs Python with psycopg, adbc, connectorx and polars (SERIATIM_CLIENTS=1)");
-        return;
-    }
     let server = Server::start().await;
     let distributed = (!server.is_reference()).then(|| "distributed".to_owned());
     run("clients.py", &[Some(uri(&server)), distributed].into_iter().flatten().collect::<Vec<_>>());
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: Python with asyncpg"]
 async fn a_client_that_waits_for_each_answer_works_with_all_types() {
-    on_an_empty_database("asynchronous.py", "asyncpg").await;
+    on_an_empty_database("asynchronous.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: Python with django and psycopg"]
 async fn django_sets_up_its_tables_and_works_with_them() {
-    on_an_empty_database("frameworks.py", "django and psycopg").await;
+    on_an_empty_database("frameworks.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: Python with sqlalchemy, alembic and psycopg"]
 async fn alembic_finds_what_sqlalchemy_defined_and_changes_it() {
-    on_an_empty_database("migrations.py", "sqlalchemy, alembic and psycopg").await;
+    on_an_empty_database("migrations.py").await;
 }
 
 #[test]
+#[ignore = "needs clients: Python with the agents' libraries"]
 fn the_examples_work_with_agents_prometheus_and_a_browser() {
-    if crate::psql::clients_wanted() {
-        let ports = crate::cluster::free_addrs(14).into_iter().map(|addr| addr.port().to_string());
-        run("examples.py", &[env!("CARGO_BIN_EXE_seriatim").to_owned()].into_iter().chain(ports).collect::<Vec<_>>());
-    }
+    let ports = crate::cluster::free_addrs(14).into_iter().map(|addr| addr.port().to_string());
+    run("examples.py", &[env!("CARGO_BIN_EXE_seriatim").to_owned()].into_iter().chain(ports).collect::<Vec<_>>());
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: Python with the agents' libraries"]
 async fn the_exporter_of_opentelemetry_writes_metrics() {
-    if crate::psql::clients_wanted() {
-        let http_addr = crate::cluster::free_addrs(1)[0].to_string();
-        let cluster = Cluster::start_with(Shape::Embedded, &["--http-addr", &http_addr]).await;
-        run("otlp.py", &[http_addr, cluster.sql_addr().to_string()]);
-    }
+    let http_addr = crate::cluster::free_addrs(1)[0].to_string();
+    let cluster = Cluster::start_with(Shape::Embedded, &["--http-addr", &http_addr]).await;
+    run("otlp.py", &[http_addr, cluster.sql_addr().to_string()]);
 }
 
 #[test]
+#[ignore = "needs clients: Prometheus and vmalert"]
 fn the_alert_rules_pass_promtool() {
-    if !crate::psql::clients_wanted() {
-        return;
-    }
     for arguments in [["check", "rules", "docs/examples/alerts.yml"], ["test", "rules", "tests/clients/alerts.yml"]] {
         let output = Command::new("promtool").current_dir(env!("CARGO_MANIFEST_DIR")).args(arguments).output().unwrap();
         assert!(output.status.success(), "{output:?}");
@@ -81,10 +74,8 @@ fn the_alert_rules_pass_promtool() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: Prometheus and vmalert"]
 async fn promql_answers_as_prometheus_does_and_serves_vmalert() {
-    if !crate::psql::clients_wanted() {
-        return;
-    }
     let mut machines = Machines::on_loopback(&["--election-timeout", "4s"]);
     (0..3).for_each(|machine| machines.start(machine));
     for machine in 0..3 {
@@ -97,41 +88,30 @@ async fn promql_answers_as_prometheus_does_and_serves_vmalert() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs Prometheus' scripts: set SERIATIM_PROMQLTEST"]
 async fn promqltest_scripts_pass() {
-    let Ok(folder) = std::env::var("SERIATIM_PROMQLTEST") else {
-        println!("skipped: needs Prometheus' test scripts (SERIATIM_PROMQLTEST)");
-        return;
-    };
+    let folder = required("SERIATIM_PROMQLTEST");
     let addr = crate::cluster::free_addrs(1)[0].to_string();
     let _cluster = Cluster::start_with(Shape::Embedded, &["--http-addr", &addr]).await;
     run("promqltest.py", &[addr, folder]);
 }
 
-async fn on_an_empty_database(script: &str, packages: &str) {
-    if std::env::var("SERIATIM_CLIENTS").as_deref() != Ok("1") {
-        println!("skipped: needs Python with {packages} (SERIATIM_CLIENTS=1)");
-        return;
-    }
+async fn on_an_empty_database(script: &str) {
     let server = Server::start().await;
     run(script, &[uri(&server)]);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: Python with clients of Arrow Flight SQL"]
 async fn arrow_clients_read_back_what_they_wrote() {
-    if std::env::var("SERIATIM_CLIENTS").as_deref() != Ok("1") || reference().is_some() {
-        println!("skipped: needs Python with clients of Arrow Flight SQL (SERIATIM_CLIENTS=1), and our own server");
-        return;
-    }
     let cluster = Cluster::start(Shape::Processes).await;
     run("flight.py", &[cluster.sql_addr().to_string()]);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: packages for Node.js (SERIATIM_NODE_MODULES)"]
 async fn node_clients_say_what_they_say_of_postgresql() {
-    let Ok(modules) = std::env::var("SERIATIM_NODE_MODULES") else {
-        println!("skipped: needs packages for Node.js (SERIATIM_NODE_MODULES)");
-        return;
-    };
+    let modules = required("SERIATIM_NODE_MODULES");
     for name in ["node_postgres", "knex", "sequelize", "typeorm"] {
         let server = Server::start().await;
         let script = program(&format!("node/{name}.js"));
@@ -140,11 +120,9 @@ async fn node_clients_say_what_they_say_of_postgresql() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: a JDK and the driver (SERIATIM_JDBC)"]
 async fn the_jdbc_driver_says_what_it_says_of_postgresql() {
-    let Ok(driver) = std::env::var("SERIATIM_JDBC") else {
-        println!("skipped: needs a JDK and the driver (SERIATIM_JDBC)");
-        return;
-    };
+    let driver = required("SERIATIM_JDBC");
     let server = Server::start().await;
     let (url, user) = (uri(&server), server.config().get_user().unwrap());
     let url = format!("jdbc:{}?user={user}", url.replace(&format!("{user}@"), ""));
@@ -152,11 +130,9 @@ async fn the_jdbc_driver_says_what_it_says_of_postgresql() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: Ruby with Active Record (SERIATIM_RUBY)"]
 async fn active_record_says_what_it_says_of_postgresql() {
-    let Ok(ruby) = std::env::var("SERIATIM_RUBY") else {
-        println!("skipped: needs Ruby with Active Record (SERIATIM_RUBY)");
-        return;
-    };
+    let ruby = required("SERIATIM_RUBY");
     let server = Server::start().await;
     answers("active_record", Command::new(ruby).arg(program("active_record.rb")).arg(uri(&server)));
 }

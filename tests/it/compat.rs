@@ -33,11 +33,13 @@
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
 //!
-//! `ab3e325`, the second release, was recorded from outside, with its own `filled.sql`. It also has `servers.tar.gz` (three
-//! processes of `seriatim server`), and its queries include some that must fail, whose answer is `ERROR` and the message.
+//! The releases `ab3e325` and `d63bcdb` were recorded from outside, each with its own `filled.sql`. They also have `servers.tar.gz`
+//! (three processes of `seriatim server`), and their queries include some that must fail, whose answer is `ERROR` and the message.
 
 use crate::backup;
-use crate::cluster::{Cluster, Member, Process, Session, Shape, binary, connect, error_of, free_addrs, scratch_dir};
+use crate::cluster::{
+    Cluster, Member, Process, Session, Shape, binary, connect, error_of, free_addrs, required, scratch_dir,
+};
 use crate::replicas::until_whole;
 use flate2::Compression;
 use flate2::read::GzDecoder;
@@ -49,16 +51,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
 
-const RELEASES: [&str; 18] = [
+/// The commits that changed a format. The first is also the first release.
+const FORMATS: [&str; 18] = [
     "81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502", "84afa75", "92bcf52",
     "828fa8b", "9065d92", "240a223", "dcef10c", "ade5db7", "6e92f1e", "ad2b6ba", "5f96ad8",
 ];
 
 const FIRST_WITH_BACKUP: usize = 8;
 
-/// Not among `RELEASES`, because `record` cannot continue from its queries.
 const SECOND_RELEASE: &str = "ab3e325";
-/// Its archives name the folders of coordinators differently from `Cluster`.
+/// They are not among `FORMATS`, because `record` cannot continue from their queries.
+const LATER_RELEASES: [&str; 2] = [SECOND_RELEASE, "d63bcdb"];
+/// Their archives name the folders of coordinators differently from `Cluster`.
 const RENAMED: [(&str, &str); 5] = [
     ("data", "coordinator1"),
     ("c", "coordinator1"),
@@ -175,7 +179,7 @@ async fn check_written(session: &Session, release: &str) {
 
 async fn opens_whole(shape: Shape) {
     let (name, ports) = place(shape);
-    for release in RELEASES.into_iter().chain([SECOND_RELEASE]) {
+    for release in FORMATS.into_iter().chain(LATER_RELEASES) {
         let mut cluster = Cluster::adopt(shape, unpack(release, name), ports, &[], PASSWORD).await;
         let session = cluster.settled().await;
         check_answers(&session, release).await;
@@ -189,7 +193,7 @@ async fn opens_whole(shape: Shape) {
         }
         let session = cluster.settled().await;
         check_written(&session, release).await;
-        if release == RELEASES[0] && matches!(shape, Shape::Processes) {
+        if release == FORMATS[0] && matches!(shape, Shape::Processes) {
             takes_replicas(&mut cluster, &session).await;
         }
     }
@@ -202,7 +206,7 @@ async fn takes_replicas(cluster: &mut Cluster, session: &Session) {
     for node in [Member::Node(0), Member::Node(1)] {
         until_whole(session).await;
         cluster.kill(node);
-        check_written(session, RELEASES[0]).await;
+        check_written(session, FORMATS[0]).await;
         cluster.restart(node);
     }
 }
@@ -283,35 +287,39 @@ async fn served(server: &Process) -> Session {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn three_servers_open_what_released_ones_left() {
-    let dir = unpack(SECOND_RELEASE, "servers");
-    let peers = free_addrs(3).iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(",");
-    let servers = start_servers(dir.path(), &peers).await;
-    let session = served(&servers[0]).await;
-    check_answers(&session, SECOND_RELEASE).await;
-    take_writes(&session, SECOND_RELEASE).await;
-    drop(session);
-    servers.into_iter().for_each(Process::kill);
-    let servers = start_servers(dir.path(), &peers).await;
-    check_written(&served(&servers[0]).await, SECOND_RELEASE).await;
+    for release in LATER_RELEASES {
+        let dir = unpack(release, "servers");
+        let peers = free_addrs(3).iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(",");
+        let servers = start_servers(dir.path(), &peers).await;
+        let session = served(&servers[0]).await;
+        check_answers(&session, release).await;
+        take_writes(&session, release).await;
+        drop(session);
+        servers.into_iter().for_each(Process::kill);
+        let servers = start_servers(dir.path(), &peers).await;
+        check_written(&served(&servers[0]).await, release).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn a_backup_of_the_second_release_is_restored_and_takes_writes() {
-    let (dir, mut cluster) = (unpack(SECOND_RELEASE, "backup"), Cluster::start(Shape::Embedded).await);
-    let place = dir.path().join("backup");
-    let place = place.to_str().unwrap();
-    backup::run(&cluster, &[], &["backup", place, "--verify"]).unwrap();
-    backup::run(&cluster, &[], &["restore", place]).unwrap();
-    let session = cluster.connect().await;
-    check_answers(&session, SECOND_RELEASE).await;
-    take_writes(&session, SECOND_RELEASE).await;
-    drop(session);
-    cluster.kill(Member::Coordinator(0));
-    cluster.restart(Member::Coordinator(0));
-    check_written(&cluster.settled().await, SECOND_RELEASE).await;
-    // The backups of another cluster stay whole beside those of this one.
-    backup::run(&cluster, &[], &["backup", place, "--keep", "1"]).unwrap();
-    assert_eq!(backup::run(&cluster, &[], &["backup", place, "--verify"]).unwrap().matches(": ok").count(), 2);
+async fn backups_of_later_releases_are_restored_and_take_writes() {
+    for release in LATER_RELEASES {
+        let (dir, mut cluster) = (unpack(release, "backup"), Cluster::start(Shape::Embedded).await);
+        let place = dir.path().join("backup");
+        let place = place.to_str().unwrap();
+        backup::run(&cluster, &[], &["backup", place, "--verify"]).unwrap();
+        backup::run(&cluster, &[], &["restore", place]).unwrap();
+        let session = cluster.connect().await;
+        check_answers(&session, release).await;
+        take_writes(&session, release).await;
+        drop(session);
+        cluster.kill(Member::Coordinator(0));
+        cluster.restart(Member::Coordinator(0));
+        check_written(&cluster.settled().await, release).await;
+        // The backups of another cluster stay whole beside those of this one.
+        backup::run(&cluster, &[], &["backup", place, "--keep", "1"]).unwrap();
+        assert_eq!(backup::run(&cluster, &[], &["backup", place, "--verify"]).unwrap().matches(": ok").count(), 2);
+    }
 }
 
 /// The second release put the first pass of a repeated hour into the bucket of the second. The rows of 2023 are dropped, those
@@ -339,7 +347,7 @@ async fn an_aggregate_of_the_second_release_has_both_passes_of_a_repeated_hour()
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn backups_of_released_ones_are_restored() {
-    for release in &RELEASES[FIRST_WITH_BACKUP..] {
+    for release in &FORMATS[FIRST_WITH_BACKUP..] {
         let (place, cluster) = (unpack(release, "backup"), Cluster::start(Shape::Embedded).await);
         backup::run(&cluster, &[], &["restore", place.path().to_str().unwrap()]).unwrap();
         check_answers(&cluster.connect().await, release).await;
@@ -361,12 +369,10 @@ async fn a_database_and_a_table_come_out_of_a_backup_with_definitions_as_text() 
 
 /// Checks nothing: writes the directories of a release.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "by hand: it records the data directories of SERIATIM_COMPAT"]
 async fn record() {
-    let Ok(release) = std::env::var("SERIATIM_COMPAT") else {
-        println!("skipped: SERIATIM_COMPAT names no release to be recorded");
-        return;
-    };
-    let newest = RELEASES.iter().rfind(|known| **known != release).expect("the first one is there");
+    let release = required("SERIATIM_COMPAT");
+    let newest = FORMATS.iter().rfind(|known| **known != release).expect("the first one is there");
     let newest = folder(newest).join("expected.txt");
     let (newest, folder) = (read_to_string(newest).unwrap(), folder(&release));
     let filling = read_to_string(folder.with_file_name("filled.sql")).unwrap();

@@ -1,7 +1,5 @@
 //! Seriatim where a control group bounds its memory, as containers do: whoever takes more is killed by the system, so that
 //! what is right by default must leave room for everything.
-//!
-//! Runs where the system lets a test make control groups; that takes root.
 
 use crate::cluster::{Process, Session, binary, connect, scratch_dir};
 use crate::overload::{large, right_or_out_of_memory, table};
@@ -17,27 +15,21 @@ struct Group {
 }
 
 impl Group {
-    /// `None` where a test may not make one.
-    fn with_memory(bytes: u64) -> Option<Group> {
-        let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
+    fn with_memory(bytes: u64) -> Group {
+        let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap();
         let own = |controllers: &str| {
             let line = groups.lines().find(|line| line.split(':').nth(1) == Some(controllers))?;
             Some(line.splitn(3, ':').nth(2)?.trim_start_matches('/').to_owned())
         };
         let (root, limit) = match own("memory") {
             Some(own) => (Path::new("/sys/fs/cgroup/memory").join(own), "memory.limit_in_bytes"),
-            None => (Path::new("/sys/fs/cgroup").join(own("")?), "memory.max"),
+            None => (Path::new("/sys/fs/cgroup").join(own("").unwrap()), "memory.max"),
         };
         let dir = root.join(format!("seriatim-test-{}", std::process::id()));
         let made = std::fs::create_dir(&dir).and_then(|()| std::fs::write(dir.join(limit), bytes.to_string()));
         let group = Group { dir };
-        match made {
-            Ok(()) => Some(group),
-            Err(error) => {
-                println!("skipped: no control group can be made here: {error}");
-                None
-            }
-        }
+        made.expect("a control group with a limit on memory");
+        group
     }
 
     /// The command as a member of the group from its first moment.
@@ -56,8 +48,9 @@ impl Drop for Group {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it makes a control group"]
 async fn one_gibibyte_is_enough_for_large_queries_and_two_hundred_clients() {
-    let Some(group) = Group::with_memory(1 << 30) else { return };
+    let group = Group::with_memory(1 << 30);
     let dir = scratch_dir();
     let mut command = binary();
     command.args(["embedded", "--trust", "--sql-addr", "127.0.0.1:0", "--data-dir"]).arg(dir.path().join("data"));

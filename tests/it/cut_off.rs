@@ -20,15 +20,14 @@ struct FarNode {
 }
 
 impl FarNode {
-    /// `None` where a test may not make a host.
-    fn start() -> Option<FarNode> {
-        let (host, dir) = (Host::start()?, scratch_dir());
+    fn start() -> FarNode {
+        let (host, dir) = (Host::start().expect("a network namespace"), scratch_dir());
         let mut command = host.command(binary().get_program().to_str().unwrap());
         command
             .args(["node", "--insecure", "--node-addr", &format!("{}:5501", host.there), "--data-dir"])
             .arg(dir.path());
         let node = Process::try_start(command, "node listening on ", &dir.path().join("node.log"));
-        Some(FarNode { node: node.unwrap_or_else(|why| panic!("{why}")), host, _dir: dir })
+        FarNode { node: node.unwrap_or_else(|why| panic!("{why}")), host, _dir: dir }
     }
 
     fn address(&self) -> SocketAddr {
@@ -37,11 +36,9 @@ impl FarNode {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it makes network namespaces"]
 async fn a_call_to_a_node_that_is_cut_off_ends_within_two_seconds_and_one_to_a_busy_node_does_not() {
-    let Some(far) = FarNode::start() else {
-        println!("skipped: no network namespace can be made here");
-        return;
-    };
+    let far = FarNode::start();
     let node = GrpcNode::new(&far.address().to_string(), &Default::default()).unwrap();
     node.hello().await.unwrap();
     // It does nothing more, but its system acknowledges what it is sent.
@@ -55,11 +52,9 @@ async fn a_call_to_a_node_that_is_cut_off_ends_within_two_seconds_and_one_to_a_b
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it makes network namespaces"]
 async fn statements_that_need_a_node_that_is_cut_off_fail_within_two_seconds() {
-    let Some(far) = FarNode::start() else {
-        println!("skipped: no network namespace can be made here");
-        return;
-    };
+    let far = FarNode::start();
     let cluster = Cluster::start_bare(Shape::Embedded).await;
     let session = cluster.connect().await;
     for (name, address) in [("near", cluster.bare_nodes()[0]), ("far", far.address())] {

@@ -1,9 +1,7 @@
 //! `pg_dump` and `psql` as the way out and in again: what was dumped is there afterwards, hypertables too.
-//!
-//! Runs where `SERIATIM_CLIENTS=1` says that the programs of PostgreSQL 15 are there; `.ci/run` sees to it.
 
-use crate::cluster::{Cluster, Shape, connect, reference, scratch_database};
-use crate::psql::{clients_wanted, psql, run, text};
+use crate::cluster::{Cluster, Shape, connect, postgres, scratch_database};
+use crate::psql::{psql, run, text};
 use std::collections::BTreeSet;
 use std::process::Command;
 use tokio_postgres::config::Host;
@@ -79,10 +77,8 @@ async fn answers(cluster: &Cluster, database: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: psql and pg_dump"]
 async fn a_dump_brings_everything_back() {
-    if !clients_wanted() {
-        return;
-    }
     let cluster = Cluster::start(Shape::Embedded).await;
     let (host, port) = (cluster.sql_addr().ip().to_string(), cluster.sql_addr().port());
     cluster.connect().await.run("CREATE DATABASE before").await;
@@ -129,10 +125,8 @@ async fn program(cluster: &Cluster, name: &str, arguments: &[&str]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: psql and pg_dump"]
 async fn parts_of_a_database_without_the_extension_are_dumped() {
-    if !clients_wanted() {
-        return;
-    }
     let cluster = Cluster::start(Shape::Embedded).await;
     cluster.connect().await.run("CREATE ROLE app").await;
     program(&cluster, "createdb", &["-O", "app", "-E", "UTF8", "-T", "template0", "plain"]).await;
@@ -201,11 +195,9 @@ async fn the_options_of_a_database_are_honoured_or_refused() {
 
 /// From a PostgreSQL to this database and back: all answers stay.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
 async fn dumps_go_to_postgres_and_come_from_it() {
-    let Some(config) = reference().filter(|_| clients_wanted()) else {
-        println!("skipped: needs a PostgreSQL 15 (SERIATIM_REFERENCE)");
-        return;
-    };
+    let config = postgres();
     let cluster = Cluster::start(Shape::Embedded).await;
     let postgres = scratch_database(&config).await;
     let [Host::Tcp(host)] = postgres.get_hosts() else { panic!("SERIATIM_REFERENCE names one host, by TCP") };

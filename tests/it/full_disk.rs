@@ -1,7 +1,5 @@
 //! A disk that runs full under a node, the coordinator or what queries spill: statements that need room fail with `53100`,
 //! all others go on, and when there is room again everything does, without a restart and with every acknowledged row.
-//!
-//! Runs where the system lets a test mount a file system of its own; that takes root.
 
 use crate::cluster::{Cluster, Member, Session, Shape, member_dir, scratch_dir};
 use crate::overload;
@@ -20,16 +18,12 @@ pub struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// `None` where a test may not mount anything.
-    pub fn mount(dir: PathBuf, mib: u32) -> Option<SmallDisk> {
+    pub fn mount(dir: PathBuf, mib: u32) -> SmallDisk {
         create_dir_all(&dir).unwrap();
         let size = format!("size={mib}m");
         let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", &size, "seriatim-test"]).arg(&dir).output();
-        if !mounted.is_ok_and(|output| output.status.success()) {
-            println!("skipped: no file system can be mounted here");
-            return None;
-        }
-        Some(SmallDisk { dir })
+        assert!(mounted.as_ref().is_ok_and(|output| output.status.success()), "{mounted:?}");
+        SmallDisk { dir }
     }
 
     /// Leaves no room at all.
@@ -76,10 +70,11 @@ fn insert(day: u32) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
 async fn rows_are_refused_while_the_disk_of_a_node_is_full() {
     let dir = scratch_dir();
     let node = Member::Node(0);
-    let Some(disk) = SmallDisk::mount(member_dir(dir.path(), node), 48) else { return };
+    let disk = SmallDisk::mount(member_dir(dir.path(), node), 48);
     let mut cluster = Cluster::start_in(dir, Shape::Processes, &[]).await;
     let session = cluster.connect().await;
     table(&session).await;
@@ -123,10 +118,11 @@ async fn rows_are_refused_while_the_disk_of_a_node_is_full() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
 async fn the_catalog_cannot_change_while_the_disk_of_the_coordinator_is_full() {
     let dir = scratch_dir();
     let coordinator = Member::Coordinator(0);
-    let Some(disk) = SmallDisk::mount(member_dir(dir.path(), coordinator), 16) else { return };
+    let disk = SmallDisk::mount(member_dir(dir.path(), coordinator), 16);
     let mut cluster = Cluster::start_in(dir, Shape::Processes, &[]).await;
     let session = cluster.connect().await;
     table(&session).await;
@@ -165,10 +161,11 @@ async fn the_catalog_cannot_change_while_the_disk_of_the_coordinator_is_full() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
 async fn a_query_that_fills_the_disk_it_spills_to_fails_alone() {
     let dir = scratch_dir();
     let data = member_dir(dir.path(), Member::Coordinator(0));
-    let Some(disk) = SmallDisk::mount(data, 200) else { return };
+    let disk = SmallDisk::mount(data, 200);
     let cluster = Cluster::start_in(dir, Shape::Embedded, &["--query-memory-mib", "24"]).await;
     let (session, other) = (cluster.connect().await, cluster.connect().await);
     overload::table(&session, ROWS).await;

@@ -1,6 +1,6 @@
 //! `seriatim import postgres://…` from the server that `SERIATIM_REFERENCE` names. The source's answers are the right ones.
 
-use crate::cluster::{Cluster, Session, Shape, binary, connect, reference, scratch_database, scratch_dir};
+use crate::cluster::{Cluster, Session, Shape, binary, connect, postgres, scratch_database, scratch_dir};
 use crate::dump::{QUESTIONS, TABLES};
 use tokio_postgres::Config;
 use tokio_postgres::config::Host;
@@ -15,11 +15,8 @@ struct Sides {
 }
 
 impl Sides {
-    async fn start() -> Option<Sides> {
-        let Some(server) = reference() else {
-            println!("skipped: needs a PostgreSQL 15 (SERIATIM_REFERENCE)");
-            return None;
-        };
+    async fn start() -> Sides {
+        let server = postgres();
         let dir = scratch_dir();
         let file = dir.path().join("password").display().to_string();
         std::fs::write(&file, PASSWORD).unwrap();
@@ -29,7 +26,7 @@ impl Sides {
         );
         let (source, target) = (connect(&config).await.unwrap(), cluster.connect().await);
         source.run("SET TimeZone = 'UTC'").await;
-        Some(Sides { cluster, config, source, target })
+        Sides { cluster, config, source, target }
     }
 
     /// Whether it succeeded, and what it printed.
@@ -72,8 +69,9 @@ CREATE OR REPLACE VIEW late AS SELECT count(*)::int AS n FROM highest;
 "#;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
 async fn a_database_comes_over_with_its_roles_and_once() {
-    let Some(sides) = Sides::start().await else { return };
+    let sides = Sides::start().await;
     let role = sides.config.get_dbname().unwrap();
     sides.source.run(&format!("{TABLES}{MORE}")).await;
     let access = format!(
@@ -114,8 +112,9 @@ async fn a_database_comes_over_with_its_roles_and_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
 async fn what_cannot_come_is_named_and_tried_again() {
-    let Some(sides) = Sides::start().await else { return };
+    let sides = Sides::start().await;
     let source = "CREATE TABLE shapes (id int, at point); INSERT INTO shapes VALUES (1, '(1,2)');
         CREATE TABLE taken (n int); INSERT INTO taken VALUES (1);
         CREATE TABLE big (n int, note text); INSERT INTO big SELECT n, repeat('x', 1000) FROM generate_series(1, 20000) n;
@@ -148,12 +147,13 @@ async fn what_cannot_come_is_named_and_tried_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
 async fn hypertables_come_with_aggregates_and_policies() {
-    let Some(sides) = Sides::start().await else { return };
-    if !sides.source.value("SHOW shared_preload_libraries").await.contains("timescaledb") {
-        println!("skipped: SERIATIM_REFERENCE names no TimescaleDB");
-        return;
-    }
+    let sides = Sides::start().await;
+    assert!(
+        sides.source.value("SHOW shared_preload_libraries").await.contains("timescaledb"),
+        "SERIATIM_REFERENCE names no TimescaleDB"
+    );
     sides.source.run("CREATE EXTENSION timescaledb").await;
     sides
         .source

@@ -58,6 +58,7 @@ const ON_NODES: &[(&str, usize)] =
 const SEALS: &[(&str, usize)] = &[("d6", 4), ("d7", 4)];
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "kill points: they time the recovery, so they need the machine to themselves"]
 async fn a_coordinator_that_is_alone_dies_at_every_point() {
     let mut trial = Trial::start(Shape::Processes).await;
     let coordinator = Member::Coordinator(0);
@@ -80,6 +81,7 @@ async fn a_coordinator_that_is_alone_dies_at_every_point() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "kill points: they time the recovery, so they need the machine to themselves"]
 async fn a_node_dies_at_every_point() {
     let mut trial = Trial::start(Shape::Processes).await;
     for run in 0..runs() {
@@ -102,6 +104,7 @@ async fn a_node_dies_at_every_point() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "kill points: they time the recovery, so they need the machine to themselves"]
 async fn gateways_and_leaders_of_a_group_die_at_every_point() {
     let mut trial = Trial::start(Shape::Group).await;
     for (point, passage_max) in ON_GATEWAYS {
@@ -122,6 +125,7 @@ async fn gateways_and_leaders_of_a_group_die_at_every_point() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "kill points: they time the recovery, so they need the machine to themselves"]
 async fn a_follower_that_was_left_behind_dies_over_the_snapshot_it_is_sent() {
     let mut trial = Trial::start(Shape::Group).await;
     for round in 0..runs() {

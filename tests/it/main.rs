@@ -16,10 +16,13 @@
 //! - `SERIATIM_FULL_SIZE`: `capacity` runs at the size that the docs speak of.
 //! - `SERIATIM_FAULTS`: how many machines die in `replicas::servers`.
 //! - `SERIATIM_ZABBIX`, `SERIATIM_DBT`: where `applications` finds these programs; `tests/applications/run` sets them.
-//! - `SERIATIM_CLIENTS=1`: also the tests that need psql, and Python with the packages that `.ci/run` installs
-//!   (`SERIATIM_PYTHON`); it sets both.
+//! - `SERIATIM_PYTHON`: a Python with the packages that `.ci/install.sh` lists.
+//! - `SERIATIM_PREVIOUS_BINARY`: the binary of the previous release, for `upgrades`.
 //!
-//! With the feature `failpoints` the binary is one that dies where `killpoints` says (`SERIATIM_FAILPOINT=point:passage`).
+//! A test that needs another program or root, or that takes minutes, is ignored with the reason, and `--include-ignored` runs it.
+//! The reason's words before the colon decide which part of CI runs it: see `.ci/stages.sh`.
+//!
+//! A binary with debug assertions dies where `killpoints` says (`SERIATIM_FAILPOINT=point:passage`).
 
 #![allow(clippy::unwrap_used, reason = "all of this is test code, helpers included")]
 

@@ -1,10 +1,10 @@
 //! Work that is held up at a known point because a data node is paused.
 
-use crate::cluster::{Cluster, Member, Shape, binary, scratch_dir};
+use crate::cluster::{Cluster, Member, Shape, binary, scratch_dir, send_signal};
 use crate::locks::{begun, until_one_waits};
 use crate::replicas::until;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 /// Each of the tables `on_dn1` and `on_dn2` has one row, on that node only.
@@ -67,7 +67,7 @@ async fn a_backup_that_is_terminated_leaves_no_files() {
         assert_eq!(backup.try_wait().unwrap(), None, "the backup has ended by itself");
         ticks.tick().await;
     }
-    assert!(Command::new("kill").args(["-TERM", &backup.id().to_string()]).status().unwrap().success());
+    assert!(send_signal("-TERM", backup.id()));
     let output = tokio::task::block_in_place(|| backup.wait_with_output().unwrap());
     assert!(String::from_utf8_lossy(&output.stderr).contains("stopped by a signal"), "{output:?}");
     assert_eq!(files(dir.path()), Vec::<PathBuf>::new());

@@ -1,9 +1,7 @@
 //! `pgbench` with its own tables and scripts, straight and through PgBouncer in transaction mode.
-//!
-//! Runs where `SERIATIM_CLIENTS=1` says that both are there; `.ci/run` sees to it.
 
 use crate::cluster::{Cluster, Shape, free_addrs, scratch_dir};
-use crate::psql::{clients_wanted, run, text};
+use crate::psql::{run, text};
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
@@ -40,11 +38,10 @@ async fn balances_agree_after_all_scripts(cluster: &Cluster, addr: SocketAddr, i
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: pgbench"]
 async fn pgbench_makes_its_tables_and_keeps_its_balances() {
-    if clients_wanted() {
-        let cluster = Cluster::start(Shape::Processes).await;
-        balances_agree_after_all_scripts(&cluster, cluster.sql_addr(), "-i", &["simple", "extended", "prepared"]).await;
-    }
+    let cluster = Cluster::start(Shape::Processes).await;
+    balances_agree_after_all_scripts(&cluster, cluster.sql_addr(), "-i", &["simple", "extended", "prepared"]).await;
 }
 
 struct PgBouncer(Child);
@@ -57,10 +54,8 @@ impl Drop for PgBouncer {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: pgbench and PgBouncer"]
 async fn clients_of_pgbouncer_share_sessions_between_transactions() {
-    if !clients_wanted() {
-        return;
-    }
     let (cluster, dir, pool) = (Cluster::start(Shape::Processes).await, scratch_dir(), free_addrs(1)[0]);
     let (server, file) = (cluster.sql_addr(), dir.path().join("pgbouncer.ini"));
     let settings = format!(

@@ -1,21 +1,11 @@
 //! psql itself, as people use it: the tutorial with `\c`, the `\d` family, `\copy`, passwords. `tests/psql/describe.out`
 //! is what psql 15 printed on PostgreSQL 15 for tables of the same shape, with chunks as inheriting tables and data nodes
 //! as foreign servers.
-//!
-//! Runs where `SERIATIM_CLIENTS=1` says that psql 15 is there; `.ci/run` sees to it.
 
 use crate::cluster::{Cluster, Session, Shape, connect};
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-
-pub fn clients_wanted() -> bool {
-    let wanted = std::env::var("SERIATIM_CLIENTS").is_ok_and(|value| value == "1");
-    if !wanted {
-        println!("skipped: needs psql (SERIATIM_CLIENTS=1)");
-    }
-    wanted
-}
 
 /// Feeds `script` to psql as the superuser.
 pub async fn psql(cluster: &Cluster, database: &str, options: &[&str], script: &str) -> Output {
@@ -98,10 +88,8 @@ SELECT count(*) FROM conditions;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: psql"]
 async fn psql_runs_the_tutorial_and_describes_what_is_there() {
-    if !clients_wanted() {
-        return;
-    }
     for shape in [Shape::Embedded, Shape::Processes] {
         let (cluster, session) = multinode(shape).await;
         session.run("SET ROLE testuser").await;
@@ -116,10 +104,8 @@ async fn psql_runs_the_tutorial_and_describes_what_is_there() {
 
 /// These show names and versions of this server; what must be in them is looked for.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: psql"]
 async fn psql_lists_databases_schemas_extensions_and_the_connection() {
-    if !clients_wanted() {
-        return;
-    }
     let (cluster, _session) = multinode(Shape::Embedded).await;
     let cases: &[(&str, &[&str])] = &[
         ("\\l", &["List of databases", "multinode | postgres | UTF8", "postgres  | postgres | UTF8", "template1"]),
@@ -142,10 +128,8 @@ async fn psql_lists_databases_schemas_extensions_and_the_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: psql"]
 async fn psql_shows_errors_with_their_place() {
-    if !clients_wanted() {
-        return;
-    }
     let cluster = Cluster::start(Shape::Embedded).await;
     let shown = shown(&cluster, "postgres", "SELECT nope FROM pg_class;\nSELEC 1;\nSELECT 1/0;").await;
     let expected = "ERROR:  column \"nope\" does not exist\nLINE 1: SELECT nope FROM pg_class;\n               ^\n\
@@ -155,10 +139,8 @@ async fn psql_shows_errors_with_their_place() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: psql"]
 async fn psql_copies_files_in_and_out() {
-    if !clients_wanted() {
-        return;
-    }
     let cluster = Cluster::start(Shape::Processes).await;
     let dir = tempfile::tempdir().unwrap();
     let (rows, back) = (dir.path().join("rows.csv"), dir.path().join("back.csv"));

@@ -1,9 +1,6 @@
 //! Segments are Parquet files that others read: they see in them what SQL says.
-//!
-//! Runs where `SERIATIM_CLIENTS=1` says that `SERIATIM_PYTHON` (else `python3`) has DuckDB, pyarrow and polars; `.ci/run` sees
-//! to it, and to `SERIATIM_OLD_PYTHON`, which has the pyarrow and the Spark that many still use.
 
-use crate::cluster::{Cluster, Member, Shape};
+use crate::cluster::{Cluster, Member, Shape, required};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -76,11 +73,8 @@ fn lines_of(python: &str, script: &str, arguments: &[&str], files: &[PathBuf]) -
 }
 
 #[tokio::test(crate = "crate::watched")]
+#[ignore = "needs clients: Python with duckdb and pyarrow"]
 async fn duckdb_and_pyarrow_read_what_sql_returns() {
-    if std::env::var("SERIATIM_CLIENTS").as_deref() != Ok("1") {
-        println!("skipped: needs Python with duckdb and pyarrow (SERIATIM_CLIENTS=1)");
-        return;
-    }
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
     let columns = COLUMNS.map(|(name, data_type)| format!("{name} {data_type}")).join(", ");
@@ -116,11 +110,8 @@ async fn duckdb_and_pyarrow_read_what_sql_returns() {
 /// So many rows that dictionaries overflow, and NaN beside other numbers: where readers were found to fail, or to leave rows
 /// out.
 #[tokio::test(crate = "crate::watched")]
+#[ignore = "needs older readers: pyarrow 15 and Spark (SERIATIM_OLD_PYTHON), beside the newest ones"]
 async fn readers_old_and_new_find_the_same_in_many_rows() {
-    if std::env::var("SERIATIM_CLIENTS").as_deref() != Ok("1") {
-        println!("skipped: needs Python with duckdb, pyarrow and polars (SERIATIM_CLIENTS=1)");
-        return;
-    }
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
     session
@@ -150,10 +141,8 @@ async fn readers_old_and_new_find_the_same_in_many_rows() {
     segments(&cluster.data_dir(Member::Coordinator(0)), &mut files);
     let python = std::env::var("SERIATIM_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let mut readers = ["duckdb", "pyarrow", "polars"].map(|reader| (python.clone(), reader)).to_vec();
-    match std::env::var("SERIATIM_OLD_PYTHON") {
-        Ok(old) => readers.extend([(old.clone(), "pyarrow"), (old, "spark")]),
-        Err(_) => println!("without older readers: SERIATIM_OLD_PYTHON names no Python"),
-    }
+    let old = required("SERIATIM_OLD_PYTHON");
+    readers.extend([(old.clone(), "pyarrow"), (old, "spark")]);
     for (python, reader) in readers {
         assert_eq!(lines_of(&python, "facts.py", &[reader], &files), expected, "{reader} of {python}");
     }

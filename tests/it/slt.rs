@@ -6,7 +6,7 @@
 //!
 //! A failing record does not end its script: all failures of all scripts are shown together.
 
-use crate::cluster::{Cluster, Session, Shape, connect, reference};
+use crate::cluster::{Cluster, Session, Shape, connect, postgres};
 use async_trait::async_trait;
 use futures::StreamExt;
 use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, MakeConnection, Record, Runner};
@@ -27,7 +27,7 @@ enum PushDown {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_embedded_with_push_down() {
     let mut failures = Vec::new();
-    for script in scripts().into_iter().filter(|_| reference().is_none()) {
+    for script in scripts() {
         let cluster = Cluster::start(Shape::Embedded).await;
         // TimescaleDB's scripts show where chunks are.
         let replicating = if is_timescale(&script) { None } else { Some(cluster.connect().await) };
@@ -45,10 +45,6 @@ async fn scripts_embedded_with_push_down() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_on_three_processes_with_push_down() {
-    if reference().is_some() {
-        println!("skipped: SERIATIM_REFERENCE is set");
-        return;
-    }
     report_against_known(run_each(scripts(), Shape::Processes, PushDown::On).await);
 }
 
@@ -67,17 +63,15 @@ async fn scripts_on_a_follower_with_shuffles() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_about_joins_embedded_with_shuffles() {
     let about_joins = |script: &PathBuf| ["join", "subqueries", "as_of"].iter().any(|word| stem(script).contains(word));
-    let scripts = scripts().into_iter().filter(|script| about_joins(script) && reference().is_none());
+    let scripts = scripts().into_iter().filter(about_joins);
     report_unless_known(run_each(scripts.collect(), Shape::Embedded, PushDown::Shuffled).await);
 }
 
 /// That the expected values are PostgreSQL's own, whenever a server is at hand.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
 async fn scripts_on_postgres() {
-    let Some(config) = reference() else {
-        println!("skipped: SERIATIM_REFERENCE names no PostgreSQL 15 server");
-        return;
-    };
+    let config = postgres();
     let mut failures = Vec::new();
     for script in scripts().into_iter().filter(|script| !is_timescale(script)) {
         let scratch = crate::cluster::scratch_database(&config).await;
@@ -97,7 +91,7 @@ fn scripts_with(phrases: &[&str]) -> Vec<PathBuf> {
         let text = std::fs::read_to_string(script).unwrap().to_lowercase();
         phrases.iter().any(|phrase| text.contains(phrase))
     };
-    scripts().into_iter().filter(|script| reference().is_none() && has_one(script)).collect()
+    scripts().into_iter().filter(has_one).collect()
 }
 
 async fn run_each(scripts: Vec<PathBuf>, shape: Shape, push_down: PushDown) -> Vec<Differing> {

@@ -7,7 +7,7 @@
 #[allow(dead_code, unused_imports, reason = "the bench uses more of it")]
 mod workload;
 
-use crate::cluster::{Cluster, Session, Shape, connect, reference, scratch_database};
+use crate::cluster::{Cluster, Session, Shape, connect, postgres, scratch_database};
 use bytes::Bytes;
 use futures::SinkExt;
 use std::collections::BTreeMap;
@@ -35,11 +35,9 @@ async fn tsbs_on_three_processes() {
 
 /// That the naive program is right, whenever a server is at hand.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
 async fn tsbs_on_postgres() {
-    let Some(config) = reference() else {
-        println!("skipped: SERIATIM_REFERENCE names no PostgreSQL 15 server");
-        return;
-    };
+    let config = postgres();
     let session = connect(&scratch_database(&config).await).await.unwrap();
     session.run("SET TIME ZONE 'UTC'").await;
     let set = Set::generate();

@@ -1,21 +1,68 @@
-//! Rolling upgrades, and the clean stop that they rest on. A build with failpoints poses as the next release.
+//! Rolling upgrades, and the clean stop that they rest on. Each case runs from this build to one that poses as the next
+//! release, and from the binary of the previous release to this build.
 
-use crate::cluster::{Machines, Process, Session, binary, connect};
+use crate::cluster::{Machines, Process, Session, binary_path, command_of, connect, required};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio_postgres::Config;
 
-const THIS: &[(&str, &str)] = &[("SERIATIM_STOP_TIMEOUT", "25s")];
-const NEXT: &[(&str, &str)] = &[("SERIATIM_STOP_TIMEOUT", "25s"), ("SERIATIM_NEXT_RELEASE", "1")];
 const FINALIZE: &str = "SELECT seriatim.finalize_upgrade()";
 
-async fn three_servers() -> (Machines, Session) {
-    let mut machines = Machines::on_loopback(&["--node-check-interval", "200ms"]);
-    (0..3).for_each(|machine| machines.start_with(machine, THIS));
+struct Release {
+    program: String,
+    poses_as_next: bool,
+}
+
+impl Release {
+    fn previous() -> Release {
+        Release { program: required("SERIATIM_PREVIOUS_BINARY"), poses_as_next: false }
+    }
+
+    fn this() -> Release {
+        Release { program: binary_path(), poses_as_next: false }
+    }
+
+    fn next() -> Release {
+        Release { program: binary_path(), poses_as_next: true }
+    }
+
+    fn start(&self, machines: &mut Machines, machine: usize) {
+        machines.program.clone_from(&self.program);
+        machines.start_with(machine, if self.poses_as_next { &[("SERIATIM_NEXT_RELEASE", "1")] } else { &[] });
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn three_servers_are_upgraded_under_load_with_a_way_back_until_it_is_finalized() {
+    upgrade_under_load(&Release::this(), &Release::next()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
+async fn three_servers_of_the_previous_release_are_upgraded_under_load() {
+    upgrade_under_load(&Release::previous(), &Release::this()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_stop_lets_the_transactions_of_all_servers_end_and_two_releases_run_the_scripts() {
+    stop_and_run_scripts(&Release::this(), &Release::next()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
+async fn this_release_runs_the_scripts_in_one_cluster_with_the_previous_one() {
+    stop_and_run_scripts(&Release::previous(), &Release::this()).await;
+}
+
+async fn three_servers(release: &Release) -> (Machines, Session) {
+    let mut machines = Machines::on_loopback(&["--node-check-interval", "200ms", "--stop-timeout", "25s"]);
+    (0..3).for_each(|machine| release.start(&mut machines, machine));
     all_ready(&machines).await;
     let session = machines.until(0, "SELECT true").await;
-    session.run("CREATE TABLE log (time timestamptz NOT NULL DEFAULT '2026-01-01', n bigint)").await;
+    let tables = "CREATE TABLE sources (id int PRIMARY KEY); INSERT INTO sources VALUES (1);
+        CREATE TABLE log (time timestamptz NOT NULL DEFAULT '2026-01-01', n bigint, id serial, source int DEFAULT 1 REFERENCES sources)";
+    session.run(tables).await;
     (machines, session)
 }
 
@@ -25,11 +72,11 @@ async fn all_ready(machines: &Machines) {
     }
 }
 
-async fn restart(machines: &mut Machines, machine: usize, release: &[(&str, &str)]) {
+async fn restart(machines: &mut Machines, machine: usize, release: &Release) {
     machines.until_http(machine, "/safe-to-stop", "safe").await;
     tokio::task::block_in_place(|| {
         machines.take(machine).terminate();
-        machines.start_with(machine, release);
+        release.start(machines, machine);
     });
     all_ready(machines).await;
 }
@@ -69,24 +116,23 @@ async fn client(servers: Vec<Config>, own: usize, is_done: Arc<AtomicBool>) -> V
     unreachable!("the servers are tried in a cycle")
 }
 
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn three_servers_are_upgraded_under_load_with_a_way_back_until_it_is_finalized() {
-    let (mut machines, session) = three_servers().await;
+async fn upgrade_under_load(old: &Release, new: &Release) {
+    let (mut machines, session) = three_servers(old).await;
     session.run("SELECT create_distributed_hypertable('log', 'time', 'n')").await;
     let version = session.value(FINALIZE).await.parse::<u32>().unwrap();
     let (servers, is_done) =
         ((0..3).map(|machine| machines.config(machine)).collect::<Vec<_>>(), Arc::<AtomicBool>::default());
     let clients = [0, 1, 2].map(|own| tokio::spawn(client(servers.clone(), own, Arc::clone(&is_done))));
     for machine in 0..3 {
-        restart(&mut machines, machine, NEXT).await;
+        restart(&mut machines, machine, new).await;
     }
-    restart(&mut machines, 1, THIS).await;
+    restart(&mut machines, 1, old).await;
     let session = machines.until(0, "SELECT true").await;
     let refusal = session.error(FINALIZE).await;
     assert!(refusal.message().contains("server 2 runs the previous release"), "{refusal:?}");
     let is_bare = async || session.lines("EXPLAIN SELECT count(*) FROM log").await.concat().contains("another release");
     assert!(is_bare().await);
-    restart(&mut machines, 1, NEXT).await;
+    restart(&mut machines, 1, new).await;
     assert!(!is_bare().await);
     machines.until(2, &format!("{FINALIZE} = {}", version + 1)).await;
     is_done.store(true, Ordering::Relaxed);
@@ -98,23 +144,24 @@ async fn three_servers_are_upgraded_under_load_with_a_way_back_until_it_is_final
         session.lines("SELECT n FROM log ORDER BY n").await,
         written.iter().map(usize::to_string).collect::<Vec<_>>()
     );
+    assert_eq!(session.number("SELECT count(*) - count(DISTINCT id) FROM log").await, 0);
 
     let leader = (0..3).find(|machine| machines.leads(*machine)).unwrap();
     machines.take(leader).kill();
     let dir = machines.data_dir(leader);
-    let (mut node, mut coordinator) = (binary(), binary());
+    let (mut node, mut coordinator) = (command_of(&old.program), command_of(&old.program));
     node.args(["node", "--node-addr", "127.0.0.1:0", "--data-dir"]).arg(dir.join(format!("dn{}", leader + 1)));
     coordinator.args(["coordinator", "--trust", "--sql-addr", "127.0.0.1:0", "--data-dir"]).arg(&dir);
-    for (command, kind) in [(node, "node"), (coordinator, "sql")] {
+    // A real release need not change the format of the nodes.
+    for (command, kind) in new.poses_as_next.then_some((node, "node")).into_iter().chain([(coordinator, "sql")]) {
         let refusal =
             Process::try_start(command, &format!("{kind} listening on "), &dir.with_extension(kind)).err().unwrap();
         assert!(refusal.contains("has format version"), "{refusal}");
     }
 }
 
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn a_stop_lets_the_transactions_of_all_servers_end_and_two_releases_run_the_scripts() {
-    let (mut machines, session) = three_servers().await;
+async fn stop_and_run_scripts(old: &Release, new: &Release) {
+    let (mut machines, session) = three_servers(old).await;
     session.run("SELECT create_distributed_hypertable('log', 'time', 'n', replication_factor => 1)").await;
     session.run("CREATE ROLE visitor").await;
     session.run("SET ROLE visitor").await;
@@ -122,7 +169,7 @@ async fn a_stop_lets_the_transactions_of_all_servers_end_and_two_releases_run_th
     let leader = (0..3).find(|machine| machines.leads(*machine)).unwrap();
     let (follower, last) = ((leader + 1) % 3, (leader + 2) % 3);
     let other = machines.until(last, "SELECT true").await;
-    for (machine, release) in [(follower, NEXT), (leader, THIS)] {
+    for (machine, release) in [(follower, new), (leader, old)] {
         let own = machines.until(machine, "SELECT true").await;
         let insert = "INSERT INTO log (n) SELECT generate_series(1, 30); SELECT count(*) FROM log";
         for session in [&own, &other] {
@@ -141,7 +188,7 @@ async fn a_stop_lets_the_transactions_of_all_servers_end_and_two_releases_run_th
         }
         other.run("COMMIT").await;
         stopped.await.unwrap();
-        machines.start_with(machine, release);
+        release.start(&mut machines, machine);
         all_ready(&machines).await;
     }
     assert!(machines.log(leader).contains("hands the lead over"));

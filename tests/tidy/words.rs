@@ -82,8 +82,9 @@ pub fn repeatable_runs(tree: &Tree) -> Vec<String> {
     found
 }
 
-/// Written in two halves, so that this file does not find itself.
-const UNDONE: &[(&str, &str)] = &[("todo", "!("), ("unimplemented", "!("), ("#[ign", "ore"), ("dbg", "!(")];
+/// Written in two halves, so that this file does not find itself. A test may be ignored only with a reason.
+const UNDONE: &[(&str, &str)] =
+    &[("todo", "!("), ("unimplemented", "!("), ("#[ign", "ore]"), ("println", "!(\"skipped"), ("dbg", "!(")];
 const WAITING: (&str, &str) = ("sle", "ep(");
 /// There time passes as a fault of the simulated network.
 const DELAYS: &str = "tests/it/simulation/dice.rs";

@@ -1,14 +1,13 @@
 //! dbt builds the project in `tests/applications/dbt`, whose own tests check rows, grants and comments.
 
 use super::{fixture, run_client, three_servers};
+use crate::cluster::required;
 use std::process::Command;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs dbt: use tests/applications/run"]
 async fn dbt_builds_and_rebuilds_its_models() {
-    let Ok(program) = std::env::var("SERIATIM_DBT") else {
-        println!("skipped: needs dbt-postgres (SERIATIM_DBT)");
-        return;
-    };
+    let program = required("SERIATIM_DBT");
     let (machines, session) = three_servers().await;
     let dbt = |args: &[&str]| {
         let mut command = Command::new(&program);

@@ -2,7 +2,7 @@
 //! pollers, and its only enabled host is the test's own.
 
 use super::{fixture, run_client, three_servers};
-use crate::cluster::{Machines, free_addrs};
+use crate::cluster::{Machines, free_addrs, required, send_signal};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
@@ -18,11 +18,9 @@ const COMPRESSED: &str = "SELECT count(*) = 7 FROM timescaledb_information.jobs 
 const WAIT_MAX: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs Zabbix: use tests/applications/run"]
 async fn zabbix_is_installed_and_stores_values() {
-    let Some(root) = std::env::var_os("SERIATIM_ZABBIX").map(PathBuf::from) else {
-        println!("skipped: needs Debian's zabbix-server-pgsql, unpacked (SERIATIM_ZABBIX)");
-        return;
-    };
+    let root = PathBuf::from(required("SERIATIM_ZABBIX"));
     let (machines, session) = three_servers().await;
     let role = format!("CREATE ROLE zabbix LOGIN PASSWORD '{}'", Machines::PASSWORD);
     session.run(&format!("{role}; GRANT CREATE ON SCHEMA public TO zabbix")).await;
@@ -93,7 +91,7 @@ impl Zabbix {
 impl Drop for Zabbix {
     /// SIGTERM lets it stop its own child processes.
     fn drop(&mut self) {
-        drop(Command::new("kill").arg(self.child.id().to_string()).status());
+        send_signal("-TERM", self.child.id());
         drop(self.child.wait());
         println!("{}", log(&self.dir));
     }

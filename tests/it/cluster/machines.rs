@@ -2,7 +2,8 @@
 //! loopback. Two more machines can join them.
 
 use super::{
-    ASK_INTERVAL, ASKS_MAX, Host, Network, Process, Session, binary, connect, free_addrs, scratch_dir, started,
+    ASK_INTERVAL, ASKS_MAX, Host, Network, Process, Session, binary_path, command_of, connect, free_addrs, scratch_dir,
+    started,
 };
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -20,6 +21,8 @@ pub struct Machines {
     /// Of each: where it serves SQL, its peers, its node and HTTP.
     addrs: Vec<Vec<SocketAddr>>,
     flags: Vec<String>,
+    /// The program that the next server is started from.
+    pub program: String,
     /// A library that the servers are started with.
     pub preload: Option<PathBuf>,
     pub dir: TempDir,
@@ -32,7 +35,15 @@ impl Machines {
     pub fn on_loopback(flags: &[&str]) -> Machines {
         let (addrs, flags) =
             ((0..COUNT).map(|_| free_addrs(4)).collect(), flags.iter().map(ToString::to_string).collect());
-        Machines { processes: Default::default(), network: None, addrs, flags, preload: None, dir: scratch_dir() }
+        Machines {
+            processes: Default::default(),
+            network: None,
+            addrs,
+            flags,
+            program: binary_path(),
+            preload: None,
+            dir: scratch_dir(),
+        }
     }
 
     /// Three servers on loopback that have formed a cluster, and their machines with the leader's first.
@@ -116,7 +127,7 @@ impl Machines {
     pub fn try_start(&self, machine: usize, place: &str, environment: &[(&str, &str)]) -> Result<Process, String> {
         let (member, own) = ((machine + 1).to_string(), |at: usize| self.addrs[machine][at].to_string());
         let host = self.host(machine);
-        let mut command = host.map_or_else(binary, |host| host.command(&super::binary_path()));
+        let mut command = host.map_or_else(|| command_of(&self.program), |host| host.command(&self.program));
         command.envs(self.preload.iter().map(|library| ("LD_PRELOAD", library)));
         command.current_dir(self.dir.path()).env("SERIATIM_SUPERUSER_PASSWORD", Machines::PASSWORD);
         command.envs(environment.iter().copied());

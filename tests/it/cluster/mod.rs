@@ -17,7 +17,7 @@ pub use host::{Host, Network};
 pub use machines::Machines;
 pub use process::Process;
 pub use raw::{Message, RawClient};
-pub use server::{Server, reference, scratch_database};
+pub use server::{Server, postgres, reference, scratch_database};
 pub use session::{Session, connect, error_of};
 
 use std::net::SocketAddr;
@@ -49,7 +49,7 @@ pub enum Member {
 }
 
 const NODES_COUNT: usize = 2;
-/// Only binaries with the feature `failpoints` read it.
+/// Only binaries with debug assertions read it.
 const FAILPOINT: &str = "SERIATIM_FAILPOINT";
 const COORDINATORS_COUNT: usize = 3;
 /// Of one coordinator among several, which may have stopped.
@@ -383,13 +383,17 @@ pub fn node_name(index: usize) -> String {
     format!("dn{}", index + 1)
 }
 
-fn binary_path() -> String {
+pub fn binary_path() -> String {
     std::env::var("SERIATIM_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_seriatim").to_owned())
 }
 
-/// The binary, with nothing of the developer's environment that it would read.
 pub fn binary() -> Command {
-    let mut command = Command::new(binary_path());
+    command_of(&binary_path())
+}
+
+/// A binary of ours, with nothing of the developer's environment that it would read.
+pub fn command_of(program: &str) -> Command {
+    let mut command = Command::new(program);
     command.env_remove("SERIATIM_SUPERUSER_PASSWORD").env_remove(FAILPOINT);
     command
 }
@@ -454,4 +458,14 @@ pub fn free_addrs(count: usize) -> Vec<SocketAddr> {
 
 fn node_dir(dir: &Path, index: usize) -> PathBuf {
     dir.join(node_name(index))
+}
+
+/// The value of a variable without which a test cannot run. Such a test is ignored unless it is asked for.
+pub fn required(variable: &str) -> String {
+    std::env::var(variable).unwrap_or_else(|_| panic!("this test needs {variable}"))
+}
+
+/// Uses the shell's own `kill`, because a small system lacks the program. Returns whether there is such a process.
+pub fn send_signal(signal: &str, process: u32) -> bool {
+    Command::new("sh").args(["-c", &format!("kill {signal} {process}")]).status().unwrap().success()
 }

@@ -103,8 +103,8 @@ impl Process {
 
     /// As `kill` spells it.
     fn signal(&self, signal: &str) {
-        let id = self.child.id().to_string();
-        assert!(Command::new("kill").args([signal, &id]).status().unwrap().success(), "no process {id}");
+        let id = self.child.id();
+        assert!(super::send_signal(signal, id), "no process {id}");
     }
 
     /// SIGTERM; panics unless the process then ends with code 0.

@@ -16,6 +16,11 @@ pub fn reference() -> Option<Config> {
     Some(text.parse().expect("SERIATIM_REFERENCE is a connection string"))
 }
 
+/// As `reference`, for a test that cannot do without it.
+pub fn postgres() -> Config {
+    reference().expect("this test needs SERIATIM_REFERENCE, the connection string of a PostgreSQL 15 server")
+}
+
 impl Server {
     pub async fn start() -> Server {
         match reference() {

@@ -10,7 +10,7 @@ mod query;
 mod tables;
 mod write;
 
-use crate::cluster::{Cluster, Shape, connect, reference, scratch_database};
+use crate::cluster::{Cluster, Shape, connect, postgres, scratch_database};
 use crate::generated::laws::{difference, sorted};
 use crate::generated::place::{Mode, Place, Protocol, Refusal, Row, Way};
 use query::Queries;
@@ -48,11 +48,9 @@ struct World {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
 async fn random_statements_get_the_answers_of_postgres() {
-    let Some(config) = reference() else {
-        println!("skipped: needs a PostgreSQL 15 (SERIATIM_REFERENCE)");
-        return;
-    };
+    let config = postgres();
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     let first = number("SERIATIM_SEED").unwrap_or(1);
     let clusters = [Cluster::start(Shape::Embedded).await, Cluster::start(Shape::Processes).await];

@@ -8,7 +8,7 @@ mod nodes;
 mod one_call;
 mod sessions;
 
-use crate::cluster::{Cluster, Process, Shape, binary, reference, scratch_dir};
+use crate::cluster::{Cluster, Process, Shape, binary, scratch_dir};
 use crate::slt;
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch, StringArray};
 use arrow::datatypes::DataType;
@@ -295,10 +295,6 @@ const NOT_OVER_FLIGHT: [&str; 3] = ["output_settings", "session", "time_types"];
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_answer_as_over_the_other_wire() {
-    if reference().is_some() {
-        println!("skipped: SERIATIM_REFERENCE is set");
-        return;
-    }
     let mut failures = Vec::new();
     for script in slt::scripts() {
         if NOT_OVER_FLIGHT.contains(&slt::stem(&script).as_str()) {

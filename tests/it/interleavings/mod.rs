@@ -8,7 +8,7 @@ mod connection;
 mod runner;
 mod script;
 
-use crate::cluster::{Cluster, Machines, Shape, reference};
+use crate::cluster::{Cluster, Machines, Shape, postgres};
 use futures::StreamExt;
 use runner::Runner;
 use script::Script;
@@ -19,10 +19,6 @@ const SCRIPTS_AT_ONCE: usize = 3;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn interleavings_on_three_servers() {
-    if reference().is_some() {
-        println!("skipped: SERIATIM_REFERENCE is set");
-        return;
-    }
     let (machines, [leader, here, there]) = Machines::three(&["--trust"]).await;
     let servers = [here, there, leader].map(|machine| machines.config(machine));
     let failures = check(&Script::chosen(), &servers).await;
@@ -33,21 +29,15 @@ async fn interleavings_on_three_servers() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn interleavings_embedded() {
-    if reference().is_some() {
-        println!("skipped: SERIATIM_REFERENCE is set");
-        return;
-    }
     let cluster = Cluster::start(Shape::Embedded).await;
     report(&check(&Script::chosen(), &[cluster.config("postgres")]).await);
 }
 
 /// The expected results are PostgreSQL's own.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
 async fn interleavings_on_postgres() {
-    let Some(config) = reference() else {
-        println!("skipped: SERIATIM_REFERENCE names no PostgreSQL 15 server");
-        return;
-    };
+    let config = postgres();
     let scripts = Script::chosen().into_iter().filter(Script::is_for_postgres).collect::<Vec<_>>();
     let servers = [config];
     if std::env::var("SERIATIM_RECORD").is_ok_and(|value| value == "1") {

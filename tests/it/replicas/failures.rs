@@ -138,9 +138,10 @@ async fn the_replicas_of_a_node_that_stays_away_are_made_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
 async fn a_full_disk_stops_no_writer() {
     let dir = scratch_dir();
-    let Some(disk) = SmallDisk::mount(member_dir(dir.path(), Member::Node(0)), 32) else { return };
+    let disk = SmallDisk::mount(member_dir(dir.path(), Member::Node(0)), 32);
     let cluster = Cluster::start_in(dir, Shape::Processes, &BRISK).await;
     let session = cluster.connect().await;
     session.run("SELECT seriatim.set_default_replication_factor(2)").await;

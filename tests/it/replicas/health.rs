@@ -146,16 +146,14 @@ async fn writes_go_on_without_a_hung_disk_of_a_follower_or_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it makes network namespaces"]
 async fn a_leader_that_cannot_reach_the_data_ports_makes_way() {
     let machines = Machines::on_hosts(&["--insecure"]);
     let rule = |machines: &Machines, machine: usize, verb: &str| {
         let arguments = ["rule", verb, "ipproto", "tcp", "dport", "5435", "blackhole"];
         machines.host(machine).is_some_and(|host| host.command("ip").args(arguments).status().unwrap().success())
     };
-    if !(rule(&machines, 0, "add") && rule(&machines, 0, "delete")) {
-        println!("skipped: no network namespace with routing rules can be made here");
-        return;
-    }
+    assert!(rule(&machines, 0, "add") && rule(&machines, 0, "delete"), "the kernel has no routing rules");
     let machines = started(machines).await;
     let [leader, other, _] = roles(&machines).await;
     assert!(rule(&machines, leader, "add"));
@@ -197,9 +195,10 @@ async fn a_server_is_ready_and_the_next_may_stop_only_when_the_replicas_have_cau
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
 async fn a_server_with_a_full_disk_is_not_ready() {
     let mut machines = Machines::on_loopback(&[]);
-    let Some(disk) = SmallDisk::mount(machines.data_dir(0), 32) else { return };
+    let disk = SmallDisk::mount(machines.data_dir(0), 32);
     machines.start(0);
     disk.fill();
     machines.until_http(0, "/readyz", "not ready: the disk is full").await;

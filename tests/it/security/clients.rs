@@ -9,11 +9,8 @@ const TABLE: &str = "CREATE TABLE t (time timestamptz NOT NULL, device integer, 
     INSERT INTO t SELECT timestamptz '2024-01-01 00:00+00' + n * interval '1 minute', n % 100, n FROM generate_series(1, 200000) n;";
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: Python with psycopg, asyncpg and clients of Arrow Flight SQL"]
 async fn clients_encrypt_and_take_no_other_server() {
-    if std::env::var("SERIATIM_CLIENTS").as_deref() != Ok("1") {
-        println!("skipped: needs Python with psycopg, asyncpg and clients of Arrow Flight SQL (SERIATIM_CLIENTS=1)");
-        return;
-    }
     let mut secured = Secured::new();
     let sql = secured.start_all(&[]);
     secured.sql(sql, TABLE);

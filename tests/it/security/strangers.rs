@@ -13,11 +13,9 @@ const AT_ONCE: Duration = Duration::from_secs(5);
 
 /// A host of the same network that has no certificate.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it makes network namespaces"]
 async fn a_stranger_on_the_network_cannot_read_write_or_disturb() {
-    let Some(stranger) = Host::start() else {
-        println!("skipped: no network namespace can be made here");
-        return;
-    };
+    let stranger = Host::start().expect("a network namespace");
     let mut secured = Secured::new();
     let file = |name: &str| secured.path(&format!("certs/{name}.pem"));
     let (own, node) = (file("c"), file("n1"));

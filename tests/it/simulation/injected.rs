@@ -1,5 +1,5 @@
 //! Bugs that builds with failpoints can be told to have (`storage::failpoint::has_bug`), to prove that the simulation would find
-//! them. Each lives in a process of its own. It takes minutes, and runs where `SERIATIM_BUGS` is `all` or names one.
+//! them. Each lives in a process of its own. `SERIATIM_BUGS` can name some of them.
 
 use std::process::Command;
 
@@ -60,7 +60,7 @@ fn found(test: &str, bug: &str) -> Option<(u64, String)> {
 }
 
 fn all_are_found(test: &str, bugs: &[&str]) {
-    let Ok(wanted) = std::env::var("SERIATIM_BUGS") else { return println!("skipped: needs SERIATIM_BUGS=all") };
+    let wanted = std::env::var("SERIATIM_BUGS").unwrap_or_else(|_| "all".to_owned());
     let is_missed =
         |bug: &&&str| found(test, bug).inspect(|(life, why)| println!("{bug}: life {life}: {why}")).is_none();
     let missed = bugs
@@ -72,16 +72,19 @@ fn all_are_found(test: &str, bugs: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow: it runs the simulation again for each injected bug"]
 fn bugs_of_replicas_are_found() {
     all_are_found("simulation::replicas_agree_and_lose_nothing", &OF_REPLICAS);
 }
 
 #[test]
+#[ignore = "slow: it runs the simulation again for each injected bug"]
 fn bugs_of_aggregates_are_found() {
     all_are_found("simulation::aggregates_equal_their_rows", &OF_AGGREGATES);
 }
 
 #[test]
+#[ignore = "slow: it runs the simulation again for each injected bug"]
 fn bugs_of_hints_are_found() {
     all_are_found("simulation::hints_are_complete_or_not_used", &OF_HINTS);
 }

@@ -9,7 +9,7 @@
 //! leader, what was acknowledged is there in the end. And: within ten seconds after the last fault proposals are
 //! acknowledged again. `directories` has lives in which members return with old or empty directories.
 //!
-//! A seed that fails is run again with `SERIATIM_RAFT_SEED=n`, which prints its trace; `SERIATIM_RAFT_FIRST_SEED=n` tries
+//! A seed that fails is run again with `SERIATIM_RAFT_SEED=n`, which prints its trace; `SERIATIM_SEED=n` tries
 //! others than the first.
 
 pub mod app;

@@ -36,7 +36,7 @@ fn run(seed: u64, bugs: InjectedBugs, traced: bool) -> Result<World<Proposer>, S
 
 #[test]
 fn promises_hold_whatever_fails() {
-    let first = from_environment("SERIATIM_RAFT_FIRST_SEED").unwrap_or(0);
+    let first = from_environment("SERIATIM_SEED").unwrap_or(0);
     let (mut tally, mut simulated_ms) = (Tally::default(), 0);
     for seed in first..first + SEEDS {
         let world = run(seed, InjectedBugs::default(), false).unwrap_or_else(|broken| panic!("{broken}"));
@@ -48,18 +48,18 @@ fn promises_hold_whatever_fails() {
         println!("{:>9} {event:?}", tally.of(event));
     }
     let never = EVENTS.into_iter().filter(|event| tally.of(*event) == 0).collect::<Vec<_>>();
-    assert!(never.is_empty(), "never happened: {never:?}");
+    assert!(first > 0 || never.is_empty(), "never happened: {never:?}");
 }
 
 #[test]
 fn promises_hold_while_members_come_and_go() {
-    let first = CHANGING_FROM + from_environment("SERIATIM_RAFT_FIRST_SEED").unwrap_or(0);
+    let first = CHANGING_FROM + from_environment("SERIATIM_SEED").unwrap_or(0);
     let mut electorates = std::collections::BTreeSet::new();
     for seed in first..first + CHANGING_SEEDS {
         let world = run(seed, InjectedBugs::default(), false).unwrap_or_else(|broken| panic!("{broken}"));
         electorates.extend(world.app.electorates);
     }
-    assert_eq!(electorates.len(), 31, "every subset of the five has voted at some time");
+    assert!(first > CHANGING_FROM || electorates.len() == 31, "every subset of the five has voted at some time");
 }
 
 #[test]
@@ -109,10 +109,10 @@ fn every_injected_bug_is_found() {
     assert!(missed.is_empty(), "not found within {SEEDS_PER_BUG} seeds: {missed:?}");
 }
 
-/// Does nothing unless asked for a seed.
 #[test]
+#[ignore = "by hand: it prints the trace of SERIATIM_RAFT_SEED"]
 fn one_seed() {
-    let Some(seed) = from_environment("SERIATIM_RAFT_SEED") else { return };
+    let seed = from_environment("SERIATIM_RAFT_SEED").expect("this test needs SERIATIM_RAFT_SEED");
     let mut world = World::new(seed, InjectedBugs::default(), proposer(seed), true);
     let ended = catch_unwind(AssertUnwindSafe(|| world.live()));
     print!("{}", world.trace());

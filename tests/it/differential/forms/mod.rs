@@ -10,7 +10,7 @@ mod grammar;
 mod outcome;
 mod scripts;
 
-use crate::cluster::{Cluster, RawClient, Shape, connect, reference, scratch_database};
+use crate::cluster::{Cluster, RawClient, Shape, connect, postgres, scratch_database};
 use crate::generated::place::{Refusal, Row};
 use grammar::{Dice, Grammar, first_column, with_columns, with_parameters};
 use outcome::{Outcome, ask, is_extension, is_other_bad_value, mismatch};
@@ -27,11 +27,9 @@ const SERIES_ROWS: usize = 14;
 const ZONES: [&str; 4] = ["UTC", "Europe/Warsaw", "America/New_York", "Asia/Tokyo"];
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
 async fn every_form_gets_the_answers_of_postgres() {
-    let Some(config) = reference() else {
-        println!("skipped: needs a PostgreSQL 15 (SERIATIM_REFERENCE)");
-        return;
-    };
+    let config = postgres();
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     let (first, rounds) = (number("SERIATIM_SEED").unwrap_or(1), number("SERIATIM_ROUNDS").unwrap_or(ROUNDS));
     let [Host::Tcp(host)] = config.get_hosts() else { panic!("SERIATIM_REFERENCE names one host, by TCP") };
