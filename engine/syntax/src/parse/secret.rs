@@ -78,11 +78,14 @@ fn hidden(text: &str, depth: usize) -> Option<String> {
     let tokens = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF));
     let tokens = tokens.collect::<Vec<_>>();
     let (mut shown, mut copied) = (String::with_capacity(text.len()), 0);
-    let mut lists = OpenLists::default();
+    let (mut lists, mut is_building) = (OpenLists::default(), false);
     for (at, token) in tokens.iter().enumerate() {
         lists.advance(&token.token, &tokens[..at]);
+        is_building &= token.token != Token::SemiColon;
         let Some(literal) = literal(&token.token) else { continue };
-        let mask = match lists.is_in_password() || is_password(&tokens[..at]) {
+        let is_secret = is_building || lists.is_in_password() || is_password(&tokens[..at]);
+        is_building |= awaits_password(literal, tokens.get(at + 1).map(|next| &next.token));
+        let mask = match is_secret {
             true => MASK.to_owned(),
             false => match hidden(literal, depth - 1) {
                 Some(inner) => format!("'{}'", inner.replace('\'', "''")),
@@ -99,9 +102,16 @@ fn hidden(text: &str, depth: usize) -> Option<String> {
 
 fn literal(token: &Token) -> Option<&str> {
     match token {
-        Token::SingleQuotedString(text) | Token::NationalStringLiteral(text) => Some(text),
+        Token::SingleQuotedString(text) | Token::NationalStringLiteral(text) | Token::Number(text, _) => Some(text),
         _ => None,
     }
+}
+
+/// Whether a literal is a piece of a statement into which `format` or `||` is about to put a password.
+fn awaits_password(literal: &str, next: Option<&Token>) -> bool {
+    let literal = literal.to_ascii_lowercase();
+    let mut rests = literal.split("password ").skip(1).map(|rest| rest.trim_start_matches([' ', '\'']));
+    rests.any(|rest| rest.starts_with('%') || (rest.is_empty() && next == Some(&Token::StringConcat)))
 }
 
 /// Whether the tokens before a literal announce a password.
@@ -156,6 +166,15 @@ mod tests {
                 "SELECT add_data_node('d', lower('h'), 'db', 1, true, true, '********'), 'y'",
             ),
             ("SELECT $$ALTER ROLE a PASSWORD 'x' VALID UNTIL '$$ || t", "SELECT '********' || t"),
+            ("SELECT f(password => 1234::text, n => 5)", "SELECT f(password => '********'::text, n => 5)"),
+            (
+                "EXECUTE format('ALTER ROLE a PASSWORD %L', 'x'); SELECT 1",
+                "EXECUTE format('ALTER ROLE a PASSWORD %L', '********'); SELECT 1",
+            ),
+            (
+                "EXECUTE 'ALTER ROLE a PASSWORD ' || quote_literal('x')",
+                "EXECUTE 'ALTER ROLE a PASSWORD ' || quote_literal('********')",
+            ),
             ("ALTER ROLE é PASSWORD 'é' VALID UNTIL 'é'", "ALTER ROLE é PASSWORD '********' VALID UNTIL 'é'"),
         ] {
             assert_eq!(without_passwords(text), shown);
