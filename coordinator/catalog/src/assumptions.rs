@@ -8,6 +8,7 @@ use super::claims::{Aspect, Claims, Subject};
 use super::dependents::Object;
 use super::domains::DomainDef;
 use super::errors;
+use super::expressions::expressions_mut;
 use super::functions::FunctionDef;
 use super::grants::Grants;
 use super::jobs::Job;
@@ -96,8 +97,10 @@ impl CatalogState {
     /// What a commit must pass, in addition to `apply_commit`, before it is logged.
     ///
     /// # Errors
-    /// `40001` if an assumption does not hold, or if a chunk that is garbage would be listed again.
+    /// `40001` if an assumption does not hold, or if a chunk that is garbage would be listed again. `42501` if a routine
+    /// would take a name that another role's job calls.
     pub fn check_new_commit(&self, changes: &[CatalogChange]) -> Result<()> {
+        self.check_job_routines(changes)?;
         let adds_chunk = |change: &CatalogChange| matches!(change, CatalogChange::AddChunk(_));
         // Other changes can make garbage. The commits of ingest have none, and need no copy of the catalog.
         let mut trial = (changes.iter().any(adds_chunk) && !changes.iter().all(adds_chunk)).then(|| self.clone());
@@ -172,7 +175,7 @@ impl CatalogState {
     fn definition(&self, subject: &Subject) -> Option<Fact> {
         Some(match subject {
             Subject::Relation(id) => match self.relation_by_id(*id)? {
-                Relation::Table(table) => Fact::Table(Box::new(own_parts(table))),
+                Relation::Table(table) => Fact::Table(Box::new(own_parts(self, table))),
                 Relation::View(view) => Fact::View(Arc::clone(view)),
                 Relation::Sequence(sequence) => {
                     let position = SequencePosition { last: 0, is_called: false };
@@ -227,13 +230,21 @@ impl CatalogState {
 }
 
 /// The table without what follows from changes of other objects: its schema, its tree, its types, other tables and nodes.
-fn own_parts(table: &TableDef) -> TableDef {
+fn own_parts(catalog: &CatalogState, table: &TableDef) -> TableDef {
     let mut own = table.clone();
     own.schema.clear();
     own.referenced_by.clear();
     (own.comment, own.partition) = (None, Default::default());
     for column in &mut own.columns {
         (column.comment, column.ty) = (None, by_oid(&column.ty));
+    }
+    for (_, stored) in expressions_mut(&mut own) {
+        for def in stored.dependencies().types.clone().iter().filter_map(|oid| catalog.enums.get(oid)) {
+            // One that cannot be rewritten is compared as it is.
+            if let Ok(bare) = stored.with_type(&unnamed(&def.ty), None) {
+                *stored = bare;
+            }
+        }
     }
     if let Some(hypertable) = &mut own.hypertable {
         hypertable.data_nodes.clear();
@@ -247,7 +258,11 @@ fn own_parts(table: &TableDef) -> TableDef {
 fn by_oid(ty: &PgType) -> PgType {
     let mut bare = ty.clone();
     if let Some(own) = ty.innermost().0.as_user_type() {
-        replace_type(&mut bare, &UserType { name: String::new(), labels: Vec::new(), ..own.clone() });
+        replace_type(&mut bare, &unnamed(own));
     }
     bare
+}
+
+fn unnamed(ty: &UserType) -> UserType {
+    UserType { name: String::new(), labels: Vec::new(), ..ty.clone() }
 }

@@ -1,11 +1,13 @@
 //! The definitions of one catalog with the rights of a later one, for a transaction that keeps its snapshot. Rights are roles,
 //! owners, grants and policies.
 //!
-//! What has been dropped since keeps the rights that it had, for the roles that still exist.
+//! What has been dropped since keeps the rights that it had, for the roles that still exist. A view or a function with a new owner
+//! also gets its later definition, because the former owner's code must not run with the new owner's rights.
 
 use super::grants::Grants;
 use super::objects::{Database, Grantee};
 use super::state::CatalogState;
+use crate::{FunctionDef, ViewDef};
 use definitions::TableDef;
 use proto::TableId;
 use std::collections::BTreeMap;
@@ -42,7 +44,10 @@ impl CatalogState {
             Some(table)
         });
         revise(&mut merged.views, &later.views, |view, now| {
-            let mut view = view.clone();
+            let mut view = match now.filter(|now| now.owner != view.owner) {
+                Some(now) => ViewDef { schema: view.schema.clone(), name: view.name.clone(), ..now.clone() },
+                None => view.clone(),
+            };
             view.owner = owner(&view.owner, now.map(|now| &now.owner));
             if let Some(now) = now {
                 (view.is_barrier, view.is_invoker) = (now.is_barrier, now.is_invoker);
@@ -55,7 +60,12 @@ impl CatalogState {
             Some(sequence)
         });
         revise(&mut merged.functions, &later.functions, |function, now| {
-            let mut function = function.clone();
+            let mut function = match now.filter(|now| now.owner != function.owner) {
+                Some(now) => {
+                    FunctionDef { schema: function.schema.clone(), name: function.name.clone(), ..now.clone() }
+                }
+                None => function.clone(),
+            };
             function.owner = owner(&function.owner, now.map(|now| &now.owner));
             function.grants = now.map_or_else(|| self.still_held(&function.grants, later), |now| now.grants.clone());
             function.is_definer &= now.is_none_or(|now| now.is_definer);

@@ -32,6 +32,7 @@ mod extract;
 mod functions;
 mod grants;
 mod hints;
+mod job_routines;
 mod jobs;
 mod later_rights;
 mod loss;
