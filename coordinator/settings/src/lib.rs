@@ -35,6 +35,9 @@ use service::Severity;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
+/// Of all that a session has set itself.
+const OWN_BYTES_MAX: usize = 16 << 20;
+
 /// One setting as `pg_settings` has it: values without their unit.
 pub struct Shown {
     pub name: String,
@@ -128,14 +131,27 @@ impl Variables {
     }
 
     /// # Errors
-    /// Unknown name, a value outside the setting's domain, or a setting that only the server's start can set.
+    /// Unknown name, a value outside the setting's domain, or a setting that only the server's start can set. `54000` if the
+    /// session's settings would be too large.
     pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
         let (key, value) = checked(name, value, self)?;
+        self.check_room(&key, &value)?;
         if definition(&key).is_none() {
             self.0.defined.lock().insert(key.clone());
         }
         self.change().values.insert(key, value);
         Ok(())
+    }
+
+    fn check_room(&self, key: &str, value: &str) -> Result<()> {
+        let names_bytes = self.0.defined.lock().iter().map(String::len).sum::<usize>();
+        let others_bytes =
+            self.0.values.iter().filter(|(other, _)| *other != key).map(|(_, value)| value.len()).sum::<usize>();
+        if names_bytes + others_bytes + key.len() + value.len() <= OWN_BYTES_MAX {
+            return Ok(());
+        }
+        let text = format!("the settings of a session cannot exceed {} MiB", OWN_BYTES_MAX >> 20);
+        Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text).hint("Keep large values in a temporary table."))
     }
 
     /// From before the session's first statement: of its role, its database, or the client's start-up packet. RESET goes

@@ -67,6 +67,7 @@ pub mod json_build;
 pub mod json_edit;
 pub mod json_path;
 pub mod json_rows;
+pub mod like_pattern;
 mod limited_time;
 pub mod literal;
 mod math;

@@ -132,6 +132,9 @@ fn test_pairs(operator: &str, left: &ArrayRef, right: &ArrayRef) -> Result<Boole
             ));
         }
     };
+    if operator.contains("~~") {
+        super::like_pattern::check(right, operator.ends_with('*'))?;
+    }
     Ok(kernel(left, right)?)
 }
 

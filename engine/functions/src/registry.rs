@@ -82,6 +82,7 @@ impl Registry {
             clock::functions(),
             column_type::functions(),
             super::crypto::functions(),
+            super::like_pattern::functions(),
             date_arithmetic::functions(),
             date_makers::functions(),
             date_parts::functions(),

@@ -49,8 +49,11 @@ impl Automaton {
         let (literals_count, wide_count) = (count(r"\x{"), count(r"\p") + count(r"\P") + count(r"\w"));
         let signs_count = source.bytes().filter(|byte| br"\.|([^$*+?{".contains(byte)).count();
         // Where case is ignored, a literal becomes a class, and a range gets the other case of all its letters.
-        let (literal_bytes, folded_count) =
-            if ignores_case || source.contains('i') { (ELEMENT_BYTES, count(r"-\x{")) } else { (LITERAL_BYTES, 0) };
+        let (literal_bytes, folded_count) = if ignores_case || source.contains('i') {
+            (ELEMENT_BYTES, wide_ranges_count(source))
+        } else {
+            (LITERAL_BYTES, 0)
+        };
         let trees_bytes = literals_count * literal_bytes
             + (signs_count - 2 * literals_count) * ELEMENT_BYTES
             + (wide_count + folded_count) * WIDE_CLASS_BYTES;
@@ -92,6 +95,12 @@ impl Automaton {
     pub fn is_small(&self) -> bool {
         self.bytes_max <= SMALL_BYTES_MAX
     }
+}
+
+/// The ranges of characters that end beyond Latin-1.
+fn wide_ranges_count(source: &str) -> usize {
+    let ends = source.split(r"-\x{").skip(1).filter_map(|rest| rest.split('}').next());
+    ends.filter(|end| u8::from_str_radix(end, 16).is_err()).count()
 }
 
 impl Deref for Automaton {

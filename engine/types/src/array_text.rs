@@ -1,6 +1,7 @@
 //! The text of arrays: `{1,2,NULL,"a b"}`, `{{1,2},{3,4}}`. Explicit bounds, as in `[1:2]={1,2}`, must begin with 1.
 
 use super::plain::{is_space, trim};
+use proto::budget::{ARRAYS, Charge};
 use proto::{Error, Result, SqlState};
 
 /// One element: its text without quotes and escapes, or NULL.
@@ -8,6 +9,33 @@ pub type Element = Option<String>;
 
 /// As in PostgreSQL.
 pub const DIMENSIONS_MAX: usize = 6;
+
+/// What an element takes beside its text while its array is read.
+const ELEMENT_BYTES: usize = 40;
+/// The elements of a shorter array are not counted.
+const UNCOUNTED_BYTES_MAX: usize = 64 << 10;
+
+/// Counts the memory for the elements of an array whose text or binary form has this size.
+///
+/// # Errors
+/// Those of [`ARRAYS`].
+pub(super) fn charge_elements(bytes: usize, count: impl FnOnce() -> usize) -> Result<Charge> {
+    ARRAYS.charge(if bytes > UNCOUNTED_BYTES_MAX { count().min(bytes) * ELEMENT_BYTES } else { 0 })
+}
+
+/// How many elements a well-formed literal has at most.
+fn elements_count(text: &str) -> usize {
+    let (mut bytes, mut is_quoted, mut count) = (text.bytes(), false, 1);
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_quoted = !is_quoted,
+            b',' if !is_quoted => count += 1,
+            _ => {}
+        }
+    }
+    count
+}
 
 /// The elements of an array of one dimension.
 ///
@@ -47,6 +75,7 @@ pub(super) fn split_nested(text: &str) -> Result<(Vec<usize>, Vec<Element>)> {
         }
         return Ok((lengths, elements));
     }
+    let _memory = charge_elements(body.len(), || elements_count(body))?;
     let mut reader = Reader { rest: body, lengths: vec![None; dimensions_of(body)], elements: Vec::new() };
     match reader.lengths.len() {
         0 => return Err(malformed("Array value must start with \"{\" or dimension information.")),

@@ -5,7 +5,7 @@
 
 mod pool;
 
-pub use pool::{Charge, PATTERNS, Pool, READS, WRITES};
+pub use pool::{ARRAYS, Charge, PATTERNS, Pool, READS, WRITES};
 
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};

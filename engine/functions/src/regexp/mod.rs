@@ -2,6 +2,7 @@
 
 mod list;
 
+use super::like_pattern::SHORT_PATTERN_BYTES_MAX;
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
@@ -175,7 +176,7 @@ fn as_like(args: &[Expr], case_insensitive: bool) -> Result<Option<Expr>> {
         Some(body) => (true, body),
         None => (false, body),
     };
-    if body.is_empty() || body.contains(|c: char| "\\^$.[]()|*+?{}".contains(c)) {
+    if !(1..=SHORT_PATTERN_BYTES_MAX).contains(&body.len()) || body.contains(|c: char| "\\^$.[]()|*+?{}".contains(c)) {
         return Ok(None);
     }
     let any = |is_anchored: bool| if is_anchored { "" } else { "%" };

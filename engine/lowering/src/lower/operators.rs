@@ -10,6 +10,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::{Expr, Like};
 use functions::arrays::{FLATTEN, innermost};
+use functions::like_pattern::SHORT_PATTERN_BYTES_MAX;
 use functions::nested_keys::ELEMENT_KEYS;
 use functions::raise;
 use functions::row_text::described;
@@ -40,8 +41,10 @@ pub(super) fn operator(call: &tree::Call, args: Vec<Value>, ty: &PgType, context
         "array_concat" => array_calls::concatenated(vec![left.value, right.value], ty, context)?,
         "array_contains" | "array_overlaps" => Value::call(function, vec![elements(left)?, elements(right)?])?,
         "like" if *left.ty != PgType::Bytea => {
-            let (text, pattern) = (Box::new(padded(left)?.untagged()), Box::new(right.value.expr));
-            let like = Like::new(symbol.starts_with('!'), text, pattern, None, symbol.ends_with('*'));
+            let ignores_case = symbol.ends_with('*');
+            let (text, pattern) =
+                (Box::new(padded(left)?.untagged()), Box::new(like_pattern(right.value, ignores_case)?));
+            let like = Like::new(symbol.starts_with('!'), text, pattern, None, ignores_case);
             return Ok(Value::condition(Expr::Like(like)));
         }
         "like" => Value::call("bytea_like", vec![left.value, right.value])?,
@@ -55,6 +58,15 @@ pub(super) fn operator(call: &tree::Call, args: Vec<Value>, ty: &PgType, context
         _ => registered(function, vec![left.value, right.value], ty, context)?,
     };
     Ok(if symbol.starts_with('!') { Value::condition(!value.expr) } else { value })
+}
+
+/// A pattern that may be long is checked before it is compiled.
+fn like_pattern(pattern: Value, ignores_case: bool) -> Result<Expr> {
+    let constant = pattern.expr.as_literal().and_then(|value| value.try_as_str()?);
+    if constant.is_some_and(|text| text.len() <= SHORT_PATTERN_BYTES_MAX) {
+        return Ok(pattern.expr);
+    }
+    Ok(Value::call(if ignores_case { "ilike_pattern" } else { "like_pattern" }, vec![pattern])?.expr)
 }
 
 /// Whether the function takes the right operand first.

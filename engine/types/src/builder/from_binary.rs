@@ -1,6 +1,6 @@
 //! PostgreSQL's binary form of values, as `typreceive` reads it; the inverse of `types::binary`.
 
-use super::super::array_text::DIMENSIONS_MAX;
+use super::super::array_text::{DIMENSIONS_MAX, charge_elements};
 use super::super::calendar::{DATE_MAX, DATE_MIN, PG_EPOCH_DAYS, PG_EPOCH_US, TIMESTAMP_MIN, US_PER_DAY};
 use super::{
     ColumnBuilder, ListBuilder, Numeric, PgType, Values, append_string, arrow_interval, decimal_from_binary,
@@ -96,6 +96,7 @@ fn append_array(list: &mut ListBuilder, bytes: &[u8]) -> Result<()> {
         let _lower_bound = take_i32(&mut rest)?;
     }
     let count = lengths.iter().copied().reduce(usize::saturating_mul).unwrap_or(0);
+    let _memory = charge_elements(bytes.len(), || count)?;
     for _ in 0..count {
         let length = take_i32(&mut rest)?;
         elements.push(match usize::try_from(length) {
