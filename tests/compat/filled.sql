@@ -224,6 +224,12 @@ CREATE VIEW opening_pairs WITH (security_invoker) AS WITH w (id) AS MATERIALIZED
 CREATE TYPE hours AS RANGE (SUBTYPE = time);
 CREATE TABLE opening_hours (open hours DEFAULT hours('6:00', '14:00', '[]'));
 INSERT INTO opening_hours DEFAULT VALUES;
+-- > SELECT id FROM restarted ORDER BY id
+CREATE TABLE restarted (id serial);
+BEGIN;
+ALTER SEQUENCE restarted_id_seq RESTART 70;
+INSERT INTO restarted VALUES (DEFAULT), (DEFAULT);
+COMMIT;
 -- > SELECT proc_name, config FROM timescaledb_information.jobs WHERE proc_name = 'policy_backup'
 -- > SELECT rolconfig FROM pg_roles WHERE rolname = 'limited'
 -- > SELECT n, pg_get_function_arguments('first_of'::regproc) FROM first_above_zero

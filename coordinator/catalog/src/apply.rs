@@ -14,6 +14,9 @@ use definitions::Replica;
 use proto::{CommitSeq, Error, NodeName, ReplicaId, Result, SqlState, TableId};
 use std::sync::Arc;
 
+/// A server that starts checks its password against each of them.
+const CONFIGURED_VERIFIERS_MAX: usize = 8;
+
 impl CatalogState {
     /// All changes of one commit, or none.
     pub fn apply_commit(&mut self, seq: CommitSeq, changes: &[CatalogChange]) -> Result<()> {
@@ -352,7 +355,10 @@ impl CatalogState {
         set(&mut role.replication, alteration.replication);
         role.connection_limit = alteration.connection_limit.unwrap_or(role.connection_limit);
         role.valid_until_us = alteration.valid_until_us.unwrap_or(role.valid_until_us);
-        role.configured_verifier = alteration.configured_verifier.clone().or(role.configured_verifier.take());
+        if let Some(verifier) = &alteration.configured_verifier {
+            role.configured_verifiers.insert(0, verifier.clone());
+            role.configured_verifiers.truncate(CONFIGURED_VERIFIERS_MAX);
+        }
         if let Some(verifier) = &alteration.verifier {
             role.verifier.clone_from(verifier);
         }

@@ -83,9 +83,10 @@ pub struct Role {
     pub name: String,
     /// SCRAM-SHA-256 verifier text, never a password.
     pub verifier: Option<String>,
-    /// Of `postgres`: the verifier of the last password that a server was started with. `ALTER ROLE` leaves it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub configured_verifier: Option<String>,
+    /// Of `postgres`: the verifiers of the last few passwords that servers were started with, the newest first. `ALTER ROLE` leaves
+    /// them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub configured_verifiers: Vec<String>,
     pub login: bool,
     pub superuser: bool,
     pub create_db: bool,
@@ -119,7 +120,7 @@ impl Role {
             oid,
             name: name.to_owned(),
             verifier: None,
-            configured_verifier: None,
+            configured_verifiers: Vec::new(),
             login: false,
             superuser: false,
             create_db: false,

@@ -122,7 +122,7 @@ impl CatalogState {
         // Who restores must be able to come in again.
         if let (Ok(here), Ok(there)) = (self.role("postgres"), backup.edit_role("postgres")) {
             there.verifier.clone_from(&here.verifier);
-            there.configured_verifier.clone_from(&here.configured_verifier);
+            there.configured_verifiers.clone_from(&here.configured_verifiers);
         }
         Ok(backup)
     }

@@ -73,7 +73,7 @@ impl SqlServer {
     }
 
     /// Once, under the first lease of the process. Role `postgres` gets the `password` if this server leads, or if no server was
-    /// last started with it. So a server that returns to a running cluster does not undo an `ALTER ROLE`.
+    /// started with it before. So a server that returns to a running cluster undoes neither an `ALTER ROLE` nor a rotation.
     ///
     /// # Errors
     /// `28P01` on a leader without `trust`, when the role would be left without any password; those of the commit.
@@ -93,7 +93,7 @@ impl SqlServer {
         let matches =
             |verifier: Option<&str>| verifier.and_then(Verifier::parse).is_some_and(|it| it.matches(password));
         let is_current = matches(superuser.verifier.as_deref());
-        if (is_current || !leads) && matches(superuser.configured_verifier.as_deref()) {
+        if (is_current || !leads) && superuser.configured_verifiers.iter().any(|known| matches(Some(known))) {
             return Ok(());
         }
         // A new salt would end the tokens of clients.

@@ -39,6 +39,11 @@ async fn a_changed_password_outlives_a_failover_and_the_return_of_a_server() {
     password_of(&machines, other).await;
     machines.start_with(leader, &[("SERIATIM_SUPERUSER_PASSWORD", "configured anew")]);
     assert_eq!(password_of(&machines, leader).await, "configured anew");
+
+    machines.take(leader).kill();
+    password_of(&machines, other).await;
+    machines.start(leader);
+    assert_eq!(password_of(&machines, leader).await, "configured anew");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
