@@ -182,6 +182,8 @@ pub struct Error {
     pub names_node: bool,
 }
 
+const RESULT_CHANGED: &str = "cached plan must not change result type";
+
 impl Error {
     pub fn new(code: SqlState, message: impl Into<String>) -> Error {
         Error {
@@ -197,6 +199,15 @@ impl Error {
             place: None,
             names_node: false,
         }
+    }
+
+    /// The columns of a prepared statement are no longer those that it was prepared with.
+    pub fn result_changed() -> Error {
+        Error::new(SqlState::FEATURE_NOT_SUPPORTED, RESULT_CHANGED).hint("Prepare the statement again.")
+    }
+
+    pub fn is_result_changed(&self) -> bool {
+        self.code == SqlState::FEATURE_NOT_SUPPORTED && self.message == RESULT_CHANGED
     }
 
     pub fn unsupported(what: impl fmt::Display) -> Error {

@@ -124,3 +124,20 @@ async fn two_drops_that_cascade_to_one_view_both_succeed() {
     a.run("COMMIT").await;
     assert_eq!(waiting.await.unwrap().1, "");
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_unnamed_statement_that_waits_for_a_new_column_succeeds() {
+    let server = Server::start().await;
+    let (a, b) = (server.connect().await, server.connect().await);
+    a.run("CREATE TABLE t (id integer, n integer)").await;
+    a.run("BEGIN; ALTER TABLE t ADD added integer").await;
+    let commit = async {
+        while a.number("SELECT count(*) FROM pg_locks WHERE NOT granted").await == 0 {}
+        a.run("COMMIT").await;
+    };
+    let insert = "INSERT INTO t (id, n) VALUES ($1, 2) RETURNING *, 3 AS last";
+    let (rows, ()) = tokio::join!(b.client.query_typed(insert, &[(&1_i32, tokio_postgres::types::Type::INT4)]), commit);
+    let row = rows.unwrap().remove(0);
+    assert_eq!(["id", "n", "last"].map(|name| row.get::<_, i32>(name)), [1, 2, 3]);
+    assert_eq!(a.number("SELECT count(*) FROM t").await, 1);
+}

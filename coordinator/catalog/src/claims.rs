@@ -212,7 +212,6 @@ impl Claims {
             }
             C::RenameColumn { table, .. }
             | C::DropForeignKey { table, .. }
-            | C::DropIndex { table, .. }
             | C::DropCheck { table, .. }
             | C::DropTrigger { table, .. }
             | C::DropPolicy { table, .. }
@@ -269,6 +268,7 @@ impl Claims {
             | C::SetFurtherDimension { table, .. }
             | C::SetCompression { table, .. }
             | C::SetIntegerNow { table, .. }
+            | C::DropIndex { table, .. }
             | C::ForgetDefaultIndexes(table) => self.claim(Relation(*table), Amend, &[Definition]),
             C::SetDataNodes { table, .. }
             | C::SetPartitions { table, .. }

@@ -17,7 +17,9 @@ use sqlparser::ast::{
     AlterTableOperation, ColumnDef, CreateIndex, CreateTable, ForeignKeyConstraint, ObjectName, ObjectType, Statement,
     TableConstraint,
 };
-use syntax::parse::{Command, PartitionCommand, RelationKind, SequenceChange, SequenceCommand, object_name};
+use syntax::parse::{
+    Command, PartitionCommand, RelationKind, SequenceChange, SequenceCommand, TableAction, object_name,
+};
 
 type Name = (Option<String>, String);
 
@@ -55,7 +57,9 @@ impl Locks {
                 vec![(Target::Index(parent.clone()), ShareRowExclusive)]
             }
             Command::Partition(PartitionCommand::IndexOnly(create)) => of_index(create),
-            Command::TableOptions { table, .. } | Command::ColumnStorage { table, .. } => {
+            Command::TableOptions { table, .. }
+            | Command::ColumnStorage { table, .. }
+            | Command::TableAction { table, action: TableAction::OfFiles { .. }, .. } => {
                 relation(table, ShareUpdateExclusive)
             }
             Command::TableAction { table: name, .. }
@@ -65,7 +69,7 @@ impl Locks {
             | Command::AggregateOptions { view: name, .. }
             | Command::AlterView { name, .. } => relation(name, AccessExclusive),
             Command::AlterRelation { kind, name, .. } => match kind {
-                RelationKind::Index => vec![(Target::Index(name.clone()), AccessExclusive)],
+                RelationKind::Index => vec![(Target::Index(name.clone()), ShareUpdateExclusive)],
                 RelationKind::Type | RelationKind::Domain => vec![(Target::Type(name.clone()), AccessExclusive)],
                 RelationKind::Table | RelationKind::View | RelationKind::MaterializedView => {
                     relation(name, AccessExclusive)
@@ -150,6 +154,9 @@ fn of_statement(statement: &Statement) -> Option<Vec<(Target, Mode)>> {
         Statement::CreateView(create) if create.or_replace => relation(&create.name, AccessExclusive),
         Statement::AlterType(alter) => vec![(Target::Type(object_name(&alter.name)), AccessExclusive)],
         Statement::DropDomain(drop) => vec![(Target::Type(object_name(&drop.name)), AccessExclusive)],
+        Statement::Drop { object_type: ObjectType::Index, names, purge: syntax::marks::CONCURRENTLY, .. } => {
+            names.iter().map(|name| (Target::Index(object_name(name)), Mode::ShareUpdateExclusive)).collect()
+        }
         Statement::Drop { object_type, names, .. } => {
             let target: fn(Name) -> Target = match object_type {
                 ObjectType::Table | ObjectType::View | ObjectType::MaterializedView | ObjectType::Sequence => {

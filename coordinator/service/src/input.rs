@@ -91,6 +91,10 @@ impl PointTables for Checked {
         })
     }
 
+    fn begin_adding_columns(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.0.points()?.begin_adding_columns().await })
+    }
+
     fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>> {
         Box::pin(async move {
             check_text(&target.table)?;

@@ -22,6 +22,10 @@ pub trait PointTables: Send {
     /// `42501` if the table exists, and the role does not trust its owner.
     fn check_owner<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<()>>;
 
+    /// Comes before an `ALTER TABLE` of our own that only adds nullable columns. It then waits for other DDL, but not for writers
+    /// or a dump, so that one new field cannot stop all agents.
+    fn begin_adding_columns(&mut self) -> BoxFuture<'_, Result<()>>;
+
     /// As `SqlSession::ingest`. Where the table and the role's privileges allow it, a row replaces the stored row with its key,
     /// and keeps the stored value wherever it has none.
     ///

@@ -3,6 +3,7 @@
 
 use super::effects::{Effects, Mark};
 use cluster::txn;
+use cluster::txn::locks::{Mode, Wanted};
 use pgcatalog::privileges::HiddenKeys;
 use proto::{Error, Result, SqlState};
 use settings::Variables;
@@ -85,6 +86,10 @@ pub struct Block {
     /// Whether rows of a table were read or written. Above READ COMMITTED, the snapshot must not change from then on.
     pub has_read_rows: bool,
     pub effects: Effects,
+    /// The advisory locks that it has taken for the session. They outlast a rollback, but not a run that is repeated.
+    pub advisory_locks: Vec<Wanted>,
+    /// The strongest lock that its DDL takes, if that is known to leave the rows of concurrent writers valid.
+    pub ddl_mode_max: Option<Mode>,
     /// The statement time of the transaction: its `now()`.
     pub now_us: i64,
     /// Of the tables that the transaction writes to.
@@ -181,6 +186,11 @@ impl Block {
 
     pub fn reads_committed(&self) -> bool {
         self.characteristics.isolation == Isolation::ReadCommitted
+    }
+
+    /// Whether the setting has another value than when the transaction began.
+    pub fn has_set(&self, name: &str, variables: &Variables) -> bool {
+        self.before.as_ref().is_some_and(|before| before.own(name) != variables.own(name))
     }
 
     pub fn has_savepoints(&self) -> bool {

@@ -78,6 +78,7 @@ impl Context for Session {
             let (term, owner, limit) = (self.transaction_term().await, self.lock_owner(), self.lock_timeout());
             let table = Arc::clone(self.cluster.locks());
             for &(key, mode) in locks {
+                let mode = self.block.ddl_mode_max.map_or(mode, |max| mode.min(max));
                 table.acquire(Wanted { owner, object: Object::Table(key), mode, term }, limit).await?;
             }
             Ok(())

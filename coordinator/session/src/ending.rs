@@ -55,8 +55,12 @@ impl Session {
             _ => self.subscription.forget(),
         }
         let has_failed = self.block.state == State::Failed;
+        // An attempt may give up before its first write, or find that its work is done.
+        let was_attempt = self.variables.has_idempotency_key()
+            && self.block.has_read_rows
+            && (matches!(ending, Ending::Rollback) || self.block.has_set(IDEMPOTENCY_KEY, &self.variables));
         self.block.end(*ended.as_ref().unwrap_or(&Ending::Rollback), &mut self.variables);
-        if has_failed || (wrote && ended.is_ok()) {
+        if has_failed || was_attempt || (wrote && ended.is_ok()) {
             self.use_up_key();
         }
         ended.map(|_| ())

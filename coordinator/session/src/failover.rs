@@ -143,6 +143,14 @@ impl Session {
         self.presence.pin_to(holds.then_some(&*self.cluster));
     }
 
+    /// Returns whether the session had it.
+    pub(super) fn release_advisory_lock(&mut self, lock: &Wanted) -> bool {
+        let was_held = self.cluster.locks().release(lock.owner, &lock.object, lock.mode, lock.term);
+        self.failover.advisory_locks_count = self.failover.advisory_locks_count.saturating_sub(was_held.into());
+        self.update_pin();
+        was_held
+    }
+
     /// On return they are free for the sessions of every server.
     pub(super) async fn release_advisory_locks(&mut self) {
         self.cluster.locks().release_session(self.lock_owner());

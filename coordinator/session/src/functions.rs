@@ -113,24 +113,27 @@ async fn advisory_lock(session: &mut Session, args: &Arguments) -> Result<Row> {
     let object = Object::Advisory { database: session.database.clone(), key };
     let mode = if name.ends_with("_shared") { Mode::Share } else { Mode::Exclusive };
     let term = if name.contains("_xact_") { session.transaction_term().await } else { Term::Session };
+    let wanted = Wanted { owner, object, mode, term };
     if name.starts_with("pg_advisory_unlock") {
-        let was_held = locks.release(owner, &object, mode, term);
+        let taken = &mut session.block.advisory_locks;
+        if let Some(at) = taken.iter().rposition(|held| held.object == wanted.object && held.mode == mode) {
+            taken.remove(at);
+        }
+        let was_held = session.release_advisory_lock(&wanted);
         if !was_held {
             let text = format!("you don't own a lock of type {}", mode.name());
             session.notice(Notice::warning(SqlState::new("01000"), text));
         }
-        session.failover.advisory_locks_count = session.failover.advisory_locks_count.saturating_sub(was_held.into());
-        session.update_pin();
         return Ok(vec![Value::Bool(was_held)]);
     }
-    let wanted = Wanted { owner, object, mode, term };
     let tries = name.starts_with("pg_try");
     let is_held = match tries {
         true => locks.try_acquire(&wanted)?,
-        false => locks.acquire(wanted, session.lock_timeout()).await.map(|()| true)?,
+        false => locks.acquire(wanted.clone(), session.lock_timeout()).await.map(|()| true)?,
     };
     if is_held && term == Term::Session {
         session.failover.advisory_locks_count += 1;
+        session.block.advisory_locks.push(wanted);
         session.update_pin();
     }
     Ok(if tries { vec![Value::Bool(is_held)] } else { void() })

@@ -7,7 +7,7 @@
 //! The life of a statement: `server` lets the client in. `sql_session` has the text parsed, or finds its plan in the
 //! `statement_cache`. `dispatch` routes it, `block` tracks its transaction, and `ending` commits that.
 //!
-//! - Queries: `query`, `explain`, `cursor`, `locking` and `lock_calls`. `relations`, `past` and `lookups` resolve their names, `restricted`
+//! - Queries: `query`, `explain`, `cursor`, `locking`, `locked_keys` and `lock_calls`. `relations`, `past` and `lookups` resolve their names, `restricted`
 //!   limits what a role sees by the current `rights`, and `host` answers the calls of their plans.
 //! - Writes: `write/`, `copy` and `points`. Routines: `routines/` calls them, and `procedure/` runs PL/pgSQL.
 //! - The session's own state: `control`, `effects`, `savepoint`, `snapshots`,
@@ -49,6 +49,7 @@ mod job;
 mod key_values;
 mod leases;
 mod lock_calls;
+mod locked_keys;
 mod locking;
 mod lookups;
 mod measure;

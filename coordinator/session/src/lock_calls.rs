@@ -72,15 +72,20 @@ impl StatementRelations {
 /// Locks the tables whose rows a plan is about to lock.
 ///
 /// # Errors
-/// `25006`; of the locks; `40001` if one of the tables was redefined meanwhile.
-pub(super) async fn lock_tables(session: &mut Session, relations: &StatementRelations) -> Result<()> {
+/// `25006`; of the locks; `40001` if one of the tables was redefined meanwhile. A query that `runs_again` by itself also gets that
+/// if a lock's previous holder may have committed since its snapshot.
+pub(super) async fn lock_tables(session: &mut Session, relations: &StatementRelations, runs_again: bool) -> Result<()> {
     let tables = relations.locked.lock().tables.clone();
     for table in tables {
         session.check_writable("SELECT FOR UPDATE")?;
         let transaction = session.transaction();
         let planned = Arc::clone(transaction.lock().await.catalog());
-        session.lock_for_rows(&table, Mode::RowShare).await?;
-        if !Arc::ptr_eq(&planned, transaction.lock().await.catalog()) {
+        let needs_newest = runs_again && !session.has_locked(&table, Mode::RowShare).await;
+        session.lock_table(&table, Mode::RowShare, true).await?;
+        session.follow_definition(&table).await?;
+        let transaction = transaction.lock().await;
+        let is_outdated = needs_newest && transaction.snapshot().seq() < transaction.newest()?.0.seq();
+        if is_outdated || !Arc::ptr_eq(&planned, transaction.catalog()) {
             return Err(cluster::txn::redefined(&table.name));
         }
     }

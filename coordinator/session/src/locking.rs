@@ -5,6 +5,7 @@
 
 use super::Session;
 use super::cursor_sources::{Opened, Scan, Sources, identity_columns};
+use super::locked_keys::LockedKeys;
 use super::query::{self, QueryPlan};
 use super::relations::LocalRelations;
 use super::write::{self, Basis, Start, Target, is_unchanged};
@@ -29,6 +30,9 @@ use syntax::ast::Query;
 use tree::LockStrength;
 use types::PgType;
 
+/// After so many waits for keys, a statement keeps each key that it gets, so that a stream of referring rows cannot starve it.
+const KEY_WAITS_MAX: usize = 8;
+
 pub struct LockingPlan {
     /// After the columns that were asked for come the addresses of each target's rows.
     query: QueryPlan,
@@ -38,6 +42,8 @@ pub struct LockingPlan {
     waiting: Waiting,
     /// For a cursor: the columns of each target that the query gives after all addresses.
     identities: Option<Vec<Vec<ColumnId>>>,
+    /// They come last in the query.
+    keys: LockedKeys,
     basis: Basis,
     variables: Arc<Variables>,
 }
@@ -108,10 +114,25 @@ async fn prepare_for(
         });
         identities.collect()
     });
+    let mut keys = LockedKeys::default();
+    for (target, _) in
+        targets.iter().filter(|(_, kind)| *kind == WriteKind::Lock && !syntax::marks::spares_keys(&query.locks))
+    {
+        keys.add(&catalog, target, &mut bound);
+    }
     let bound: Arc<dyn Bindable> = if variables.is_empty() { Arc::new(ForClient(bound)) } else { Arc::new(bound) };
     let own = relations(session, &targets).await?;
     let query = query::prepare_bindable(session, bound, &own).await?;
-    Ok(Some(LockingPlan { query, shown_count, targets, waiting, identities, basis, variables: Arc::clone(variables) }))
+    Ok(Some(LockingPlan {
+        query,
+        shown_count,
+        targets,
+        waiting,
+        identities,
+        keys,
+        basis,
+        variables: Arc::clone(variables),
+    }))
 }
 
 /// `None` where there is no count, or it is NULL. `clause` is LIMIT or OFFSET, and `code` that of its error.
@@ -187,15 +208,38 @@ async fn locked_rows(
 ) -> Result<Spool> {
     let shares = plan.targets.iter().all(|(_, kind)| *kind == WriteKind::Share);
     session.check_writable(if shares { "SELECT FOR SHARE" } else { "SELECT FOR UPDATE" })?;
-    let tables = plan.targets.iter().map(|(target, _)| &*target.table).collect::<Vec<_>>();
-    let mut start = Start::of_locking(session, &tables).await?;
+    for (target, _) in &plan.targets {
+        target.lock(session, Mode::RowShare).await?;
+    }
+    let (mut start, mut waits_count) = (Start::from_here(session, false).await?, 0);
     loop {
         let renewed = renewed(session, query, plan).await?;
-        match attempt(session, renewed.as_ref().unwrap_or(plan), params).await {
-            Ok(locked) => return Ok(locked),
-            Err(error) => start.again(session, error, false).await?,
+        let plan = renewed.as_ref().unwrap_or(plan);
+        let locked = match attempt(session, plan, params).await {
+            Ok(locked) => locked,
+            Err(error) => {
+                start.again(session, error, false).await?;
+                continue;
+            }
+        };
+        let busy = match (plan.keys.try_lock(session, &locked).await?, plan.waiting) {
+            (None, _) | (_, Waiting::Skip { .. }) => return Ok(locked),
+            (Some(_), Waiting::NoWait) => return Err(row_is_held(&plan.targets[0].0.table)),
+            (Some(busy), Waiting::Wait) => busy,
+        };
+        start.roll_back(session).await?;
+        let locks = Arc::clone(session.cluster.locks());
+        locks.acquire(busy.clone(), session.lock_timeout()).await?;
+        waits_count += 1;
+        if waits_count <= KEY_WAITS_MAX {
+            locks.release(busy.owner, &busy.object, busy.mode, busy.term);
         }
+        session.refresh().await?;
     }
+}
+
+fn row_is_held(table: &TableDef) -> Error {
+    Error::new(SqlState::LOCK_NOT_AVAILABLE, format!("could not obtain lock on row in relation \"{}\"", table.name))
 }
 
 /// # Errors
@@ -223,12 +267,11 @@ async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Re
                 && plan.identities == renewed.identities =>
         {
             for (target, _) in &renewed.targets {
-                session.lock_for_rows(&target.table, Mode::RowShare).await?;
+                target.lock(session, Mode::RowShare).await?;
             }
             Ok(Some(renewed))
         }
-        _ => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
-            .hint("Prepare the statement again.")),
+        _ => Err(Error::result_changed()),
     }
 }
 
@@ -281,10 +324,7 @@ pub(super) async fn lock_rows(
     };
     transaction.set_lock_timeout(limit);
     locked.map_err(|error| match error.code {
-        SqlState::LOCK_NOT_AVAILABLE if at_once => {
-            let text = format!("could not obtain lock on row in relation \"{}\"", table.name);
-            Error::new(SqlState::LOCK_NOT_AVAILABLE, text)
-        }
+        SqlState::LOCK_NOT_AVAILABLE if at_once => row_is_held(table),
         _ => error,
     })
 }

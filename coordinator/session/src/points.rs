@@ -5,6 +5,7 @@ use crate::{Session, copy, query, write};
 use arrow::array::{ArrayRef, StringArray};
 use binder::BoundQuery;
 use catalog::{Privilege, Relation};
+use cluster::txn::locks::Mode;
 use datafusion::common::utils::SingleRowListArrayBuilder;
 use datafusion::scalar::ScalarValue;
 use definitions::{ColumnDef, TableDef};
@@ -38,6 +39,14 @@ impl PointTables for Session {
         Box::pin(async move {
             self.begin_call().await?;
             self.check_trusted_target(&(Some(schema.to_owned()), table.to_owned())).await
+        })
+    }
+
+    fn begin_adding_columns(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.begin_call().await?;
+            self.block.ddl_mode_max = Some(Mode::ShareUpdateExclusive);
+            Ok(())
         })
     }
 

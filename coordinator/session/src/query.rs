@@ -279,7 +279,8 @@ async fn start_once(
     // A cursor is read long after its statement. The context knows no more than a number, for plans keep it.
     let (snapshot, _) = session.snapshot().await?;
     if result.calls_session && !result.only_calls_first {
-        Box::pin(lock_calls::lock_tables(session, &relations)).await?;
+        let runs_again = own.is_empty() && session.block.reads_committed() && !session.parts.is_running();
+        Box::pin(lock_calls::lock_tables(session, &relations, runs_again)).await?;
         let spooling = session.spool().filled(result.stream);
         let (rows, afterwards) = Box::pin(answering(session, &relations, spooling)).await?;
         drop((snapshot, relations, context));

@@ -408,8 +408,7 @@ impl Session {
                 .map_err(|error| own.locate_bound(error))?;
             let told = prepared.columns.as_deref().unwrap_or_default();
             if !OutputColumn::are_alike(told, typed.columns.as_deref().unwrap_or_default()) {
-                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
-                    .hint("Prepare the statement again."));
+                return Err(Error::result_changed());
             }
             plan = Some(own_plan.insert(typed.plan));
         } else if let Some(Plan::Write(_)) = plan

@@ -11,6 +11,7 @@ use ddl::no_relation;
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState, TableId};
 use service::Outcome;
+use std::sync::Arc;
 use std::time::Duration;
 use syntax::ast::{Lock, LockTableMode};
 use syntax::parse::object_name;
@@ -62,13 +63,31 @@ impl Session {
         self.block.may_look_anew()
     }
 
-    /// Before rows of the table are written or locked. The session's catalog then has the definition that counts, which may be
-    /// another than `table`.
+    /// Whether the transaction has this lock from an earlier statement or run.
+    pub(super) async fn has_locked(&mut self, table: &TableDef, mode: Mode) -> bool {
+        let (term, object) = (self.transaction_term().await, Object::Table(self.cluster.catalog().root_of(table.id)));
+        self.cluster.locks().holds(&Wanted { owner: self.lock_owner(), object, mode, term })
+    }
+
+    /// Before a statement reads rows in order to write or lock the table. It then sees what the lock's previous holder has
+    /// committed. The session's catalog has the definition that counts, which may be another than `table`.
     ///
     /// # Errors
     /// As `lock_table`; `40001`.
     pub(super) async fn lock_for_rows(&mut self, table: &TableDef, mode: Mode) -> Result<()> {
+        let looks_anew = self.may_look_anew() && !self.has_locked(table, mode).await;
         self.lock_table(table, mode, true).await?;
+        if looks_anew {
+            return self.transaction().lock().await.refresh();
+        }
+        self.follow_definition(table).await
+    }
+
+    /// Under the table's lock: takes a new snapshot only if the table has been redefined.
+    ///
+    /// # Errors
+    /// `40001` if the transaction must keep its snapshot.
+    pub(super) async fn follow_definition(&mut self, table: &TableDef) -> Result<()> {
         let transaction = self.transaction();
         let mut transaction = transaction.lock().await;
         if transaction.has_outdated_tree(table.id) {
@@ -137,27 +156,38 @@ pub(super) async fn run(session: &mut Session, lock: &Lock) -> Result<Outcome> {
         Some(LockTableMode::AccessExclusive) | None => Mode::AccessExclusive,
     };
     for target in &lock.tables {
-        let name = object_name(&target.name);
-        let catalog = session.catalog().await;
-        let table = match session.find(&catalog, &name) {
-            Some(Relation::Table(table)) => table.clone(),
-            Some(found) => {
-                return Err(Error::unsupported(format!("LOCK TABLE of {} \"{}\"", found.kind(), name.1))
-                    .hint("Lock the underlying tables, or use an advisory lock."));
+        let (name, mut locked) = (object_name(&target.name), None);
+        // After a wait, the name may stand for another table, or for none.
+        loop {
+            let table = lockable(session, &name, mode).await?;
+            if locked.replace(table.id) == Some(table.id) {
+                break;
             }
-            None => return Err(no_relation(&name)),
-        };
-        let enough = match mode {
-            Mode::AccessShare => &[Privilege::Select, Privilege::Update, Privilege::Delete][..],
-            Mode::RowShare | Mode::RowExclusive => &[Privilege::Insert, Privilege::Update, Privilege::Delete],
-            _ => &[Privilege::Update, Privilege::Delete],
-        };
-        if !enough.iter().any(|privilege| catalog.may(session.current_user(), table.id, *privilege)) {
-            let text = format!("permission denied for table {}", table.name);
-            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+            session.lock_table(&table, mode, !lock.nowait).await?;
+            session.refresh().await?;
         }
-        session.lock_table(&table, mode, !lock.nowait).await?;
     }
-    // What was committed while it waited is seen by the next statement, unless an earlier query has fixed the snapshot.
     Ok(Outcome::Done { tag: "LOCK TABLE".to_owned() })
+}
+
+async fn lockable(session: &mut Session, name: &(Option<String>, String), mode: Mode) -> Result<Arc<TableDef>> {
+    let catalog = session.catalog().await;
+    let table = match session.find(&catalog, name) {
+        Some(Relation::Table(table)) => table.clone(),
+        Some(found) => {
+            return Err(Error::unsupported(format!("LOCK TABLE of {} \"{}\"", found.kind(), name.1))
+                .hint("Lock the underlying tables, or use an advisory lock."));
+        }
+        None => return Err(no_relation(name)),
+    };
+    let enough = match mode {
+        Mode::AccessShare => &[Privilege::Select, Privilege::Update, Privilege::Delete][..],
+        Mode::RowShare | Mode::RowExclusive => &[Privilege::Insert, Privilege::Update, Privilege::Delete],
+        _ => &[Privilege::Update, Privilege::Delete],
+    };
+    if !enough.iter().any(|privilege| catalog.may(session.current_user(), table.id, *privilege)) {
+        let text = format!("permission denied for table {}", table.name);
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+    }
+    Ok(table)
 }

@@ -28,16 +28,13 @@ use definitions::TableDef;
 use exec::fragment::scan::{ChunkScan, RelationName, ScanSource, ScannedColumn};
 use functions::error::to_datafusion;
 use futures::future::{BoxFuture, ready};
-use proto::{ColumnId, ColumnPredicate, Error, SqlState};
+use proto::{ColumnId, ColumnPredicate, Error};
 use std::sync::Arc;
 use types::PgType;
 
 /// The error PostgreSQL gives when a prepared statement's relation changed shape under it.
 pub(super) fn changed() -> datafusion::error::DataFusionError {
-    to_datafusion(
-        Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
-            .hint("Prepare the statement again."),
-    )
+    to_datafusion(Error::result_changed())
 }
 
 pub(super) fn scope(state: &dyn Session) -> Arc<Scope> {

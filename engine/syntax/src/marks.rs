@@ -4,11 +4,14 @@
 
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, GroupByWithModifier, Ident,
-    Insert, JoinOperator, ObjectName, Setting, TableWithJoins, UnaryOperator,
+    Insert, JoinOperator, LockClause, LockType, ObjectName, Setting, TableWithJoins, UnaryOperator,
 };
 
 /// Stands before the lower bound of `BETWEEN SYMMETRIC`.
 pub const SYMMETRIC: UnaryOperator = UnaryOperator::PGPrefixFactorial;
+
+/// `DROP INDEX CONCURRENTLY` has this where Hive has `PURGE`.
+pub const CONCURRENTLY: bool = true;
 
 /// `GROUP BY DISTINCT`
 pub const DISTINCT_SETS: GroupByWithModifier = GroupByWithModifier::Totals;
@@ -20,6 +23,13 @@ pub(crate) const ROWS_FROM: JoinOperator = JoinOperator::ArrayJoin;
 pub fn is_rows_from(joined: &TableWithJoins) -> bool {
     matches!(joined.relation, sqlparser::ast::TableFactor::Function { .. })
         && joined.joins.iter().all(|join| join.join_operator == ROWS_FROM)
+}
+
+/// Whether a query says `FOR NO KEY UPDATE`, which travels as `FOR UPDATE` and then `FOR SHARE` of the same relation.
+pub fn spares_keys(locks: &[LockClause]) -> bool {
+    locks.windows(2).any(|pair| {
+        (pair[0].lock_type, pair[1].lock_type) == (LockType::Update, LockType::Share) && pair[0].of == pair[1].of
+    })
 }
 
 /// The name of the argument after `VARIADIC`.

@@ -33,7 +33,7 @@ impl Page {
 
     /// The README and all pages below `docs`, sorted by path.
     pub fn all() -> Vec<Page> {
-        let mut paths = vec!["README.md".to_owned()];
+        let mut paths = vec!["README.md".to_owned(), "CHANGELOG.md".to_owned()];
         let mut folders = vec!["docs".to_owned()];
         while let Some(folder) = folders.pop() {
             for entry in std::fs::read_dir(root().join(&folder)).unwrap() {

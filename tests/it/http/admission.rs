@@ -102,3 +102,33 @@ async fn a_collectors_batch_of_the_default_size_is_stored_and_errors_are_in_its_
     let answer = port.post("/v1/metrics?db=none", &["Content-Type: application/json"], "{}").is(404, "does not exist");
     assert_eq!(answer.json()["code"], 5);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_new_field_waits_neither_for_a_dump_nor_for_a_writer() {
+    let (_cluster, session, port) = started().await;
+    port.post("/write", &[], "m v=1 1000").is(204, "");
+    session.run("ALTER ROLE postgres SET lock_timeout = '5s'").await;
+    session.run("BEGIN; LOCK m IN ACCESS SHARE MODE; UPDATE m SET v = 10").await;
+    port.post("/write", &[], "m v=2,w=3 2000").is(204, "");
+    session.run("COMMIT").await;
+    assert_eq!(session.value("SELECT sum(v), sum(w) FROM m").await, "12|3");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn long_patterns_arrays_and_settings_are_refused_before_they_take_their_memory() {
+    let cluster = Cluster::start_with(Shape::Embedded, &["--memory", "512MiB"]).await;
+    let session = cluster.connect().await;
+    for value in [
+        "g::text LIKE repeat('a_%', 100000)",
+        "g::text ILIKE repeat('a_%', 100000 + g)",
+        "g::text LIKE ANY (ARRAY[repeat('a_%', 100000)])",
+        "length(set_config('a.b' || g, repeat('x', 9000000), false))",
+    ] {
+        assert_eq!(session.code(&format!("SELECT {value} FROM generate_series(1, 2) g")).await, "54000", "{value}");
+    }
+    let refused = session.client.query("SELECT cardinality($1::bool[])", &[&vec![true; 4_000_000]]).await.unwrap_err();
+    assert_eq!(refused.code().map(|code| code.code()), Some("54000"));
+    assert_eq!(session.value("SELECT repeat('a', 300001) LIKE repeat('a', 300000) || '%'").await, "t");
+    let services = (0..1200).map(|number| format!("svc{number}-[a-z0-9]+")).collect::<Vec<_>>().join("|");
+    assert_eq!(session.value(&format!("SELECT 'SVC7-A' ~* '{services}'")).await, "t");
+}

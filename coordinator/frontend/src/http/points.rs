@@ -120,6 +120,7 @@ pub async fn defined(
                 if additions.is_empty() {
                     return Ok(columns);
                 }
+                client.worker.sql_session().points()?.begin_adding_columns().await?;
                 format!("ALTER TABLE {name} {}", additions.join(", "))
             }
             Err(error) if error.code == SqlState::UNDEFINED_TABLE => format!(

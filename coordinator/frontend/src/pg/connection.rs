@@ -266,7 +266,7 @@ impl Connection {
             return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1").into());
         }
         self.sql_session.announce_pipelined();
-        match self.run(&prepared, Vec::new(), &mut interrupts, alone).await? {
+        match self.run_unnamed(&prepared, Vec::new(), &mut interrupts, alone).await? {
             Outcome::Rows { columns, stream, tag } => {
                 self.outlet.feed(&row_description(&columns, |_| Format::Text.code()))?;
                 let formats = vec![Format::Text; columns.len()];

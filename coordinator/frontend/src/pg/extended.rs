@@ -5,9 +5,11 @@ use super::connection::{Connection, Then};
 use super::decoder::{Bind, Target};
 use super::encode::read_param;
 use super::failure::Failure;
+use super::interrupts::Interrupts;
 use super::large::Reservation;
 use super::report::row_description;
 use super::rows::{Format, Progress, RowSource};
+use super::unnamed::as_described;
 use datafusion::scalar::ScalarValue;
 use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete, PortalSuspended};
@@ -15,6 +17,7 @@ use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
 use proto::{Error, Result, SqlState};
 use service::{Gathered, Outcome, OutputColumn, Prepared, Statement, Tag, TransactionStatus};
 use std::collections::HashMap;
+use std::sync::Arc;
 
 /// Portals a connection may keep open.
 const PORTALS_COUNT_MAX: usize = 1_000;
@@ -237,7 +240,7 @@ impl Connection {
         }
         let status_before = self.sql_session.transaction_status();
         let outcome = match state {
-            State::Bound(params) => match self.run(&prepared, params, &mut interrupts, alone).await? {
+            State::Bound(params) => match self.run_portal(&prepared, params, &mut interrupts, alone).await? {
                 Outcome::Rows { columns, stream, tag } => {
                     check_plan_kept(&prepared, &columns)?;
                     Ok(RowSource::new(columns, stream, tag))
@@ -276,6 +279,19 @@ impl Connection {
             false => self.portals.insert(name, Portal { generation, prepared, formats, state, memory })?,
         }
         Ok(Then::Continue)
+    }
+
+    async fn run_portal(
+        &mut self,
+        prepared: &Prepared,
+        params: Vec<ScalarValue>,
+        interrupts: &mut Interrupts,
+        alone: bool,
+    ) -> Result<Outcome, Failure> {
+        if self.unnamed.as_ref().is_some_and(|unnamed| Arc::ptr_eq(&unnamed.statement.text, &prepared.statement.text)) {
+            return Ok(as_described(self.run_unnamed(prepared, params, interrupts, alone).await?, prepared));
+        }
+        self.run(prepared, params, interrupts, alone).await
     }
 
     /// A cursor that SQL's DECLARE made is a portal too; its rows are text.
@@ -345,7 +361,6 @@ impl Connection {
 fn check_plan_kept(prepared: &Prepared, columns: &[OutputColumn]) -> Result<()> {
     match OutputColumn::are_alike(prepared.columns.as_deref().unwrap_or_default(), columns) {
         true => Ok(()),
-        false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
-            .hint("Prepare the statement again.")),
+        false => Err(Error::result_changed()),
     }
 }

@@ -36,6 +36,7 @@ mod tcp;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod unnamed;
 mod wire;
 
 pub use serve::{ServeOptions, serve};

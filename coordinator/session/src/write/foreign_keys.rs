@@ -266,13 +266,13 @@ async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()
     let action = if keys.event == KeyEvent::Deleted { key.on_delete } else { key.on_update };
     match action {
         ReferenceAction::NoAction | ReferenceAction::Restrict => {}
-        ReferenceAction::Cascade if keys.event == KeyEvent::Deleted => {
-            return change_referring(session, &referring, key, &gone, Change::Remove).await;
-        }
-        // The rows were added after the transaction's snapshot, and the key may have changed several times since.
-        ReferenceAction::Cascade if keys.deferred => {
+        // The rows were added after the transaction's snapshot, so it has not meant to change them.
+        _ if keys.deferred => {
             let left = gone.present_in(session, &referring, &key.columns).await?;
             return left.map_or(Ok(()), |_| Err(concurrent_update()));
+        }
+        ReferenceAction::Cascade if keys.event == KeyEvent::Deleted => {
+            return change_referring(session, &referring, key, &gone, Change::Remove).await;
         }
         ReferenceAction::Cascade => return change_referring(session, &referring, key, &gone, Change::SetNewKey).await,
         ReferenceAction::SetNull => return change_referring(session, &referring, key, &gone, Change::SetNull).await,

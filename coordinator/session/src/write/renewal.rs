@@ -8,7 +8,7 @@ use catalog::CatalogState;
 use cluster::txn::locks::Mode;
 use definitions::{DateParsingContext, TableDef};
 use planner::Dependencies;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result};
 use resources::interrupt::stop_if_interrupted;
 use service::OutputColumn;
 use syntax::ast::Statement;
@@ -78,7 +78,7 @@ pub(super) async fn renew(
 ) -> Result<()> {
     for attempt in 0..RENEWALS_MAX {
         let plan = renewed.as_ref().unwrap_or(prepared);
-        session.lock_for_rows(plan.table(), Mode::RowExclusive).await?;
+        plan.target().lock(session, Mode::RowExclusive).await?;
         let is_good = match attempt {
             0 => is_current(session, plan).await,
             _ => is_unchanged(&*session.catalog().await, plan.table()),
@@ -89,8 +89,7 @@ pub(super) async fn renew(
         let declared = prepared.params().into_iter().map(Some).collect::<Vec<_>>();
         let plan = Box::pin(prepare_in(session, statement, &declared, &prepared.variables)).await?;
         if !OutputColumn::are_alike(&prepared.columns().unwrap_or_default(), &plan.columns().unwrap_or_default()) {
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
-                .hint("Prepare the statement again."));
+            return Err(Error::result_changed());
         }
         *renewed = Some(plan);
     }

@@ -30,6 +30,7 @@ pub struct Start {
     place: Option<Savepoint>,
     block: StatementStart,
     notices_count: usize,
+    advisory_locks_count: usize,
     races: u32,
     /// The latest races in a row that ended with a duplicate key.
     duplicates: u32,
@@ -47,17 +48,6 @@ impl Start {
         Start::from_here(session, unseen).await
     }
 
-    /// Of a query that locks rows of these tables.
-    ///
-    /// # Errors
-    /// As `of`.
-    pub async fn of_locking(session: &mut Session, tables: &[&TableDef]) -> Result<Start> {
-        for table in tables {
-            session.lock_for_rows(table, Mode::RowShare).await?;
-        }
-        Start::from_here(session, false).await
-    }
-
     /// Of a statement that has its locks. A part of a WITH never runs again alone.
     ///
     /// # Errors
@@ -73,7 +63,26 @@ impl Start {
             false => Some(Savepoint::START),
         };
         let (block, notices_count) = (session.block.statement_start(&session.variables), session.notices.len());
-        Ok(Start { place, block, notices_count, races: 0, duplicates: 0, deadlocks: 0 })
+        let advisory_locks_count = session.block.advisory_locks.len();
+        Ok(Start { place, block, notices_count, advisory_locks_count, races: 0, duplicates: 0, deadlocks: 0 })
+    }
+
+    /// Rolls back what the statement has done, unless it is a part of another.
+    ///
+    /// # Errors
+    /// Those of the nodes.
+    pub async fn roll_back(&self, session: &mut Session) -> Result<()> {
+        let Some(place) = self.place else { return Ok(()) };
+        session.transaction().lock().await.rollback_to(place).await?;
+        session.block.restart_statement(&self.block, &mut session.variables);
+        session.notices.truncate(self.notices_count);
+        // The next run takes them again, and its client releases each only once.
+        while session.block.advisory_locks.len() > self.advisory_locks_count
+            && let Some(held) = session.block.advisory_locks.pop()
+        {
+            session.release_advisory_lock(&held);
+        }
+        Ok(())
     }
 
     /// Takes back what the statement did, when another run may end otherwise than with this error.
@@ -94,16 +103,16 @@ impl Start {
             SqlState::DEADLOCK_DETECTED => self.deadlocks < DEADLOCKS_MAX,
             _ => false,
         };
-        let (Some(place), true) = (self.place, lost) else { return Err(error) };
+        if !lost || self.place.is_none() {
+            return Err(error);
+        }
         match error.code {
             SqlState::DEADLOCK_DETECTED => self.deadlocks += 1,
             SqlState::SERIALIZATION_FAILURE => (self.races, self.duplicates) = (self.races + 1, 0),
             _ => (self.races, self.duplicates) = (self.races + 1, self.duplicates + 1),
         }
+        self.roll_back(session).await?;
         let transaction = session.transaction();
-        transaction.lock().await.rollback_to(place).await?;
-        session.block.restart_statement(&self.block, &mut session.variables);
-        session.notices.truncate(self.notices_count);
         let tries = self.races + self.deadlocks;
         if tries > PATIENT_AFTER {
             tokio::time::sleep(Duration::from_millis(1 << (tries - PATIENT_AFTER).min(5))).await;

@@ -4,6 +4,7 @@ use crate::Session;
 use binder::{Generation, TableColumn, TableKey, Writable};
 use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation as Found, Securable};
+use cluster::txn::locks::Mode;
 use ddl::not_changeable;
 use definitions::{ColumnDef, ColumnSource, KeyDef, KeyKind, TableDef};
 use planner::Relation;
@@ -201,6 +202,19 @@ impl Target {
             Reader::OwnerOf(view) if let Some(view) = catalog.relation_by_id(view) => view.definer().or(Some(user)),
             _ => Some(user),
         }
+    }
+
+    /// As `Session::lock_for_rows`. The views that the statement writes through are locked first.
+    ///
+    /// # Errors
+    /// Of the locks.
+    pub async fn lock(&self, session: &mut Session, mode: Mode) -> Result<()> {
+        if !self.views.is_empty() {
+            let views = self.views.iter().map(|view| (*view, mode)).collect::<Vec<_>>();
+            ddl::Context::lock(session, &views).await?;
+            ddl::Context::look_anew(session).await?;
+        }
+        session.lock_for_rows(&self.table, mode).await
     }
 
     /// Each time the statement runs: rights may have changed, and its plan may have been another role's.

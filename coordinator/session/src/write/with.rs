@@ -111,7 +111,7 @@ impl WithPlan {
     async fn lock(&self, session: &mut Session) -> Result<bool> {
         let mut is_current = true;
         for plan in self.writes() {
-            session.lock_for_rows(plan.table(), Mode::RowExclusive).await?;
+            plan.target().lock(session, Mode::RowExclusive).await?;
             is_current &= write::is_unchanged(&*session.catalog().await, plan.table());
         }
         Ok(is_current && self.basis.holds(session).await?)
@@ -232,8 +232,7 @@ async fn renewed(session: &mut Session, statement: &Statement, prepared: &WithPl
         let declared = prepared.params().into_iter().map(Some).collect::<Vec<_>>();
         let plan = Box::pin(prepare(session, statement, &declared, &prepared.variables)).await?;
         if !OutputColumn::are_alike(&prepared.columns().unwrap_or_default(), &plan.columns().unwrap_or_default()) {
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
-                .hint("Prepare the statement again."));
+            return Err(Error::result_changed());
         }
         renewed = Some(plan);
     }

@@ -266,6 +266,13 @@ impl<'a> Inliner<'a> {
                 let query = self.ids.renumbered(&bound.query);
                 self.query_form(routine, query)
             }
+            // A view may lock rows, and flattening leaves out a query whose result is not used.
+            RoutineBody::Program(program)
+                if routine.volatility == Volatility::Volatile
+                    && program.expressions.iter().any(|expr| self.reads_view(expr)) =>
+            {
+                Ok((Form::Session, 0))
+            }
             RoutineBody::Program(program) if program.expressions.iter().any(|expr| Facts::of(expr).has_query) => {
                 let Some(value) = flattened(&program, routine.parameters.len(), &mut self.ids) else {
                     return Ok((Form::Session, 0));
@@ -285,6 +292,17 @@ impl<'a> Inliner<'a> {
             }
             RoutineBody::Statements => Ok((Form::Session, 0)),
         }
+    }
+
+    fn reads_view(&self, expr: &Expr) -> bool {
+        let mut found = false;
+        expr.visit_queries(&mut |query| {
+            for source in query.sources() {
+                let Rows::Relation(name) = &source.rows else { continue };
+                found |= matches!(self.environment.catalog.writable(name), Ok(Some(crate::Writable::View { .. })));
+            }
+        });
+        found
     }
 
     fn query_form(&mut self, routine: &Routine, mut query: Query) -> Result<(Form, usize)> {

@@ -23,7 +23,7 @@ use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result};
 use resources::workers::Rows;
 use semantics::host;
 use std::sync::Arc;
@@ -231,8 +231,7 @@ fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionSta
             reads_clock: planned.reads_clock,
             params: planned.reads_parameters.then_some(values),
         }),
-        false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
-            .hint("Prepare the statement again.")),
+        false => Err(Error::result_changed()),
     }
 }
 

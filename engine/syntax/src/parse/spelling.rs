@@ -22,6 +22,7 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
     let (mut before, mut first) = (Before::Nothing, Keyword::NoKeyword);
     // CREATE USER, whose role may log in unless it says otherwise.
     let mut may_log_in = false;
+    let mut appended = None;
     // Tokens before it were read already.
     let mut next = 0;
     for (at, token) in tokens.iter().enumerate() {
@@ -62,11 +63,12 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
                     token.span,
                 ));
             }
-            // What has no files is dropped at once.
+            // See `marks::CONCURRENTLY`.
             _ if keyword == Keyword::CONCURRENTLY
                 && first == Keyword::DROP
                 && before == Before::Word(Keyword::INDEX) =>
             {
+                appended = Some(written("PURGE"));
                 continue;
             }
             // `[NOT] DEFERRABLE` says something of SERIALIZABLE transactions only.
@@ -100,6 +102,7 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
             _ => Before::Other,
         };
     }
+    spelled.extend(appended);
     // Behind CREATE, USER and the name.
     let mut options = significant(tokens).skip(3);
     if may_log_in

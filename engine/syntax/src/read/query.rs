@@ -332,15 +332,19 @@ fn fetch(parser: &mut Parser<'_>) -> Read<Fetch> {
     Ok(Fetch { with_ties: !parser.eat("ONLY") && parser.eat("WITH TIES"), percent, quantity })
 }
 
-/// One clause for each relation after OF. The locks on keys are taken for the stronger ones.
+/// One clause for each relation after OF. `KEY SHARE` is taken for `SHARE`; for `NO KEY UPDATE`, see `marks::spares_keys`.
 fn locks(parser: &mut Parser<'_>) -> Read<Vec<LockClause>> {
     use LockType::{Share, Update};
-    let strengths = [("UPDATE", Update), ("NO KEY UPDATE", Update), ("SHARE", Share), ("KEY SHARE", Share)];
-    let Some(lock_type) = parser.choose(strengths) else { return parser.require("READ ONLY").map(|()| Vec::new()) };
+    let strengths: [(_, &[LockType]); 4] =
+        [("UPDATE", &[Update]), ("NO KEY UPDATE", &[Update, Share]), ("SHARE", &[Share]), ("KEY SHARE", &[Share])];
+    let Some(types) = parser.choose(strengths) else { return parser.require("READ ONLY").map(|()| Vec::new()) };
     let relations = match parser.eat("OF") {
         true => parser.list(|parser| parser.parse_object_name(false).map(Some))?,
         false => vec![None],
     };
     let nonblock = parser.choose([("NOWAIT", NonBlock::Nowait), ("SKIP LOCKED", NonBlock::SkipLocked)]);
-    Ok(relations.into_iter().map(|of| LockClause { lock_type, of, nonblock }).collect())
+    let clauses = relations
+        .into_iter()
+        .flat_map(|of| types.iter().map(move |&lock_type| LockClause { lock_type, of: of.clone(), nonblock }));
+    Ok(clauses.collect())
 }

@@ -9,8 +9,12 @@
 //! | refers to many | shared | | |
 //! | removes a few | excludes sharers | | excludes sharers |
 //! | removes many | excludes sharers | excludes sharers | |
+//! | locks rows `FOR UPDATE` | | | exclusive |
+//!
+//! `FOR UPDATE` never locks all keys, because two workers that each lock a batch of rows and then refer to them would deadlock.
 
 use crate::txn::Transaction;
+use crate::txn::leader::Notice;
 use crate::txn::locks::{Mode, Object, Term, Wanted};
 use arrow::array::RecordBatch;
 use arrow::util::display::array_value_to_string;
@@ -23,6 +27,8 @@ use std::time::Duration;
 const STATEMENT_KEYS_MAX: usize = 32;
 /// Each key takes room in the leader's table.
 const HELD_MAX: usize = 1024;
+/// `FOR UPDATE` leaves room for the keys that the transaction goes on to refer to.
+const FOR_UPDATE_MAX: usize = HELD_MAX / 4;
 
 /// The text of a key begins with a digit, so it is none of these.
 const BULK_REFERENCES: &str = "references";
@@ -56,6 +62,7 @@ impl Transaction {
         if held.contains(&(for_many, mode)) {
             return Ok(false);
         }
+        let keys = keys.filter(|keys| keys.iter().map(RecordBatch::num_rows).sum::<usize>() <= STATEMENT_KEYS_MAX);
         let keys = keys.filter(|_| held.len() < HELD_MAX).and_then(|keys| hashes(referenced, keys, width));
         let mut names = match (keys, usage) {
             (Some(keys), _) => [for_few].into_iter().chain(keys).collect::<Vec<_>>(),
@@ -68,19 +75,46 @@ impl Transaction {
         }
         let (owner, term) = (self.owner, Term::Transaction(self.id.number));
         let wanted = names.iter().map(|name| Wanted { owner, object: Object::Row(*name), mode, term });
-        let (wanted, locks) = (wanted.collect::<Vec<_>>(), Arc::clone(&self.cluster.locks));
+        // DDL on the referenced table waits for those who refer to it.
+        let is_first = usage == KeyUse::Refer && !held.contains(&(for_few, mode));
+        let table = is_first.then_some(Wanted { owner, object: Object::Table(referenced), mode: Mode::RowShare, term });
+        let (wanted, locks) = (table.into_iter().chain(wanted).collect::<Vec<_>>(), Arc::clone(&self.cluster.locks));
         locks.acquire_all(&wanted, limit).await?;
         self.own_keys.locked.extend(names.into_iter().map(|name| (name, mode)));
         Ok(true)
     }
+
+    /// Locks the `keys` of rows that it has locked `FOR UPDATE`, as far as there is room. If one of them is not free, it takes none,
+    /// and returns the lock to wait for.
+    ///
+    /// # Errors
+    /// 53200 when there are too many locks.
+    pub async fn try_lock_keys(&mut self, referenced: TableId, keys: &RecordBatch) -> Result<Option<Wanted>> {
+        let (owner, term, mode) = (self.owner, Term::Transaction(self.id.number), Mode::Exclusive);
+        let keys = keys.slice(0, keys.num_rows().min(FOR_UPDATE_MAX.saturating_sub(self.own_keys.locked.len())));
+        let mut names = hashes(referenced, std::slice::from_ref(&keys), keys.num_columns()).unwrap_or_default();
+        names.retain(|name| !self.own_keys.locked.contains(&(*name, mode)));
+        let wanted =
+            names.iter().map(|name| Wanted { owner, object: Object::Row(*name), mode, term }).collect::<Vec<_>>();
+        let locks = Arc::clone(&self.cluster.locks);
+        let (taken, left) = wanted.split_at(locks.try_all(&wanted).await?);
+        if left.is_empty() {
+            self.own_keys.locked.extend(names.into_iter().map(|name| (name, mode)));
+        } else {
+            taken.iter().for_each(|lock| self.cluster.leader.notify(Notice::Unlock(lock.clone())));
+        }
+        Ok(left.first().cloned())
+    }
 }
 
-/// `None` if there are too many keys.
+/// `None` if a value has no text.
 fn hashes(table: TableId, keys: &[RecordBatch], width: usize) -> Option<BTreeSet<u64>> {
     let mut found = BTreeSet::new();
-    (keys.iter().map(RecordBatch::num_rows).sum::<usize>() <= STATEMENT_KEYS_MAX).then_some(())?;
     for batch in keys {
-        for row in 0..batch.num_rows() {
+        // A key with a NULL refers to nothing.
+        for row in
+            (0..batch.num_rows()).filter(|row| batch.columns()[..width].iter().all(|column| column.is_valid(*row)))
+        {
             let mut text = width.to_string();
             for column in &batch.columns()[..width] {
                 text.push('\0');

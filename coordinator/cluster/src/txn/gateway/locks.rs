@@ -72,7 +72,7 @@ impl Locks {
     }
 
     async fn lock(&self, wanted: Wanted, patience: Option<Duration>, limit: Option<Duration>) -> Result<()> {
-        if self.with_table_locks(&wanted, |held, lock| held.contains(&lock)) {
+        if self.holds(&wanted) {
             return self.mirror.check();
         }
         self.note_holder(&wanted);
@@ -81,12 +81,25 @@ impl Locks {
         Ok(())
     }
 
+    /// Whether it is a lock on a table that its transaction is known to have.
+    pub fn holds(&self, wanted: &Wanted) -> bool {
+        self.with_table_locks(wanted, |held, lock| held.contains(&lock))
+    }
+
     /// Takes all of them, in one round trip if they are free. While it waits for one it holds no later one, so two callers with the
     /// same order do not deadlock.
     ///
     /// # Errors
     /// As [`Locks::acquire`].
     pub(crate) async fn acquire_all(&self, wanted: &[Wanted], limit: Option<Duration>) -> Result<()> {
+        for lock in &wanted[self.try_all(wanted).await?..] {
+            self.acquire(lock.clone(), limit).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes them up to the first that is not free, in one round trip. Returns how many it has taken.
+    pub(crate) async fn try_all(&self, wanted: &[Wanted]) -> Result<usize> {
         let mut tries = Vec::new();
         for lock in wanted {
             self.note_holder(lock);
@@ -94,14 +107,11 @@ impl Locks {
         }
         let answers = try_join_all(tries).await?;
         let are_taken = answers.into_iter().map(|answer| matches!(answer, Answer::Flag(true))).collect::<Vec<_>>();
-        let Some(first) = are_taken.iter().position(|is_taken| !is_taken) else { return Ok(()) };
+        let first = are_taken.iter().take_while(|is_taken| **is_taken).count();
         for (lock, _) in wanted.iter().zip(are_taken).skip(first).filter(|(_, is_taken)| *is_taken) {
             self.leader.notify(Notice::Unlock(lock.clone()));
         }
-        for lock in &wanted[first..] {
-            self.acquire(lock.clone(), limit).await?;
-        }
-        Ok(())
+        Ok(first)
     }
 
     /// Whether the lock was free, and is now taken.
@@ -118,7 +128,7 @@ impl Locks {
     /// # Errors
     /// The lease has ended; 53200 when there are too many locks.
     pub async fn sync_and_try(&self, wanted: Wanted) -> Result<()> {
-        if self.with_table_locks(&wanted, |held, lock| held.contains(&lock)) {
+        if self.holds(&wanted) {
             return self.leader.sync().await;
         }
         self.note_holder(&wanted);
