@@ -29,8 +29,9 @@
 //! | `6e92f1e` | partitions, range types, exclusion constraints, transition tables, `uuid` hypertables |
 //! | `ad2b6ba` | spilled segments, edits of the manifest, backup policies, domains in routines |
 //! | `5f96ad8` | binary log entries, the cluster version, the list of servers |
+//! | `f36d94a` | reserved ids, the passwords that servers were started with |
 //!
-//! `SERIATIM_COMPAT=COMMIT cargo test --test it -- compat::record` makes it, with the binary that is built. It asks what the
+//! `SERIATIM_COMPAT=COMMIT cargo test --test it -- --ignored compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
 //!
 //! The releases `ab3e325` and `d63bcdb` were recorded from outside, each with its own `filled.sql`. They also have `servers.tar.gz`
@@ -52,12 +53,13 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// The commits that changed a format. The first is also the first release.
-const FORMATS: [&str; 18] = [
+const FORMATS: [&str; 19] = [
     "81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502", "84afa75", "92bcf52",
-    "828fa8b", "9065d92", "240a223", "dcef10c", "ade5db7", "6e92f1e", "ad2b6ba", "5f96ad8",
+    "828fa8b", "9065d92", "240a223", "dcef10c", "ade5db7", "6e92f1e", "ad2b6ba", "5f96ad8", "f36d94a",
 ];
 
 const FIRST_WITH_BACKUP: usize = 8;
+const NEWEST: usize = FORMATS.len() - 1;
 
 const SECOND_RELEASE: &str = "ab3e325";
 /// They are not among `FORMATS`, because `record` cannot continue from their queries.
@@ -177,9 +179,13 @@ async fn check_written(session: &Session, release: &str) {
     }
 }
 
-async fn opens_whole(shape: Shape) {
+fn releases_and_newest() -> Vec<&'static str> {
+    [FORMATS[0], FORMATS[NEWEST]].into_iter().chain(LATER_RELEASES).collect()
+}
+
+async fn opens_whole(shape: Shape, commits: &[&str]) {
     let (name, ports) = place(shape);
-    for release in FORMATS.into_iter().chain(LATER_RELEASES) {
+    for &release in commits {
         let mut cluster = Cluster::adopt(shape, unpack(release, name), ports, &[], PASSWORD).await;
         let session = cluster.settled().await;
         check_answers(&session, release).await;
@@ -213,17 +219,26 @@ async fn takes_replicas(cluster: &mut Cluster, session: &Session) {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn one_process_opens_what_released_ones_left() {
-    opens_whole(Shape::Embedded).await;
+    opens_whole(Shape::Embedded, &releases_and_newest()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_cluster_opens_what_released_ones_left() {
-    opens_whole(Shape::Processes).await;
+    opens_whole(Shape::Processes, &releases_and_newest()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_group_opens_what_released_ones_left() {
-    opens_whole(Shape::Group).await;
+    opens_whole(Shape::Group, &releases_and_newest()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it opens each format between the releases in three shapes"]
+async fn the_formats_between_releases_are_opened_and_restored() {
+    for shape in [Shape::Embedded, Shape::Processes, Shape::Group] {
+        opens_whole(shape, &FORMATS[1..NEWEST]).await;
+    }
+    restores(&FORMATS[FIRST_WITH_BACKUP..NEWEST]).await;
 }
 
 /// In each table of this directory, a TRUNCATE beside another writer has listed a chunk that was garbage. The nodes have removed
@@ -346,8 +361,12 @@ async fn an_aggregate_of_the_second_release_has_both_passes_of_a_repeated_hour()
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn backups_of_released_ones_are_restored() {
-    for release in &FORMATS[FIRST_WITH_BACKUP..] {
+async fn a_backup_of_the_newest_format_is_restored() {
+    restores(&FORMATS[NEWEST..]).await;
+}
+
+async fn restores(commits: &[&str]) {
+    for release in commits {
         let (place, cluster) = (unpack(release, "backup"), Cluster::start(Shape::Embedded).await);
         backup::run(&cluster, &[], &["restore", place.path().to_str().unwrap()]).unwrap();
         check_answers(&cluster.connect().await, release).await;
