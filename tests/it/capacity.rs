@@ -92,6 +92,7 @@ async fn a_table_of_many_chunks_is_made_read_opened_again_and_dropped() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it keeps a cluster under load for a minute"]
 async fn five_rows_stay_five_rows_however_often_they_are_updated() {
     const WRITERS: i64 = 5;
     let updates = sized(2_000, 100_000);

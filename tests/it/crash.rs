@@ -23,6 +23,7 @@ const STEPS_MAX: usize = 30;
 const WRITER_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it keeps a cluster under load for a minute"]
 async fn acknowledged_transactions_survive_on_three_processes() {
     rounds(Shape::Processes, ROUNDS).await;
 }

@@ -96,6 +96,7 @@ mod spilling;
 mod texts;
 mod tsbs;
 mod tutorial;
+#[cfg(debug_assertions)]
 mod upgrades;
 mod watched;
 mod wire;

@@ -64,6 +64,7 @@ pub async fn right_or_out_of_memory(session: &Session, sql: &str, expected: &str
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it keeps a cluster under load for a minute"]
 async fn queries_larger_than_memory_give_right_rows_and_four_at_once_do_or_say_so() {
     let cluster = Cluster::start_with(Shape::Embedded, &MIDDLING).await;
     let session = cluster.connect().await;

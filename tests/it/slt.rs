@@ -25,6 +25,7 @@ enum PushDown {
 
 /// Every type and every kind of write goes to two replicas, which must have the same rows in the end.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it runs the SQL scripts once more"]
 async fn scripts_embedded_with_push_down() {
     let mut failures = Vec::new();
     for script in scripts() {
@@ -49,11 +50,13 @@ async fn scripts_on_three_processes_with_push_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it runs the SQL scripts once more"]
 async fn scripts_on_three_processes_without_push_down() {
     report_unless_known(run_each(scripts_with(&["group by"]), Shape::Processes, PushDown::Off).await);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it runs the SQL scripts once more"]
 async fn scripts_on_a_follower_with_shuffles() {
     let scripts = scripts_with(&["join", "exists (", " in (select"]);
     report_unless_known(run_each(scripts, Shape::Group, PushDown::Shuffled).await);

@@ -54,7 +54,7 @@ pub mod runtime {
             let rounds = std::env::var("SERIATIM_ROUNDS").ok().and_then(|text| text.parse::<u64>().ok());
             let test_max = match name.split("::").next() {
                 Some("killpoints") => KILLPOINTS_MAX,
-                Some("slt" | "interleavings") => SCRIPTS_MAX,
+                Some("slt" | "interleavings" | "compat") => SCRIPTS_MAX,
                 Some("flight") if name.contains("scripts_") => SCRIPTS_MAX,
                 Some("mixed_load" | "applications") => LONG_RUN_MAX,
                 Some("differential") if rounds.is_some_and(|rounds| rounds > ROUNDS_MAX) => LONG_RUN_MAX,

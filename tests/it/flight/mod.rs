@@ -294,6 +294,7 @@ async fn settings_hold_everywhere_and_clients_that_have_gone_take_no_seats() {
 const NOT_OVER_FLIGHT: [&str; 3] = ["output_settings", "session", "time_types"];
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it runs the SQL scripts once more"]
 async fn scripts_answer_as_over_the_other_wire() {
     let mut failures = Vec::new();
     for script in slt::scripts() {

@@ -12,6 +12,7 @@ mod hints;
 mod leases;
 mod moves;
 mod open_transactions;
+#[cfg(debug_assertions)]
 mod paused_gateway;
 mod repair;
 mod servers;

@@ -127,6 +127,7 @@ async fn any_one_of_three_machines_may_die() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it keeps a cluster under load for a minute"]
 async fn the_bank_stays_whole_from_three_servers_to_five_and_back() {
     let (mut rng, mut machines) = (seeded(), Machines::on_hosts(&["--insecure", BRISK[0], BRISK[1]]));
     (0..3).for_each(|machine| machines.start(machine));

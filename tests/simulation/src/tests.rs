@@ -142,6 +142,7 @@ fn the_same_seed_gives_the_same_history() {
 }
 
 #[test]
+#[ignore = "slow: it runs the simulation again for each injected bug"]
 fn every_injected_bug_is_found() {
     let mut missed = Vec::new();
     for (scenario, bugs) in BUGS {

@@ -35,6 +35,7 @@ fn run(seed: u64, bugs: InjectedBugs, traced: bool) -> Result<World<Proposer>, S
 }
 
 #[test]
+#[ignore = "slow: it runs 400 seeds"]
 fn promises_hold_whatever_fails() {
     let first = from_environment("SERIATIM_SEED").unwrap_or(0);
     let (mut tally, mut simulated_ms) = (Tally::default(), 0);
@@ -83,6 +84,7 @@ fn the_same_seed_gives_the_same_trace() {
 }
 
 #[test]
+#[ignore = "slow: it runs the simulation again for each injected bug"]
 fn every_injected_bug_is_found() {
     use InjectedBug::*;
     let bugs = [

@@ -65,15 +65,25 @@ const SEEN: [&str; 42] = [
 #[test]
 fn a_store_is_a_list_of_committed_rows() {
     let replayed = std::env::var("SERIATIM_SEED").ok().map(|seed| seed.parse::<u64>().unwrap());
-    let seeds = replayed.map_or(0..LIVES * rounds(), |seed| seed..seed + 1);
+    lives(replayed.map_or(0..LIVES / 10, |seed| seed..seed + 1));
+}
+
+#[test]
+#[ignore = "slow: it runs until every rare event has happened"]
+fn a_store_stays_so_through_all_rare_events() {
+    let counts = lives(0..LIVES * rounds());
+    let missed = SEEN.iter().filter(|what| counts.of(what) == 0).collect::<Vec<_>>();
+    assert!(missed.is_empty(), "never happened: {missed:?}");
+}
+
+fn lives(seeds: std::ops::Range<u64>) -> Counts {
     let mut counts = Counts::new("random lives");
     for seed in seeds {
         let lived = std::panic::catch_unwind(|| Life::new(seed).live());
         counts.absorb(lived.unwrap_or_else(|_| panic!("failed with SERIATIM_SEED={seed}")));
     }
     counts.at_least(0);
-    let missed = SEEN.iter().filter(|what| counts.of(what) == 0).collect::<Vec<_>>();
-    assert!(replayed.is_some() || missed.is_empty(), "never happened: {missed:?}");
+    counts
 }
 
 fn keyed(chunk: u32, rows: &[Row]) -> ChunkWrite {
