@@ -39,7 +39,12 @@ impl Busy {
     /// Until the sender is dropped the node looks at nothing.
     fn hold(&self) -> Sender<()> {
         let (release, held) = channel::<()>();
-        self.runtime.as_ref().expect("it runs").spawn(async move { held.recv() });
+        let (begun, has_begun) = channel();
+        self.runtime.as_ref().expect("it runs").spawn(async move {
+            begun.send(()).unwrap();
+            held.recv()
+        });
+        has_begun.recv().unwrap();
         release
     }
 }
