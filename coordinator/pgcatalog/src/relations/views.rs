@@ -7,6 +7,7 @@ use crate::quote_ident;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
+use types::PgType;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
@@ -14,7 +15,14 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_views" => views,
         "pg_matviews" => materialized_views,
         "pg_indexes" => index_rows,
-        "pg_stat_user_tables" | "pg_stat_all_tables" => statistics,
+        "pg_stat_user_tables" | "pg_stat_all_tables" | "pg_stat_xact_user_tables" | "pg_stat_xact_all_tables" => {
+            |fill, catalog| statistics(fill, catalog, "rmp")
+        }
+        "pg_statio_user_tables" | "pg_statio_all_tables" => |fill, catalog| statistics(fill, catalog, "rm"),
+        "pg_stat_user_indexes" | "pg_stat_all_indexes" | "pg_statio_user_indexes" | "pg_statio_all_indexes" => {
+            |fill, catalog| statistics(fill, catalog, "i")
+        }
+        "pg_statio_user_sequences" | "pg_statio_all_sequences" => |fill, catalog| statistics(fill, catalog, "S"),
         _ => return None,
     })
 }
@@ -87,34 +95,21 @@ fn index_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows
 }
 
-/// Nothing is counted yet: the tables with zeros, which is what a fresh PostgreSQL shows.
-fn statistics(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let counters = [
-        "seq_scan",
-        "seq_tup_read",
-        "idx_scan",
-        "idx_tup_fetch",
-        "n_tup_ins",
-        "n_tup_upd",
-        "n_tup_del",
-        "n_tup_hot_upd",
-        "n_live_tup",
-        "n_dead_tup",
-        "n_mod_since_analyze",
-        "n_ins_since_vacuum",
-        "vacuum_count",
-        "autovacuum_count",
-        "analyze_count",
-        "autoanalyze_count",
-    ];
-    let rows = classes(catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'p')).map(|class| {
-        let mut row = fill.row([
-            ("relid", int(class.oid)),
-            ("schemaname", Value::text(class.schema)),
-            ("relname", Value::text(class.name)),
-        ]);
-        counters.iter().for_each(|counter| fill.set(&mut row, counter, int(0)));
-        row
+/// Nothing is counted yet: the relations of these `kinds` with zeros, which is what a fresh PostgreSQL shows.
+fn statistics(fill: &Filler, catalog: &dyn SystemCatalog, kinds: &str) -> Vec<Row> {
+    let rows = classes(catalog).into_iter().filter(|class| kinds.contains(class.kind)).map(|class| {
+        let mut values = match &class.what {
+            What::Index(table, _) => vec![
+                ("relid", int(table.id.0)),
+                ("relname", Value::text(&table.name)),
+                ("indexrelid", int(class.oid)),
+                ("indexrelname", Value::text(class.name)),
+            ],
+            _ => vec![("relid", int(class.oid)), ("relname", Value::text(class.name))],
+        };
+        values.push(("schemaname", Value::text(class.schema)));
+        let counters = fill.def.columns.iter().filter(|column| column.ty == PgType::Int8);
+        fill.row(counters.map(|column| (column.name.as_str(), int(0))).chain(values))
     });
     rows.collect()
 }
