@@ -3,12 +3,13 @@
 //! and VALUES the parameter has the type of the column it goes to.
 
 use datafusion::scalar::ScalarValue;
+use definitions::TableDef;
 use functions::scalar_value::parse_scalar;
 use std::ops::ControlFlow;
 use syntax::ast::{
-    BinaryOperator, Expr, Insert, Select, SetExpr, Statement, UnaryOperator, Value, ValueWithSpan, Visitor,
+    BinaryOperator, Expr, Ident, Insert, Select, SetExpr, Statement, UnaryOperator, Value, ValueWithSpan, Visitor,
 };
-use syntax::parse::Constant;
+use syntax::parse::{Constant, fold};
 use syntax::walk;
 use types::{PgType, TimeContext};
 
@@ -26,14 +27,14 @@ pub(super) struct Exchanged {
 }
 
 /// What a constant is there for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 enum Purpose {
     /// A column is compared with it.
     Compared,
     /// It is the new value of a column.
     Assigned,
-    /// The new value of a column is computed with it and another column.
-    Computed,
+    /// The new value of a column is computed with it and another column. That has this name, if it can only be of the target.
+    Computed(Option<String>),
 }
 
 /// The constants that `$1` and so on are to stand for.
@@ -41,7 +42,10 @@ pub(super) fn exchange(statement: &Statement, constants: &[Constant]) -> Vec<Exc
     let mut exchange = Exchange { constants, exchanged: Vec::new() };
     match statement {
         Statement::Update(update) => {
-            update.assignments.iter().for_each(|assignment| exchange.assigned(&assignment.value));
+            update
+                .assignments
+                .iter()
+                .for_each(|assignment| exchange.assigned(&assignment.value, update.from.is_some()));
             update.selection.iter().for_each(|condition| exchange.condition(condition));
         }
         Statement::Delete(delete) => delete.selection.iter().for_each(|condition| exchange.condition(condition)),
@@ -66,15 +70,21 @@ impl Exchanged {
     }
 
     /// Whether a parameter of the type is what the constant would be in the same place. Beside `real` a number is compared
-    /// as `double precision`; types with a length would cut the text or refuse it.
-    pub fn reads_alike(&self, constants: &[Constant], ty: &PgType) -> bool {
+    /// as `double precision`; types with a length would cut the text or refuse it. `target` is the table that the statement
+    /// names and writes to.
+    pub fn reads_alike(&self, constants: &[Constant], ty: &PgType, target: Option<&TableDef>) -> bool {
         let constant = &constants[self.place];
-        if self.purpose == Purpose::Computed {
+        if let Purpose::Computed(name) = &self.purpose {
             // A `smallint` or a `real` would be computed with in its own type, the number is of another.
             let is_whole = constant.text.bytes().all(|b| b.is_ascii_digit());
             return match ty {
                 PgType::Int4 | PgType::Int8 => constant.number && is_whole,
-                PgType::Float8 | PgType::Numeric(None) => constant.number,
+                PgType::Numeric(None) => constant.number,
+                // Beside another type, such as `money`, a whole number may choose another operator.
+                PgType::Float8 => {
+                    let column = target.zip(name.as_ref()).and_then(|(table, name)| table.column(name));
+                    constant.number && column.is_some_and(|column| column.ty == PgType::Float8)
+                }
                 _ => false,
             };
         }
@@ -141,11 +151,11 @@ impl Exchange<'_> {
         }
     }
 
-    fn assigned(&mut self, value: &Expr) {
+    fn assigned(&mut self, value: &Expr, is_joined: bool) {
         use BinaryOperator::{Minus, Multiply, Plus};
         match value {
             Expr::BinaryOp { left, op: Plus | Minus | Multiply, right } if is_column(left) => {
-                self.constant(right, Purpose::Computed);
+                self.constant(right, Purpose::Computed(column_name(left).filter(|_| !is_joined).map(fold)));
             }
             value => self.constant(value, Purpose::Assigned),
         }
@@ -198,5 +208,13 @@ impl Exchange<'_> {
 }
 
 fn is_column(expr: &Expr) -> bool {
-    matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
+    column_name(expr).is_some()
+}
+
+fn column_name(expr: &Expr) -> Option<&Ident> {
+    match expr {
+        Expr::Identifier(name) => Some(name),
+        Expr::CompoundIdentifier(parts) => parts.last(),
+        _ => None,
+    }
 }

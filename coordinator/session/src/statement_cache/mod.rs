@@ -266,7 +266,8 @@ impl CacheKey {
             return Ok(None);
         }
         let exchanged = exchanged.into_iter().zip(types).collect::<Vec<_>>();
-        if !exchanged.iter().all(|(exchanged, ty)| exchanged.reads_alike(&self.constants, ty)) {
+        let target = if let SharedPlan::Write(write) = &plan { write.named_table() } else { None };
+        if !exchanged.iter().all(|(exchanged, ty)| exchanged.reads_alike(&self.constants, ty, target)) {
             return Ok(None);
         }
         let is_fixed = |place: &usize| exchanged.iter().all(|(other, _)| other.place != *place);

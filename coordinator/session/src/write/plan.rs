@@ -182,6 +182,11 @@ impl WritePlan {
         &self.target().table
     }
 
+    /// `None` for a write through a view.
+    pub(crate) fn named_table(&self) -> Option<&TableDef> {
+        (self.target().reader() == tree::Reader::Session).then(|| self.table())
+    }
+
     pub(super) fn writing(&self) -> Writing {
         match &self.action {
             Action::Insert(_) => Writing::Insert,
