@@ -238,6 +238,17 @@ impl CatalogState {
     }
 
     /// # Errors
+    /// 55000 for a `feature` that needs a later cluster version.
+    pub fn check_version(&self, needed: u32, feature: &str) -> Result<()> {
+        if self.cluster_version() >= needed {
+            return Ok(());
+        }
+        let text = format!("{feature} is not possible before the upgrade is finalized");
+        Err(proto::Error::new(proto::SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
+            .hint("Call seriatim.finalize_upgrade()."))
+    }
+
+    /// # Errors
     /// 55000 if this build is too old for the version.
     pub fn raise_cluster_version(&mut self, version: u32) -> Result<()> {
         if version > self.cluster_version() {

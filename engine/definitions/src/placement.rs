@@ -5,6 +5,7 @@
 //! adds: all NaNs are one value, as PostgreSQL compares them; a decimal is hashed as the text of its number without
 //! trailing zeros (`1.50` and `1.5` are the same value, `-12`, `0`), so that its scale does not matter. A literal must
 //! be cast to the column's type before it is hashed: `1` as an integer and `1` as a decimal have different bytes.
+//! An interval is hashed as its length in microseconds, with months of 30 days, modulo 2^64.
 //!
 //! Part of the stored format: what is written here may be extended to new types, never changed.
 
@@ -12,9 +13,9 @@ use arrow::array::{Array, ArrowPrimitiveType, AsArray, PrimitiveArray};
 use arrow::compute::cast;
 use arrow::datatypes::{
     DataType, Date32Type, Date64Type, Decimal128Type, Float16Type, Float32Type, Float64Type, Int8Type, Int16Type,
-    Int32Type, Int64Type, Time32MillisecondType, Time32SecondType, Time64MicrosecondType, Time64NanosecondType,
-    TimeUnit, TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType, TimestampSecondType,
-    UInt8Type, UInt16Type, UInt32Type, UInt64Type,
+    Int32Type, Int64Type, IntervalMonthDayNanoType, IntervalUnit, Time32MillisecondType, Time32SecondType,
+    Time64MicrosecondType, Time64NanosecondType, TimeUnit, TimestampMicrosecondType, TimestampMillisecondType,
+    TimestampNanosecondType, TimestampSecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
 use proto::slots::{NULL_SLOT, slot_of, slot_of_i64};
 use proto::{Error, Result, Scalar, Slot};
@@ -22,7 +23,7 @@ use proto::{Error, Result, Scalar, Slot};
 /// The slot of every row. NULL falls into slot 0.
 ///
 /// # Errors
-/// `FEATURE_NOT_SUPPORTED` for types that cannot be a space column (intervals, arrays).
+/// `FEATURE_NOT_SUPPORTED` for types that cannot be a space column (arrays).
 pub fn slots_of(array: &dyn Array) -> Result<Vec<Slot>> {
     use DataType as T;
     Ok(match array.data_type() {
@@ -48,6 +49,10 @@ pub fn slots_of(array: &dyn Array) -> Result<Vec<Slot>> {
         T::Timestamp(TimeUnit::Millisecond, _) => scaled(array.as_primitive::<TimestampMillisecondType>(), 1_000),
         T::Timestamp(TimeUnit::Microsecond, _) => integers(array.as_primitive::<TimestampMicrosecondType>()),
         T::Timestamp(TimeUnit::Nanosecond, _) => nanoseconds(array.as_primitive::<TimestampNanosecondType>()),
+        T::Interval(IntervalUnit::MonthDayNano) => primitives(array.as_primitive::<IntervalMonthDayNanoType>(), |v| {
+            let days = i64::from(v.months) * 30 + i64::from(v.days);
+            slot_of_i64(days.wrapping_mul(MILLISECONDS_PER_DAY * 1000).wrapping_add(v.nanoseconds / 1000))
+        }),
         T::Float16 => primitives(array.as_primitive::<Float16Type>(), |v| slot_of_f64(v.to_f64())),
         T::Float32 => primitives(array.as_primitive::<Float32Type>(), |v| slot_of_f64(v.into())),
         T::Float64 => primitives(array.as_primitive::<Float64Type>(), slot_of_f64),

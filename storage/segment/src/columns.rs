@@ -7,7 +7,7 @@
 //!   the whole column as floats.
 //! - `nan`: a float column that holds a NaN. It has no statistics; older files have some that leave the NaN out, and must not
 //!   be used to skip rows.
-//! - `interval`: 16 bytes, little-endian nanoseconds, days, months.
+//! - `interval`: 16 bytes, little-endian nanoseconds, days, months. `intervals`: the same for the elements of an array.
 //! - `numeric/<k>`: a `numeric` column (`proto::numeric`) whose values all have k places, as DECIMAL(18,k) INT64 or
 //!   DECIMAL(38,k). `trimmed/<k>`: their places differ, k at most, and none ends in a zero. Values that are neither (NaN,
 //!   infinities, more than 38 digits, `1.50` beside `2`) keep the whole column as those bytes. A DECIMAL(38,16) without a
@@ -17,7 +17,7 @@ use crate::decimals;
 use crate::error::Result;
 use arrow::array::{
     Array, ArrayRef, AsArray, Decimal64Array, FixedSizeBinaryArray, FixedSizeBinaryBuilder, Float64Array,
-    IntervalMonthDayNanoArray,
+    IntervalMonthDayNanoArray, ListArray,
 };
 use arrow::datatypes::{
     DataType, Decimal64Type, Field, Float32Type, Float64Type, IntervalMonthDayNano, IntervalMonthDayNanoType,
@@ -67,7 +67,7 @@ impl StoredColumn {
         let stored = match field.metadata().get(STORED).map(|text| text.as_str()) {
             None => Some(Stored::Plain),
             Some("nan") => Some(Stored::FloatWithNan),
-            Some("interval") => Some(Stored::Interval),
+            Some("interval" | "intervals") => Some(Stored::Interval),
             Some(text) => match text.split_once('/') {
                 Some(("f64", k)) => scale(k).map(|scale| Stored::Float64 { scale }),
                 Some(("f32", k)) => scale(k).map(|scale| Stored::Float32 { scale }),
@@ -85,8 +85,7 @@ impl StoredColumn {
 pub fn storable(data_type: &DataType) -> bool {
     match data_type {
         DataType::Interval(unit) => *unit == IntervalUnit::MonthDayNano,
-        DataType::List(element) if element.data_type().is_nested() => storable(element.data_type()),
-        DataType::List(element) => storable_in_parquet(element.data_type()),
+        DataType::List(element) => storable(element.data_type()),
         other => storable_in_parquet(other),
     }
 }
@@ -133,6 +132,9 @@ pub(super) fn store(field: &Field, array: &ArrayRef) -> (Field, ArrayRef) {
         DataType::Interval(IntervalUnit::MonthDayNano) => {
             (Some("interval".to_owned()), interval_bytes(array.as_primitive::<IntervalMonthDayNanoType>()))
         }
+        DataType::List(_) if has_intervals(field.data_type()) => {
+            (Some("intervals".to_owned()), with_elements(array, |values| interval_bytes(values.as_primitive())))
+        }
         DataType::BinaryView => match decimals::of_numerics(array.as_binary_view()) {
             Some((decimals, form)) => (Some(form), decimals),
             None => (None, Arc::clone(array)),
@@ -157,7 +159,7 @@ pub(super) fn restore(stored: Stored, array: ArrayRef) -> ArrayRef {
             let integers = array.as_primitive::<Decimal64Type>();
             Arc::new(integers.unary::<_, Float32Type>(|integer| unscale(integer, scale) as f32))
         }
-        Stored::Interval => Arc::new(intervals(array.as_fixed_size_binary())),
+        Stored::Interval => with_elements(&array, |bytes| Arc::new(intervals(bytes.as_fixed_size_binary()))),
         Stored::Numeric { trimmed } => decimals::to_numerics(&array, trimmed),
     }
 }
@@ -168,7 +170,10 @@ pub(super) fn restored_type(stored: Stored, data_type: &DataType) -> DataType {
         Stored::Plain | Stored::FloatWithNan => data_type.clone(),
         Stored::Float64 { .. } => DataType::Float64,
         Stored::Float32 { .. } => DataType::Float32,
-        Stored::Interval => DataType::Interval(IntervalUnit::MonthDayNano),
+        Stored::Interval => match data_type {
+            DataType::List(element) => DataType::List(retyped(element, restored_type(stored, element.data_type()))),
+            _ => DataType::Interval(IntervalUnit::MonthDayNano),
+        },
         Stored::Numeric { .. } => DataType::BinaryView,
     }
 }
@@ -198,7 +203,7 @@ pub(super) fn stored_schema(told: &Schema) -> Schema {
 
 fn with_types(schema: &Schema, change: impl Fn(&Field) -> Option<DataType>) -> Schema {
     let fields = schema.fields().iter().map(|field| match change(field) {
-        Some(data_type) => Arc::new(field.as_ref().clone().with_data_type(data_type)),
+        Some(data_type) => retyped(field, data_type),
         None => Arc::clone(field),
     });
     Schema::new_with_metadata(fields.collect::<Vec<_>>(), schema.metadata().clone())
@@ -266,6 +271,25 @@ fn to_decimal(values: impl Iterator<Item = Option<f64>>, scale: u8) -> ArrayRef 
     let integers = values.map(|value| value.map(|value| (value * POWERS[scale as usize]).round() as i64));
     let array = integers.collect::<Decimal64Array>().with_precision_and_scale(DECIMAL_PRECISION, scale as i8);
     Arc::new(array.expect("precision 18 with up to 12 places is valid"))
+}
+
+fn retyped(field: &Field, data_type: DataType) -> Arc<Field> {
+    Arc::new(field.clone().with_data_type(data_type))
+}
+
+fn has_intervals(data_type: &DataType) -> bool {
+    match data_type {
+        DataType::List(element) => has_intervals(element.data_type()),
+        other => matches!(other, DataType::Interval(_)),
+    }
+}
+
+/// Converts the values within any number of lists.
+fn with_elements(array: &ArrayRef, convert: fn(&ArrayRef) -> ArrayRef) -> ArrayRef {
+    let Some(list) = array.as_list_opt::<i32>() else { return convert(array) };
+    let (element, offsets, values, nulls) = list.clone().into_parts();
+    let values = with_elements(&values, convert);
+    Arc::new(ListArray::new(retyped(&element, values.data_type().clone()), offsets, values, nulls))
 }
 
 fn interval_bytes(values: &IntervalMonthDayNanoArray) -> ArrayRef {

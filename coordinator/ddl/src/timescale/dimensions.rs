@@ -95,7 +95,9 @@ pub(super) fn space_dimension(
     partitions: Option<i64>,
     nodes: usize,
 ) -> Result<SpaceDimension> {
-    let column = column(table, name)?.id;
+    let ColumnDef { id: column, ty, .. } = column(table, name)?.clone();
+    // A type that cannot be hashed is refused now, and not with the first row.
+    definitions::placement::slots_of(&arrow::array::new_empty_array(&ty.arrow()))?;
     let partitions = checked_partitions(partitions.unwrap_or(nodes as i64))?;
     if usize::from(partitions) < nodes {
         warn_few_partitions(host, name);

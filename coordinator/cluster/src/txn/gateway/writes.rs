@@ -15,9 +15,12 @@ use proto::upsert::Overwrite;
 use proto::{ChunkWrite, DataNode, Error, NodeName, Reaction, ReplicaId, Result, SqlState, WriteKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use types::PgType;
 
 /// Chunks one transaction may write to. More is a wrong chunk interval, and would exhaust nodes and catalog.
 const CHUNKS_MAX: usize = 10_000;
+/// The first cluster version whose nodes store arrays of intervals.
+const INTERVAL_ARRAYS_VERSION: u32 = 24;
 
 impl Transaction {
     /// Rows for `table`, whose columns the batch has in order. Some may still be on their way to the nodes on return;
@@ -55,6 +58,11 @@ impl Transaction {
     }
 
     async fn routed(&mut self, table: &TableDef, batch: RecordBatch, ranked: bool) -> Result<Vec<Block>> {
+        let has_intervals =
+            |ty: &PgType| matches!(ty, PgType::Array(_)) && *ty.innermost().0.unlimited() == PgType::Interval;
+        if table.columns.iter().any(|column| has_intervals(&column.ty)) {
+            self.view.check_version(INTERVAL_ARRAYS_VERSION, "storing an array of intervals")?;
+        }
         METRICS.rows_written.add(batch.num_rows() as u64);
         let mut blocks = Blocks::default();
         if table.partition.is_empty() {
