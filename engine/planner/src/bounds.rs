@@ -50,9 +50,15 @@ fn collect(table: &TableDef, zone: &str, filter: &Expr, found: &mut Vec<ColumnPr
     }
 }
 
+/// As [`bucket_of`]. Bounds follow only from buckets of a column and of its buckets, which all have the column's type.
+fn bucket_in<'a>(table: &TableDef, expr: &'a Expr) -> Option<(definitions::continuous::Bucket, &'a Expr)> {
+    let Expr::ScalarFunction(_) = expr else { return None };
+    bucket_of(expr, &table.column(&expr.column_refs().into_iter().next()?.name)?.ty.arrow())
+}
+
 /// A time, or its bucket, lies in these ranges.
 fn within(table: &TableDef, expr: &Expr, ranges: &TimeRanges) -> Option<ColumnPredicate> {
-    if let Some((bucket, time)) = bucket_of(expr) {
+    if let Some((bucket, time)) = bucket_in(table, expr) {
         // Of a bucket's bucket it is the same column.
         let column = table.column(&time.column_refs().into_iter().next()?.name)?;
         let ty = if column.ty == PgType::Uuid { &PgType::Timestamptz } else { &column.ty };
@@ -108,7 +114,7 @@ enum Exactness {
 }
 
 fn comparison(table: &TableDef, zone: &str, expr: &Expr, op: Operator, value: &ScalarValue) -> Option<ColumnPredicate> {
-    if bucket_of(expr).is_some() || uuid_v7::source_of(expr).is_some() {
+    if bucket_in(table, expr).is_some() || uuid_v7::source_of(expr).is_some() {
         return within(table, expr, &compared_times(op, value)?);
     }
     let Some((column, exactness)) = column(table, expr) else {

@@ -59,7 +59,11 @@ fn ignores_session(call: &Expr, name: &str, arguments: &[Expr], classes: &[Class
         ("time_add" | "time_sub", [_, Expr::Literal(ScalarValue::IntervalMonthDayNano(Some(by)), _)]) => {
             by.months == 0 && by.days == 0
         }
-        _ => OF_ANY_ZONE.contains(&name) || bucket_of(call).is_some() || functions::hyperfunctions::is_accessor(name),
+        _ => {
+            OF_ANY_ZONE.contains(&name)
+                || bucket_of(call, &DataType::Null).is_some()
+                || functions::hyperfunctions::is_accessor(name)
+        }
     }
 }
 

@@ -106,8 +106,9 @@ impl Layout {
             return former_rule.clone();
         }
         // Such a call may be about any column, so that no span is known to be unaffected.
-        let has_zoned_call =
-            |expr: &Expr| any_part(expr, |part| bucket_of(part).is_some_and(|(bucket, _)| bucket.is_zoned()));
+        let has_zoned_call = |expr: &Expr| {
+            any_part(expr, |part| bucket_of(part, &DataType::Null).is_some_and(|(bucket, _)| bucket.is_zoned()))
+        };
         if self.keys.iter().chain(&self.filters).chain(&self.states).any(has_zoned_call) {
             return self.bucket.starts_of(stored);
         }
@@ -118,11 +119,18 @@ impl Layout {
         self.bucket.spans_around(&below).union(&self.bucket.changed_by_rule(stored))
     }
 
+    /// Whether its buckets are of a `date` or a `timestamp`, and have an offset with days.
+    pub fn has_local_offset(&self) -> bool {
+        bucket_of(&self.bucket_key, &DataType::Null).is_none()
+    }
+
     fn of(grouping: &Grouping, time: Expr) -> Result<Layout> {
         let (schema, mut keys) = (&grouping.schema, grouping.source_keys());
         let time_type = time.get_type(schema)?;
         let bucket_of = |key| {
-            bucket_of(key).filter(|(bucket, of)| **of == time && bucket.suits(&time_type)).map(|(bucket, _)| bucket)
+            bucket_of(key, &time_type)
+                .filter(|(bucket, of)| **of == time && bucket.suits(&time_type))
+                .map(|(bucket, _)| bucket)
         };
         let Some((bucket_key, bucket)) = grouping.keys.iter().find_map(|key| Some((key.clone(), bucket_of(key)?)))
         else {
@@ -130,7 +138,7 @@ impl Layout {
                 SqlState::FEATURE_NOT_SUPPORTED,
                 "continuous aggregate view must include a valid time bucket function",
             );
-            return Err(to_datafusion(error.hint("Group by time_bucket() of the time column, with constant arguments. An offset of days needs a time zone; one of months is an origin.")));
+            return Err(to_datafusion(error.hint("Group by time_bucket() of the time column, with constant arguments. For timestamptz, an offset of days needs a time zone; one of months is an origin.")));
         };
         keys.retain(|key| *key != bucket_key);
         let mut states = vec![rows_count()];

@@ -10,8 +10,8 @@ use types::calendar::US_PER_DAY;
 use types::{Zone, is_finite};
 
 /// Of an analyzed call of `time_bucket`, with the time that it is given. `None` for anything else, and for buckets that depend on
-/// the session.
-pub fn bucket_of(expr: &Expr) -> Option<(Bucket, &Expr)> {
+/// the session. `ty` is the type of the time, or `Null` if that is not known.
+pub fn bucket_of<'a>(expr: &'a Expr, ty: &DataType) -> Option<(Bucket, &'a Expr)> {
     let Expr::ScalarFunction(call) = expr else { return None };
     let ("time_bucket", [width, time, rest @ ..]) = (call.name(), &call.args[..]) else {
         return None;
@@ -23,6 +23,7 @@ pub fn bucket_of(expr: &Expr) -> Option<(Bucket, &Expr)> {
             Bucket { width, origin: 0, offset: 0, clock: WallClock::Integers }
         }
     };
+    let is_local = matches!(ty, DataType::Date32 | DataType::Timestamp(_, None));
     for argument in rest {
         let has_zone = matches!(bucket.clock, WallClock::Zone(_));
         match argument.as_literal()? {
@@ -30,8 +31,8 @@ pub fn bucket_of(expr: &Expr) -> Option<(Bucket, &Expr)> {
             ScalarValue::Utf8(Some(zone)) => {
                 bucket.clock = Zone::parse(zone).ok().map(|_| WallClock::Zone(zone.clone()))?
             }
-            // Without a zone, the days of an offset are those of the session; with one, they have 24 hours.
-            ScalarValue::IntervalMonthDayNano(Some(by)) if by.months == 0 && (by.days == 0 || has_zone) => {
+            // For a `timestamptz` without a zone, the days of an offset are those of the session. All others have 24 hours.
+            ScalarValue::IntervalMonthDayNano(Some(by)) if by.months == 0 && (by.days == 0 || has_zone || is_local) => {
                 bucket.offset = i64::from(by.days).checked_mul(US_PER_DAY)?.checked_add(by.nanoseconds / 1000)?;
             }
             origin => bucket.origin = bucket.zone().to_local(time_of(origin).filter(|time| is_finite(*time))?),
