@@ -71,6 +71,16 @@ impl Columns {
     }
 }
 
+/// A value as a foreign key compares it. The type of the `referenced` column decides whether trailing blanks count.
+pub fn as_key(value: Expr, referenced: &PgType) -> Expr {
+    let ty = match (&value.ty, referenced) {
+        (PgType::Text | PgType::Varchar(_), PgType::Bpchar(_)) => PgType::Bpchar(None),
+        (PgType::Bpchar(_), PgType::Text | PgType::Varchar(_)) => PgType::Text,
+        _ => return value,
+    };
+    Expr::new(ty, ExprKind::Cast(Box::new(value), tree::Coercion::Implicit))
+}
+
 fn none_is_null(values: &[Expr]) -> Expr {
     Expr::all(values.iter().map(|value| value.clone().is(Test::Null, true)).collect())
 }
@@ -134,7 +144,10 @@ impl Binder<'_> {
         let query = self.in_level(Level::default(), |binder| {
             let (mut select, row) = binder.all_rows(table)?;
             let pairs = row.read_all(columns)?.into_iter().zip(values);
-            let equal = pairs.map(|(theirs, own)| binder.compare(theirs, Comparison::Eq, own.clone()));
+            let equal = pairs.map(|(theirs, own)| {
+                let own = as_key(own.clone(), &theirs.ty);
+                binder.compare(theirs, Comparison::Eq, own)
+            });
             select.filter = Some(Expr::all(equal.collect::<Result<_>>()?));
             Ok(binder.selecting(select, vec![Expr::boolean(true)]))
         })?;

@@ -61,6 +61,8 @@ pub struct Insert {
 pub struct Conflict {
     /// The oids of the unique keys that it means.
     pub arbiters: Vec<u32>,
+    /// It names no key, so it also means those that only a partition has.
+    pub means_all: bool,
     /// `None` is DO NOTHING.
     pub update: Option<ConflictUpdate>,
 }
@@ -70,6 +72,8 @@ pub struct Conflict {
 pub struct ConflictUpdate {
     /// The row that was to be inserted.
     pub excluded: Vec<Column>,
+    /// The conditions of the views, the innermost first. The row that is met must pass them.
+    pub visible: Vec<Expr>,
     pub condition: Option<Expr>,
     /// The columns that are set, and their values.
     pub set: Vec<(ColumnId, Expr)>,

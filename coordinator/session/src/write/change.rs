@@ -17,7 +17,6 @@ use crate::query::{self, QueryPlan};
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use binder::BoundWrite;
-use catalog::row_security::Clause;
 use cluster::ingest::{Addresses, Met};
 use datafusion::scalar::ScalarValue;
 use definitions::policy::PolicyCommand;
@@ -113,7 +112,7 @@ pub(super) async fn prepare(
     let (table, row) = (&target.table, &bound.write.target.columns);
     let set = change.set.as_deref().unwrap_or_default();
     let event = match change.set {
-        Some(_) => Event { writing: Writing::Update, set: set.iter().map(|(column, _)| *column).collect() },
+        Some(_) => Event::update(table, set.iter().map(|(column, _)| *column).collect()),
         None => Event::DELETE,
     };
     let is_update = event.writing == Writing::Update;
@@ -197,7 +196,7 @@ pub(super) async fn run(
     let context = session.times()?;
     let constants = plan.new.constants(table, params, &context)?;
     let checks = match plan.writing {
-        Writing::Update => RowChecks::of(session, &plan.target, PolicyCommand::Update, Clause::Check).await?,
+        Writing::Update => RowChecks::of(session, &plan.target, PolicyCommand::Update).await?,
         Writing::Insert | Writing::Delete | Writing::Merge => RowChecks::default(),
     };
     let runs_queries = checks.run_queries() || rules.as_deref().is_some_and(RowRules::run_queries);

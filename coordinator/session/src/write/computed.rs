@@ -345,7 +345,6 @@ impl RowRules {
         // A row that moves would escape a deferred check of its former partition.
         columns.iter().any(|column| update.set.contains(column))
             || self.table.is_partitioned()
-            || self.computed.is_some()
             || self.table.series_key().is_some()
             || self.table.triggers.iter().any(|trigger| !trigger.after && update.fires(trigger))
     }

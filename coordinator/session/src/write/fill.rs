@@ -1,19 +1,15 @@
 //! Gives each row of a table its value in a column that was just added.
 
 use super::change;
-use super::expressions::row_of;
 use super::returning::Returned;
-use super::target::Target;
+use super::target::{Target, system_target, system_write};
 use crate::Session;
-use binder::BoundWrite;
 use cluster::txn::locks::Mode;
 use ddl::value_for;
 use definitions::{ColumnDef, TableDef};
-use planner::target::ADDRESS;
 use proto::{ColumnId, Error, Result};
 use std::sync::Arc;
-use tree::{Action, Builder, Change, Write};
-use types::PgType;
+use tree::{Action, Change};
 
 impl Session {
     /// The value is the column's default, or what is computed for it. No privilege or policy applies.
@@ -26,18 +22,10 @@ impl Session {
             self.catalog().await.table_by_id(table.id).cloned().ok_or_else(|| cluster::txn::redefined(&table.name))?;
         let stored = table.column_by_id(column).and_then(ColumnDef::expression);
         let stored = stored.ok_or_else(|| Error::internal("a column without an expression is not filled"))?;
-        let mut builder = Builder::default();
-        let (columns, address) =
-            (row_of(&table, &mut builder), ADDRESS.map(|(name, _)| builder.column(name, PgType::Int8)));
-        let set = Some(vec![(column, value_for(stored, &table, &columns)?)]);
-        let (views, needs, checks) = Default::default();
-        let target =
-            tree::Target { table: table.id, alias: table.name.clone(), views, columns, address, needs, checks };
+        let target = system_target(&table);
+        let set = Some(vec![(column, value_for(stored, &table, &target.columns)?)]);
         let update = Change { from: target.source(), filter: None, is_joined: false, set, cursor: None };
-        let write =
-            Write { with: Vec::new(), target, action: Action::Change(Box::new(update.clone())), returning: None };
-        let (parameters, origins, warnings) = Default::default();
-        let bound = BoundWrite { write, parameters, origins, warnings, reads_clock: false, reads_zone: false };
+        let bound = system_write(target, Action::Change(Box::new(update.clone())));
 
         let target = Target::of_system(Arc::clone(&table), &table.name);
         target.check_rights(self).await?;

@@ -177,7 +177,7 @@ pub(super) async fn run(
     let rows = constant_rows(session, written, plan, constants, params)?;
     let rules = RowRules::of(session, &plan.target.table, Some(&Event::INSERT)).await?;
     begin(session, rules.as_ref()).await?;
-    let checks = RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?;
+    let checks = RowChecks::of(session, &plan.target, PolicyCommand::Insert).await?;
     let mut count = 0;
     for rows in in_turn(rules.as_ref(), &rows) {
         let rows = inserted(session, rules.as_ref(), rows).await?;
@@ -254,7 +254,9 @@ async fn run_bound(
     let rules = RowRules::of(session, table, Some(&Event::INSERT)).await?;
     begin(session, rules.as_ref()).await?;
 
-    let checks = RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?;
+    // Policies judge each row that is proposed, and check options only those that are inserted.
+    let checks = RowChecks::of_policies(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?;
+    let check_options = RowChecks::of_views(session, &plan.target).await?;
     let mut stream = source_rows(session, plan, params).await?;
     let coercion = RowCoercion::new(table, session.times()?);
     if let Some(conflict) = &plan.conflict {
@@ -265,7 +267,7 @@ async fn run_bound(
             conflict.propose(session, table, rows, &mut incoming).await?;
         }
         drop(stream);
-        let upsert = Upsert { conflict, target: &plan.target, rules, incoming, params };
+        let upsert = Upsert { conflict, target: &plan.target, rules, check_options, incoming, params };
         return upsert.run(session, returned).await;
     }
     let mut rows = 0;
@@ -273,6 +275,7 @@ async fn run_bound(
         for batch in in_turn(rules.as_ref(), &coercion.fit(&batch?)?) {
             let batch = inserted(session, rules.as_ref(), batch).await?;
             checks.check(session, &batch).await?;
+            check_options.check(session, &batch).await?;
             refer(rules.as_ref(), &batch)?;
             returned.push_inserted(&batch, |_| false)?;
             rows += transaction.lock().await.write(table, batch).await?;

@@ -11,7 +11,7 @@ use crate::query::{self, QueryPlan};
 use crate::relations::LocalRelations;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use binder::BoundQuery;
+use binder::{BoundQuery, as_key};
 use datafusion::scalar::ScalarValue;
 use definitions::{ColumnDef, TableDef};
 use functions::error::to_error;
@@ -35,6 +35,8 @@ const KEPT_MAX: usize = 32;
 pub(super) struct KeyRows {
     /// The columns that they were taken from.
     pub columns: Vec<ColumnDef>,
+    /// The types of the columns that the foreign key refers to.
+    referenced: Vec<PgType>,
     schema: SchemaRef,
     pub rows: Spool,
 }
@@ -49,6 +51,7 @@ struct Lookup {
     table: Arc<TableDef>,
     columns: Vec<ColumnId>,
     key_types: Vec<PgType>,
+    referenced: Vec<PgType>,
     is_single: bool,
     wanted: Wanted,
 }
@@ -63,11 +66,17 @@ enum Wanted {
 
 impl KeyRows {
     /// `rows` begin with the values of these columns of the table.
-    pub async fn of(session: &mut Session, table: &TableDef, columns: &[ColumnId], rows: &Spool) -> Result<KeyRows> {
+    pub async fn of(
+        session: &mut Session,
+        table: &TableDef,
+        columns: &[ColumnId],
+        rows: &Spool,
+        referenced: Vec<PgType>,
+    ) -> Result<KeyRows> {
         let columns = columns.iter().filter_map(|id| table.column_by_id(*id)).cloned().collect::<Vec<_>>();
         let types = columns.iter().map(|column| column.ty.clone()).collect::<Vec<_>>();
         let schema = schema_of(&key_columns(&types, &mut Builder::default()));
-        let (empty, context) = (KeyRows { columns, schema, rows: rows.new_empty() }, session.times()?);
+        let (empty, context) = (KeyRows { columns, referenced, schema, rows: rows.new_empty() }, session.times()?);
         let rows = rows.mapped(|rows| empty.fitted(&rows, context)).await?;
         Ok(KeyRows { rows, ..empty })
     }
@@ -121,6 +130,7 @@ impl KeyRows {
             table: Arc::clone(table),
             columns: columns.to_vec(),
             key_types,
+            referenced: self.referenced.clone(),
             is_single: self.rows.rows_count() == 1,
             wanted,
         }
@@ -193,7 +203,8 @@ impl Lookup {
         let mut old = keys.iter().enumerate().map(value).collect::<Vec<_>>();
         let new = old.split_off(columns.len()).into_iter().zip(&columns);
         let new = new.map(|(value, column)| converted(value, &column.ty, Coercion::Assignment));
-        let equalities = columns.iter().cloned().zip(old).map(|(column, value)| equal(column, value));
+        let equalities = columns.iter().cloned().zip(old).zip(&self.referenced);
+        let equalities = equalities.map(|((column, value), ty)| equal(as_key(column, ty), as_key(value, ty)));
         let condition = Some(Expr::all(equalities.collect::<Result<_>>()?));
         let (table, values) = match self.wanted {
             Wanted::Rows => (

@@ -84,9 +84,8 @@ pub(super) async fn prepare(
         actions.push(action);
         rows.push(row);
     }
-    let event = |writing| Event { writing, set: if writing == Writing::Update { set.clone() } else { Vec::new() } };
-    let kinds = [Writing::Insert, Writing::Update, Writing::Delete].into_iter();
-    let events = kinds.filter(|writing| actions.contains(&Some(*writing))).map(event).collect();
+    let events = [Event::INSERT, Event::update(table, set), Event::DELETE].into_iter();
+    let events = events.filter(|event| actions.contains(&Some(event.writing))).collect();
     let referred = referred_columns(&*session.catalog().await, table);
 
     let number = by_clause(merge, &PgType::Int4, |at| Expr::integer(PgType::Int4, at as i64));

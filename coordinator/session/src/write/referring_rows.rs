@@ -6,7 +6,6 @@ use super::computed::{RowRules, begin};
 use super::expressions::{RowExpressions, internal};
 use super::foreign_keys::{columns_of, referred_columns, take_away};
 use super::key_lookups::KeyRows;
-use super::target::Writing;
 use super::triggers::Event;
 use crate::Session;
 use arrow::array::{RecordBatch, new_null_array};
@@ -50,9 +49,7 @@ async fn change_rows(
 ) -> Result<()> {
     let event = match change {
         Change::Remove => Event::DELETE,
-        Change::SetNull | Change::SetDefault | Change::SetNewKey => {
-            Event { writing: Writing::Update, set: key.columns.clone() }
-        }
+        Change::SetNull | Change::SetDefault | Change::SetNewKey => Event::update(table, key.columns.clone()),
     };
     let referred = referred_columns(&*session.catalog().await, table);
     let rules = RowRules::of(session, table, Some(&event)).await?;

@@ -8,19 +8,26 @@ use arrow::array::{AsArray, RecordBatch};
 use catalog::row_security::Clause;
 use definitions::policy::PolicyCommand;
 use proto::{Error, Result, SqlState};
-use tree::{Builder, StoredColumn};
+use tree::{Builder, Expr, StoredColumn};
 
 /// Conditions, each with the error for a row that does not pass it.
 #[derive(Default)]
 pub(super) struct RowChecks(Vec<(RowExpressions, Vec<Error>)>);
 
 impl RowChecks {
-    /// For new rows with `Clause::Check`, for those that they replace with `Clause::Using`. A statement that reads them must
-    /// also be allowed to see them.
+    /// All that new rows must pass.
     ///
     /// # Errors
     /// Of the conditions.
-    pub async fn of(
+    pub async fn of(session: &mut Session, target: &Target, command: PolicyCommand) -> Result<RowChecks> {
+        let mut checks = RowChecks::of_policies(session, target, command, Clause::Check).await?;
+        checks.0.extend(RowChecks::of_views(session, target).await?.0);
+        Ok(checks)
+    }
+
+    /// For new rows with `Clause::Check`, for those that they replace with `Clause::Using`. A statement that reads them must
+    /// also be allowed to see them.
+    pub async fn of_policies(
         session: &mut Session,
         target: &Target,
         command: PolicyCommand,
@@ -30,10 +37,26 @@ impl RowChecks {
         if target.table.security.is_enabled {
             Box::pin(checks.add_policies(session, target, command, clause)).await?;
         }
-        if clause == Clause::Check && !target.checks.is_empty() {
+        Ok(checks)
+    }
+
+    /// The check options alone.
+    pub async fn of_views(session: &mut Session, target: &Target) -> Result<RowChecks> {
+        let mut checks = RowChecks::default();
+        if !target.checks.is_empty() {
             Box::pin(checks.add_views(session, target)).await?;
         }
         Ok(checks)
+    }
+
+    /// For the rows that DO UPDATE meets. Each condition sees only rows that have passed those before it.
+    pub async fn add_visible(&mut self, session: &mut Session, target: &Target, conditions: &[Expr]) -> Result<()> {
+        for condition in conditions {
+            let text = "ON CONFLICT DO UPDATE cannot change a row that the view does not show";
+            let passes = RowExpressions::new(session, std::slice::from_ref(condition), &target.columns).await?;
+            self.0.push((passes, vec![Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)]));
+        }
+        Ok(())
     }
 
     async fn add_policies(
@@ -84,7 +107,7 @@ impl RowChecks {
     }
 
     /// # Errors
-    /// `42501` for a policy, `44000` for a view.
+    /// `42501` for a policy, `44000` or `55000` for a view.
     pub async fn check(&self, session: &mut Session, rows: &RecordBatch) -> Result<()> {
         for (conditions, errors) in self.0.iter().filter(|_| rows.num_rows() > 0) {
             for (outcome, error) in Box::pin(conditions.values(session, rows)).await?.iter().zip(errors) {

@@ -1,17 +1,19 @@
 //! The table that a statement writes to: what the binder is told about it, and whether the session's role may write.
 
+use super::expressions::row_of;
 use crate::Session;
-use binder::{Generation, TableColumn, TableKey, Writable};
+use binder::{BoundWrite, Generation, TableColumn, TableKey, Writable};
 use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation as Found, Securable};
 use cluster::txn::locks::Mode;
 use ddl::not_changeable;
 use definitions::{ColumnDef, ColumnSource, KeyDef, KeyKind, TableDef};
 use planner::Relation;
-use planner::target::Narrowing;
+use planner::target::{ADDRESS, Narrowing};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::sync::Arc;
-use tree::{Reader, RelationName, Right};
+use tree::{Action, Builder, Reader, RelationName, Right, Write};
+use types::PgType;
 
 /// What is done to a table's rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,6 +109,20 @@ pub fn for_binder(table: &TableDef) -> binder::Table {
     let columns = table.columns.iter().map(column).collect();
     let keys = table.valid_keys().map(key).chain(exclusions).collect();
     binder::Table { id: table.id, schema: table.schema.clone(), name: table.name.clone(), columns, keys }
+}
+
+/// The target of a write that the server makes without a statement.
+pub(super) fn system_target(table: &TableDef) -> tree::Target {
+    let mut builder = Builder::default();
+    let (columns, address) = (row_of(table, &mut builder), ADDRESS.map(|(name, _)| builder.column(name, PgType::Int8)));
+    let (views, needs, checks) = Default::default();
+    tree::Target { table: table.id, alias: table.name.clone(), views, columns, address, needs, checks }
+}
+
+pub(super) fn system_write(target: tree::Target, action: Action) -> BoundWrite {
+    let write = Write { with: Vec::new(), target, action, returning: None };
+    let (parameters, origins, warnings) = Default::default();
+    BoundWrite { write, parameters, origins, warnings, reads_clock: false, reads_zone: false }
 }
 
 /// The table a statement changes, under the name it has there.

@@ -48,7 +48,11 @@ impl Binder<'_> {
             }
             OnConflictAction::DoUpdate(update) => Some(self.conflict_update(update, target)?),
         };
-        Ok(Conflict { arbiters: keys.iter().map(|key| key.oid).collect(), update })
+        Ok(Conflict {
+            arbiters: keys.iter().map(|key| key.oid).collect(),
+            means_all: written.conflict_target.is_none(),
+            update,
+        })
     }
 
     fn conflict_update(&mut self, written: &ast::DoUpdate, target: &mut Target) -> Result<ConflictUpdate> {
@@ -61,7 +65,7 @@ impl Binder<'_> {
         target.note_read(&condition);
         let read = read_of(&target.table, &excluded, set.iter().map(|(_, value)| value).chain(&condition));
         target.bound.needs.extend((!read.is_empty()).then_some((Right::Select, read)));
-        Ok(ConflictUpdate { excluded, condition, set })
+        Ok(ConflictUpdate { excluded, visible: target.conditions.clone(), condition, set })
     }
 
     /// The keys over exactly these items whose condition follows from the given one: each of its parts is a given part.

@@ -22,7 +22,7 @@ pub(super) struct Sides<'a> {
 impl<'a> Sides<'a> {
     /// `excluded` are the first columns of the incoming rows, if expressions read them.
     pub fn new(bound: &'a BoundWrite, keyed: &'a TableDef, excluded: &[Column]) -> Sides<'a> {
-        let mut builder = Builder::default();
+        let mut builder = Builder::after(&bound.write.target.address);
         let mut completed = |known: &[Column]| {
             let further =
                 keyed.columns[known.len()..].iter().map(|own: &ColumnDef| builder.column(&own.name, own.ty.clone()));

@@ -5,11 +5,13 @@
 //! the nodes, which need no join.
 //!
 //! DO UPDATE locks the rows that it meets and leaves as they are. DO NOTHING locks none, but waits for their removers (`occupied`).
+//! Without a named key, it also looks at the keys that single `partitions` have.
 //! A concurrent transaction that adds an equal key in between is found by the nodes when the rows are staged; the
 //! statement then runs again (see `write::run`).
 
 mod join;
 mod occupied;
+mod partitions;
 mod repeats;
 mod update;
 
@@ -18,7 +20,8 @@ use super::exclusions::Arbiter;
 use super::expressions::{internal, numbered, spooled};
 use super::keyed::{KeyedPlan, KeyedStatement};
 use super::returning::Returned;
-use super::target::{Target, Writing};
+use super::row_checks::RowChecks;
+use super::target::Target;
 use super::triggers::Event;
 use crate::Session;
 use crate::query::{self, QueryPlan};
@@ -54,9 +57,13 @@ pub struct Conflict {
     /// For DO NOTHING: the same queries with the addresses of the rows. A scan for addresses holds up seals, so these run only for
     /// incoming rows that have met one.
     locators: Vec<QueryPlan>,
-    /// Under row security, the query that finds the rows as they are for the policies, before a WHERE that reads them runs. It has
-    /// the columns of `screen`.
+    /// The query that finds the rows as they are for policies and views, before a WHERE or SET reads them. It has the columns of
+    /// `screen`.
     guard: Option<QueryPlan>,
+    /// As [`tree::ConflictUpdate::visible`].
+    visible: Vec<Expr>,
+    /// The keys and exclusion constraints of single partitions are arbiters too.
+    asks_partitions: bool,
     /// The exclusion constraints that are arbiters. Only DO NOTHING has any.
     exclusions: Vec<IndexDef>,
     /// The query that evaluates WHERE and finds the rows as they are. The arbiter's query then computes SET only for the rows
@@ -96,15 +103,16 @@ impl Conflict {
         let own = own(&catalog, target, &keyed, incoming, Vec::new());
         let mut sides = Sides::new(bound, &keyed, update.map_or(&[], |update| &update.excluded));
         let set = update.iter().flat_map(|update| &update.set).map(|(id, _)| *id).collect::<Vec<_>>();
-        let sets_key = table.keys.iter().any(|key| set.iter().any(|id| key.reads(*id)));
-        let event = Event { writing: Writing::Update, set };
+        let event = Event::update(table, set);
+        let sets_key = update.is_some() && table.keys.iter().any(|key| event.set.iter().any(|id| key.reads(*id)));
         let (mut values, mut guarded, mut screened) = (vec![sides.number.read()], None, None);
         let address = bound.write.target.address.iter().map(Column::read).collect::<Vec<_>>();
         if let Some(update) = update {
             values.extend_from_slice(&address);
             let old = bound.write.target.columns.iter().map(Column::read).collect::<Vec<_>>();
             let mut condition = update.condition.clone();
-            if table.security.is_enabled && condition.as_ref().is_some_and(|it| reads_stored(it, &update.excluded)) {
+            let reads_row = condition.as_ref().is_some_and(|it| reads_stored(it, &update.excluded));
+            if !update.visible.is_empty() || table.security.is_enabled && reads_row {
                 guarded = Some([&values[..], &[Expr::boolean(true)], &old].concat());
             }
             let is_costly = |it: &Expr| !Evaluator::serves(it) || it.volatility() == Volatility::Volatile;
@@ -141,6 +149,8 @@ impl Conflict {
             arbiters,
             locators,
             guard,
+            visible: update.map_or_else(Vec::new, |update| update.visible.clone()),
+            asks_partitions: conflict.means_all && table.partition.has_rules_below(),
             exclusions,
             screen,
             keyed,
@@ -173,7 +183,7 @@ impl Conflict {
         let has_no_other = self.keyed.is_partitioned()
             && !self.keyed.partition.has_rules_below()
             && self.arbiters.len() == self.keyed.keys.len();
-        !self.sets_key && (has_no_other || self.arbiter_names().any(|name| name == key))
+        !self.sets_key && (self.asks_partitions || has_no_other || self.arbiter_names().any(|name| name == key))
     }
 
     fn arbiter_names(&self) -> impl Iterator<Item = &String> {
@@ -214,6 +224,7 @@ pub(super) struct Upsert<'a> {
     pub target: &'a Target,
     /// Those of INSERT.
     pub rules: Option<Arc<RowRules>>,
+    pub check_options: RowChecks,
     pub incoming: Spool,
     pub params: &'a [ScalarValue],
 }
@@ -284,16 +295,24 @@ impl Upsert<'_> {
     /// DO NOTHING: inserts the rows that meet none in the table and none before them.
     async fn insert_free(&self, session: &mut Session, returned: &mut Returned) -> Result<u64> {
         let (mut met, mut keys) = (RowSet::default(), Vec::new());
-        for (at, (key, _)) in self.conflict.arbiters.iter().enumerate() {
-            occupied::note(session, self, at, &mut met).await?;
-            keys.push(Repeats::of(&self.incoming, &self.conflict.places(key)).await?);
+        self.look_for_keys(session, &mut met, &mut keys).await?;
+        let mut leaves = Vec::new();
+        if self.conflict.asks_partitions {
+            leaves = partitions::reached(session, self).await?;
+        }
+        for leaf in &leaves {
+            Box::pin(leaf.look_for_keys(session, self, &mut met, &mut keys)).await?;
         }
         let rows_max = Arbiter::rows_max(self.incoming.portion_bytes());
         let (mut portions, mut first, mut count) = (self.incoming.portions(), 0_i64, 0_u64);
         while let Some(portion) = portions.next().await? {
             for start in (0..portion.num_rows()).step_by(rows_max) {
                 let rows = self.table_rows(&portion.slice(start, rows_max.min(portion.num_rows() - start)))?;
-                let mut exclusions = self.exclusion_arbiters(session, &rows).await?;
+                let mut exclusions =
+                    exclusion_arbiters(session, &self.target.table, &self.conflict.exclusions, &rows).await?;
+                for leaf in &leaves {
+                    exclusions.extend(leaf.exclusion_arbiters(session, &self.target.table, &rows, first).await?);
+                }
                 for key in &mut keys {
                     key.advance(first..first + rows.num_rows() as i64).await?;
                 }
@@ -308,6 +327,7 @@ impl Upsert<'_> {
                 }
                 first += rows.num_rows() as i64;
                 let rows = taken(&rows, &wanted.into())?;
+                self.check_options.check(session, &rows).await?;
                 refer(self.rules.as_ref(), &rows)?;
                 returned.push_inserted(&rows, |_| false)?;
                 count += session.transaction().lock().await.write(&self.target.table, rows).await?;
@@ -317,16 +337,13 @@ impl Upsert<'_> {
         Ok(count)
     }
 
-    /// They see the portions that the statement has written before, also in a part of a WITH.
-    async fn exclusion_arbiters(&self, session: &mut Session, rows: &RecordBatch) -> Result<Vec<Arbiter>> {
-        let mut arbiters = Vec::new();
-        for index in &self.conflict.exclusions {
-            let reading = std::mem::replace(&mut session.functions.reading, Reading::Latest);
-            let arbiter = Box::pin(Arbiter::new(session, &self.target.table, index, rows)).await;
-            session.functions.reading = reading;
-            arbiters.push(arbiter?);
+    /// Adds the incoming rows that meet a stored one to `met`, and those that meet each other to `keys`.
+    async fn look_for_keys(&self, session: &mut Session, met: &mut RowSet, keys: &mut Vec<Repeats>) -> Result<()> {
+        for (at, (key, _)) in self.conflict.arbiters.iter().enumerate() {
+            occupied::note(session, self, at, met).await?;
+            keys.push(Repeats::of(&self.incoming, &self.conflict.places(key)).await?);
         }
-        Ok(arbiters)
+        Ok(())
     }
 
     /// The table's own columns of incoming rows.
@@ -362,6 +379,23 @@ impl Upsert<'_> {
         let only = only.into_iter().flatten().collect();
         Ok(own(catalog, self.target, keyed, spooled(Arc::clone(schema), rows), only))
     }
+}
+
+/// They see the portions that the statement has written before, also in a part of a WITH.
+async fn exclusion_arbiters(
+    session: &mut Session,
+    table: &Arc<TableDef>,
+    indexes: &[IndexDef],
+    rows: &RecordBatch,
+) -> Result<Vec<Arbiter>> {
+    let mut arbiters = Vec::new();
+    for index in indexes {
+        let reading = std::mem::replace(&mut session.functions.reading, Reading::Latest);
+        let arbiter = Box::pin(Arbiter::new(session, table, index, rows)).await;
+        session.functions.reading = reading;
+        arbiters.push(arbiter?);
+    }
+    Ok(arbiters)
 }
 
 /// Whether it reads anything but the incoming row.

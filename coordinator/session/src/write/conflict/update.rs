@@ -49,12 +49,14 @@ pub(super) async fn run(session: &mut Session, upsert: &Upsert<'_>, returned: &m
     }
     let checks = match found.is_empty() {
         true => RowChecks::default(),
-        false => RowChecks::of(session, target, PolicyCommand::Update, Clause::Check).await?,
+        false => RowChecks::of(session, target, PolicyCommand::Update).await?,
     };
     let mut found = ByNumber::of(found).await?;
     let mut keys = Repeats::of(incoming, &conflict.places(key)).await?;
 
-    let runs_queries = checks.run_queries() || rules.as_deref().is_some_and(RowRules::run_queries);
+    let runs_queries = checks.run_queries()
+        || upsert.check_options.run_queries()
+        || rules.as_deref().is_some_and(RowRules::run_queries);
     let effects = Effects { keeps_keys: conflict.event.keeps_keys(&target.table), runs_queries };
     let mut changes = ChangeBuffer::new(session, &target.table, effects);
     let update = Update { upsert, rules, checks };
@@ -67,6 +69,7 @@ pub(super) async fn run(session: &mut Session, upsert: &Upsert<'_>, returned: &m
             keys.advance(start..end).await?;
             let choice = Choice::of(start..end, met.as_ref(), &skipped, &mut keys)?;
             let written = update.written(session, &rows, met, choice).await?;
+            upsert.check_options.check(session, &written.inserted).await?;
             refer(upsert.rules.as_ref(), &written.inserted)?;
             returned.push_inserted(&written.rows, |at| written.is_updated[at])?;
             changes.push(written.removed, Some(&written.rows)).await?;
@@ -77,13 +80,14 @@ pub(super) async fn run(session: &mut Session, upsert: &Upsert<'_>, returned: &m
     Ok(count)
 }
 
-/// What the guard or the screen finds, once the policies have passed the rows for which its condition holds.
+/// What the guard or the screen finds, once the policies and views have passed the rows for which its condition holds.
 ///
 /// # Errors
-/// `42501` for a row that the role may not update.
+/// `42501` for a row that the role may not update, `55000` for one that a view hides.
 async fn permitted(session: &mut Session, upsert: &Upsert<'_>, key: &KeyDef, query: &QueryPlan) -> Result<Spool> {
     let target = upsert.target;
-    let checks = RowChecks::of(session, target, PolicyCommand::Update, Clause::Using).await?;
+    let mut checks = RowChecks::of_policies(session, target, PolicyCommand::Update, Clause::Using).await?;
+    checks.add_visible(session, target, &upsert.conflict.visible).await?;
     let coercion = RowCoercion::new(&target.table, session.times()?);
     let old_columns = (ROW_FROM..ROW_FROM + target.table.columns.len()).collect::<Vec<_>>();
     let found = upsert.found(session, &upsert.incoming, key, query).await?;

@@ -145,6 +145,8 @@ pub(super) struct Arbiter {
     /// Of each incoming row.
     ranges: Vec<Option<KeyRange>>,
     meets_stored: Vec<bool>,
+    /// Where its rows are among the incoming ones, in ascending order. `None`: it has them all.
+    places: Option<Vec<u32>>,
     admitted: DisjointRanges,
     _memory: planner::Memory,
 }
@@ -179,16 +181,26 @@ impl Arbiter {
             }
             meets_stored.iter_mut().zip(&ranges).for_each(|(meets, range)| *meets |= block.overlaps(range.as_ref()));
         }
-        Ok(Arbiter { ranges, meets_stored, admitted: DisjointRanges::default(), _memory: memory })
+        Ok(Arbiter { ranges, meets_stored, places: None, admitted: DisjointRanges::default(), _memory: memory })
+    }
+
+    /// Its rows were taken from these places among the incoming ones. It has no say about the others.
+    pub fn only_for(self, places: Vec<u32>) -> Arbiter {
+        Arbiter { places: Some(places), ..self }
+    }
+
+    fn own(&self, row: usize) -> Option<usize> {
+        self.places.as_ref().map_or(Some(row), |places| places.binary_search(&(row as u32)).ok())
     }
 
     /// Whether the incoming row conflicts with a stored or an admitted one.
     pub fn rejects(&self, row: usize) -> bool {
-        self.meets_stored[row] || self.admitted.overlaps(self.ranges[row].as_ref())
+        self.own(row).is_some_and(|row| self.meets_stored[row] || self.admitted.overlaps(self.ranges[row].as_ref()))
     }
 
     pub fn admit(&mut self, row: usize) {
-        self.admitted.extend(self.ranges[row].take());
+        let range = self.own(row).and_then(|row| self.ranges[row].take());
+        self.admitted.extend(range);
     }
 }
 

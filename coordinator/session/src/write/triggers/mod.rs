@@ -20,7 +20,7 @@ use crate::procedure::Scope;
 use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{take, take_record_batch};
 use catalog::FunctionDef;
-use definitions::{ColumnDef, TableDef, TriggerDef};
+use definitions::{ColumnDef, ColumnSource, TableDef, TriggerDef};
 use function::{Changed, RowFunction, as_rows, internal};
 use proto::{ColumnId, Error, Result, TableId};
 use std::sync::Arc;
@@ -29,13 +29,27 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     pub writing: Writing,
-    /// Columns that an UPDATE sets.
+    /// Columns that an UPDATE sets, and the generated ones that it computes anew.
     pub set: Vec<ColumnId>,
 }
 
 impl Event {
     pub const INSERT: Event = Event { writing: Writing::Insert, set: Vec::new() };
     pub const DELETE: Event = Event { writing: Writing::Delete, set: Vec::new() };
+
+    /// An UPDATE with these columns in its SET list. As in PostgreSQL, a generated column counts as set if it reads one of them,
+    /// or if the table has a BEFORE UPDATE row trigger, which may change any.
+    pub fn update(table: &TableDef, mut set: Vec<ColumnId>) -> Event {
+        let has_trigger = table.triggers.iter().any(|it| it.on_update && !it.after && !it.each_statement);
+        for column in &table.columns {
+            if let ColumnSource::Computed(value) = &column.source
+                && (has_trigger || set.iter().any(|id| value.reads(*id)))
+            {
+                set.push(column.id);
+            }
+        }
+        Event { writing: Writing::Update, set }
+    }
 
     /// Whether a trigger may change columns that the statement does not set.
     pub fn may_change_any(&self, table: &TableDef) -> bool {
