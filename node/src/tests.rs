@@ -64,6 +64,7 @@ fn table() -> TableDef {
         missing: None,
         comment: None,
         source: ColumnSource::Given,
+        domain: Default::default(),
     };
     TableDef {
         id: TableId(16384),

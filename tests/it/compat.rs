@@ -80,7 +80,7 @@ const ASK_INTERVAL: Duration = Duration::from_millis(50);
 const ASKS_MAX: usize = 1200;
 
 /// Of the superuser in these directories.
-const PASSWORD: &str = "compat";
+pub const PASSWORD: &str = "compat";
 
 /// The name of an archive, and where the nodes in it were told to listen: below the ports that systems give to clients.
 fn place(shape: Shape) -> (&'static str, &'static [u16]) {
@@ -95,7 +95,7 @@ fn folder(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat").join(release)
 }
 
-fn unpack(release: &str, name: &str) -> TempDir {
+pub fn unpack(release: &str, name: &str) -> TempDir {
     let (dir, archive) = (scratch_dir(), File::open(folder(release).join(name).with_extension("tar.gz")).unwrap());
     tar::Archive::new(GzDecoder::new(archive)).unpack(dir.path()).unwrap();
     for (from, to) in RENAMED.into_iter().filter(|(from, _)| dir.path().join(from).is_dir()) {

@@ -50,6 +50,7 @@ mod ended_sessions;
 mod explain;
 mod flight;
 mod foreign_keys;
+mod former_definitions;
 mod full_disk;
 mod generated;
 mod group;

@@ -1,5 +1,6 @@
 //! The parts of a `CatalogChange` that say what it alters, and how. They are stored with it, as JSON in the two-phase log.
 
+use definitions::ColumnDomain;
 use proto::{ColumnId, TableId};
 use serde::{Deserialize, Serialize};
 use tree::Stored;
@@ -53,6 +54,8 @@ pub struct ColumnAlteration {
     #[serde(default, with = "present")]
     pub default: Option<Option<Stored>>,
     pub ty: Option<PgType>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domain: Option<ColumnDomain>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -297,6 +297,7 @@ impl CatalogState {
         let has_rows = alteration.ty.is_some() && self.has_chunks(self.root_of(table));
         let column = self.edit_column(table, column)?;
         column.nullable = alteration.nullable.unwrap_or(column.nullable);
+        column.domain = alteration.domain.unwrap_or(column.domain);
         if let Some(default) = &alteration.default {
             column.default.clone_from(default);
         }

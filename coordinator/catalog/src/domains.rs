@@ -1,5 +1,5 @@
-//! Domains: types with constraints. A column that is declared with one takes its type and constraints as they are then, and does
-//! not know it any more.
+//! Domains: types with constraints. A column that is declared with one has copies of its type, default and
+//! constraints, which stay when the domain is dropped.
 
 use super::errors;
 use super::state::CatalogState;
@@ -41,6 +41,10 @@ impl DomainDef {
 impl CatalogState {
     pub fn domains<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<DomainDef>> {
         self.domains.values().filter(move |own| own.database == database)
+    }
+
+    pub fn domain(&self, oid: u32) -> Option<&Arc<DomainDef>> {
+        self.domains.get(&oid)
     }
 
     pub fn find_domain(&self, database: &str, schema: &str, name: &str) -> Option<&Arc<DomainDef>> {

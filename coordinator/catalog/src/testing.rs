@@ -17,6 +17,7 @@ pub fn conditions(oid: u32, nodes: &[&str]) -> TableDef {
         missing: None,
         comment: None,
         source: ColumnSource::Given,
+        domain: Default::default(),
     };
     TableDef {
         id: TableId(oid),

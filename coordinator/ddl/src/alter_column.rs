@@ -5,7 +5,7 @@ use super::columns::{bind_default, bind_values, checked_name, column, numbered};
 use super::definition::of_table;
 use super::sequence::{self, Numbered, settings};
 use super::table::{column_of, no_column};
-use super::{checks, dependents, foreign_keys, keys, skip_or, validation};
+use super::{checks, column_domain, dependents, foreign_keys, keys, skip_or, validation};
 use crate::Context;
 use catalog::{CatalogChange, ColumnAlteration};
 use cluster::txn::locks::Mode;
@@ -140,7 +140,7 @@ pub async fn change_column(
     name: &str,
     operation: &AlterColumnOperation,
 ) -> Result<()> {
-    let column = column_of(table, name)?;
+    let (column, catalog) = (column_of(table, name)?, session.catalog().await);
     let alteration = match operation {
         AlterColumnOperation::SetDefault { value } => {
             check_default(table, column)?;
@@ -149,7 +149,10 @@ pub async fn change_column(
         }
         AlterColumnOperation::DropDefault => {
             check_default(table, column)?;
-            ColumnAlteration { default: Some(None), ..ColumnAlteration::default() }
+            ColumnAlteration {
+                default: Some(column_domain::default(&catalog, table, column)),
+                ..ColumnAlteration::default()
+            }
         }
         AlterColumnOperation::DropNotNull => {
             if matches!(column.source, ColumnSource::Identity { .. }) {
@@ -165,10 +168,14 @@ pub async fn change_column(
                 let text = "cannot drop not-null constraint from a time-partitioned column";
                 return Err(Error::new(SqlState::NOT_NULL_TIME_COLUMN, text));
             }
-            ColumnAlteration { nullable: Some(true), ..ColumnAlteration::default() }
+            column_domain::requiring(&catalog, table, column, false)
         }
-        AlterColumnOperation::SetNotNull if !column.nullable => return Ok(()),
-        AlterColumnOperation::SetNotNull => return session.set_not_null(table, column).await,
+        AlterColumnOperation::SetNotNull => {
+            if column.nullable {
+                validation::not_null(session, table, column).await?;
+            }
+            column_domain::requiring(&catalog, table, column, true)
+        }
         AlterColumnOperation::SetDataType { data_type, using, .. } => {
             let change = TypeChange::new(session, table, column, data_type, using.as_ref()).await?;
             return change_types(session, table, vec![change]).await;

@@ -1,6 +1,6 @@
 //! CHECK constraints: those that a statement asks for, and those that a column takes from its domain.
 
-use super::columns::{checked_name, constraining, domain_of};
+use super::columns::{checked_name, declared_domain};
 use super::definition::{bind, binding, of_table};
 use super::names::free_name;
 use crate::Context;
@@ -52,16 +52,23 @@ pub fn of_column<'a>(
     let own = ast.options.iter().filter_map(|option| match &option.option {
         ColumnOption::Check(check) => {
             let name = option.name.as_ref().or(check.name.as_ref()).map(fold);
-            Some(Ok(Wanted { name, condition: Condition::Written(check) }))
+            Some(Wanted { name, condition: Condition::Written(check) })
         }
         _ => None,
     });
-    let inherited = domain_of(session, catalog, &ast.data_type).into_iter().flat_map(|domain| &domain.checks);
-    let inherited = inherited
-        .map(|check| Ok(Wanted { name: None, condition: Condition::OfDomain(check.condition.moved(|_| id)?) }));
-    let elements = constraining(session, catalog, &ast.data_type).filter(|domain| domain.dimensions > 0);
-    let elements = elements.map(|domain| Ok(Wanted { name: None, condition: Condition::OfElements(domain, id) }));
-    own.chain(inherited).chain(elements).collect()
+    Ok(own.chain(of_domain(catalog, declared_domain(session, catalog, &ast.data_type), id)?).collect())
+}
+
+/// # Errors
+/// As [`of_column`].
+pub fn of_domain<'a>(catalog: &CatalogState, domain: Option<tree::DomainRef>, id: ColumnId) -> Result<Vec<Wanted<'a>>> {
+    let def = domain.and_then(|domain| catalog.domain(domain.oid)).filter(|def| def.is_constrained());
+    let Some((domain, def)) = domain.zip(def) else { return Ok(Vec::new()) };
+    let unnamed = |condition| Wanted { name: None, condition };
+    match domain.dimensions {
+        0 => def.checks.iter().map(|check| Ok(unnamed(Condition::OfDomain(check.condition.moved(|_| id)?)))).collect(),
+        _ => Ok(vec![unnamed(Condition::OfElements(domain, id))]),
+    }
 }
 
 /// `None`: another kind of constraint.

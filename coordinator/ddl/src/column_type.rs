@@ -1,6 +1,7 @@
 //! `ALTER COLUMN … TYPE`. The rows are written again, unless their values stay as they are.
 
-use super::columns::column_type;
+use super::column_domain::{self, Values};
+use super::columns::{base_type, declared_domain};
 use super::definition::{bind, of_table, parsed};
 use super::{computed_key, foreign_keys, keys, partition, validation};
 use crate::Context;
@@ -13,13 +14,14 @@ use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, DataType};
 use syntax::parse::{IdentityChange, SequenceSetting};
 use tree::signatures::cast_context;
-use tree::{Coercion, Expr, ExprKind, Stored, StoredColumn};
+use tree::{Coercion, DomainRef, Expr, ExprKind, Stored, StoredColumn};
 use types::PgType;
 
 /// `ALTER COLUMN column TYPE ty USING using`.
 pub struct TypeChange<'a> {
     column: &'a ColumnDef,
     ty: PgType,
+    domain: Option<DomainRef>,
     /// The new value, unless it is the old one.
     using: Option<Stored>,
 }
@@ -35,7 +37,8 @@ impl<'a> TypeChange<'a> {
         using: Option<&ast::Expr>,
     ) -> Result<TypeChange<'a>> {
         let catalog = session.catalog().await;
-        let mut change = TypeChange { column, ty: column_type(session, &catalog, wanted)?, using: None };
+        let (ty, domain) = (base_type(session, &catalog, wanted)?, declared_domain(session, &catalog, wanted));
+        let mut change = TypeChange { column, ty, domain, using: None };
         if let Some(using) = using {
             let definition = Definition::Transform { column: &column.name, ty: &change.ty };
             let using = bind(session, of_table(table), using, definition).await?;
@@ -60,16 +63,41 @@ fn assigned(value: Expr, ty: &PgType) -> Expr {
 }
 
 /// Changes the types of different columns at once: every USING reads the row as it was.
-pub async fn change_types(session: &mut dyn Context, table: &TableDef, mut changes: Vec<TypeChange<'_>>) -> Result<()> {
-    let tree = partition::with_partitions(session, table.id).await;
-    for change in &changes {
-        session.catalog().await.check_column_in_tree(table.id, change.column.id, "alter")?;
+pub async fn change_types(session: &mut dyn Context, table: &TableDef, changes: Vec<TypeChange<'_>>) -> Result<()> {
+    let (catalog, mut domains) = (session.catalog().await, Vec::new());
+    for TypeChange { column, domain, .. } in &changes {
+        catalog.check_column_in_tree(table.id, column.id, "alter")?;
+        if *domain != column_domain::of(&catalog, table, column) {
+            column_domain::remove(session, table, column).await?;
+            domains.extend(domain.map(|domain| (column.id, domain)));
+        }
     }
+    // The partitions must lose the old checks before the values change.
+    Box::pin(partition::spread(session, table)).await?;
+    let catalog = session.catalog().await;
+    let table = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
+    let changes = changes
+        .into_iter()
+        .filter_map(|it| Some(TypeChange { column: table.column_by_id(it.column.id)?, ..it }))
+        .collect();
+    Box::pin(change_base_types(session, table, changes)).await?;
+    for (column, domain) in domains {
+        Box::pin(column_domain::add(session, table.id, column, domain, Values::Converted)).await?;
+    }
+    Ok(())
+}
+
+async fn change_base_types(
+    session: &mut dyn Context,
+    table: &TableDef,
+    mut changes: Vec<TypeChange<'_>>,
+) -> Result<()> {
+    let tree = partition::with_partitions(session, table.id).await;
     changes.retain(|change| change.ty != change.column.ty || change.using.is_some());
     if changes.is_empty() {
         return Ok(());
     }
-    for (at, TypeChange { column, ty, using }) in changes.iter().enumerate() {
+    for (at, TypeChange { column, ty, using, .. }) in changes.iter().enumerate() {
         if changes[..at].iter().any(|earlier| earlier.column.id == column.id) {
             let text = format!("cannot alter type of column \"{}\" twice", column.name);
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
@@ -129,7 +157,7 @@ async fn follow_types(session: &mut dyn Context, table: &TableDef, changes: &[Ty
 async fn change_rows(session: &mut dyn Context, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
     let mut alterations = Vec::new();
     let (has_rows, mut rewrites) = (session.catalog().await.has_chunks(table.id), false);
-    for TypeChange { column, ty, using } in changes {
+    for TypeChange { column, ty, using, .. } in changes {
         rewrites = rewrites || has_rows && (using.is_some() || !stays(session, table, column, ty).await?);
         let alteration = ColumnAlteration { ty: Some(ty.clone()), ..ColumnAlteration::default() };
         alterations.push(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration });

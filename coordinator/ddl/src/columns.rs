@@ -1,5 +1,6 @@
 //! Column definitions out of `CREATE TABLE` and `ALTER TABLE`.
 
+use super::column_domain;
 use super::definition::{bind, is_mutable, of_table};
 use super::sequence::{Numbered, serial_type, settings};
 use crate::Context;
@@ -33,6 +34,7 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ColumnAst, id
         missing: None,
         comment: None,
         source: ColumnSource::Given,
+        domain: Default::default(),
     };
     for option in &ast.options {
         match &option.option {
@@ -48,6 +50,8 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ColumnAst, id
             other => return Err(unserved(&format!("column option {other}")).hint("A column can have NOT NULL, DEFAULT, GENERATED, CHECK, UNIQUE, PRIMARY KEY and REFERENCES. Use a trigger for other rules.")),
         }
     }
+    column.domain =
+        column_domain::recorded(catalog, declared_domain(session, catalog, &ast.data_type), !column.nullable);
     column.nullable &= domain.is_none_or(|domain| domain.nullable);
     Ok(column)
 }
@@ -125,6 +129,12 @@ fn check_generated(table: &TableDef, column: &ColumnDef) -> Result<()> {
 pub fn domain_of<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &DataType) -> Option<&'a Arc<DomainDef>> {
     let domain = session.caller().find_domain(catalog, &plain_name(ty)?);
     domain.filter(|domain| catalog.check_usage(session.current_user(), &domain.database, &domain.schema).is_ok())
+}
+
+/// The domain that the type is, or is an array of.
+pub fn declared_domain(session: &dyn Context, catalog: &CatalogState, ty: &DataType) -> Option<DomainRef> {
+    let (element, dimensions) = binder::element_type(ty);
+    Some(DomainRef { oid: domain_of(session, catalog, element)?.oid, dimensions })
 }
 
 /// The domain that the type is, or is an array of, if that has constraints.

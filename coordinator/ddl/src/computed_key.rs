@@ -2,6 +2,7 @@
 
 use super::columns::unserved;
 use super::definition::{binding, depends_on_settings, is_mutable};
+use super::former_keys::SIMPLE_CASE_VERSION;
 use super::keys::{self, COLUMNS_MAX};
 use crate::Context;
 use binder::Environment;
@@ -62,6 +63,7 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
         condition,
         inlined: Vec::new(),
         former_reading: None,
+        has_simple_case: false,
         reads: Vec::new(),
         stored: Vec::new(),
     };
@@ -78,6 +80,7 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
     key.reads = ids.filter(|id| parts.iter().any(|(stored, _)| stored.reads(*id))).collect();
     key.stored = (table.next_column.0..).map(ColumnId).zip(types).collect();
     key.inlined = bodies;
+    key.has_simple_case = key.has_former_case() && session.catalog().await.cluster_version() >= SIMPLE_CASE_VERSION;
     KeyPlan::new(table, &key)?;
     for (_, ty) in &key.stored {
         keys::check_type(ty)?;

@@ -107,6 +107,8 @@ pub struct Server<'a> {
 
 /// Work that runs queries or users' code, and may take long.
 pub enum Upkeep {
+    /// Those of [`crate::former_keys`], in all databases.
+    RebuildKeys,
     Job(Arc<Job>),
     Refresh(Refresh),
     DropChunks(TableId, Vec<Arc<ChunkDef>>),

@@ -11,9 +11,10 @@
 //!   `alter_column`, `column_type`, `table_action` and `rewrite` change them. `partition` has declarative partitioning.
 //! - Views: `view`, `materialized` and `continuous`; `partials` writes the stored state of a continuous aggregate.
 //! - Types and code: `enumeration`, `domain`, `function` and `trigger`; [`routines`] describes stored functions to the binder.
+//!   `column_domain` gives a column the rules of its domain, and `query_domains` finds the domains of a query's columns.
 //! - Access: `role`, `grant`, `rights` and `policy`. Databases, schemas and extensions: `database` and `database_options`.
 //! - Any object: `relation` (names and owners), `names` (default names), `comment`, `label`, `maintenance`, `drop` and `dependents`.
-//! - [`upgrade`] and `former_views` bind what earlier releases stored as text.
+//! - [`upgrade`] and `former_views` bind what earlier releases stored as text, and [`former_keys`] rebuilds their keys.
 //!
 //! Invariants
 //! - DDL only adds changes to the transaction, so ROLLBACK undoes it.
@@ -24,6 +25,7 @@ mod alter;
 mod alter_column;
 mod caller;
 mod checks;
+mod column_domain;
 mod column_type;
 mod columns;
 mod comment;
@@ -38,6 +40,7 @@ mod domain;
 mod drop;
 mod exclusion;
 mod foreign_keys;
+pub mod former_keys;
 mod former_views;
 mod function;
 mod function_signature;
@@ -55,6 +58,7 @@ mod names;
 mod partials;
 mod partition;
 mod policy;
+mod query_domains;
 mod relation;
 mod rewrite;
 mod rights;

@@ -2,12 +2,13 @@
 
 use super::sequence::{self, Numbered};
 use super::table::{id_at, new_table};
-use super::{computed_key, exclusion, index, keys, no_relation};
+use super::{checks, column_domain, computed_key, exclusion, index, keys, no_relation, query_domains};
 use crate::Context;
 use catalog::{CatalogState, Privilege, Relation};
 use definitions::{CheckDef, ColumnDef, ColumnSource, IndexDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use syntax::parse::{Copied, LikeTable};
+use tree::DomainRef;
 
 pub struct Like {
     source: TableDef,
@@ -27,9 +28,11 @@ impl Like {
         }
         let source = match found {
             Relation::Table(source) => TableDef::clone(source),
-            Relation::View(view) => {
-                TableDef { columns: view.columns.clone(), ..new_table(session, String::new(), String::new()) }
-            }
+            Relation::View(view) => TableDef {
+                id: view.id,
+                columns: view.columns.clone(),
+                ..new_table(session, String::new(), String::new())
+            },
             Relation::Sequence(_) => {
                 let text = format!("relation \"{}\" is invalid in LIKE clause", found.name());
                 return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text));
@@ -54,10 +57,23 @@ impl Like {
                 numbers.extend(sequence::copied(catalog, &self.source, column, copy.id));
             }
             copy.default = copy.default.filter(|_| !is_identity && self.copies(Copied::Defaults));
+            let is_given = copy.source == ColumnSource::Given && !is_identity;
+            if is_given && (!self.copies(Copied::Defaults) || column.source != ColumnSource::Given) {
+                copy.default = column_domain::default(catalog, &self.source, column);
+            }
             copy.comment = copy.comment.filter(|_| self.copies(Copied::Comments));
             columns.push(copy);
         }
         Ok(columns)
+    }
+
+    /// The new columns that still need the constraints of their domains, because a view has none to copy.
+    pub fn domains_of_view(&self, session: &dyn Context, catalog: &CatalogState) -> Vec<(ColumnId, DomainRef)> {
+        let view = catalog
+            .relation_by_id(self.source.id)
+            .filter(|it| !matches!(it, Relation::Table(table) if table.query.is_none()));
+        let all = view.into_iter().flat_map(|view| query_domains::of_relation(session, catalog, view));
+        all.filter_map(|(id, domain)| Some((self.copy_of(id), domain?))).collect()
     }
 
     /// The keys over plain columns.
@@ -81,6 +97,14 @@ impl Like {
                 }
                 let condition = condition.moved(copy_of)?;
                 table.checks.push(CheckDef { oid: session.new_oid(), name: name.clone(), condition });
+            }
+        } else if !self.source.checks.is_empty() {
+            for column in &self.source.columns {
+                for wanted in
+                    checks::of_domain(catalog, column_domain::of(catalog, &self.source, column), copy_of(column.id))?
+                {
+                    checks::add(session, table, wanted).await?;
+                }
             }
         }
         if self.copies(Copied::Indexes) {

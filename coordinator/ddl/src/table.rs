@@ -1,9 +1,10 @@
 //! CREATE and TRUNCATE TABLE.
 
+use super::column_domain::{self, Values};
 use super::columns::{bind_values, checked_name, column, column_type, numbered, unserved};
 use super::like::Like;
 use super::partition;
-use super::{check_exist, checks, foreign_keys, keys, not_changeable, sequence, skip_or};
+use super::{check_exist, checks, foreign_keys, keys, not_changeable, query_domains, sequence, skip_or};
 use crate::timescale::{Host, NewHypertable, with_host};
 use crate::{Context, done};
 use catalog::{CatalogChange, CatalogState, Privilege, Relation, SequenceDef, temporary};
@@ -15,6 +16,7 @@ use sqlparser::ast::{
 };
 use std::sync::Arc;
 use syntax::parse::{LikeTable, TableOption, fold, object_name};
+use tree::DomainRef;
 use types::PgType;
 
 /// PostgreSQL's own limit.
@@ -59,11 +61,20 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     }
     let (mut columns, mut filling, mut declared, mut likes) = (Vec::new(), None, Vec::new(), Vec::new());
     let (mut wanted, mut numbers, mut conditions, mut references) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    // Those of the columns that come from a query or a view.
+    let mut domains = Vec::new();
     if let Some(query) = &create.query {
+        let traced = Box::pin(query_domains::of_query(session, query)).await;
         let query = Statement::Query(query.clone());
         let (output, rows) = session.select(&query, create.with_data.as_ref().is_none_or(|with| with.data)).await?;
         check_declared(session, &catalog, create, &output)?;
         (columns, filling) = (columns_of_query(create, &output)?, rows);
+        for column in &mut columns {
+            column.domain = column_domain::recorded(&catalog, None, false);
+        }
+        // Only the session can bind a query that writes, or that reads the variables of a routine.
+        let traced = traced.unwrap_or_else(|_| output.iter().map(|column| stored_domain(&catalog, column)).collect());
+        domains.extend(columns.iter().zip(traced).filter_map(|(column, domain)| Some((column.id, domain?))));
     } else {
         for ast in &create.columns {
             check_columns_count(columns.len())?;
@@ -71,6 +82,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
                 let like = Like::new(session, &catalog, like, columns.len())?;
                 columns.extend(like.columns(&catalog, &mut numbers)?);
                 wanted.extend(like.keys());
+                domains.extend(like.domains_of_view(session, &catalog));
                 likes.push(like);
                 continue;
             }
@@ -126,9 +138,20 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     if let Some(on_commit @ (OnCommit::Drop | OnCommit::DeleteRows)) = create.on_commit {
         session.on_commit(table.id, on_commit);
     }
-    let Some(stream) = filling else { return done(tag) };
-    let rows = session.insert(&table, stream).await?;
-    Ok(Outcome::Done { tag: format!("SELECT {rows}") })
+    let tag = match filling {
+        Some(stream) => format!("SELECT {}", session.insert(&table, stream).await?),
+        None => tag.to_owned(),
+    };
+    for (column, domain) in domains {
+        Box::pin(column_domain::add(session, table.id, column, domain, Values::Copied)).await?;
+    }
+    Ok(Outcome::Done { tag })
+}
+
+/// The domain of the table's column that an output shows unchanged.
+fn stored_domain(catalog: &CatalogState, output: &service::OutputColumn) -> Option<DomainRef> {
+    let table = catalog.table_by_id(TableId(output.table_oid))?;
+    column_domain::of(catalog, table, table.columns.get(usize::try_from(output.attnum - 1).ok()?)?)
 }
 
 /// The columns of CREATE TABLE AS. The first ones may be given other names.
@@ -217,6 +240,7 @@ pub fn new_column(id: ColumnId, name: &str, ty: &PgType) -> ColumnDef {
         missing: None,
         comment: None,
         source: ColumnSource::Given,
+        domain: Default::default(),
     }
 }
 

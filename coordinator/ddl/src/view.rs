@@ -193,7 +193,10 @@ pub async fn bound(session: &mut dyn Context, create: &CreateView) -> Result<(Vi
     for (at, given) in create.columns.iter().enumerate() {
         stored.rename_column(at, &checked_name(fold(&given.name))?);
     }
-    let columns = columns_of(&stored);
+    let (catalog, mut columns) = (session.catalog().await, columns_of(&stored));
+    for (column, domain) in columns.iter_mut().zip(super::query_domains::of_query(session, &create.query).await?) {
+        column.domain = super::column_domain::recorded(&catalog, domain, false);
+    }
     Ok((ViewQuery::new(stored), columns))
 }
 
@@ -207,6 +210,7 @@ pub fn columns_of(stored: &StoredQuery) -> Vec<ColumnDef> {
         missing: None,
         comment: None,
         source: ColumnSource::Given,
+        domain: Default::default(),
     });
     columns.collect()
 }

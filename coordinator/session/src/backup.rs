@@ -4,7 +4,7 @@
 use super::block::Isolation;
 use super::dispatch::done;
 use super::server::Shared;
-use super::upgrade::{bind_backup, bind_former_definitions};
+use super::upgrade::{bind_backup, bind_former_definitions, rebuild_former_keys};
 use super::{Session, SharedTransaction, control, temporary};
 use bytes::{Bytes, BytesMut};
 use catalog::{CatalogChange, Restorer};
@@ -68,6 +68,7 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
             temporary::sweep(&cluster, |_| true).await?;
             cluster.change(vec![CatalogChange::ContinueRestore(restorer), CatalogChange::EndRestore]).await?;
             bind_former_definitions(&session.server, &cluster).await?;
+            Box::pin(rebuild_former_keys(session)).await?;
             done("RESTORE")
         }
     }

@@ -209,6 +209,7 @@ impl Context for Session {
     fn keep_up(&mut self, work: Upkeep, commits: Commits) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             match work {
+                Upkeep::RebuildKeys => crate::upgrade::rebuild_former_keys(self).await,
                 Upkeep::Job(job) => self.run_job(&job, commits).await,
                 Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
                 Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits).await,

@@ -5,8 +5,8 @@ use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::Schema;
 use async_trait::async_trait;
 use cluster::ingest::ComputedKeys;
-use definitions::computed_key::ComputedKey;
-use definitions::partition::KeyItem;
+use definitions::computed_key::{ComputedKey, use_former_case};
+use definitions::partition::{KeyItem, Scheme};
 use definitions::{ColumnDef, Settings, TableDef};
 use lowering::{Evaluator, KeyPlan, Surroundings};
 use parking_lot::Mutex;
@@ -29,6 +29,7 @@ pub(crate) struct KeyValues {
 /// Its inputs are the columns that it reads.
 struct PartitionExpression {
     stored: Stored,
+    has_simple_case: bool,
     evaluator: Evaluator,
     surroundings: Surroundings,
 }
@@ -41,8 +42,13 @@ struct Known {
 }
 
 impl KeyValues {
-    fn expression(&self, table: &TableDef, stored: &Stored) -> Result<Arc<PartitionExpression>> {
-        if let Some(known) = self.expressions.lock().iter().find(|known| known.stored == *stored) {
+    fn expression(&self, table: &TableDef, stored: &Stored, has_simple_case: bool) -> Result<Arc<PartitionExpression>> {
+        if let Some(known) = self
+            .expressions
+            .lock()
+            .iter()
+            .find(|known| known.stored == *stored && known.has_simple_case == has_simple_case)
+        {
             return Ok(Arc::clone(known));
         }
         let input = |id: ColumnId| {
@@ -51,9 +57,14 @@ impl KeyValues {
         };
         let (inputs, settings) =
             (stored.columns().iter().map(|read| input(read.id)).collect::<Vec<_>>(), Settings::default());
-        let evaluator = Evaluator::new(&[stored.over(&|read| input(read.id).read())?], &inputs, &settings)?;
+        let mut value = stored.over(&|read| input(read.id).read())?;
+        if !has_simple_case {
+            use_former_case(&mut value);
+        }
+        let evaluator = Evaluator::new(&[value], &inputs, &settings)?;
         let known = Arc::new(PartitionExpression {
             stored: stored.clone(),
+            has_simple_case,
             evaluator,
             surroundings: Surroundings::alone(&settings),
         });
@@ -81,7 +92,13 @@ impl KeyValues {
 
 #[async_trait]
 impl ComputedKeys for KeyValues {
-    fn partition_values(&self, table: &TableDef, item: &KeyItem, rows: &RecordBatch) -> Result<ArrayRef> {
+    fn partition_values(
+        &self,
+        table: &TableDef,
+        scheme: &Scheme,
+        item: &KeyItem,
+        rows: &RecordBatch,
+    ) -> Result<ArrayRef> {
         let column = |id: ColumnId| {
             let at = table.columns.iter().position(|column| column.id == id);
             at.map(|at| Arc::clone(rows.column(at))).ok_or_else(|| cluster::txn::redefined(&table.name))
@@ -91,7 +108,7 @@ impl ComputedKeys for KeyValues {
             KeyItem::Expression(stored) => stored,
         };
         let inputs = stored.columns().iter().map(|read| column(read.id)).collect::<Result<Vec<_>>>()?;
-        let known = self.expression(table, stored)?;
+        let known = self.expression(table, stored, scheme.has_simple_case)?;
         let ready = known.evaluator.ready(&known.surroundings)?;
         Ok(ready.evaluate(|at| Ok(Arc::clone(&inputs[at])), rows.num_rows())?.remove(0))
     }

@@ -1,11 +1,13 @@
-//! Opens the sessions in which `ddl::upgrade` binds the definitions that earlier releases stored as text.
+//! Opens the sessions in which `ddl::upgrade` binds the definitions that earlier releases stored as text, and in which
+//! `ddl::former_keys` rebuilds their keys.
 
+use super::Session;
 use super::server::{Shared, SqlServer};
 use catalog::CatalogState;
 use cluster::txn::Cluster;
 use ddl::upgrade::{Pass, bind_schema, places};
 use proto::{Error, Result};
-use service::{SqlSession, Startup};
+use service::{Notice, SqlSession, Startup};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -24,18 +26,48 @@ pub async fn bind_former_definitions(server: &Arc<Shared>, cluster: &Arc<Cluster
             let mut session =
                 SqlServer::sharing(server).open(cluster, startup(&catalog, database, schema, registration.pid)?)?;
             session.enter();
-            let done = match Box::pin(bind_schema(&mut session, schema, pass)).await {
-                Ok(()) => session.sync().await,
-                failed => {
-                    session.fail().await;
-                    failed
-                }
-            };
-            session.close().await;
-            done?;
+            let done = Box::pin(bind_schema(&mut session, schema, pass)).await;
+            end(&mut session, done).await?;
         }
     }
     Ok(())
+}
+
+/// Each table has a transaction of its own. One that fails keeps its keys as they are, and the `caller` gets a warning.
+///
+/// # Errors
+/// When no session can be opened.
+pub(crate) async fn rebuild_former_keys(caller: &mut Session) -> Result<()> {
+    let (server, cluster) = (Arc::clone(&caller.server), Arc::clone(&caller.cluster));
+    let catalog = cluster.catalog();
+    for id in ddl::former_keys::tables(&catalog) {
+        let Some(table) = catalog.table_by_id(id) else { continue };
+        let registration = server.cancels.register(4, CancellationToken::new());
+        let startup = startup(&catalog, &table.database, &table.schema, registration.pid)?;
+        let mut session = SqlServer::sharing(&server).open(&cluster, startup)?;
+        session.enter();
+        let done = Box::pin(ddl::former_keys::rebuild(&mut session, id)).await;
+        if let Err(error) = Box::pin(end(&mut session, done)).await {
+            let name = format!("{}.{}.{}", table.database, table.schema, table.name);
+            let text =
+                format!("the unique indexes of {name} still change the case of letters as before: {}", error.message);
+            ddl::Context::notice(caller, Notice::warning(error.code, text));
+        }
+    }
+    Ok(())
+}
+
+/// Commits what was `done` unless it has failed, and closes the session.
+async fn end(session: &mut Session, done: Result<()>) -> Result<()> {
+    let done = match done {
+        Ok(()) => session.sync().await,
+        failed => {
+            session.fail().await;
+            failed
+        }
+    };
+    session.close().await;
+    done
 }
 
 /// The catalog of a backup, with the definitions of one database bound there. Nothing is committed. The sessions come in through

@@ -8,7 +8,7 @@ use crate::type_names::user_type_name;
 use crate::{Binder, Domain, Environment};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{ArrayElemTypeDef, DataType};
-use tree::{Comparison, DomainRef, Expr, ExprKind, Stored, StoredColumn, Test, Volatility};
+use tree::{ColumnRef, Comparison, DomainRef, Expr, ExprKind, Query, Stored, StoredColumn, Test, Volatility};
 use types::PgType;
 
 /// A larger value is not copied, because nested casts would grow exponentially.
@@ -51,6 +51,18 @@ pub fn bind_element_check(domain: DomainRef, column: ColumnId, environment: &Env
     let left = Box::new(binder.call_by_name("cardinality", vec![checked])?);
     let right = Box::new(Expr::integer(PgType::Int4, 0));
     Stored::new(Expr::condition(ExprKind::Compare { left, op: Comparison::GtEq, right }), &[StoredColumn::of(column)])
+}
+
+/// The columns of select lists that were written as casts, with their types.
+pub(crate) type OutputCasts = Vec<(ColumnRef, DataType)>;
+
+/// A cast between a domain and its base type may leave no trace in the tree, so the casts are returned beside it.
+///
+/// # Errors
+/// As [`crate::bind_query`].
+pub fn bind_with_casts(query: &sqlparser::ast::Query, environment: &Environment) -> Result<(Query, OutputCasts)> {
+    let mut binder = Binder::new(environment, &[]);
+    Ok((binder.query(query)?, binder.output_casts))
 }
 
 /// The type within all pairs of brackets, and their number.

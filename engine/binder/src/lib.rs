@@ -50,7 +50,7 @@ use types::{PgType, TimeContext};
 
 pub use catalog::{Catalog, Domain, Relation, RelationColumn};
 pub use definition::{DefinedTable, Definition, bind_definition};
-pub use domains::{DeclaredType, bind_element_check, constrain, element_type, unconstrained};
+pub use domains::{DeclaredType, bind_element_check, bind_with_casts, constrain, element_type, unconstrained};
 pub use locking::{with_addresses, with_lock_calls};
 pub use policies::bind_policies;
 pub use query::add_grouped_column;
@@ -61,7 +61,7 @@ pub use routines::{
 pub use stored::{bind_stored, store_query};
 pub use type_names::{builtin_type, interval_type, user_type_name};
 pub use unsupported::no_type;
-pub use validation::{Violation, are_comparable, bind_value, bind_violation};
+pub use validation::{Violation, are_comparable, as_key, bind_value, bind_violation};
 pub use variables::{Conflict, Variable, Variables};
 pub use write::*;
 
@@ -153,6 +153,7 @@ struct Binder<'a> {
     /// The queries of WITH that are visible, the innermost last.
     ctes: Vec<query::NamedQuery>,
     ctes_count: u32,
+    output_casts: domains::OutputCasts,
     /// By [`ColumnRef`].
     columns: Vec<ColumnFacts>,
     /// The presence columns that some whole row reads.
@@ -179,6 +180,7 @@ impl<'a> Binder<'a> {
             levels: Vec::new(),
             ctes: Vec::new(),
             ctes_count: 0,
+            output_casts: Vec::new(),
             columns: Vec::new(),
             presences: HashSet::new(),
             ctids: HashMap::new(),

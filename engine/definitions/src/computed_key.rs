@@ -5,7 +5,8 @@
 use crate::{ColumnDef, ColumnSource, DateParsingContext, IndexItem};
 use proto::{ColumnId, Result};
 use serde::{Deserialize, Serialize};
-use tree::{Case, Coercion, Expr, ExprKind, Stored};
+use tree::signatures::{Argument, CallForm, resolve_function};
+use tree::{Case, Coercion, Expr, ExprKind, Function, Stored};
 use types::PgType;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -19,6 +20,10 @@ pub struct ComputedKey {
     /// Only a key from before format 17 has it: the zone and the styles in which its stored values were computed.
     #[serde(rename = "reading", default, skip_serializing_if = "Option::is_none")]
     pub former_reading: Option<DateParsingContext>,
+    /// It changes the case of letters, and does so one by one as queries do. A key from before format 21 does not: its stored
+    /// values have `SS` for `ß`, and so must those of new rows, until it is rebuilt.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_simple_case: bool,
     /// The table's columns that the expressions and the condition read.
     pub reads: Vec<ColumnId>,
     /// One for each expression, then one for the condition.
@@ -28,6 +33,19 @@ pub struct ComputedKey {
 impl ComputedKey {
     pub fn expressions(&self) -> impl Iterator<Item = &Stored> {
         self.items.iter().filter_map(IndexItem::expression)
+    }
+
+    /// Whether it changes the case of letters otherwise than queries do.
+    pub fn has_former_case(&self) -> bool {
+        let mut found = false;
+        for expr in
+            self.expressions().chain(&self.condition).chain(&self.inlined).filter_map(|stored| stored.expr().ok())
+        {
+            expr.visit(&mut |part| {
+                found |= matches!(&part.kind, ExprKind::Call(call) if former(&call.function).is_some())
+            });
+        }
+        found && !self.has_simple_case
     }
 
     /// For queries of our own that read them.
@@ -41,6 +59,7 @@ impl ComputedKey {
             missing: None,
             comment: None,
             source: ColumnSource::Given,
+            domain: Default::default(),
         })
     }
 
@@ -51,6 +70,9 @@ impl ComputedKey {
     pub fn values(&self, column: &dyn Fn(tree::StoredColumn) -> Expr) -> Result<Vec<Expr>> {
         let written = self.expressions().chain(&self.condition).filter(|_| self.inlined.is_empty());
         let mut values = written.chain(&self.inlined).map(|stored| stored.over(column)).collect::<Result<Vec<_>>>()?;
+        if !self.has_simple_case {
+            values.iter_mut().for_each(use_former_case);
+        }
         let condition = values.pop_if(|_| self.condition.is_some());
         values.extend(condition.as_ref().map(|_| Expr::boolean(true)));
         let finished = values.into_iter().zip(&self.stored).map(|(mut value, (_, ty))| {
@@ -65,4 +87,24 @@ impl ComputedKey {
         });
         Ok(finished.collect())
     }
+}
+
+/// Makes the expression change the case of letters as releases before format 21 did.
+pub fn use_former_case(value: &mut Expr) {
+    let Ok(()) = value.rewrite::<std::convert::Infallible>(&mut |part| {
+        if let ExprKind::Call(call) = &mut part.kind
+            && let Some(function) = former(&call.function)
+        {
+            call.function = function;
+        }
+        Ok(true)
+    });
+}
+
+/// What earlier releases computed in the place of a function that changes case.
+fn former(function: &Function) -> Option<Function> {
+    let name @ ("upper" | "lower" | "initcap") = function.implementation else { return None };
+    let found =
+        resolve_function(&format!("former_{name}"), &[Argument { name: None, ty: &PgType::Text }], CallForm::default());
+    Some(Function::Builtin(found.expect("the table of signatures has it").function))
 }

@@ -12,6 +12,7 @@
 //! - The hash slot of a value never changes.
 
 pub mod chunk;
+mod column_domain;
 pub mod computed_key;
 pub mod continuous;
 mod date_parsing;
@@ -27,6 +28,7 @@ mod trigger;
 pub mod view;
 
 pub use chunk::{ChunkDef, Replica, ReplicaState};
+pub use column_domain::ColumnDomain;
 pub use date_parsing::DateParsingContext;
 pub use exclusion::ExclusionOperator;
 pub use settings::{AggregateUse, Settings, Shuffling};

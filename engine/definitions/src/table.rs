@@ -2,7 +2,7 @@
 //! who may change them is the catalog's business.
 
 use crate::computed_key::ComputedKey;
-use crate::{ExclusionOperator, TriggerDef};
+use crate::{ColumnDomain, ExclusionOperator, TriggerDef};
 use arrow::array::ArrayRef;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use proto::data_node::{FIELD_ID, UniqueKey};
@@ -26,6 +26,8 @@ pub struct ColumnDef {
     pub comment: Option<String>,
     #[serde(default)]
     pub source: ColumnSource,
+    #[serde(default, skip_serializing_if = "ColumnDomain::is_unrecorded")]
+    pub domain: ColumnDomain,
 }
 
 /// Who says what is in a column.

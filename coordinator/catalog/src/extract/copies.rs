@@ -6,10 +6,10 @@ use crate::{
     Action, CatalogChange, CommentTarget, DomainDef, FunctionDef, Job, KEY_CONSTRAINT_BITS, Securable, SequenceDef,
     TypeDef, ViewDef,
 };
-use definitions::TableDef;
 use definitions::continuous::{ContinuousDef, Coverage};
 use definitions::partition::{Partition, Scheme};
 use definitions::view::{UnboundQuery, ViewQuery};
+use definitions::{ColumnDef, ColumnDomain, TableDef};
 use proto::{CommitSeq, Result, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -140,7 +140,7 @@ impl Extraction<'_> {
         table.id = new.relation(table.id);
         oids_of_parts(table).for_each(|oid| *oid = new.oid(*oid));
         expressions_mut(table).into_iter().try_for_each(|(_, stored)| new.stored(stored))?;
-        table.columns.iter_mut().for_each(|column| new.ty(&mut column.ty));
+        table.columns.iter_mut().for_each(|column| self.column(column));
         for key in table.keys.iter_mut().filter_map(|key| key.computed.as_mut()) {
             key.stored.iter_mut().for_each(|(_, ty)| new.ty(ty));
         }
@@ -157,6 +157,16 @@ impl Extraction<'_> {
         partition.inherited = partition.inherited.iter().map(|(own, of)| (new.oid(*own), new.oid(*of))).collect();
         partition.invalid = partition.invalid.iter().map(|oid| new.oid(*oid)).collect();
         Ok(())
+    }
+
+    /// A domain is not restored for the sake of a column, which has copies of its constraints.
+    fn column(&self, column: &mut ColumnDef) {
+        self.new.ty(&mut column.ty);
+        let ColumnDomain::Of { domain, .. } = &mut column.domain else { return };
+        match self.new.oids.get(&domain.oid) {
+            Some(oid) => domain.oid = *oid,
+            None => column.domain = ColumnDomain::Unrecorded,
+        }
     }
 
     fn scheme(&self, scheme: &Scheme) -> Arc<Scheme> {
@@ -204,7 +214,7 @@ impl Extraction<'_> {
     fn view(&self, former: &ViewDef) -> Result<ViewDef> {
         let (id, database) = (self.new.relation(former.id), self.selection.new_database.clone());
         let mut view = ViewDef { id, database, query: self.query(&former.query)?, ..former.clone() };
-        view.columns.iter_mut().for_each(|column| self.new.ty(&mut column.ty));
+        view.columns.iter_mut().for_each(|column| self.column(column));
         Ok(view)
     }
 

@@ -3,7 +3,7 @@
 use arrow::array::{ArrayRef, RecordBatch};
 use async_trait::async_trait;
 use definitions::TableDef;
-use definitions::partition::KeyItem;
+use definitions::partition::{KeyItem, Scheme};
 use proto::Result;
 
 /// Supplied by the SQL layer: see `Cluster::compute_keys_with`.
@@ -19,5 +19,11 @@ pub trait ComputedKeys: Send + Sync + 'static {
     ///
     /// # Errors
     /// Of evaluating its expression.
-    fn partition_values(&self, table: &TableDef, item: &KeyItem, rows: &RecordBatch) -> Result<ArrayRef>;
+    fn partition_values(
+        &self,
+        table: &TableDef,
+        scheme: &Scheme,
+        item: &KeyItem,
+        rows: &RecordBatch,
+    ) -> Result<ArrayRef>;
 }

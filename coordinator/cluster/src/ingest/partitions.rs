@@ -87,7 +87,7 @@ impl Router<'_> {
     }
 
     fn key(&self, scheme: &Scheme, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
-        scheme.key.iter().map(|item| self.keys.partition_values(self.table, item, rows)).collect()
+        scheme.key.iter().map(|item| self.keys.partition_values(self.table, scheme, item, rows)).collect()
     }
 
     /// The position of each row's partition.

@@ -4,8 +4,10 @@ use super::bounds::{bound, divide, scheme_of};
 use super::piece::Piece;
 use super::spread::{inherit, spread};
 use super::{change, current, locked};
+use crate::column_domain::copied_checks;
 use crate::columns::bind_default;
 use crate::definition::of_table;
+use crate::relation::renamed_part;
 use crate::table::owned;
 use crate::{Context, alter, checks, foreign_keys, keys, no_relation};
 use binder::BoundQuery;
@@ -122,8 +124,28 @@ pub(super) async fn attach(
             false => session.change(renumber).await?,
         }
     }
+    name_domain_checks(session, &parent, table.id).await?;
     check_expressions(&parent, &*current(session, table.id).await?)?;
     join(session, &parent, table.id, bound).await
+}
+
+/// The checks that both tables have from a domain are named after each table. A partition's must have its parent's names.
+async fn name_domain_checks(session: &mut dyn Context, parent: &TableDef, id: TableId) -> Result<()> {
+    let (table, catalog) = (current(session, id).await?, session.catalog().await);
+    for column in &table.columns {
+        let Some(theirs) = parent.column_by_id(column.id) else { continue };
+        for (own, original) in
+            copied_checks(&catalog, &table, column).into_iter().zip(copied_checks(&catalog, parent, theirs))
+        {
+            if table.checks.iter().all(|check| check.name != original.name)
+                && let Some([removal, addition]) = renamed_part(&table, &own.name, &original.name)?
+            {
+                session.change(removal).await?;
+                session.change(addition).await?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// It is locked.

@@ -1,6 +1,7 @@
 //! `PARTITION BY` and `FOR VALUES`: what a statement says of keys and bounds.
 
 use crate::definition::{bind, depends_on_settings, is_mutable, of_table};
+use crate::former_keys::SIMPLE_CASE_VERSION;
 use crate::keys::COLUMNS_MAX;
 use crate::{Context, validation};
 use binder::Definition;
@@ -50,7 +51,7 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &E
         }
         key.push(item);
     }
-    let scheme = Scheme::new(strategy, key);
+    let scheme = Scheme::new(strategy, key, session.catalog().await.cluster_version() >= SIMPLE_CASE_VERSION);
     if table.columns.iter().any(|column| matches!(column.source, ColumnSource::Computed(_)) && scheme.reads(column.id))
     {
         return Err(invalid("cannot use generated column in partition key"));

@@ -13,7 +13,7 @@ mod spread;
 
 pub(crate) use attach::create;
 pub(crate) use bounds::divide;
-pub(crate) use spread::Altered;
+pub(crate) use spread::{Altered, spread};
 
 use crate::table::owned;
 use crate::{Context, done, index};

@@ -141,7 +141,7 @@ fn misplaced(text: &str) -> Error {
 }
 
 /// Does to the partitions of a table what was done to it since it was as `before`.
-pub(super) async fn spread(session: &mut dyn Context, before: &TableDef) -> Result<()> {
+pub async fn spread(session: &mut dyn Context, before: &TableDef) -> Result<()> {
     let now = current(session, before.id).await?;
     let (mut gone, all) = (Piece::all_of(before), Piece::all_of(&now));
     let changed = all.iter().filter(|piece| !gone.contains(piece)).cloned().collect::<Vec<_>>();

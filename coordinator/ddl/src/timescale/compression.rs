@@ -164,6 +164,7 @@ mod tests {
             missing: None,
             comment: None,
             source: ColumnSource::Given,
+            domain: Default::default(),
         };
         TableDef {
             id: TableId(20_000),

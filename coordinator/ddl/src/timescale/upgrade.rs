@@ -15,6 +15,7 @@ pub fn finalize_upgrade(host: &mut Host<'_>) -> Result<Vec<Row>> {
     host.check_superuser("finalize an upgrade")?;
     let cluster = Arc::clone(host.session.cluster());
     let version = host.wait(finalize(&cluster))?;
+    host.afterwards.upkeep.push(crate::Upkeep::RebuildKeys);
     Ok(vec![vec![Value::Int(version.into())]])
 }
 

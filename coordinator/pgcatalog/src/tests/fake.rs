@@ -50,6 +50,7 @@ fn column(id: u32, name: &str, ty: PgType, nullable: bool) -> ColumnDef {
         missing: None,
         comment: None,
         source: ColumnSource::Given,
+        domain: Default::default(),
     }
 }
 

@@ -120,7 +120,11 @@ impl Binder<'_> {
                 SelectItem::ExprWithAliases { .. } => return Err(errors::syntax("syntax error at or near \"(\"")),
             };
             for (name, value) in columns {
-                outputs.all.push(self.computed(name, value));
+                let output = self.computed(name, value);
+                if let Some(ast::Expr::Cast { data_type, .. }) = written.map(bare) {
+                    self.output_casts.push((output.column.id, data_type.clone()));
+                }
+                outputs.all.push(output);
                 outputs.written.push(written);
             }
             if outputs.all.len() > COLUMNS_MAX {

@@ -47,6 +47,9 @@ pub struct PartitionDef {
 pub struct Scheme {
     pub strategy: Strategy,
     pub key: Vec<KeyItem>,
+    /// As [`crate::computed_key::ComputedKey::has_simple_case`]. It never changes, because rows would have to move.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_simple_case: bool,
     /// Sorted by bound.
     partitions: Vec<Arc<Partition>>,
     #[serde(skip)]
@@ -174,8 +177,8 @@ impl KeyItem {
 }
 
 impl Scheme {
-    pub fn new(strategy: Strategy, key: Vec<KeyItem>) -> Scheme {
-        Scheme { strategy, key, partitions: Vec::new(), derived: Derived::default() }
+    pub fn new(strategy: Strategy, key: Vec<KeyItem>, has_simple_case: bool) -> Scheme {
+        Scheme { strategy, key, has_simple_case, partitions: Vec::new(), derived: Derived::default() }
     }
 
     /// In the order of their bounds. The default partition is the last.
@@ -190,13 +193,13 @@ impl Scheme {
             let at = partitions.partition_point(|other| other.bound < entry.bound);
             partitions.insert(at, Arc::new(entry));
         }
-        Scheme { partitions, ..Scheme::new(self.strategy, self.key.clone()) }
+        Scheme { partitions, ..Scheme::new(self.strategy, self.key.clone(), self.has_simple_case) }
     }
 
     /// A copy with other tables for the same bounds.
     pub fn with_tables(&self, other: &dyn Fn(&Partition) -> Partition) -> Scheme {
         let partitions = self.partitions.iter().map(|partition| Arc::new(other(partition))).collect();
-        Scheme { partitions, ..Scheme::new(self.strategy, self.key.clone()) }
+        Scheme { partitions, ..Scheme::new(self.strategy, self.key.clone(), self.has_simple_case) }
     }
 
     pub fn default_partition(&self) -> Option<&Partition> {

@@ -254,6 +254,7 @@ pub fn column(id: u32, name: &str, ty: PgType) -> ColumnDef {
         missing: None,
         comment: None,
         source: ColumnSource::Given,
+        domain: Default::default(),
     }
 }
 

@@ -1,0 +1,22 @@
+-- What the release ran to make definitions.tar.gz.
+CREATE DOMAIN pos AS integer DEFAULT 1 CHECK (VALUE > 0);
+CREATE DOMAIN small AS pos NOT NULL CHECK (VALUE < 100);
+CREATE TABLE t (id integer CONSTRAINT own CHECK (id > 0), a pos, b small, c pos[]);
+CREATE VIEW v AS SELECT b, a FROM t;
+CREATE TABLE words (w text, n integer);
+CREATE UNIQUE INDEX ON words (upper(w));
+CREATE INDEX ON words (lower(w));
+INSERT INTO words VALUES ('Maße', 1), ('ΟΔΟΣ', 2);
+CREATE TABLE ascii (LIKE words INCLUDING INDEXES);
+INSERT INTO ascii VALUES ('Masse', 1);
+CREATE TABLE parted (w text, n integer) PARTITION BY LIST (n);
+CREATE TABLE part PARTITION OF parted DEFAULT;
+CREATE UNIQUE INDEX ON parted (n, upper(w)) WHERE n > 0;
+INSERT INTO parted VALUES ('Maße', 1);
+CREATE TABLE towns (name text);
+CREATE UNIQUE INDEX ON towns (lower(name));
+INSERT INTO towns VALUES ('İzmir'), ('izmir');
+CREATE TABLE waits (w interval[]);
+CREATE TABLE streets (name text) PARTITION BY LIST (upper(name));
+CREATE TABLE german PARTITION OF streets FOR VALUES IN ('STRASSE');
+INSERT INTO streets VALUES ('Straße');
