@@ -132,6 +132,8 @@ async fn writers_that_a_failover_ends_are_told_the_truth() {
         machines.take(leader).kill();
     };
     let attempts = write_until(&writers, failover).await;
+    // A transaction stays listed until each of its nodes has learned the outcome.
+    machines.start(leader);
     assert_truthful(&machines.until(here, "SELECT count(*) > 0 FROM t").await, &attempts).await;
 }
 
