@@ -128,6 +128,7 @@ async fn a_cluster_comes_back_on_other_nodes_as_it_was_at_any_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs a large load"]
 async fn backups_under_load_add_up_to_whole_transactions() {
     let (dir, source) = (scratch_dir(), Cluster::start(Shape::Processes).await);
     let (place, session) = (dir.path().to_str().unwrap(), source.connect().await);

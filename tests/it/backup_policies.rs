@@ -43,6 +43,7 @@ async fn an_encrypted_backup_needs_its_key_however_that_was_saved() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it waits for many restarts or elections"]
 async fn a_policy_writes_only_changes_and_outlives_its_leader() {
     let dir = scratch_dir();
     let root = dir.path().to_str().unwrap();

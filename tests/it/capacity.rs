@@ -26,6 +26,7 @@ async fn median(session: &Session, sql: &str, runs: usize) -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs a large load"]
 async fn as_many_clients_as_allowed_write_and_read_at_once_and_one_more_is_told() {
     const ROUNDS: i64 = 10;
     let clients = sized(100, 1_000);

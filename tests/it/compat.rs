@@ -228,6 +228,7 @@ async fn a_cluster_opens_what_released_ones_left() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: the gate runs it on a cluster of another shape"]
 async fn a_group_opens_what_released_ones_left() {
     opens_whole(Shape::Group, &releases_and_newest()).await;
 }

@@ -11,6 +11,7 @@ const PER_DAY: u64 = 1440;
 const NODES: u64 = 2;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: the gate runs it on a cluster of another shape"]
 async fn explain_analyze_tells_the_truth_embedded() {
     tells_the_truth(Shape::Embedded).await;
 }

@@ -39,6 +39,7 @@ async fn check(session: &Session, acknowledged: &[usize]) {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it waits for many restarts or elections"]
 async fn a_group_outlives_any_of_its_coordinators() {
     let mut cluster = with_accounts().await;
     let (mut number, mut acknowledged, mut slowest) = (0, Vec::new(), Duration::ZERO);

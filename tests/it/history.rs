@@ -14,6 +14,7 @@ const READERS: usize = 3;
 const LIFE_MAX_MS: u64 = 900;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: the gate runs it on a cluster of another shape"]
 async fn every_read_is_a_point_of_one_history_on_three_processes() {
     history(Shape::Processes, 8).await;
 }

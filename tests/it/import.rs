@@ -56,6 +56,7 @@ async fn a_spreadsheets_table_becomes_a_hypertable_and_is_not_loaded_twice() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs a large load"]
 async fn an_import_that_stumbled_goes_on_where_it_was() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;

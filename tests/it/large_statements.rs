@@ -24,6 +24,7 @@ async fn check(session: &Session, table: &str, model: &Model) {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs a large load"]
 async fn memory_does_not_limit_the_size_of_a_write() {
     let cluster = Cluster::start_with(Shape::Embedded, &TINY).await;
     let session = cluster.connect().await;

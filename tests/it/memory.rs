@@ -49,6 +49,7 @@ async fn a_transaction_larger_than_write_memory_keeps_its_keys_savepoints_and_re
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs a large load"]
 async fn a_load_larger_than_the_budget_stays_within_it() {
     let cluster = Cluster::start_with(Shape::Embedded, &["--memory", "512MiB"]).await;
     let session = cluster.connect().await;

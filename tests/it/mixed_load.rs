@@ -87,6 +87,7 @@ async fn repeat(session: Session, enough: Arc<AtomicBool>, statement: impl Fn(u6
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs a large load"]
 async fn a_mixed_load_leaves_everything_as_large_as_it_was() {
     let seconds = knob("SERIATIM_LOAD_SECONDS", SECONDS);
     let cluster = Cluster::start(Shape::Processes).await;

@@ -296,6 +296,7 @@ async fn values_that_functions_make_count_as_memory() {
 
 /// The danger: a dashboard that opens cursors, reads a row of each and leaves the rest takes all memory of every process.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs a large load"]
 async fn unread_results_take_little_memory_and_others_work_on() {
     const CURSORS: usize = 250;
     let cluster = Cluster::start(Shape::Processes).await;

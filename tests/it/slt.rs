@@ -14,6 +14,9 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use tokio_postgres::{Config, SimpleQueryMessage};
 
+/// One script waits for the disk or for an election much of the time.
+const SCRIPTS_AT_ONCE: usize = 3;
+
 /// Push-down at the nodes, as the tutorial's setting switches it.
 #[derive(Debug, Clone, Copy)]
 enum PushDown {
@@ -98,18 +101,12 @@ fn scripts_with(phrases: &[&str]) -> Vec<PathBuf> {
 }
 
 async fn run_each(scripts: Vec<PathBuf>, shape: Shape, push_down: PushDown) -> Vec<Differing> {
-    let mut failures = Vec::new();
-    // The next groups hold their elections while a script runs.
-    let ahead = if shape == Shape::Group { 3 } else { 1 };
-    let starts = futures::stream::iter(0..scripts.len()).map(|_| Cluster::start(shape));
-    let mut clusters = starts.buffered(ahead);
-    for script in scripts {
-        let cluster = clusters.next().await.unwrap();
+    let runs = futures::stream::iter(scripts).map(|script| async move {
+        let cluster = Cluster::start(shape).await;
         let coordinator = if cluster.is_group() { (cluster.leader().await + 1) % 3 } else { 0 };
-        let database = Database { config: cluster.config_of(coordinator), push_down: Some(push_down) };
-        failures.extend(run(&script, database).await);
-    }
-    failures
+        run(&script, Database { config: cluster.config_of(coordinator), push_down: Some(push_down) }).await
+    });
+    runs.buffer_unordered(SCRIPTS_AT_ONCE).concat().await
 }
 
 /// Runs these scripts, or those that `SERIATIM_SLT` chooses, each in a new database of a running cluster.

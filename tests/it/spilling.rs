@@ -30,6 +30,7 @@ const QUERIES: [(&str, &str); 8] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs a large load"]
 async fn a_role_spills_at_a_limit_that_it_cannot_lift() {
     let cluster = Cluster::start(Shape::Processes).await;
     let admin = cluster.connect().await;

@@ -24,6 +24,7 @@ const INSTANCES: usize = 2;
 type Row = Vec<Option<String>>;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: the gate runs it on a cluster of another shape"]
 async fn tsbs_in_one_process() {
     on_cluster(Shape::Embedded).await;
 }

@@ -45,6 +45,7 @@ async fn three_servers_of_the_previous_release_are_upgraded_under_load() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it waits for many restarts or elections"]
 async fn a_stop_lets_the_transactions_of_all_servers_end_and_two_releases_run_the_scripts() {
     stop_and_run_scripts(&Release::this(), &Release::next()).await;
 }

@@ -61,12 +61,10 @@ impl Machines {
 
     pub fn on_hosts(flags: &[&str]) -> Machines {
         let mut machines = Machines::on_loopback(flags);
-        machines.network = Network::start(COUNT as u32);
-        if let Some(network) = &machines.network {
-            let addrs =
-                |host: &Host| (5433..5437).map(|port| SocketAddr::new(host.there.parse().unwrap(), port)).collect();
-            machines.addrs = network.hosts.iter().map(addrs).collect();
-        }
+        let network = Network::start(COUNT as u32).expect("network namespaces need root and iproute2");
+        let addrs = |host: &Host| (5433..5437).map(|port| SocketAddr::new(host.there.parse().unwrap(), port)).collect();
+        machines.addrs = network.hosts.iter().map(addrs).collect();
+        machines.network = Some(network);
         machines
     }
 

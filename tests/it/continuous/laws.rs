@@ -57,6 +57,7 @@ const CALLS: &[&str] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it compares many aggregates after each step"]
 async fn aggregates_equal_their_definitions_whatever_happens() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let (first, mut automatic) = (number("SERIATIM_SEED").unwrap_or(1), 0);

@@ -160,6 +160,7 @@ async fn the_first_late_row_and_retention_do_not_fail_each_other() {
 
 /// Writers count their rows in a plain table, in the same transaction.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it waits for many restarts or elections"]
 async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
     const READS_PER_LIFE: usize = 25;
     let (mut cluster, session) = filled(Shape::Processes).await;

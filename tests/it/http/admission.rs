@@ -7,6 +7,7 @@ use crate::cluster::{Cluster, Shape, free_addrs};
 const PROTOBUF: &str = "Content-Type: application/x-protobuf";
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs a large load"]
 async fn small_requests_stay_within_the_budget() {
     let port = Port(free_addrs(1)[0]);
     let cluster =

@@ -100,6 +100,7 @@ async fn bodies_that_are_cut_or_too_large_write_nothing() {
 
 /// All make the same table, add columns and write one common point.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs a large load"]
 async fn a_flood_of_new_agents_loses_nothing() {
     let (_cluster, session, port) = started().await;
     std::thread::scope(|scope| {

@@ -28,6 +28,7 @@ async fn interleavings_on_three_servers() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: the gate runs it on a cluster of another shape"]
 async fn interleavings_embedded() {
     let cluster = Cluster::start(Shape::Embedded).await;
     report(&check(&Script::chosen(), &[cluster.config("postgres")]).await);

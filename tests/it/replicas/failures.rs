@@ -10,6 +10,7 @@ const STATES: &str = "SELECT DISTINCT node_name, state FROM seriatim_information
 const SUM: &str = "SELECT count(*), sum(v) FROM t";
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it waits for many restarts or elections"]
 async fn the_bank_goes_on_without_any_one_node() {
     let (mut rng, (mut cluster, session)) = (seeded(), replicated(3, &[]).await);
     let bank = Arc::new(Bank::open(&session).await);

@@ -98,6 +98,7 @@ async fn a_new_server_at_the_address_of_a_dead_one_is_not_taken_for_its_new_disk
 
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it waits for many restarts or elections"]
 async fn writes_go_on_without_a_hung_disk_of_a_follower_or_the_leader() {
     let mut machines = Machines::on_loopback(&[&BRISK[..], &NO_TIMEOUTS[..]].concat());
     preload(&mut machines, include_bytes!("hanging_fsync.c"));

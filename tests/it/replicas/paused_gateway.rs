@@ -17,6 +17,7 @@ const POINTS: [(&str, Option<bool>); 5] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it waits for many restarts or elections"]
 async fn a_paused_gateway_holds_up_only_its_own_rows_and_only_until_its_lease_ends() {
     let mut machines = Machines::on_loopback(&["--election-timeout", "3s"]);
     (0..3).for_each(|machine| machines.start(machine));

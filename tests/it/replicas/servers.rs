@@ -29,16 +29,14 @@ enum Fault {
     Stopped,
 }
 
-const FAULTS: [Fault; 7] =
-    [Fault::Lost, Fault::Killed, Fault::CutOff, Fault::Isolated, Fault::HalfCut, Fault::Paused, Fault::Stopped];
+const DEATHS: [Fault; 4] = [Fault::Lost, Fault::Killed, Fault::Paused, Fault::Stopped];
 const CUTS: [Fault; 3] = [Fault::CutOff, Fault::Isolated, Fault::HalfCut];
 
-/// These kinds in turn, without cuts on loopback. `SERIATIM_FAULTS` overrides the count, and `SERIATIM_FAULT` picks one kind.
-fn faults(machines: &Machines, kinds: &[Fault], count: usize) -> Vec<Fault> {
+/// These kinds in turn. `SERIATIM_FAULTS` overrides the count, and `SERIATIM_FAULT` picks one kind.
+fn faults(kinds: &[Fault], count: usize) -> Vec<Fault> {
     let count = std::env::var("SERIATIM_FAULTS").map_or(count, |count| count.parse().unwrap());
     let only = std::env::var("SERIATIM_FAULT").ok();
-    let faults = kinds.iter().copied().filter(|fault| !CUTS.contains(fault) || machines.host(0).is_some());
-    let faults = faults.filter(|fault| only.as_ref().is_none_or(|only| *only == format!("{fault:?}")));
+    let faults = kinds.iter().copied().filter(|fault| only.as_ref().is_none_or(|only| *only == format!("{fault:?}")));
     faults.cycle().take(count).collect()
 }
 
@@ -85,8 +83,17 @@ fn mend(machines: &mut Machines, victim: usize, fault: Fault) {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn any_one_of_three_machines_may_die() {
-    let (mut rng, mut machines) = (seeded(), Machines::on_hosts(&["--insecure"]));
-    let faults = faults(&machines, &FAULTS, FAULTS.len());
+    bank_outlives(&DEATHS, Machines::on_loopback(&["--insecure"])).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it makes network namespaces"]
+async fn any_one_of_three_machines_may_be_cut_off() {
+    bank_outlives(&CUTS, Machines::on_hosts(&["--insecure"])).await;
+}
+
+async fn bank_outlives(kinds: &[Fault], mut machines: Machines) {
+    let (mut rng, faults) = (seeded(), faults(kinds, kinds.len()));
     (0..3).for_each(|machine| machines.start(machine));
     readings(&machines.until(0, THREE_UP).await, 10).await;
     let (mut outages, mut commits) = (BTreeMap::<_, Vec<_>>::new(), 0);
@@ -145,9 +152,9 @@ async fn the_bank_stays_whole_from_three_servers_to_five_and_back() {
 
     let clients = Clients::start(&bank, &configs, 5, 1, &mut rng);
     machines.until(3, "SELECT seriatim.set_voters(ARRAY[1, 2, 3, 4, 5]); SELECT true").await;
-    let mut kinds = FAULTS.into_iter().filter(|fault| *fault != Fault::Lost).collect::<Vec<_>>();
+    let mut kinds = DEATHS.into_iter().chain(CUTS).filter(|fault| *fault != Fault::Lost).collect::<Vec<_>>();
     kinds.shuffle(&mut rng);
-    for fault in faults(&machines, &kinds, 1) {
+    for fault in faults(&kinds, 1) {
         let victim = rng.random_range(0..5);
         println!("{fault:?} of server {}", victim + 1);
         outage(&mut machines, victim, fault).await;

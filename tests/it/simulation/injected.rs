@@ -50,7 +50,10 @@ const OF_AGGREGATES: [&str; 10] = [
 fn found(test: &str, bug: &str) -> Option<(u64, String)> {
     (1..=LIVES_MAX).find_map(|life| {
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--exact", test]).env("SERIATIM_BUG", bug).env("SERIATIM_SEED", life.to_string());
+        command
+            .args(["--include-ignored", "--exact", test])
+            .env("SERIATIM_BUG", bug)
+            .env("SERIATIM_SEED", life.to_string());
         let output = command.env("SERIATIM_ROUNDS", "1").env("RUST_BACKTRACE", "0").output().unwrap();
         let said = String::from_utf8_lossy(&output.stdout);
         assert!(said.contains("running 1 test"), "{said}");

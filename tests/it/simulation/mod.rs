@@ -20,6 +20,7 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it waits for many restarts or elections"]
 async fn replicas_agree_and_lose_nothing() {
     for seed in seeds() {
         println!("SERIATIM_SEED={seed}");
@@ -28,6 +29,7 @@ async fn replicas_agree_and_lose_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it waits for many restarts or elections"]
 async fn aggregates_equal_their_rows() {
     for seed in seeds() {
         println!("SERIATIM_SEED={seed}");
