@@ -244,6 +244,7 @@ impl Executor {
     fn decoded(&self, request: &FragmentRequest) -> proto::Result<Plan> {
         let decode = || {
             let plan = codec::decode(&request.plan, &decoding(&settings_of(request), &self.runtime_of(request)))?;
+            let plan = crate::operators::operands_in_turn(plan).map_err(from_datafusion)?;
             // One that publishes ends in an exchange, which must stay.
             let narrows = request.partitions == 1 && request.shuffle.publishes.is_none();
             if narrows { narrow(plan).map_err(from_datafusion) } else { Ok(plan) }

@@ -16,6 +16,6 @@ pub mod lower;
 pub mod routine;
 mod stored_form;
 
-pub use evaluator::{Evaluator, Surroundings};
+pub use evaluator::{Evaluator, Surroundings, lazy};
 pub use key_plan::KeyPlan;
-pub use stored_form::fitted_array;
+pub use stored_form::{fitted_array, key_array};

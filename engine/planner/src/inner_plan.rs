@@ -9,7 +9,7 @@ use datafusion::common::Result;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::ExecutionPlan;
-use exec::operators::runnable;
+use exec::operators::{conditions_in_turn, runnable};
 use std::sync::Arc;
 use tree::stack::with_large_stack_async;
 
@@ -25,7 +25,7 @@ pub(crate) async fn planned_inner(plan: &LogicalPlan, state: &SessionState) -> R
         true => last_point::mark(physical).and_then(time_limit::mark)?,
         false => physical,
     };
-    runnable(fragment(marked, &scope, state.config_options())?)
+    runnable(conditions_in_turn(fragment(marked, &scope, state.config_options())?)?)
 }
 
 /// Whether the plan can be run again when its operators are reset. Joins, and fragments that learn from the rows of others,

@@ -50,6 +50,7 @@ mod engine;
 mod exchange;
 mod expansion;
 mod explain;
+mod guarded_joins;
 mod inner_plan;
 mod join;
 mod join_cut;

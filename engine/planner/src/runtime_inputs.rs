@@ -21,7 +21,7 @@ use datafusion::physical_plan::{ExecutionPlan, Partitioning};
 use exec::fragment::codec;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
-use exec::operators::runnable;
+use exec::operators::{conditions_in_turn, runnable};
 use futures::future::Shared;
 use proto::{ColumnPredicate, PredicateKind, ReplicaId, Scalar};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -144,7 +144,7 @@ pub(crate) async fn resolve_inputs(fragment: &Fragment, context: &Arc<TaskContex
     if stays {
         drop(below);
         let plan = whole(Arc::clone(&fragment.plan), runtime)?;
-        let plan = runnable(crate::cut::recut(plan, runtime.partitions, &scope)?)?;
+        let plan = runnable(conditions_in_turn(crate::cut::recut(plan, runtime.partitions, &scope)?)?)?;
         let sides = runtime.sides.iter().map(|(number, _)| runtime.side(*number));
         let _in_hand = sides.zip(in_hand).filter(|(side, _)| side.is_in(&plan)).map(|(_, rows)| rows).collect();
         return Ok(Settled::Instead { plan, _in_hand });

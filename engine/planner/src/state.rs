@@ -2,10 +2,11 @@
 //!
 //! It has no file formats, no table factories and no object stores: no statement can reach a file or an address.
 
+use crate::guarded_joins::GuardedJoins;
 use crate::missed_order::MissedOrder;
 use crate::prometheus::PromqlPlanner;
 use crate::statistics::Needs;
-use crate::subquery::{ApplyPlanner, Lift, Seal};
+use crate::subquery::{ApplyPlanner, Lift, Seal, with_buffers};
 use chrono::DateTime;
 use cost::BuildSides;
 use datafusion::catalog::Session;
@@ -90,8 +91,10 @@ fn base() -> SessionState {
         Arc::new(Seal),
     ];
     let mut physical = PhysicalOptimizer::new().rules;
-    for rule in physical.iter_mut().filter(|rule| rule.name() == BuildSides.name()) {
-        *rule = Arc::new(BuildSides);
+    let mended: [Arc<dyn PhysicalOptimizerRule + Send + Sync>; 2] =
+        [Arc::new(BuildSides), Arc::new(GuardedJoins::default())];
+    for ours in mended {
+        physical.iter_mut().filter(|rule| rule.name() == ours.name()).for_each(|rule| *rule = Arc::clone(&ours));
     }
     let pushdown =
         physical.iter().position(|rule| rule.name() == "ProjectionPushdown").expect("DataFusion has this rule");
@@ -144,6 +147,7 @@ fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session) -> BoxFuture<'a,
         }
         let cheaper = needs.and_then(|needs| needs.optimized(plan, session));
         let plan = cheaper.as_ref().unwrap_or(plan);
+        let buffered = with_buffers(plan)?;
         let planner = DefaultPhysicalPlanner::with_extension_planners(vec![
             Arc::new(GapFillPlanner),
             Arc::new(ApplyPlanner),
@@ -151,6 +155,6 @@ fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session) -> BoxFuture<'a,
             Arc::new(BarrierPlanner),
             Arc::new(PromqlPlanner),
         ]);
-        without_barriers(planner.create_physical_plan(with_own_nodes(plan)?.as_ref(), session).await?)
+        without_barriers(planner.create_physical_plan(with_own_nodes(&buffered)?.as_ref(), session).await?)
     })
 }

@@ -30,6 +30,7 @@ use datafusion::physical_plan::metrics::BaselineMetrics;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
+use lowering::lazy::evaluate_where;
 use std::sync::Arc;
 
 /// Groups are numbered in 32 bits. Beyond this many it goes on as if there were no more memory.
@@ -353,13 +354,17 @@ fn twins(aggregate: &AggregateExec) -> Vec<Option<usize>> {
 impl Function {
     fn input(&self, batch: &RecordBatch) -> Result<Input> {
         let array = |expr: &Arc<dyn PhysicalExpr>| expr.evaluate(batch)?.into_array(batch.num_rows());
-        let filter = self.filter.as_ref().map(array).transpose()?;
+        let filter = self.filter.as_ref().map(array).transpose()?.map(|filter| filter.as_boolean().clone());
+        let argument = |expr: &Arc<dyn PhysicalExpr>| match &filter {
+            Some(wanted) => evaluate_where(expr, batch, wanted),
+            None => array(expr),
+        };
         Ok(Input {
             arguments: match self.formula.as_ref().and_then(|formula| formula.evaluate(batch)) {
                 Some(argument) => vec![argument],
-                None => self.arguments.iter().map(array).collect::<Result<_>>()?,
+                None => self.arguments.iter().map(argument).collect::<Result<_>>()?,
             },
-            filter: filter.map(|filter| filter.as_boolean().clone()),
+            filter,
         })
     }
 

@@ -7,16 +7,18 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, Operator};
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use functions::comparison::NUMERIC_KEY;
 use kernels::Kernels;
-use semantics::rules::numerics::NUMERIC_KEY;
+use lowering::lazy;
 use std::fmt;
 use std::sync::Arc;
 
 /// Replaces the comparisons that `AND` and `OR` combine into `condition`.
 pub(super) fn vectorized(condition: &Arc<dyn PhysicalExpr>) -> Arc<dyn PhysicalExpr> {
-    match condition.downcast_ref::<BinaryExpr>() {
+    match lazy::original(condition).downcast_ref::<BinaryExpr>() {
         Some(both) if matches!(both.op(), Operator::And | Operator::Or) => {
-            Arc::new(BinaryExpr::new(vectorized(both.left()), *both.op(), vectorized(both.right())))
+            let sides = vec![vectorized(both.left()), vectorized(both.right())];
+            Arc::clone(condition).with_new_children(sides).expect("it has two sides")
         }
         Some(one) if (one.left().is::<Column>() || below_key(one.left()).is_some()) && one.right().is::<Literal>() => {
             Arc::new(Comparison(one.clone()))

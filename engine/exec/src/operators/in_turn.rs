@@ -1,48 +1,115 @@
-//! The parts of a condition are held against rows in turn, as PostgreSQL does: with `kind = 'number' AND value::integer > 5` no row of
-//! another kind is an error. DataFusion computes a part for all rows while most of them are left.
+//! Conditions are computed from left to right, as in PostgreSQL: with `kind = 'number' AND value::integer > 5` no row of another kind
+//! is an error. DataFusion computes an operand for all rows while most of them are undecided.
+//!
+//! This is done for filters, joins and projections. Aggregates, windows and sorts get such operands from a projection.
 
+use super::Plan;
+use super::sieve::Sieve;
 use arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::Result;
-use datafusion::logical_expr::{ColumnarValue, Operator};
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
-use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::{PhysicalExpr, conjunction, split_conjunction};
+use datafusion::physical_expr_common::physical_expr::is_volatile;
+use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
+use datafusion::physical_plan::joins::utils::JoinFilter;
+use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, NestedLoopJoinExecBuilder};
+use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
+use lowering::lazy::{self, needs_guard};
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
-/// A part of a filter's condition that may be an error, and the parts before it. Where one of these is not true, so is the whole.
+type Expr = Arc<dyn PhysicalExpr>;
+
+/// Parts of a condition that are computed only where all earlier parts are true. Unlike for an AND, NULL rules a row out too.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(super) struct InTurn {
+struct InTurn {
     /// All parts of the condition.
-    parts: Arc<[Arc<dyn PhysicalExpr>]>,
-    at: usize,
+    parts: Arc<[Expr]>,
+    /// One part, or all the volatile ones.
+    own: Range<usize>,
+}
+
+/// For a plan that the coordinator runs.
+pub fn conditions_in_turn(plan: Plan) -> Result<Plan> {
+    let guarded = plan.transform_up(|node| {
+        let Some(filter) = node.downcast_ref::<FilterExec>() else { return guarded(node) };
+        let predicate = of_condition(filter.predicate(), in_turn)?;
+        let sieve = predicate.map(|it| Sieve::in_place_of(filter, Arc::clone(node.children()[0]), it));
+        Ok(sieve.map_or(Transformed::no(node), Transformed::yes))
+    });
+    guarded.data()
+}
+
+/// For a fragment. Its filters get [`in_turn`] later, when their parts have been passed to the scans.
+pub(crate) fn operands_in_turn(plan: Plan) -> Result<Plan> {
+    plan.transform_up(guarded).data()
+}
+
+fn guarded(node: Plan) -> Result<Transformed<Plan>> {
+    let other: Plan = if let Some(filter) = node.downcast_ref::<FilterExec>()
+        && let Some(predicate) = of_condition(filter.predicate(), Arc::clone)?
+    {
+        Arc::new(FilterExecBuilder::from(filter).with_predicate(predicate).build()?)
+    } else if let Some(join) = node.downcast_ref::<HashJoinExec>()
+        && let Some(filter) = of_join(join.filter())?
+    {
+        join.builder().with_filter(Some(filter)).build_exec()?
+    } else if let Some(join) = node.downcast_ref::<NestedLoopJoinExec>()
+        && let Some(filter) = of_join(join.filter())?
+    {
+        Arc::new(NestedLoopJoinExecBuilder::from(join).with_filter(Some(filter)).build()?)
+    } else if let Some(projection) = node.downcast_ref::<ProjectionExec>()
+        && let Some(exprs) = of_each(projection.expr().iter().map(|column| &column.expr))?
+    {
+        let columns = exprs.into_iter().zip(projection.expr());
+        let columns: Vec<_> =
+            columns.map(|(expr, column)| ProjectionExpr { expr, alias: column.alias.clone() }).collect();
+        Arc::new(ProjectionExec::try_new_with_schema_metadata(columns, Arc::clone(projection.input()), &node.schema())?)
+    } else {
+        return Ok(Transformed::no(node));
+    };
+    Ok(Transformed::yes(other))
+}
+
+/// This and the next two return `None` if nothing changes.
+fn of_each<'a>(exprs: impl IntoIterator<Item = &'a Expr>) -> Result<Option<Vec<Expr>>> {
+    let exprs = exprs.into_iter().cloned().map(lazy::rewritten).collect::<Result<Vec<_>>>()?;
+    Ok(exprs.iter().any(|expr| expr.transformed).then(|| exprs.into_iter().map(|expr| expr.data).collect()))
+}
+
+fn of_condition(condition: &Expr, finish: fn(&Expr) -> Expr) -> Result<Option<Expr>> {
+    let other = finish(&of_each(split_conjunction(condition))?.map_or_else(|| Arc::clone(condition), conjunction));
+    Ok((!Arc::ptr_eq(&other, condition)).then_some(other))
+}
+
+fn of_join(filter: Option<&JoinFilter>) -> Result<Option<JoinFilter>> {
+    let Some(filter) = filter else { return Ok(None) };
+    let condition = of_condition(filter.expression(), in_turn)?;
+    Ok(condition.map(|it| JoinFilter::new(it, filter.column_indices().to_vec(), Arc::clone(filter.schema()))))
 }
 
 /// `condition` with its parts in turn. Nobody rewrites it from here on.
-pub(super) fn in_turn(condition: &Arc<dyn PhysicalExpr>) -> Arc<dyn PhysicalExpr> {
-    let parts = split_conjunction(condition);
-    if !parts.iter().skip(1).any(|part| may_fail(part)) {
+pub(super) fn in_turn(condition: &Expr) -> Expr {
+    let mut parts = split_conjunction(condition);
+    let is_needed = parts.len() > 1 && (is_volatile(parts[0]) || parts[1..].iter().copied().any(needs_guard));
+    if !is_needed || parts.iter().any(|part| part.is::<InTurn>()) {
         return Arc::clone(condition);
     }
+    // PostgreSQL puts costly parts last. Every call of the session counts as volatile.
+    parts.sort_by_key(|part| is_volatile(part));
     let parts = parts.into_iter().cloned().collect::<Arc<[_]>>();
-    // Those that cannot fail stay as they are: the planner knows from them which columns are constant.
-    conjunction(parts.iter().enumerate().map(|(at, part)| match at > 0 && may_fail(part) {
-        true => Arc::new(InTurn { parts: Arc::clone(&parts), at }) as _,
-        false => Arc::clone(part),
-    }))
-}
-
-fn may_fail(part: &Arc<dyn PhysicalExpr>) -> bool {
-    // A sub-query's value is there before the first row.
-    let plain =
-        |side: &Arc<dyn PhysicalExpr>| side.is::<Column>() || side.is::<Literal>() || side.is::<ScalarSubqueryExpr>();
-    let compares = |part: &BinaryExpr| {
-        use Operator::*;
-        matches!(part.op(), Eq | NotEq | Lt | LtEq | Gt | GtEq) && plain(part.left()) && plain(part.right())
-    };
-    !part.is::<InTurn>() && !part.downcast_ref::<BinaryExpr>().is_some_and(compares)
+    let volatile = parts.partition_point(|part| !is_volatile(part))..parts.len();
+    let guarded = |own| Arc::new(InTurn { parts: Arc::clone(&parts), own }) as Expr;
+    // Those that cannot fail stay as they are, for the kernels of `comparisons`.
+    let others = (0..volatile.start).map(|at| match at > 0 && needs_guard(&parts[at]) {
+        true => guarded(at..at + 1),
+        false => Arc::clone(&parts[at]),
+    });
+    conjunction(others.chain((!volatile.is_empty()).then(|| guarded(volatile))))
 }
 
 impl PhysicalExpr for InTurn {
@@ -55,37 +122,39 @@ impl PhysicalExpr for InTurn {
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
-        let (part, before) = (&self.parts[self.at], &self.parts[..self.at]);
-        if let Ok(answer) = part.evaluate(batch) {
+        let first = &self.parts[self.own.start];
+        if !is_volatile(first)
+            && let Ok(answer) = first.evaluate(batch)
+        {
             return Ok(answer);
         }
         let mut left = BooleanArray::new(BooleanBuffer::new_set(batch.num_rows()), None);
-        for earlier in before {
-            let answer = earlier.evaluate_selection(batch, &left)?.into_array(batch.num_rows())?;
+        for part in &self.parts[..self.own.end] {
+            let answer = lazy::evaluate_where(part, batch, &left)?;
             let answer = answer.as_boolean();
             let there = answer.nulls().map_or_else(|| answer.values().clone(), |nulls| answer.values() & nulls.inner());
             left = BooleanArray::new(left.values() & &there, None);
         }
-        part.evaluate_selection(batch, &left)
+        Ok(ColumnarValue::Array(Arc::new(left)))
     }
 
-    fn children(&self) -> Vec<&Arc<dyn PhysicalExpr>> {
-        vec![&self.parts[self.at]]
+    fn children(&self) -> Vec<&Expr> {
+        self.parts[self.own.clone()].iter().collect()
     }
 
-    fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn PhysicalExpr>>) -> Result<Arc<dyn PhysicalExpr>> {
+    fn with_new_children(self: Arc<Self>, children: Vec<Expr>) -> Result<Expr> {
         let mut parts = self.parts.to_vec();
-        parts[self.at] = children.pop().expect("it has one child");
-        Ok(Arc::new(InTurn { parts: parts.into(), at: self.at }))
+        parts[self.own.clone()].clone_from_slice(&children);
+        Ok(Arc::new(InTurn { parts: parts.into(), own: self.own.clone() }))
     }
 
     fn fmt_sql(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.parts[self.at].fmt_sql(f)
+        fmt::Display::fmt(self, f)
     }
 }
 
 impl fmt::Display for InTurn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.parts[self.at], f)
+        fmt::Display::fmt(&conjunction(self.children().into_iter().cloned()), f)
     }
 }

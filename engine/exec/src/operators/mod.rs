@@ -9,7 +9,7 @@
 //! operators · `ungrouped` · `grouping_sets` · `window_functions` with `window_aggregates` · `projection` · `dictionary` texts by their places in a
 //! dictionary · `sieve` filters, `in_turn` and `comparisons` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
-//! `steps` computes a function of time once for each hour, day or bucket, and `word_search` is a quicker `ILIKE`.
+//! `steps` computes a function of time once for each hour, day or bucket.
 //! `scan_predicates` passes the conditions of a filter to the store, and `from_metadata` aggregates rows without reading them.
 //! `quotients` divides numerics for `formula`, and `first_values` keeps the value that each group shows.
 //! `coded_answer` sends texts with their dictionaries.
@@ -33,6 +33,7 @@ mod keys;
 mod overflow;
 mod projection;
 mod quotients;
+mod recursion;
 mod scan_predicates;
 mod sequence;
 mod sieve;
@@ -45,10 +46,11 @@ mod ungrouped;
 mod window_aggregates;
 mod window_functions;
 mod windows;
-mod word_search;
 
 pub(crate) use coded_answer::{coded_batches, has_codes};
 pub(crate) use dictionary::coded_type;
+pub use in_turn::conditions_in_turn;
+pub(crate) use in_turn::operands_in_turn;
 pub(crate) use scan_predicates::scan_predicates;
 pub(crate) use sequence::{SequenceExec, stretches};
 pub(crate) use sieve::with_schema;
@@ -62,7 +64,7 @@ use aggregate::Aggregation;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::physical_plan::aggregates::AggregateExec;
-use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
+use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
@@ -71,7 +73,6 @@ use distinct::has_lists;
 use first_of_group::FirstOfGroup;
 use from_metadata::FromMetadata;
 use grouping_sets::GroupingSets;
-use in_turn::in_turn;
 use join::SpillingJoinExec;
 use projection::Projection;
 use resources::cooperative::interruptible;
@@ -93,10 +94,7 @@ pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
         return Ok(match SieveExec::of(filter, Arc::clone(&predicate)) {
             Some(sieve) if let Some(scan) = &scan => Arc::new(sieve.over(Arc::clone(scan))),
             Some(sieve) => Arc::new(sieve),
-            None => {
-                let input = scan.unwrap_or_else(|| Arc::clone(filter.input()));
-                Arc::new(FilterExecBuilder::from(filter).with_input(input).with_predicate(in_turn(&predicate)).build()?)
-            }
+            None => Sieve::in_place_of(filter, scan.unwrap_or_else(|| Arc::clone(filter.input())), predicate),
         });
     }
     if let Some(series) = node.downcast_ref::<SeriesExec>() {
@@ -146,8 +144,7 @@ pub fn on_coordinator(plan: Plan) -> Result<Plan> {
         }
         let own = match node.downcast_ref::<FilterExec>() {
             Some(filter) if FirstOfGroup::of(filter.predicate()).is_some() => {
-                let sieve = Sieve::of(filter, Arc::clone(filter.predicate()));
-                sieve.map(|sieve| SubstituteExec::plan(&node, Arc::clone(filter.input()), sieve))
+                Some(Sieve::in_place_of(filter, Arc::clone(node.children()[0]), Arc::clone(filter.predicate())))
             }
             _ => substitute(&node)?,
         };
@@ -167,24 +164,12 @@ pub fn runnable(plan: Plan) -> Result<Plan> {
                 Some(SubstituteExec::plan(&node, Arc::clone(aggregate.input()), own))
             }
             Some(_) => substitute(&node)?,
+            None if let Some(own) = recursion::KeyedRecursionExec::in_place_of(&node) => Some(own),
             None => SpillingJoinExec::in_place_of(&node)?,
         };
         Ok(own.map_or(Transformed::no(node), Transformed::yes))
     });
     spilling.data()
-}
-
-/// The conditions of a coordinator's filters: see `in_turn`.
-pub fn conditions_in_turn(plan: Plan) -> Result<Plan> {
-    plan.transform_up(|node| {
-        let Some(filter) = node.downcast_ref::<FilterExec>() else { return Ok(Transformed::no(node)) };
-        let predicate = in_turn(filter.predicate());
-        if Arc::ptr_eq(&predicate, filter.predicate()) {
-            return Ok(Transformed::no(node));
-        }
-        Ok(Transformed::yes(Arc::new(FilterExecBuilder::from(filter).with_predicate(predicate).build()?) as Plan))
-    })
-    .data()
 }
 
 /// Ours in the place of an aggregate, a sort or a window.

@@ -1,12 +1,13 @@
 //! A filter that copies no batch which passes whole, as most do: their predicates were held against them already where the store
 //! could. In place of `FilterExec`, which gathers all its output into full batches, and is slow to make for each run of a plan.
 
+use super::Plan;
 use super::comparisons::vectorized;
 use super::dictionary::{is_coded, over_codes, texts};
 use super::first_of_group::FirstOfGroup;
 use super::in_turn::in_turn;
 use super::steps::with_steps;
-use super::substitute::{Operator, Run};
+use super::substitute::{Operator, Run, SubstituteExec};
 use super::windows::Windows;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::{concat_batches, filter_record_batch, prep_null_mask_filter};
@@ -40,13 +41,19 @@ pub(super) struct Sieve {
     counted: Option<(Arc<Windows>, usize)>,
     /// Few rows wait for more.
     gathers: bool,
+    rows_max: usize,
 }
 
 impl Sieve {
-    /// In place of `filter`, with this condition. `None` when it has a limit.
-    pub fn of(filter: &FilterExec, predicate: Arc<dyn PhysicalExpr>) -> Option<Sieve> {
+    fn of(filter: &FilterExec, predicate: Arc<dyn PhysicalExpr>) -> Sieve {
         let projection = filter.projection().as_ref().map(|columns| columns[..].into());
-        filter.fetch().is_none().then_some(Sieve { predicate, projection, counted: None, gathers: true })
+        let (gathers, rows_max) = (filter.batch_size() > 1, filter.fetch().unwrap_or(usize::MAX));
+        Sieve { predicate, projection, counted: None, gathers, rows_max }
+    }
+
+    /// `filter` with another form of its condition. A new `FilterExec` might forget which columns that makes constant.
+    pub fn in_place_of(filter: &FilterExec, input: Plan, predicate: Arc<dyn PhysicalExpr>) -> Plan {
+        SubstituteExec::plan(&(Arc::new(filter.clone()) as Plan), input, Sieve::of(filter, predicate))
     }
 }
 
@@ -60,25 +67,28 @@ impl Operator for Sieve {
         let rows_min = if self.gathers { (run.batch_rows() / GATHERED_PART).max(1) } else { 1 };
         // The first partition reads what counts.
         let counted = self.counted.clone().filter(|_| run.partition == 0);
+        let mut wanted = self.rows_max;
         let batches = input.map(move |batch| -> Result<RecordBatch> {
             let (batch, _busy) = (batch?, run.metrics.elapsed_compute().timer());
             let batch = as_told(passed(batch, &predicate, projection.as_deref())?, &run.schema)?;
+            let batch = if batch.num_rows() > wanted { batch.slice(0, wanted) } else { batch };
+            wanted -= batch.num_rows();
             run.metrics.record_output(batch.num_rows());
             if let Some((windows, at)) = &counted {
                 windows.count(batch.column(*at).as_primitive::<TimestampMicrosecondType>().values());
             }
             Ok(batch)
         });
-        let gathered = stream::try_unfold(batches.fuse(), move |mut batches| async move {
-            let (mut few, mut rows) = (Vec::new(), 0);
-            while rows < rows_min
+        let gathered = stream::try_unfold((batches.fuse(), self.rows_max), move |(mut batches, wanted)| async move {
+            let (mut few, mut rows) = (Vec::<RecordBatch>::new(), 0);
+            while rows < rows_min.min(wanted)
                 && let Some(batch) = batches.try_next().await?
             {
                 rows += batch.num_rows();
                 few.extend(Some(batch).filter(|batch| batch.num_rows() > 0));
             }
             let batch = if few.len() > 1 { Some(concat_batches(few[0].schema_ref(), &few)?) } else { few.pop() };
-            Ok(batch.map(|batch| (batch, batches)))
+            Ok(batch.map(|batch| (batch, (batches, wanted - rows))))
         });
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, gathered)))
     }
@@ -92,11 +102,11 @@ pub(crate) struct SieveExec {
 }
 
 impl SieveExec {
-    /// As `Sieve::of`.
+    /// In place of `filter`, with this condition. `None` when it has a limit.
     pub fn of(filter: &FilterExec, predicate: Arc<dyn PhysicalExpr>) -> Option<SieveExec> {
         let (input, properties) = (Arc::clone(filter.input()), Arc::clone(filter.properties()));
-        Some(SieveExec {
-            sieve: Sieve::of(filter, predicate)?,
+        filter.fetch().is_none().then(|| SieveExec {
+            sieve: Sieve::of(filter, predicate),
             input,
             properties,
             metrics: ExecutionPlanMetricsSet::new(),

@@ -90,6 +90,10 @@ impl ExecutionPlan for SubstituteExec {
         self.original.properties()
     }
 
+    fn fetch(&self) -> Option<usize> {
+        self.original.fetch()
+    }
+
     fn children(&self) -> Vec<&Plan> {
         vec![&self.input]
     }

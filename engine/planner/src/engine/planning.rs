@@ -130,7 +130,7 @@ impl Engine {
         let Lowered { mut plan, dependencies, .. } = lowered(prepared, &params, &state, &scope)?;
         fit_to_relations(&mut state, &dependencies, &scope);
         if !params.is_empty() {
-            plan = plan.with_param_values(ParamValues::List(params)).map_err(from_datafusion)?;
+            plan = crate::plan_cache::with_literals(plan, &ParamValues::List(params)).map_err(from_datafusion)?;
         }
         match continuous::rewritten(&plan, &[], &state, &scope).map_err(from_datafusion)? {
             Some(rewritten) => self.over_partials(rewritten.plan, &state, &scope).await,

@@ -1,0 +1,108 @@
+//! Moves the operands that an aggregate's operator would compute for too many rows into a projection below it. These are operands in
+//! which AND or OR guards something that can fail, and sort keys that FILTER guards: the sort comes before the filter.
+
+use datafusion::common::alias::AliasGenerator;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DFSchema, Result};
+use datafusion::logical_expr::expr::AggregateFunctionParams;
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Projection, ident, when};
+use datafusion::optimizer::optimizer::ApplyOrder;
+use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use functions::column_type::typed_like;
+use functions::effects::{Rewrite, may};
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub(super) struct GuardedOperands;
+
+impl OptimizerRule for GuardedOperands {
+    fn name(&self) -> &str {
+        "guarded_operands"
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        Some(ApplyOrder::BottomUp)
+    }
+
+    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
+        let (schema, names) = (Arc::clone(aggregate.input.schema()), NamePreserver::new(&plan));
+        if !aggregate.group_expr.iter().chain(&aggregate.aggr_expr).any(|expr| has_guard(expr, &schema)) {
+            return Ok(Transformed::no(plan));
+        }
+        let mut moved = Moved { schema: &schema, aliases: config.alias_generator(), operands: Vec::new() };
+        let plan = plan.map_expressions(|expr| {
+            let name = names.save(&expr);
+            Ok(moved.within(expr)?.update_data(|expr| name.restore(expr)))
+        })?;
+        let operands = moved.operands.into_iter().map(|(operand, name)| operand.alias(name));
+        let exprs = schema.columns().into_iter().map(Expr::Column).chain(operands).collect::<Vec<_>>();
+        plan.data.map_children(|input| {
+            Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(exprs.clone(), Arc::new(input))?)))
+        })
+    }
+}
+
+fn can_fail(expr: &Expr, schema: &DFSchema) -> bool {
+    !may(Rewrite::Move, expr, schema)
+}
+
+fn has_guard(expr: &Expr, schema: &DFSchema) -> bool {
+    let guards = |part: &Expr| match part {
+        Expr::BinaryExpr(BinaryExpr { op: Operator::And | Operator::Or, right, .. }) => can_fail(right, schema),
+        Expr::AggregateFunction(call) => guards_keys(&call.params, schema),
+        _ => false,
+    };
+    matches!(expr.exists(|part| Ok(guards(part))), Ok(true))
+}
+
+fn guards_keys(call: &AggregateFunctionParams, schema: &DFSchema) -> bool {
+    call.filter.is_some() && call.order_by.iter().any(|key| can_fail(&key.expr, schema))
+}
+
+/// The operands that have been replaced by columns.
+struct Moved<'a> {
+    schema: &'a DFSchema,
+    aliases: &'a AliasGenerator,
+    operands: Vec<(Expr, String)>,
+}
+
+impl Moved<'_> {
+    /// `expr` is a key or a call.
+    fn within(&mut self, mut expr: Expr) -> Result<Transformed<Expr>> {
+        let schema = self.schema;
+        if !has_guard(&expr, schema) {
+            return Ok(Transformed::no(expr));
+        }
+        match &mut expr {
+            Expr::Alias(_) | Expr::GroupingSet(_) => return expr.map_children(|part| self.within(part)),
+            Expr::AggregateFunction(call) => {
+                let AggregateFunctionParams { args, order_by, filter, .. } = &mut call.params;
+                let keys = order_by.iter().map(|key| key.expr.clone()).filter(|key| can_fail(key, schema));
+                let keys = keys.collect::<Vec<_>>();
+                let operands = args.iter_mut().chain(order_by.iter_mut().map(|key| &mut key.expr));
+                for operand in operands.filter(|operand| keys.contains(operand) || has_guard(operand, schema)) {
+                    if let Some(filter) = filter.as_deref() {
+                        let (_, field) = operand.to_field(schema)?;
+                        *operand = typed_like(when(filter.clone(), operand.clone()).end()?, &field);
+                    }
+                    self.take(operand);
+                }
+                if let Some(filter) = filter.as_deref_mut().filter(|filter| has_guard(filter, schema)) {
+                    self.take(filter);
+                }
+            }
+            key => self.take(key),
+        }
+        Ok(Transformed::yes(expr))
+    }
+
+    fn take(&mut self, operand: &mut Expr) {
+        let at = self.operands.iter().position(|(known, _)| *known == *operand).unwrap_or_else(|| {
+            self.operands.push((operand.clone(), self.aliases.next("__operand")));
+            self.operands.len() - 1
+        });
+        *operand = ident(&self.operands[at].1);
+    }
+}
