@@ -89,6 +89,10 @@ pub fn is_of_sequences(name: &str) -> bool {
     [NEXTVAL, CURRVAL, LASTVAL, SETVAL].contains(&name)
 }
 
+pub fn changes_sequence(name: &str) -> bool {
+    [NEXTVAL, SETVAL].contains(&name)
+}
+
 fn is_name(ty: &DataType) -> bool {
     matches!(class(ty), Class::Text | Class::Unknown | Class::Integer)
 }

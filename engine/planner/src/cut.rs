@@ -367,7 +367,7 @@ pub(crate) fn ids_on(chunks: &[Arc<ChunkDef>], node: &NodeName) -> Vec<ReplicaId
     chunks.iter().filter(|chunk| home(chunk) == node).map(|chunk| chunk.preferred().id).collect()
 }
 
-fn one_stream(plan: Plan, ordered: bool) -> Plan {
+pub(crate) fn one_stream(plan: Plan, ordered: bool) -> Plan {
     // Spreading rows over partitions just before they are merged is of no use.
     if let Some(exchange) = plan.downcast_ref::<RepartitionExec>() {
         return one_stream(exchange.input().clone(), ordered);

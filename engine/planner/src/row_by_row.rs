@@ -1,18 +1,23 @@
 //! The operators of a cut plan that call the session: they take one row at a time. Rows that are only waited for and locked
 //! come in growing batches, so that a small limit locks few and a large statement makes few calls.
+//!
+//! A pipeline is a chain of operators that hold no rows back. If its calls can see each other's effects, as `nextval` and `currval` do,
+//! each row passes all of it before the next one enters.
 
+use crate::cut::one_stream;
 use crate::prometheus::PromqlExec;
 use crate::subquery::ApplyExec;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
-use datafusion::physical_expr::expressions::CaseExpr;
-use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
-use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_expr::expressions::UnKnownColumn;
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::execution_plan::replace_children_if_necessary;
-use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
+use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
+use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, Partitioning};
 use resources::cooperative::{in_growing_batches, is_row_by_row, one_row_at_a_time};
-use semantics::host::HostFunction;
+use semantics::host::{Effects, HostFunction};
 use std::sync::Arc;
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -20,14 +25,10 @@ type Plan = Arc<dyn ExecutionPlan>;
 /// # Errors
 /// None that a plan which can be executed would cause.
 pub(crate) fn row_by_row(plan: Plan) -> Result<Plan> {
-    let rewritten = plan.transform_up(|mut node| {
+    let rewritten = plan.transform_down(in_row_order)?.data.transform_up(|node| {
         if !makes_call(&node, HostFunction::needs_session) {
             return Ok(Transformed::no(node));
         }
-        if let Some(filter) = node.downcast_ref::<FilterExec>() {
-            node = Arc::new(FilterExecBuilder::from(filter).with_predicate(lazy(filter.predicate())?).build()?);
-        }
-
         // The last input of a join is the one that is streamed.
         let mut children = node.children().into_iter().cloned().collect::<Vec<_>>();
         let needs_single_rows = makes_call(&node, |function| function.needs_session() && !function.takes_batches());
@@ -38,7 +39,52 @@ pub(crate) fn row_by_row(plan: Plan) -> Result<Plan> {
     rewritten.data()
 }
 
-/// Whether a plan that went through [`row_by_row`] calls the session.
+/// Rewrites the pipeline that ends in `top`, if it needs that.
+fn in_row_order(top: Plan) -> Result<Transformed<Plan>> {
+    let (mut effects, mut pipeline, mut length) = (Effects::default(), Vec::new(), 0);
+    let mut node = &top;
+    while let ([input], true) = (&node.children()[..], is_pipelined(node)) {
+        let before = effects.calls_count();
+        node.apply_expressions(&mut |expr| {
+            effects.add(expr);
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        if effects.calls_count() == 0 {
+            break;
+        }
+        pipeline.push(node);
+        length = if effects.calls_count() > before { pipeline.len() } else { length };
+        node = *input;
+    }
+    pipeline.truncate(length);
+    let source = pipeline.last().map(|first| first.children()[0]);
+    let Some(source) = source.filter(|source| !is_row_by_row(source) && effects.need_row_order()) else {
+        return Ok(Transformed::no(top));
+    };
+    let mut plan = one_row_at_a_time(one_stream(Arc::clone(source), true));
+    for node in pipeline.into_iter().rev().filter(|node| !node.is::<RepartitionExec>()) {
+        let node: Plan = match node.downcast_ref::<FilterExec>() {
+            Some(filter) => Arc::new(filter.with_batch_size(1)?),
+            None => Arc::clone(node),
+        };
+        plan = replace_children_if_necessary(node, vec![plan])?;
+    }
+    // A join above may rely on the partitions.
+    if let partitioning @ Partitioning::Hash(keys, _) = top.output_partitioning()
+        && !keys.iter().any(|key| key.is::<UnKnownColumn>())
+    {
+        plan = Arc::new(RepartitionExec::try_new(plan, partitioning.clone())?);
+    }
+    Ok(Transformed::yes(plan))
+}
+
+fn is_pipelined(node: &Plan) -> bool {
+    let name = node.name();
+    matches!(name, "ProjectionExec" | "FilterExec" | "GlobalLimitExec" | "LocalLimitExec")
+        || matches!(name, "CoalescePartitionsExec" | "CooperativeExec" | "RepartitionExec")
+}
+
+/// Whether a plan that went through [`row_by_row`] calls the session, or waits for a sequence in each row.
 pub(crate) fn waits_for_session(plan: &Plan) -> bool {
     is_row_by_row(plan)
         || scans_call_session(plan)
@@ -78,14 +124,4 @@ fn makes_call(node: &Plan, is_one: fn(&HostFunction) -> bool) -> bool {
 fn calls(expr: &Arc<dyn PhysicalExpr>, is_one: fn(&HostFunction) -> bool) -> bool {
     let function = expr.downcast_ref::<ScalarFunctionExpr>().and_then(|call| HostFunction::of(call.fun()));
     function.is_some_and(is_one) || expr.children().into_iter().any(|child| calls(child, is_one))
-}
-
-/// Each part of the condition is computed only if those before it are true. As in PostgreSQL, the costly ones come last.
-fn lazy(condition: &Arc<dyn PhysicalExpr>) -> Result<Arc<dyn PhysicalExpr>> {
-    let mut parts = split_conjunction(condition);
-    parts.sort_by_key(|part| calls(part, HostFunction::needs_session));
-    let last = Arc::clone(parts.pop().unwrap_or(condition));
-    parts.into_iter().rev().try_fold(last, |rest, part| {
-        Ok(Arc::new(CaseExpr::try_new(None, vec![(Arc::clone(part), rest)], None)?) as Arc<dyn PhysicalExpr>)
-    })
 }

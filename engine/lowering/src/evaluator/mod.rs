@@ -5,11 +5,13 @@
 //! Invariants
 //! - Nothing that depends on the statement is folded, so an [`Evaluator`] serves any session at any time.
 //! - AND and OR compute their right side only for the rows that need it (`lazy`).
+//! - Calls that can see each other's effects are made row by row.
 
-mod lazy;
+pub mod lazy;
 
 use crate::lower;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_empty_array};
+use arrow::compute::concat;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::common::DFSchemaRef;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
@@ -26,7 +28,7 @@ use functions::options::{QueryMemory, SqlOptions, config};
 use functions::row_text::reshaped;
 use functions::sequences::{SequenceAccess, Sequences};
 use proto::Result;
-use semantics::host::{self, Host};
+use semantics::host::{self, Effects, Host};
 use std::collections::HashSet;
 use std::sync::Arc;
 use tree::stack::with_large_stack;
@@ -132,6 +134,7 @@ impl Evaluator {
         props.config_options = Some(Arc::clone(&around.0));
         let physical = |expr| {
             lazy::rewritten(create_physical_expr(expr, &self.schema, &props, &PhysicalPlanningContext::default())?)
+                .data()
         };
         let physical =
             with_large_stack(|| self.lowered.iter().map(physical).collect::<datafusion::common::Result<Vec<_>>>());
@@ -161,8 +164,21 @@ impl Ready {
             (columns.collect::<Result<_>>()?, RecordBatchOptions::new().with_row_count(Some(rows_count)));
         let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options);
         let batch = batch.map_err(|error| from_datafusion(error.into()))?;
-        let values = self.exprs.iter().map(|(expr, ty)| reshaped(&expr.evaluate(&batch)?.into_array(rows_count)?, ty));
-        values.collect::<datafusion::common::Result<_>>().map_err(from_datafusion)
+        let mut effects = Effects::default();
+        self.exprs.iter().filter(|_| rows_count > 1).for_each(|(expr, _)| effects.add(expr));
+        let values = if effects.need_row_order() { self.row_by_row(&batch) } else { self.values(&batch) };
+        values.map_err(from_datafusion)
+    }
+
+    fn values(&self, batch: &RecordBatch) -> datafusion::common::Result<Vec<ArrayRef>> {
+        self.exprs.iter().map(|(expr, ty)| reshaped(&expr.evaluate(batch)?.into_array(batch.num_rows())?, ty)).collect()
+    }
+
+    fn row_by_row(&self, batch: &RecordBatch) -> datafusion::common::Result<Vec<ArrayRef>> {
+        let rows = (0..batch.num_rows()).map(|row| self.values(&batch.slice(row, 1)));
+        let rows = rows.collect::<datafusion::common::Result<Vec<_>>>()?;
+        let column = |at: usize| Ok(concat(&rows.iter().map(|row| row[at].as_ref()).collect::<Vec<_>>())?);
+        (0..self.exprs.len()).map(column).collect()
     }
 }
 

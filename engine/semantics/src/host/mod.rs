@@ -12,7 +12,7 @@
 //! 1. `rules` keeps the optimizer from dropping the call, and from computing it while it plans. A stable call that reads no
 //!    column and stands in a condition becomes a sub-query, which runs once and whose result reaches the scans.
 //! 2. The planner's `row_by_row` feeds the calling operator one row at a time. So the calls of one row come before those of the next, CASE, AND
-//!    and OR make only the calls that they need, and LIMIT stops them.
+//!    and OR make only the calls that they need, and LIMIT stops them. `effects` says when calls of sequences need that too.
 //! 3. The plan runs on the threads of `waiting`, not on the query workers. There the host sends the call to the session's task,
 //!    and blocks in [`wait`].
 //! 4. That task reads the plan to its end and answers its calls meanwhile. A call that runs a statement begins again at step 1.
@@ -24,10 +24,12 @@
 //!   The exception is one whose calls are all stable and come before its first row. It streams, and has failover.
 //! - A waiting call holds no thread that any other plan needs.
 
+mod effects;
 mod function;
 mod rules;
 mod waiting;
 
+pub use effects::Effects;
 pub use function::{HostFunction, Target, attach, calls_session, is_called};
 pub use rules::{KeepEffects, PlaceCalls};
 pub use waiting::{WAITING_MAX, blocking, wait, workers};

@@ -1,11 +1,10 @@
 //! Two analyzer rules for plans that call the session or use sequences. They leave all other plans as they are.
 
-use super::function::{HostFunction, calls, calls_session};
+use super::function::{HostFunction, calls, calls_session, is_called};
 use crate::rules::order::in_order;
 use arrow::array::BooleanArray;
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::{
@@ -13,6 +12,7 @@ use datafusion::logical_expr::{
     lit, scalar_subquery,
 };
 use datafusion::optimizer::AnalyzerRule;
+use functions::column_type::typed_like;
 use functions::scalar::{Function, Overload};
 use functions::sequences::is_of_sequences;
 use std::collections::HashMap;
@@ -32,12 +32,12 @@ impl AnalyzerRule for PlaceCalls {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        if !has_call(&plan, |expr| calls(expr, HostFunction::needs_session))? {
+        if !has_call(&plan, needs_turn)? {
             return Ok(plan);
         }
         let placed = plan.transform_up_with_subqueries(|node| match node {
             LogicalPlan::Filter(_) => node.map_expressions(hoisted),
-            LogicalPlan::Values(values) if values.values.iter().flatten().any(calls_session) => {
+            LogicalPlan::Values(values) if values.values.iter().flatten().any(needs_turn) => {
                 computed_by_row(values).map(Transformed::yes)
             }
             node => Ok(Transformed::no(node)),
@@ -75,10 +75,18 @@ fn changes_session(function: &HostFunction) -> bool {
     function.needs_session() && function.has_effects()
 }
 
+fn uses_sequence(expr: &Expr) -> bool {
+    let found = expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(call) if is_of_sequences(call.name()))));
+    found.unwrap_or(false)
+}
+
+/// Whether it must not be computed while the statement is planned.
+fn needs_turn(expr: &Expr) -> bool {
+    uses_sequence(expr) || calls_session(expr)
+}
+
 fn must_be_computed(expr: &Expr) -> bool {
-    let uses_sequence =
-        expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(call) if is_of_sequences(call.name()))));
-    uses_sequence.unwrap_or(false) || calls(expr, changes_session)
+    uses_sequence(expr) || calls(expr, changes_session)
 }
 
 fn has_call(plan: &LogicalPlan, is_one: fn(&Expr) -> bool) -> Result<bool> {
@@ -122,29 +130,44 @@ fn varies(part: &Expr) -> Result<bool> {
     })
 }
 
-/// DataFusion computes VALUES while it plans. So the rows get numbers, and a projection computes the cells that call the session.
+/// DataFusion computes VALUES while it plans, column by column. So a projection computes the cells that call the host or use
+/// sequences. Each row tells by a number which one it wants. Equal cells share a call, so the DEFAULTs of a serial column take only one.
 fn computed_by_row(values: Values) -> Result<LogicalPlan> {
-    const NUMBER: &str = "\u{2063}row";
     let Values { schema, values: mut rows } = values;
-    let mut exprs = Vec::with_capacity(schema.fields().len());
+    let mut fields: Vec<_> = schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true)).collect();
+    let mut exprs = Vec::with_capacity(fields.len());
+    let is_moved = |cell: &Expr| uses_sequence(cell) || is_called(cell);
     for (position, field) in schema.fields().iter().enumerate() {
-        let (column, mut branches) = (ident(field.name()), Vec::new());
-        for (number, row) in (0_i64..).zip(&mut rows).filter(|(_, row)| calls_session(&row[position])) {
-            let null = Expr::Literal(ScalarValue::try_from(field.data_type())?, None);
-            branches.push((Box::new(lit(number)), Box::new(std::mem::replace(&mut row[position], null))));
+        let mut cells = vec![ident(field.name())];
+        if !rows.iter().any(|row| is_moved(&row[position])) {
+            exprs.append(&mut cells);
+            continue;
         }
-        exprs.push(match branches.is_empty() {
-            true => column,
-            false => Expr::Case(Case::new(Some(Box::new(ident(NUMBER))), branches, Some(Box::new(column))))
-                .alias_with_metadata(field.name(), Some(FieldMetadata::from(field.metadata().clone()))),
-        });
+        let null = Expr::Literal(ScalarValue::try_from(field.data_type())?, None);
+        for row in &mut rows {
+            let cell = is_moved(&row[position]).then(|| std::mem::replace(&mut row[position], null.clone()));
+            let is_computed = cell.is_some();
+            cells.extend(cell.filter(|cell| cells.last() != Some(cell)));
+            row.push(lit(if is_computed { cells.len() as u64 - 1 } else { 0 }));
+        }
+        let number = format!("\u{2063}cell{position}");
+        exprs.push(typed_like(chosen(&ident(&number), &cells), field).alias(field.name()));
+        fields.push(Field::new(number, DataType::UInt64, false));
     }
-    (0_i64..).zip(&mut rows).for_each(|(number, row)| row.push(lit(number)));
-    let fields = schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
-    let fields = fields.chain([Field::new(NUMBER, DataType::Int64, false)]).collect();
-    let schema = Arc::new(DFSchema::from_unqualified_fields(fields, HashMap::new())?);
+    let schema = Arc::new(DFSchema::from_unqualified_fields(fields.into(), HashMap::new())?);
     let numbered = LogicalPlan::Values(Values { schema, values: rows });
     Projection::try_new(exprs, Arc::new(numbered)).map(LogicalPlan::Projection)
+}
+
+/// The cell at the position `number`. CASE tries its branches one by one, so there are two levels of them.
+fn chosen(number: &Expr, cells: &[Expr]) -> Expr {
+    let case = |operand: Expr, results: Vec<Expr>| {
+        let branches = (0_u64..).zip(results).map(|(at, result)| (Box::new(lit(at)), Box::new(result)));
+        Expr::Case(Case::new(Some(Box::new(operand)), branches.collect(), None))
+    };
+    let width = cells.len().isqrt() + 1;
+    let groups = cells.chunks(width).map(|group| case(number.clone() % lit(width as u64), group.to_vec()));
+    case(number.clone() / lit(width as u64), groups.collect())
 }
 
 /// A select list sees the settings that the calls before it have changed. If it has effects itself, it reads one stream.
