@@ -9,7 +9,7 @@ use crate::names::bare;
 use proto::Result;
 use sqlparser::ast::{BinaryOperator, Expr as Written};
 use tree::signatures::{common_type, resolve_operator};
-use tree::{ArrayTest, Comparison, Constant, Expr, ExprKind, Subquery, SubqueryKind};
+use tree::{ArrayTest, Case, Comparison, Constant, Expr, ExprKind, Subquery, SubqueryKind, Volatility};
 use types::{PgType, split_array};
 
 pub(super) fn comparison_of(symbol: &str) -> Option<Comparison> {
@@ -100,6 +100,9 @@ impl Binder<'_> {
         for (a, b) in pairs.rev() {
             rest = Some(match rest {
                 None => self.compare(a, op, b)?,
+                Some(rest) if a.volatility().max(b.volatility()) == Volatility::Volatile => {
+                    self.compare_once(a, strict, b, rest)?
+                }
                 Some(rest) => {
                     let decides = self.compare(a.clone(), strict, b.clone())?;
                     Expr::any(vec![decides, Expr::all(vec![self.compare(a, Comparison::Eq, b)?, rest])])
@@ -107,6 +110,21 @@ impl Binder<'_> {
             });
         }
         Ok(rest.expect("there is a pair"))
+    }
+
+    /// `a < b OR (a = b AND rest)`, or the same with `>`, where `rest` chooses a single comparison.
+    fn compare_once(&mut self, a: Expr, strict: Comparison, b: Expr, rest: Expr) -> Result<Expr> {
+        let or_equal = if strict == Comparison::Lt { Comparison::LtEq } else { Comparison::GtEq };
+        let branches = vec![
+            (Expr::boolean(true), self.compare(a.clone(), or_equal, b.clone())?),
+            (Expr::boolean(false), self.compare(a.clone(), strict, b.clone())?),
+        ];
+        let (a, b) = match a.volatility() {
+            Volatility::Volatile => (self.nullif(a, b.clone())?, b),
+            _ => (a.clone(), self.nullif(b, a)?),
+        };
+        let otherwise = Some(self.compare(a, strict, b)?);
+        Ok(Expr::condition(ExprKind::Case(Box::new(Case { operand: Some(rest), branches, otherwise }))))
     }
 
     pub(super) fn between(&mut self, value: &Written, low: &Written, high: &Written, negated: bool) -> Result<Expr> {
@@ -221,6 +239,14 @@ impl Binder<'_> {
 
     /// ANY or ALL over elements that are known one by one, so that a scan can use them.
     fn against_each(&mut self, value: Expr, symbol: &str, items: Vec<Expr>, ty: &PgType, all: bool) -> Result<Expr> {
+        // Each test would compute the value again.
+        if value.volatility() == Volatility::Volatile {
+            let (op, value_type, element) = element_test(&value.ty, symbol, ty)?;
+            let items = items.into_iter().map(|item| self.convert(item, &element)).collect::<Result<_>>()?;
+            let array = Box::new(Expr::new(PgType::Array(Box::new(element)), ExprKind::Array(items)));
+            let value = Box::new(self.convert(value, &value_type)?);
+            return Ok(Expr::condition(ExprKind::Quantified { value, op, all, array }));
+        }
         if items.is_empty() {
             self.convert(value, ty)?;
             return Ok(Expr::boolean(all));

@@ -181,7 +181,10 @@ impl Binder<'_> {
         let operand = values.remove(0);
         let types = values.iter().map(|value| comparisons::compared_type(&operand.ty, "=", &value.ty));
         let types = types.collect::<Result<Vec<_>>>()?;
-        match types.first().filter(|first| types.iter().all(|ty| ty.same_as(first))) {
+        // Each condition would compute a volatile operand again.
+        let widest = tree::signatures::common_type(&types.iter().collect::<Vec<_>>()).ok();
+        let widest = widest.filter(|_| operand.volatility() == tree::Volatility::Volatile);
+        match types.first().filter(|first| types.iter().all(|ty| ty.same_as(first))).or(widest.as_ref()) {
             Some(ty) => {
                 let values = values.into_iter().map(|value| self.convert(value, ty)).collect::<Result<_>>()?;
                 Ok((Some(self.convert(operand, ty)?), values))

@@ -74,15 +74,18 @@ impl Binder<'_> {
     }
 
     /// The two are compared as by `=`, and the result has the type of the first.
-    fn nullif(&mut self, first: Expr, second: Expr) -> Result<Expr> {
+    pub(super) fn nullif(&mut self, first: Expr, second: Expr) -> Result<Expr> {
         let (first, second) = self.text_as_number(first, second)?;
         let ty = compared_type(&first.ty, "=", &second.ty)?;
         let keeps_type =
             first.ty == PgType::Unknown || first.ty.same_as(&ty) || !has_mixed_operators(&first.ty, &second.ty);
-        if keeps_type {
+        // CASE would compute the value twice.
+        if keeps_type || first.volatility() == tree::Volatility::Volatile {
+            let own_type = first.ty.clone();
             let arguments = vec![self.convert(first, &ty)?, self.convert(second, &ty)?];
             let ty = arguments[0].ty.clone();
-            return Ok(Expr::new(ty, ExprKind::Call(self.builtin_call("nullif", arguments)?.call)));
+            let result = Expr::new(ty, ExprKind::Call(self.builtin_call("nullif", arguments)?.call));
+            return if keeps_type { Ok(result) } else { self.cast(result, &own_type) };
         }
         let (ty, equal) = (first.ty.clone(), self.compare(first.clone(), Comparison::Eq, second)?);
         let case = Case { operand: None, branches: vec![(equal, Expr::null(ty.clone()))], otherwise: Some(first) };

@@ -1,7 +1,7 @@
 //! Lowers what SQL does with arrays without naming a function: `ARRAY[…]`, subscripts, slices, ANY and ALL.
 
 use super::casts::reshape;
-use super::comparisons::{self, compared, has_equality_key, is_ordering, operands};
+use super::comparisons::{self, compared, is_ordering, operands};
 use super::scalar::{alike, called, expression, joined};
 use super::value::Value;
 use super::{Context, vectors};
@@ -11,15 +11,15 @@ use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Operator;
 use functions::arrays::{FLATTEN, innermost};
+use functions::comparison::{Key, has_equality_key};
 use functions::in_set::LIST_ITEMS_MAX;
-use functions::nested_keys::{ELEMENT_KEYS, NESTED_KEY, key_function};
+use functions::nested_keys::{ELEMENT_KEYS, NESTED_KEY};
 use functions::quantified::{ALL, ANY};
 use functions::raise;
 use functions::row_text::described;
 use proto::Error;
 use std::borrow::Cow;
 use std::sync::Arc;
-use tree::signatures::Volatility;
 use tree::{ArrayTest, Comparison, Constant, ExprKind};
 use types::{PgType, split_array};
 
@@ -87,7 +87,7 @@ pub(super) fn quantified(
         if let (ArrayTest::Compare(Comparison::Eq), false) | (ArrayTest::Compare(Comparison::NotEq), true) = (op, all) {
             return comparisons::in_list(value, &elements, all, context);
         }
-        if symbol.is_err() || (elements.len() <= LIST_ITEMS_MAX && value.volatility() != Volatility::Volatile) {
+        if symbol.is_err() || elements.len() <= LIST_ITEMS_MAX {
             return with_each(value, op, all, &elements, context);
         }
     }
@@ -108,9 +108,8 @@ pub(super) fn quantified(
             array = Value::call(ELEMENT_KEYS, vec![array, Value::literal(described(ty))])?;
         }
         // A pattern sees the blanks of a `character(n)`, which are not stored.
-        (ArrayTest::Operator(_), PgType::Bpchar(Some(length))) => {
-            value = Value::call("rpad", vec![value, Value::literal(i64::from(*length))])?;
-        }
+        (ArrayTest::Operator(_), _) => value = value.with_blanks_of(ty, &PgType::Bpchar(None)),
+        (_, PgType::Bpchar(_)) => array = array.typed(&PgType::Array(Box::new(ty.clone()))),
         _ => {}
     }
     let arrow = value.data_type().clone();
@@ -120,7 +119,8 @@ pub(super) fn quantified(
 
 /// [`ANY`] and [`ALL`] treat -0 as 0 themselves, and a scan can use a list only if its column is bare.
 fn needs_keys(ty: &PgType, ordered: bool) -> bool {
-    !matches!(ty, PgType::Float4 | PgType::Float8) && (has_equality_key(ty) || (ordered && key_function(ty).is_some()))
+    !matches!(ty, PgType::Float4 | PgType::Float8 | PgType::Bpchar(Some(_)))
+        && (has_equality_key(ty) || (ordered && Key::of(ty).is_some()))
 }
 
 /// One test for each element, joined by AND or OR.

@@ -51,8 +51,8 @@ pub(super) fn nullif(args: Vec<Value>, ty: &PgType, context: &Context) -> Result
     let ([first, _], [left, right]) = (args.as_slice(), keys.as_slice()) else {
         return Err(raise(Error::internal("nullif has two arguments")));
     };
-    // DataFusion's function tells -0 from 0, which its `=` does not. CASE would compute a volatile value twice.
-    let needs_operator = left.data_type().is_nested() || (left.data_type().is_floating() && !first.expr.is_volatile());
+    // DataFusion's function tells -0 from 0, which its `=` does not.
+    let needs_operator = left.data_type().is_nested() || left.data_type().is_floating();
     if are_unchanged(&args, &keys) && left.data_type() == right.data_type() && !needs_operator {
         return registered("nullif", args, ty, context);
     }

@@ -4,7 +4,7 @@ use super::context::{Around, Input};
 use super::names::{Names, named};
 use super::query::Unsorted;
 use super::value::Value;
-use super::{from, function_rows, grouping, nodes, set_returning, windows};
+use super::{from, function_rows, grouping, nodes, once, set_returning, windows};
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::{Distinct, DistinctOn, Expr, LogicalPlan, LogicalPlanBuilder, SortExpr};
@@ -24,7 +24,8 @@ pub(super) fn select(select: &tree::Select, query: &tree::Query, needs_keys: boo
         input.plan = semantics::security::with_barrier(input.plan);
     }
     if let Some(grouping) = &select.grouping {
-        input = grouping::grouped(input, grouping, query, around)?;
+        let (rows, grouping) = once::grouping(input, grouping, around)?;
+        input = grouping::grouped(rows, &grouping, query, around)?;
     }
     input = filtered(input, select.having.as_ref(), around)?;
     input = with_windows(input, &select.windows, around)?;
@@ -85,9 +86,11 @@ fn with_windows(input: Input, calls: &[Computed<tree::WindowCall>], around: Arou
     if calls.is_empty() {
         return Ok(input);
     }
+    let mut calls = calls.to_vec();
+    let input = once::windows(input, &mut calls, around)?;
     let (context, mut names) = (around.over(&input), Names::beside(input.plan.schema(), around));
     let (mut exprs, mut results) = (Vec::new(), Vec::new());
-    for Computed { column, value } in calls {
+    for Computed { column, value } in &calls {
         let lowered = windows::window(value, &column.ty, &context)?;
         let (expr, result) = names.computed(lowered.call);
         exprs.push(expr);
