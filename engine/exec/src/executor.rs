@@ -307,6 +307,10 @@ pub fn task(mut config: SessionConfig, runtime: &Arc<RuntimeEnv>, scheduling: Sc
 fn messages(
     batches: impl Stream<Item = Result<RecordBatch>> + Send,
 ) -> impl Stream<Item = proto::Result<FragmentMessage>> + Send {
+    // An operator that has failed must not be polled again.
+    let batches = stream::try_unfold(Box::pin(batches), |mut batches| async move {
+        batches.next().await.transpose().map(|batch| batch.map(|batch| (batch, batches)))
+    });
     batches.flat_map(|batch| match batch {
         Ok(batch) => stream::iter(cut(batch).into_iter().map(|b| Ok(FragmentMessage::Batch(b))).collect::<Vec<_>>()),
         Err(error) => stream::iter(vec![Err(from_datafusion(error))]),
