@@ -102,21 +102,28 @@ fn float(call: &Call, kernel: Kernel, verdict: fn(f64, f64, f64) -> Result<(), E
             verdict(left.value(row), right.value(row), value).map_err(raise)?;
         }
     }
-    Ok(unsigned(&result))
+    Ok(unsigned_nans(result))
 }
 
-/// NaNs without their sign, by which Arrow would put some of them below all numbers.
-fn unsigned(floats: &ArrayRef) -> ArrayRef {
-    match floats.data_type() {
-        DataType::Float32 => {
-            let floats = floats.as_primitive::<Float32Type>();
-            Arc::new(floats.unary::<_, Float32Type>(|v| if v.is_nan() { f32::NAN } else { v }))
-        }
-        _ => {
-            let floats = floats.as_primitive::<Float64Type>();
-            Arc::new(floats.unary::<_, Float64Type>(|v| if v.is_nan() { f64::NAN } else { v }))
-        }
+/// A NaN loses its sign, by which Arrow would put it below all numbers.
+#[inline]
+pub fn unsigned_nan(value: f64) -> f64 {
+    if value.is_nan() { f64::NAN } else { value }
+}
+
+/// The same for a column of any type. The other bits stay, because Prometheus marks stale samples with them.
+pub fn unsigned_nans(values: ArrayRef) -> ArrayRef {
+    if let Some(floats) = values.as_primitive_opt::<Float64Type>()
+        && floats.values().iter().fold(false, |any, v| any | v.is_nan())
+    {
+        return Arc::new(floats.unary::<_, Float64Type>(|v| if v.is_nan() { v.abs() } else { v }));
     }
+    if let Some(floats) = values.as_primitive_opt::<Float32Type>()
+        && floats.values().iter().fold(false, |any, v| any | v.is_nan())
+    {
+        return Arc::new(floats.unary::<_, Float32Type>(|v| if v.is_nan() { v.abs() } else { v }));
+    }
+    values
 }
 
 pub fn float_out_of_range(what: &str) -> Error {

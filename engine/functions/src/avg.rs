@@ -1,8 +1,9 @@
-//! `avg` with PostgreSQL's result types, over DataFusion's accumulators for numbers and our own for intervals.
+//! `avg` with PostgreSQL's result types, over DataFusion's accumulators for decimals and our own for other types.
 
 use super::distinct_intervals::DistinctIntervals;
 use super::exact_avg::{ExactAvg, ExactAvgGroups};
-use super::float_moments::{self, Sliding};
+use super::float_moments::{self, Distinct, Sliding};
+use super::float_sums::{FloatSums, Measure};
 use super::intervals::IntervalAvg;
 use super::moments::{self, Moment};
 use super::scalar::{no_function, raise};
@@ -108,7 +109,10 @@ impl AggregateUDFImpl for Avg {
                 let inner = self.inner.accumulator(AccumulatorArgs { return_field, ..args })?;
                 Box::new(ExactAvg { inner })
             }
-            Way::Float => self.inner.accumulator(args)?,
+            Way::Float if is_distinct => {
+                Box::new(Distinct { measure: float_moments::average, values: self.inner.accumulator(args)? })
+            }
+            Way::Float => Box::new(FloatSums::new(Measure::Average, 1)),
         })
     }
 
@@ -128,9 +132,8 @@ impl AggregateUDFImpl for Avg {
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
         match Way::of_call(&args) {
             Way::Interval => false,
-            Way::Moments => !args.is_distinct,
+            Way::Moments | Way::Float => !args.is_distinct,
             Way::Decimal(_) => true,
-            Way::Float => self.inner.groups_accumulator_supported(args),
         }
     }
 
@@ -142,7 +145,7 @@ impl AggregateUDFImpl for Avg {
                 let inner = self.inner.create_groups_accumulator(AccumulatorArgs { return_field, ..args })?;
                 Box::new(ExactAvgGroups { inner })
             }
-            _ => self.inner.create_groups_accumulator(args)?,
+            _ => Box::new(FloatSums::new(Measure::Average, 0)),
         })
     }
 

@@ -1,6 +1,8 @@
 //! Sums, averages and variances of floats: count, sum and the sum of squared differences from the mean, which are kept up as
 //! Youngs and Cramer do it, so that values far from zero keep their digits.
 
+use super::arithmetic::unsigned_nan;
+use super::float_sums::{check, overflows};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Float64Array, UInt64Array};
 use arrow::datatypes::{DataType, Field, FieldRef, Float64Type, UInt64Type};
 use datafusion::common::{Result, ScalarValue};
@@ -13,12 +15,14 @@ pub struct Moments {
     pub count: u64,
     pub sum: f64,
     pub squares: f64,
+    /// The error waits until the sum is asked for, because a frame takes its new rows before the old ones leave.
+    overflowed: bool,
 }
 
 impl Moments {
     fn of(value: f64) -> Moments {
         // Of one value there is no difference, unless it is none to count with.
-        Moments { count: 1, sum: value, squares: if value.is_finite() { 0.0 } else { f64::NAN } }
+        Moments { count: 1, sum: value, squares: if value.is_finite() { 0.0 } else { f64::NAN }, overflowed: false }
     }
 
     fn add(&mut self, value: f64) {
@@ -27,6 +31,7 @@ impl Moments {
             return;
         }
         self.count += 1;
+        self.overflowed |= overflows(self.sum, value);
         self.sum += value;
         let count = self.count as f64;
         let difference = value * count - self.sum;
@@ -45,9 +50,16 @@ impl Moments {
                     count: self.count + next.count,
                     sum: self.sum + next.sum,
                     squares: self.squares + next.squares + before * after * difference * difference / (before + after),
+                    overflowed: self.overflowed || next.overflowed || overflows(self.sum, next.sum),
                 }
             }
         }
+    }
+
+    fn measured(&self, measure: Measure) -> Result<Option<f64>> {
+        let result = measure(self);
+        check(self.overflowed || (result.is_some_and(f64::is_infinite) && self.sum.is_finite()))?;
+        Ok(result.map(unsigned_nan))
     }
 }
 
@@ -59,7 +71,7 @@ pub fn sum(moments: &Moments) -> Option<f64> {
 }
 
 pub fn average(moments: &Moments) -> Option<f64> {
-    (moments.count > 0).then(|| moments.sum / moments.count as f64)
+    (moments.count > 0).then(|| (moments.sum + 0.0) / moments.count as f64)
 }
 
 pub fn state_fields(name: &str) -> Vec<FieldRef> {
@@ -74,16 +86,22 @@ fn values(arrays: &[ArrayRef]) -> impl Iterator<Item = f64> {
 fn states(arrays: &[ArrayRef]) -> impl Iterator<Item = Moments> {
     let (counts, sums) = (arrays[0].as_primitive::<UInt64Type>(), arrays[1].as_primitive::<Float64Type>());
     let squares = arrays[2].as_primitive::<Float64Type>();
-    let state = |row| Moments { count: counts.value(row), sum: sums.value(row), squares: squares.value(row) };
+    let state = |row| Moments {
+        count: counts.value(row),
+        sum: sums.value(row),
+        squares: squares.value(row),
+        overflowed: false,
+    };
     (0..counts.len()).map(state)
 }
 
-fn state_arrays(groups: &[Moments]) -> Vec<ArrayRef> {
-    vec![
+fn state_arrays(groups: &[Moments]) -> Result<Vec<ArrayRef>> {
+    check(groups.iter().any(|group| group.overflowed))?;
+    Ok(vec![
         Arc::new(groups.iter().map(|group| group.count).collect::<UInt64Array>()),
         Arc::new(groups.iter().map(|group| group.sum).collect::<Float64Array>()),
         Arc::new(groups.iter().map(|group| group.squares).collect::<Float64Array>()),
-    ]
+    ])
 }
 
 #[derive(Debug)]
@@ -110,15 +128,46 @@ impl Accumulator for One {
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        state_arrays(&[self.moments]).iter().map(|state| ScalarValue::try_from_array(state, 0)).collect()
+        state_arrays(&[self.moments])?.iter().map(|state| ScalarValue::try_from_array(state, 0)).collect()
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        Ok(ScalarValue::Float64((self.measure)(&self.moments)))
+        Ok(ScalarValue::Float64(self.moments.measured(self.measure)?))
     }
 
     fn size(&self) -> usize {
         size_of_val(self)
+    }
+}
+
+/// One of DataFusion's accumulators collects the distinct values. Its state is their list.
+#[derive(Debug)]
+pub struct Distinct {
+    pub measure: Measure,
+    pub values: Box<dyn Accumulator>,
+}
+
+impl Accumulator for Distinct {
+    fn update_batch(&mut self, arrays: &[ArrayRef]) -> Result<()> {
+        self.values.update_batch(arrays)
+    }
+
+    fn merge_batch(&mut self, arrays: &[ArrayRef]) -> Result<()> {
+        self.values.merge_batch(arrays)
+    }
+
+    fn state(&mut self) -> Result<Vec<ScalarValue>> {
+        self.values.state()
+    }
+
+    fn evaluate(&mut self) -> Result<ScalarValue> {
+        let mut all = One::new(self.measure);
+        all.update_batch(&[self.state()?[0].to_array()?.as_list::<i32>().value(0)])?;
+        all.evaluate()
+    }
+
+    fn size(&self) -> usize {
+        size_of_val(self) + self.values.size()
     }
 }
 
@@ -162,11 +211,11 @@ impl GroupsAccumulator for Groups {
 
     fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
         let groups = emit_to.take_needed(&mut self.groups);
-        Ok(Arc::new(groups.iter().map(self.measure).collect::<Float64Array>()))
+        Ok(Arc::new(groups.iter().map(|group| group.measured(self.measure)).collect::<Result<Float64Array>>()?))
     }
 
     fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
-        Ok(state_arrays(&emit_to.take_needed(&mut self.groups)))
+        state_arrays(&emit_to.take_needed(&mut self.groups))
     }
 
     fn convert_to_state(&self, arrays: &[ArrayRef], filter: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
@@ -176,7 +225,7 @@ impl GroupsAccumulator for Groups {
             true => Moments::of(values.value(row)),
             false => Moments::default(),
         };
-        Ok(state_arrays(&(0..values.len()).map(state).collect::<Vec<_>>()))
+        state_arrays(&(0..values.len()).map(state).collect::<Vec<_>>())
     }
 
     fn size(&self) -> usize {
@@ -243,7 +292,7 @@ impl Accumulator for Sliding {
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
         let whole = self.older.last().copied().unwrap_or_default().join(self.joined);
-        Ok(ScalarValue::Float64((self.measure)(&whole)))
+        Ok(ScalarValue::Float64(whole.measured(self.measure)?))
     }
 
     fn size(&self) -> usize {

@@ -48,7 +48,7 @@ pub fn as_numbers(times: &ArrayRef) -> Result<Int64Array> {
 /// `22012` for two other samples of one time; `22003` where the line leaves the range of an integer.
 pub fn on_line(times: &Int64Array, before: &Samples, after: &Samples) -> Result<ArrayRef> {
     let lines = Lines { times, before, after };
-    match before.values.data_type() {
+    let values = match before.values.data_type() {
         DataType::Int16 => lines.values::<Int16Type>(whole),
         DataType::Int32 => lines.values::<Int32Type>(whole),
         DataType::Int64 => lines.values::<Int64Type>(whole),
@@ -61,7 +61,8 @@ pub fn on_line(times: &Int64Array, before: &Samples, after: &Samples) -> Result<
             Some((y0 * left + y1 * done) / (done + left))
         }),
         other => Err(raise(Error::internal(format!("interpolation of {other}")))),
-    }
+    };
+    values.map(super::arithmetic::unsigned_nans)
 }
 
 /// Where a time is on the way from one sample to the other. The sum of both distances is positive.

@@ -4,6 +4,8 @@
 //!
 //! The states are those of DataFusion's functions of the same names (`Statistic::parts`). Continuous aggregates store them.
 
+use super::arithmetic::unsigned_nan;
+use super::float_sums::check;
 use super::frame_queue::{FrameQueue, Joinable};
 use arrow::array::{Array, ArrayRef, BooleanArray, Float64Array, UInt64Array};
 use datafusion::common::cast::{as_float64_array, as_uint64_array};
@@ -115,10 +117,10 @@ impl Statistic {
 
     fn value(self, pairs: &Pairs) -> Option<f64> {
         let (count, [mean_x, mean_y, xx, yy, xy]) = (pairs.count as f64, pairs.parts);
-        let value = match self {
+        Some(match self {
             Statistic::Count => count,
             _ if pairs.count == 0 => return None,
-            Statistic::Part(at) => pairs.parts[at],
+            Statistic::Part(at) => pairs.parts[at] + 0.0,
             Statistic::Covariance { sample: false } => xy / count,
             Statistic::Covariance { sample: true } if pairs.count == 1 => return None,
             Statistic::Covariance { sample: true } => xy / (count - 1.0),
@@ -130,15 +132,19 @@ impl Statistic {
             Statistic::Intercept => mean_y - mean_x * (xy / xx),
             Statistic::Determination if yy == 0.0 => 1.0,
             Statistic::Determination => (xy / xx) * (xy / yy),
-        };
-        // Arrow sorts a NaN with a sign below all numbers.
-        Some(if value.is_nan() { f64::NAN } else { value })
+        })
     }
 
-    fn result(self, pairs: &Pairs) -> ScalarValue {
+    /// Infinite arguments make the sums NaN, so an infinite sum has overflowed.
+    fn checked(self, pairs: &Pairs) -> Result<Option<f64>> {
+        check(pairs.parts[SQUARES_X..].iter().any(|sum| sum.is_infinite()))
+            .map(|()| self.value(pairs).map(unsigned_nan))
+    }
+
+    fn result(self, pairs: &Pairs) -> Result<ScalarValue> {
         match self {
-            Statistic::Count => ScalarValue::UInt64(Some(pairs.count)),
-            _ => ScalarValue::Float64(self.value(pairs)),
+            Statistic::Count => Ok(ScalarValue::UInt64(Some(pairs.count))),
+            _ => self.checked(pairs).map(ScalarValue::Float64),
         }
     }
 
@@ -204,7 +210,7 @@ impl Accumulator for One {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        Ok(self.statistic.result(&self.pairs))
+        self.statistic.result(&self.pairs)
     }
 
     fn size(&self) -> usize {
@@ -243,7 +249,7 @@ impl Accumulator for Sliding {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        Ok(self.statistic.result(&self.rows.whole().unwrap_or_default()))
+        self.statistic.result(&self.rows.whole().unwrap_or_default())
     }
 
     fn size(&self) -> usize {
@@ -287,7 +293,9 @@ impl GroupsAccumulator for Groups {
         let groups = emit_to.take_needed(&mut self.groups);
         Ok(match self.statistic {
             Statistic::Count => counts(&groups),
-            statistic => Arc::new(groups.iter().map(|pairs| statistic.value(pairs)).collect::<Float64Array>()),
+            statistic => {
+                Arc::new(groups.iter().map(|pairs| statistic.checked(pairs)).collect::<Result<Float64Array>>()?)
+            }
         })
     }
 

@@ -1,10 +1,11 @@
 //! `sum` with PostgreSQL's result types: `integer` and smaller to `bigint`, `bigint` to `numeric`. DataFusion's
-//! accumulators do the work, so states merge; small integers are widened a batch at a time, because an argument coerced
+//! accumulators add up integers and decimals; small integers are widened a batch at a time, because an argument coerced
 //! to `bigint` in the plan could not be told from a `bigint` column.
 
 use super::accumulator_cast::{Wide, WideGroups};
 use super::distinct_intervals::DistinctIntervals;
-use super::float_moments::{self, Sliding};
+use super::float_moments::{self, Distinct, Sliding};
+use super::float_sums::{FloatSums, Measure};
 use super::intervals::IntervalSum;
 use super::moments::{self, Moment};
 use super::money::MoneySum;
@@ -50,7 +51,7 @@ fn types(ty: &DataType) -> Option<(DataType, DataType)> {
             _ => (ty.clone(), NUMERIC),
         },
         Class::Interval => (INTERVAL, INTERVAL),
-        // Money, or `return_field` refuses it.
+        // Money.
         Class::Text => (DataType::Utf8, DataType::Utf8),
         _ => return None,
     })
@@ -128,9 +129,6 @@ impl AggregateUDFImpl for Sum {
     fn return_field(&self, arguments: &[FieldRef]) -> Result<FieldRef> {
         let types = arguments.iter().map(|field| field.data_type().clone()).collect::<Vec<_>>();
         match self.return_type(&types)? {
-            DataType::Utf8 if PgType::from_field(&arguments[0]) != Some(PgType::Money) => {
-                Err(raise(no_function("sum", &types)))
-            }
             DataType::Utf8 => Ok(Arc::new(PgType::Money.field("sum", true))),
             result => Ok(Arc::new(Field::new("sum", result, true))),
         }
@@ -156,9 +154,16 @@ impl AggregateUDFImpl for Sum {
             Way::Interval => Box::new(IntervalSum::default()),
             Way::Money => Box::new(MoneySum::default()),
             Way::Moments => moments::accumulator(Moment::Sum, args.is_distinct),
+            Way::Theirs { state: DataType::Float64, argument } if !args.is_distinct => {
+                let inner = Box::new(FloatSums::new(Measure::Sum, 1));
+                Box::new(Wide { inner, argument, result: args.return_type().clone() })
+            }
             Way::Theirs { state, argument } => {
                 let (return_field, result) = (with_type(&args.return_field, state), args.return_type().clone());
-                let inner = sum_udaf().accumulator(AccumulatorArgs { return_field, ..args })?;
+                let mut inner = sum_udaf().accumulator(AccumulatorArgs { return_field, ..args })?;
+                if result.is_floating() {
+                    inner = Box::new(Distinct { measure: float_moments::sum, values: inner });
+                }
                 Box::new(Wide { inner, argument, result })
             }
         })
@@ -170,6 +175,10 @@ impl AggregateUDFImpl for Sum {
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {
         match way_of(&args) {
+            Way::Theirs { state: DataType::Float64, argument } => {
+                let inner = Box::new(FloatSums::new(Measure::Sum, 0));
+                Ok(Box::new(WideGroups { inner, argument, result: args.return_type().clone() }))
+            }
             Way::Theirs { state, argument } => {
                 let (return_field, result) = (with_type(&args.return_field, state), args.return_type().clone());
                 let inner = sum_udaf().create_groups_accumulator(AccumulatorArgs { return_field, ..args })?;

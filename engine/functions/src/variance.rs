@@ -1,7 +1,6 @@
 //! Variances and standard deviations: `numeric` for exact arguments, as PostgreSQL has them. They are computed in double
 //! precision all the same, so a `numeric` one has 15 digits.
 
-use super::accumulator_cast::Wide;
 use super::float_moments::{self, Moments, Sliding};
 use super::moments::{self, Moment};
 use super::scalar::{no_function, raise};
@@ -134,9 +133,10 @@ impl AggregateUDFImpl for Spread {
         if !args.is_distinct {
             return Ok(Box::new(float_moments::One::new(self.measure.function())));
         }
-        let (return_field, result) = (in_double(&args.return_field), args.return_field.data_type().clone());
-        let inner = self.inner.accumulator(AccumulatorArgs { return_field, ..args })?;
-        Ok(Box::new(Wide { inner, argument: Some(DataType::Float64), result }))
+        Ok(Box::new(float_moments::Distinct {
+            measure: self.measure.function(),
+            values: self.inner.accumulator(args)?,
+        }))
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {

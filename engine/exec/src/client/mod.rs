@@ -12,6 +12,7 @@ pub use rows::ClientRows;
 use arrow::array::{Array, ArrayRef, AsArray, StringBuilder};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Field, TimeUnit, TimestampMicrosecondType, TimestampNanosecondType};
+use functions::arithmetic::unsigned_nans;
 use functions::cast::convert;
 use functions::error::from_datafusion;
 use proto::{Error, Result, SqlState};
@@ -107,7 +108,7 @@ pub fn outgoing(array: &ArrayRef, ty: &PgType, context: &TimeContext, forms: For
 /// # Errors
 /// `42804` when the types do not fit, and those of values that do not.
 pub fn incoming(array: &ArrayRef, ty: &PgType, context: &TimeContext) -> Result<ArrayRef> {
-    let wanted = ty.arrow();
+    let (array, wanted) = (&unsigned_nans(Arc::clone(array)), ty.arrow());
     if *array.data_type() == wanted {
         return Ok(Arc::clone(array));
     }

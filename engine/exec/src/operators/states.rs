@@ -12,6 +12,7 @@ use arrow::datatypes::{
 };
 use datafusion::common::Result;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use functions::float_sums::signed;
 use kernels::Kernels;
 use proto::numeric::ViewMaker;
 use std::ops::Range;
@@ -55,10 +56,14 @@ pub(crate) fn fold(function: &AggregateFunctionExpr, input: &Schema) -> Option<F
         ("sum", Int32, [Int64]) => {
             |values, ty, runs| sums::<Int32Type, Int64Type>(values, ty, runs, |run| Kernels::best().sum_i32(run))
         }
-        ("sum", Float32, [Float64]) => |values, ty, runs| sums::<Float32Type, Float64Type>(values, ty, runs, sum_of),
-        ("sum", Float64, [Float64]) => {
-            |values, ty, runs| sums::<Float64Type, Float64Type>(values, ty, runs, |run| Kernels::best().sum_f64(run))
-        }
+        ("sum", Float32, [Float64]) => |values, ty, runs| {
+            sums::<Float32Type, Float64Type>(values, ty, runs, |run| {
+                signed(sum_of(run), run.iter().copied().map(f64::from))
+            })
+        },
+        ("sum", Float64, [Float64]) => |values, ty, runs| {
+            sums::<Float64Type, Float64Type>(values, ty, runs, float_sum_of).filter(|states| are_finite(states))
+        },
         ("sum", Decimal128(..), [Decimal128(..)]) => {
             |values, ty, runs| sums::<Decimal128Type, Decimal128Type>(values, ty, runs, sum_of)
         }
@@ -66,7 +71,7 @@ pub(crate) fn fold(function: &AggregateFunctionExpr, input: &Schema) -> Option<F
             |values, ty, runs| sums::<Decimal128Type, Decimal256Type>(values, ty, runs, wide_sum_of)
         }
         ("avg", Float64, [UInt64, Float64]) => |values, ty, runs| {
-            averages::<Float64Type, Float64Type>(values, ty, runs, |run| Kernels::best().sum_f64(run))
+            averages::<Float64Type, Float64Type>(values, ty, runs, float_sum_of).filter(|states| are_finite(states))
         },
         ("avg", Decimal128(..), [UInt64, Decimal128(..)]) => {
             |values, ty, runs| averages::<Decimal128Type, Decimal128Type>(values, ty, runs, sum_of)
@@ -144,8 +149,8 @@ fn added<T: ArrowPrimitiveType, S: ArrowPrimitiveType>(
     let values = values.as_primitive::<T>().values();
     let (mut sums, mut counts) = (Vec::with_capacity(runs.ends.len()), Vec::with_capacity(runs.ends.len()));
     let visit = |(sum, count): &mut (S::Native, u64), rows: Range<usize>| {
-        *count += rows.len() as u64;
-        *sum = sum.add_wrapping(sum_of(&values[rows]));
+        *count = rows.len() as u64;
+        *sum = sum_of(&values[rows]);
     };
     runs.walk(visit, |(sum, count)| {
         sums.push(sum);
@@ -167,6 +172,15 @@ fn sum_of<N: Copy + Into<S>, S: ArrowNativeTypeOp>(values: &[N]) -> S {
         *lane = lane.add_wrapping((*value).into());
     }
     lanes.into_iter().reduce(|a, b| a.add_wrapping(b)).expect("there are lanes")
+}
+
+fn float_sum_of(values: &[f64]) -> f64 {
+    signed(Kernels::best().sum_f64(values), values.iter().copied())
+}
+
+/// Only the rows can tell whether another sum has overflowed.
+fn are_finite(states: &[ArrayRef]) -> bool {
+    states[states.len() - 1].as_primitive::<Float64Type>().values().iter().all(|sum| sum.is_finite())
 }
 
 /// As `sum_of`, where 128 bits may not do: upper and lower halves are added up apart, which neither can fill.

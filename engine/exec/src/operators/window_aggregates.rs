@@ -10,6 +10,7 @@ use datafusion::logical_expr::{Accumulator, WindowFrameBound, WindowFrameUnits};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::window::{PlainAggregateWindowExpr, SlidingAggregateWindowExpr, WindowExpr};
+use functions::float_sums::{Measure, Total};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -35,12 +36,6 @@ pub(super) enum Frame {
     },
 }
 
-#[derive(Clone, Copy)]
-enum Measure {
-    Sum,
-    Average,
-}
-
 /// What a growing frame carries from batch to batch.
 #[derive(Default)]
 pub(super) struct Running {
@@ -48,12 +43,6 @@ pub(super) struct Running {
     accumulator: Option<Box<dyn Accumulator>>,
     /// How many of the rows that have not left yet are in the frame already.
     rows_ahead: usize,
-}
-
-#[derive(Clone, Copy)]
-struct Total {
-    sum: f64,
-    count: i64,
 }
 
 impl WindowAggregate {
@@ -118,14 +107,14 @@ impl WindowAggregate {
         };
         let values: ArrayRef = match (self.of_floats, &self.frame) {
             (Some(measure), Frame::Moving { before, behind }) => {
-                return Ok(moving(measure, arguments[0].as_primitive(), ready, begins, (*before, *behind)));
+                return moving(measure, arguments[0].as_primitive(), ready, begins, (*before, *behind));
             }
             (Some(measure), _) => {
                 let floats = arguments[0].as_primitive::<Float64Type>();
                 let mut results = Float64Builder::with_capacity(ready.len());
                 for row in ready.clone() {
                     let earlier = if begins[row] { Total::default() } else { running.total };
-                    running.total = earlier.with(floats, joining(row));
+                    running.total = earlier.with(floats, joining(row))?;
                     results.append_option(running.total.measured(measure));
                 }
                 Arc::new(results.finish())
@@ -158,44 +147,19 @@ fn moving(
     ready: Range<usize>,
     begins: &[bool],
     (before, behind): (usize, usize),
-) -> ArrayRef {
+) -> Result<ArrayRef> {
     let (mut results, mut partition) = (Float64Builder::with_capacity(ready.len()), 0..0);
     for row in ready {
         while partition.end <= row {
             partition = partition.end..next_marked(begins, partition.end);
         }
         let frame = row.saturating_sub(before).max(partition.start)..(row + behind + 1).min(partition.end);
-        results.append_option(Total::default().with(floats, frame).measured(measure));
+        results.append_option(Total::default().with(floats, frame)?.measured(measure));
     }
-    Arc::new(results.finish())
+    Ok(Arc::new(results.finish()))
 }
 
 /// The first marked row after `row`, or the end.
 fn next_marked(marks: &[bool], row: usize) -> usize {
     row + 1 + marks[row + 1..].iter().take_while(|is_marked| !**is_marked).count()
-}
-
-impl Default for Total {
-    /// Adding to `-0` changes no value, not even `-0`.
-    fn default() -> Total {
-        Total { sum: -0.0, count: 0 }
-    }
-}
-
-impl Total {
-    fn with(self, floats: &Float64Array, rows: Range<usize>) -> Total {
-        let add = |total: Total, value: f64| Total { sum: total.sum + value, count: total.count + 1 };
-        match floats.nulls() {
-            None => floats.values()[rows].iter().copied().fold(self, add),
-            Some(nulls) => rows.filter(|row| nulls.is_valid(*row)).map(|row| floats.value(row)).fold(self, add),
-        }
-    }
-
-    fn measured(self, measure: Measure) -> Option<f64> {
-        (self.count > 0).then(|| match measure {
-            Measure::Sum => self.sum,
-            // PostgreSQL's average starts from a positive zero.
-            Measure::Average => (self.sum + 0.0) / self.count as f64,
-        })
-    }
 }

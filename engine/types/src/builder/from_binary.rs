@@ -20,8 +20,15 @@ impl ColumnBuilder {
             Values::Int4(builder) => builder.append_value(i32::from_be_bytes(fixed(bytes)?)),
             Values::Int8(builder) => builder.append_value(i64::from_be_bytes(fixed(bytes)?)),
             Values::Oid(builder) => builder.append_value(u32::from_be_bytes(fixed(bytes)?)),
-            Values::Float4(builder) => builder.append_value(f32::from_be_bytes(fixed(bytes)?)),
-            Values::Float8(builder) => builder.append_value(f64::from_be_bytes(fixed(bytes)?)),
+            // A NaN that a client has computed may have a sign, by which it would sort below all numbers.
+            Values::Float4(builder) => {
+                let value = f32::from_be_bytes(fixed(bytes)?);
+                builder.append_value(if value.is_nan() { value.abs() } else { value });
+            }
+            Values::Float8(builder) => {
+                let value = f64::from_be_bytes(fixed(bytes)?);
+                builder.append_value(if value.is_nan() { value.abs() } else { value });
+            }
             Values::Decimal(builder, limits) => builder.append_value(decimal_from_binary(bytes, *limits)?),
             Values::Numeric(builder) => builder.append(&Numeric::from_binary(bytes)?.within(&self.ty)?),
             Values::Text(builder) => match self.ty.unlimited() {
