@@ -18,9 +18,9 @@ use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use exec::fragment::parameter::is_constant;
-use exec::fragment::scan::ChunkScan;
+use exec::fragment::scan::{ChunkScan, RelationName};
 use exec::fragment::shards::{column as index, outputs};
-use proto::{ColumnId, LastPoint, TableId};
+use proto::{ColumnId, LastPoint};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ pub(crate) fn mark(plan: Plan) -> Result<Plan> {
         let told = scan.and_then(|scan| {
             let (_, last_point) = joined
                 .get(&scan.scan)
-                .filter(|(table, _)| scan.source.as_ref().is_some_and(|source| source.table.id == *table))?;
+                .filter(|(table, _)| scan.source.as_ref().is_some_and(|source| source.relation == *table))?;
             Some(scan.clone().with_last_point(Some(last_point.clone())))
         });
         Ok(told.map_or_else(|| Transformed::no(Arc::clone(&node)), |scan| Transformed::yes(Arc::new(scan) as Plan)))
@@ -64,14 +64,15 @@ pub(crate) fn mark(plan: Plan) -> Result<Plan> {
 
 /// What is joined to a group of a table's rows, and the last time in it.
 struct LastTimes {
-    table: TableId,
+    /// Not the table's id, which its chunks and its earlier states share.
+    table: RelationName,
     last_point: LastPoint,
     /// The table's columns, of which the other side's key has the value.
     keys: Vec<Option<ColumnId>>,
 }
 
 /// The scans on this side of a join of which only rows with the last time of their group match the other side.
-fn joined_to_last(join: &Join, side: Side) -> Option<Vec<(u32, (TableId, LastPoint))>> {
+fn joined_to_last(join: &Join, side: Side) -> Option<Vec<(u32, (RelationName, LastPoint))>> {
     if !join.wants_matches_only(side) {
         return None;
     }
@@ -90,7 +91,7 @@ fn joined_to_last(join: &Join, side: Side) -> Option<Vec<(u32, (TableId, LastPoi
     let scans = scans
         .into_iter()
         .filter(|scan| meets(*scan, last_point.time) && last_point.of.iter().all(|of| meets(*scan, *of)));
-    Some(scans.map(|scan| (scan, (table, last_point.clone()))).collect())
+    Some(scans.map(|scan| (scan, (table.clone(), last_point.clone()))).collect())
 }
 
 /// `None` when rows of `plan` are not groups with their last time.
@@ -116,7 +117,7 @@ fn last_times(plan: &Plan, keys: Vec<Option<usize>>) -> Option<LastTimes> {
         };
         let keys = keys.into_iter().map(|at| column(at?)).collect();
         return Some(LastTimes {
-            table: scan.source.as_ref()?.table.id,
+            table: scan.source.as_ref()?.relation.clone(),
             last_point: LastPoint { ties: true, ..last_point },
             keys,
         });

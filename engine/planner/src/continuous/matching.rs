@@ -4,11 +4,13 @@ use super::calls::StoredCall;
 use super::grouping::{Grouping, is_of_source, replaced};
 use super::layout::Layout;
 use crate::plan_cache::with_values;
-use datafusion::common::ScalarValue;
+use datafusion::common::float_semantics::has_float_leaf;
+use datafusion::common::{Column, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, ident};
 use functions::scalar::cast_to;
 use proto::TimeRanges;
 use semantics::continuous::{bucket_of, bucket_of_truncation, compared_times, time_in_bucket};
+use semantics::rules::signed_zeros::may_show_sign;
 
 pub(super) struct Match {
     /// The grouping's `source_keys`, each with the same over the partials.
@@ -94,14 +96,19 @@ impl Columns<'_> {
             if part == bucket_key && bucket.is_uncut() {
                 return self.column(Layout::START, part);
             }
-            let (own, of) = bucket_of(part).or_else(|| bucket_of_truncation(part, &time_type, self.time_zone))?;
+            let (own, of) =
+                bucket_of(part, &time_type).or_else(|| bucket_of_truncation(part, &time_type, self.time_zone))?;
             // Any time of a span tells its bucket then, and so does the first.
             let first = || self.column(Layout::START, time).map(|start| time_in_bucket(start, bucket));
             (of == time && own.suits(&time_type) && own.is_made_of(bucket, self.times))
                 .then(|| replaced(part.clone(), |part| if part == time { first() } else { None }))
         });
         let is_whole = translated.column_refs().iter().all(|column| column.relation.is_none());
-        is_whole.then_some(translated)
+        // One partial holds the rows of both zeros.
+        let is_float = |column: &Column| {
+            self.layout.columns.iter().any(|(name, ty)| *name == column.name && has_float_leaf(&ty.arrow()))
+        };
+        (is_whole && !may_show_sign(&translated, is_float)).then_some(translated)
     }
 }
 
