@@ -1,5 +1,6 @@
 //! Sums and differences of times and dates, and ages. An infinity stays one, and has no distance to anything.
 
+use super::order::Order;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, TIME, TIMESTAMP, class, timestamptz};
 use arrow::array::{ArrayRef, AsArray, Date32Array, Int32Array, IntervalMonthDayNanoArray};
@@ -21,8 +22,14 @@ pub const DAY_US: i64 = 86_400_000_000;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Function::new("time_add", time_and_interval, |call| shift_times(call, 1)).operator("+").follows(0).udf(),
-        Function::new("time_sub", time_and_interval, |call| shift_times(call, -1)).operator("-").follows(0).udf(),
+        Function::new("time_add", time_and_interval, |call| shift_times(call, 1))
+            .operator("+")
+            .order(Order::Shift)
+            .udf(),
+        Function::new("time_sub", time_and_interval, |call| shift_times(call, -1))
+            .operator("-")
+            .order(Order::Shift)
+            .udf(),
         Function::new("time_diff", two_times, time_diff).operator("-").udf(),
         Function::new("date_add_days", date_and_days, |call| shift_dates(call, 1)).operator("+").udf(),
         Function::new("date_sub_days", date_and_days, |call| shift_dates(call, -1)).operator("-").udf(),
@@ -99,12 +106,11 @@ pub fn shift(us: i64, by: IntervalMonthDayNano, sign: i64, zone: Zone) -> Option
     }
     let (months, days, nanos) = IntervalMonthDayNanoType::to_parts(by);
     let mut us = us;
-    if months != 0 || days != 0 {
-        let mut local = zone.to_local(us);
-        if months != 0 {
-            local = add_months(local, i64::from(months) * sign)?;
-        }
-        us = zone.to_utc(local.checked_add((i64::from(days) * sign).checked_mul(DAY_US)?)?);
+    if months != 0 {
+        us = zone.to_utc(add_months(zone.to_local(us), i64::from(months) * sign)?);
+    }
+    if days != 0 {
+        us = zone.to_utc(zone.to_local(us).checked_add((i64::from(days) * sign).checked_mul(DAY_US)?)?);
     }
     us.checked_add((nanos / 1000) * sign).filter(|us| (TIMESTAMP_MIN..i64::MAX).contains(us))
 }

@@ -2,6 +2,7 @@
 
 use super::date_arithmetic::{DAY_US, timestamp_out_of_range};
 use super::date_parts::{canonical, unknown_field, unsupported_field};
+use super::order::Order;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, TIMESTAMP, class, timestamptz};
 use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray};
@@ -16,8 +17,8 @@ use types::{Zone, is_finite};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Function::new("date_trunc", trunc_types, date_trunc).follows(1).udf(),
-        Function::new("date_bin", bin_types, date_bin).follows(1).udf(),
+        Function::new("date_trunc", trunc_types, date_trunc).order(Order::Truncation).udf(),
+        Function::new("date_bin", bin_types, date_bin).order(Order::Bucket).udf(),
     ]
 }
 

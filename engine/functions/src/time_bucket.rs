@@ -6,6 +6,7 @@
 //! time. Unlike there, a day of an offset is 24 hours in every session, so that such buckets can be stored.
 
 use super::date_arithmetic::{DAY_US, midnight, shift};
+use super::order::Order;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, TIMESTAMP, class, timestamptz, wider_integer};
 use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray};
@@ -21,7 +22,7 @@ use types::bucket::{Width, bucket, period_error, range_error};
 use types::{Zone, is_finite};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Function::new("time_bucket", overload, evaluate).follows_unless_zoned(1).udf()]
+    vec![Function::new("time_bucket", overload, evaluate).order(Order::Bucket).udf()]
 }
 
 pub(super) fn overload(types: &[DataType]) -> Option<Overload> {
