@@ -15,30 +15,27 @@ pub const SHORT_PATTERN_BYTES_MAX: usize = 1024;
 /// What the trees of a regular expression take for a byte of the pattern.
 const COMPILED_BYTES: usize = 512;
 
-/// Each returns its argument, once that has passed the check.
+/// It returns its argument, once that has passed the check.
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![
-        Function::new("like_pattern", one_text, |call| checked(call, false)).udf(),
-        Function::new("ilike_pattern", one_text, |call| checked(call, true)).udf(),
-    ]
+    vec![Function::new("like_pattern", one_text, checked).udf()]
 }
 
 fn one_text(_: &[DataType]) -> Option<Overload> {
     Some(Overload::new([DataType::Utf8], DataType::Utf8))
 }
 
-fn checked(call: &Call, ignores_case: bool) -> Result<ArrayRef> {
+fn checked(call: &Call) -> Result<ArrayRef> {
     let patterns = call.array(0)?;
-    check(&patterns, ignores_case).map(|()| patterns)
+    check(&patterns).map(|()| patterns)
 }
 
 /// # Errors
 /// Those of [`PATTERNS`].
-pub(crate) fn check(patterns: &ArrayRef, ignores_case: bool) -> Result<()> {
+pub(crate) fn check(patterns: &ArrayRef) -> Result<()> {
     let patterns = patterns.as_string_opt::<i32>().into_iter().flatten().flatten();
     for pattern in patterns.filter(|pattern| pattern.len() > SHORT_PATTERN_BYTES_MAX) {
         let inner = pattern.strip_prefix('%').unwrap_or(pattern);
-        if ignores_case || inner.strip_suffix('%').unwrap_or(inner).contains(['%', '_', '\\']) {
+        if inner.strip_suffix('%').unwrap_or(inner).contains(['%', '_', '\\']) {
             PATTERNS.charge(pattern.len() * COMPILED_BYTES).map_err(raise)?;
         }
     }

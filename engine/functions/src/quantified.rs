@@ -1,6 +1,6 @@
 //! `x op ANY (array)` and `x op ALL (array)`, with SQL's three values: an element that is NULL may be the one.
 //!
-//! Values that Arrow compares differently from PostgreSQL arrive here as keys (`nested_keys::key_function`).
+//! Values that Arrow compares differently from PostgreSQL arrive here as keys (`comparison::Key`).
 
 use super::canonical::canonical;
 use super::in_set::{LIST_ITEMS_MAX, in_set};
@@ -121,8 +121,11 @@ fn test_pairs(operator: &str, left: &ArrayRef, right: &ArrayRef) -> Result<Boole
         ">=" => cmp::gt_eq,
         "~~" => compute::like,
         "!~~" => compute::nlike,
-        "~~*" => compute::ilike,
-        "!~~*" => compute::nilike,
+        "~~*" | "!~~*" => {
+            let lower =
+                |texts: &ArrayRef| compute::cast(texts, &DataType::Utf8).map(|texts| super::letter_case::lower(&texts));
+            return test_pairs(operator.trim_end_matches('*'), &lower(left)?, &lower(right)?);
+        }
         "@>" => return containing(left, right),
         "<@" => return containing(right, left),
         other => {
@@ -133,7 +136,7 @@ fn test_pairs(operator: &str, left: &ArrayRef, right: &ArrayRef) -> Result<Boole
         }
     };
     if operator.contains("~~") {
-        super::like_pattern::check(right, operator.ends_with('*'))?;
+        super::like_pattern::check(right)?;
     }
     Ok(kernel(left, right)?)
 }

@@ -1,7 +1,6 @@
 //! Text columns stay dictionary-encoded from the scan to the groups. An expression over one text column is computed once for each
 //! dictionary entry, groups are found by numbers (`groups`), and a text is decoded only where it is needed.
 
-use super::word_search::with_word_searches;
 use super::{Plan, SieveExec, SubstituteExec};
 use crate::bind::BoundScan;
 use arrow::array::{
@@ -189,7 +188,7 @@ impl OfEntries {
             Some(column) => Ok(Transformed::yes(Arc::new(Column::new(column.name(), 0)) as Arc<dyn PhysicalExpr>)),
             None => Ok(Transformed::no(part)),
         });
-        let expr = with_word_searches(expr.data()?)?;
+        let expr = expr.data()?;
         let as_codes = as_codes && expr.data_type(&alone)? == DataType::Utf8;
         let verdicts = (expr.data_type(&alone)? == DataType::Boolean).then(Mutex::default);
         let calls_routine = expr.exists(|part| {

@@ -2,6 +2,7 @@
 
 mod list;
 
+use super::letter_case::ASCII_LOWER;
 use super::like_pattern::SHORT_PATTERN_BYTES_MAX;
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
@@ -179,10 +180,15 @@ fn as_like(args: &[Expr], case_insensitive: bool) -> Result<Option<Expr>> {
     if !(1..=SHORT_PATTERN_BYTES_MAX).contains(&body.len()) || body.contains(|c: char| "\\^$.[]()|*+?{}".contains(c)) {
         return Ok(None);
     }
+    let (text, body) = match case_insensitive {
+        true if !body.is_ascii() => return Ok(None),
+        true => (crate::call(ASCII_LOWER, vec![text.clone()]), body.to_ascii_lowercase()),
+        false => (text.clone(), body.to_owned()),
+    };
     let any = |is_anchored: bool| if is_anchored { "" } else { "%" };
     let escaped = body.replace('%', "\\%").replace('_', "\\_");
     let pattern = lit(format!("{}{escaped}{}", any(from_start), any(to_end)));
-    Ok(Some(Expr::Like(Like::new(false, Box::new(text.clone()), Box::new(pattern), None, case_insensitive))))
+    Ok(Some(Expr::Like(Like::new(false, Box::new(text), Box::new(pattern), None, false))))
 }
 
 /// `substring(text from pattern)`: the first group of the first match, or all of it where there are no groups.

@@ -8,3 +8,4 @@ mod translate;
 
 pub use pattern::Options;
 pub use search::{Groups, Regex, Steps};
+pub use set::is_alphanumeric;

@@ -61,6 +61,11 @@ pub fn is_word(c: char) -> bool {
     WORD.contains(c)
 }
 
+/// A letter or a decimal digit of any script. Unlike for `char::is_alphanumeric`, `²` and `½` are neither.
+pub fn is_alphanumeric(c: char) -> bool {
+    c.is_alphabetic() || (c.is_numeric() && is_word(c))
+}
+
 /// Makes the sets of one pattern.
 #[derive(Debug, Clone, Copy)]
 pub struct Sets {
