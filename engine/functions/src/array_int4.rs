@@ -1,13 +1,12 @@
-//! DataFusion's array functions that count in `bigint` where PostgreSQL counts in `integer`.
+//! DataFusion's functions that count in `bigint` where PostgreSQL counts in `integer`.
 
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature};
 use std::sync::Arc;
-use types::PgType;
 
-const NAMES: &[&str] = &["array_position", "array_positions", "cardinality", "levenshtein"];
+const NAMES: &[&str] = &["cardinality", "levenshtein"];
 
 /// `function`, or its narrow form if it is one of these.
 pub fn narrowed(function: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
@@ -36,11 +35,7 @@ impl ScalarUDFImpl for Narrowed {
     }
 
     fn return_type(&self, _types: &[DataType]) -> Result<DataType> {
-        Ok(if self.name() == "array_positions" {
-            PgType::Array(Box::new(PgType::Int4)).arrow()
-        } else {
-            DataType::Int32
-        })
+        Ok(DataType::Int32)
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {

@@ -19,7 +19,6 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new("bytea_btrim", two_bytes, |call| trim(call, true, true)).udf(),
         Function::new("bytea_ltrim", two_bytes, |call| trim(call, true, false)).udf(),
         Function::new("bytea_rtrim", two_bytes, |call| trim(call, false, true)).udf(),
-        Function::new("bytea_overlay", overlay_types, overlay).udf(),
         Function::new("get_bit", get_types, get_bit).udf(),
         Function::new("set_bit", set_types, |call| set(call, 1)).udf(),
         Function::new("set_byte", set_types, |call| set(call, 8)).udf(),
@@ -35,11 +34,6 @@ fn two_bytes(types: &[DataType]) -> Option<Overload> {
 
 fn position_types(types: &[DataType]) -> Option<Overload> {
     (types.len() == 2).then(|| Overload::new([BYTES, BYTES], DataType::Int32))
-}
-
-fn overlay_types(types: &[DataType]) -> Option<Overload> {
-    let args = [BYTES, BYTES, DataType::Int64, DataType::Int64];
-    (3..=4).contains(&types.len()).then(|| Overload::new(&args[..types.len()], BYTES))
 }
 
 fn get_types(types: &[DataType]) -> Option<Overload> {
@@ -102,33 +96,6 @@ fn trim(call: &Call, at_start: bool, at_end: bool) -> Result<ArrayRef> {
 }
 
 /// `(value, what comes in, from, for)`: without the last, as many bytes go as come.
-fn overlay(call: &Call) -> Result<ArrayRef> {
-    let arrays = (0..call.args.len()).map(|index| call.array(index)).collect::<Result<Vec<_>>>()?;
-    let mut output = Output::new(call);
-    for row in 0..call.rows {
-        let count = match arrays.get(3) {
-            Some(counts) => number_at(counts, row),
-            None => bytes_at(&arrays[1], row).map(|new| new.len() as i64),
-        };
-        let (Some(value), Some(new), Some(from), Some(count)) =
-            (bytes_at(&arrays[0], row), bytes_at(&arrays[1], row), number_at(&arrays[2], row), count)
-        else {
-            output.null();
-            continue;
-        };
-        if from <= 0 {
-            let message = "negative substring length not allowed";
-            return Err(raise(Error::new(SqlState::new("22011"), message)));
-        }
-        let within = |place: i64| usize::try_from(place).unwrap_or(0).min(value.len());
-        output.push(&value[..within(from - 1)])?;
-        output.push(new)?;
-        output.push(&value[within((from - 1).saturating_add(count))..])?;
-        output.end();
-    }
-    output.binaries()
-}
-
 /// Which byte and which bit of it; bits are counted from the least of the first byte.
 fn bit_place(value: &[u8], index: i64) -> Result<(usize, u32)> {
     let bits_count = value.len() as i64 * 8;

@@ -2,7 +2,7 @@
 
 use super::date_arithmetic::DAY_US;
 use super::scalar::{Call, Function, Overload, raise};
-use super::types::{Class, INTERVAL, NUMERIC, TIME, TIMESTAMP, class, scale_of, timestamptz};
+use super::types::{Class, INTERVAL, NUMERIC, TIME, TIMESTAMP, class, timestamptz};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array, TimestampMicrosecondArray};
 use arrow::datatypes::{
     DataType, Date32Type, Field, FieldRef, IntervalMonthDayNano, IntervalMonthDayNanoType, Time64MicrosecondType,
@@ -13,7 +13,7 @@ use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
 use types::calendar::{US_PER_HOUR, US_PER_MINUTE, civil_from_days, day_of_year, iso_week, weekday};
-use types::numeric::{Numeric, NumericBuilder};
+use types::numeric::{Numeric, NumericBuilder, computed};
 use types::{Zone, is_finite};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -97,8 +97,8 @@ pub fn field_resolution_us(field: &str) -> Option<i64> {
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Part {
-    /// Exact.
-    Millionths(i128),
+    /// Exact, with the number of digits that it shows after the point.
+    Millionths(i128, i8),
     /// Days, by their microseconds.
     Days(i128),
     /// Of an infinite time: fields that grow with it are infinite too.
@@ -111,6 +111,7 @@ fn parts(call: &Call) -> Result<Vec<Option<Part>>> {
     let (fields, values) = (call.array(0)?, call.array(1)?);
     let fields = fields.as_string::<i32>();
     let zone = if class(values.data_type()) == Class::Timestamptz { call.zone()? } else { Zone::UTC };
+    let is_date = class(values.data_type()) == Class::Date;
     let mut results = Vec::with_capacity(call.rows);
     let mut last: Option<(&str, String)> = None;
     for row in 0..call.rows {
@@ -124,11 +125,11 @@ fn parts(call: &Call) -> Result<Vec<Option<Part>>> {
         }
         let field = last.as_ref().map_or("", |(_, field)| field.as_str());
         let (value, infinite) = part(field, &values, row, zone).map_err(raise)?;
-        let grows = matches!(field, "year" | "decade" | "century" | "millennium" | "julian" | "isoyear" | "epoch");
         results.push(match infinite {
+            None if field == "julian" && is_date => Some(Part::Millionths(value / i128::from(DAY_US) * US, 0)),
             None if field == "julian" => Some(Part::Days(value)),
-            None => Some(Part::Millionths(value)),
-            Some(_) if !grows => None,
+            None => Some(Part::Millionths(value, scale(field, is_date))),
+            Some(_) if !grows(field) => None,
             Some(true) => Some(Part::Infinity),
             Some(false) => Some(Part::MinusInfinity),
         });
@@ -136,35 +137,35 @@ fn parts(call: &Call) -> Result<Vec<Option<Part>>> {
     Ok(results)
 }
 
+fn grows(field: &str) -> bool {
+    matches!(field, "year" | "decade" | "century" | "millennium" | "julian" | "isoyear" | "epoch")
+}
+
 /// Fields that can have a fraction show all of it: six digits of seconds, three of milliseconds.
+fn scale(field: &str, is_date: bool) -> i8 {
+    match field {
+        "epoch" | "second" if !is_date => 6,
+        "milliseconds" => 3,
+        _ => 0,
+    }
+}
+
+/// The decimal that holds this field of every finite value of a type, if there is one.
+pub fn finite_field_type(field: &str, ty: &DataType) -> Option<DataType> {
+    let (field, is_date) = (canonical(field), class(ty) == Class::Date);
+    (field != "julian" || is_date).then(|| DataType::Decimal128(38, scale(&field, is_date)))
+}
+
+/// A field that cannot be infinite is a decimal.
 fn extracted(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
     let (Some(Some(ScalarValue::Utf8(Some(name)))), Some(value)) =
         (args.scalar_arguments.first(), args.arg_fields.get(1))
     else {
         return Ok(None);
     };
-    // A constant that has no end needs a type that can say so.
-    if let Some(Some(constant)) = args.scalar_arguments.get(1)
-        && is_infinite(constant)
-    {
-        return Ok(Some(Arc::new(Field::new("extract", NUMERIC, true))));
-    }
-    let scale = match canonical(name).as_str() {
-        "epoch" if class(value.data_type()) == Class::Date => 0,
-        "epoch" | "second" => 6,
-        "milliseconds" => 3,
-        "julian" if class(value.data_type()) != Class::Date => return Ok(None),
-        _ => 0,
-    };
-    Ok(Some(Arc::new(Field::new("extract", DataType::Decimal128(38, scale), true))))
-}
-
-fn is_infinite(time: &ScalarValue) -> bool {
-    match time {
-        ScalarValue::Date32(Some(days)) => matches!(*days, i32::MIN | i32::MAX),
-        ScalarValue::TimestampMicrosecond(Some(us), _) => !is_finite(*us),
-        _ => false,
-    }
+    let is_finite = matches!(class(value.data_type()), Class::Time | Class::Interval) || !grows(&canonical(name));
+    let ty = finite_field_type(name, value.data_type()).filter(|_| is_finite);
+    Ok(ty.map(|ty| Arc::new(Field::new("extract", ty, true))))
 }
 
 /// With the digits that PostgreSQL gives the quotient.
@@ -182,37 +183,30 @@ fn epochs(call: &Call) -> Option<TimestampMicrosecondArray> {
 }
 
 fn extract(call: &Call) -> Result<ArrayRef> {
-    if let (DataType::Decimal128(_, 6), Some(times)) = (call.result, epochs(call)) {
-        let seconds: Decimal128Array = times.unary(i128::from);
-        return Ok(Arc::new(seconds.with_data_type(call.result.clone())));
+    if let Some(times) = epochs(call) {
+        let seconds = |row: usize| (i128::from(times.value(row)), 6_u16);
+        return computed(call.rows, times.nulls().cloned(), |row| Some(seconds(row)), |row| Ok(seconds(row).into()))
+            .map_err(raise);
     }
-    if *call.result == NUMERIC {
-        let mut numbers = NumericBuilder::with_capacity(call.rows);
-        for part in parts(call)? {
-            let number = match part {
-                None => None,
-                Some(Part::Infinity) => Some(Numeric::Infinity),
-                Some(Part::MinusInfinity) => Some(Numeric::NegativeInfinity),
-                Some(Part::Days(us)) => Some(days(us).map_err(raise)?),
-                Some(Part::Millionths(_)) => return Err(raise(Error::internal("a finite field of an infinite time"))),
-            };
-            numbers.append_option(number.as_ref());
-        }
-        return Ok(numbers.finish());
+    let digits = |millionths: i128, scale: i8| millionths / 10_i128.pow(scale.abs_diff(6).into());
+    if *call.result != NUMERIC {
+        let values = parts(call)?.into_iter().map(|part| match part {
+            Some(Part::Millionths(value, scale)) => Some(digits(value, scale)),
+            _ => None,
+        });
+        return Ok(Arc::new(values.collect::<Decimal128Array>().with_data_type(call.result.clone())));
     }
-    let scale = i32::from(scale_of(call.result));
-    let unit = 10i128.pow(scale.abs_diff(6));
-    let digits = |part: Option<Part>| match part {
-        None => Ok(None),
-        Some(Part::Millionths(value)) if scale >= 6 => Ok(Some(value * unit)),
-        Some(Part::Millionths(value)) => Ok(Some(value / unit)),
-        Some(Part::Days(us)) => Ok(Some(us / i128::from(DAY_US))),
-        Some(_) => {
-            Err(raise(Error::unsupported("infinity as a numeric").hint("date_part gives it in double precision.")))
+    let mut numbers = NumericBuilder::with_capacity(call.rows);
+    for part in parts(call)? {
+        match part {
+            None => numbers.append_null(),
+            Some(Part::Millionths(value, scale)) => numbers.append(&Numeric::new(digits(value, scale), scale)),
+            Some(Part::Days(us)) => numbers.append(&days(us).map_err(raise)?),
+            Some(Part::Infinity) => numbers.append(&Numeric::Infinity),
+            Some(Part::MinusInfinity) => numbers.append(&Numeric::NegativeInfinity),
         }
-    };
-    let values = parts(call)?.into_iter().map(digits).collect::<Result<Decimal128Array>>()?;
-    Ok(Arc::new(values.with_data_type(call.result.clone())))
+    }
+    Ok(numbers.finish())
 }
 
 fn date_part(call: &Call) -> Result<ArrayRef> {
@@ -221,7 +215,7 @@ fn date_part(call: &Call) -> Result<ArrayRef> {
         return Ok(Arc::new(seconds));
     }
     let float = |part: Part| match part {
-        Part::Millionths(value) => value as f64 / 1e6,
+        Part::Millionths(value, _) => value as f64 / 1e6,
         Part::Days(us) => us as f64 / DAY_US as f64,
         Part::Infinity => f64::INFINITY,
         Part::MinusInfinity => f64::NEG_INFINITY,

@@ -30,6 +30,8 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new("sign", float_or_numeric, sign).udf(),
         Function::new("mod", two_exact, remainder).udf(),
         Function::new("power", bases, power).alias("pow").operator("^").udf(),
+        Function::new("factorial", |_| Some(Overload::new([NUMERIC], NUMERIC)), |call| numeric::unary(call, factorial))
+            .udf(),
         Function::new("exp", one_number, exp).udf(),
         Function::new("sqrt", one_number, |call| of_number(call, f64::sqrt, check_sqrt, Numeric::sqrt)).udf(),
         Function::new("ln", one_number, |call| of_number(call, f64::ln, check_log, Numeric::ln)).udf(),
@@ -190,7 +192,7 @@ fn sign(call: &Call) -> Result<ArrayRef> {
         let signs: Float64Array = values.as_primitive::<Float64Type>().unary(|value| match value {
             value if value > 0.0 => 1.0,
             value if value < 0.0 => -1.0,
-            value => value,
+            _ => 0.0,
         });
         return Ok(Arc::new(signs));
     }
@@ -257,9 +259,35 @@ fn power(call: &Call) -> Result<ArrayRef> {
         if power.is_infinite() && base.is_finite() && exponent.is_finite() {
             return Err(raise(out_of_range(&DataType::Float64)));
         }
+        if power == 0.0 && base != 0.0 && base.is_finite() && exponent.is_finite() {
+            return Err(raise(float_out_of_range("underflow")));
+        }
         results.push(Some(power));
     }
     Ok(Arc::new(Float64Array::from(results)))
+}
+
+fn factorial(number: &Numeric) -> Result<Numeric, Error> {
+    /// The next factorial has more digits than a `numeric`.
+    const NUMBER_MAX: i128 = 32_177;
+    resources::interrupt::check()?;
+    match number.to_i128() {
+        Some(..0) => {
+            Err(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "factorial of a negative number is undefined"))
+        }
+        Some(last @ 0..=NUMBER_MAX) => product(1, last.max(1)),
+        _ => Err(out_of_range(&NUMERIC)),
+    }
+}
+
+/// Of all integers from `first` to `last`. Halving the range keeps most factors short.
+fn product(first: i128, last: i128) -> Result<Numeric, Error> {
+    let middle = first.midpoint(last);
+    if first == last {
+        Ok(Numeric::from_integer(first))
+    } else {
+        product(first, middle)?.times(&product(middle + 1, last)?)
+    }
 }
 
 fn invalid_power(message: &str) -> Error {

@@ -2,7 +2,7 @@
 
 use super::{
     arithmetic, array_block, array_edit, array_int4, arrays, as_of, avg, bookend, bytes, cast, cast_array, clock,
-    column_type, date_arithmetic, date_makers, date_parts, date_trunc, degrees, element_keys, encoding, enumeration,
+    column_type, date_arithmetic, date_makers, date_parts, date_trunc, degrees, distinct_values, encoding, enumeration,
     escapes, excluded, extremes, first_of_group, floats, gapfill, histogram, identity, integers, interval_arithmetic,
     json, json_build, json_edit, json_path, json_rows, limited_time, math, money, nested_keys, network, numeric,
     ordered_set, overlaps, padding, quantified, raise_error, regexp, row_text, sequences, series, string_agg, subquery,
@@ -21,16 +21,16 @@ use tree::signatures::{self, Kind};
 const SCALARS: &[&str] = &[
     // math
     "acos", "acosh", "asin", "asinh", "atan", "atanh", "atan2", "cbrt", "cos", "cosh", "cot", "degrees",
-    "factorial", "pi", "radians", "signum", "sin", "sinh", "tan", "tanh",
+    "pi", "radians", "signum", "sin", "sinh", "tan", "tanh",
     // text
-    "ascii", "bit_length", "btrim", "initcap", "left", "character_length", "levenshtein", "lower", "ltrim",
-    "md5", "octet_length", "overlay", "right", "rtrim", "sha224", "sha256", "sha384", "sha512", "split_part", "starts_with", "strpos",
-    "translate", "upper",
+    "ascii", "bit_length", "btrim", "left", "character_length", "levenshtein", "ltrim",
+    "md5", "octet_length", "right", "rtrim", "sha224", "sha256", "sha384", "sha512", "split_part", "starts_with", "strpos",
+    "translate",
     // conditions
     "coalesce", "greatest", "least", "nullif",
     // arrays
     "array_append", "array_cat", "array_concat", "array_element", "array_has", "array_has_all",
-    "array_has_any", "array_max", "array_min", "array_position", "array_positions",
+    "array_has_any", "array_max", "array_min",
     "array_prepend", "array_remove_all", "array_replace_all", "array_slice",
     "cardinality", "make_array", "string_to_array", "array_distinct", "array_any_value", "array_sort",
     // lowering and the optimizer call these
@@ -75,6 +75,7 @@ impl Registry {
             arrays::functions(),
             array_block::functions(),
             array_edit::functions(),
+            super::array_position::functions(),
             bytes::functions(),
             cast::functions(),
             cast_array::functions(),
@@ -82,13 +83,14 @@ impl Registry {
             clock::functions(),
             column_type::functions(),
             super::crypto::functions(),
+            super::letter_case::functions(),
             super::like_pattern::functions(),
             date_arithmetic::functions(),
             date_makers::functions(),
             date_parts::functions(),
             date_trunc::functions(),
             degrees::functions(),
-            element_keys::functions(),
+            distinct_values::functions(),
             encoding::functions(),
             escapes::functions(),
             enumeration::functions(),

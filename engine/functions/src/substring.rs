@@ -1,10 +1,12 @@
-//! Parts of text and of `bytea`: `substring(… FROM … FOR …)`, and how `bytea` are joined.
+//! Parts of text and of `bytea`: `substring(… FROM … FOR …)`, `overlay`, and how `bytea` are joined.
 
+use super::arithmetic::out_of_range;
+use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::{Class, class};
 use arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder, Int32Array, StringBuilder};
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::datatypes::{DataType, Int32Type, Int64Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
@@ -14,6 +16,8 @@ use std::sync::Arc;
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         Function::new("substr", substr_types, substr).alias("substring").udf(),
+        Function::new("overlay", |types| overlay_types(types, DataType::Utf8), overlay).udf(),
+        Function::new("bytea_overlay", |types| overlay_types(types, DataType::Binary), overlay).udf(),
         Function::new("bytea_concat", two_byteas, concat).operator("||").udf(),
         Function::new("get_byte", byte_types, get_byte).udf(),
     ]
@@ -33,6 +37,11 @@ fn substr_types(types: &[DataType]) -> Option<Overload> {
     let mut args = vec![DataType::Int64; types.len()];
     args[0] = value.clone();
     Some(Overload::new(args, value))
+}
+
+fn overlay_types(types: &[DataType], value: DataType) -> Option<Overload> {
+    let args = [value.clone(), value.clone(), DataType::Int32, DataType::Int32];
+    (3..=4).contains(&types.len()).then(|| Overload::new(&args[..types.len()], value))
 }
 
 fn two_byteas(types: &[DataType]) -> Option<Overload> {
@@ -65,10 +74,7 @@ fn substr(call: &Call) -> Result<ArrayRef> {
     if *values.data_type() == DataType::Binary {
         let mut results = BinaryBuilder::new();
         for row in 0..call.rows {
-            results.append_option(wanted(row)?.map(|range| {
-                let value = values.as_binary::<i32>().value(row);
-                &value[range.start.min(value.len())..range.end.min(value.len())]
-            }));
+            results.append_option(wanted(row)?.map(|range| part_at(&values, row, range)));
         }
         return Ok(Arc::new(results.finish()));
     }
@@ -96,6 +102,39 @@ fn part(text: &str, characters: Range<usize>) -> &str {
     }
     let offset = |index: usize| text.char_indices().nth(index).map_or(text.len(), |(offset, _)| offset);
     &text[offset(characters.start)..offset(characters.end)]
+}
+
+fn overlay(call: &Call) -> Result<ArrayRef> {
+    let arrays = (0..call.args.len()).map(|index| call.array(index)).collect::<Result<Vec<_>>>()?;
+    let mut output = Output::new(call);
+    for row in 0..call.rows {
+        if arrays.iter().any(|array| array.is_null(row)) {
+            output.null();
+            continue;
+        }
+        let (new, from) = (part_at(&arrays[1], row, 0..usize::MAX), arrays[2].as_primitive::<Int32Type>().value(row));
+        let count = match (arrays.get(3), arrays[1].as_string_opt::<i32>()) {
+            (Some(counts), _) => counts.as_primitive::<Int32Type>().value(row),
+            (None, Some(texts)) => texts.value(row).chars().count() as i32,
+            (None, None) => new.len() as i32,
+        };
+        let before = range(1, i64::from(from) - 1).map_err(raise)?;
+        let rest = from.checked_add(count).ok_or_else(|| raise(out_of_range(&DataType::Int32)))?;
+        output.push(part_at(&arrays[0], row, before))?;
+        output.push(new)?;
+        output.push(part_at(&arrays[0], row, range(rest.into(), i64::MAX).map_err(raise)?))?;
+        output.end();
+    }
+    if *call.result == DataType::Utf8 { output.texts() } else { output.binaries() }
+}
+
+/// `range` counts the characters of a text, and the bytes of a `bytea`.
+fn part_at(values: &ArrayRef, row: usize, range: Range<usize>) -> &[u8] {
+    if let Some(texts) = values.as_string_opt::<i32>() {
+        return part(texts.value(row), range).as_bytes();
+    }
+    let value = values.as_binary::<i32>().value(row);
+    &value[range.start.min(value.len())..range.end.min(value.len())]
 }
 
 fn concat(call: &Call) -> Result<ArrayRef> {

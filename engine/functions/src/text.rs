@@ -17,9 +17,9 @@ use types::PgType;
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         Function::new("chr", code_types, character).udf(),
-        Function::new("concat", any_types, |call| joined(call, 0)).udf(),
-        Function::new("concat_ws", separated_types, |call| joined(call, 1)).udf(),
-        Function::new("format", separated_types, format).udf(),
+        Function::new("concat", any_types, |call| joined(call, 0)).typed().udf(),
+        Function::new("concat_ws", separated_types, |call| joined(call, 1)).typed().udf(),
+        Function::new("format", separated_types, format).typed().udf(),
         Function::new("length", text_to_int, length).alias("char_length").udf(),
         Function::new("quote_ident", text_to_text, |call| map_text(call, |text| Ok(quote_ident(text)))).udf(),
         Function::new("quote_literal", one_any, quote_literal).udf(),
@@ -118,8 +118,8 @@ fn all_texts(call: &Call) -> Result<Vec<ArrayRef>> {
     let zone = call.zone()?;
     let text = |index: usize| {
         let array = call.array(index)?;
-        match PgType::from_field(&call.fields[index]) {
-            Some(ty @ PgType::Bpchar(Some(_))) => to_text_as(&array, &ty, zone),
+        match &call.types[index] {
+            ty @ PgType::Bpchar(Some(_)) => to_text_as(&array, ty, zone),
             _ => to_text(&array, zone),
         }
     };

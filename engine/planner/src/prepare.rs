@@ -46,6 +46,10 @@ pub(crate) struct Planner<'a> {
     /// The values of the parameters, if the plan is made for one run.
     parameters: Vec<ScalarValue>,
     reads_parameters: Cell<bool>,
+    /// A view that counts as a continuous aggregate, whether it is one yet or not.
+    aggregate: Option<TableId>,
+    /// Whether the query that is being lowered is that of a continuous aggregate.
+    defines_aggregate: Cell<bool>,
 }
 
 /// A relation that the statement reads.
@@ -80,8 +84,21 @@ impl<'a> Planner<'a> {
     /// As `new`.
     pub fn reading_as(state: &'a SessionState, scope: &'a Scope, reading: &DateParsingContext) -> Result<Planner<'a>> {
         let time = reading.context(scope.context.settings.now_us)?;
-        let (depth, sources, hidden, reads_clock, parameters, reads_parameters) = Default::default();
-        Ok(Planner { state, scope, time, depth, sources, hidden, reads_clock, parameters, reads_parameters })
+        let (depth, sources, hidden, reads_clock, parameters, reads_parameters, aggregate, defines_aggregate) =
+            Default::default();
+        Ok(Planner {
+            state,
+            scope,
+            time,
+            depth,
+            sources,
+            hidden,
+            reads_clock,
+            parameters,
+            reads_parameters,
+            aggregate,
+            defines_aggregate,
+        })
     }
 
     /// For a plan that runs once, with these values.
@@ -122,12 +139,12 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// The plan of a view's query.
+    /// The plan of a view that is, or is to become, a continuous aggregate.
     ///
     /// # Errors
     /// Those of binding and lowering.
-    pub fn view(&self, id: TableId, query: &ViewQuery) -> Result<LogicalPlan> {
-        Ok(self.view_source(id, query, false)?.plan)
+    pub fn view(self, id: TableId, query: &ViewQuery) -> Result<LogicalPlan> {
+        Ok(Planner { aggregate: Some(id), ..self }.view_source(id, query, false)?.plan)
     }
 
     fn view_source(&self, id: TableId, query: &ViewQuery, is_locked: bool) -> Result<Source> {
@@ -144,12 +161,28 @@ impl<'a> Planner<'a> {
         let bound = binder::with_lock_calls(&bound, &self.environment())?;
         check_columns(&bound.query, &self.hidden.borrow())?;
         interrupt::check()?;
+        let outer = self.defines_aggregate.replace(self.is_of_aggregate(&bound.query));
         let plan = lower(&bound.query, self, self.state.config_options()).map_err(from_datafusion)?;
+        self.defines_aggregate.set(outer);
         // The bounds of a series are computed as it is lowered, also from `now()`.
         if bound.reads_clock || (holds_rows(&plan) && calls_stable(&bound.query)) {
             self.reads_clock.set(true);
         }
         Ok(plan)
+    }
+
+    /// A view's query reads its relations as the owner of that view.
+    fn is_of_aggregate(&self, query: &tree::Query) -> bool {
+        let (aggregates, mut found) = (self.scope.context.relations.aggregates(), false);
+        query.visit_queries(&mut |query| {
+            for source in query.sources() {
+                if let Rows::Relation(RelationName::Id { reader: Reader::OwnerOf(view), .. }) = &source.rows {
+                    found |=
+                        self.aggregate == Some(*view) || aggregates.is_some_and(|known| known.all().contains_key(view));
+                }
+            }
+        });
+        found
     }
 
     /// Looks up the relations of a query that may have been bound earlier.
@@ -230,6 +263,10 @@ impl lower::Relations for Planner<'_> {
 
     fn promql(&self, function: &str, arguments: LogicalPlan) -> datafusion::common::Result<LogicalPlan> {
         self.promql_call(function, arguments).map_err(to_datafusion)
+    }
+
+    fn defines_aggregate(&self) -> bool {
+        self.defines_aggregate.get()
     }
 
     fn parameter(&self, id: &str) -> Option<ScalarValue> {

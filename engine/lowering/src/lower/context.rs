@@ -124,6 +124,10 @@ impl Context<'_> {
         Value::new(reference.data()?, self.schema)
     }
 
+    pub fn defines_aggregate(&self) -> bool {
+        self.around.statement.relations.defines_aggregate()
+    }
+
     /// The schema of the operator's input.
     pub fn schema(&self) -> &DFSchema {
         self.schema

@@ -34,6 +34,7 @@ mod limit;
 mod names;
 mod nodes;
 mod objects;
+mod once;
 mod operators;
 mod prometheus;
 mod query;
@@ -70,6 +71,11 @@ pub trait Relations {
     /// The rows of a function that evaluates PromQL, given the one row of its arguments.
     fn promql(&self, _function: &str, _arguments: LogicalPlan) -> Result<LogicalPlan> {
         Err(prometheus::misplaced())
+    }
+
+    /// Whether the query defines a continuous aggregate. The Arrow types of its expressions are then a format on disk.
+    fn defines_aggregate(&self) -> bool {
+        false
     }
 
     /// The value of `$1` or another parameter, if the plan is made for one run.
