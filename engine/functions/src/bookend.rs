@@ -94,7 +94,7 @@ fn known(ty: &DataType) -> DataType {
 
 /// The row with the winning key; `None` when all keys are NULL.
 fn winner(keys: &ArrayRef, wins: Ordering) -> Result<Option<usize>> {
-    let compare = arrow::array::make_comparator(keys, keys, arrow::compute::SortOptions::default())?;
+    let compare = arrow::array::make_comparator(keys, keys, SortOptions { descending: false, nulls_first: false })?;
     let valid = (0..keys.len()).filter(|row| keys.is_valid(*row));
     Ok(valid.reduce(|best, row| if compare(row, best) == wins { row } else { best }))
 }
@@ -256,7 +256,8 @@ impl Leaders {
             // `!n` is `-1 - n`.
             return Ok(Leaders::Numbers { turned: if least { -1 } else { 0 }, best: Vec::new() });
         }
-        let order = SortOptions { descending: least, nulls_first: true };
+        // A NULL within an array is greater than all other elements.
+        let order = SortOptions { descending: least, nulls_first: least };
         let converter = RowConverter::new(vec![SortField::new_with_options(key.clone(), order)])?;
         Ok(Leaders::Others { converter, best: Vec::new() })
     }

@@ -6,6 +6,7 @@ use super::canonical::has_intervals;
 use super::interval_extremes::IntervalExtreme;
 use arrow::array::ArrowPrimitiveType;
 use arrow::datatypes::{DataType, FieldRef, Float32Type, Float64Type};
+use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
@@ -58,14 +59,14 @@ impl AggregateUDFImpl for Extreme {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        match has_intervals(args.return_type()) {
+        match needs_canonical_form(args.return_type()) {
             true => Ok(Box::new(IntervalExtreme::new(args.return_type(), self.greatest, false))),
             false => self.inner.accumulator(args),
         }
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
-        !has_intervals(args.return_type()) && self.inner.groups_accumulator_supported(args)
+        !needs_canonical_form(args.return_type()) && self.inner.groups_accumulator_supported(args)
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {
@@ -79,14 +80,14 @@ impl AggregateUDFImpl for Extreme {
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        match has_intervals(args.return_type()) {
+        match needs_canonical_form(args.return_type()) {
             true => Ok(Box::new(IntervalExtreme::new(args.return_type(), self.greatest, true))),
             false => self.inner.create_sliding_accumulator(args),
         }
     }
 
     fn value_from_stats(&self, args: &StatisticsArgs) -> Option<ScalarValue> {
-        self.inner.value_from_stats(args).filter(|value| !has_intervals(&value.data_type()))
+        self.inner.value_from_stats(args).filter(|value| !needs_canonical_form(&value.data_type()))
     }
 
     fn is_descending(&self) -> Option<bool> {
@@ -104,6 +105,11 @@ impl AggregateUDFImpl for Extreme {
     fn set_monotonicity(&self, ty: &DataType) -> SetMonotonicity {
         self.inner.inner().set_monotonicity(ty)
     }
+}
+
+/// In an array, the sign of a zero would decide in place of the later elements.
+fn needs_canonical_form(ty: &DataType) -> bool {
+    has_intervals(ty) || (matches!(ty, DataType::List(_)) && has_float_leaf(ty))
 }
 
 /// Begins with `worst`, which every value that `beats` it replaces.

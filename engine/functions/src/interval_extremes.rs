@@ -1,5 +1,5 @@
 //! `min` and `max` of intervals and of arrays of them, by their length: a month has 30 days, a day 24 hours. Of equally long
-//! ones the later row wins, as in PostgreSQL. The state is the result so far.
+//! ones the later row wins, as in PostgreSQL. The state is the result so far. Arrays of floats are compared here too.
 
 use super::canonical::canonical;
 use super::frame_queue::{FrameQueue, Joinable, joined};

@@ -1,49 +1,69 @@
-//! Sort keys of arrays and rows: bytes that compare as PostgreSQL compares the values.
+//! Computes the keys that `comparison` names: for kernels and accumulators, and for arrays and rows, whose keys are bytes.
 //!
 //! Each element or field counts by the key of its own type. Two NULLs within a value are equal, and sort after all else.
 
+use super::FUNCTIONS;
 use super::arrays::{extents, flattened, innermost};
-use super::canonical::{CANONICAL, canonical};
-use super::element_keys::NUMERIC_KEYS;
-use super::money::CENTS;
-use super::network::INET_KEY;
+use super::canonical::{canonical, has_intervals};
+use super::comparison::Key;
 use super::row_text::described_type;
 use super::scalar::{Call, Function, Overload, raise};
-use super::time_with_zone::TIMETZ_KEY;
-use super::types::NUMERIC;
-use super::{FUNCTIONS, enumeration};
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, BooleanArray, ListArray, StructArray};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, Field, Fields, Int32Type};
 use arrow::row::{RowConverter, SortField};
-use datafusion::common::{Result, ScalarValue};
+use datafusion::common::Result;
+use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 use proto::Error;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use types::PgType;
 
 /// `nested_key(value, its type as described)`. The key of NULL is NULL.
 pub const NESTED_KEY: &str = "nested_key";
-/// `element_keys(array, the elements' type as described)`: the array of its elements' keys.
+/// `element_keys(array, the elements' type as described)`: the array of its elements' keys. It also takes a single element.
 pub const ELEMENT_KEYS: &str = "element_keys";
+
+/// No key depends on the session.
+static NO_SETTINGS: LazyLock<Arc<ConfigOptions>> = LazyLock::new(Arc::default);
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let one_key = |types: &[DataType]| Some(Overload::new(types, DataType::Binary));
-    let many_keys = |types: &[DataType]| Some(Overload::new(types, DataType::new_list(DataType::Binary, true)));
+    let many_keys = |types: &[DataType]| {
+        let dimensions = 0..innermost(types.first()?).1;
+        Some(Overload::new(types, dimensions.fold(DataType::Binary, |item, _| DataType::new_list(item, true))))
+    };
+    let of_elements = |call: &Call| element_keys(&call.array(0)?, &described_type(call.scalar(1))?);
     vec![
-        Function::new(NESTED_KEY, one_key, |call| keys(&call.array(0)?, &described_type(call.scalar(1))?, call)).udf(),
-        Function::new(ELEMENT_KEYS, many_keys, element_keys).udf(),
+        Function::new(NESTED_KEY, one_key, nested_key).udf(),
+        Function::new(ELEMENT_KEYS, many_keys, of_elements).udf(),
     ]
 }
 
-fn element_keys(call: &Call) -> Result<ArrayRef> {
-    let (lists, ty) = (call.array(0)?, described_type(call.scalar(1))?);
-    let lists = lists.as_list::<i32>();
-    with_elements(lists, keys(lists.values(), &ty, call)?)
+fn nested_key(call: &Call) -> Result<ArrayRef> {
+    Ok(Arc::new(key_bytes(&call.array(0)?, &described_type(call.scalar(1))?)?))
 }
 
-fn keys(values: &ArrayRef, ty: &PgType, call: &Call) -> Result<ArrayRef> {
-    let keyed = with_leaf_keys(values, ty, call)?;
+fn element_keys(values: &ArrayRef, element: &PgType) -> Result<ArrayRef> {
+    match values.as_list_opt::<i32>() {
+        Some(lists) => with_elements(lists, element_keys(lists.values(), element)?),
+        None => Ok(Arc::new(key_bytes(values, element)?)),
+    }
+}
+
+/// A column that Arrow compares as PostgreSQL compares `values`, which may be of any type.
+pub fn keys(values: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
+    match values.data_type() {
+        DataType::List(_) | DataType::Struct(_) => Ok(Arc::new(key_bytes(values, ty)?)),
+        DataType::Interval(_) => Ok(canonical(values)),
+        _ => with_leaf_keys(values, ty),
+    }
+}
+
+/// As [`keys`], but always bytes.
+pub fn key_bytes(values: &ArrayRef, ty: &PgType) -> Result<BinaryArray> {
+    // The canonical form of an interval has the order of its key, and cannot overflow.
+    let keyed = if has_intervals(values.data_type()) { canonical(values) } else { with_leaf_keys(values, ty)? };
     let options = SortOptions { descending: false, nulls_first: false };
     let parts = match keyed.as_list_opt::<i32>() {
         // All elements count before the dimensions do.
@@ -57,13 +77,13 @@ fn keys(values: &ArrayRef, ty: &PgType, call: &Call) -> Result<ArrayRef> {
     let fields = parts.iter().map(|part| SortField::new_with_options(part.data_type().clone(), options));
     let (rows, nulls) = (RowConverter::new(fields.collect())?.convert_columns(&parts)?, values.logical_nulls());
     let key = |row: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)).then(|| rows.row(row).data());
-    Ok(Arc::new((0..values.len()).map(key).collect::<BinaryArray>()))
+    Ok((0..values.len()).map(key).collect())
 }
 
 /// The same arrays and rows, with keys in place of the values within them.
-fn with_leaf_keys(values: &ArrayRef, ty: &PgType, call: &Call) -> Result<ArrayRef> {
+fn with_leaf_keys(values: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
     if let Some(lists) = values.as_list_opt::<i32>() {
-        return with_elements(lists, with_leaf_keys(lists.values(), ty.innermost().0, call)?);
+        return with_elements(lists, with_leaf_keys(lists.values(), ty.innermost().0)?);
     }
     match (values.as_struct_opt(), ty) {
         // Arrow cannot encode a struct without fields.
@@ -71,16 +91,20 @@ fn with_leaf_keys(values: &ArrayRef, ty: &PgType, call: &Call) -> Result<ArrayRe
             Ok(Arc::new((0..rows.len()).map(|row| rows.is_valid(row).then_some(true)).collect::<BooleanArray>()))
         }
         (Some(rows), PgType::Composite(fields)) if fields.len() == rows.num_columns() => {
-            let columns = rows.columns().iter().zip(fields).map(|(column, (_, ty))| with_leaf_keys(column, ty, call));
+            let columns = rows.columns().iter().zip(fields).map(|(column, (_, ty))| with_leaf_keys(column, ty));
             let columns = columns.collect::<Result<Vec<_>>>()?;
             let fields: Fields =
                 columns.iter().map(|column| Field::new("", column.data_type().clone(), true)).collect();
             Ok(Arc::new(StructArray::try_new(fields, columns, rows.nulls().cloned())?))
         }
         (Some(_), _) => Err(raise(Error::internal("a row has other fields than its type"))),
-        (None, PgType::Numeric(_)) => invoked(NUMERIC_KEYS, values, ty, call),
-        (None, ty) => match key_function(ty) {
-            Some(key) => invoked(key, values, ty, call),
+        // The other operand may have other modifiers.
+        (None, ty) => match Key::of(&ty.without_modifiers()) {
+            Some(key) => {
+                let args = [ColumnarValue::Array(Arc::clone(values))].into_iter();
+                let args = args.chain(key.type_argument(ty).map(ColumnarValue::Scalar));
+                invoked(key.function, args.collect(), values.len(), Arc::clone(&NO_SETTINGS))
+            }
             None => Ok(canonical(values)),
         },
     }
@@ -91,46 +115,17 @@ fn with_elements(lists: &ListArray, elements: ArrayRef) -> Result<ArrayRef> {
     Ok(Arc::new(ListArray::try_new(item, lists.offsets().clone(), elements, lists.nulls().cloned())?))
 }
 
-/// Applies the function that gives the keys of the type `ty`.
-fn invoked(key: &str, values: &ArrayRef, ty: &PgType, call: &Call) -> Result<ArrayRef> {
-    let function = FUNCTIONS.scalar(key).expect("key functions are registered");
-    let mut args = vec![ColumnarValue::Array(Arc::clone(values))];
-    if key == enumeration::ENUM_KEY {
-        args.push(ColumnarValue::Scalar(ScalarValue::from(ty.spelled())));
-    }
+/// Calls a registered function from within a kernel.
+pub(super) fn invoked(
+    name: &str,
+    args: Vec<ColumnarValue>,
+    number_rows: usize,
+    config_options: Arc<ConfigOptions>,
+) -> Result<ArrayRef> {
+    let function = FUNCTIONS.scalar(name).ok_or_else(|| raise(Error::internal(format!("{name} is not registered"))))?;
     let types: Vec<DataType> = args.iter().map(ColumnarValue::data_type).collect();
-    let field = |ty: DataType| Arc::new(Field::new(key, ty, true));
-    let args = ScalarFunctionArgs {
-        args,
-        return_field: field(function.return_type(&types)?),
-        arg_fields: types.into_iter().map(field).collect(),
-        number_rows: values.len(),
-        config_options: Arc::new(call.config.clone()),
-    };
-    function.invoke_with_args(args)?.into_array(values.len())
-}
-
-/// The function that gives the key of a value of this type, for types that need one.
-pub fn key_function(ty: &PgType) -> Option<&'static str> {
-    match ty.unlimited() {
-        PgType::Interval => Some("interval_key"),
-        PgType::Array(element) if *element.unlimited() == PgType::Interval => Some(CANONICAL),
-        PgType::Jsonb => Some("jsonb_key"),
-        PgType::Inet | PgType::Cidr => Some(INET_KEY),
-        PgType::Enum(_) => Some(enumeration::ENUM_KEY),
-        PgType::Money => Some(CENTS),
-        PgType::Timetz => Some(TIMETZ_KEY),
-        PgType::Range(_) | PgType::UserRange(_) => ty.as_range().map(super::ranges::key_name),
-        ty @ PgType::Array(_) if ty.innermost().1 > 1 => Some(NESTED_KEY),
-        ty @ (PgType::Array(_) | PgType::Composite(_)) if has_keyed_part(ty) => Some(NESTED_KEY),
-        _ => None,
-    }
-}
-
-/// Whether an element or a field needs a key.
-fn has_keyed_part(ty: &PgType) -> bool {
-    match ty.innermost().0 {
-        PgType::Composite(fields) => fields.iter().any(|(_, ty)| has_keyed_part(ty)),
-        ty => ty.arrow() == NUMERIC || key_function(ty).is_some(),
-    }
+    let field = |ty: DataType| Arc::new(Field::new(name, ty, true));
+    let (return_field, arg_fields) = (field(function.return_type(&types)?), types.into_iter().map(field).collect());
+    let args = ScalarFunctionArgs { args, arg_fields, number_rows, return_field, config_options };
+    function.invoke_with_args(args)?.into_array(number_rows)
 }

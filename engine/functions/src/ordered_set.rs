@@ -1,10 +1,13 @@
 //! `mode() WITHIN GROUP (ORDER BY x)` and `percentile_disc(p) WITHIN GROUP (ORDER BY x)`: one of the values itself; and
 //! `percentile_cont`, which may lie between two, for an array of fractions (DataFusion has it for one). All keep the values
-//! of a group, so their state is a list.
+//! of a group, so their state is a list. If the values are sorted by a key, a last argument describes their type.
 
+use super::arithmetic::unsigned_nan;
 use super::canonical::{canonical, has_intervals};
 use super::interval_arithmetic::{added, interval_out_of_range, scaled_interval};
+use super::nested_keys::keys;
 use super::percentile_groups::PercentileGroups;
+use super::row_text::described_type;
 use super::scalar::{no_function, raise};
 use super::types::{Class, NUMERIC, class};
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, ListArray, new_empty_array};
@@ -14,9 +17,11 @@ use arrow::datatypes::{DataType, Field, FieldRef, Float64Type, IntervalMonthDayN
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility};
+use datafusion::physical_expr::expressions::Literal;
 use proto::{Error, SqlState};
 use std::cmp::Ordering;
 use std::sync::Arc;
+use types::PgType;
 
 /// For more fractions one sort is quicker than a selection for each.
 const SELECTIONS_MAX: usize = 6;
@@ -28,6 +33,7 @@ pub fn functions() -> Vec<Arc<AggregateUDF>> {
             let signature = Signature::user_defined(Volatility::Immutable);
             Arc::new(AggregateUDF::new_from_impl(OrderedSet { pick, signature }))
         })
+        .chain([super::distinct_values::aggregate()])
         .collect()
 }
 
@@ -39,6 +45,13 @@ enum Pick {
     Percentile,
     /// Between the two values beside the fraction.
     Between,
+}
+
+impl Pick {
+    /// Without the type.
+    fn arguments_count(self) -> usize {
+        if self == Pick::Mode { 1 } else { 2 }
+    }
 }
 
 /// What `percentile_cont` is called for an array of fractions.
@@ -76,6 +89,9 @@ impl AggregateUDFImpl for OrderedSet {
                 Error::unsupported("an array of fractions with several dimensions")
                     .hint("Pass the fractions as an array of one dimension."),
             )),
+            (_, [own @ .., DataType::Utf8]) if own.len() == self.pick.arguments_count() => {
+                Ok([self.coerce_types(own)?, vec![DataType::Utf8]].concat())
+            }
             (Pick::Mode, [value]) => Ok(vec![known(value)]),
             (Pick::Percentile, [value, fraction]) => Ok(vec![known(value), fractions_type(fraction)]),
             // A computed `numeric` is cast when its type is known.
@@ -116,7 +132,9 @@ impl AggregateUDFImpl for OrderedSet {
             ty => ty.clone(),
         };
         let (parts, bytes, fractions) = (Vec::new(), 0, None);
-        Ok(Box::new(Values { choice: Choice::new(self.pick, &args), ty, parts, bytes, is_list, fractions }))
+        let described = args.exprs.get(self.pick.arguments_count());
+        let keyed = described.map(|ty| described_type(ty.downcast_ref::<Literal>().map(Literal::value))).transpose()?;
+        Ok(Box::new(Values { choice: Choice::new(self.pick, &args), ty, keyed, parts, bytes, is_list, fractions }))
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
@@ -153,7 +171,11 @@ impl Choice {
                 later.select_nth_unstable_by(0, |a, b| self.order(a, b));
             }
         }
-        if above > below { values[below] + place.fract() * (values[above] - values[below]) } else { values[below] }
+        if above > below {
+            unsigned_nan(values[below] + place.fract() * (values[above] - values[below]))
+        } else {
+            values[below]
+        }
     }
 
     fn order(&self, a: &f64, b: &f64) -> Ordering {
@@ -185,6 +207,8 @@ pub(crate) fn item(ty: &DataType) -> Arc<Field> {
 struct Values {
     choice: Choice,
     ty: DataType,
+    /// The SQL type, if it has a key.
+    keyed: Option<PgType>,
     /// Without NULLs.
     parts: Vec<ArrayRef>,
     /// Of the parts themselves: many groups have theirs in one buffer.
@@ -240,10 +264,15 @@ impl Values {
 
     fn sorted(&self) -> Result<ArrayRef> {
         let (all, order) = (self.all()?, Some(SortOptions { descending: self.choice.descending, nulls_first: false }));
-        Ok(match has_intervals(&self.ty) {
-            true => take(&all, &sort_to_indices(&canonical(&all), order, None)?, None)?,
-            false => sort(&all, order)?,
+        let keys = self.keys(&all)?;
+        Ok(match Arc::ptr_eq(&keys, &all) {
+            true => sort(&all, order)?,
+            false => take(&all, &sort_to_indices(&keys, order, None)?, None)?,
         })
+    }
+
+    fn keys(&self, values: &ArrayRef) -> Result<ArrayRef> {
+        self.keyed.as_ref().map_or_else(|| Ok(canonical(values)), |ty| keys(values, ty))
     }
 }
 
@@ -290,7 +319,7 @@ impl Accumulator for Values {
         let fractions = match (&self.fractions, self.choice.pick) {
             (_, Pick::Mode) if !self.parts.is_empty() => {
                 let sorted = self.sorted()?;
-                return ScalarValue::try_from_array(&sorted, longest_run(&canonical(&sorted))?);
+                return ScalarValue::try_from_array(&sorted, longest_run(&self.keys(&sorted)?)?);
             }
             (Some(fractions), _) if !self.parts.is_empty() => fractions,
             _ if self.is_list => return ScalarValue::try_from(&DataType::List(item(&self.ty))),
@@ -322,7 +351,7 @@ impl Accumulator for Values {
     }
 }
 
-fn list_of(values: ArrayRef) -> ScalarValue {
+pub(crate) fn list_of(values: ArrayRef) -> ScalarValue {
     let offsets = OffsetBuffer::from_lengths([values.len()]);
     ScalarValue::List(Arc::new(ListArray::new(item(values.data_type()), offsets, values, None)))
 }

@@ -1,5 +1,5 @@
 //! `width_bucket`: the number of the bucket a value falls into, among equal ones between two bounds or between given
-//! thresholds. Exact numbers are compared exactly, all others as `double precision`.
+//! thresholds. Exact numbers are compared exactly, all others as `double precision`. Thresholds arrive as keys if they need any.
 
 use super::arithmetic::out_of_range;
 use super::scalar::{Call, Overload, raise};
@@ -26,17 +26,10 @@ pub fn types(types: &[DataType]) -> Option<Overload> {
             let args = numbers.iter().map(read).chain([DataType::Int32]);
             Some(Overload::new(args.collect::<Vec<_>>(), DataType::Int32))
         }
-        [value, list @ DataType::List(element)] => {
-            let element = element.data_type();
-            let is_number = |ty| is_exact(ty) || class(ty) == Class::Float;
-            let value = match class(value) {
-                _ if is_exact(value) && is_exact(element) => value,
-                Class::Unknown => element,
-                _ if is_number(value) && class(element) == Class::Float => element,
-                found if found == class(element) && found != Class::Float => element,
-                _ => return None,
-            };
-            Some(Overload::new([value.clone(), list.clone()], DataType::Int32))
+        [value, list @ DataType::List(element)]
+            if [Class::Unknown, class(element.data_type())].contains(&class(value)) =>
+        {
+            Some(Overload::new([element.data_type().clone(), list.clone()], DataType::Int32))
         }
         _ => None,
     }
@@ -141,30 +134,19 @@ fn between_thresholds(call: &Call) -> Result<ArrayRef> {
     let (values, lists) = (call.array(0)?, call.array(1)?);
     let lists = lists.as_list::<i32>();
     let thresholds = lists.values();
-    if thresholds.null_count() > 0 {
-        let message = "thresholds array must not contain NULLs";
-        return Err(raise(Error::new(SqlState::new("22004"), message)));
-    }
-    type Reached = Box<dyn Fn(usize, usize) -> Result<bool, Error>>;
-    let reached: Reached = match is_exact(values.data_type()) {
-        true => {
-            let numbers = (Numbers::new(&values).map_err(raise)?, Numbers::new(thresholds).map_err(raise)?);
-            Box::new(move |row, threshold| Ok(numbers.0.get(row)? >= numbers.1.get(threshold)?))
-        }
-        false => {
-            let compare = make_comparator(&values, thresholds, SortOptions::default())?;
-            Box::new(move |row, threshold| Ok(compare(row, threshold) != Ordering::Less))
-        }
-    };
+    let compare = make_comparator(&values, thresholds, SortOptions::default())?;
     let bucket = |row: usize| -> Result<Option<i32>, Error> {
         if values.is_null(row) || lists.is_null(row) {
             return Ok(None);
         }
         let start = lists.value_offsets()[row] as usize;
         let (mut low, mut high) = (start, lists.value_offsets()[row + 1] as usize);
+        if thresholds.null_count() > 0 && (low..high).any(|at| thresholds.is_null(at)) {
+            return Err(Error::new(SqlState::new("22004"), "thresholds array must not contain NULLs"));
+        }
         while low < high {
             let middle = low.midpoint(high);
-            if reached(row, middle)? { low = middle + 1 } else { high = middle }
+            if compare(row, middle).is_ge() { low = middle + 1 } else { high = middle }
         }
         Ok(i32::try_from(low - start).ok())
     };

@@ -6,10 +6,9 @@ use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::ScalarValue;
 use datafusion::functions_aggregate::min_max::{MaxAccumulator, MinAccumulator};
 use datafusion::logical_expr::{Accumulator, Expr, ident, lit};
-use functions::nested_keys::key_function;
+use functions::comparison::Key;
 use proto::ColumnId;
 use proto::data_node::FIELD_ID;
-use semantics::rules::equality::orders_only;
 use types::PgType;
 
 /// The columns of an address, in this order: `bigint`, never NULL. No column of a table can have such a name.
@@ -103,6 +102,6 @@ fn has_one_form(field: &Field) -> bool {
     match PgType::from_field(field).as_ref().map(PgType::unlimited) {
         Some(PgType::Numeric(_)) => matches!(field.data_type(), DataType::Decimal128(..)),
         Some(PgType::Float4 | PgType::Float8 | PgType::Array(_)) | None => false,
-        Some(ty) => key_function(ty).is_none_or(orders_only),
+        Some(ty) => Key::of(ty).is_none_or(|key| key.orders_only),
     }
 }

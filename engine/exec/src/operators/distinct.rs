@@ -13,15 +13,18 @@ use datafusion::logical_expr::{Accumulator, EmitTo};
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::aggregates::AggregateExec;
+use functions::FUNCTIONS;
+use functions::nested_keys::keys;
 use futures::{StreamExt, TryStreamExt, stream};
 use std::sync::Arc;
+use types::PgType;
 use types::numeric::FREE as NUMERIC;
 
 /// A longer list leaves a partial aggregate in several rows.
 const LIST_BYTES_MAX: usize = 1 << 20;
 const BATCH_ROWS: usize = 8192;
 
-/// The element of the function's state, if that is a list of distinct values which are equal exactly when groups would be.
+/// The element of the function's state, if that is a list of distinct values that can be grouped.
 pub(super) fn listed_value(function: &AggregateFunctionExpr) -> Option<FieldRef> {
     let states = function.is_distinct().then(|| function.state_fields().ok())??;
     let [state] = &states[..] else { return None };
@@ -51,11 +54,18 @@ pub(super) fn without_distinct(
     Ok((Arc::new(plain.schema(Arc::clone(&schema)).alias(function.name()).build()?), schema))
 }
 
+/// An aggregate that picks one of the values in a `column` of `rows`. Each value is a state of it.
+pub(super) fn any_value(rows: SchemaRef, column: usize) -> Result<Arc<AggregateFunctionExpr>> {
+    let min = Arc::clone(FUNCTIONS.aggregate("min").expect("it is registered"));
+    let call = AggregateExprBuilder::new(min, vec![Arc::new(Column::new(rows.field(column).name(), column))]);
+    Ok(Arc::new(call.schema(rows).alias("min").build()?))
+}
+
 pub(super) fn has_lists(aggregate: &AggregateExec) -> bool {
     aggregate.aggr_expr().iter().any(|function| listed_value(function).is_some())
 }
 
-/// One row for each value in the lists of a `column` of states: the keys of its group, and the value.
+/// One row for each value in the lists of a `column` of states: the keys of its group, the key of a numeric, and the value.
 pub(super) fn unnested(
     states: SendableRecordBatchStream,
     keys_count: usize,
@@ -63,7 +73,8 @@ pub(super) fn unnested(
     element: &Field,
 ) -> SendableRecordBatchStream {
     let mut fields = states.schema().fields()[..keys_count].to_vec();
-    fields.push(Arc::new(element.clone().with_nullable(true)));
+    let has_key = *element.data_type() == NUMERIC;
+    fields.extend(std::iter::repeat_n(Arc::new(element.clone().with_nullable(true)), 1 + usize::from(has_key)));
     let schema = Arc::new(Schema::new(fields));
     let output = Arc::clone(&schema);
     let rows = states.map_ok(move |batch| {
@@ -77,7 +88,9 @@ pub(super) fn unnested(
             for key in &batch.columns()[..keys_count] {
                 columns.push(take(key, &rows, None)?);
             }
-            columns.push(take(lists.values(), &UInt32Array::from(values), None)?);
+            let values = take(lists.values(), &UInt32Array::from(values), None)?;
+            columns.extend(has_key.then(|| keys(&values, &PgType::Numeric(None))).transpose()?);
+            columns.push(values);
             Ok(RecordBatch::try_new(Arc::clone(&schema), columns)?)
         }))
     });

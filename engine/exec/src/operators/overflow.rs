@@ -9,7 +9,7 @@ use super::buckets::{
     BUCKETS_COUNT, Batches, Bucket, DEPTH_MAX, HELD_BYTES_MIN, Workspace, by_hash, chained, deferred, keeping, taken,
     with_columns,
 };
-use super::distinct::{has_lists, listed_value, unnested, without_distinct};
+use super::distinct::{any_value, has_lists, listed_value, unnested, without_distinct};
 use super::groups::Groups;
 use super::substitute::Run;
 use arrow::array::RecordBatch;
@@ -78,7 +78,7 @@ impl Merge {
         for function in aggregate.aggr_expr() {
             let width = function.state_fields()?.len();
             if let (Some(all), Some(element)) = (&stored, listed_value(function)) {
-                inputs.push(self.without_duplicates(unnested(all.read(), self.keys_count, column, &element)));
+                inputs.push(self.without_duplicates(unnested(all.read(), self.keys_count, column, &element))?);
                 let (plain, value) = without_distinct(function, &element, &aggregate.input_schema())?;
                 self.functions.push((plain, Source::Values(inputs.len(), value)));
             } else {
@@ -93,10 +93,13 @@ impl Merge {
         Ok(self.by_buckets(inputs, 0))
     }
 
-    fn without_duplicates(&self, rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
-        let merge =
-            Merge { keys_count: self.keys_count + 1, functions: Vec::new(), schema: rows.schema(), ..self.clone() };
-        with_columns(rows.schema(), merge.by_buckets(vec![rows], 0))
+    fn without_duplicates(&self, rows: SendableRecordBatchStream) -> Result<SendableRecordBatchStream> {
+        let (keys_count, mut functions) = (self.keys_count + 1, Vec::new());
+        if keys_count < rows.schema().fields().len() {
+            functions.push((any_value(rows.schema(), keys_count)?, Source::States(keys_count..keys_count + 1)));
+        }
+        let merge = Merge { keys_count, functions, schema: rows.schema(), ..self.clone() };
+        Ok(with_columns(rows.schema(), merge.by_buckets(vec![rows], 0)))
     }
 
     fn by_buckets(self, inputs: Vec<SendableRecordBatchStream>, depth: u64) -> Batches {
@@ -202,7 +205,7 @@ impl Table {
                     // A sum keeps its values in a wider type.
                     let strict = CastOptions { safe: false, ..CastOptions::default() };
                     let values =
-                        cast_with_options(batch.column(merge.keys_count), value.field(0).data_type(), &strict)?;
+                        cast_with_options(batch.column(batch.num_columns() - 1), value.field(0).data_type(), &strict)?;
                     accumulator.update_batch(&[values], &found, None, groups_count)?;
                 }
                 _ => {}

@@ -1,21 +1,23 @@
 //! Calls of aggregates. Each becomes one call of a registered aggregate, and an expression over its column that gives the
 //! SQL value.
 
-use super::calls::{called, registered};
+use super::calls::{called, registered, with_types};
 use super::casts::convert;
-use super::scalar::{comparable, expression};
+use super::scalar::{comparable, expression, expressions};
 use super::value::{Value, holds};
-use super::{Context, objects};
+use super::{Context, objects, rows};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment, Sort};
 use datafusion::logical_expr::{AggregateUDF, Expr, TypeSignature};
-use functions::element_keys::SORTED_BY_KEY;
-use functions::nested_keys::{NESTED_KEY, key_function};
+use functions::comparison::{Key, has_equality_key};
+use functions::distinct_values::{DISTINCT_VALUES, JOINED_ROWS, Order, OrderKey, SORTED_BY_KEY};
+use functions::row_text::described;
+use functions::types::NUMERIC;
 use functions::{BETWEEN, FUNCTIONS, money, raise};
 use proto::Error;
-use semantics::rules::equality::orders_only;
+use std::borrow::Cow;
 use std::sync::Arc;
 use tree::signatures::Kind;
 use tree::{ExprKind, SortKey};
@@ -58,7 +60,8 @@ pub(super) fn aggregate(call: &tree::Aggregate, ty: &PgType, context: &Context) 
     if function.name() == "percentile_cont" {
         function = registered_aggregate(BETWEEN)?;
     }
-    let order_by = match ORDERED.contains(&function.name()) && !sorts_distinct_values(call) {
+    let is_sorted_later = call.distinct && function.name() == "array_agg" && needs_key(&args[0], &call.args[0].ty);
+    let order_by = match ORDERED.contains(&function.name()) && !is_sorted_later {
         true => order(call, function.name(), &args[0], context)?,
         false => Vec::new(),
     };
@@ -79,14 +82,29 @@ pub(super) fn accumulation(
     // An ordered-set aggregate takes the ordered value first.
     let ordered = call.order_by.iter().filter(|_| call.function.kind == Kind::OrderedSet).map(|key| &key.expr);
     let given = objects::printed_arguments(&call.function, &call.args);
-    let args = ordered.chain(given.iter()).map(|arg| expression(arg, context));
-    let mut args = args.collect::<Result<Vec<_>>>()?;
+    let types: Vec<&PgType> = ordered.clone().chain(given.iter()).map(|arg| &arg.ty).collect();
+    let mut args = expressions(ordered.chain(given.iter()), context)?;
     let (name, finish) = match call.function.implementation {
         "json_agg" | "jsonb_agg" | "json_object_agg" | "jsonb_object_agg" => {
             // They are the `string_agg` of their elements, in brackets.
             let element = if args.len() == 1 { "json_element" } else { "json_pair" };
-            args = vec![registered(element, args, &PgType::Text, context)?, Value::literal(", ")];
-            ("string_agg", json_brackets(call, ty))
+            if call.distinct && !is_window {
+                // An argument that is cast to be printed is compared as it was before.
+                let compared: &[tree::Expr] = if matches!(given, Cow::Owned(_)) { &call.args } else { &[] };
+                let fields = compared.iter().chain(given.iter()).zip(1..);
+                let row = PgType::Composite(fields.map(|(field, at)| (format!("f{at}"), field.ty.clone())).collect());
+                let value = rows::row([expressions(compared, context)?, args].concat(), None, &row)?;
+                args = vec![value, distinct_order(call, &row, Some)];
+                let conversion = vec![Value::literal(compared.len() as u64), Value::literal(element)];
+                let conversion = with_types(element, conversion, types);
+                (DISTINCT_VALUES, after(JOINED_ROWS, conversion, json_brackets(call, ty)))
+            } else {
+                args = vec![
+                    registered(element, with_types(element, args, types), &PgType::Text, context)?,
+                    Value::literal(", "),
+                ];
+                ("string_agg", json_brackets(call, ty))
+            }
         }
         "count" if args.is_empty() => {
             args.push(Value::literal(1_i64));
@@ -116,10 +134,24 @@ pub(super) fn accumulation(
             args = super::ranges::with_bounds_apart(&call.args, args, context)?;
             (name, result_of(ty))
         }
-        "array_agg" if sorts_distinct_values(call) => ("array_agg", sorted_elements(call, ty)),
+        name @ ("mode" | "percentile_disc") if needs_key(&args[0], types[0]) => {
+            args.push(Value::literal(described(types[0])));
+            (name, result_of(ty))
+        }
+        "array_agg" if call.distinct && (needs_key(&args[0], types[0]) || args[0].data_type().is_floating()) => {
+            let order = distinct_order(call, types[0], |_| None);
+            if has_equality_key(types[0]) {
+                args.push(order);
+                (DISTINCT_VALUES, result_of(ty))
+            } else {
+                // DataFusion finds the duplicates, but sorts distinct values only by themselves.
+                ("array_agg", after(SORTED_BY_KEY, vec![order], result_of(ty)))
+            }
+        }
         name => (name, result_of(ty)),
     };
-    let finish = if name == "array_agg" && ty.innermost().1 > 1 { rectangular(finish, ty) } else { finish };
+    let is_of_arrays = call.function.implementation == "array_agg" && ty.innermost().1 > 1;
+    let finish = if is_of_arrays { rectangular(finish, ty) } else { finish };
     let function = registered_aggregate(name)?;
     if call.ignore_nulls && !function.supports_null_handling_clause() {
         return Err(raise(
@@ -178,11 +210,7 @@ fn order(call: &tree::Aggregate, function: &str, value: &Value, context: &Contex
     let by_value = |key: &SortKey| value.expr.clone().sort(!key.descending, key.nulls_first);
     // PostgreSQL sorts to find duplicates, and these two show that order. DataFusion sorts distinct values only by themselves.
     if call.distinct && matches!(function, "array_agg" | "string_agg") {
-        let is_value = |key: &&SortKey| match &call.args[0].kind {
-            ExprKind::Cast(inner, _) if **inner == key.expr => true,
-            _ => call.args[0] == key.expr,
-        };
-        let key = call.order_by.iter().find(is_value);
+        let key = call.order_by.iter().find(|key| is_sorted_by(&call.args[0], key));
         return Ok(vec![key.map_or_else(|| value.expr.clone().sort(true, false), by_value)]);
     }
     match call.function.kind {
@@ -193,28 +221,41 @@ fn order(call: &tree::Aggregate, function: &str, value: &Value, context: &Contex
 
 /// The key of a value whose text does not sort as the value does.
 fn order_key(value: &Value, ty: &PgType) -> Result<Option<Value>> {
-    match key_function(ty).is_some_and(|key| {
-        orders_only(key) || key == NESTED_KEY || matches!(ty, PgType::Jsonb | PgType::Range(_) | PgType::UserRange(_))
-    }) {
-        true => Ok(comparable(vec![value.clone()], ty, true)?.pop()),
-        false => Ok(None),
+    match Key::for_extremes(ty) {
+        Some(_) => Ok(comparable(vec![value.clone()], ty, true)?.pop()),
+        None => Ok(None),
     }
 }
 
-/// Whether it is an `array_agg(DISTINCT …)` of values that are sorted by a key. DataFusion sorts them only by themselves.
-fn sorts_distinct_values(call: &tree::Aggregate) -> bool {
-    call.distinct && call.function.name == "array_agg" && key_function(&call.args[0].ty).is_some_and(orders_only)
+/// Whether a value of the type `ty` is sorted by a key. A numeric that is held as a decimal is not.
+fn needs_key(value: &Value, ty: &PgType) -> bool {
+    match ty {
+        PgType::Numeric(_) => *value.data_type() == NUMERIC,
+        _ => Key::for_order(ty).is_some(),
+    }
 }
 
-fn sorted_elements(call: &tree::Aggregate, ty: &PgType) -> Finish {
-    let (descending, nulls_first) =
-        call.order_by.first().map_or((false, false), |key| (key.descending, key.nulls_first));
-    let (element, ty) = (call.args[0].ty.spelled(), ty.clone());
-    Box::new(move |array, _| {
-        let args =
-            vec![array, Value::literal(element.clone()), Value::literal(descending), Value::literal(nulls_first)];
-        Ok(Value::call(SORTED_BY_KEY, args)?.typed(&ty))
-    })
+fn is_sorted_by(arg: &tree::Expr, key: &SortKey) -> bool {
+    *arg == key.expr || matches!(&arg.kind, ExprKind::Cast(inner, _) if **inner == key.expr)
+}
+
+/// PostgreSQL sorts distinct rows by ORDER BY, and then by the other arguments. `field` finds an argument in a value of `ty`.
+fn distinct_order(call: &tree::Aggregate, ty: &PgType, field: fn(usize) -> Option<usize>) -> Value {
+    let written = call.order_by.iter().filter_map(|key| {
+        Some((call.args.iter().position(|arg| is_sorted_by(arg, key))?, key.descending, key.nulls_first))
+    });
+    let mut keys = Vec::<OrderKey>::new();
+    for (at, descending, nulls_first) in written.chain((0..call.args.len()).map(|at| (at, false, false))) {
+        if keys.iter().all(|key| key.field != field(at)) {
+            keys.push(OrderKey { field: field(at), descending, nulls_first });
+        }
+    }
+    Value::literal(Order { ty: ty.clone(), keys }.argument())
+}
+
+/// Calls `function` with the column and `constants`, and finishes its result.
+fn after(function: &'static str, constants: Vec<Value>, finish: Finish) -> Finish {
+    Box::new(move |column, context| finish(Value::call(function, [vec![column], constants.clone()].concat())?, context))
 }
 
 /// Arrow holds lists of any lengths, but only arrays of one shape make an array.

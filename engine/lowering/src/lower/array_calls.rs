@@ -2,22 +2,27 @@
 //! but Arrow may still hold it in several ways, as it does numerics of different scales.
 
 use super::Context;
-use super::calls::{called, registered};
+use super::calls::{called, registered, with_types};
 use super::casts::convert;
 use super::scalar::alike;
 use super::value::Value;
 use datafusion::common::Result;
 use functions::arrays::{ARRAY_SUBSCRIPT, innermost};
-use functions::canonical::CANONICAL;
-use functions::element_keys::{JSONB_KEYS, NUMERIC_KEYS};
-use functions::nested_keys::{ELEMENT_KEYS, NESTED_KEY};
+use functions::comparison::{Key, has_equality_key};
+use functions::nested_keys::ELEMENT_KEYS;
 use functions::row_text::described;
 use functions::scalar::{no_function, raise};
 use proto::Error;
 use types::PgType;
 
 /// Calls the registered function `name`, after preparing its arguments if it is one of arrays.
-pub(super) fn function(name: &str, mut args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
+pub(super) fn function(
+    name: &str,
+    mut args: Vec<Value>,
+    types: &[&PgType],
+    ty: &PgType,
+    context: &Context,
+) -> Result<Value> {
     match name {
         "array_concat" | "array_append" | "array_prepend" => return concatenated(args, ty, context),
         "array_remove" | "array_replace" | "array_remove_all" | "array_replace_all" => {
@@ -36,9 +41,10 @@ pub(super) fn function(name: &str, mut args: Vec<Value>, ty: &PgType, context: &
         "array_position" | "array_positions" | "array_has" | "array_has_all" | "array_has_any" | "array_contains"
         | "array_overlaps" => {
             let rest = args.split_off(2);
-            args = keys(args, context)?;
+            args = keys(args, types[0], false)?;
             args.extend(rest);
         }
+        "width_bucket" if args.len() == 2 => args = keys(args, types[1], true)?,
         "make_array" if !args.is_empty() => {
             if let PgType::Array(element) = ty {
                 args = alike(args, element)?;
@@ -46,7 +52,7 @@ pub(super) fn function(name: &str, mut args: Vec<Value>, ty: &PgType, context: &
         }
         _ => {}
     }
-    registered(name, args, ty, context)
+    registered(name, with_types(name, args, types.iter().copied()), ty, context)
 }
 
 /// Joins arrays, of which `ty` is the result. An operand with one dimension less than its neighbour is an element of it.
@@ -90,21 +96,13 @@ fn with_one_element_type(args: Vec<Value>, array: &PgType, context: &Context) ->
     args.into_iter().map(converted).collect()
 }
 
-/// Replaces an array, and an array or value beside it, by their keys if equal elements may be written differently.
-fn keys(operands: Vec<Value>, context: &Context) -> Result<Vec<Value>> {
-    let array = operands.first().and_then(|array| PgType::from_field(&array.field));
-    let key = match array.as_ref().map(|array| array.innermost().0.unlimited()) {
-        Some(element @ (PgType::Composite(_) | PgType::Range(_) | PgType::UserRange(_))) => {
-            let key = |operand: Value| {
-                let key = if innermost(operand.data_type()).1 > 0 { ELEMENT_KEYS } else { NESTED_KEY };
-                Value::call(key, vec![operand, Value::literal(described(element))])
-            };
-            return operands.into_iter().map(key).collect();
-        }
-        Some(PgType::Jsonb) => JSONB_KEYS,
-        Some(PgType::Numeric(_)) => NUMERIC_KEYS,
-        Some(PgType::Interval | PgType::Float4 | PgType::Float8) => CANONICAL,
-        _ => return Ok(operands),
-    };
-    operands.into_iter().map(|operand| called(key, vec![operand], context)).collect()
+/// Replaces arrays of the type `array`, and values beside them, by keys if the elements need any. Unless they are `ordered`, the
+/// results may only be tested for equality.
+fn keys(operands: Vec<Value>, array: &PgType, ordered: bool) -> Result<Vec<Value>> {
+    let element = array.innermost().0;
+    let key = |operand| Value::call(ELEMENT_KEYS, vec![operand, Value::literal(described(element))]);
+    match has_equality_key(element) || (ordered && Key::of(element).is_some()) {
+        true => operands.into_iter().map(key).collect(),
+        false => Ok(operands),
+    }
 }

@@ -12,15 +12,12 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Expr, Operator, binary_expr, lit};
 use functions::call;
 use functions::cast::convert_scalar;
+use functions::comparison::{Key, NUMERIC_KEY};
 use functions::identity::IDENTITY;
-use functions::nested_keys::{NESTED_KEY, key_function};
-use functions::row_text::described;
 use functions::types::{NUMERIC, as_decimal, is_exact};
-use semantics::rules::equality::orders_only;
-use semantics::rules::numerics::{NUMERIC_KEY, common_decimal};
+use semantics::rules::numerics::common_decimal;
 use tree::{Comparison, ExprKind};
 use types::numeric::Numbers;
-use types::range::RangeType;
 use types::{PgType, Zone};
 
 pub(super) fn compare(left: &tree::Expr, op: Comparison, right: &tree::Expr, context: &Context) -> Result<Value> {
@@ -91,7 +88,7 @@ pub(super) fn comparable(values: Vec<Value>, ty: &PgType, ordered: bool) -> Resu
     if is_number && let Some(narrowed) = in_computed_type(&values) {
         return Ok(narrowed);
     }
-    let keys = |values: Vec<Value>, key: &str, extra: Option<String>| {
+    let keys = |values: Vec<Value>, key: &str, extra: Option<ScalarValue>| {
         let keyed =
             |value: Value| Value::call(key, [value].into_iter().chain(extra.clone().map(Value::literal)).collect());
         values.into_iter().map(keyed).collect()
@@ -101,23 +98,13 @@ pub(super) fn comparable(values: Vec<Value>, ty: &PgType, ordered: bool) -> Resu
             Some(decimal) => values.into_iter().map(|value| reshape(value, &decimal)).collect(),
             None => keys(values, NUMERIC_KEY, None),
         },
-        // Arrow sorts NULL first within an array or a row.
-        PgType::Array(_) | PgType::Composite(_) if ordered || has_equality_key(ty) => {
-            keys(values, NESTED_KEY, Some(described(ty)))
-        }
-        _ => match key_function(ty).filter(|key| ordered || !(orders_only(key) || *key == NESTED_KEY)) {
-            Some(key) => keys(values, key, matches!(ty, PgType::Enum(_)).then(|| ty.spelled())),
+        // With any length, values lose their trailing blanks, and a `character(n)` column stays bare.
+        PgType::Bpchar(_) => alike(values, &PgType::Bpchar(Some(1))),
+        _ => match Key::for_order(ty).filter(|key| ordered || !key.orders_only) {
+            Some(key) => keys(values, key.function, key.type_argument(ty)),
             None => alike(values, ty),
         },
     }
-}
-
-/// Whether values of the type, or the elements of such arrays, can be equal although Arrow tells them apart.
-pub(super) fn has_equality_key(ty: &PgType) -> bool {
-    use PgType::{Composite, Float4, Float8, Interval, Jsonb, Numeric};
-    let element = ty.innermost().0.unlimited();
-    matches!(element, Composite(_) | Numeric(_) | Jsonb | Interval | Float4 | Float8)
-        || element.as_range() == Some(RangeType::Numeric)
 }
 
 /// The numbers with their literals in the one type of all the others, if no literal changes its value by that.

@@ -3,6 +3,7 @@
 //!
 //! | call | stored |
 //! |---|---|
+//! | the value that a group shows for a `bpchar` key | nothing: the key is shown |
 //! | one over the source alone that has mergeable states | its `States` |
 //! | the first value in some order, which is also `min` and `max` of an enum | that value and its sort keys |
 //! | one with joined values that `joined` can take apart | counts, sums and extremes of the source |
@@ -14,14 +15,17 @@ use super::collected::Collected;
 use super::grouping::{Grouping, is_of_source, replaced};
 use super::joined;
 use super::layout::stored_type;
-use datafusion::common::{Result, internal_err};
-use datafusion::logical_expr::expr::AggregateFunction;
-use datafusion::logical_expr::{Expr, lit};
+use datafusion::common::{DFSchema, Result, internal_err};
+use datafusion::logical_expr::expr::{AggregateFunction, ScalarFunction};
+use datafusion::logical_expr::{Expr, ExprSchemable, lit};
 use functions::canonical::CANONICAL;
+use functions::comparison::Key;
 use functions::hyperfunctions::Accuracy;
 use functions::nested_keys::NESTED_KEY;
+use functions::padding::WITHOUT_BLANKS;
 use semantics::continuous::States;
-use semantics::rules::equality::orders_only;
+use std::sync::Arc;
+use types::PgType;
 
 pub(super) enum StoredCall {
     States(Box<States>),
@@ -38,9 +42,11 @@ impl StoredCall {
         let nested = |call| StoredCall::Nested(Box::new(call));
         let of = |expr: &Expr| -> Result<StoredCall> {
             let Expr::AggregateFunction(call) = expr else { return internal_err!("{expr} is not an aggregate") };
-            let compact = if is_of_source(expr) {
+            let compact = if let Some(call) = of_key(call, grouping) {
+                Some(nested(call))
+            } else if is_of_source(expr) {
                 let states = States::of(expr, &schema).ok().map(|states| StoredCall::States(Box::new(states)));
-                states.or_else(|| first_of_firsts(call).map(nested))
+                states.or_else(|| first_of_firsts(call, &schema).map(nested))
             } else {
                 joined::over_partials(call, &schema).map(nested)
             };
@@ -83,8 +89,16 @@ pub(super) fn inputs(call: &AggregateFunction) -> impl Iterator<Item = &Expr> {
     call.params.args.iter().chain(call.params.order_by.iter().map(|key| &key.expr))
 }
 
+/// A group of `bpchar` values shows its key, which has no trailing blanks.
+fn of_key(call: &AggregateFunction, grouping: &Grouping) -> Option<AggregateFunction> {
+    let is_first = call.func.name() == "first_value" && call.params.order_by.is_empty() && call.params.filter.is_none();
+    let key = is_first.then(|| functions::call(WITHOUT_BLANKS, call.params.args.clone()));
+    let args = vec![key.filter(|key| grouping.keys.contains(key))?];
+    Some(AggregateFunction::new_udf(Arc::clone(&call.func), args, false, None, Vec::new(), None))
+}
+
 /// The first row of a group is the first among the first rows of its partials.
-fn first_of_firsts(call: &AggregateFunction) -> Option<AggregateFunction> {
+fn first_of_firsts(call: &AggregateFunction, schema: &DFSchema) -> Option<AggregateFunction> {
     if call.func.name() != "first_value" || call.params.null_treatment.is_some() {
         return None;
     }
@@ -98,7 +112,7 @@ fn first_of_firsts(call: &AggregateFunction) -> Option<AggregateFunction> {
     for key in &mut merging.params.order_by {
         match &mut key.expr {
             // The value is stored in the place of its sort key, which changes when an enum gets another label.
-            Expr::ScalarFunction(keyed) if is_sort_key(keyed.name()) => keyed.args[0] = of_first_row(&keyed.args[0]),
+            Expr::ScalarFunction(keyed) if is_sort_key(keyed, schema) => keyed.args[0] = of_first_row(&keyed.args[0]),
             value => *value = of_first_row(value),
         }
     }
@@ -106,6 +120,8 @@ fn first_of_firsts(call: &AggregateFunction) -> Option<AggregateFunction> {
     Some(merging)
 }
 
-fn is_sort_key(function: &str) -> bool {
-    orders_only(function) || [CANONICAL, NESTED_KEY].contains(&function)
+fn is_sort_key(call: &ScalarFunction, schema: &DFSchema) -> bool {
+    let key = call.args.first().and_then(|value| Key::of(&PgType::from_field(&value.to_field(schema).ok()?.1)?));
+    [CANONICAL, NESTED_KEY, WITHOUT_BLANKS].contains(&call.name())
+        || key.is_some_and(|key| key.orders_only && key.function == call.name())
 }

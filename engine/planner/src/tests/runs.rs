@@ -93,6 +93,7 @@ const CALLS: &[(&str, &str)] = &[
     ("min", "min(day)"),
     ("min", "min(host)"),
     ("min", "min(device)"),
+    ("distinct_values", "array_agg(DISTINCT temp)"),
     ("mode", "mode() WITHIN GROUP (ORDER BY device)"),
     ("percentile_cont", "percentile_cont(0.5) WITHIN GROUP (ORDER BY temp)"),
     ("percentile_cont_list", "percentile_cont(ARRAY[0.5, 0.9]) WITHIN GROUP (ORDER BY temp)"),

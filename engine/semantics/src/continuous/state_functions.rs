@@ -10,7 +10,7 @@ use datafusion::common::{Result, ScalarValue, internal_datafusion_err};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature};
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
-use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::expressions::{Column, lit};
 use datafusion::physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr, PhysicalSortExpr};
 use functions::FUNCTIONS;
 use serde::{Deserialize, Serialize};
@@ -22,6 +22,8 @@ use types::PgType;
 pub struct Aggregation {
     pub name: String,
     pub arguments: Vec<PgType>,
+    /// The last argument, if it is a constant that tells how the values are compared.
+    pub comparison: Option<String>,
     pub distinct: bool,
     /// By its first argument: whether it descends, and whether NULLs come first.
     pub order: Option<(bool, bool)>,
@@ -37,7 +39,8 @@ impl Aggregation {
         let order = self
             .order
             .map(|(descending, nulls_first)| PhysicalSortExpr::new(column(0), SortOptions { descending, nulls_first }));
-        AggregateExprBuilder::new(Arc::clone(function), (0..self.arguments.len()).map(column).collect())
+        let columns = (0..self.arguments.len() - usize::from(self.comparison.is_some())).map(column);
+        AggregateExprBuilder::new(Arc::clone(function), columns.chain(self.comparison.as_deref().map(lit)).collect())
             .schema(Arc::new(Schema::new(fields.collect::<Vec<_>>())))
             .alias(&self.name)
             .with_distinct(self.distinct)

@@ -12,11 +12,12 @@
 use super::scalar_functions::PartialsScalar;
 use super::state_functions::{Aggregation, StateAggregate};
 use arrow::datatypes::DataType;
-use datafusion::common::{DFSchema, Result};
+use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{AggregateUDF, Expr, ExprSchemable, ScalarUDF, cast, lit};
 use functions::FUNCTIONS;
 use functions::cast::cast_call;
+use functions::distinct_values::DISTINCT_VALUES;
 use functions::error::to_datafusion;
 use functions::hyperfunctions::{Accuracy, ROLLUP, ROLLUP_OF_HISTORY, accuracy_of};
 use functions::types::NUMERIC;
@@ -184,7 +185,13 @@ fn aggregation(call: &AggregateFunction, schema: &DFSchema) -> Result<Aggregatio
     };
     let (arguments, result) =
         (params.args.iter().map(type_of).collect::<Result<_>>()?, type_of(&Expr::AggregateFunction(call.clone()))?);
-    Ok(Aggregation { name: name.to_owned(), arguments, distinct: params.distinct, order, result })
+    let comparison = match (name, &params.args[..]) {
+        ("mode" | "percentile_disc" | DISTINCT_VALUES, [_, .., Expr::Literal(ScalarValue::Utf8(text), _)]) => {
+            text.clone()
+        }
+        _ => None,
+    };
+    Ok(Aggregation { name: name.to_owned(), arguments, comparison, distinct: params.distinct, order, result })
 }
 
 fn stored(ty: Option<PgType>, name: &str) -> Result<PgType> {

@@ -1,16 +1,14 @@
-//! `interval`, `jsonb`, addresses, enums, ranges, `money`, `timetz` and computed `numeric`: their equal values may be written differently (`1 day` and `24:00:00`, `1`
-//! and `1.0`), and Arrow sorts neither as PostgreSQL does. Where values are compared, sorted or grouped, a key takes their
-//! place that Arrow compares rightly; a group shows the first of its values. Arrays and rows of them get keys too.
+//! Puts the keys of `functions::comparison` into sorts, groups, joins, windows and aggregates, also into those that earlier rules
+//! have made. A group shows the first of its values.
 //!
 //! Floats have two zeros. DataFusion compares and groups them as one, but sorts `-0` before `0`. That shows only where a later
 //! key orders the ties, or where ties are peers, and only there do floats get a key.
 
-use super::numerics::{NUMERIC_KEY, numeric_key};
 use arrow::datatypes::Field;
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, DFSchema, Result};
+use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::{AggregateFunction, AggregateFunctionParams, Alias, Sort, WindowFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -20,38 +18,45 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::AnalyzerRule;
 use functions::canonical::{CANONICAL, has_intervals};
-use functions::enumeration::ENUM_KEY;
-use functions::money::CENTS;
-use functions::nested_keys::{NESTED_KEY, key_function};
-use functions::network::INET_KEY;
-use functions::row_text::described;
-use functions::time_with_zone::TIMETZ_KEY;
-use functions::types::{NUMERIC, is_exact};
-use functions::{FUNCTIONS, call, raise, ranges};
-use proto::Error;
+use functions::column_type::typed_like;
+use functions::comparison::{Key, NUMERIC_KEY};
+use functions::distinct_values::DISTINCT_VALUES;
+use functions::hyperfunctions::accuracy_of;
+use functions::types::{NUMERIC, TIMESTAMP, is_exact};
+use functions::{FUNCTIONS, call, finite_field_type};
 use std::sync::Arc;
 use types::PgType;
-use types::range::RangeType;
 
-/// Whether equal values are written alike, so that a key is needed only where they are sorted.
-pub fn orders_only(key: &str) -> bool {
-    [INET_KEY, ENUM_KEY, CENTS, TIMETZ_KEY].contains(&key)
-        || RangeType::CONTINUOUS.into_iter().any(|ty| ty != RangeType::Numeric && ranges::key_name(ty) == key)
+/// The key of `expr`, if `choose` finds one for its type.
+fn key_of(expr: &Expr, schema: &DFSchema, choose: impl Fn(&PgType) -> Option<Key>) -> Option<Expr> {
+    // Most literals need no field made for them. An interval is one when it is the value of a parameter.
+    if matches!(expr, Expr::Literal(value, _) if !has_intervals(&value.data_type()) && !value.data_type().is_nested()) {
+        return None;
+    }
+    let ty = type_of(&expr.to_field(schema).ok()?.1)?;
+    let key = choose(&ty)?;
+    Some(applied(key.function, expr, key.type_argument(&ty).map(lit)))
 }
 
-/// The call of a type's `key_function`.
-pub fn key_of(expr: Expr, key: &str, ty: &PgType) -> Expr {
-    match key {
-        ENUM_KEY => call(key, vec![expr, lit(ty.spelled())]),
-        NESTED_KEY => call(key, vec![expr, lit(described(ty))]),
-        key => call(key, vec![expr]),
+/// A key is its own key.
+fn applied(function: &str, expr: &Expr, argument: Option<Expr>) -> Expr {
+    match expr {
+        Expr::ScalarFunction(call) if call.name() == function => expr.clone(),
+        _ => call(function, [expr.clone()].into_iter().chain(argument).collect()),
     }
 }
 
-/// As `key_function_of`, where values are only held equal.
-fn equality_key_of(expr: &Expr, schema: &DFSchema) -> Option<&'static str> {
-    key_function_of(expr, schema)
-        .filter(|key| !(orders_only(key) || (*key == NUMERIC_KEY && has_one_scale(expr, schema))))
+fn type_of(field: &Field) -> Option<PgType> {
+    match PgType::from_field(field)? {
+        // Decimals of one scale are compared as they are.
+        PgType::Numeric(_) => PgType::from_arrow(field.data_type()),
+        ty => Some(ty),
+    }
+}
+
+fn group_key(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
+    let is_needless = |key: &Key| key.orders_only || (key.function == NUMERIC_KEY && has_one_scale(expr, schema));
+    key_of(expr, schema, |ty| Key::of(ty).filter(|key| !is_needless(key))).filter(|_| !is_canonical(expr))
 }
 
 /// Whether an exact number has the same scale in all rows, so that equal values are written alike.
@@ -65,41 +70,19 @@ fn has_one_scale(expr: &Expr, schema: &DFSchema) -> bool {
         Expr::ScalarFunction(call) if matches!(call.name(), "numeric_add" | "numeric_sub" | "numeric_mul") => {
             call.args.iter().all(|arg| has_one_scale(arg, schema))
         }
+        Expr::ScalarFunction(call)
+            if call.name() == "extract"
+                && let Some(field) = call.args[0].as_literal().and_then(|field| field.try_as_str()?)
+                && finite_field_type(field, &TIMESTAMP).is_some() =>
+        {
+            true
+        }
         other => other.get_type(schema).is_ok_and(|ty| ty != NUMERIC && is_exact(&ty)),
     }
 }
 
-fn key_function_of(expr: &Expr, schema: &DFSchema) -> Option<&'static str> {
-    // Most literals need no field made for them. An interval is one when it is the value of a parameter.
-    if matches!(expr, Expr::Literal(value, _) if !has_intervals(&value.data_type())) {
-        return None;
-    }
-    let (_, field) = expr.to_field(schema).ok()?;
-    key_function_of_field(&field).filter(|_| !is_canonical(expr))
-}
-
 fn is_canonical(expr: &Expr) -> bool {
     matches!(expr, Expr::ScalarFunction(call) if call.name() == CANONICAL)
-}
-
-fn key_function_of_field(field: &Field) -> Option<&'static str> {
-    match PgType::from_field(field)? {
-        // Decimals of one scale are compared as they are.
-        PgType::Numeric(_) => (*field.data_type() == NUMERIC).then_some(NUMERIC_KEY),
-        ty => key_function(&ty),
-    }
-}
-
-/// What stands for `expr` where it is compared.
-fn keyed(expr: Expr, schema: &DFSchema) -> Expr {
-    match key_function_of(&expr, schema) {
-        Some(NUMERIC_KEY) => numeric_key(expr),
-        Some(key) => match expr.to_field(schema).ok().and_then(|(_, field)| PgType::from_field(&field)) {
-            Some(ty) => key_of(expr, key, &ty),
-            None => expr,
-        },
-        None => expr,
-    }
 }
 
 /// Whether `expr` may hold `-0`.
@@ -110,8 +93,8 @@ fn has_two_zeros(expr: &Expr, schema: &DFSchema) -> bool {
 /// Puts a key in the place of `expr` if it needs one to be sorted, and says whether it did. `ties_count`: equal values must be
 /// sorted as equal.
 fn key_for_sorting(expr: &mut Expr, ties_count: bool, schema: &DFSchema) -> bool {
-    if key_function_of(expr, schema).is_some() {
-        *expr = keyed(std::mem::take(expr), schema);
+    if let Some(key) = key_of(expr, schema, Key::for_order) {
+        *expr = key;
     } else if ties_count && has_two_zeros(expr, schema) {
         *expr = call(CANONICAL, vec![std::mem::take(expr)]);
     } else {
@@ -146,7 +129,9 @@ fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             }
             plan => Ok(Transformed::no(plan)),
         }),
-        LogicalPlan::Distinct(Distinct::All(input)) if has_keyed_column(input.schema()) => {
+        LogicalPlan::Distinct(Distinct::All(input))
+            if input.schema().fields().iter().any(|field| has_key(field, Key::of)) =>
+        {
             let columns: Vec<Expr> = input.schema().columns().into_iter().map(Expr::Column).collect();
             Ok(Transformed::yes(grouped_by_keys(Aggregate::try_new(input, columns, Vec::new())?)?))
         }
@@ -161,16 +146,13 @@ fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             let (left, right) = (Arc::clone(join.left.schema()), Arc::clone(join.right.schema()));
             let mut changed = false;
             for (a, b) in &mut join.on {
-                let exact = |expr: &Expr, schema| expr.get_type(schema).is_ok_and(|ty| is_exact(&ty));
-                let keys = (key_function_of(a, &left), key_function_of(b, &right));
-                if (keys.0 == Some(NUMERIC_KEY) && exact(b, &right)) || (keys.1 == Some(NUMERIC_KEY) && exact(a, &left))
-                {
-                    *a = numeric_key(a.clone());
-                    *b = numeric_key(b.clone());
-                    changed = true;
-                } else if keys.0.is_some() && keys.1.is_some() {
-                    *a = keyed(a.clone(), &left);
-                    *b = keyed(b.clone(), &right);
+                let types = [a.get_type(&left)?, b.get_type(&right)?];
+                let keys = match types.contains(&NUMERIC) && types.iter().all(is_exact) {
+                    true => Some((applied(NUMERIC_KEY, a, None), applied(NUMERIC_KEY, b, None))),
+                    false => key_of(a, &left, Key::of).zip(key_of(b, &right, Key::of)),
+                };
+                if let Some(keys) = keys {
+                    (*a, *b) = keys;
                     changed = true;
                 }
             }
@@ -183,17 +165,13 @@ fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 
 fn groups_by_keys(exprs: &[Expr], schema: &DFSchema) -> bool {
     exprs.iter().any(|expr| match expr {
-        Expr::GroupingSet(sets) => sets.distinct_expr().iter().any(|expr| equality_key_of(expr, schema).is_some()),
-        expr => equality_key_of(expr, schema).is_some(),
+        Expr::GroupingSet(sets) => sets.distinct_expr().iter().any(|expr| group_key(expr, schema).is_some()),
+        expr => group_key(expr, schema).is_some(),
     })
 }
 
-fn needs_keys(exprs: &[Expr], schema: &DFSchema) -> bool {
-    exprs.iter().any(|expr| key_function_of(expr, schema).is_some())
-}
-
-fn has_keyed_column(schema: &DFSchema) -> bool {
-    schema.fields().iter().any(|field| key_function_of_field(field).is_some())
+fn has_key(field: &Field, choose: fn(&PgType) -> Option<Key>) -> bool {
+    type_of(field).is_some_and(|ty| choose(&ty).is_some())
 }
 
 /// Rows that are equal in the first `peer_keys` keys belong together.
@@ -218,17 +196,21 @@ fn grouped_by_sorting(exprs: &mut [Expr], schema: &DFSchema) -> bool {
 /// `PARTITION BY` and `ORDER BY` within a window or an aggregate.
 fn within_calls(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let schema = merge_schema(&plan.inputs());
-    // A numeric or a float need not be a column.
-    let computes =
-        |expr: &Expr| expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(_) | Expr::Cast(_)))).unwrap_or(true);
-    let has_floats = || schema.fields().iter().any(|field| has_float_leaf(field.data_type()));
-    if !has_floats() && !has_keyed_column(&schema) && !plan.expressions().iter().any(computes) {
+    // A value with a key need not be a column.
+    let computes = |expr: &Expr| {
+        expr.exists(|part| {
+            Ok(matches!(part, Expr::ScalarFunction(_) | Expr::Cast(_) | Expr::Literal(ScalarValue::List(_), _)))
+        })
+        .unwrap_or(true)
+    };
+    let is_plain = |field: &Field| !has_float_leaf(field.data_type()) && !has_key(field, Key::for_order);
+    if schema.fields().iter().all(|field| is_plain(field)) && !plan.expressions().iter().any(computes) {
         return Ok(Transformed::no(plan));
     }
     let names = NamePreserver::new(&plan);
     let rewritten = plan.map_expressions(|expr| {
         let name = names.save(&expr);
-        let keyed = expr.transform_up(|expr| within_call(expr, &schema))?;
+        let keyed = expr.transform_up(|expr| Ok(within_call(expr, &schema)))?;
         Ok(keyed.update_data(|expr| name.restore(expr)))
     })?;
     match rewritten.transformed {
@@ -237,87 +219,53 @@ fn within_calls(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     }
 }
 
-fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
-    let is_numrange = |arg: &Expr| key_function_of(arg, schema) == Some(ranges::key_name(RangeType::Numeric));
-    let extreme = |name: &str, args: &[Expr]| {
-        let by_key = |arg: &Expr| key_function_of(arg, schema).is_some_and(|key| orders_only(key) || key == NESTED_KEY);
-        matches!(name, "min" | "max") && args.first().is_some_and(|arg| by_key(arg) || is_numrange(arg))
+fn within_call(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+    // Continuous aggregates have stored the least text of a `jsonb`, which has no `min` in PostgreSQL.
+    let for_extremes = |ty: &PgType| Key::for_extremes(ty).filter(|_| *ty != PgType::Jsonb);
+    let changed = match &mut expr {
+        Expr::WindowFunction(window) => {
+            let WindowFunction { fun, params } = window.as_mut();
+            grouped_by_sorting(&mut params.partition_by, schema)
+                | sorted_by_keys(&mut params.order_by, usize::MAX, schema)
+                | (params.distinct && distinct_by_keys(fun.name(), &mut params.args, schema))
+        }
+        Expr::AggregateFunction(AggregateFunction { func, params }) if matches!(func.name(), "min" | "max") => {
+            let Some(key) = key_of(&params.args[0], schema, for_extremes) else { return Transformed::no(expr) };
+            (params.order_by, params.distinct) = (vec![key.sort(func.name() == "min", false)], false);
+            *func = Arc::clone(FUNCTIONS.aggregate("first_value").expect("it is registered"));
+            true
+        }
+        Expr::AggregateFunction(AggregateFunction { func, params }) => {
+            sorted_by_keys(&mut params.order_by, if params.distinct { usize::MAX } else { 0 }, schema)
+                | (params.distinct && distinct_by_keys(func.name(), &mut params.args, schema))
+        }
+        _ => false,
     };
-    let is_nested = |arg: &Expr| key_function_of(arg, schema) == Some(NESTED_KEY);
-    Ok(match expr {
-        // Such an aggregate returns its arguments and must be sorted by them, so it compares them as Arrow does.
-        Expr::AggregateFunction(aggregate)
-            if aggregate.params.distinct
-                && aggregate.func.name() != "count"
-                && aggregate.params.args.iter().any(is_nested) =>
-        {
-            Transformed::no(Expr::AggregateFunction(aggregate))
+    Transformed::new_transformed(expr, changed)
+}
+
+/// Replaces the arguments of a call with DISTINCT by their keys, as far as its result cannot show that.
+fn distinct_by_keys(function: &str, args: &mut [Expr], schema: &DFSchema) -> bool {
+    let is_hidden = |key: &Key| function == "count" || (key.function == NUMERIC_KEY && accuracy_of(function).is_some());
+    let mut changed = false;
+    for arg in args.iter_mut().filter(|_| function != DISTINCT_VALUES) {
+        let one_zero = has_two_zeros(arg, schema).then(|| applied(CANONICAL, arg, None));
+        if let Some(key) = key_of(arg, schema, |ty| Key::of(ty).filter(is_hidden)).or(one_zero) {
+            (*arg, changed) = (key, true);
         }
-        Expr::AggregateFunction(aggregate)
-            if aggregate.func.name() == "percentile_disc" && extreme("min", &aggregate.params.args) =>
-        {
-            return Err(raise(
-                Error::unsupported("percentile_disc of a type with an order of its own, such as jsonb,")
-                    .hint("Sort the values in a subquery, and take the row with OFFSET and LIMIT 1."),
-            ));
+    }
+    changed
+}
+
+/// Whether the accumulator of a call with DISTINCT compares keys. A GROUP BY of its argument cannot do that work.
+pub(super) fn has_distinct_keys(aggregate: &Aggregate) -> bool {
+    let is_keyed = |arg: &Expr| group_key(arg, aggregate.input.schema()).is_some();
+    aggregate.aggr_expr.iter().any(|expr| match expr {
+        Expr::AggregateFunction(AggregateFunction { func, params }) if params.distinct => {
+            ["sum", "avg", "stddev", "var"].iter().any(|name| func.name().starts_with(name))
+                && params.args.iter().any(is_keyed)
         }
-        Expr::AggregateFunction(aggregate)
-            if aggregate.func.name() == "mode" && aggregate.params.args.iter().any(is_numrange) =>
-        {
-            return Err(raise(
-                Error::unsupported("mode of numrange values")
-                    .hint("Use GROUP BY the value with ORDER BY count(*) DESC LIMIT 1."),
-            ));
-        }
-        Expr::AggregateFunction(aggregate)
-            if aggregate.func.name() == "array_agg"
-                && aggregate.params.distinct
-                && aggregate
-                    .params
-                    .args
-                    .iter()
-                    .any(|arg| equality_key_of(arg, schema).is_some_and(|key| key != NUMERIC_KEY)) =>
-        {
-            let error = Error::unsupported("array_agg(DISTINCT …) of interval, jsonb or numrange values")
-                .hint("Remove the duplicates in a subquery with SELECT DISTINCT.");
-            return Err(raise(error.hint("Remove the duplicates with SELECT DISTINCT in a subquery.")));
-        }
-        // The first in the order of keys.
-        Expr::AggregateFunction(mut aggregate) if extreme(aggregate.func.name(), &aggregate.params.args) => {
-            let order = aggregate.params.args.iter().map(|arg| keyed(arg.clone(), schema));
-            let ascending = aggregate.func.name() == "min";
-            aggregate.params.order_by = order.map(|key| key.sort(ascending, false)).collect();
-            aggregate.params.distinct = false;
-            aggregate.func = Arc::clone(FUNCTIONS.aggregate("first_value").expect("it is registered"));
-            Transformed::yes(Expr::AggregateFunction(aggregate))
-        }
-        Expr::WindowFunction(mut window) => {
-            let WindowFunction { params, .. } = window.as_mut();
-            let changed = grouped_by_sorting(&mut params.partition_by, schema)
-                | sorted_by_keys(&mut params.order_by, usize::MAX, schema);
-            Transformed::new_transformed(Expr::WindowFunction(window), changed)
-        }
-        Expr::AggregateFunction(mut aggregate) => {
-            let params = &mut aggregate.params;
-            let tells_apart = params.distinct && !matches!(aggregate.func.name(), "min" | "max");
-            let mut changed = sorted_by_keys(&mut params.order_by, if tells_apart { usize::MAX } else { 0 }, schema);
-            for arg in params.args.iter_mut().filter(|arg| tells_apart && has_two_zeros(arg, schema)) {
-                *arg = call(CANONICAL, vec![std::mem::take(arg)]);
-                changed = true;
-            }
-            let numeric = params.args.iter().any(|arg| key_function_of(arg, schema) == Some(NUMERIC_KEY));
-            let by_equality = match aggregate.func.name() {
-                "count" => params.distinct,
-                "mode" | "percentile_disc" => numeric,
-                _ => params.distinct && numeric,
-            };
-            if by_equality && needs_keys(&params.args, schema) {
-                params.args = params.args.drain(..).map(|expr| keyed(expr, schema)).collect();
-                changed = true;
-            }
-            Transformed::new_transformed(Expr::AggregateFunction(aggregate), changed)
-        }
-        other => Transformed::no(other),
+        _ => false,
     })
 }
 
@@ -327,9 +275,9 @@ fn grouped_by_keys(aggregate: Aggregate) -> Result<LogicalPlan> {
     let output_schema = Arc::clone(&aggregate.schema);
     let mut shown: Vec<(Column, String, String)> = Vec::new();
     let mut values = Vec::new();
-    let mut key = |expr: Expr| match equality_key_of(&expr, &input_schema) {
+    let mut key = |expr: Expr| match group_key(&expr, &input_schema) {
         None => expr,
-        Some(_) => {
+        Some(key) => {
             let (relation, name) = expr.qualified_name();
             let column = Column::new(relation, name);
             let key_name = format!("key of {}", column.flat_name());
@@ -339,7 +287,7 @@ fn grouped_by_keys(aggregate: Aggregate) -> Result<LogicalPlan> {
                 values.push(first_value(expr.clone()).alias(&value_name));
                 shown.push((column, key_name.clone(), value_name));
             }
-            keyed(expr, &input_schema).alias(key_name)
+            key.alias(key_name)
         }
     };
     let mut keys = |exprs: Vec<Expr>| exprs.into_iter().map(&mut key).collect::<Vec<_>>();
@@ -365,7 +313,7 @@ fn grouped_by_keys(aggregate: Aggregate) -> Result<LogicalPlan> {
                 let (key, value) = (Column::new_unqualified(key_name), Column::new_unqualified(value_name));
                 let value = when(Expr::Column(key).is_not_null(), Expr::Column(value)).end()?;
                 Ok(Expr::Alias(Alias {
-                    expr: Box::new(value),
+                    expr: Box::new(typed_like(value, field)),
                     relation: relation.cloned(),
                     name: field.name().clone(),
                     metadata: Some(FieldMetadata::from(field.metadata().clone())),

@@ -1,10 +1,8 @@
 //! Which form a `numeric` has in a plan. Decimals hold those whose scale the types tell: columns of `numeric(p,s)`, literals,
 //! and their sums, differences and products. All others, and columns without limits, are numerics that know their scale value
-//! by value (`types::numeric`); to compare them takes [`numeric_key`].
+//! by value (`types::numeric`); to compare them takes their key.
 
 use arrow::datatypes::DataType;
-use datafusion::logical_expr::Expr;
-use functions::call;
 
 /// The decimal type that holds all values of two others, if there is one.
 pub fn common_decimal(left: &DataType, right: &DataType) -> Option<DataType> {
@@ -15,15 +13,4 @@ pub fn common_decimal(left: &DataType, right: &DataType) -> Option<DataType> {
     let scale = *left_scale.max(right_scale);
     let digits = whole(*left, *left_scale).max(whole(*right, *right_scale)) + i32::from(scale);
     u8::try_from(digits).ok().filter(|digits| *digits <= 38).map(|digits| DataType::Decimal128(digits, scale))
-}
-
-/// The function that `numeric_key` calls.
-pub const NUMERIC_KEY: &str = "trim_scale";
-
-/// A numeric as bytes that are equal where values are.
-pub fn numeric_key(expr: Expr) -> Expr {
-    match &expr {
-        Expr::ScalarFunction(call) if call.func.name() == NUMERIC_KEY => expr,
-        _ => call(NUMERIC_KEY, vec![expr]),
-    }
 }
