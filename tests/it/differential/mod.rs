@@ -4,6 +4,7 @@
 //! Runs where `SERIATIM_REFERENCE` names the PostgreSQL, which `.ci/run` sees to. `SERIATIM_SEED` replays the run that a
 //! failure printed, `SERIATIM_ROUNDS=n` does so many runs, each with rows of its own.
 
+mod comparisons;
 mod expression;
 mod forms;
 mod query;
