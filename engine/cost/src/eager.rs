@@ -18,7 +18,8 @@ use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, JoinType, Result};
 use datafusion::logical_expr::expr::{AggregateFunction, Alias};
-use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, Join, LogicalPlan, Operator, Projection, ident};
+use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, Join, LogicalPlan, Projection, ident};
+use functions::effects::{Rewrite, may};
 use functions::scalar::cast_to;
 use lowering::lower::numbered_name;
 use semantics::continuous::{States, bucket_of, bucket_of_truncation};
@@ -199,7 +200,7 @@ impl Lower<'_> {
     fn key(&mut self, key: Expr) -> Result<Expr> {
         let key = key.transform_down(|part| {
             // Only the time is of interest here, so its type and zone do not matter.
-            let bucket = bucket_of(&part).or_else(|| bucket_of_truncation(&part, &DataType::Null, ""));
+            let bucket = bucket_of(&part, &DataType::Null).or_else(|| bucket_of_truncation(&part, &DataType::Null, ""));
             let is_bucket = bucket.is_some_and(|(_, time)| self.is_own(time));
             Ok(if is_bucket {
                 Transformed::yes(output(&mut self.keys, "early_bucket", part))
@@ -234,34 +235,14 @@ impl Lower<'_> {
             && params.order_by.is_empty()
             && (ignores_padding || !self.is_padded)
             && argument.get_type(self.schema).is_ok_and(|ty| !ty.is_nested() && !matches!(ty, DataType::Interval(_)))
-            && self.cannot_fail(argument)
-            && params.filter.as_deref().is_none_or(|filter| self.cannot_fail(filter))
+            && self.can_precede_join(argument)
+            && params.filter.as_deref().is_none_or(|filter| self.can_precede_join(filter))
     }
 
-    /// Whether it reads only the input, and no row makes it fail.
-    fn cannot_fail(&self, expr: &Expr) -> bool {
-        use DataType::{Decimal128, Float32, Float64, Int16, Int32, Int64};
-        use Operator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or};
-        let may_fail = expr.exists(|part| {
-            Ok(!match part {
-                Expr::Column(_) => self.is_own(part),
-                Expr::BinaryExpr(both) => matches!(both.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | And | Or),
-                Expr::Cast(cast) => matches!(
-                    (cast.expr.get_type(self.schema)?, cast.field.data_type()),
-                    (Int16, Int32)
-                        | (Int16 | Int32 | Int64, Int64 | Float64 | Decimal128(19.., 0))
-                        | (Float32, Float64)
-                ),
-                Expr::Literal(..)
-                | Expr::InList(_)
-                | Expr::Case(_)
-                | Expr::Not(_)
-                | Expr::IsNull(_)
-                | Expr::IsNotNull(_) => true,
-                _ => false,
-            })
-        });
-        matches!(may_fail, Ok(false))
+    /// Whether it reads only the input, and may be computed for rows that the join drops.
+    fn can_precede_join(&self, expr: &Expr) -> bool {
+        expr.column_refs().into_iter().all(|column| self.is_own(&Expr::Column(column.clone())))
+            && may(Rewrite::Speculate, expr, self.schema)
     }
 }
 

@@ -31,6 +31,7 @@ use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::{OptimizerContext, OptimizerRule};
+use functions::effects::{Rewrite, may};
 use logical::Estimator;
 
 /// Inputs with fewer rows are joined within a fraction of a millisecond in any order.
@@ -67,7 +68,7 @@ fn rewritten(plan: &LogicalPlan, estimator: &Estimator<'_>) -> Result<Option<Log
 
 /// Whether it matters for which rows, and how often, the operator's expressions are computed.
 fn has_effects(plan: &LogicalPlan) -> bool {
-    plan.expressions().iter().any(|expr| expr.is_volatile() || semantics::host::calls_session(expr))
+    plan.expressions().iter().any(|expr| !may(Rewrite::Repeat, expr, plan.schema()))
 }
 
 /// What is below the projections that only choose columns.

@@ -4,9 +4,13 @@
 
 use super::circular::CircularEqualities;
 use super::constants::LongConstants;
+use super::equality::has_distinct_keys;
+use super::filters::{OffsetFences, PushDownFilters};
 use super::first_rows::FirstRows;
+use super::guarded_operands::GuardedOperands;
 use super::long_lists::LongLists;
-use super::volatile_filters::PushDownStableFilters;
+use super::signed_zeros::SignedZeros;
+use super::typed_nulls::TypedNulls;
 use crate::security::PastBarrier;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
@@ -16,7 +20,6 @@ use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, Proj
 use datafusion::optimizer::optimizer::{ApplyOrder, Optimizer};
 use datafusion::optimizer::single_distinct_to_groupby::SingleDistinctToGroupBy;
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
-use functions::canonical::has_intervals;
 use std::sync::Arc;
 
 #[derive(Debug, Default)]
@@ -27,21 +30,29 @@ struct DistinctsByGroup(SingleDistinctToGroupBy);
 const OF_SUBQUERIES: [&str; 4] =
     ["rewrite_set_comparison", "decorrelate_predicate_subquery", "scalar_subquery_to_join", "decorrelate_lateral_join"];
 
-/// DataFusion's rules without those of sub-queries, with two in the places of its own, and ours around them.
+/// DataFusion's rules without those of sub-queries, with four in the places of its own, and ours around them.
 pub fn optimizer_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
-    let mended: [Arc<dyn OptimizerRule + Send + Sync>; 2] =
-        [Arc::new(DistinctsByGroup::default()), Arc::new(PushDownStableFilters::default())];
+    let mended: [Arc<dyn OptimizerRule + Send + Sync>; 4] = [
+        Arc::new(TypedNulls::default()),
+        Arc::new(DistinctsByGroup::default()),
+        Arc::new(PushDownFilters::default()),
+        Arc::new(OffsetFences::default()),
+    ];
     let rules = Optimizer::new().rules.into_iter().filter(|rule| !OF_SUBQUERIES.contains(&rule.name()));
     let rules = rules.map(|rule| mended.iter().find(|ours| ours.name() == rule.name()).cloned().unwrap_or(rule));
-    let ours: [Arc<dyn OptimizerRule + Send + Sync>; 5] = [
+    let ours: [Arc<dyn OptimizerRule + Send + Sync>; 6] = [
         Arc::new(PastBarrier),
         Arc::new(LongConstants),
         Arc::new(CircularEqualities),
         Arc::new(UnionNames),
         Arc::new(FirstRows),
+        Arc::new(GuardedOperands),
     ];
     let first: Arc<dyn OptimizerRule + Send + Sync> = Arc::new(LongLists);
-    std::iter::once(first).chain(rules).chain(ours).collect()
+    let mut all = std::iter::once(first).chain(rules).chain(ours).collect::<Vec<_>>();
+    let keys = all.iter().position(|rule| rule.name() == "extract_equijoin_predicate");
+    all.insert(keys.expect("DataFusion has this rule"), Arc::new(SignedZeros));
+    all
 }
 
 /// A UNION has the names of its first input. When that is found to have no rows and left out, the next one must take them.
@@ -81,7 +92,7 @@ impl OptimizerRule for DistinctsByGroup {
 
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         match &plan {
-            LogicalPlan::Aggregate(aggregate) if widens(aggregate)? || has_distinct_intervals(aggregate) => {
+            LogicalPlan::Aggregate(aggregate) if widens(aggregate)? || has_distinct_keys(aggregate) => {
                 Ok(Transformed::no(plan))
             }
             LogicalPlan::Aggregate(aggregate) if let Some(columns) = columns_of_sorted_distincts(aggregate) => {
@@ -117,16 +128,6 @@ fn columns_of_sorted_distincts(aggregate: &Aggregate) -> Option<Vec<Expr>> {
         columns.extend((!columns.contains(expr)).then(|| expr.clone()));
     }
     (is_sorted && !columns.is_empty() && !matches!(*aggregate.input, LogicalPlan::Aggregate(_))).then_some(columns)
-}
-
-fn has_distinct_intervals(aggregate: &Aggregate) -> bool {
-    let is_interval = |arg: &Expr| arg.get_type(aggregate.input.schema()).is_ok_and(|ty| has_intervals(&ty));
-    aggregate.aggr_expr.iter().any(|expr| match expr {
-        Expr::AggregateFunction(call) if matches!(call.func.name(), "sum" | "avg") => {
-            call.params.distinct && call.params.args.iter().any(is_interval)
-        }
-        _ => false,
-    })
 }
 
 fn widens(aggregate: &Aggregate) -> Result<bool> {

@@ -1,8 +1,11 @@
 //! A security barrier above a filter that hides rows. No expression of the query around is moved below it, where its error could
 //! show a hidden value: `WHERE secret::integer = 0`. Plain comparisons cannot fail and pass, so that chunks are still excluded.
 //!
+//! `MATERIALIZED` and `OFFSET 0` make a fence of the same node. It hides nothing, so all conditions pass that cannot fail.
+//!
 //! It stands in the logical and in the physical plan while they are optimized, and never runs.
 
+use crate::rules::effects::{may_with_sources, plan_may};
 use datafusion::catalog::Session;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchemaRef, Result};
@@ -18,6 +21,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
+use functions::effects::Rewrite;
 use functions::raise;
 use functions::scalar::Function;
 use futures::future::{BoxFuture, ready};
@@ -32,13 +36,33 @@ const NAME: &str = "SecurityBarrier";
 pub const SERIES_CONDITIONS: [&str; 3] = ["series_matches", "metric_matches", "labels_match"];
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Hash)]
-struct Barrier(LogicalPlan);
+struct Barrier(LogicalPlan, Passing);
 
-pub fn with_barrier(input: LogicalPlan) -> LogicalPlan {
-    LogicalPlan::Extension(Extension { node: Arc::new(Barrier(input)) })
+/// Which conditions may be moved below a barrier.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Hash)]
+enum Passing {
+    Leakproof,
+    Movable,
+    None,
 }
 
-fn is_barrier(node: &dyn UserDefinedLogicalNode) -> bool {
+pub fn with_barrier(input: LogicalPlan) -> LogicalPlan {
+    Barrier(input, Passing::Leakproof).node()
+}
+
+/// No condition above fails on a row that `input` drops, or spares `input` a volatile call.
+pub fn fenced(input: LogicalPlan) -> LogicalPlan {
+    let passing = if plan_may(Rewrite::Drop, &input) { Passing::Movable } else { Passing::None };
+    Barrier(input, passing).node()
+}
+
+impl Barrier {
+    fn node(self) -> LogicalPlan {
+        LogicalPlan::Extension(Extension { node: Arc::new(self) })
+    }
+}
+
+pub fn is_barrier(node: &dyn UserDefinedLogicalNode) -> bool {
     node.as_any().is::<Barrier>()
 }
 
@@ -65,7 +89,7 @@ impl UserDefinedLogicalNodeCore for Barrier {
     }
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, mut inputs: Vec<LogicalPlan>) -> Result<Barrier> {
-        Ok(Barrier(inputs.swap_remove(0)))
+        Ok(Barrier(inputs.swap_remove(0), self.1))
     }
 
     fn necessary_children_exprs(&self, wanted: &[usize]) -> Option<Vec<Vec<usize>>> {
@@ -77,7 +101,7 @@ impl UserDefinedLogicalNodeCore for Barrier {
     }
 }
 
-/// Moves leakproof conditions below a barrier.
+/// Moves the conditions that may pass below a barrier.
 #[derive(Debug)]
 pub(crate) struct PastBarrier;
 
@@ -93,12 +117,16 @@ impl OptimizerRule for PastBarrier {
     fn rewrite(&self, plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         let LogicalPlan::Filter(filter) = &plan else { return Ok(Transformed::no(plan)) };
         let LogicalPlan::Extension(own) = filter.input.as_ref() else { return Ok(Transformed::no(plan)) };
-        let Some(Barrier(hidden)) = own.node.as_any().downcast_ref() else { return Ok(Transformed::no(plan)) };
+        let Some(Barrier(hidden, kind)) = own.node.as_any().downcast_ref() else { return Ok(Transformed::no(plan)) };
         let parts = split_conjunction(&filter.predicate).into_iter().cloned();
-        let (passing, staying) = parts.partition::<Vec<_>, _>(is_leakproof);
+        let (passing, staying) = parts.partition::<Vec<_>, _>(|part| match kind {
+            Passing::Leakproof => is_leakproof(part),
+            Passing::Movable => may_with_sources(Rewrite::Move, part, hidden),
+            Passing::None => false,
+        });
         let Some(passing) = conjunction(passing) else { return Ok(Transformed::no(plan)) };
         let filtered = |condition, input| Filter::try_new(condition, Arc::new(input)).map(LogicalPlan::Filter);
-        let barrier = with_barrier(filtered(passing, hidden.clone())?);
+        let barrier = Barrier(filtered(passing, hidden.clone())?, *kind).node();
         Ok(Transformed::yes(match conjunction(staying) {
             Some(staying) => filtered(staying, barrier)?,
             None => barrier,

@@ -9,5 +9,5 @@ mod barrier;
 mod columns;
 
 pub(crate) use barrier::PastBarrier;
-pub use barrier::{BarrierPlanner, SERIES_CONDITIONS, with_barrier, without_barriers};
+pub use barrier::{BarrierPlanner, SERIES_CONDITIONS, fenced, is_barrier, with_barrier, without_barriers};
 pub use columns::{HiddenColumns, check_columns, with_nulls};

@@ -1,0 +1,56 @@
+//! Rows that are computed once, when the first reader asks, and kept for all readers.
+
+use super::effects::all_nodes;
+use crate::security::fenced;
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::logical_expr::logical_plan::{
+    MaterializedCte, MaterializedCteId, MaterializedCtePlan, MaterializedCteScan,
+};
+use std::sync::Arc;
+
+pub struct SharedRows {
+    id: MaterializedCteId,
+    name: String,
+    rows: Arc<LogicalPlan>,
+}
+
+impl SharedRows {
+    pub fn new(name: &str, rows: LogicalPlan) -> SharedRows {
+        SharedRows { id: MaterializedCteId::next(), name: name.to_owned(), rows: Arc::new(rows) }
+    }
+
+    pub fn scan(&self) -> LogicalPlan {
+        let scan = MaterializedCteScan::new(self.id, &self.name, Arc::clone(self.rows.schema()));
+        LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan))
+    }
+
+    /// `readers` has all scans of the rows.
+    pub fn around(&self, readers: LogicalPlan) -> Result<LogicalPlan> {
+        let cte = MaterializedCte::try_new(self.id, &self.name, Arc::clone(&self.rows), Arc::new(readers))?;
+        Ok(LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(cte)))
+    }
+
+    /// The same, but a single scan that runs once takes the rows as they come.
+    pub fn streamed_or_around(&self, readers: LogicalPlan) -> Result<LogicalPlan> {
+        let mut scans_count = 0;
+        let is_read_once = all_nodes(&readers, |node| {
+            scans_count += usize::from(is_scan_of(node, self.id));
+            let repeats = matches!(node, LogicalPlan::Subquery(_) | LogicalPlan::RecursiveQuery(_));
+            scans_count < 2 && (!repeats || all_nodes(node, |below| !is_scan_of(below, self.id)))
+        });
+        if !is_read_once {
+            return self.around(readers);
+        }
+        let streamed = readers.transform_up(|node| match is_scan_of(&node, self.id) {
+            true => Ok(Transformed::yes(fenced(LogicalPlan::clone(&self.rows)))),
+            false => Ok(Transformed::no(node)),
+        });
+        streamed.data()
+    }
+}
+
+pub fn is_scan_of(node: &LogicalPlan, id: MaterializedCteId) -> bool {
+    matches!(node, LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan)) if scan.id == id)
+}
