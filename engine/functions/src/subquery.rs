@@ -1,4 +1,5 @@
 //! What takes the place of a sub-query that became a join: a check that it had one row, and ARRAY(SELECT …) over none.
+//! Also the outcome of one that ran before anybody asked for it.
 
 use super::scalar::{Call, Function, Overload, raise};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, ListArray, Scalar, new_empty_array};
@@ -14,9 +15,15 @@ use std::sync::Arc;
 pub const SINGLE_ROW: &str = "single_row";
 /// `(array)`: an empty one for NULL.
 pub const ARRAY_OF_ROWS: &str = "array_of_rows";
+/// `(struct of a value, a SQLSTATE and a message)`: the value, or the error if there is one.
+pub const OUTCOME: &str = "subquery_outcome";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Function::new(SINGLE_ROW, count, single_row).udf(), Function::new(ARRAY_OF_ROWS, list, array_of_rows).udf()]
+    vec![
+        Function::new(SINGLE_ROW, count, single_row).udf(),
+        Function::new(ARRAY_OF_ROWS, list, array_of_rows).udf(),
+        Function::new(OUTCOME, first_field, outcome).udf(),
+    ]
 }
 
 fn count(types: &[DataType]) -> Option<Overload> {
@@ -47,4 +54,19 @@ fn array_of_rows(call: &Call) -> Result<ArrayRef> {
     let none = new_empty_array(element.data_type());
     let empty = ListArray::try_new(Arc::clone(element), OffsetBuffer::from_lengths([0]), none, None)?;
     Ok(zip(&is_not_null(&arrays)?, &arrays, &Scalar::new(empty))?)
+}
+
+fn first_field(types: &[DataType]) -> Option<Overload> {
+    let [DataType::Struct(fields)] = types else { return None };
+    (fields.len() == 3).then(|| Overload::new(types, fields[0].data_type().clone()))
+}
+
+fn outcome(call: &Call) -> Result<ArrayRef> {
+    let outcomes = call.array(0)?;
+    let parts = outcomes.as_struct().columns();
+    let text = |at: usize| parts[at].as_string::<i32>().iter().flatten().next();
+    match text(1).zip(text(2)) {
+        Some((code, message)) => Err(raise(Error::new(SqlState::parse(code), message))),
+        None => Ok(Arc::clone(&parts[0])),
+    }
 }

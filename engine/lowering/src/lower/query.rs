@@ -18,7 +18,7 @@ pub(super) struct Unsorted {
 /// The plan has the columns of the query, in their order.
 pub(super) fn query(query: &tree::Query, around: Around) -> Result<LogicalPlan> {
     interrupt::check().map_err(raise)?;
-    with_large_stack(|| with::around(&query.with, around, &|| limited(query, around)))
+    with_large_stack(|| with::around(query, around, &|| limited(query, around)))
 }
 
 fn limited(query: &tree::Query, around: Around) -> Result<LogicalPlan> {

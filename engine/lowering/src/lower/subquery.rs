@@ -2,21 +2,31 @@
 //! compares as Arrow does, so both sides of IN, ANY and ALL are made comparable here.
 
 use super::context::{Context, Input};
+use super::names::numbered_name;
 use super::value::Value;
 use super::{aggregates, nodes, query, scalar};
-use datafusion::common::Result;
+use datafusion::common::{Result, TableReference};
 use datafusion::functions::core::expr_fn::r#struct;
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison, SetQuantifier};
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Operator};
+use functions::effects::Rewrite;
 use functions::subquery::ARRAY_OF_ROWS;
 use functions::{call, raise};
 use proto::Error;
+use semantics::rules::effects::plan_may;
 use std::sync::Arc;
 use tree::signatures::{Argument, CallForm, resolve_function};
 use tree::{Comparison, SubqueryKind};
 
 pub(super) fn value(subquery: &tree::Subquery, context: &Context) -> Result<Value> {
-    let plan = query::query(&subquery.query, context.inside())?;
+    let mut plan = query::query(&subquery.query, context.inside())?;
+    if let Some(first) = subquery.query.columns.first()
+        && !matches!(subquery.kind, SubqueryKind::Exists)
+        && !plan_may(Rewrite::Drop, &plan)
+    {
+        // DataFusion runs equal sub-queries only once.
+        plan = nodes::qualified(plan, TableReference::bare(numbered_name("subquery", first.id.0 as usize)))?;
+    }
     let expr = match &subquery.kind {
         SubqueryKind::Scalar => Expr::ScalarSubquery(nodes::subquery(plan)),
         SubqueryKind::Exists => Expr::Exists(Exists::new(nodes::subquery(plan), false)),

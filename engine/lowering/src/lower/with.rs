@@ -8,41 +8,64 @@ use arrow::datatypes::{Field, Schema};
 use datafusion::common::{Result, TableReference};
 use datafusion::datasource::cte_worktable::CteWorkTable;
 use datafusion::datasource::provider_as_source;
-use datafusion::logical_expr::logical_plan::{
-    MaterializedCte, MaterializedCteId, MaterializedCtePlan, MaterializedCteScan,
-};
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, RecursiveQuery};
+use functions::effects::Rewrite;
 use functions::raise;
 use proto::Error;
+use semantics::rules::effects::{all_nodes, plan_may};
+use semantics::rules::shared::SharedRows;
+use semantics::security::fenced;
 use std::sync::Arc;
-use tree::{Body, Cte};
+use tree::{Body, Cte, Rows};
 use types::PgType;
 
-/// The plan of `body`, which may read `ctes`.
-pub(super) fn around(ctes: &[Cte], around: Around, body: &dyn Fn() -> Result<LogicalPlan>) -> Result<LogicalPlan> {
+/// The plan of `body`, which may read the WITH queries of `query`.
+pub(super) fn around(
+    query: &tree::Query,
+    around: Around,
+    body: &dyn Fn() -> Result<LogicalPlan>,
+) -> Result<LogicalPlan> {
     let mut shared = Vec::new();
-    for cte in ctes {
+    for cte in &query.with {
         // A recursive term finds its work table by name.
         let is_taken = around.statement.ctes.borrow().values().any(|(name, _)| *name == cte.name);
         let name = if is_taken { numbered_name(&cte.name, cte.id.0 as usize) } else { cte.name.clone() };
         let mut plan = match cte.recursive {
-            true => self::around(&cte.query.with, around, &|| recursive(cte, &name, around))?,
+            true => self::around(&cte.query, around, &|| recursive(cte, &name, around))?,
             false => query::query(&cte.query, around)?,
         };
-        // What reads a query around it would have to be computed again for each of that query's rows.
-        if cte.shared && plan.all_out_ref_exprs().is_empty() {
-            let (id, rows) = (MaterializedCteId::next(), nodes::qualified(plan, TableReference::bare(name.clone()))?);
-            let scan = MaterializedCteScan::new(id, &name, Arc::clone(rows.schema()));
-            plan = LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan));
-            shared.push((id, name.clone(), rows));
+        let (is_volatile, locks_rows) = (!plan_may(Rewrite::Repeat, &plan), !cte.query.locks().is_empty());
+        // A reader's limit must be able to stop a recursion, and the locking of rows.
+        let must_run_once = is_volatile && (cte.shared || !(cte.recursive || locks_rows));
+        // Sharing what reads a query around it keeps that sub-query from becoming a join.
+        if must_run_once || (cte.shared && plan.all_out_ref_exprs().is_empty()) {
+            let rows = SharedRows::new(&name, nodes::qualified(plan, TableReference::bare(name.clone()))?);
+            plan = rows.scan();
+            shared.push((rows, cte.shared));
+        } else if !locks_rows && cte.spelling.materialized.unwrap_or_else(|| needs_fence(cte, &plan, query)) {
+            plan = fenced(plan);
         }
         around.statement.ctes.borrow_mut().insert(cte.id, (name, plan));
     }
     // A later query may read an earlier one, so the first is the outermost.
-    shared.into_iter().rev().try_fold(body()?, |plan, (id, name, rows)| {
-        let cte = MaterializedCte::try_new(id, name, Arc::new(rows), Arc::new(plan))?;
-        Ok(LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(cte)))
+    shared.into_iter().rev().try_fold(body()?, |plan, (rows, is_kept)| match is_kept {
+        true => rows.around(plan),
+        false => rows.streamed_or_around(plan),
     })
+}
+
+/// PostgreSQL materializes a query that is read twice. That shows if a reader's condition would else be moved below a join.
+fn needs_fence(cte: &Cte, plan: &LogicalPlan, readers: &tree::Query) -> bool {
+    if all_nodes(plan, |node| !matches!(node, LogicalPlan::Join(_) | LogicalPlan::Subquery(_))) {
+        return false;
+    }
+    let mut reads_count = 0;
+    readers.visit_queries(&mut |query| {
+        for source in query.sources() {
+            reads_count += usize::from(source.rows == Rows::Cte(cte.id));
+        }
+    });
+    reads_count > 1 && !cte.recursive && plan.all_out_ref_exprs().is_empty()
 }
 
 fn recursive(cte: &Cte, name: &str, around: Around) -> Result<LogicalPlan> {
@@ -69,6 +92,7 @@ fn term(term: &tree::Query, fields: &[Field], names: &[String], around: Around) 
     let input = Input::new(query::query(term, around)?, []);
     let context = around.over(&input);
     let exprs = nodes::values_of(&input.plan).into_iter().zip(fields).map(|(value, field)| {
+        let value = PgType::from_field(field).iter().fold(value, Value::typed);
         let converted = casts::convert(value, field.data_type(), &context)?;
         Ok(values::telling(Value::new(converted.expr, context.schema())?, field).expr)
     });

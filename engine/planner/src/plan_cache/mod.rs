@@ -16,7 +16,7 @@ mod template;
 
 pub(super) use constants::Evaluator;
 pub(super) use generic::GenericPlan;
-pub(super) use parameters::{TemplateValues, with_values};
+pub(super) use parameters::{TemplateValues, with_literals, with_values};
 pub(super) use template::{Instance, Template};
 
 use crate::context::Scope;

@@ -6,7 +6,7 @@ use crate::subquery::Apply;
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::catalog::Session;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
-use datafusion::common::{Result, ScalarValue};
+use datafusion::common::{ParamValues, Result, ScalarValue};
 use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
@@ -48,6 +48,19 @@ fn valued(expr: Expr, values: &[ScalarValue]) -> Result<Transformed<Expr>> {
 /// The filters of a scan in one run.
 pub(crate) fn with_values(filters: &[Expr], values: &[ScalarValue]) -> Result<Vec<Expr>> {
     filters.iter().map(|filter| valued(filter.clone(), values).data()).collect()
+}
+
+/// A lowered plan with the values of the statement's own parameters. DataFusion's function would infer the columns of VALUES anew.
+pub(crate) fn with_literals(plan: LogicalPlan, params: &ParamValues) -> Result<LogicalPlan> {
+    let literal = |part: Expr| {
+        let Expr::Placeholder(Placeholder { id, .. }) = &part else { return Ok(Transformed::no(part)) };
+        let (value, metadata) = params.get_placeholders_with_values(id)?.into_inner();
+        Ok(Transformed::yes(Expr::Literal(value, metadata)))
+    };
+    let filled = plan.transform_up_with_subqueries(|node| {
+        map_expressions(node, |expr| expr.transform_up(literal))?.map_data(LogicalPlan::recompute_schema)
+    });
+    filled.data()
 }
 
 /// The plan of one run.
@@ -99,8 +112,7 @@ pub(super) fn map_inner(
     node: LogicalPlan,
     change: impl FnOnce(LogicalPlan) -> Result<LogicalPlan>,
 ) -> Result<Transformed<LogicalPlan>> {
-    let LogicalPlan::Extension(own) = &node else { return Ok(Transformed::no(node)) };
-    let Some(mut apply) = own.node.as_any().downcast_ref::<Apply>().cloned() else { return Ok(Transformed::no(node)) };
+    let Some(mut apply) = Apply::of(&node).cloned() else { return Ok(Transformed::no(node)) };
     apply.inner = Arc::new(change(Arc::unwrap_or_clone(apply.inner))?);
     apply.is_optimized = true;
     Ok(Transformed::yes(apply.node()))

@@ -9,6 +9,7 @@ use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{Aggregate, Expr, Limit, LogicalPlan, Operator, binary_expr, lit, when};
 use functions::FUNCTIONS;
+use functions::effects::{Rewrite, may};
 use std::sync::Arc;
 
 /// What is asked of a sub-query's rows.
@@ -23,7 +24,7 @@ pub enum Question {
 impl Question {
     /// Whether the answer is the same for all rows of `outer`.
     pub fn is_asked_once(&self, inner: &LogicalPlan, outer: &DFSchema) -> Result<bool> {
-        let constant = |value: &Expr| value.column_refs().is_empty() && !value.is_volatile();
+        let constant = |value: &Expr| value.column_refs().is_empty() && may(Rewrite::Drop, value, outer);
         let same = match self {
             Question::Exists => true,
             Question::Any { values, .. } => values.iter().all(constant),

@@ -5,9 +5,12 @@ use super::memo::{Key, Memo};
 use super::node::{Apply, Kind};
 use super::outer::OuterRows;
 use super::runs::Runs;
-use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array};
+use arrow::array::{
+    Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, StringArray, StructArray, UInt32Array,
+    new_null_array,
+};
 use arrow::compute::{interleave, take_record_batch};
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::datatypes::{DataType, Schema, SchemaRef};
 use arrow::row::{RowConverter, SortField};
 use datafusion::common::cast::as_boolean_array;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -23,12 +26,13 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, Partitioning, PlanProperties,
     SendableRecordBatchStream,
 };
+use functions::error::from_datafusion;
 use functions::raise;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::Error;
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// Runs that go side by side, and how many each of them shall have to do: a plan is made for each.
 const RUNS_MAX: usize = 8;
@@ -49,6 +53,8 @@ struct Shape {
     repeatable: bool,
     why: &'static str,
     schema: SchemaRef,
+    /// The result of an inner plan that has no keys. Unlike the memo, it is never forgotten.
+    only: OnceLock<RecordBatch>,
 }
 
 #[derive(Debug)]
@@ -90,6 +96,7 @@ impl ApplyExec {
             repeatable: apply.repeatable,
             why: apply.why,
             schema,
+            only: OnceLock::new(),
         };
         let metrics = ExecutionPlanMetricsSet::new();
         Ok(ApplyExec { outer, shape: Arc::new(shape), runs, properties: Arc::new(properties), metrics })
@@ -183,8 +190,12 @@ impl ExecutionPlan for ApplyExec {
             converter: RowConverter::new(types.collect())?,
             memo: Memo::new(&context),
             memory: Arc::new(MemoryConsumer::new("rows of a sub-query").register(context.memory_pool())),
-            // Inside of another one's runs, which go side by side.
-            width: if OuterRows::of(context.session_config()).is_some() { 1 } else { RUNS_MAX },
+            // Inside of another one's runs, which go side by side. Volatile calls are made in the order of the rows.
+            width: if !self.shape.repeatable || OuterRows::of(context.session_config()).is_some() {
+                1
+            } else {
+                RUNS_MAX
+            },
             context,
             shape: Arc::clone(&self.shape),
             runs: Arc::clone(&self.runs),
@@ -236,7 +247,7 @@ struct Found {
 impl Work {
     fn pieces(&self, batch: &RecordBatch) -> Vec<RecordBatch> {
         let size = match self.shape.kind {
-            Kind::Value => batch.num_rows().max(1),
+            Kind::Value | Kind::Outcome => batch.num_rows().max(1),
             Kind::Rows { .. } => LATERAL_ROWS,
         };
         let starts = (0..batch.num_rows()).step_by(size);
@@ -244,22 +255,30 @@ impl Work {
     }
 
     async fn applied(&mut self, outer: &RecordBatch) -> Result<RecordBatch> {
-        let found = self.found(outer).await?;
+        let found = self.found(outer).await;
         let applied = match self.shape.kind {
-            Kind::Value => with_values(outer, &found, &self.shape.schema),
-            Kind::Rows { left } => with_rows(outer, &found, left, &self.shape.schema),
+            Kind::Value => with_values(outer, &found?, &self.shape.schema),
+            Kind::Outcome => outcome(found, &self.shape.schema),
+            Kind::Rows { left } => with_rows(outer, &found?, left, &self.shape.schema),
         };
-        drop(found);
         self.memory.free();
         applied
     }
 
     async fn found(&mut self, outer: &RecordBatch) -> Result<Found> {
         let columns = self.shape.keys.iter().map(|key| Arc::clone(outer.column(*key))).collect::<Vec<_>>();
-        let values = self.converter.convert_columns(&columns)?;
         let needed = self.shape.guard.map(|guard| as_boolean_array(outer.column(guard))).transpose()?;
         let is_needed =
             |row: usize| needed.is_none_or(|needed: &BooleanArray| needed.is_valid(row) && needed.value(row));
+        if columns.is_empty() {
+            let of = (0..outer.num_rows()).map(|row| is_needed(row).then_some(0)).collect::<Vec<_>>();
+            if self.shape.only.get().is_none() && of.contains(&Some(0)) {
+                let mut made = self.run(vec![self.row(&[], 0)?]).await?;
+                self.shape.only.get_or_init(|| made.swap_remove(0));
+            }
+            return Ok(Found { results: Vec::from_iter(self.shape.only.get().cloned()), of });
+        }
+        let values = self.converter.convert_columns(&columns)?;
         let (mut places, mut results, mut wanted) = (HashMap::new(), Vec::new(), Vec::new());
         let mut of = Vec::with_capacity(outer.num_rows());
         for row in 0..outer.num_rows() {
@@ -312,7 +331,7 @@ impl Work {
     async fn run(&self, rows: Vec<RecordBatch>) -> Result<Vec<RecordBatch>> {
         self.runs_count.add(rows.len());
         let width = (rows.len() / RUNS_EACH).clamp(1, self.width);
-        let rows_max = (self.shape.kind == Kind::Value).then_some(1);
+        let rows_max = matches!(self.shape.kind, Kind::Value | Kind::Outcome).then_some(1);
         let number = self.shape.number;
         let made = rows.into_iter().map(|row| {
             let (runs, context, memory) = (Arc::clone(&self.runs), Arc::clone(&self.context), Arc::clone(&self.memory));
@@ -332,6 +351,22 @@ fn with_values(outer: &RecordBatch, found: &Found, schema: &SchemaRef) -> Result
     let values = interleave(&arrays, &found.of.iter().map(place).collect::<Vec<_>>())?;
     let columns = outer.columns().iter().cloned().chain([values]).collect();
     Ok(RecordBatch::try_new(Arc::clone(schema), columns)?)
+}
+
+/// For one outer row without columns. Only errors that values cause are held back: a lost node or a cancellation ends the plan.
+fn outcome(found: Result<Found>, schema: &SchemaRef) -> Result<RecordBatch> {
+    let DataType::Struct(fields) = schema.field(0).data_type() else { unreachable!("an outcome is a struct") };
+    let mut parts = fields.iter().map(|field| new_null_array(field.data_type(), 1)).collect::<Vec<_>>();
+    match found.map_err(from_datafusion) {
+        Ok(found) if found.results[0].num_rows() == 0 => {}
+        Ok(found) => parts[0] = Arc::clone(found.results[0].column(0)),
+        Err(error) if matches!(&error.code.as_str()[..2], "21" | "22" | "23" | "P0") => {
+            parts[1] = Arc::new(StringArray::from(vec![error.code.as_str()]));
+            parts[2] = Arc::new(StringArray::from(vec![error.message]));
+        }
+        Err(error) => return Err(raise(error)),
+    }
+    Ok(RecordBatch::try_new(Arc::clone(schema), vec![Arc::new(StructArray::try_new(fields.clone(), parts, None)?)])?)
 }
 
 /// Each outer row as often as there are inner rows for it; `left`: once with NULLs when there is none.

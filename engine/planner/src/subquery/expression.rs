@@ -1,10 +1,10 @@
 //! Sub-queries inside an expression: each is replaced by a column, or by a sub-query that runs once.
 
 use super::answer::Question;
-use super::guard::{Tried, asked, both};
+use super::guard::{Tried, asked, both, only_where};
 use super::node::{Apply, Kind, Parts};
-use super::outer::{bound, from_inside, once, used};
-use super::unnest::{self, Numbers, is_repeatable};
+use super::outer::{bound, from_inside, once, once_if_read, used};
+use super::unnest::{self, Asking, Numbers, has_fixed_rows};
 use super::{extended, filtered};
 use crate::state::coerced;
 use arrow::datatypes::{Field, Schema};
@@ -12,9 +12,14 @@ use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, DFSchema, ExprSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::{Case, InSubquery, SetComparison, SetQuantifier, in_subquery_tuple_values};
-use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Subquery, when};
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Subquery, lit, when};
+use functions::effects::Rewrite;
 use functions::raise;
 use proto::Error;
+use semantics::host::calls_session;
+use semantics::rules::effects::{all_nodes, expr_may, plan_may};
+use semantics::rules::shared::SharedRows;
 use std::sync::Arc;
 
 /// Takes the sub-queries out of one statement.
@@ -33,16 +38,33 @@ pub struct Place<'a> {
     pub guard: Option<Expr>,
     /// NULL is as good as false.
     pub truth: bool,
+    /// Rows of the input that fail one of these conditions are dropped later.
+    pub wanted: &'a [Expr],
+    /// A volatile sub-query must wait for the first row, because there may be none.
+    pub waits: bool,
+    /// No condition above can fail on the value. The optimizer may move such a condition below a join.
+    pub is_read_safely: bool,
 }
 
 impl<'a> Place<'a> {
-    pub fn new(input: &'a mut LogicalPlan) -> Place<'a> {
-        Place { input, guard: None, truth: false }
+    pub fn new(input: &'a mut LogicalPlan, wanted: &'a [Expr]) -> Place<'a> {
+        Place { input, guard: None, truth: false, wanted, waits: false, is_read_safely: true }
     }
 
     fn guarded(&mut self, guard: Option<Expr>) -> Place<'_> {
         let guard = both(self.guard.as_ref(), guard);
-        Place { input: &mut *self.input, guard, truth: false }
+        Place {
+            input: &mut *self.input,
+            guard,
+            truth: false,
+            wanted: self.wanted,
+            waits: self.waits,
+            is_read_safely: self.is_read_safely,
+        }
+    }
+
+    fn asking<'b>(&'b self, numbers: &'b Numbers) -> Asking<'b> {
+        Asking::new(self.input, self.guard.as_ref(), self.wanted, numbers).below(self.is_read_safely)
     }
 }
 
@@ -90,19 +112,43 @@ impl<'a> Lifter<'a> {
             }
             Expr::Exists(_) | Expr::InSubquery(_) | Expr::SetComparison(_) => self.answer(&expr, place),
             Expr::BinaryExpr(BinaryExpr { left, op: op @ (Operator::And | Operator::Or), right }) => {
-                let (left, right) = (self.expr(*left, place)?, self.expr(*right, place)?);
+                let left = self.deciding(*left, has(&right), place)?;
+                let is_open =
+                    if op == Operator::And { left.clone().is_not_false() } else { left.clone().is_not_true() };
+                let truth = place.truth;
+                let right = self.expr(*right, &mut Place { truth, ..place.guarded(Some(is_open)) })?;
                 Ok(Expr::BinaryExpr(BinaryExpr::new(Box::new(left), op, Box::new(right))))
             }
             Expr::Case(case) => self.case(case, place),
             Expr::ScalarFunction(mut call) if call.func.name() == "coalesce" => {
-                let (mut tried, mut args) = (Tried::nothing(), Vec::with_capacity(call.args.len()));
-                for arg in call.args {
-                    let arg = self.expr(arg, &mut place.guarded(tried.then(None)))?;
-                    tried.failed(&arg.clone().is_not_null());
+                let (mut tried, mut args) = (Tried::default(), Vec::with_capacity(call.args.len()));
+                let last = call.args.iter().rposition(has);
+                for (at, arg) in call.args.into_iter().enumerate() {
+                    let arg = self.deciding(arg, Some(at) < last, &mut place.guarded(tried.then(None)))?;
+                    tried.failed(arg.clone().is_not_null());
                     args.push(arg);
                 }
                 call.args = args;
                 Ok(Expr::ScalarFunction(call))
+            }
+            Expr::AggregateFunction(mut call) if call.params.filter.is_some() => {
+                let filter = *call.params.filter.take().expect("it has one");
+                let filter = self.deciding(filter, true, &mut place.guarded(None))?;
+                let mut lifted = self.expr(Expr::AggregateFunction(call), &mut place.guarded(Some(filter.clone())))?;
+                if let Expr::AggregateFunction(call) = &mut lifted {
+                    call.params.filter = Some(Box::new(filter));
+                }
+                Ok(lifted)
+            }
+            // A key that is in several sets must stay one key.
+            Expr::GroupingSet(sets) => {
+                let keys = sets.distinct_expr().into_iter().map(|key| {
+                    let name = NamePreserver::new_for_projection().save(key);
+                    Ok((key.clone(), name.restore(self.expr(key.clone(), place)?)))
+                });
+                let keys = keys.collect::<Result<Vec<_>>>()?;
+                let lifted = |key: Expr| keys.iter().find(|(known, _)| *known == key).map_or(key, |(_, it)| it.clone());
+                Expr::GroupingSet(sets).map_children(|key| Ok(Transformed::yes(lifted(key)))).data()
             }
             other => {
                 let place = &mut place.guarded(None);
@@ -111,17 +157,26 @@ impl<'a> Lifter<'a> {
         }
     }
 
+    /// As [`Lifter::expr`]. If it `guards` a sub-query, the result can be computed a second time.
+    fn deciding(&self, expr: Expr, guards: bool, place: &mut Place<'_>) -> Result<Expr> {
+        let expr = self.expr(expr, place)?;
+        match guards && !expr_may(Rewrite::Repeat, &expr, place.input.schema()) {
+            true => self.column(expr, place),
+            false => Ok(expr),
+        }
+    }
+
     fn case(&self, case: Case, place: &mut Place<'_>) -> Result<Expr> {
         let operand = match case.expr {
-            Some(operand) => Some(Box::new(self.expr(*operand, &mut place.guarded(None))?)),
+            Some(operand) => Some(Box::new(self.deciding(*operand, true, &mut place.guarded(None))?)),
             None => None,
         };
-        let (mut tried, mut branches) = (Tried::nothing(), Vec::with_capacity(case.when_then_expr.len()));
+        let (mut tried, mut branches) = (Tried::default(), Vec::with_capacity(case.when_then_expr.len()));
         for (when, then) in case.when_then_expr {
-            let when = self.expr(*when, &mut place.guarded(tried.then(None)))?;
+            let when = self.deciding(*when, true, &mut place.guarded(tried.then(None)))?;
             let condition = asked(operand.as_deref(), &when);
             let then = self.expr(*then, &mut place.guarded(tried.then(Some(&condition))))?;
-            tried.failed(&condition);
+            tried.failed(condition);
             branches.push((Box::new(when), Box::new(then)));
         }
         let else_expr = match case.else_expr {
@@ -179,9 +234,8 @@ impl<'a> Lifter<'a> {
         let Asked { question, inner, negated } = asked;
         let turned = |answer: Expr| if negated { !answer } else { answer };
         if self.unnest && !question.is_asked_once(&inner, place.input.schema())? {
-            if let Some((input, mark)) =
-                unnest::mark(place.input, &question, &inner, place.truth && !negated, &self.numbers)?
-            {
+            let marked = unnest::mark(&place.asking(&self.numbers), &question, &inner, place.truth && !negated)?;
+            if let Some((input, mark)) = marked {
                 *place.input = input;
                 return Ok(turned(mark));
             }
@@ -201,11 +255,10 @@ impl<'a> Lifter<'a> {
         place: &mut Place<'_>,
     ) -> Result<Option<Expr>> {
         let Question::Any { values, op: Operator::Eq } = question else { return Ok(None) };
-        // A join would compute what a CASE guards for all rows.
-        if place.guard.is_some() || !is_repeatable(inner, true)? {
+        if !has_fixed_rows(inner) {
             return Ok(None);
         }
-        let Some((input, mark)) = unnest::mark(place.input, question, inner, true, &self.numbers)? else {
+        let Some((input, mark)) = unnest::mark(&place.asking(&self.numbers), question, inner, true)? else {
             return Ok(None);
         };
         *place.input = input;
@@ -220,6 +273,16 @@ impl<'a> Lifter<'a> {
     }
 
     fn by_runs(&self, question: Question, inner: LogicalPlan, place: &mut Place<'_>) -> Result<Expr> {
+        // Rows that do not depend on the outer one are the same for all of them, also if they are volatile.
+        let is_shared = !plan_may(Rewrite::Repeat, &inner)
+            && used(&inner, place.input.schema())?.is_empty()
+            && !question.is_asked_once(&inner, place.input.schema())?;
+        if is_shared {
+            let shared = SharedRows::new("sub-query", inner);
+            let answer = self.by_runs(question, shared.scan(), place)?;
+            *place.input = shared.around(std::mem::take(place.input))?;
+            return Ok(answer);
+        }
         let question = match question {
             Question::Exists => Question::Exists,
             Question::Any { values, op } => {
@@ -237,9 +300,9 @@ impl<'a> Lifter<'a> {
         self.value(question.answered(inner)?, place)
     }
 
-    /// `expr` as a column of the input.
+    /// `expr` as a column of the input, which is NULL for the rows that do not need it.
     fn column(&self, expr: Expr, place: &mut Place<'_>) -> Result<Expr> {
-        let name = self.numbers.name();
+        let (name, expr) = (self.numbers.name(), only_where(place.guard.as_ref(), expr, place.input.schema()));
         *place.input = extended(std::mem::take(place.input), [expr.alias(&name)])?;
         Ok(Expr::Column(Column::new_unqualified(name)))
     }
@@ -247,20 +310,22 @@ impl<'a> Lifter<'a> {
     /// The one value of an inner plan.
     fn value(&self, inner: LogicalPlan, place: &mut Place<'_>) -> Result<Expr> {
         if used(&inner, place.input.schema())?.is_empty() {
-            return Ok(once(inner));
+            let is_volatile = !plan_may(Rewrite::Repeat, &inner);
+            if place.guard.is_none() && !(is_volatile && place.waits) {
+                return Ok(once(inner));
+            }
+            if !is_volatile && all_nodes(&inner, |node| !node.expressions().iter().any(calls_session)) {
+                return once_if_read(inner, self.numbers.next());
+            }
+        } else if self.unnest {
+            let found = unnest::looked_up(&place.asking(&self.numbers), &inner, Kind::Value)?;
+            if let Some((input, mut values)) = found {
+                *place.input = input;
+                return Ok(values.swap_remove(0));
+            }
         }
-        if self.unnest
-            && let Some((input, mut values)) =
-                unnest::looked_up(place.input, &inner, Kind::Value, place.guard.as_ref(), &self.numbers)?
-        {
-            *place.input = input;
-            return Ok(values.swap_remove(0));
-        }
-        let guard = match place.guard.clone() {
-            Some(guard) => match self.column(guard, place)? {
-                Expr::Column(column) => Some(column),
-                _ => unreachable!("it was made a column"),
-            },
+        let guard = match place.guard {
+            Some(_) => self.column(lit(true), place)?.try_as_col().cloned(),
             None => None,
         };
         let apply = self.apply(std::mem::take(place.input), inner, Kind::Value, guard)?;
@@ -271,8 +336,9 @@ impl<'a> Lifter<'a> {
 
     pub fn apply(&self, outer: LogicalPlan, inner: LogicalPlan, kind: Kind, guard: Option<Column>) -> Result<Apply> {
         let keys = used(&inner, outer.schema())?;
-        let (number, repeatable) = (self.numbers.next(), is_repeatable(&inner, false)?);
+        let (number, repeatable) = (self.numbers.next(), plan_may(Rewrite::Repeat, &inner));
         let why = match self.unnest {
+            _ if keys.is_empty() => "the sub-query runs once, when a row needs it",
             true => unnest::obstacle(&inner, outer.schema())?,
             false => "seriatim.unnest is off",
         };

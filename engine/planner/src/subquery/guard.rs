@@ -1,36 +1,31 @@
-//! When a part of an expression is needed. CASE and coalesce look at some of their parts for some rows only: a sub-query
+//! When a part of an expression is needed. CASE, coalesce, AND, OR and FILTER look at some of their parts for some rows only: a sub-query
 //! in such a part must not be run for the others, on which it may fail.
 
+use datafusion::common::DFSchema;
 use datafusion::logical_expr::expr::Case;
-use datafusion::logical_expr::{Expr, lit};
+use datafusion::logical_expr::{Expr, ExprSchemable, lit};
+use functions::column_type::typed_like;
 
-/// `conditions` as CASE tries them. `None` when they can't be tried twice.
+/// Conditions as CASE tries them. They are computed a second time, so none is volatile.
+#[derive(Default)]
 pub struct Tried {
     /// What came before, none of which was true.
-    before: Option<Vec<Expr>>,
+    before: Vec<Expr>,
 }
 
 impl Tried {
-    pub fn nothing() -> Tried {
-        Tried { before: Some(Vec::new()) }
-    }
-
-    pub fn failed(&mut self, condition: &Expr) {
-        match &mut self.before {
-            Some(before) if !condition.is_volatile() => before.push(condition.clone()),
-            before => *before = None,
-        }
+    pub fn failed(&mut self, condition: Expr) {
+        self.before.push(condition);
     }
 
     /// Where all tried so far have failed and `last` holds; `None`: always.
     pub fn then(&self, last: Option<&Expr>) -> Option<Expr> {
-        let before = self.before.as_ref()?;
-        if last.is_some_and(Expr::is_volatile) || (before.is_empty() && last.is_none()) {
+        if self.before.is_empty() && last.is_none() {
             return None;
         }
         // As a CASE of its own: conditions must not be tried on rows that an earlier one has taken.
         let branch = |when: &Expr, then: bool| (Box::new(when.clone()), Box::new(lit(then)));
-        let mut branches = before.iter().map(|when| branch(when, false)).collect::<Vec<_>>();
+        let mut branches = self.before.iter().map(|when| branch(when, false)).collect::<Vec<_>>();
         branches.extend(last.map(|when| branch(when, true)));
         let otherwise = Some(Box::new(lit(last.is_none())));
         Some(Expr::Case(Case { expr: None, when_then_expr: branches, else_expr: otherwise }))
@@ -52,5 +47,16 @@ pub fn both(outer: Option<&Expr>, inner: Option<Expr>) -> Option<Expr> {
             when_then_expr: vec![(Box::new(outer.clone()), Box::new(inner))],
             else_expr: Some(Box::new(lit(false))),
         })),
+    }
+}
+
+/// `value` where `guard` is true, and else NULL. It keeps its SQL type if `schema` has its columns.
+pub fn only_where(guard: Option<&Expr>, value: Expr, schema: &DFSchema) -> Expr {
+    let Some(guard) = guard else { return value };
+    let field = value.to_field(schema);
+    let case = Expr::Case(Case::new(None, vec![(Box::new(guard.clone()), Box::new(value))], None));
+    match field {
+        Ok((_, field)) => typed_like(case, &field),
+        Err(_) => case,
     }
 }

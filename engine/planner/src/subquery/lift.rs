@@ -4,18 +4,24 @@
 use super::expression::{Asked, Lifter, Place, has, inside};
 use super::node::{Apply, Kind};
 use super::outer::{from_inside, from_outside, used};
-use super::{filtered, narrowed, projected, unnest};
+use super::unnest::{self, Asking, Reach};
+use super::{filtered, narrowed, projected, wanted};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, JoinType, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{EmptyRelation, Expr, Extension, Filter, Join, LogicalPlan, Union, Values};
+use datafusion::logical_expr::{EmptyRelation, Expr, Filter, Join, LogicalPlan, Union, Values};
 use datafusion::optimizer::AnalyzerRule;
+use functions::column_type::check_kept;
+use functions::effects::Rewrite;
 use functions::raise;
 use proto::Error;
 use semantics::as_of;
+use semantics::rules::effects::{expr_may, plan_may};
+use semantics::rules::shared::SharedRows;
 use std::sync::Arc;
+use tree::stack::with_large_stack;
 
 #[derive(Debug)]
 pub struct Lift;
@@ -79,11 +85,7 @@ impl AnalyzerRule for Seal {
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let sealed = plan.transform_up_with_subqueries(|node| {
-            let apply = match &node {
-                LogicalPlan::Extension(Extension { node }) => node.as_any().downcast_ref::<Apply>(),
-                _ => None,
-            };
-            Ok(match apply.filter(|apply| !apply.is_sealed) {
+            Ok(match Apply::of(&node).filter(|apply| !apply.is_sealed) {
                 Some(apply) => Transformed::yes(apply.sealed().node()),
                 None => Transformed::no(node),
             })
@@ -101,16 +103,29 @@ enum Condition {
 impl Lifter<'_> {
     /// `plan` without sub-queries in expressions, but for those that run once. Columns of queries around it stay.
     pub fn plan(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
-        plan.transform_up(|node| self.node(node).map(Transformed::yes)).data()
+        self.wanted_rows(plan, &[])
     }
 
-    fn node(&self, node: LogicalPlan) -> Result<LogicalPlan> {
+    /// The same, where rows that fail a condition of `wanted` are dropped later.
+    fn wanted_rows(&self, plan: LogicalPlan, wanted: &[Expr]) -> Result<LogicalPlan> {
+        let of_inputs = (0..plan.inputs().len()).map(|at| wanted::of_input(&plan, wanted, at)).collect::<Vec<_>>();
+        let (mut of_inputs, before) = (of_inputs.into_iter(), Arc::clone(plan.schema()));
+        let node = plan.map_children(|input| {
+            let wanted = of_inputs.next().unwrap_or_default();
+            with_large_stack(|| self.wanted_rows(input, &wanted)).map(Transformed::yes)
+        });
+        let lifted = self.node(node.data()?, wanted)?;
+        check_kept(Lift.name(), &before, lifted.schema())?;
+        Ok(lifted)
+    }
+
+    fn node(&self, node: LogicalPlan, wanted: &[Expr]) -> Result<LogicalPlan> {
         // What is below may have other columns that can be NULL.
         let node = if node.inputs().is_empty() { node } else { node.recompute_schema()? };
         match node {
             // It marks a LATERAL side, and not each of them.
             LogicalPlan::Subquery(lateral) => Ok(Arc::unwrap_or_clone(lateral.subquery)),
-            LogicalPlan::Join(join) => self.join(join),
+            LogicalPlan::Join(join) => self.join(join, wanted),
             LogicalPlan::Values(values) => self.values(values),
             node => {
                 let mut found = false;
@@ -120,48 +135,58 @@ impl Lifter<'_> {
                 })?;
                 match node {
                     node if !found => Ok(node),
-                    LogicalPlan::Filter(filter) => self.filter(filter),
+                    LogicalPlan::Filter(filter) => self.filter(filter, wanted),
                     LogicalPlan::Sort(_) => {
                         let columns = node.schema().columns();
-                        narrowed(self.operator(node)?, columns)
+                        narrowed(self.operator(node, wanted)?, columns)
                     }
-                    node => self.operator(node),
+                    node => self.operator(node, wanted),
                 }
             }
         }
     }
 
     /// An operator over one input, which gets the values it asks for as further columns.
-    fn operator(&self, node: LogicalPlan) -> Result<LogicalPlan> {
+    fn operator(&self, node: LogicalPlan, wanted: &[Expr]) -> Result<LogicalPlan> {
         let [input] = node.inputs()[..] else { return Ok(node) };
-        let mut input = input.clone();
+        let waits = matches!(node, LogicalPlan::Projection(_))
+            && !matches!(input, LogicalPlan::EmptyRelation(_))
+            && node.all_out_ref_exprs().is_empty();
+        let failing = wanted.iter().filter(|it| !expr_may(Rewrite::Move, it, node.schema()));
+        let at_risk = failing
+            .flat_map(Expr::column_refs)
+            .filter_map(|column| node.schema().maybe_index_of_column(column))
+            .collect::<Vec<_>>();
+        let (mut input, wanted) = (input.clone(), wanted::of_input(&node, wanted, 0));
         let names = NamePreserver::new(&node);
-        let exprs = node.expressions().into_iter().map(|expr| {
+        let exprs = node.expressions().into_iter().enumerate().map(|(at, expr)| {
+            let is_read_safely = !at_risk.contains(&at);
             let name = names.save(&expr);
-            Ok(name.restore(self.expr(expr, &mut Place::new(&mut input))?))
+            let lifted = self.expr(expr, &mut Place { waits, is_read_safely, ..Place::new(&mut input, &wanted) })?;
+            Ok(if matches!(lifted, Expr::GroupingSet(_)) { lifted } else { name.restore(lifted) })
         });
         let exprs = exprs.collect::<Result<Vec<_>>>()?;
         node.with_new_exprs(exprs, vec![input])
     }
 
     /// Conditions that need no sub-query come first, then joins, then what must be run for each row that is left.
-    fn filter(&self, filter: Filter) -> Result<LogicalPlan> {
+    fn filter(&self, filter: Filter, wanted: &[Expr]) -> Result<LogicalPlan> {
         let columns = filter.input.schema().columns();
         let (nested, plain): (Vec<_>, Vec<_>) = split_conjunction_owned(filter.predicate).into_iter().partition(has);
         let mut input = filtered(Arc::unwrap_or_clone(filter.input), plain)?;
         let mut rest = Vec::new();
         for condition in nested {
-            let Some(asked) = self.question(&condition, &mut Place::new(&mut input))? else {
+            let Some(asked) = self.question(&condition, &mut Place::new(&mut input, wanted))? else {
                 rest.push(Condition::Other(condition));
                 continue;
             };
-            match self.semi(&asked, &input)? {
+            match self.semi(&asked, &input, wanted)? {
                 Some(joined) => input = joined,
                 None => rest.push(Condition::Asked(asked)),
             }
         }
         for condition in rest {
-            let place = &mut Place { truth: true, ..Place::new(&mut input) };
+            let place = &mut Place { truth: true, ..Place::new(&mut input, wanted) };
             let condition = match condition {
                 Condition::Asked(asked) => self.answered(asked, place)?,
                 Condition::Other(condition) => self.expr(condition, place)?,
@@ -172,11 +197,11 @@ impl Lifter<'_> {
     }
 
     /// A question of a WHERE as a semi or anti join.
-    fn semi(&self, asked: &Asked, input: &LogicalPlan) -> Result<Option<LogicalPlan>> {
+    fn semi(&self, asked: &Asked, input: &LogicalPlan, wanted: &[Expr]) -> Result<Option<LogicalPlan>> {
         let Asked { question, inner, negated } = asked;
         match !self.unnest || question.is_asked_once(inner, input.schema())? {
             true => Ok(None),
-            false => unnest::semi(input, question, inner, *negated, &self.numbers),
+            false => unnest::semi(&Asking::new(input, None, wanted, &self.numbers), question, inner, *negated),
         }
     }
 
@@ -192,7 +217,7 @@ impl Lifter<'_> {
             let cells = row
                 .into_iter()
                 .zip(&names)
-                .map(|(cell, name)| Ok(self.expr(cell, &mut Place::new(&mut one))?.alias(name)));
+                .map(|(cell, name)| Ok(self.expr(cell, &mut Place::new(&mut one, &[]))?.alias(name)));
             let cells = cells.collect::<Result<Vec<_>>>()?;
             projected(one, cells).map(Arc::new)
         });
@@ -203,7 +228,7 @@ impl Lifter<'_> {
         }
     }
 
-    fn join(&self, join: Join) -> Result<LogicalPlan> {
+    fn join(&self, join: Join, wanted: &[Expr]) -> Result<LogicalPlan> {
         let lateral = !used(&join.right, join.left.schema())?.is_empty();
         let nested = join.filter.as_ref().is_some_and(has);
         match (lateral, nested, join.join_type) {
@@ -220,9 +245,9 @@ impl Lifter<'_> {
                 let filter = conjunction(plain);
                 let input = Arc::new(LogicalPlan::Join(Join { filter, ..join }));
                 let predicate = conjunction(nested);
-                self.filter(Filter::try_new(predicate.expect("there is one"), input)?)
+                self.filter(Filter::try_new(predicate.expect("there is one"), input)?, wanted)
             }
-            (_, _, JoinType::Inner | JoinType::Left) => self.lateral(join),
+            (_, _, JoinType::Inner | JoinType::Left) => self.lateral(join, wanted),
             (false, true, JoinType::Right) => {
                 let columns = join.schema.columns();
                 let on = join.on.into_iter().map(|(left, right)| (right, left)).collect();
@@ -236,7 +261,7 @@ impl Lifter<'_> {
                     join.null_equality,
                     false,
                 )?;
-                projected(self.lateral(turned)?, columns.into_iter().map(Expr::Column).collect())
+                projected(self.lateral(turned, wanted)?, columns.into_iter().map(Expr::Column).collect())
             }
             (_, _, kind) => {
                 let message = format!("a sub-query in the condition of a {kind} join");
@@ -249,8 +274,18 @@ impl Lifter<'_> {
     }
 
     /// `L JOIN R ON p` whose R or p needs the row of L: for each of those, the rows of R for which p is true.
-    fn lateral(&self, join: Join) -> Result<LogicalPlan> {
+    fn lateral(&self, join: Join, wanted: &[Expr]) -> Result<LogicalPlan> {
+        let is_lateral = !used(&join.right, join.left.schema())?.is_empty();
+        if !is_lateral && !plan_may(Rewrite::Repeat, &join.right) {
+            let shared = SharedRows::new("joined rows", LogicalPlan::clone(&join.right));
+            return shared.around(self.lateral(Join { right: Arc::new(shared.scan()), ..join }, wanted)?);
+        }
         let (left, right) = (Arc::unwrap_or_clone(join.left), Arc::unwrap_or_clone(join.right));
+        // The optimizer will move a condition about the right side below the join, along with the select list that it reads.
+        let mut moving = wanted.iter().filter(|it| wanted::reads_only(it, right.schema()));
+        let may_move = moving.all(|it| expr_may(Rewrite::Move, it, right.schema()) && plan_may(Rewrite::Move, &right));
+        let asking = Asking::new(&left, None, wanted, &self.numbers);
+        let asking = if is_lateral { asking.below(may_move) } else { asking.reaching(Reach::All) };
         let mut conditions = Vec::new();
         for (own, other) in join.on {
             conditions.push(from_inside(own, left.schema())?.eq(other));
@@ -262,7 +297,7 @@ impl Lifter<'_> {
         let keeps_all = join.join_type == JoinType::Inner || conditions.is_empty();
         if self.unnest && keeps_all && !conditions.iter().any(has) {
             let joined = match unnest::repeated(&left, &right, &self.numbers)? {
-                None if join.join_type == JoinType::Inner => unnest::computed(&left, &right, &self.numbers)?,
+                None if join.join_type == JoinType::Inner => unnest::computed(&asking, &right)?,
                 repeated => repeated,
             };
             if let Some(joined) = joined {
@@ -271,7 +306,7 @@ impl Lifter<'_> {
             }
         }
         let right = match conjunction(conditions) {
-            Some(predicate) => self.filter(Filter::try_new(predicate, Arc::new(right))?)?,
+            Some(predicate) => self.filter(Filter::try_new(predicate, Arc::new(right))?, &[])?,
             None => right,
         };
         let kind = Kind::Rows { left: join.join_type == JoinType::Left };
@@ -279,7 +314,7 @@ impl Lifter<'_> {
         // The first row of each key is found in one pass; a join would number all of them.
         if self.unnest
             && !alone
-            && let Some((joined, values)) = unnest::looked_up(&left, &right, kind, None, &self.numbers)?
+            && let Some((joined, values)) = unnest::looked_up(&asking, &right, kind)?
         {
             let own = left.schema().columns().into_iter().map(Expr::Column);
             let others = right.schema().columns().into_iter().zip(values);
@@ -287,7 +322,7 @@ impl Lifter<'_> {
             return projected(joined, own.chain(others).collect());
         }
         if (self.unnest || alone)
-            && let Some(joined) = unnest::join(&left, &right, join.join_type, &self.numbers)?
+            && let Some(joined) = unnest::join(&asking, &right, join.join_type)?
         {
             return Ok(joined);
         }

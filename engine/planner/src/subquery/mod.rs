@@ -8,7 +8,7 @@
 //! - `unnest` makes an ordinary join of it where both are provably the same.
 //! - All others become an [`Apply`] below the operator that asks, and a column of it. [`Seal`] (the last
 //!   analyzer rule) hides its inner plan from the optimizer, [`ApplyPlanner`] plans that by itself, and [`ApplyExec`] (`exec`)
-//!   runs it once for each distinct set of outer values (`runs`, `memo`).
+//!   runs it once for each distinct set of outer values (`runs`, `memo`). `shared` lets it read a WITH query.
 //!
 //! Inside an inner plan an outer column is a scalar sub-query over a relation of one row (`outer`): expressions, fragments
 //! and scans know such values already.
@@ -16,7 +16,8 @@
 //! Invariants
 //! - A column belongs to the nearest query that has it.
 //! - An `Apply` neither adds, drops nor reorders outer rows, unless it is a LATERAL join. UPDATE and DELETE rely on it.
-//! - An inner plan whose value is not needed, as CASE and coalesce have it, is not run.
+//! - A value that no row asks for (`guard`, `wanted`) raises no error and makes no volatile call. There are two exceptions among
+//!   sub-queries without outer columns: one that nothing guards runs first, and the rows of an IN are read by its join.
 
 mod answer;
 mod exec;
@@ -28,13 +29,16 @@ mod node;
 mod outer;
 mod planner;
 mod runs;
+mod shared;
 mod unnest;
+mod wanted;
 
 pub use exec::ApplyExec;
 pub use lift::{Lift, Seal};
 pub use node::Apply;
 pub use outer::OuterRowExec;
 pub use planner::ApplyPlanner;
+pub use shared::with_buffers;
 
 use datafusion::common::{Column, Result};
 use datafusion::logical_expr::utils::conjunction;

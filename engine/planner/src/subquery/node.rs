@@ -1,7 +1,7 @@
 //! The logical node: to each row of the outer plan it puts what the inner plan yields for that row.
 
 use super::MARK;
-use arrow::datatypes::{Field, SchemaRef};
+use arrow::datatypes::{DataType, Field, SchemaRef};
 use datafusion::common::{Column, DFSchema, DFSchemaRef, Result};
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};
 use std::cmp::Ordering;
@@ -14,6 +14,8 @@ use std::sync::Arc;
 pub enum Kind {
     /// One further column: the value of the inner row, NULL when there is none.
     Value,
+    /// The same, in a struct with the SQLSTATE and the message of the error that the data has caused instead.
+    Outcome,
     /// The columns of each inner row, and as many outer rows: a LATERAL join.
     Rows {
         /// Outer rows without an inner one are kept.
@@ -81,6 +83,10 @@ impl Apply {
         })
     }
 
+    pub fn of(node: &LogicalPlan) -> Option<&Apply> {
+        if let LogicalPlan::Extension(own) = node { own.node.as_any().downcast_ref() } else { None }
+    }
+
     /// The column that a value is in.
     pub fn column(number: usize) -> Column {
         Column::new_unqualified(format!("{MARK}value{number}"))
@@ -101,6 +107,12 @@ fn schema_of(outer: &LogicalPlan, inner: &LogicalPlan, kind: Kind, number: usize
         Kind::Value => {
             let field: Field = inner.schema().field(0).as_ref().clone();
             vec![(None, Arc::new(field.with_name(Apply::column(number).name).with_nullable(true)))]
+        }
+        Kind::Outcome => {
+            let value = Field::new("value", inner.schema().field(0).data_type().clone(), true);
+            let parts =
+                vec![value, Field::new("code", DataType::Utf8, true), Field::new("message", DataType::Utf8, true)];
+            vec![(None, Arc::new(Field::new_struct(Apply::column(number).name, parts, true)))]
         }
         Kind::Rows { left } => {
             let fields = inner.schema().iter().map(|(qualifier, field)| {

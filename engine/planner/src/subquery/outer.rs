@@ -2,8 +2,9 @@
 //! over a relation of one row, [`OuterRow`], whose values [`OuterRows`] has for each run.
 
 use super::MARK;
+use super::node::{Apply, Kind, Parts};
 use arrow::array::RecordBatch;
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
@@ -19,8 +20,12 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream,
 };
 use datafusion::prelude::SessionConfig;
+use functions::column_type::typed_like;
+use functions::effects::Rewrite;
 use functions::raise;
+use functions::subquery::OUTCOME;
 use proto::Error;
+use semantics::rules::effects::{all_nodes, node_may};
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
@@ -86,6 +91,31 @@ pub fn from_outside(expr: Expr, outer: &DFSchema) -> Result<Expr> {
 pub fn once(plan: LogicalPlan) -> Expr {
     let outer_ref_columns = plan.all_out_ref_exprs();
     Expr::ScalarSubquery(Subquery { subquery: Arc::new(plan), outer_ref_columns, spans: Spans::new() })
+}
+
+/// The same, but it fails only where its value is read. It is still a constant, which goes to the nodes and excludes chunks.
+pub fn once_if_read(inner: LogicalPlan, number: usize) -> Result<Expr> {
+    let has_one_row = |plan: &LogicalPlan| plan.max_rows().is_some_and(|count| count <= 1);
+    let is_safe = |node: &LogicalPlan| match node {
+        LogicalPlan::Subquery(nested) => has_one_row(&nested.subquery),
+        node => node_may(Rewrite::Speculate, node),
+    };
+    if has_one_row(&inner) && all_nodes(&inner, is_safe) {
+        return Ok(once(inner));
+    }
+    let field = Arc::clone(inner.schema().field(0));
+    let apply = Apply::new(Parts {
+        outer: LogicalPlanBuilder::empty(true).build()?,
+        inner,
+        kind: Kind::Outcome,
+        number,
+        keys: Vec::new(),
+        row: Arc::new(Schema::empty()),
+        guard: None,
+        repeatable: true,
+        why: "the sub-query may fail only if its value is needed",
+    })?;
+    Ok(typed_like(functions::call(OUTCOME, vec![once(apply.node())]), &field))
 }
 
 /// `plan` with the values of `keys`, columns of a query around it, in the place of their names. They will be in a row of

@@ -4,6 +4,7 @@
 use super::exec::ApplyExec;
 use super::node::Apply;
 use super::runs::{Inner, Runs};
+use super::shared::{Buffered, with_buffers};
 use datafusion::catalog::Session;
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
@@ -14,6 +15,7 @@ use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
 use functions::raise;
 use futures::future::BoxFuture;
 use proto::Error;
+use semantics::as_of::with_own_nodes;
 use std::sync::Arc;
 
 pub struct ApplyPlanner;
@@ -21,7 +23,7 @@ pub struct ApplyPlanner;
 impl ExtensionPlanner for ApplyPlanner {
     fn plan_extension<'a, 'b, 'c, 'd, 'e, 'f, 'g, 'h, 'future>(
         &'a self,
-        _: &'b dyn PhysicalPlanner,
+        planner: &'b dyn PhysicalPlanner,
         node: &'c dyn UserDefinedLogicalNode,
         _: &'d [&'e LogicalPlan],
         inputs: &'f [Arc<dyn ExecutionPlan>],
@@ -38,16 +40,25 @@ impl ExtensionPlanner for ApplyPlanner {
         'g: 'future,
         'h: 'future,
     {
-        planned(node, inputs, session)
+        planned(planner, node, inputs, session)
     }
 }
 
 fn planned<'a>(
+    planner: &'a dyn PhysicalPlanner,
     node: &'a dyn UserDefinedLogicalNode,
     inputs: &'a [Arc<dyn ExecutionPlan>],
     session: &'a dyn Session,
 ) -> BoxFuture<'a, Result<Option<Arc<dyn ExecutionPlan>>>> {
     Box::pin(async move {
+        if let Some(buffered) = node.as_any().downcast_ref::<Buffered>() {
+            let mut inputs = inputs.to_vec();
+            if let Some(rows) = &buffered.apart {
+                let rows = with_own_nodes(with_buffers(rows)?.as_ref())?.into_owned();
+                inputs.insert(0, planner.create_physical_plan(&rows, session).await?);
+            }
+            return Ok(Some(buffered.planned(&inputs)));
+        }
         let Some(apply) = node.as_any().downcast_ref::<Apply>() else { return Ok(None) };
         let state = session.as_any().downcast_ref::<SessionState>();
         let state = state.ok_or_else(|| raise(Error::internal("an inner plan is planned without a state")))?;

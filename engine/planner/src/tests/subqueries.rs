@@ -70,3 +70,16 @@ async fn not_in_over_two_columns_is_run_only_for_rows_with_a_null() {
     let shown = cluster.explained(sql, true, &options).await.lines(&options).join("\n");
     assert!(shown.contains("Runs: 1\n"), "{shown}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_subquery_that_can_fail_is_still_a_join() {
+    let (cluster, options) = (Cluster::new(&["dn1", "dn2"]), ExplainOptions::new(false, false));
+    for sql in [
+        "SELECT z.* FROM conditions c, LATERAL (SELECT m.temp * 2 FROM metrics m WHERE m.device = c.device) z",
+        "SELECT (SELECT m.temp FROM metrics m WHERE m.device = c.device ORDER BY 1 / m.temp LIMIT 1) FROM conditions c",
+        "SELECT 1 FROM (SELECT * FROM conditions LIMIT 9) c WHERE 2 IN (SELECT m.temp::int FROM metrics m WHERE m.device = c.device)",
+    ] {
+        let shown = cluster.explained(sql, true, &options).await.lines(&options).join("\n");
+        assert!(!shown.contains("Not a join: "), "{shown}");
+    }
+}

@@ -4,10 +4,10 @@
 use super::super::outer::{from_outside, refers};
 use super::super::{extended, projected};
 use super::Numbers;
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::DataType;
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::logical_expr::{Case, EmptyRelation, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, lit};
-use types::PgType;
+use functions::column_type::typed_like;
 
 /// Each value is picked among all of its column.
 const ROWS_MAX: usize = 256;
@@ -18,10 +18,6 @@ pub fn repeated(left: &LogicalPlan, right: &LogicalPlan, numbers: &Numbers) -> R
     let (outer, number) = (left.schema(), Column::new_unqualified(numbers.name()));
     let mut exprs = outer.columns().into_iter().map(Expr::Column).collect::<Vec<_>>();
     for (at, (relation, field)) in right.schema().iter().enumerate() {
-        // CASE would lose what the field says beyond its Arrow type.
-        if PgType::from_field(field) != PgType::from_field(&Field::new("", field.data_type().clone(), true)) {
-            return Ok(None);
-        }
         let mut branches = Vec::with_capacity(rows.len());
         for (place, row) in (0_i32..).zip(&rows) {
             let value = from_outside(row[at].clone(), outer)?;
@@ -32,7 +28,10 @@ pub fn repeated(left: &LogicalPlan, right: &LogicalPlan, numbers: &Numbers) -> R
             branches.push((Box::new(Expr::Column(number.clone()).eq(lit(place))), Box::new(value)));
         }
         let last = branches.pop().map(|(_, value)| value);
-        exprs.push(Expr::Case(Case::new(None, branches, last)).alias_qualified(relation.cloned(), field.name()));
+        exprs.push(
+            typed_like(Expr::Case(Case::new(None, branches, last)), field)
+                .alias_qualified(relation.cloned(), field.name()),
+        );
     }
     let places = (0..rows.len() as i32).map(ScalarValue::from).collect::<Vec<_>>();
     let places = lit(ScalarValue::List(ScalarValue::new_list_nullable(&places, &DataType::Int32)));

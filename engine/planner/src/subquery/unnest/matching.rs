@@ -11,14 +11,15 @@
 use super::super::answer::{Question, call, grouped};
 use super::super::outer::{from_outside, once};
 use super::super::{MARK, filtered, projected};
-use super::{Numbers, Pulled, Wanted, exchanged, is_repeatable, pulled};
+use super::{Asking, Pulled, Reach, Wanted, exchanged, has_fixed_rows, pulled};
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, DFSchema, JoinType, NullEquality, Result, ScalarValue, TableReference};
-use datafusion::logical_expr::utils::{can_hash, conjunction};
+use datafusion::logical_expr::utils::can_hash;
 use datafusion::logical_expr::{
     BinaryExpr, Distinct, Expr, ExprSchemable, Join, JoinConstraint, LogicalPlan, Operator, SubqueryAlias, binary_expr,
     lit, when,
 };
+use functions::effects::{Rewrite, may};
 use std::sync::Arc;
 
 /// The side of a join that a sub-query becomes.
@@ -35,16 +36,17 @@ struct Side {
 
 impl Side {
     /// `None` for a question that is no join.
-    fn of(input: &DFSchema, question: &Question, inner: &LogicalPlan, numbers: &Numbers) -> Result<Option<Side>> {
+    fn of(asking: &Asking, question: &Question, inner: &LogicalPlan) -> Result<Option<Side>> {
+        let (input, numbers) = (asking.schema(), asking.numbers);
         let (values, op, inner) = match question {
             Question::Exists => (&[][..], Operator::Eq, bare(inner)),
             Question::Any { values, op } => (&values[..], *op, inner),
         };
-        if values.iter().any(Expr::is_volatile) {
+        if !values.iter().all(|value| may(Rewrite::Repeat, value, input)) {
             return Ok(None);
         }
         let columns = inner.schema().columns();
-        let Some(Pulled { plan, conditions }) = pulled(inner.clone(), input, Wanted::Matches, numbers)? else {
+        let Some(Pulled { plan, conditions }) = pulled(inner.clone(), asking, Wanted::Matches)? else {
             return Ok(None);
         };
         let relation = TableReference::bare(format!("{MARK}{}", numbers.next()));
@@ -79,23 +81,9 @@ impl Side {
         Ok(Some(Side { plan, relation, matches, conditions, never_null }))
     }
 
-    fn joined(self, input: &LogicalPlan, kind: JoinType) -> Result<LogicalPlan> {
-        let condition = conjunction(self.matches.into_iter().chain(self.conditions));
-        join(input, self.plan, Vec::new(), condition, kind, false)
+    fn joined(self, asking: &Asking, kind: JoinType) -> Result<LogicalPlan> {
+        asking.join(self.plan, self.matches.into_iter().chain(self.conditions).collect(), kind)
     }
-}
-
-fn join(
-    left: &LogicalPlan,
-    right: LogicalPlan,
-    on: Vec<(Expr, Expr)>,
-    filter: Option<Expr>,
-    kind: JoinType,
-    null_aware: bool,
-) -> Result<LogicalPlan> {
-    let (left, right, equality) = (Arc::new(left.clone()), Arc::new(right), NullEquality::NullEqualsNothing);
-    let join = Join::try_new(left, right, on, filter, kind, JoinConstraint::On, equality, null_aware)?;
-    Ok(LogicalPlan::Join(if null_aware { join.with_null_aware_value_keys(1) } else { join }))
 }
 
 /// What EXISTS sees of a plan: that there are rows.
@@ -113,24 +101,22 @@ fn bare(plan: &LogicalPlan) -> &LogicalPlan {
     }
 }
 
-/// The rows of `input` for which the answer is true; `negated`, for which it is false. `None`: not this way.
-pub fn semi(
-    input: &LogicalPlan,
-    question: &Question,
-    inner: &LogicalPlan,
-    negated: bool,
-    numbers: &Numbers,
-) -> Result<Option<LogicalPlan>> {
-    let Some(side) = Side::of(input.schema(), question, inner, numbers)? else { return Ok(None) };
+/// The outer rows for which the answer is true; `negated`, for which it is false. `None`: not this way.
+pub fn semi(asking: &Asking, question: &Question, inner: &LogicalPlan, negated: bool) -> Result<Option<LogicalPlan>> {
+    // PostgreSQL makes a join of such an EXISTS too, and promises no order among its conditions.
+    let is_flat = matches!((question, bare(inner)), (Question::Exists, LogicalPlan::Filter(_)));
+    let (input, asking) = (asking.rows, &asking.reaching(if is_flat { Reach::All } else { Reach::Harmless }));
+    let Some(side) = Side::of(asking, question, inner)? else { return Ok(None) };
     if side.matches.is_empty() && side.conditions.is_empty() {
         return Ok(None);
     }
     match negated {
-        false => match not_before(input.schema(), question, inner)? {
-            Some(condition) => side.joined(&filtered(input.clone(), vec![condition])?, JoinType::LeftSemi).map(Some),
-            None => side.joined(input, JoinType::LeftSemi).map(Some),
-        },
-        true if side.never_null => side.joined(input, JoinType::LeftAnti).map(Some),
+        false => {
+            // Its sub-query runs once, so it cannot have outer columns.
+            let bound = if side.conditions.is_empty() { not_before(input.schema(), question, inner)? } else { None };
+            filtered(side.joined(asking, JoinType::LeftSemi)?, Vec::from_iter(bound)).map(Some)
+        }
+        true if side.never_null => side.joined(asking, JoinType::LeftAnti).map(Some),
         true => null_aware(input, side),
     }
 }
@@ -141,7 +127,7 @@ fn not_before(input: &DFSchema, question: &Question, inner: &LogicalPlan) -> Res
     let Question::Any { values, op: Operator::Eq } = question else { return Ok(None) };
     for (value, output) in values.iter().zip(inner.schema().columns()) {
         let times = matches!(value, Expr::Column(_)) && matches!(value.get_type(input)?, DataType::Timestamp(..));
-        if times && is_latest(inner, &output)? && is_repeatable(inner, true)? {
+        if times && is_latest(inner, &output)? && has_fixed_rows(inner) {
             let least = format!("{MARK}least");
             let least = grouped(inner.clone(), vec![call("min", Expr::Column(output)).alias(least)])?;
             return Ok(Some(value.clone().gt_eq(once(least))));
@@ -189,27 +175,28 @@ fn null_aware(input: &LogicalPlan, side: Side) -> Result<Option<LogicalPlan>> {
         return Ok(None);
     }
     let on = vec![(left.as_ref().clone(), right.as_ref().clone())];
-    join(input, side.plan, on, None, JoinType::LeftAnti, true).map(Some)
+    let (left, right, equality) = (Arc::new(input.clone()), Arc::new(side.plan), NullEquality::NullEqualsNothing);
+    let join = Join::try_new(left, right, on, None, JoinType::LeftAnti, JoinConstraint::On, equality, true)?;
+    Ok(Some(LogicalPlan::Join(join.with_null_aware_value_keys(1))))
 }
 
-/// `input` with the answer for each row. `truth`: NULL is as good as false. `None`: not this way.
+/// The outer rows with the answer for each. `truth`: NULL is as good as false. `None`: not this way.
 pub fn mark(
-    input: &LogicalPlan,
+    asking: &Asking,
     question: &Question,
     inner: &LogicalPlan,
     truth: bool,
-    numbers: &Numbers,
 ) -> Result<Option<(LogicalPlan, Expr)>> {
-    let Some(side) = Side::of(input.schema(), question, inner, numbers)? else { return Ok(None) };
+    let Some(side) = Side::of(asking, question, inner)? else { return Ok(None) };
     if side.matches.is_empty() && side.conditions.is_empty() {
         return Ok(None);
     }
     let mark = Expr::Column(Column::new(Some(side.relation.clone()), "mark"));
     if truth || side.never_null {
-        return Ok(Some((side.joined(input, JoinType::LeftMark)?, mark)));
+        return Ok(Some((side.joined(asking, JoinType::LeftMark)?, mark)));
     }
     let (Question::Any { values, op: Operator::Eq }, []) = (question, &side.conditions[..]) else { return Ok(None) };
-    let ([value], true) = (&values[..], is_repeatable(inner, true)?) else { return Ok(None) };
+    let ([value], true) = (&values[..], has_fixed_rows(inner)) else { return Ok(None) };
     let (rows, known) = (format!("{MARK}rows"), format!("{MARK}known"));
     let output = Expr::Column(inner.schema().columns().swap_remove(0));
     let counts = vec![call("count", lit(1_i64)).alias(&rows), call("count", output).alias(&known)];
@@ -223,5 +210,5 @@ pub fn mark(
     let unknown = seen.clone().eq(lit(2_i32)).or(seen.gt(lit(0_i32)).and(value.clone().is_null()));
     let null = Expr::Literal(ScalarValue::Boolean(None), None);
     let answer = when(mark, lit(true)).when(unknown, null).otherwise(lit(false))?;
-    Ok(Some((side.joined(input, JoinType::LeftMark)?, answer)))
+    Ok(Some((side.joined(asking, JoinType::LeftMark)?, answer)))
 }

@@ -4,8 +4,9 @@
 //! All of them begin with [`pulled`]: the conditions of the inner WHERE that speak of outer columns leave the inner plan and
 //! become conditions of the join. That is right as long as nothing between them and the top of the inner plan counts,
 //! groups, limits or orders rows: each row is then judged by itself, wherever that is done. `partition` has what may stand
-//! between them all the same.
+//! between them all the same, and `asking` keeps what can fail from the rows that the conditions would have dropped.
 
+mod asking;
 mod listed;
 mod matching;
 mod nearest;
@@ -13,17 +14,20 @@ mod partition;
 mod rows;
 mod value;
 
+pub use asking::{Asking, Reach};
 pub use listed::repeated;
 pub use matching::{mark, semi};
 pub use rows::{computed, join};
 pub use value::looked_up;
 
 use super::outer::{refers, used};
-use super::{MARK, filtered, projected};
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use super::{MARK, projected};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema, JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Aggregate, Distinct, Expr, Join, LogicalPlan, SubqueryAlias};
+use functions::effects::Rewrite;
+use semantics::rules::effects::{all_nodes, node_may};
 use semantics::rules::order::collects;
 use std::cell::Cell;
 use std::sync::Arc;
@@ -60,26 +64,27 @@ enum Wanted {
     Rows,
 }
 
-/// `None` when `plan` uses columns of `outer` elsewhere than in conditions that may leave it.
-fn pulled(plan: LogicalPlan, outer: &DFSchema, wanted: Wanted, numbers: &Numbers) -> Result<Option<Pulled>> {
+/// `None` when `plan` uses outer columns elsewhere than in conditions that may leave it, or must run for each outer row.
+fn pulled(plan: LogicalPlan, above: &Asking, wanted: Wanted) -> Result<Option<Pulled>> {
+    let (outer, numbers) = (above.schema(), above.numbers);
     if used(&plan, outer)?.is_empty() {
         return Ok(Some(Pulled { plan, conditions: Vec::new() }));
     }
+    if is_volatile(&plan)? {
+        return Ok(None);
+    }
+    let asking = &above.below(node_may(Rewrite::Move, &plan));
     match plan {
         // A group that HAVING drops becomes a gap; one that a join drops would be missing.
         LogicalPlan::Filter(filter) if fills_gaps(&filter.input) && refers(&filter.predicate, outer)? => Ok(None),
         LogicalPlan::Filter(filter) => {
-            let below = pulled(Arc::unwrap_or_clone(filter.input), outer, wanted, numbers)?;
-            let Some(Pulled { plan, mut conditions }) = below else { return Ok(None) };
-            let mut own = Vec::new();
-            for condition in split_conjunction_owned(filter.predicate) {
-                match refers(&condition, outer)? {
-                    false => own.push(condition),
-                    true if may_leave(&condition)? => conditions.push(condition),
-                    true => return Ok(None),
-                }
+            if let Some(sunk) = above.sunk(&filter)?
+                && let Some(guarded) = pulled(sunk, above, wanted)?
+            {
+                return Ok(Some(guarded));
             }
-            Ok(Some(Pulled { plan: filtered(plan, own)?, conditions }))
+            let below = pulled(Arc::unwrap_or_clone(filter.input), asking, wanted)?;
+            below.map_or(Ok(None), |below| above.filtered(below, split_conjunction_owned(filter.predicate)))
         }
         LogicalPlan::Projection(projection) => {
             for expr in &projection.expr {
@@ -87,14 +92,14 @@ fn pulled(plan: LogicalPlan, outer: &DFSchema, wanted: Wanted, numbers: &Numbers
                     return Ok(None);
                 }
             }
-            let below = pulled(Arc::unwrap_or_clone(projection.input), outer, wanted, numbers)?;
+            let below = pulled(Arc::unwrap_or_clone(projection.input), asking, wanted)?;
             let Some(Pulled { plan, conditions }) = below else { return Ok(None) };
             let (more, conditions) = renamed(conditions, numbers)?;
             let exprs = projection.expr.into_iter().chain(more).collect();
             Ok(Some(Pulled { plan: projected(plan, exprs)?, conditions }))
         }
         LogicalPlan::SubqueryAlias(alias) => {
-            let below = pulled(Arc::unwrap_or_clone(alias.input), outer, wanted, numbers)?;
+            let below = pulled(Arc::unwrap_or_clone(alias.input), asking, wanted)?;
             let Some(Pulled { plan, conditions }) = below else { return Ok(None) };
             let before = Arc::clone(plan.schema());
             let plan = LogicalPlan::SubqueryAlias(SubqueryAlias::try_new(Arc::new(plan), alias.alias)?);
@@ -108,20 +113,18 @@ fn pulled(plan: LogicalPlan, outer: &DFSchema, wanted: Wanted, numbers: &Numbers
             Ok(Some(Pulled { plan, conditions }))
         }
         // Nobody sees the order of a join's rows.
-        LogicalPlan::Sort(sort) if sort.fetch.is_none() => {
-            pulled(Arc::unwrap_or_clone(sort.input), outer, wanted, numbers)
-        }
+        LogicalPlan::Sort(sort) if sort.fetch.is_none() => pulled(Arc::unwrap_or_clone(sort.input), above, wanted),
         LogicalPlan::Distinct(Distinct::All(input)) if wanted == Wanted::Matches => {
-            pulled(Arc::unwrap_or_clone(input), outer, wanted, numbers)
+            pulled(Arc::unwrap_or_clone(input), asking, wanted)
         }
-        LogicalPlan::Distinct(Distinct::All(input)) => partition::distinct(Arc::unwrap_or_clone(input), outer, numbers),
-        LogicalPlan::Limit(limit) => partition::limited(limit, outer, wanted, numbers),
+        LogicalPlan::Distinct(Distinct::All(input)) => partition::distinct(Arc::unwrap_or_clone(input), asking),
+        LogicalPlan::Limit(limit) => partition::limited(limit, asking, wanted),
         LogicalPlan::Aggregate(aggregate) if !aggregate.group_expr.is_empty() && !sees_order(&aggregate)? => {
-            partition::grouped(aggregate, outer, numbers)
+            partition::grouped(aggregate, asking)
         }
         LogicalPlan::Join(join) => match join.join_type {
             JoinType::Inner | JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark => {
-                joined(join, outer, numbers)
+                joined(join, asking)
             }
             _ => Ok(None),
         },
@@ -140,21 +143,21 @@ fn fills_gaps(plan: &LogicalPlan) -> bool {
 
 /// Conditions of an inner join are as good as a WHERE above it. Other joins keep or drop rows of their left side as they
 /// are: only what that side asks may be asked above them.
-fn joined(join: Join, outer: &DFSchema, numbers: &Numbers) -> Result<Option<Pulled>> {
-    let inner = join.join_type == JoinType::Inner;
+fn joined(join: Join, asking: &Asking) -> Result<Option<Pulled>> {
+    let (inner, outer) = (join.join_type == JoinType::Inner, asking.schema());
     let mut elsewhere = !inner && !used(&join.right, outer)?.is_empty();
     for (left, right) in &join.on {
         elsewhere |= refers(left, outer)? || refers(right, outer)?;
     }
-    let left = pulled(Arc::unwrap_or_clone(join.left), outer, Wanted::Rows, numbers)?;
-    let right = pulled(Arc::unwrap_or_clone(join.right), outer, Wanted::Rows, numbers)?;
+    let left = pulled(Arc::unwrap_or_clone(join.left), asking, Wanted::Rows)?;
+    let right = pulled(Arc::unwrap_or_clone(join.right), asking, Wanted::Rows)?;
     let (Some(left), Some(right), false) = (left, right, elsewhere) else { return Ok(None) };
-    let (mut own, mut conditions) = (Vec::new(), left.conditions);
+    let (mut own, mut leaving, mut conditions) = (Vec::new(), Vec::new(), left.conditions);
     conditions.extend(right.conditions);
     for condition in join.filter.into_iter().flat_map(split_conjunction_owned) {
         match refers(&condition, outer)? {
             false => own.push(condition),
-            true if inner && may_leave(&condition)? => conditions.push(condition),
+            true if inner => leaving.push(condition),
             true => return Ok(None),
         }
     }
@@ -169,12 +172,12 @@ fn joined(join: Join, outer: &DFSchema, numbers: &Numbers) -> Result<Option<Pull
         join.null_aware,
     )?;
     let plan = LogicalPlan::Join(joined.with_null_aware_value_keys(join.null_aware_value_keys));
-    Ok(Some(Pulled { plan, conditions }))
+    asking.filtered(Pulled { plan, conditions }, leaving)
 }
 
-/// A condition that says the same above the inner plan as in it.
-fn may_leave(condition: &Expr) -> Result<bool> {
-    Ok(!condition.is_volatile() && !condition.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_))))?)
+/// Whether it makes volatile calls, apart from those of sub-queries that run once.
+fn is_volatile(plan: &LogicalPlan) -> Result<bool> {
+    plan.exists(|node| Ok(!node_may(Rewrite::Drop, node)))
 }
 
 /// The inner columns of `conditions` under names that nobody else has, to be passed on by a projection.
@@ -196,7 +199,7 @@ fn renamed(conditions: Vec<Expr>, numbers: &Numbers) -> Result<(Vec<Expr>, Vec<E
     Ok((columns, renamed))
 }
 
-fn exchanged(expr: Expr, mut with: impl FnMut(&Column) -> Result<Column>) -> Result<Expr> {
+pub fn exchanged(expr: Expr, mut with: impl FnMut(&Column) -> Result<Column>) -> Result<Expr> {
     let exchanged = expr.transform_up(|part| match &part {
         Expr::Column(column) => Ok(Transformed::yes(Expr::Column(with(column)?))),
         _ => Ok(Transformed::no(part)),
@@ -204,21 +207,18 @@ fn exchanged(expr: Expr, mut with: impl FnMut(&Column) -> Result<Column>) -> Res
     Ok(exchanged?.data)
 }
 
-/// Whether reading `plan` again gives the same rows. With `exactly`, a LIMIT does not, which takes what comes first.
-pub fn is_repeatable(plan: &LogicalPlan, exactly: bool) -> Result<bool> {
-    let mut repeatable = true;
-    plan.apply_with_subqueries(|node| {
-        repeatable &= !(exactly && matches!(node, LogicalPlan::Limit(_) | LogicalPlan::Distinct(Distinct::On(_))));
-        node.apply_expressions(|expr| {
-            repeatable &= !expr.is_volatile();
-            Ok(TreeNodeRecursion::Continue)
-        })
-    })?;
-    Ok(repeatable)
+/// Whether reading `plan` again gives the same rows. A LIMIT takes what comes first.
+pub fn has_fixed_rows(plan: &LogicalPlan) -> bool {
+    let takes_first =
+        |node: &LogicalPlan| matches!(node, LogicalPlan::Limit(_) | LogicalPlan::Distinct(Distinct::On(_)));
+    all_nodes(plan, |node| !takes_first(node) && node_may(Rewrite::Repeat, node))
 }
 
 /// Why an inner plan that uses columns of `outer` is no join, for EXPLAIN.
 pub fn obstacle(plan: &LogicalPlan, outer: &DFSchema) -> Result<&'static str> {
+    if is_volatile(plan)? {
+        return Ok("the sub-query calls a volatile function");
+    }
     let mut node = plan;
     loop {
         let what = match node {

@@ -7,14 +7,15 @@
 
 use super::super::filtered;
 use super::super::outer::{refers, used};
-use super::is_repeatable;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
     Between, BinaryExpr, Expr, ExprSchemable, FetchType, Filter, LogicalPlan, Operator, SkipType,
 };
+use functions::effects::Rewrite;
 use semantics::as_of::marker;
+use semantics::rules::effects::plan_may;
 
 /// What stands above an operator.
 enum Above {
@@ -27,7 +28,7 @@ enum Above {
 /// `right` without its order and limit, and with a marker in their place. `None`: it has another form, or `left` has so few rows
 /// that a run for each is quicker than reading all of `right`.
 pub fn marked(left: &LogicalPlan, right: &LogicalPlan) -> Option<LogicalPlan> {
-    (has_many_rows(left) && is_repeatable(right, false).ok()?)
+    (has_many_rows(left) && plan_may(Rewrite::Repeat, right))
         .then(|| unlimited(right, Above::Nothing, left.schema()))?
 }
 

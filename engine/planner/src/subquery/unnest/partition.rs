@@ -7,7 +7,7 @@
 
 use super::super::outer::from_outside;
 use super::super::{filtered, projected};
-use super::{Numbers, Pulled, Wanted, pulled};
+use super::{Asking, Numbers, Pulled, Reach, Wanted, pulled};
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, DFSchema, ExprSchema, Result};
@@ -17,7 +17,9 @@ use datafusion::logical_expr::{
     SkipType, Window, WindowFunctionDefinition, lit,
 };
 use functions::FUNCTIONS;
+use functions::effects::Rewrite;
 use functions::gapfill::BUCKET;
+use semantics::rules::effects::node_may;
 use std::sync::Arc;
 use types::PgType;
 
@@ -55,7 +57,7 @@ fn is_exact(inner: &DataType, outer: &DataType) -> bool {
 }
 
 /// The rows that a LIMIT leaves of each key.
-pub(super) fn limited(limit: Limit, outer: &DFSchema, wanted: Wanted, numbers: &Numbers) -> Result<Option<Pulled>> {
+pub(super) fn limited(limit: Limit, asking: &Asking, wanted: Wanted) -> Result<Option<Pulled>> {
     let (SkipType::Literal(skip), FetchType::Literal(fetch)) = (limit.get_skip_type()?, limit.get_fetch_type()?) else {
         return Ok(None);
     };
@@ -64,8 +66,9 @@ pub(super) fn limited(limit: Limit, outer: &DFSchema, wanted: Wanted, numbers: &
         let below = LogicalPlan::Limit(Limit { input: Arc::clone(&projection.input), ..limit.clone() });
         let mut above = projection.clone();
         above.input = Arc::new(below);
-        return pulled(LogicalPlan::Projection(above), outer, wanted, numbers);
+        return pulled(LogicalPlan::Projection(above), asking, wanted);
     }
+    let asking = &asking.below(!matches!(*limit.input, LogicalPlan::Sort(_)) || node_may(Rewrite::Move, &limit.input));
     let (order, input) = match Arc::unwrap_or_clone(limit.input) {
         LogicalPlan::Sort(sort) if sort.fetch.is_none() => (sort.expr, Arc::unwrap_or_clone(sort.input)),
         input => (Vec::new(), input),
@@ -73,9 +76,9 @@ pub(super) fn limited(limit: Limit, outer: &DFSchema, wanted: Wanted, numbers: &
     if order.iter().any(|key| key.expr.contains_outer()) || (order.is_empty() && is_sorted(&input)?) {
         return Ok(None);
     }
-    let Some(Pulled { plan, conditions }) = pulled(input, outer, Wanted::Rows, numbers)? else { return Ok(None) };
-    let Some(keys) = keys(&conditions, outer, plan.schema())? else { return Ok(None) };
-    let (plan, number) = numbered(plan, &keys, order, numbers)?;
+    let Some(Pulled { plan, conditions }) = pulled(input, asking, Wanted::Rows)? else { return Ok(None) };
+    let Some(keys) = keys(&conditions, asking.schema(), plan.schema())? else { return Ok(None) };
+    let (plan, number) = numbered(plan, &keys, order, asking.numbers)?;
     let mut bounds = Vec::new();
     if skip > 0 {
         bounds.push(number.clone().gt(lit(skip as u64)));
@@ -114,10 +117,10 @@ fn numbered(
 }
 
 /// DISTINCT rows of each key: the key is among their columns.
-pub(super) fn distinct(input: LogicalPlan, outer: &DFSchema, numbers: &Numbers) -> Result<Option<Pulled>> {
+pub(super) fn distinct(input: LogicalPlan, asking: &Asking) -> Result<Option<Pulled>> {
     let before = input.schema().fields().len();
-    let Some(Pulled { plan, conditions }) = pulled(input, outer, Wanted::Rows, numbers)? else { return Ok(None) };
-    let Some(keys) = keys(&conditions, outer, plan.schema())? else { return Ok(None) };
+    let Some(Pulled { plan, conditions }) = pulled(input, asking, Wanted::Rows)? else { return Ok(None) };
+    let Some(keys) = keys(&conditions, asking.schema(), plan.schema())? else { return Ok(None) };
     // Other columns that came along would make rows unlike.
     let alike = plan.schema().fields().len() <= before + keys.len();
     let plan = LogicalPlan::Distinct(Distinct::All(Arc::new(plan)));
@@ -131,14 +134,17 @@ pub(super) fn gap_filling_bucket(groups: &[Expr]) -> Option<&Expr> {
 }
 
 /// The groups of each key.
-pub(super) fn grouped(aggregate: Aggregate, outer: &DFSchema, numbers: &Numbers) -> Result<Option<Pulled>> {
+pub(super) fn grouped(aggregate: Aggregate, asking: &Asking) -> Result<Option<Pulled>> {
     let plain = |expr: &Expr| !expr.contains_outer() && !matches!(expr, Expr::GroupingSet(_));
     if !aggregate.group_expr.iter().all(plain) || aggregate.aggr_expr.iter().any(Expr::contains_outer) {
         return Ok(None);
     }
-    let below = pulled(Arc::unwrap_or_clone(aggregate.input), outer, Wanted::Rows, numbers)?;
+    // Gap filling looks for its bounds in the filter right below it.
+    let all = asking.reaching(Reach::All);
+    let asking = if gap_filling_bucket(&aggregate.group_expr).is_some() { &all } else { asking };
+    let below = pulled(Arc::unwrap_or_clone(aggregate.input), asking, Wanted::Rows)?;
     let Some(Pulled { plan, conditions }) = below else { return Ok(None) };
-    let Some(keys) = keys(&conditions, outer, plan.schema())? else { return Ok(None) };
+    let Some(keys) = keys(&conditions, asking.schema(), plan.schema())? else { return Ok(None) };
     let mut groups = aggregate.group_expr;
     if let Some(bucket) = gap_filling_bucket(&groups) {
         // Without other groups, an outer row has its buckets even if no row has its key. An equation about the time bounds them.

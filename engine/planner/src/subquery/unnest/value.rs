@@ -1,7 +1,7 @@
 //! The one value or row that a sub-query has for an outer row, looked up by key: `(SELECT name FROM devices WHERE id = m.d)`,
 //! `(SELECT count(*) FROM m WHERE d = devices.id)`, the latest row of a device.
 //!
-//! The inner plan is grouped by its side of the equations once, and joined with the outer rows by them. Proof: rows of
+//! The inner plan is grouped by its side of the equations once_if_read, and joined with the outer rows by them. Proof: rows of
 //! an inner plan that uses the outer row in `inner = outer` terms only are those of one group, when equal outer values
 //! meet the same group. That holds for types with one form for each value, which `partition::is_exact` lists. Then there is one group
 //! at most for each outer row, and a LEFT JOIN neither drops nor doubles it.
@@ -12,32 +12,28 @@
 
 use super::super::answer::call;
 use super::super::node::Kind;
-use super::super::outer::{from_outside, once, used};
+use super::super::outer::{from_outside, once_if_read, used};
 use super::super::{MARK, filtered, projected};
 use super::partition::{is_sorted, keys};
-use super::{Numbers, Pulled, Wanted, exchanged, pulled, sees_order};
+use super::{Asking, Numbers, Pulled, Wanted, exchanged, is_volatile, pulled, sees_order};
 use crate::unique_keys;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
-use datafusion::common::{Column, JoinType, NullEquality, Result, ScalarValue, TableReference};
+use datafusion::common::{Column, JoinType, Result, ScalarValue, TableReference};
 use datafusion::logical_expr::expr::{AggregateFunction, Case, Sort as SortExpr};
-use datafusion::logical_expr::utils::conjunction;
-use datafusion::logical_expr::{
-    Aggregate, BinaryExpr, EmptyRelation, Expr, Join, JoinConstraint, LogicalPlan, SubqueryAlias, lit,
-};
+use datafusion::logical_expr::{Aggregate, EmptyRelation, Expr, LogicalPlan, SubqueryAlias, lit};
+use functions::column_type::typed_like;
+use functions::effects::Rewrite;
 use functions::subquery::SINGLE_ROW;
 use functions::{FUNCTIONS, call as scalar};
+use semantics::rules::effects::{expr_may, node_may};
 use std::sync::Arc;
 
-/// `input` with what `inner` yields for each row: a value for each of its columns. `None`: not this way.
-/// A key is computed only for the rows that pass `guard`, because it may fail on the others.
-pub fn looked_up(
-    input: &LogicalPlan,
-    inner: &LogicalPlan,
-    kind: Kind,
-    guard: Option<&Expr>,
-    numbers: &Numbers,
-) -> Result<Option<(LogicalPlan, Vec<Expr>)>> {
-    let outer = input.schema();
+/// The outer rows with what `inner` yields for each: a value for each of its columns. `None`: not this way.
+pub fn looked_up(asking: &Asking, inner: &LogicalPlan, kind: Kind) -> Result<Option<(LogicalPlan, Vec<Expr>)>> {
+    let (input, outer, numbers) = (asking.rows, asking.schema(), asking.numbers);
+    if is_volatile(inner)? {
+        return Ok(None);
+    }
     let Some(query) = Query::of(inner)? else { return Ok(None) };
     if let LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: true, .. }) = query.base
         && !matches!(query.rows, Rows::Aggregated(_))
@@ -61,7 +57,8 @@ pub fn looked_up(
         (Kind::Rows { left: false }, Rows::First(_)) => JoinType::Inner,
         _ => JoinType::Left,
     };
-    let Some(Pulled { plan, conditions }) = pulled(query.base.clone(), outer, Wanted::Rows, numbers)? else {
+    let asking = &asking.below(query.order().all(|key| expr_may(Rewrite::Move, key, query.base.schema())));
+    let Some(Pulled { plan, conditions }) = pulled(query.base.clone(), asking, Wanted::Rows)? else {
         return Ok(None);
     };
     let Some(keys) = keys(&conditions, outer, plan.schema())? else { return Ok(None) };
@@ -77,22 +74,13 @@ pub fn looked_up(
         Rows::First(order) => first(plan.clone(), &keys, &query.outputs, order, &relation)?,
         Rows::Only => only(plan.clone(), &keys, &query.outputs, &relation)?,
     };
-    let conditions = keys.iter().zip(&side.keys).map(|((_, own), key)| {
-        let own = match (from_outside(own.clone(), outer)?, guard) {
-            (own @ Expr::Column(_), _) | (own, None) => own,
-            (own, Some(guard)) => Expr::Case(Case::new(None, vec![(Box::new(guard.clone()), Box::new(own))], None)),
-        };
-        Ok(own.eq(Expr::Column(key.clone())))
-    });
-    let filter = conjunction(conditions.collect::<Result<Vec<_>>>()?);
-    let (left, right, equality) =
-        (Arc::new(input.clone()), Arc::new(side.plan.clone()), NullEquality::NullEqualsNothing);
-    let join = Join::try_new(left, right, Vec::new(), filter, kind, JoinConstraint::On, equality, false)?;
-    let values = query.outputs.into_iter().map(|output| {
+    let conditions = keys.iter().zip(&side.keys).map(|((_, own), key)| own.clone().eq(Expr::Column(key.clone())));
+    let joined = asking.join(side.plan.clone(), conditions.collect(), kind)?;
+    let values = query.outputs.into_iter().zip(inner.schema().fields()).map(|(output, field)| {
         let own = matches!(output, Expr::Column(_));
         let value = from_outside(exchanged(output.clone(), |column| Ok(side.column(column)))?, outer)?;
         let missing = match &query.rows {
-            Rows::Aggregated(aggregate) => over_no_rows(aggregate, &plan, output)?,
+            Rows::Aggregated(aggregate) => over_no_rows(aggregate, &plan, output, numbers)?,
             _ => None,
         };
         Ok(match (missing, &side.found) {
@@ -101,12 +89,12 @@ pub fn looked_up(
             (missing, found) => {
                 let found = found.clone().unwrap_or_else(|| Expr::Column(side.keys[0].clone()).is_not_null());
                 let when_then_expr = vec![(Box::new(found), Box::new(value))];
-                Expr::Case(Case { expr: None, when_then_expr, else_expr: missing.map(Box::new) })
+                typed_like(Expr::Case(Case { expr: None, when_then_expr, else_expr: missing.map(Box::new) }), field)
             }
         })
     });
     let values = values.collect::<Result<Vec<_>>>()?;
-    Ok(Some((LogicalPlan::Join(join), values)))
+    Ok(Some((joined, values)))
 }
 
 /// An inner plan, taken apart.
@@ -163,7 +151,11 @@ impl Query<'_> {
                 LogicalPlan::Aggregate(aggregate) if aggregate.group_expr.is_empty() => {
                     // Its one row is sorted and limited already.
                     let rows = Rows::Aggregated(aggregate);
-                    let plain = are_plain(&aggregate.aggr_expr)?
+                    let plain = node_may(Rewrite::Speculate, plan)
+                        && !aggregate
+                            .aggr_expr
+                            .iter()
+                            .any(|call| call.contains_outer() || call.contains_scalar_subquery())
                         && !outputs.iter().any(Expr::contains_outer)
                         && !sees_order(aggregate)?;
                     return Ok(plain.then_some(Query { outputs, rows, base: &aggregate.input }));
@@ -196,24 +188,6 @@ fn substitute(outputs: &mut [Expr], order: &mut [SortExpr], below: impl Fn(&Colu
         *expr = substituted.data()?;
     }
     Ok(())
-}
-
-/// Aggregates of columns, constants and comparisons: others could fail on groups that nobody asks for.
-fn are_plain(aggregates: &[Expr]) -> Result<bool> {
-    let plain = |part: &Expr| {
-        Ok(!match part {
-            Expr::AggregateFunction(_) | Expr::Alias(_) | Expr::Column(_) | Expr::Literal(..) => true,
-            Expr::IsNull(_) | Expr::IsNotNull(_) | Expr::Not(_) => true,
-            Expr::BinaryExpr(BinaryExpr { op, .. }) => op.is_logic_operator() || op.supports_propagation(),
-            _ => false,
-        })
-    };
-    for aggregate in aggregates {
-        if aggregate.exists(plain)? || aggregate.is_volatile() {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }
 
 /// The side of the join that has one row for each key.
@@ -260,18 +234,18 @@ fn aggregated(
     relation: &TableReference,
 ) -> Result<Side> {
     let columns = aggregate.schema.columns();
-    let names = (0..columns.len()).map(|at| format!("{MARK}{at}")).collect::<Vec<_>>();
+    let names = (0..columns.len()).map(|at| format!("{MARK}column{at}")).collect::<Vec<_>>();
     let calls = aggregate.aggr_expr.iter().zip(&names).map(|(call, name)| call.clone().unalias().alias(name));
     let grouped = LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(plan), group_keys(keys), calls.collect())?);
     Side::new(grouped, relation, keys.len(), columns.into_iter().zip(names).collect(), None)
 }
 
-/// The columns that expressions read, each once, with a name.
+/// The columns that expressions read, each once_if_read, with a name.
 fn read(outputs: &[Expr]) -> Vec<(Column, String)> {
     let mut columns: Vec<(Column, String)> = Vec::new();
     for column in outputs.iter().flat_map(Expr::column_refs) {
         if !columns.iter().any(|(known, _)| known == column) {
-            columns.push((column.clone(), format!("{MARK}{}", columns.len())));
+            columns.push((column.clone(), format!("{MARK}column{}", columns.len())));
         }
     }
     columns
@@ -327,7 +301,7 @@ fn is_unique(plan: &LogicalPlan, keys: &[(Column, Expr)]) -> bool {
 }
 
 /// What an output is over no rows; `None` when that is NULL.
-fn over_no_rows(aggregate: &Aggregate, input: &LogicalPlan, output: Expr) -> Result<Option<Expr>> {
+fn over_no_rows(aggregate: &Aggregate, input: &LogicalPlan, output: Expr, numbers: &Numbers) -> Result<Option<Expr>> {
     const NULL: [&str; 6] = ["avg", "first", "last", "max", "min", "sum"];
     if let Expr::Column(column) = &output {
         let call = aggregate.aggr_expr[aggregate.schema.index_of_column(column)?].clone().unalias();
@@ -340,5 +314,5 @@ fn over_no_rows(aggregate: &Aggregate, input: &LogicalPlan, output: Expr) -> Res
     let none = filtered(input.clone(), vec![lit(false)])?;
     let grouped = Aggregate::try_new(Arc::new(none), Vec::new(), aggregate.aggr_expr.clone())?;
     let value = projected(LogicalPlan::Aggregate(grouped), vec![output.alias(format!("{MARK}none"))])?;
-    Ok(Some(once(value)))
+    once_if_read(value, numbers.next()).map(Some)
 }
