@@ -11,6 +11,7 @@ use definitions::{KeyDef, KeyKind, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{ColumnDef as ColumnAst, ColumnOption, Expr, IndexColumn, NullsDistinctOption, TableConstraint};
 use syntax::parse::fold;
+use tree::{Coercion, ExprKind, Stored, StoredColumn};
 use types::PgType;
 use types::range::RangeType;
 
@@ -164,6 +165,11 @@ pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &KeyDe
         }
     }
     let Some(values) = validation::find(session, table, Violation::Duplicate(key.columns.clone())).await? else {
+        let blanks = columns.iter().filter(|column| column.ty == PgType::Bpchar(None));
+        let trimmed = blanks.map(|column| without_blanks(column.id)).collect::<Result<Vec<_>>>()?;
+        if !trimmed.is_empty() {
+            return session.rewrite_table(table, &trimmed, Vec::new()).await;
+        }
         // The nodes compare what is stored, and rows that are older than a column have its default nowhere.
         return match columns.iter().any(|column| column.missing.is_some()) {
             true => rewrite_rows(session, table, Vec::new()).await,
@@ -174,6 +180,13 @@ pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &KeyDe
     let text = format!("could not create unique index \"{}\"", key.name);
     let detail = format!("Key ({plain})=({}) is duplicated.", values.join(", "));
     Err(Error::new(SqlState::UNIQUE_VIOLATION, text).detail(detail))
+}
+
+/// The value of a `bpchar` column as a key stores it.
+fn without_blanks(column: ColumnId) -> Result<(ColumnId, Stored)> {
+    let value = tree::Expr::new(PgType::Bpchar(None), ExprKind::Parameter(0));
+    let text = tree::Expr::new(PgType::Text, ExprKind::Cast(Box::new(value), Coercion::Implicit));
+    Ok((column, Stored::new(text, &[StoredColumn::of(column)])?))
 }
 
 /// Writes all rows again, as they are, behind these changes.

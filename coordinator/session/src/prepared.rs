@@ -39,6 +39,22 @@ pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<s
     done("PREPARE")
 }
 
+/// The types that a client has given to parameters. Where there is none, the binder infers it.
+pub(super) async fn declared_types(session: &mut Session, oids: &[u32]) -> Vec<Option<PgType>> {
+    let mut types = Vec::with_capacity(oids.len());
+    for &oid in oids {
+        types.push(match PgType::from_oid(oid) {
+            None if oid != 0 => {
+                let catalog = session.catalog().await;
+                let own = catalog.user_types(&session.database).map(|def| PgType::from(def.ty.clone()));
+                own.flat_map(|ty| [PgType::Array(Box::new(ty.clone())), ty]).find(|ty| ty.oid() == oid)
+            }
+            built_in => built_in.filter(|ty| !ty.is_polymorphic()),
+        });
+    }
+    types
+}
+
 pub(super) fn executed<'a>(statements: &'a Statements, statement: &Statement) -> Result<&'a Prepared> {
     let Statement::Execute { name: Some(name), .. } = statement else {
         return Err(Error::unsupported("EXECUTE without a name")

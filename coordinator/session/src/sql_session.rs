@@ -348,8 +348,7 @@ impl Session {
     ) -> Result<Prepared> {
         let started_here = self.block.state == State::Idle;
         self.enter();
-        let declared =
-            param_types.iter().map(|oid| PgType::from_oid(*oid).filter(|ty| !ty.is_polymorphic())).collect::<Vec<_>>();
+        let declared = super::prepared::declared_types(self, param_types).await;
         // What may write has not written yet.
         let wrote = self.wrote.load(Ordering::Relaxed);
         let prepared = match self.shared(statement, parsed, &declared).await {

@@ -30,6 +30,16 @@ impl Binder<'_> {
         }
     }
 
+    /// `value` as an argument or a result of a routine, which is declared as a `ty`. Only its type tells the blanks of a
+    /// `character(n)`, so that needs a cast to lose its length.
+    pub(crate) fn passed_as(&mut self, value: Expr, ty: &PgType) -> Expr {
+        if !loses_length(&value.ty, ty) {
+            return value;
+        }
+        let ty = value.ty.without_modifiers();
+        self.cast_node(value, ty, Coercion::Implicit)
+    }
+
     /// `CAST(value AS ty)`.
     pub(crate) fn cast(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
         let value = self.typed_for(value, ty)?;
@@ -122,11 +132,7 @@ impl Binder<'_> {
     /// The values in their common type, and that type. `construct` names them in an error.
     pub(crate) fn unify(&mut self, construct: &str, values: Vec<Expr>) -> Result<(Vec<Expr>, PgType)> {
         let values = self.beside_texts(construct, values)?;
-        let mut types = values.iter().map(|value| &value.ty).collect::<Vec<_>>();
-        // A `character(n)` gets its blanks from its type, so a literal beside it must not take the length away.
-        if types.iter().any(|ty| matches!(ty, PgType::Bpchar(Some(_)))) {
-            types.retain(|ty| **ty != PgType::Unknown);
-        }
+        let types = values.iter().map(|value| &value.ty).collect::<Vec<_>>();
         let ty = common_of(construct, &types)?;
         let values = values.into_iter().map(|value| self.convert(value, &ty)).collect::<Result<Vec<_>>>()?;
         Ok((values, ty))
@@ -190,6 +196,10 @@ impl Binder<'_> {
             self.reads_clock |= CLOCK_WORDS.iter().any(|word| text.contains(word));
         }
     }
+}
+
+pub(crate) fn loses_length(from: &PgType, to: &PgType) -> bool {
+    matches!((from.innermost().0, to.innermost().0), (PgType::Bpchar(Some(_)), PgType::Bpchar(None)))
 }
 
 /// The type of a parameter that is used as a `ty`. Clients send an object by its name, which only the statement can look up.

@@ -42,7 +42,7 @@ impl TableDef {
             ("gin", IndexItem::Column { column, .. }) => self.jsonb_key(*column, IndexTerms::Scalars),
             ("btree" | "hash" | "bloom", IndexItem::Column { column, .. }) => self.value_key(*column),
             ("btree" | "hash" | "bloom", IndexItem::Expression(stored)) => {
-                let (column, path) = member(stored, stored.expr().ok()?, "json_get_text")?;
+                let (column, path) = member(stored, stored.expr().ok()?, "jsonb_get_text")?;
                 self.jsonb_key(column, IndexTerms::Member(path))
             }
             _ => None,
@@ -74,7 +74,7 @@ fn member(stored: &Stored, expr: &Expr, function: &str) -> Option<(ColumnId, Vec
     let (column, mut path) = match &whole.kind {
         _ if call.function.implementation != function => return None,
         ExprKind::Parameter(at) => (stored.columns().get(*at)?.id, Vec::new()),
-        _ => member(stored, whole, "json_get")?,
+        _ => member(stored, whole, "jsonb_get")?,
     };
     path.push(name.clone());
     Some((column, path))

@@ -2,16 +2,16 @@
 //! `SET a[1:2] = x` do.
 
 use super::arrays::{ARRAY_SUBSCRIPT, bounds, chosen, element, innermost, rows_of, same_list, with_nulls};
-use super::element_keys::keys;
+use super::nested_keys::keys;
 use super::output::too_long;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class, wider_integer};
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, new_null_array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::concat;
-use arrow::datatypes::{DataType, Field, FieldRef, Int32Type, Int64Type};
+use arrow::datatypes::{DataType, Field, Int32Type, Int64Type};
 use datafusion::common::Result;
-use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
+use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::ops::Range;
 use std::sync::Arc;
@@ -24,10 +24,10 @@ const FILLED_BYTES_MAX: usize = 256 << 20;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Function::new("array_remove", remove_types, remove).field(same_list).udf(),
-        Function::new("array_replace", replace_types, replace).field(same_list).udf(),
+        Function::new("array_remove", remove_types, remove).field(same_list).typed().udf(),
+        Function::new("array_replace", replace_types, replace).field(same_list).typed().udf(),
         Function::new("trim_array", trim_types, trim).field(same_list).udf(),
-        Function::new("array_fill", fill_types, fill).field(list_of_first).udf(),
+        Function::new("array_fill", fill_types, fill).udf(),
         Function::new("array_put", put_types, put).field(same_list).udf(),
         Function::new("array_put_slice", put_slice_types, put_slice).field(same_list).udf(),
     ]
@@ -66,14 +66,16 @@ fn replace_types(types: &[DataType]) -> Option<Overload> {
 fn remove(call: &Call) -> Result<ArrayRef> {
     let (lists, removed) = (call.array(0)?, call.array(1)?);
     let lists = lists.as_list::<i32>();
-    let [elements, removed] = rows_of([&keys(lists.values(), &call.fields[0])?, &keys(&removed, &call.fields[0])?])?;
+    let ty = call.types[0].innermost().0;
+    let [elements, removed] = rows_of([&keys(lists.values(), ty)?, &keys(&removed, ty)?])?;
     chosen(lists, |row, places| places.filter(|place| elements.row(*place) != removed.row(row)).collect())
 }
 
 fn replace(call: &Call) -> Result<ArrayRef> {
     let (lists, from, to) = (call.array(0)?, call.array(1)?, call.array(2)?);
     let lists = lists.as_list::<i32>();
-    let [elements, replaced] = rows_of([&keys(lists.values(), &call.fields[0])?, &keys(&from, &call.fields[0])?])?;
+    let ty = call.types[0].innermost().0;
+    let [elements, replaced] = rows_of([&keys(lists.values(), ty)?, &keys(&from, ty)?])?;
     // The new values lie behind the old ones.
     let old_count = lists.values().len();
     let both = concat(&[lists.values().as_ref(), to.as_ref()])?;
@@ -114,11 +116,6 @@ fn fill_types(types: &[DataType]) -> Option<Overload> {
     };
     let args = std::iter::once(value.clone()).chain(sizes.iter().map(wanted)).collect::<Vec<_>>();
     Some(Overload::new(args, DataType::List(Arc::new(Field::new("item", value.clone(), true)))))
-}
-
-fn list_of_first(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
-    let element = PgType::from_field(&args.arg_fields[0]).filter(PgType::has_own_text);
-    Ok(element.map(|element| Arc::new(PgType::Array(Box::new(element)).field("array_fill", true))))
 }
 
 /// The lengths or the lower bounds in a row.

@@ -8,7 +8,7 @@ use super::types::{Class, TIMESTAMP, class, timestamptz, wider_integer};
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::Result;
-use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
+use datafusion::logical_expr::{ColumnarValue, ReturnFieldArgs, ScalarUDF};
 use std::sync::Arc;
 use types::PgType;
 
@@ -21,7 +21,7 @@ pub const INTERPOLATE: &str = "interpolate";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Function::new(BUCKET, bucket, start).follows_unless_zoned(1).udf(),
+        Function::new(BUCKET, bucket, start).order(super::order::Order::Bucket).udf(),
         Function::new(LOCF, carried, first_argument).field(field_of_first).udf(),
         Function::new(INTERPOLATE, interpolated, first_argument).field(field_of_first).udf(),
         super::interpolation::function(),
@@ -62,10 +62,10 @@ fn bucket(types: &[DataType]) -> Option<Overload> {
 }
 
 fn start(call: &Call) -> Result<ArrayRef> {
-    let types: Vec<DataType> = call.fields.iter().map(|field| field.data_type().clone()).collect();
+    let types: Vec<DataType> = call.args.iter().map(ColumnarValue::data_type).collect();
     let (zone, _) = zone_and_range(&types);
     let count = zone.map_or(2, |zone| zone + 1);
-    time_bucket::evaluate(&Call { args: &call.args[..count], fields: &call.fields[..count], ..*call })
+    time_bucket::evaluate(&Call { args: &call.args[..count], ..*call })
 }
 
 fn carried(types: &[DataType]) -> Option<Overload> {

@@ -5,14 +5,14 @@ use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::{Class, class, is_textual};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, StringArray};
-use arrow::datatypes::{DataType, Field, FieldRef, Int64Type};
+use arrow::datatypes::{DataType, FieldRef, Int64Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
 use types::{
-    JsonbPart, PG_TYPE, PgType, Step, json_array_length, json_at_path, json_member, json_text, json_typeof,
-    jsonb_concat, jsonb_delete, jsonb_has_name, jsonb_key,
+    JsonbPart, PgType, Step, json_array_length, json_at_path, json_member, json_text, json_typeof, jsonb_concat,
+    jsonb_delete, jsonb_has_name, jsonb_key,
 };
 
 const TEXT: DataType = DataType::Utf8;
@@ -21,14 +21,24 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         Function::new("jsonb_key", document, key).udf(),
         Function::new("jsonb_concat", two_texts, concat).field(jsonb).operator("||").udf(),
-        Function::new("json_get", step_types, |call| at_step(call, false)).field(same_type).operator("->").udf(),
-        Function::new("json_get_text", step_types, |call| at_step(call, true)).operator("->>").udf(),
-        Function::new("json_get_path", path_types, |call| at_path(call, false)).field(same_type).operator("#>").udf(),
-        Function::new("json_get_path_text", path_types, |call| at_path(call, true)).operator("#>>").udf(),
-        Function::new("json_extract_path", names_types, |call| at_names(call, false)).field(json).udf(),
-        Function::new("jsonb_extract_path", names_types, |call| at_names(call, false)).field(jsonb).udf(),
-        Function::new("json_extract_path_text", names_types, |call| at_names(call, true)).udf(),
-        Function::new("jsonb_extract_path_text", names_types, |call| at_names(call, true)).udf(),
+        Function::new("json_get", step_types, |call| at_step::<false>(call, false)).field(json).operator("->").udf(),
+        Function::new("json_get_text", step_types, |call| at_step::<false>(call, true)).operator("->>").udf(),
+        Function::new("json_get_path", path_types, |call| at_path::<false>(call, false))
+            .field(json)
+            .operator("#>")
+            .udf(),
+        Function::new("json_get_path_text", path_types, |call| at_path::<false>(call, true)).operator("#>>").udf(),
+        Function::new("json_extract_path", names_types, |call| at_names::<false>(call, false)).field(json).udf(),
+        Function::new("json_extract_path_text", names_types, |call| at_names::<false>(call, true)).udf(),
+        Function::new("jsonb_get", step_types, |call| at_step::<true>(call, false)).field(jsonb).operator("->").udf(),
+        Function::new("jsonb_get_text", step_types, |call| at_step::<true>(call, true)).operator("->>").udf(),
+        Function::new("jsonb_get_path", path_types, |call| at_path::<true>(call, false))
+            .field(jsonb)
+            .operator("#>")
+            .udf(),
+        Function::new("jsonb_get_path_text", path_types, |call| at_path::<true>(call, true)).operator("#>>").udf(),
+        Function::new("jsonb_extract_path", names_types, |call| at_names::<true>(call, false)).field(jsonb).udf(),
+        Function::new("jsonb_extract_path_text", names_types, |call| at_names::<true>(call, true)).udf(),
         Function::new("jsonb_exists", is_types, |call| has(call, false)).operator("?").udf(),
         Function::new("jsonb_exists_any", list_is_types, |call| has(call, false)).operator("?|").udf(),
         Function::new("jsonb_exists_all", list_is_types, |call| has(call, true)).operator("?&").udf(),
@@ -107,12 +117,6 @@ pub(super) fn jsonb(_: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
     Ok(Some(Arc::new(PgType::Jsonb.field("jsonb", true))))
 }
 
-/// A part of a `json` is one, and a part of a `jsonb` is one.
-fn same_type(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
-    let name = args.arg_fields.first().and_then(|field| field.metadata().get(PG_TYPE).cloned());
-    Ok(name.map(|name| Arc::new(Field::new("json", TEXT, true).with_metadata([(PG_TYPE.to_owned(), name)]))))
-}
-
 fn key(call: &Call) -> Result<ArrayRef> {
     let documents = call.array(0)?;
     let mut output = Output::new(call);
@@ -162,11 +166,6 @@ impl Argument {
     }
 }
 
-/// Whether the documents are known to be `jsonb`. Others may repeat a name or have a bad escape, and are read to their end.
-fn is_jsonb(call: &Call) -> bool {
-    call.fields.first().is_some_and(|field| PgType::from_field(field) == Some(PgType::Jsonb))
-}
-
 /// The parts of each row's document that `find` leads to, as JSON or as text.
 fn parts<'a>(
     call: &Call,
@@ -189,48 +188,42 @@ fn parts<'a>(
     output.texts()
 }
 
-fn at_step(call: &Call, as_text: bool) -> Result<ArrayRef> {
-    let (documents, argument, is_jsonb) = (call.array(0)?, Argument::new(call, 1)?, is_jsonb(call));
+/// Unlike a `jsonb`, a `json` may repeat a name or have a bad escape, and is read to its end.
+fn at_step<const IS_JSONB: bool>(call: &Call, as_text: bool) -> Result<ArrayRef> {
+    let (documents, argument) = (call.array(0)?, Argument::new(call, 1)?);
     let steps: Vec<Option<Step<'_>>> = match argument.values.as_primitive_opt::<Int64Type>() {
         Some(indexes) => indexes.iter().map(|index| index.map(Step::Index)).collect(),
         None => argument.values.as_string::<i32>().iter().map(|name| name.map(Step::Name)).collect(),
     };
     parts(call, &documents, as_text, |document, row| match steps[argument.place(row)] {
-        Some(Step::Name(name)) if is_jsonb => Ok(proto::jsonb::member(document, name)),
+        Some(Step::Name(name)) if IS_JSONB => Ok(proto::jsonb::member(document, name)),
         // PostgreSQL stores a scalar as an array of one element, and this operator shows it.
-        Some(Step::Index(0 | -1)) if is_jsonb && !document.starts_with(['[', '{']) => Ok(Some(document)),
-        Some(Step::Index(index)) if is_jsonb => Ok(proto::jsonb::element(document, index)),
+        Some(Step::Index(0 | -1)) if IS_JSONB && !document.starts_with(['[', '{']) => Ok(Some(document)),
+        Some(Step::Index(index)) if IS_JSONB => Ok(proto::jsonb::element(document, index)),
         Some(step) => json_member(document, step),
         None => Ok(None),
     })
 }
 
-/// The texts of one row's array; `None` when it is NULL or has one.
-fn names_at(lists: &ArrayRef, row: usize) -> Option<Vec<String>> {
-    let lists = lists.as_list::<i32>();
-    let names = lists.is_valid(row).then(|| lists.value(row))?;
-    names.as_string::<i32>().iter().map(|name| name.map(str::to_owned)).collect()
-}
-
-fn at_path(call: &Call, as_text: bool) -> Result<ArrayRef> {
+fn at_path<const IS_JSONB: bool>(call: &Call, as_text: bool) -> Result<ArrayRef> {
     let argument = Argument::new(call, 1)?;
     let paths: Vec<Option<Vec<&str>>> = argument.names().into_iter().map(|path| path?.into_iter().collect()).collect();
-    at_paths(call, &paths, as_text)
+    at_paths::<IS_JSONB>(call, &paths, as_text)
 }
 
-fn at_names(call: &Call, as_text: bool) -> Result<ArrayRef> {
+fn at_names<const IS_JSONB: bool>(call: &Call, as_text: bool) -> Result<ArrayRef> {
     let names = (1..call.args.len()).map(|index| Argument::new(call, index)).collect::<Result<Vec<_>>>()?;
     let count = if names.iter().all(|name| name.is_constant) { 1 } else { call.rows };
     let paths: Vec<Option<Vec<&str>>> =
         (0..count).map(|row| names.iter().map(|name| text_at(&name.values, name.place(row))).collect()).collect();
-    at_paths(call, &paths, as_text)
+    at_paths::<IS_JSONB>(call, &paths, as_text)
 }
 
 /// There is a path for each row, or one for all.
-fn at_paths(call: &Call, paths: &[Option<Vec<&str>>], as_text: bool) -> Result<ArrayRef> {
-    let (documents, is_jsonb) = (call.array(0)?, is_jsonb(call));
+fn at_paths<const IS_JSONB: bool>(call: &Call, paths: &[Option<Vec<&str>>], as_text: bool) -> Result<ArrayRef> {
+    let documents = call.array(0)?;
     parts(call, &documents, as_text, |document, row| match &paths[row.min(paths.len() - 1)] {
-        Some(path) if is_jsonb => Ok(proto::jsonb::at_path(document, path)),
+        Some(path) if IS_JSONB => Ok(proto::jsonb::at_path(document, path)),
         Some(path) => json_at_path(document, path),
         None => Ok(None),
     })
@@ -262,33 +255,24 @@ fn contains(call: &Call, whole: usize, part: usize) -> Result<ArrayRef> {
     Ok(Arc::new(results))
 }
 
+/// NULLs in an array of names are ignored.
 fn delete(call: &Call) -> Result<ArrayRef> {
-    let (documents, steps) = (call.array(0)?, call.array(1)?);
+    let (documents, argument) = (call.array(0)?, Argument::new(call, 1)?);
+    let steps: Vec<Option<Vec<Step<'_>>>> = match argument.values.as_primitive_opt::<Int64Type>() {
+        Some(indexes) => indexes.iter().map(|index| Some(vec![Step::Index(index?)])).collect(),
+        None => argument
+            .names()
+            .into_iter()
+            .map(|names| Some(names?.into_iter().flatten().map(Step::Name).collect()))
+            .collect(),
+    };
     let mut output = Output::new(call);
-    for row in 0..call.rows {
-        let names = match steps.data_type() {
-            DataType::List(_) => names_at(&steps, row),
-            _ => text_at_any(&steps, row).map(|name| vec![name]),
-        };
-        let index = match steps.data_type() {
-            DataType::Int64 if steps.is_valid(row) => Some(steps.as_primitive::<Int64Type>().value(row)),
-            _ => None,
-        };
-        let left = match (text_at(&documents, row), names, index) {
-            (Some(document), _, Some(index)) => Some(jsonb_delete(document, &[Step::Index(index)])),
-            (Some(document), Some(names), None) => {
-                let steps: Vec<Step<'_>> = names.iter().map(|name| Step::Name(name)).collect();
-                Some(jsonb_delete(document, &steps))
-            }
-            _ => None,
-        };
+    for (row, document) in documents.as_string::<i32>().iter().enumerate() {
+        let left =
+            document.zip(steps[argument.place(row)].as_ref()).map(|(document, steps)| jsonb_delete(document, steps));
         output.append_option(left.transpose().map_err(raise)?)?;
     }
     output.texts()
-}
-
-fn text_at_any(array: &ArrayRef, row: usize) -> Option<String> {
-    (*array.data_type() == TEXT).then(|| text_at(array, row).map(str::to_owned)).flatten()
 }
 
 fn type_of(call: &Call) -> Result<ArrayRef> {

@@ -7,7 +7,7 @@ use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class};
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
@@ -21,17 +21,17 @@ const LINE: char = '\u{1}';
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Function::new("to_json", one, |call| values(call, Form::Json)).field(json).udf(),
-        Function::new("to_jsonb", one, |call| values(call, Form::Jsonb)).field(jsonb).udf(),
-        Function::new("json_build_object", any, |call| object(call, false)).field(json).udf(),
-        Function::new("jsonb_build_object", any, |call| object(call, true)).field(jsonb).udf(),
-        Function::new("json_build_array", any, |call| array(call, false)).field(json).udf(),
-        Function::new("jsonb_build_array", any, |call| array(call, true)).field(jsonb).udf(),
-        Function::new("row_to_json", row_types, lines).field(json).udf(),
-        Function::new("array_to_json", array_types, lines).field(json).udf(),
+        Function::new("to_json", one, |call| values(call, Form::Json)).field(json).typed().udf(),
+        Function::new("to_jsonb", one, |call| values(call, Form::Jsonb)).field(jsonb).typed().udf(),
+        Function::new("json_build_object", any, |call| object(call, false)).field(json).typed().udf(),
+        Function::new("jsonb_build_object", any, |call| object(call, true)).field(jsonb).typed().udf(),
+        Function::new("json_build_array", any, |call| array(call, false)).field(json).typed().udf(),
+        Function::new("jsonb_build_array", any, |call| array(call, true)).field(jsonb).typed().udf(),
+        Function::new("row_to_json", row_types, lines).field(json).typed().udf(),
+        Function::new("array_to_json", array_types, lines).field(json).typed().udf(),
         // What aggregates are made of: one value, one pair, and the brackets around all of them.
-        Function::new("json_element", one, |call| values(call, Form::Element)).udf(),
-        Function::new("json_pair", any, pairs).udf(),
+        Function::new("json_element", one, |call| values(call, Form::Element)).typed().udf(),
+        Function::new("json_pair", any, pairs).typed().udf(),
         Function::new("json_enclosed", three_texts, |call| enclosed(call, false)).field(json).udf(),
         Function::new("jsonb_enclosed", three_texts, |call| enclosed(call, true)).field(jsonb).udf(),
     ]
@@ -75,30 +75,27 @@ enum Shape {
 }
 
 impl Source {
-    /// `ty` is the type that the column's field tells.
-    fn new(array: &ArrayRef, ty: Option<PgType>, formatter: &Formatter) -> Result<Source> {
+    fn new(array: &ArrayRef, ty: &PgType, formatter: &Formatter) -> Result<Source> {
         let shape = match (array.data_type(), ty) {
-            (DataType::Struct(fields), _) => {
-                let member = |field: &Field, column| {
-                    Ok((field.name().clone(), Source::new(column, PgType::from_field(field), formatter)?))
-                };
+            (DataType::Struct(_), PgType::Composite(fields)) => {
                 let members = fields.iter().zip(array.as_struct().columns());
-                Shape::Row(members.map(|(field, column)| member(field, column)).collect::<Result<_>>()?)
+                let members =
+                    members.map(|((name, ty), column)| Ok((name.clone(), Source::new(column, ty, formatter)?)));
+                Shape::Row(members.collect::<Result<_>>()?)
             }
-            (DataType::List(item), ty) => {
-                let element =
-                    if let Some(PgType::Array(element)) = ty { Some(*element) } else { PgType::from_field(item) };
-                let lists = array.as_list::<i32>();
+            (DataType::List(_), ty) => {
+                let (lists, element) = (array.as_list::<i32>(), ty.vector_element().unwrap_or(ty.innermost().0));
                 Shape::Array(lists.offsets().clone(), Box::new(Source::new(lists.values(), element, formatter)?))
             }
             // The text of a record tells neither the names nor the types of its fields.
-            (_, None | Some(PgType::Record)) => {
+            (_, PgType::Record) => {
                 return Err(raise(
                     Error::unsupported("JSON of a record whose fields are not known")
                         .hint("Name the fields with json_build_object, or cast the value to text."),
                 ));
             }
-            (_, Some(ty)) => {
+            (_, ty) => {
+                let ty = ty.external();
                 let text = ColumnText::new(array.as_ref(), &ty, formatter).map_err(raise)?;
                 Shape::Scalar(ty, Box::new(text))
             }
@@ -110,7 +107,7 @@ impl Source {
         // Dates are those of ISO 8601, whatever the session's style.
         let Formatter { zone, styles } = call.zone()?.formatter();
         let formatter = Formatter { zone, styles: Styles { date: DateStyle::Iso, ..styles } };
-        Source::new(&call.array(index)?, PgType::from_field(&call.fields[index]), &formatter)
+        Source::new(&call.array(index)?, &call.types[index], &formatter)
     }
 
     fn is_null(&self, row: usize) -> bool {
@@ -163,8 +160,9 @@ fn write_scalar(ty: &PgType, text: &str, out: &mut String) {
         PgType::Timestamptz => {
             let mut text = text.replacen(' ', "T", 1);
             // An offset of whole hours has minutes here.
-            if text.len() > 3 && matches!(text.as_bytes()[text.len() - 3], b'+' | b'-') {
-                text.push_str(":00");
+            let end = text.trim_end_matches(" BC").len();
+            if end > 3 && matches!(text.as_bytes()[end - 3], b'+' | b'-') {
+                text.insert_str(end, ":00");
             }
             json_quoted(&text, out);
         }

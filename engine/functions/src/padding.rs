@@ -1,12 +1,14 @@
 //! Text made longer: `repeat`, `lpad`, `rpad`, `replace`, `||`; and long constants as columns.
+//!
+//! A `character(n)` is held without its trailing blanks, which its type tells. A `bpchar` without a length is held with them.
 
 use super::output::{Output, too_long};
 use super::scalar::{Call, Function, Overload};
 use super::text::text_at;
 use super::types::{Class, class, is_textual};
-use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray, ListArray, StringArray};
 use arrow::datatypes::{DataType, FieldRef, Int64Type};
-use datafusion::common::Result;
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use std::sync::Arc;
 
@@ -17,11 +19,18 @@ const PADDED_BYTES_MAX: i64 = (1 << 30) - 5;
 /// A constant that is spread over rows as they are made, and not before; see `semantics::rules::constants`.
 pub const LONG_CONSTANT: &str = "long_constant";
 
+/// `without_blanks(text or array of texts)`.
+pub const WITHOUT_BLANKS: &str = "without_blanks";
+/// `with_blanks(text or array of texts, constant length)`.
+pub const WITH_BLANKS: &str = "with_blanks";
+
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         Function::new("repeat", repeat_types, repeat).udf(),
         Function::new("lpad", pad_types, |call| pad(call, Side::Left)).udf(),
         Function::new("rpad", pad_types, |call| pad(call, Side::Right)).udf(),
+        Function::new(WITHOUT_BLANKS, blanks_types, |call| without_blanks(&call.array(0)?)).udf(),
+        Function::new(WITH_BLANKS, blanks_types, with_blanks).udf(),
         Function::new("replace", three_texts, replace).udf(),
         Function::new("text_concat", two_texts, concat).operator("||").chained().udf(),
         Function::new(LONG_CONSTANT, unchanged, |call| call.array(0)).field(same_field).volatile().udf(),
@@ -134,6 +143,40 @@ fn fill_up(output: &mut Output, fill: &str, count: usize) -> Result<()> {
     output.push_repeated(fill.as_bytes(), count / fill_count)?;
     let rest = fill.char_indices().nth(count % fill_count).map_or(fill.len(), |(end, _)| end);
     output.push(&fill[..rest])
+}
+
+fn blanks_types(types: &[DataType]) -> Option<Overload> {
+    let (first, rest) = types.split_first()?;
+    let texts = if is_textual(first) { DataType::Utf8 } else { first.clone() };
+    Some(Overload::new([std::slice::from_ref(&texts), rest].concat(), texts))
+}
+
+/// Removes the trailing blanks of texts, or of the elements of arrays.
+pub fn without_blanks(values: &ArrayRef) -> Result<ArrayRef> {
+    with_texts(values, |texts| {
+        Ok(Arc::new(texts.iter().map(|text| Some(text?.trim_end_matches(' '))).collect::<StringArray>()))
+    })
+}
+
+fn with_blanks(call: &Call) -> Result<ArrayRef> {
+    let length = if let Some(ScalarValue::UInt32(Some(length))) = call.scalar(1) { *length as usize } else { 0 };
+    with_texts(&call.array(0)?, |texts| {
+        let mut output = Output::new(call);
+        for text in texts {
+            output.append_option(
+                text.map(|text| text.to_owned() + &" ".repeat(length.saturating_sub(text.chars().count()))),
+            )?;
+        }
+        output.texts()
+    })
+}
+
+fn with_texts(values: &ArrayRef, changed: impl FnOnce(&StringArray) -> Result<ArrayRef>) -> Result<ArrayRef> {
+    let Some(lists) = values.as_list_opt::<i32>() else {
+        return changed(arrow::compute::cast(values, &DataType::Utf8)?.as_string());
+    };
+    let (item, offsets, elements, nulls) = lists.clone().into_parts();
+    Ok(Arc::new(ListArray::try_new(item, offsets, with_texts(&elements, changed)?, nulls)?))
 }
 
 fn replace(call: &Call) -> Result<ArrayRef> {

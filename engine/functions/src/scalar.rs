@@ -1,7 +1,12 @@
 //! One shape for all our scalar functions: a name, a rule that maps argument types to (coerced types, result type),
 //! and a kernel over arrays. Functions keep no state, so that a data node finds them by name; what depends on the
 //! session is read from the configuration that travels with the plan.
+//!
+//! A kernel cannot see the fields of its arguments, because rules and the wire may drop their metadata. One that needs SQL types
+//! gets the binder's, in a constant argument.
 
+use super::column_type::is_plain_text;
+use super::order::Order;
 use super::output;
 use crate::options::SqlOptions;
 use arrow::array::ArrayRef;
@@ -18,7 +23,7 @@ use datafusion::logical_expr::{
 use proto::{Error, SqlState};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
-use types::{Styles, TimeZone, Zone};
+use types::{PgType, Styles, TimeZone, Zone};
 
 /// The argument types a call is coerced to, and its result type.
 pub struct Overload {
@@ -36,8 +41,8 @@ impl Overload {
 pub struct Call<'a> {
     pub args: &'a [ColumnarValue],
     pub rows: usize,
-    /// The arguments' fields, which may name a Postgres type.
-    pub fields: &'a [FieldRef],
+    /// The SQL type of each argument, if the function is [`Function::typed`].
+    pub types: &'a [PgType],
     pub result: &'a DataType,
     pub config: &'a ConfigOptions,
 }
@@ -85,16 +90,6 @@ pub fn session_now(config: &ConfigOptions) -> i64 {
 type Resolve = fn(&[DataType]) -> Option<Overload>;
 type Evaluate = fn(&Call) -> Result<ArrayRef>;
 
-/// What a kernel's result says about order, given arguments in order.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Order {
-    None,
-    /// Rises with argument `n` while the others stay constant.
-    Follows(usize),
-    /// The same, unless a text argument names a zone: the result may fall where clocks are set back.
-    FollowsUnlessZoned(usize),
-}
-
 type FieldOf = fn(&ReturnFieldArgs) -> Result<Option<FieldRef>>;
 type Simplify = fn(&[Expr], &SimplifyContext) -> Result<Option<Expr>>;
 
@@ -109,8 +104,9 @@ pub struct Function {
     evaluate: Evaluate,
     field: Option<FieldOf>,
     simplify: Option<Simplify>,
-    order: Order,
+    order: Option<Order>,
     chained: bool,
+    typed: bool,
 }
 
 impl Function {
@@ -124,8 +120,9 @@ impl Function {
             evaluate,
             field: None,
             simplify: None,
-            order: Order::None,
+            order: None,
             chained: false,
+            typed: false,
         }
     }
 
@@ -161,13 +158,8 @@ impl Function {
         self
     }
 
-    pub fn follows(mut self, argument: usize) -> Function {
-        self.order = Order::Follows(argument);
-        self
-    }
-
-    pub fn follows_unless_zoned(mut self, argument: usize) -> Function {
-        self.order = Order::FollowsUnlessZoned(argument);
+    pub fn order(mut self, order: Order) -> Function {
+        self.order = Some(order);
         self
     }
 
@@ -178,8 +170,18 @@ impl Function {
         self
     }
 
+    /// The kernel reads [`Call::types`]. Calls end with a [`types_argument`], which neither `resolve` nor the kernel sees.
+    pub fn typed(mut self) -> Function {
+        self.typed = true;
+        self
+    }
+
     fn resolved(&self, types: &[DataType]) -> Result<Overload> {
         let found = match types {
+            [own @ .., _] if self.typed => (self.resolve)(own).map(|mut overload| {
+                overload.args.push(DataType::Utf8);
+                overload
+            }),
             [first, second, rest @ ..] if self.chained && !rest.is_empty() => {
                 let pair = (self.resolve)(&[first.clone(), second.clone()]);
                 pair.filter(|pair| pair.args.iter().chain(rest).all(|ty| *ty == pair.result))
@@ -199,8 +201,7 @@ impl Function {
         for next in std::iter::once(second).chain(rest) {
             let constant = matches!((&result, next), (ColumnarValue::Scalar(_), ColumnarValue::Scalar(_)));
             let rows = if constant { 1 } else { call.rows };
-            let array =
-                (self.evaluate)(&Call { args: &[result, next.clone()], rows, fields: &call.fields[..2], ..*call })?;
+            let array = (self.evaluate)(&Call { args: &[result, next.clone()], rows, ..*call })?;
             result = match constant {
                 true => ColumnarValue::Scalar(ScalarValue::try_from_array(&array, 0)?),
                 false => ColumnarValue::Array(array),
@@ -271,9 +272,12 @@ impl ScalarUDFImpl for Function {
         let constant = args.args.iter().all(|arg| matches!(arg, ColumnarValue::Scalar(_)))
             && self.signature.volatility != Volatility::Volatile;
         let rows = if constant { 1 } else { args.number_rows };
-        let (fields, result) = (args.arg_fields.as_slice(), args.return_field.data_type());
-        let call = Call { args: &args.args, rows, fields, result, config: &args.config_options };
+        let types = if self.typed { types_in(args.args.pop())? } else { Vec::new() };
+        let result = args.return_field.data_type();
+        let call = Call { args: &args.args, rows, types: &types, result, config: &args.config_options };
         let array = self.evaluated(&call)?;
+        // The operators of floats see to this in the pass that looks for overflows.
+        let array = if self.operator.is_some() { array } else { super::arithmetic::unsigned_nans(array) };
         assert!(array.len() == rows, "{}: one result per row", self.name);
         match constant {
             true => Ok(ColumnarValue::Scalar(ScalarValue::try_from_array(&array, 0)?)),
@@ -292,22 +296,24 @@ impl ScalarUDFImpl for Function {
     }
 
     fn output_ordering(&self, inputs: &[ExprProperties]) -> Result<SortProperties> {
-        let is_zone =
-            |input: &ExprProperties| super::types::class(&input.range.data_type()) == super::types::Class::Text;
-        let argument = match self.order {
-            Order::Follows(argument) => argument,
-            Order::FollowsUnlessZoned(argument) if !inputs.iter().any(is_zone) => argument,
-            _ => return Ok(SortProperties::Unordered),
-        };
-        let others_constant = inputs
-            .iter()
-            .enumerate()
-            .all(|(index, input)| index == argument || input.sort_properties == SortProperties::Singleton);
-        Ok(match (others_constant, inputs.get(argument)) {
-            (true, Some(input)) => input.sort_properties,
-            _ => SortProperties::Unordered,
-        })
+        Ok(self.order.map_or(SortProperties::Unordered, |order| order.of_result(inputs)))
     }
+}
+
+/// The last argument of a call of `function`, if that is [`Function::typed`]. `types` are those of the other arguments.
+pub fn types_argument<'a>(function: &ScalarUDF, types: impl IntoIterator<Item = &'a PgType>) -> Option<ScalarValue> {
+    function.inner().downcast_ref::<Function>().filter(|function| function.typed)?;
+    // Calls that mean the same must be equal expressions.
+    let types = types.into_iter().map(|ty| if is_plain_text(ty) { &PgType::Text } else { ty });
+    Some(serde_json::to_string(&types.collect::<Vec<_>>()).expect("types are plain data").into())
+}
+
+fn types_in(argument: Option<ColumnarValue>) -> Result<Vec<PgType>> {
+    let types = match argument {
+        Some(ColumnarValue::Scalar(ScalarValue::Utf8(Some(text)))) => serde_json::from_str(&text).ok(),
+        _ => None,
+    };
+    types.ok_or_else(|| raise(Error::internal("a call lacks the types of its arguments")))
 }
 
 /// An error of ours inside DataFusion; `to_error` brings it out unchanged.
@@ -338,10 +344,10 @@ pub fn no_function_of(name: &str, names: &[String]) -> Error {
 
 /// A type as PostgreSQL names it in messages, without modifiers.
 pub fn type_name(ty: &DataType) -> String {
-    match types::PgType::from_arrow(ty) {
+    match PgType::from_arrow(ty) {
         _ if ty.is_null() => "unknown".to_owned(),
-        Some(types::PgType::Numeric(_)) => "numeric".to_owned(),
-        Some(types::PgType::Array(element)) if matches!(*element, types::PgType::Numeric(_)) => "numeric[]".to_owned(),
+        Some(PgType::Numeric(_)) => "numeric".to_owned(),
+        Some(PgType::Array(element)) if matches!(*element, PgType::Numeric(_)) => "numeric[]".to_owned(),
         Some(ty) => ty.to_string(),
         None => ty.to_string(),
     }

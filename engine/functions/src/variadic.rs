@@ -3,7 +3,7 @@
 
 use super::FUNCTIONS;
 use super::arrays::{element, flattened};
-use super::scalar::{Call, Function, Overload, raise};
+use super::scalar::{Call, Function, Overload, raise, types_argument};
 use arrow::array::{Array, ArrayRef, AsArray, new_empty_array};
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, ScalarValue};
@@ -26,7 +26,7 @@ pub fn result_of(name: &str) -> Option<PgType> {
 }
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Function::new(CALL, as_they_are, evaluate).field(field).udf()]
+    vec![Function::new(CALL, as_they_are, evaluate).field(field).typed().udf()]
 }
 
 fn as_they_are(types: &[DataType]) -> Option<Overload> {
@@ -38,7 +38,7 @@ fn name_of(first: Option<&ScalarValue>) -> &str {
 }
 
 fn field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
-    if args.arg_fields.last().and_then(|last| element(last.data_type())).is_none() {
+    if args.arg_fields.iter().nth_back(1).and_then(|last| element(last.data_type())).is_none() {
         return Err(raise(Error::new(SqlState::DATATYPE_MISMATCH, "VARIADIC argument must be an array")));
     }
     let name = name_of(args.scalar_arguments.first().copied().flatten());
@@ -50,24 +50,24 @@ fn evaluate(call: &Call) -> Result<ArrayRef> {
     let function = FUNCTIONS.scalar(name).ok_or_else(|| raise(Error::internal("a variadic function has a name")))?;
     let others = (1..last).map(|index| call.array(index)).collect::<Result<Vec<_>>>()?;
     let lists = flattened(call.array(last)?.as_list())?;
-    let item = PgType::from_field(&call.fields[last]).map(|array| array.innermost().0.field("", true));
-    let item = Arc::new(item.unwrap_or_else(|| Field::new("", lists.value_type(), true)));
+    let item = call.types[last].vector_element().unwrap_or(call.types[last].innermost().0);
     let (config, result) = (Arc::new(call.config.clone()), Arc::new(Field::new(name, DataType::Utf8, true)));
     let of_row = |row: usize| {
         if lists.is_null(row) && name != "format" {
             return Ok(ScalarValue::Utf8(None));
         }
-        let elements = if lists.is_null(row) { new_empty_array(item.data_type()) } else { lists.value(row) };
+        let elements = if lists.is_null(row) { new_empty_array(&lists.value_type()) } else { lists.value(row) };
         let values = others.iter().map(|other| ScalarValue::try_from_array(other, row));
         let values = values.chain((0..elements.len()).map(|at| ScalarValue::try_from_array(&elements, at)));
-        let values = values.collect::<Result<Vec<_>>>()?;
+        let mut values = values.collect::<Result<Vec<_>>>()?;
+        let sql_types = call.types[1..last].iter().chain(std::iter::repeat_n(item, elements.len()));
+        values.extend(types_argument(function, sql_types));
         let types = values.iter().map(ScalarValue::data_type).collect::<Vec<_>>();
-        let types = if types.is_empty() { types } else { function.coerce_types(&types)? };
+        let types = if others.is_empty() && elements.is_empty() { types } else { function.coerce_types(&types)? };
         let args = values.iter().zip(&types).map(|(value, ty)| value.cast_to(ty).map(ColumnarValue::Scalar));
-        let fields = call.fields[1..last].iter().chain(std::iter::repeat_n(&item, elements.len()));
         let value = function.invoke_with_args(ScalarFunctionArgs {
             args: args.collect::<Result<_>>()?,
-            arg_fields: fields.cloned().collect(),
+            arg_fields: Vec::new(),
             number_rows: 1,
             return_field: Arc::clone(&result),
             config_options: Arc::clone(&config),

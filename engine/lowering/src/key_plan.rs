@@ -1,6 +1,6 @@
 //! The values that are stored with each row for a unique index that is partial or over expressions.
 
-use crate::{Evaluator, Surroundings};
+use crate::{Evaluator, Surroundings, key_array};
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::Field;
 use definitions::computed_key::ComputedKey;
@@ -8,12 +8,14 @@ use definitions::{ColumnDef, DateParsingContext, Settings, TableDef};
 use proto::Result;
 use proto::data_node::KEY_LABEL;
 use tree::{Column, ColumnRef};
+use types::PgType;
 
 /// Computes the stored columns of one key.
 pub struct KeyPlan {
     evaluator: Evaluator,
     surroundings: Surroundings,
     fields: Vec<Field>,
+    types: Vec<PgType>,
 }
 
 impl KeyPlan {
@@ -35,7 +37,8 @@ impl KeyPlan {
             metadata.insert(KEY_LABEL.to_owned(), label);
             field.with_metadata(metadata)
         });
-        Ok(KeyPlan { evaluator, surroundings: Surroundings::alone(&settings), fields: fields.collect() })
+        let types = key.columns().map(|column| column.ty.clone()).collect();
+        Ok(KeyPlan { evaluator, surroundings: Surroundings::alone(&settings), fields: fields.collect(), types })
     }
 
     /// The stored columns, as they are sent to the nodes.
@@ -48,6 +51,7 @@ impl KeyPlan {
     /// # Errors
     /// Of evaluating the expressions.
     pub fn values(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
-        self.evaluator.evaluate(rows, &self.surroundings)
+        let values = self.evaluator.evaluate(rows, &self.surroundings)?;
+        self.types.iter().zip(&values).map(|(ty, values)| key_array(ty, values)).collect()
     }
 }

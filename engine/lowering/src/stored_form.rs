@@ -48,7 +48,7 @@ pub fn fitted_array(name: &str, ty: &PgType, array: &ArrayRef, context: TimeCont
         )?,
     };
     match ty {
-        ty if matches!(ty, PgType::Varchar(Some(_)) | PgType::Bpchar(_)) || ty.has_own_text() => {
+        ty if matches!(ty, PgType::Varchar(Some(_)) | PgType::Bpchar(Some(_))) || ty.has_own_text() => {
             let mut builder = ColumnBuilder::new(ty, context, array.len());
             for text in array.as_string::<i32>() {
                 match text {
@@ -60,5 +60,16 @@ pub fn fitted_array(name: &str, ty: &PgType, array: &ArrayRef, context: TimeCont
         }
         ty if ty.without_limits().is_some() => limited_column(&array, ty),
         _ => Ok(array),
+    }
+}
+
+/// The form in which values are stored in a key, whose bytes the nodes compare: a `bpchar` has no trailing blanks there.
+///
+/// # Errors
+/// For values of another Arrow type than that of `ty`.
+pub fn key_array(ty: &PgType, array: &ArrayRef) -> Result<ArrayRef> {
+    match ty.innermost().0 {
+        PgType::Bpchar(None) => functions::padding::without_blanks(array).map_err(functions::error::to_error),
+        _ => Ok(array.clone()),
     }
 }

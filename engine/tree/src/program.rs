@@ -2,8 +2,8 @@
 //!
 //! A step computes at most one expression, and names it by number. In an expression, `Parameter(i)` is the slot `i`.
 
-use crate::signatures::{Argument, CallForm, cast_context, resolve_function};
-use crate::{Call, Case, Coercion, Expr, ExprKind};
+use crate::signatures::cast_context;
+use crate::{Case, Coercion, Expr, ExprKind};
 use serde::{Deserialize, Serialize};
 use types::PgType;
 
@@ -119,13 +119,10 @@ pub fn output_text(value: Expr) -> Expr {
             let branches = [(true, "t"), (false, "f")].map(branch).into();
             ExprKind::Case(Box::new(Case { operand: Some(value), branches, otherwise: None }))
         }
-        // The blanks are not stored.
-        PgType::Bpchar(Some(length)) => {
-            let text = Expr::new(PgType::Text, ExprKind::Cast(Box::new(value), Coercion::Implicit));
-            let args = vec![text, Expr::integer(PgType::Int4, length.into())];
-            let types = args.iter().map(|arg| Argument { name: None, ty: &arg.ty }).collect::<Vec<_>>();
-            let rpad = resolve_function("rpad", &types, CallForm::default()).expect("the table has rpad(text, int4)");
-            ExprKind::Call(Call { function: rpad.function.into(), args, variadic: false })
+        // A cast straight to `text` would remove the blanks.
+        PgType::Bpchar(_) => {
+            let written = Expr::new(PgType::Unknown, ExprKind::Cast(Box::new(value), Coercion::Implicit));
+            ExprKind::Cast(Box::new(written), Coercion::Implicit)
         }
         _ => ExprKind::Cast(Box::new(value), Coercion::Implicit),
     };

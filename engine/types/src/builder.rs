@@ -348,7 +348,6 @@ fn append_string(ty: &PgType, text: &str, builder: &mut StringBuilder) -> Result
     match ty {
         PgType::Varchar(Some(n)) => builder.append_value(varchar(text, *n)?),
         PgType::Bpchar(Some(n)) => builder.append_value(bpchar(text, *n)?),
-        PgType::Bpchar(None) => builder.append_value(text.trim_end_matches(' ')),
         PgType::Name => builder.append_value(name(text)),
         PgType::Char => builder.append_value(one_char(text)),
         PgType::Uuid => builder.append_value(uuid_text(&parse_uuid(text)?)),

@@ -35,7 +35,8 @@ const WAITS_MAX: usize = 16;
 pub(super) fn columns_of(table: &TableDef, rows: &RecordBatch, wanted: &[ColumnId]) -> Result<Vec<ArrayRef>> {
     let column = |id: &ColumnId| {
         let place = table.columns.iter().position(|column| column.id == *id);
-        place.map(|place| Arc::clone(rows.column(place))).ok_or_else(|| Error::internal("a key has its columns"))
+        let place = place.ok_or_else(|| Error::internal("a key has its columns"))?;
+        lowering::key_array(&table.columns[place].ty, rows.column(place))
     };
     wanted.iter().map(column).collect()
 }
@@ -183,7 +184,8 @@ async fn check_referred(session: &mut Session, keys: &Keys, at_commit: bool) -> 
     if unknown.is_empty() {
         return Ok(());
     }
-    let referred = Box::pin(KeyRows::of(session, &referring, &key.columns, &unknown)).await?;
+    let referred =
+        Box::pin(KeyRows::of(session, &referring, &key.columns, &unknown, key_types(key, &referenced))).await?;
     let mut missing = Box::pin(referred.missing_in(session, &referenced, &key.referenced)).await?;
     // Another server may have added the keys during a COPY, or just before this COMMIT.
     if missing.is_some() && session.sync_within_statement().await? {
@@ -197,6 +199,10 @@ async fn check_referred(session: &mut Session, keys: &Keys, at_commit: bool) -> 
         transaction.lock().await.cache_keys(&referenced, &key.referenced, rows.columns());
     }
     Ok(())
+}
+
+fn key_types(key: &ForeignKeyDef, referenced: &TableDef) -> Vec<PgType> {
+    key.referenced.iter().filter_map(|id| referenced.column_by_id(*id)).map(|column| column.ty.clone()).collect()
 }
 
 /// Whether values of the two tables are equal if they are stored alike. The key cache relies on that.
@@ -256,7 +262,7 @@ async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()
     let key = &keys.key;
     let has_new_keys = keys.event == KeyEvent::Updated && key.on_update == ReferenceAction::Cascade && !keys.deferred;
     let columns = key.referenced.repeat(1 + usize::from(has_new_keys));
-    let taken = KeyRows::of(session, &referenced, &columns, &keys.rows).await?;
+    let taken = KeyRows::of(session, &referenced, &columns, &keys.rows, key_types(key, &referenced)).await?;
     // An action is due whoever has the key now. A check, and the second look at the commit, are content with another row.
     let gone = match keys.event.acts(key) && !keys.deferred {
         true => Some(taken.clone()),

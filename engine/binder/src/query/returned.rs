@@ -1,6 +1,7 @@
 //! The query whose rows a function in SQL returns.
 
 use super::selection;
+use crate::coerce::loses_length;
 use crate::errors::type_name;
 use crate::expr::fields_of;
 use crate::scope::Level;
@@ -52,6 +53,12 @@ impl Binder<'_> {
             }
         }
         let query = self.with_types(query, &first_types)?;
-        self.with_types(query, &types)
+        let query = self.with_types(query, &types)?;
+        if !query.columns.iter().zip(&types).any(|(column, ty)| loses_length(&column.ty, ty)) {
+            return Ok(query);
+        }
+        self.over(query, |binder, columns| {
+            Ok(columns.iter().zip(&types).map(|(own, ty)| binder.passed_as(own.read(), ty)).collect())
+        })
     }
 }

@@ -199,7 +199,10 @@ impl Binder<'_> {
         let mut values = Vec::with_capacity(passed.len());
         for (position, (source, ty)) in passed.iter().enumerate() {
             values.push(match source {
-                Passed::Given(at) => self.convert(given[*at].take().expect("an argument is passed once"), ty)?,
+                Passed::Given(at) => {
+                    let value = self.convert(given[*at].take().expect("an argument is passed once"), ty)?;
+                    self.passed_as(value, &ty.without_modifiers())
+                }
                 Passed::Default(_) => self.default_argument(&routine.parameters[position])?,
             });
         }

@@ -5,7 +5,6 @@
 //! above the scan is used, so a query's own conditions never pass the filter of a row-level policy.
 
 use super::Plan;
-use super::word_search::with_word_searches;
 use crate::bind::BoundScan;
 use crate::fragment::parameter::{self, Values};
 use crate::store::ScanColumn;
@@ -22,6 +21,7 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunct
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::replace_children_if_necessary;
 use functions::first_of_group::FIRST_OF_GROUP;
+use functions::padding::WITHOUT_BLANKS;
 use lowering::routine::RoutineFunction;
 use proto::{ColumnPredicate, JsonCondition, PredicateKind, Scalar, SeriesSelector, ValueTest};
 use samples::Compiled;
@@ -129,7 +129,7 @@ impl Condition {
         let selector = selector.and_then(|(_, selection)| Compiled::of(selection).ok());
         let condition = Condition {
             is_alone,
-            expr: with_word_searches(alone.ok()?.data).ok()?,
+            expr: alone.ok()?.data,
             schema,
             json: json(expr),
             selector,
@@ -221,6 +221,9 @@ fn prefix(part: &Expr) -> Option<String> {
         // A quantifier may follow the last character.
         literal.pop();
         (value, literal)
+    } else if let Some(equal) = part.downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Eq) {
+        let trimmed = equal.left().downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == WITHOUT_BLANKS)?;
+        (&trimmed.args()[0], text(equal.right())?.to_owned())
     } else {
         call_with_text(part, "starts_with").map(|(value, prefix)| (value, prefix.to_owned()))?
     };
@@ -238,7 +241,9 @@ fn json(part: &Expr) -> Option<JsonCondition> {
     if let Some((whole, document)) = call_with_text(part, "jsonb_contains") {
         return whole.is::<Column>().then(|| JsonCondition::Contains(document.to_owned()));
     }
-    if let Some(either) = part.downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Or) {
+    if let Some(either) =
+        lowering::lazy::original(part).downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Or)
+    {
         let JsonCondition::Member { path, mut texts } = json(either.left())? else { return None };
         let JsonCondition::Member { path: other, texts: more } = json(either.right())? else { return None };
         texts.extend(more);
@@ -252,13 +257,13 @@ fn json(part: &Expr) -> Option<JsonCondition> {
         },
     };
     let texts = items.iter().map(|item| text(item).map(str::to_owned)).collect::<Option<Vec<_>>>()?;
-    Some(JsonCondition::Member { path: path(member, "json_get_text")?, texts })
+    Some(JsonCondition::Member { path: path(member, "jsonb_get_text")?, texts })
 }
 
 /// The names of `column -> 'a' ->> 'b'`. `function` implements the last operator.
 fn path(expr: &Expr, function: &str) -> Option<Vec<String>> {
     let (whole, name) = call_with_text(expr, function)?;
-    let mut names = if whole.is::<Column>() { Vec::new() } else { path(whole, "json_get")? };
+    let mut names = if whole.is::<Column>() { Vec::new() } else { path(whole, "jsonb_get")? };
     names.push(name.to_owned());
     Some(names)
 }

@@ -9,7 +9,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
 use datafusion::logical_expr::{ScalarUDF, TypeSignature};
 use functions::escapes::{LIKE_ESCAPE, SIMILAR, like_text};
-use functions::scalar::{no_function, raise};
+use functions::scalar::{no_function, raise, types_argument};
 use functions::types::{NUMERIC, TIME, TIMESTAMP};
 use functions::{FUNCTIONS, variadic};
 use proto::Error;
@@ -26,10 +26,10 @@ pub(super) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, con
         return Ok(value);
     }
     let name = call.function.implementation;
-    if call.variadic {
-        return with_variadic_array(name, args, ty, context);
-    }
     let types: Vec<&PgType> = call.args.iter().map(|arg| &arg.ty).collect();
+    if call.variadic {
+        return with_variadic_array(name, args, &types, ty, context);
+    }
     match (name, types.as_slice()) {
         ("coalesce", _) => return conditionals::coalesce(args, ty, context),
         ("greatest" | "least", _) => return conditionals::extreme(name, args, ty, context),
@@ -56,17 +56,24 @@ pub(super) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, con
         ("extract" | "date_part", [_, time]) if *time.unlimited() == PgType::Timetz => {
             return timetz_field(name, &args[0], &args[1], ty, context);
         }
+        // Partials store such fields as decimals, which cannot be infinite.
+        ("extract", _) if context.defines_aggregate() => {
+            if let Some(decimal) =
+                text_literal(&args[0]).and_then(|field| functions::finite_field_type(field, args[1].data_type()))
+            {
+                return convert(called(name, args, context)?, &decimal, context);
+            }
+        }
         // Unlike `extract`, it knows the hour of a date.
         ("date_part", [_, PgType::Date]) => args[1] = convert(args[1].clone(), &TIMESTAMP, context)?,
         // The scale of a rounded decimal is part of its type, so it must not change when the digits become known.
         ("round" | "trunc", [_, _]) if args[1].as_literal().is_none() => {
             args[0] = convert(args[0].clone(), &NUMERIC, context)?;
         }
-        // The blanks of a `character(n)` are not stored.
-        ("octet_length", [PgType::Bpchar(Some(length))]) => {
-            args.push(Value::literal(i64::from(*length)));
-            args = vec![called("rpad", args, context)?];
+        ("octet_length" | "array_to_string", [from, ..]) => {
+            args[0] = args[0].clone().with_blanks_of(from, &PgType::Bpchar(None))
         }
+        ("length" | "character_length", [from]) => args[0] = args[0].clone().with_blanks_of(from, &PgType::Text),
         ("regexp_group", [_, _, _]) => {
             let pattern = called(SIMILAR, args.split_off(1), context)?;
             args.push(pattern);
@@ -82,7 +89,17 @@ pub(super) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, con
         }
         _ => {}
     }
-    array_calls::function(name, args, ty, context)
+    array_calls::function(name, args, &types, ty, context)
+}
+
+/// Adds the binder's `types` of the arguments, if the registered function `name` needs them.
+pub(super) fn with_types<'a>(
+    name: &str,
+    mut args: Vec<Value>,
+    types: impl IntoIterator<Item = &'a PgType>,
+) -> Vec<Value> {
+    args.extend(FUNCTIONS.scalar(name).and_then(|function| types_argument(function, types)).map(Value::literal));
+    args
 }
 
 /// Calls a registered function. Its arguments are converted to the Arrow types that it takes, and its result to that of `ty`.
@@ -118,7 +135,13 @@ fn text_literal(value: &Value) -> Option<&str> {
 }
 
 /// `f(…, VARIADIC array)`.
-fn with_variadic_array(name: &str, mut args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
+fn with_variadic_array(
+    name: &str,
+    mut args: Vec<Value>,
+    types: &[&PgType],
+    ty: &PgType,
+    context: &Context,
+) -> Result<Value> {
     if variadic::result_of(name).is_none() {
         return Err(raise(
             Error::unsupported(format_args!("VARIADIC in a call of {name}"))
@@ -126,7 +149,8 @@ fn with_variadic_array(name: &str, mut args: Vec<Value>, ty: &PgType, context: &
         ));
     }
     args.insert(0, Value::literal(name));
-    registered(variadic::CALL, args, ty, context)
+    let types = std::iter::once(&PgType::Text).chain(types.iter().copied());
+    registered(variadic::CALL, with_types(variadic::CALL, args, types), ty, context)
 }
 
 /// `extract` or `date_part` of a `timetz`.

@@ -62,8 +62,9 @@ pub(super) fn cast(value: Value, from: &PgType, to: &PgType, coercion: Coercion,
             ));
         }
         (PgType::Composite(_), _) => cast(rows::as_record(value), &from.external(), to, coercion, context)?,
-        _ if matches!(to, PgType::Array(_)) => to_array(value, from, to, coercion, context)?,
-        _ => to_scalar(value, from.unlimited(), to, coercion, context)?,
+        _ if matches!(to, PgType::Array(_)) => to_array(value.with_blanks_of(from, to), from, to, coercion, context)?,
+        _ if matches!(from, PgType::Array(_)) => to_scalar(value, from, to, coercion, context)?,
+        _ => to_scalar(value.with_blanks_of(from, to), from.unlimited(), to, coercion, context)?,
     };
     Ok(value.typed(to))
 }

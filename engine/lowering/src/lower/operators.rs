@@ -3,13 +3,13 @@
 
 use super::calls::registered;
 use super::casts::{cast, convert};
-use super::comparisons::has_equality_key;
 use super::value::Value;
 use super::{Context, arithmetic, array_calls};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::{Expr, Like};
 use functions::arrays::{FLATTEN, innermost};
+use functions::comparison::has_equality_key;
 use functions::like_pattern::SHORT_PATTERN_BYTES_MAX;
 use functions::nested_keys::ELEMENT_KEYS;
 use functions::raise;
@@ -41,14 +41,15 @@ pub(super) fn operator(call: &tree::Call, args: Vec<Value>, ty: &PgType, context
         "array_concat" => array_calls::concatenated(vec![left.value, right.value], ty, context)?,
         "array_contains" | "array_overlaps" => Value::call(function, vec![elements(left)?, elements(right)?])?,
         "like" if *left.ty != PgType::Bytea => {
-            let ignores_case = symbol.ends_with('*');
-            let (text, pattern) =
-                (Box::new(padded(left)?.untagged()), Box::new(like_pattern(right.value, ignores_case)?));
-            let like = Like::new(symbol.starts_with('!'), text, pattern, None, ignores_case);
+            let folded = |text: Value| {
+                if symbol.ends_with('*') { registered("lower", vec![text], &PgType::Text, context) } else { Ok(text) }
+            };
+            let (text, pattern) = (folded(padded(left))?.untagged(), folded(like_pattern(right.value)?)?.expr);
+            let like = Like::new(symbol.starts_with('!'), Box::new(text), Box::new(pattern), None, false);
             return Ok(Value::condition(Expr::Like(like)));
         }
         "like" => Value::call("bytea_like", vec![left.value, right.value])?,
-        "regexp_is_match" | "regexp_imatch" => Value::call(function, vec![padded(left)?, right.value])?,
+        "regexp_is_match" | "regexp_imatch" => Value::call(function, vec![padded(left), right.value])?,
         "time_add" | "time_sub" if *left.ty == PgType::Date => {
             Value::call(function, vec![convert(left.value, &TIMESTAMP, context)?, right.value])?
         }
@@ -61,12 +62,12 @@ pub(super) fn operator(call: &tree::Call, args: Vec<Value>, ty: &PgType, context
 }
 
 /// A pattern that may be long is checked before it is compiled.
-fn like_pattern(pattern: Value, ignores_case: bool) -> Result<Expr> {
+fn like_pattern(pattern: Value) -> Result<Value> {
     let constant = pattern.expr.as_literal().and_then(|value| value.try_as_str()?);
     if constant.is_some_and(|text| text.len() <= SHORT_PATTERN_BYTES_MAX) {
-        return Ok(pattern.expr);
+        return Ok(pattern);
     }
-    Ok(Value::call(if ignores_case { "ilike_pattern" } else { "like_pattern" }, vec![pattern])?.expr)
+    Value::call("like_pattern", vec![pattern])
 }
 
 /// Whether the function takes the right operand first.
@@ -107,11 +108,8 @@ fn as_text(operand: Operand, context: &Context) -> Result<Value> {
 }
 
 /// A pattern sees the blanks of a `character(n)`, which are not stored.
-fn padded(operand: Operand) -> Result<Value> {
-    match operand.ty {
-        PgType::Bpchar(Some(length)) => Value::call("rpad", vec![operand.value, Value::literal(i64::from(*length))]),
-        _ => Ok(operand.value),
-    }
+fn padded(operand: Operand) -> Value {
+    operand.value.with_blanks_of(operand.ty, &PgType::Bpchar(None))
 }
 
 /// All elements of an array in one dimension, as keys where Arrow would tell equal ones apart.

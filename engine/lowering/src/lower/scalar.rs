@@ -25,7 +25,10 @@ pub(super) use super::constants::constant_value;
 const CHAIN_OPERANDS_MAX: usize = 32;
 
 pub(super) fn expression(expr: &tree::Expr, context: &Context) -> Result<Value> {
-    with_large_stack(|| lowered(expr, context))
+    let value = with_large_stack(|| super::once::operation(expr, context)?.map_or_else(|| lowered(expr, context), Ok))?;
+    // Partials store a `bpchar` as a text without trailing blanks.
+    let is_stored_as_text = expr.ty == PgType::Bpchar(None) && context.defines_aggregate();
+    Ok(if is_stored_as_text { value.with_blanks_of(&expr.ty, &PgType::Text) } else { value })
 }
 
 pub(super) fn expressions<'a>(
@@ -56,7 +59,9 @@ fn lowered(expr: &tree::Expr, context: &Context) -> Result<Value> {
             Ok(vectors::result(&call, called(&call, expressions(&call.args, context)?, ty, context)?))
         }
         ExprKind::Cast(value, coercion) => casts::cast(expression(value, context)?, &value.ty, ty, *coercion, context),
-        ExprKind::And(conditions) => Ok(joined(expressions(conditions, context)?, Operator::And)),
+        ExprKind::And(conditions) => {
+            Ok(joined(super::once::kept_apart(expressions(conditions, context)?), Operator::And))
+        }
         ExprKind::Or(conditions) => Ok(joined(expressions(conditions, context)?, Operator::Or)),
         ExprKind::Not(condition) => Ok(Value::condition(!expression(condition, context)?.expr)),
         ExprKind::Is { value, test, negated } => Ok(tested(expression(value, context)?, *test, *negated)),
@@ -79,7 +84,11 @@ fn lowered(expr: &tree::Expr, context: &Context) -> Result<Value> {
 }
 
 /// A call of a function or an operator, whose arguments are lowered already.
-pub(super) fn called(call: &tree::Call, args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
+pub(super) fn called(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
+    // Such a result is made of the arguments, as in `array_append`, and no longer tells their lengths.
+    if *ty.innermost().0 == PgType::Bpchar(None) {
+        args = args.into_iter().zip(&call.args).map(|(value, arg)| value.typed(&arg.ty.without_modifiers())).collect();
+    }
     let value = match call.function.kind {
         _ if let Some(range) = ranges::type_of(call, ty) => ranges::function(call, args, range)?,
         Kind::Operator => operators::operator(call, args, ty, context)?,
@@ -124,7 +133,11 @@ fn case(case: &tree::Case, ty: &PgType, context: &Context) -> Result<Value> {
                 _ => (Some(Box::new(operand)), values),
             }
         }
-        None => (None, expressions(tests, context)?.into_iter().map(|test| test.expr).collect()),
+        None => {
+            let tests: Vec<Expr> = expressions(tests, context)?.into_iter().map(|test| test.expr).collect();
+            // Without an operand, DataFusion runs the conditions while it plans, to learn whether the result can be NULL.
+            (tests.iter().any(Expr::is_volatile).then(|| Box::new(lit(true))), tests)
+        }
     };
     let results = case.branches.iter().map(|(_, result)| result).chain(&case.otherwise);
     let results = results.enumerate().map(|(position, result)| match expression(result, context) {
@@ -134,7 +147,8 @@ fn case(case: &tree::Case, ty: &PgType, context: &Context) -> Result<Value> {
     });
     let results = alike(results.collect::<Result<_>>()?, ty)?;
     let arrow = results.first().map_or_else(|| ty.arrow(), |result| result.data_type().clone());
-    let mut results = results.into_iter().map(|result| Box::new(result.untagged()));
+    // The optimizer may put a result in the place of the CASE, so each keeps its type.
+    let mut results = results.into_iter().map(|result| Box::new(result.expr));
     let branches = tests.into_iter().map(Box::new).zip(results.by_ref()).collect();
     Ok(Value::of_type(Expr::Case(Case::new(operand, branches, results.next())), arrow).typed(ty))
 }

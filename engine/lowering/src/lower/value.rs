@@ -9,7 +9,9 @@ use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::{Cast, Placeholder};
 use datafusion::logical_expr::{Expr, ExprSchemable, lit};
 use functions::call;
-use functions::column_type::COLUMN_TYPE;
+pub(super) use functions::column_type::is_plain_text;
+use functions::column_type::{COLUMN_TYPE, tells};
+use functions::padding::{WITH_BLANKS, WITHOUT_BLANKS};
 use functions::row_text::as_records;
 use functions::types::{Class, class};
 use std::sync::Arc;
@@ -78,8 +80,9 @@ impl Value {
         self.as_literal().is_some_and(ScalarValue::is_null)
     }
 
-    /// Makes the field tell `ty`, where it would tell another type that matters. The values do not change.
-    pub fn typed(self, ty: &PgType) -> Value {
+    /// Makes the field tell `ty`, where it would tell another type that matters. The values do not change, but a
+    /// `character` may have to be held in its other form.
+    pub fn typed(mut self, ty: &PgType) -> Value {
         if as_records(self.data_type()).is_some() || !holds(self.data_type(), ty) {
             return self;
         }
@@ -88,8 +91,10 @@ impl Value {
             Expr::ScalarFunction(call) if call.name() == "coalesce" => PgType::from_arrow(self.data_type()),
             _ => PgType::from_field(&self.field),
         };
-        if told.is_some_and(|told| tells(&told, ty)) {
-            return self;
+        match told {
+            Some(told) if tells(&told, ty) => return self,
+            Some(told) if matches!(ty.innermost().0, PgType::Bpchar(_)) => self = self.with_blanks_of(&told, ty),
+            _ => {}
         }
         if let PgType::Array(_) = ty {
             let list = with_element(self.data_type(), ty.innermost().0);
@@ -104,6 +109,27 @@ impl Value {
             expr => call(COLUMN_TYPE, vec![expr, lit(field.metadata().get(PG_TYPE).cloned().unwrap_or_default())]),
         };
         Value { expr, field }
+    }
+
+    /// Adds or removes the trailing blanks of a `character` of the type `from`, or of an array of them, that becomes a `to`.
+    pub fn with_blanks_of(self, from: &PgType, to: &PgType) -> Value {
+        let arrow = if self.data_type().is_string() { DataType::Utf8 } else { self.data_type().clone() };
+        let expr = match (from.innermost().0, to.innermost().0) {
+            (PgType::Bpchar(Some(length)), PgType::Bpchar(None) | PgType::Unknown) => {
+                call(WITH_BLANKS, vec![self.untagged(), lit(*length)])
+            }
+            (PgType::Bpchar(None), to) if !matches!(to, PgType::Bpchar(None) | PgType::Unknown) => {
+                match self.untagged() {
+                    Expr::Literal(ScalarValue::Utf8(text), _) => {
+                        return Value::literal(text.as_deref().map(|text| text.trim_end_matches(' ')));
+                    }
+                    Expr::ScalarFunction(done) if done.name() == WITHOUT_BLANKS => Expr::ScalarFunction(done),
+                    texts => call(WITHOUT_BLANKS, vec![texts]),
+                }
+            }
+            _ => return self,
+        };
+        Value::of_type(expr, arrow)
     }
 
     /// The expression without the call that [`Value::typed`] has put around it, for places where only the values count.
@@ -127,20 +153,6 @@ pub(super) fn holds(arrow: &DataType, ty: &PgType) -> bool {
         (DataType::Utf8View | DataType::LargeUtf8, _) => ty.arrow() == DataType::Utf8,
         (_, PgType::Numeric(_)) => class(arrow) == Class::Numeric,
         _ => *arrow == ty.arrow(),
-    }
-}
-
-/// Whether no function can tell `text` from this type.
-pub(super) fn is_plain_text(ty: &PgType) -> bool {
-    matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Name | PgType::Unknown)
-}
-
-/// Whether functions treat a field of the type `told` as they must treat one of `ty`.
-fn tells(told: &PgType, ty: &PgType) -> bool {
-    match (told.innermost().0, ty.innermost().0) {
-        // The length decides how many blanks are shown.
-        (told, ty @ PgType::Bpchar(Some(_))) => told == ty,
-        (told, ty) => told.same_as(ty) || (is_plain_text(told) && is_plain_text(ty)),
     }
 }
 

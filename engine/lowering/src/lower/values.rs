@@ -26,7 +26,7 @@ pub(super) fn values(rows: &[Vec<tree::Expr>], columns: &[tree::Column], around:
             match cell.expr {
                 Expr::OuterReferenceColumn(..) | Expr::ScalarSubquery(_) if rows.len() > 1 => {
                     let ty = if is_plain_text(&column.ty) { &PgType::Text } else { &column.ty };
-                    Ok(telling(cell, &ty.field("", true)))
+                    Ok(telling(cell.typed(ty), &ty.field("", true)))
                 }
                 _ => Ok(cell),
             }

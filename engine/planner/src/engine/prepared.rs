@@ -122,7 +122,8 @@ impl Prepared {
                 PgType::Numeric(_) => convert_scalar(value, &ty.arrow(), Zone::UTC, 0),
                 _ => value.cast_to(&ty.arrow()),
             };
-            let metadata = ty.has_own_text().then(|| FieldMetadata::new_from_field(&ty.field("", true)));
+            let metadata = (ty.has_own_text() || matches!(ty, PgType::Bpchar(_)))
+                .then(|| FieldMetadata::new_from_field(&ty.field("", true)));
             Ok(ScalarAndMetadata::new(value.map_err(from_datafusion)?, metadata))
         });
         typed.collect()

@@ -1,4 +1,5 @@
-//! Rules of the analyzer and the optimizer that first ask whether their statement is still wanted.
+//! Rules of the analyzer and the optimizer that first ask whether their statement is still wanted. With debug assertions, they
+//! also fail if they have changed the SQL type of a column.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
@@ -6,6 +7,7 @@ use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::optimizer::ApplyOrder;
 use datafusion::optimizer::{AnalyzerRule, OptimizerConfig, OptimizerRule};
+use functions::column_type::check_kept;
 use functions::error::to_datafusion;
 use resources::interrupt;
 use std::sync::Arc;
@@ -31,7 +33,10 @@ impl AnalyzerRule for Interruptible<Analyzer> {
 
     fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
         interrupt::check().map_err(to_datafusion)?;
-        self.0.analyze(plan, config)
+        let before = Arc::clone(plan.schema());
+        let analyzed = self.0.analyze(plan, config)?;
+        check_kept(self.0.name(), &before, analyzed.schema())?;
+        Ok(analyzed)
     }
 }
 
@@ -46,6 +51,9 @@ impl OptimizerRule for Interruptible<Optimizer> {
 
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         interrupt::check().map_err(to_datafusion)?;
-        self.0.rewrite(plan, config)
+        let before = Arc::clone(plan.schema());
+        let rewritten = self.0.rewrite(plan, config)?;
+        check_kept(self.0.name(), &before, rewritten.data.schema())?;
+        Ok(rewritten)
     }
 }
