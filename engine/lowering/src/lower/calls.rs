@@ -56,8 +56,7 @@ pub(super) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, con
         ("extract" | "date_part", [_, time]) if *time.unlimited() == PgType::Timetz => {
             return timetz_field(name, &args[0], &args[1], ty, context);
         }
-        // Partials store such fields as decimals, which cannot be infinite.
-        ("extract", _) if context.defines_aggregate() => {
+        ("extract", _) if context.extracts_decimals() && !args[1].as_literal().is_some_and(is_infinite) => {
             if let Some(decimal) =
                 text_literal(&args[0]).and_then(|field| functions::finite_field_type(field, args[1].data_type()))
             {
@@ -175,6 +174,11 @@ fn timetz_field(name: &str, unit: &Value, time: &Value, ty: &PgType, context: &C
         _ => return local(),
     };
     convert(whole, &ty.arrow(), context)
+}
+
+fn is_infinite(time: &ScalarValue) -> bool {
+    use ScalarValue::{Date32, TimestampMicrosecond};
+    matches!(time, Date32(Some(i32::MIN | i32::MAX)) | TimestampMicrosecond(Some(i64::MIN | i64::MAX), _))
 }
 
 #[cfg(test)]
