@@ -194,13 +194,18 @@ fn without_blanks(column: ColumnId) -> Result<(ColumnId, Stored)> {
 /// # Errors
 /// `0A000` for a hypertable with compression.
 pub async fn rewrite_rows(session: &mut dyn Context, table: &TableDef, changes: Vec<CatalogChange>) -> Result<()> {
+    check_uncompressed(table)?;
+    session.rewrite_table(table, &[], changes).await
+}
+
+pub fn check_uncompressed(table: &TableDef) -> Result<()> {
     if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
         let text = "operation not supported on hypertables that have compression enabled";
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(
             "Decompress all chunks and set timescaledb.compress to false. Enable compression again afterwards.",
         ));
     }
-    session.rewrite_table(table, &[], changes).await
+    Ok(())
 }
 
 fn columns(table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {
