@@ -9,6 +9,7 @@
 //!
 //! - Tables: `table`, `columns`, `like`, `keys`, `computed_key`, `checks`, `foreign_keys`, `index`, `sequence` and `identity`; `alter`,
 //!   `alter_column`, `column_type`, `table_action` and `rewrite` change them. `partition` has declarative partitioning.
+//!   [`KeyValues`] computes the keys of rows.
 //! - Views: `view`, `materialized` and `continuous`; `partials` writes the stored state of a continuous aggregate.
 //! - Types and code: `enumeration`, `domain`, `function` and `trigger`; [`routines`] describes stored functions to the binder.
 //!   `column_domain` gives a column the rules of its domain, and `query_domains` finds the domains of a query's columns.
@@ -47,6 +48,7 @@ mod function_signature;
 pub mod grant;
 mod identity;
 mod index;
+mod key_values;
 mod keys;
 mod label;
 mod like;
@@ -93,6 +95,7 @@ pub use view::alter as alter_view;
 
 pub use caller::Caller;
 pub use context::{Commits, Context, Refresh, Server, Upkeep};
+pub use key_values::KeyValues;
 pub use label::set as set_label;
 pub use partials::Partials;
 pub use partition::run as partition;

@@ -1,11 +1,11 @@
 //! What a server does at the start of each lease, and what only the leader does: it prepares the catalog, and runs the jobs.
 
 use super::job::JobSessions;
-use super::key_values::KeyValues;
 use super::server::SqlServer;
 use super::{temporary, upgrade};
 use catalog::{CatalogChange, RoleAlteration};
 use cluster::txn::Cluster;
+use ddl::KeyValues;
 use futures::future::BoxFuture;
 use jobs::Scheduler;
 use proto::{Error, Result, SqlState};

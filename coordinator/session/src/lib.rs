@@ -46,7 +46,6 @@ mod functions;
 mod gate;
 mod host;
 mod job;
-mod key_values;
 mod leases;
 mod lock_calls;
 mod locked_keys;

@@ -1,6 +1,6 @@
 //! Statements of one shape: they differ in some of their constants only, as a dashboard sends them, or a client that puts
 //! values into the text; or have parameters of their own and are prepared again and again. Their plan is made once, with
-//! parameters in the place of these constants (`exchange`), and is shared by all sessions: such a statement is neither
+//! parameters in the place of these constants (`planner::constant_exchange`), and is shared by all sessions: such a statement is neither
 //! parsed nor planned again.
 //!
 //! All other constants are part of what a shape is found by. When a relation is not what it was, the shape is forgotten: a
@@ -8,16 +8,14 @@
 //!
 //! A statement with a password is never cached, because the text of a hit is both shown to others and parsed again if needed.
 
-mod exchange;
-
 use super::Session;
 use super::query::{self, QueryPlan};
 use super::write::{self, WritePlan};
 use catalog::CatalogState;
 use datafusion::scalar::ScalarValue;
-use exchange::{Exchanged, exchange};
 use lru::LruCache;
 use parking_lot::Mutex;
+use planner::constant_exchange::{Exchanged, exchange};
 use proto::{Error, Result, SqlState};
 use service::OutputColumn;
 use std::borrow::Cow;
@@ -123,6 +121,7 @@ pub(super) fn look_up(session: &Session, sql: &str) -> Option<CacheKey> {
     let user = session.current_user();
     let path = session.search_path().join(",");
     let mut key = format!("{}\0{user}\0{path}\0{}\0", session.database, session.variables.raw("TimeZone"));
+    key.push(if session.variables.is_on(settings::DECIMAL_EXTRACT) { '1' } else { '0' });
     let (constants, parameterised) = normalize(sql, &mut key)?;
     let mut known = session.server.shapes.0.lock();
     let (shapes, worth_learning) = match known.get(&key) {

@@ -18,7 +18,7 @@ const ROWS_MAX: usize = 4;
 
 /// A constant that a parameter stands for.
 #[derive(Debug)]
-pub(super) struct Exchanged {
+pub struct Exchanged {
     /// Among the constants of the text.
     pub place: usize,
     /// A minus stands before it.
@@ -38,7 +38,7 @@ enum Purpose {
 }
 
 /// The constants that `$1` and so on are to stand for.
-pub(super) fn exchange(statement: &Statement, constants: &[Constant]) -> Vec<Exchanged> {
+pub fn exchange(statement: &Statement, constants: &[Constant]) -> Vec<Exchanged> {
     let mut exchange = Exchange { constants, exchanged: Vec::new() };
     match statement {
         Statement::Update(update) => {

@@ -20,7 +20,7 @@ const PLANS_MAX: usize = 1024;
 const EXPRESSIONS_MAX: usize = 64;
 
 #[derive(Default)]
-pub(crate) struct KeyValues {
+pub struct KeyValues {
     /// By the oid of the key.
     plans: Mutex<BTreeMap<u32, Arc<Known>>>,
     expressions: Mutex<Vec<Arc<PartitionExpression>>>,
