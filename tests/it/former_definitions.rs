@@ -23,6 +23,10 @@ async fn check_keys(session: &Session) {
     {
         fails(session, "23505", &format!("INSERT INTO {row}")).await;
     }
+    fails(session, "23505", "INSERT INTO shouted VALUES ('ß')").await;
+    assert_eq!(session.lines("SELECT upper(w), count(*) FROM events GROUP BY 1").await, ["MAßE|48"]);
+    session.run("CALL refresh_continuous_aggregate('daily', NULL, NULL)").await;
+    assert_eq!(session.lines("SELECT DISTINCT upper FROM daily").await, ["MAßE"]);
     // A row still belongs to the partition that it is in.
     session.run("UPDATE german SET name = name").await;
     let upsert = "INSERT INTO words VALUES ('maße', 9) ON CONFLICT (upper(w)) DO UPDATE SET n = words.n RETURNING n";

@@ -9,6 +9,12 @@ use definitions::{ChunkDef, TableDef};
 use proto::{CommitSeq, Result, TableId, TimeRanges};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tree::ExprKind;
+
+/// The first cluster version whose servers all change the case of letters one by one.
+pub const SIMPLE_CASE_VERSION: u32 = 24;
+/// The functions and operators to which earlier releases gave other results for a few values.
+const CHANGED_FUNCTIONS: [&str; 6] = ["upper", "lower", "initcap", "~~*", "!~~*", "sign"];
 
 impl CatalogState {
     /// By their views. One comes after the one that it is built on.
@@ -47,6 +53,34 @@ impl CatalogState {
             Some(lower) => lower.bucket.starts_of(&self.extent(lower).union(&lower.coverage.archived)),
             None => self.chunks(aggregate.hypertable).slices().map(|slice| slice.time).collect(),
         })
+    }
+
+    /// Whether an earlier release may have stored other partials than this one would, and may still do so. Real-time readers then
+    /// take all live partials as dirty. A user-defined function may call anything.
+    pub fn has_former_partials(&self, aggregate: &ContinuousDef) -> bool {
+        if self.cluster_version() >= SIMPLE_CASE_VERSION {
+            return false;
+        }
+        let mut found = self.aggregates.get(&aggregate.source).is_some_and(|lower| self.has_former_partials(lower));
+        if let Some(stored) = self.views.get(&aggregate.view).and_then(|view| view.query.bound().ok()) {
+            tree::stack::with_large_stack(|| {
+                stored.query.visit(&mut |part| {
+                    let ExprKind::Call(call) = &part.kind else { return };
+                    found |= call.function.routine().is_some() || CHANGED_FUNCTIONS.contains(&call.function.name);
+                })
+            });
+        }
+        found
+    }
+
+    /// Before the cluster version is raised: the next refresh computes such partials again.
+    pub(super) fn forget_former_partials(&mut self) {
+        let views =
+            self.aggregates.values().filter(|it| self.has_former_partials(it)).map(|it| it.view).collect::<Vec<_>>();
+        self.edit_coverages(
+            |aggregate| views.contains(&aggregate.view),
+            |aggregate| Coverage { refreshed: CommitSeq::ZERO, ..aggregate.coverage.clone() },
+        );
     }
 
     /// The last commit whose changes of the catalog make sense only together with its rows: who reads by this catalog must see it.

@@ -64,6 +64,7 @@ pub use assumptions::Assumption;
 pub use change::CatalogChange;
 pub use chunks::{ChunkIndex, ChunkKey, Slice};
 pub use claims::{Access, Claims, Subject};
+pub use continuous::SIMPLE_CASE_VERSION;
 pub use dependents::{Dependent, Object};
 pub use domains::DomainDef;
 pub use expressions::{Part, expressions};

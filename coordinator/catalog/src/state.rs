@@ -253,6 +253,7 @@ impl CatalogState {
     pub fn raise_cluster_version(&mut self, version: u32) -> Result<()> {
         if version > self.cluster_version() {
             proto::version::check("this server", proto::version::protocol(), Some(version))?;
+            self.forget_former_partials();
         }
         self.cluster_version = self.cluster_version.max(version);
         Ok(())

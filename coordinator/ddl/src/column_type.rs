@@ -168,12 +168,7 @@ async fn change_rows(session: &mut dyn Context, table: &TableDef, changes: &[Typ
         }
         return Ok(());
     }
-    if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
-        let text = "operation not supported on hypertables that have compression enabled";
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(
-            "Decompress all chunks and set timescaledb.compress to false. Enable compression again afterwards.",
-        ));
-    }
+    keys::check_uncompressed(table)?;
     let value =
         |change: &TypeChange| Ok((change.column.id, change.using.clone().map_or_else(|| change.old_value(), Ok)?));
     let values = changes.iter().map(value).collect::<Result<Vec<_>>>()?;

@@ -2,11 +2,10 @@
 
 use super::columns::unserved;
 use super::definition::{binding, depends_on_settings, is_mutable};
-use super::former_keys::SIMPLE_CASE_VERSION;
 use super::keys::{self, COLUMNS_MAX};
 use crate::Context;
 use binder::Environment;
-use catalog::{CatalogChange, CatalogState};
+use catalog::{CatalogChange, CatalogState, SIMPLE_CASE_VERSION};
 use cluster::txn::locks::Mode;
 use definitions::computed_key::ComputedKey;
 use definitions::{IndexDef, IndexItem, KeyDef, KeyKind, TableDef};

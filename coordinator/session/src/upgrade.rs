@@ -50,7 +50,7 @@ pub(crate) async fn rebuild_former_keys(caller: &mut Session) -> Result<()> {
         if let Err(error) = Box::pin(end(&mut session, done)).await {
             let name = format!("{}.{}.{}", table.database, table.schema, table.name);
             let text =
-                format!("the unique indexes of {name} still change the case of letters as before: {}", error.message);
+                format!("{name} keeps values that upper, lower or initcap gave before the upgrade: {}", error.message);
             ddl::Context::notice(caller, Notice::warning(error.code, text));
         }
     }

@@ -20,3 +20,10 @@ CREATE TABLE waits (w interval[]);
 CREATE TABLE streets (name text) PARTITION BY LIST (upper(name));
 CREATE TABLE german PARTITION OF streets FOR VALUES IN ('STRASSE');
 INSERT INTO streets VALUES ('Straße');
+CREATE TABLE shouted (w text, loud text GENERATED ALWAYS AS (upper(w)) STORED UNIQUE);
+INSERT INTO shouted VALUES ('ß');
+CREATE TABLE events (time timestamptz NOT NULL, w text);
+SELECT create_hypertable('events', 'time');
+INSERT INTO events SELECT timestamptz '2024-01-01 00:00+00' + i * interval '1 hour', 'Maße' FROM generate_series(0, 47) i;
+CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS
+SELECT time_bucket('1 day', time), upper(w), count(*) FROM events GROUP BY 1, 2;

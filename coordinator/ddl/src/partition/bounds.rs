@@ -1,10 +1,10 @@
 //! `PARTITION BY` and `FOR VALUES`: what a statement says of keys and bounds.
 
 use crate::definition::{bind, depends_on_settings, is_mutable, of_table};
-use crate::former_keys::SIMPLE_CASE_VERSION;
 use crate::keys::COLUMNS_MAX;
 use crate::{Context, validation};
 use binder::Definition;
+use catalog::SIMPLE_CASE_VERSION;
 use definitions::partition::{Bound, KeyItem, Literal, Scheme, Strategy, Value};
 use definitions::{ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};

@@ -26,6 +26,8 @@ pub(crate) struct RowRules {
     table: Arc<TableDef>,
     /// The role that the expressions were prepared for.
     role: String,
+    /// Generated columns are computed as the previous release does, because that may still write.
+    has_former_case: bool,
     /// What fires triggers, and their functions.
     event: Option<Event>,
     functions: Vec<Arc<FunctionDef>>,
@@ -71,6 +73,7 @@ impl RowRules {
         };
         let context = session.times()?;
         let role = session.current_user();
+        let is_upgraded = session.rules.iter().any(|known| known.has_former_case) && !has_former_case(session);
         let is_same = |known: &Arc<RowRules>| {
             let functions_are_same = known.functions.iter().eq(functions.iter());
             (Arc::ptr_eq(&known.table, table) || known.table == *table)
@@ -78,6 +81,7 @@ impl RowRules {
                 && functions_are_same
                 && known.triggers.are(&fired)
                 && known.role == role
+                && !(known.has_former_case && is_upgraded)
         };
         let known = session.rules.iter().find(|known| is_same(known)).cloned();
         let rules = match known {
@@ -109,13 +113,16 @@ impl RowRules {
         (event, fired): (Option<&Event>, Vec<(TriggerDef, Arc<FunctionDef>)>),
         context: TimeContext,
     ) -> Result<RowRules> {
+        let has_former_case = has_former_case(session);
         let (mut places, mut items) = (Vec::new(), Vec::new());
         for (place, column) in table.columns.iter().enumerate() {
             if let ColumnSource::Computed(expression) = &column.source {
                 places.push(place);
-                items.push(expression);
+                let former = has_former_case.then(|| ddl::former_keys::with_former_case(expression)).flatten();
+                items.push(former.unwrap_or_else(|| expression.clone()));
             }
         }
+        let items = items.iter().collect::<Vec<_>>();
         let computed = match items.is_empty() {
             true => None,
             false => Some((places, RowExpressions::of_table(session, table, &items).await?)),
@@ -132,6 +139,7 @@ impl RowRules {
         Ok(RowRules {
             table: Arc::clone(table),
             role: session.current_user().to_owned(),
+            has_former_case,
             event: event.cloned(),
             functions: fired.into_iter().map(|(_, function)| function).collect(),
             triggers,
@@ -157,6 +165,7 @@ impl RowRules {
         Ok(RowRules {
             table: Arc::clone(&self.table),
             role: self.role.clone(),
+            has_former_case: self.has_former_case,
             event: self.event.clone(),
             functions: self.functions.clone(),
             triggers: self.triggers.again(session).await?,
@@ -366,6 +375,10 @@ impl RowRules {
             }
         }
     }
+}
+
+fn has_former_case(session: &Session) -> bool {
+    session.cluster.catalog().cluster_version() < catalog::SIMPLE_CASE_VERSION
 }
 
 /// As [`RowRules::begin`], where a table may have none.
