@@ -42,6 +42,8 @@ pub(crate) fn row_by_row(plan: Plan) -> Result<Plan> {
 /// Rewrites the pipeline that ends in `top`, if it needs that.
 fn in_row_order(top: Plan) -> Result<Transformed<Plan>> {
     let (mut effects, mut pipeline, mut length) = (Effects::default(), Vec::new(), 0);
+    // Other limits have been moved below the calls.
+    let is_limited = top.is::<FilterExec>() && top.fetch().is_some();
     let mut node = &top;
     while let ([input], true) = (&node.children()[..], is_pipelined(node)) {
         let before = effects.calls_count();
@@ -49,7 +51,7 @@ fn in_row_order(top: Plan) -> Result<Transformed<Plan>> {
             effects.add(expr);
             Ok(TreeNodeRecursion::Continue)
         })?;
-        if effects.calls_count() == 0 {
+        if effects.calls_count() == 0 && !is_limited {
             break;
         }
         pipeline.push(node);
@@ -57,8 +59,9 @@ fn in_row_order(top: Plan) -> Result<Transformed<Plan>> {
         node = *input;
     }
     pipeline.truncate(length);
+    let is_needed = effects.need_row_order() || (is_limited && effects.have_write());
     let source = pipeline.last().map(|first| first.children()[0]);
-    let Some(source) = source.filter(|source| !is_row_by_row(source) && effects.need_row_order()) else {
+    let Some(source) = source.filter(|source| !is_row_by_row(source) && is_needed) else {
         return Ok(Transformed::no(top));
     };
     let mut plan = one_row_at_a_time(one_stream(Arc::clone(source), true));

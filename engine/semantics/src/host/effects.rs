@@ -34,6 +34,10 @@ impl Effects {
         self.0.len()
     }
 
+    pub fn have_write(&self) -> bool {
+        self.0.iter().any(|call| call.writes)
+    }
+
     pub fn need_row_order(&self) -> bool {
         self.0.iter().enumerate().any(|(at, call)| self.0[..at].iter().any(|earlier| call.conflicts_with(earlier)))
     }

@@ -61,13 +61,18 @@ impl AnalyzerRule for KeepEffects {
             node => Ok(Transformed::no(node)),
         });
         // Only the columns of a query in FROM can go unread.
-        let kept = ordered.data()?.transform_down_with_subqueries(|node| match node {
+        let unread = ordered.data()?.transform_down_with_subqueries(|node| match node {
             LogicalPlan::SubqueryAlias(_) => {
                 Ok(Transformed::new(node.transform_up(kept).data()?, true, TreeNodeRecursion::Jump))
             }
             node => Ok(Transformed::no(node)),
         });
-        kept.data()
+        // The rows that OFFSET skips are computed too.
+        let skipped = unread.data()?.transform_up_with_subqueries(|node| match &node {
+            LogicalPlan::Limit(limit) if limit.skip.is_some() && limit.fetch.is_some() => node.map_children(kept),
+            _ => Ok(Transformed::no(node)),
+        });
+        skipped.data()
     }
 }
 
