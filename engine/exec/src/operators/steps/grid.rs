@@ -155,6 +155,7 @@ impl Search<'_> {
             return Some(Rising { unit_us: US_PER_SECOND, zero_us: self.timestamp(time)?.checked_neg()?, grid: None });
         }
         let (inner, operand) = match call.args() {
+            [inner, ..] if call.name() == "cast_decimal" => return self.rising(inner),
             [inner] => (inner, None),
             [inner, operand] => (inner, Some(integer(operand)?)),
             _ => return None,
