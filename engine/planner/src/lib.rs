@@ -41,6 +41,7 @@ mod build_side;
 mod calendar_bounds;
 mod catalog_table;
 mod check;
+pub mod constant_exchange;
 mod context;
 mod continuous;
 mod cut;
