@@ -326,6 +326,8 @@ impl Lifter<'_> {
         {
             return Ok(joined);
         }
-        Ok(self.apply(left, right, kind, None)?.node())
+        // The optimizer would leave a condition above if the right side has a column of the same name.
+        let conditions = wanted.iter().filter(|it| wanted::reads_only(it, left.schema())).cloned().collect();
+        Ok(self.apply(filtered(left, conditions)?, right, kind, None)?.node())
     }
 }
