@@ -112,7 +112,6 @@ pub mod text_form;
 pub mod time_bucket;
 pub mod time_with_zone;
 mod to_char;
-mod to_char_number;
 mod to_number;
 mod totals;
 pub mod typed_text;

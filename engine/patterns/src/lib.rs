@@ -1,4 +1,4 @@
-//! The two pattern languages of PostgreSQL: regular expressions (`regexp`) and JSON paths (`json_path`).
+//! The pattern languages of PostgreSQL: regular expressions (`regexp`), JSON paths (`json_path`) and templates (`formats`).
 //!
 //! It works on single values. The crate `functions` applies it to columns. PromQL's patterns share its `automaton`.
 //!
@@ -8,5 +8,6 @@
 //! - What a pattern is compiled to is charged to [`proto::budget::PATTERNS`] first.
 
 pub mod automaton;
+pub mod formats;
 pub mod json_path;
 pub mod regexp;

@@ -1,11 +1,9 @@
 //! `to_char` of times and intervals.
 
-use super::super::date_arithmetic::DAY_US;
 use super::template::{Case, Field, Piece};
-use arrow::datatypes::{IntervalMonthDayNano, IntervalMonthDayNanoType};
 use proto::{Error, Result, SqlState};
 use std::fmt::Write;
-use types::calendar::{civil_from_days, day_of_year, iso_week, weekday};
+use types::calendar::{US_PER_DAY, civil_from_days, day_of_year, iso_week, weekday};
 
 pub const MONTHS: [&str; 12] = [
     "January",
@@ -43,14 +41,13 @@ pub struct Fields {
 impl Fields {
     /// `zone`: offset and abbreviation, for a time that has them.
     pub fn of_time(local_us: i64, zone: Option<(i32, String)>) -> Fields {
-        let days = local_us.div_euclid(DAY_US);
+        let days = local_us.div_euclid(US_PER_DAY);
         let (year, month, day) = civil_from_days(days);
-        let clock = local_us.rem_euclid(DAY_US);
+        let clock = local_us.rem_euclid(US_PER_DAY);
         Fields { days: Some(days), zone, ..Fields::of((year, i64::from(month), i64::from(day)), clock) }
     }
 
-    pub fn of_interval(value: IntervalMonthDayNano) -> Fields {
-        let (months, days, nanos) = IntervalMonthDayNanoType::to_parts(value);
+    pub fn of_interval((months, days, nanos): (i32, i32, i64)) -> Fields {
         Fields::of((i64::from(months / 12), i64::from(months % 12), i64::from(days)), nanos / 1000)
     }
 

@@ -1,25 +1,20 @@
-//! Template patterns: `to_char` of times and intervals (`write`), and the way back in `to_timestamp(text, text)` and
-//! `to_date(text, text)` (`read`). `to_char` of numbers is in `to_char_number`.
-
-mod read;
-mod template;
-mod write;
+//! `to_char`, `to_timestamp(text, text)` and `to_date(text, text)` over columns. `patterns::formats` has their templates.
 
 use super::date_arithmetic::{DAY_US, timestamp_out_of_range};
 use super::scalar::{Call, Function, Overload, raise};
-use super::to_char_number::{float_text, number_text};
 use super::types::{Class, INTERVAL, NUMERIC, TIMESTAMP, class, timestamptz};
 use arrow::array::{Array, ArrayRef, AsArray, Date32Array, PrimitiveArray, StringBuilder};
 use arrow::datatypes::{DataType, Float32Type, Float64Type, IntervalMonthDayNanoType, TimestampMicrosecondType};
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
-use read::Read;
+use patterns::formats::number::{float_text, number_text};
+use patterns::formats::read::{self, Read};
+use patterns::formats::template::{Field, Piece, pieces};
+use patterns::formats::write::{self, Fields};
 use std::sync::Arc;
-use template::{Field, Piece, pieces};
 use types::calendar::{US_PER_HOUR, US_PER_MINUTE, US_PER_SECOND};
 use types::numeric::Numeric;
 use types::{TimeLimits, Zone, is_finite};
-use write::Fields;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Function::new("to_char", char_types, to_char).udf(), Function::new("to_date", date_types, to_date).udf()]
@@ -93,7 +88,9 @@ fn to_char(call: &Call) -> Result<ArrayRef> {
         }
         let Some((_, pieces)) = &last else { continue };
         let fields = match class(values.data_type()) {
-            Class::Interval => Fields::of_interval(values.as_primitive::<IntervalMonthDayNanoType>().value(row)),
+            Class::Interval => Fields::of_interval(IntervalMonthDayNanoType::to_parts(
+                values.as_primitive::<IntervalMonthDayNanoType>().value(row),
+            )),
             _ => {
                 let us = values.as_primitive::<TimestampMicrosecondType>().value(row);
                 if !is_finite(us) {

@@ -1,12 +1,11 @@
 //! `to_timestamp(text, text)` and `to_date(text, text)`: a text is read along a template. Outside `FX` separators stand for
 //! each other, and a field that no digit can follow takes all digits there are.
 
-use super::super::date_arithmetic::DAY_US;
 use super::template::{Convention, Field, Piece};
 use super::write::{DAYS, MONTHS, ROMAN};
 use proto::{Error, Result, SqlState};
 use types::TimeZone;
-use types::calendar::{civil_from_days, days_from_civil, days_in_month, is_leap, weekday};
+use types::calendar::{US_PER_DAY, civil_from_days, days_from_civil, days_in_month, is_leap, weekday};
 
 /// What a text said, as it stands there; 0 is nothing, as in PostgreSQL.
 #[derive(Default)]
@@ -336,7 +335,7 @@ impl Values {
             return Err(out_of_range());
         }
         let clock = hour * 3_600_000_000 + minute * 60_000_000 + second * 1_000_000 + fraction_us;
-        let local_us = date.checked_mul(DAY_US).and_then(|us| us.checked_add(clock)).ok_or_else(out_of_range)?;
+        let local_us = date.checked_mul(US_PER_DAY).and_then(|us| us.checked_add(clock)).ok_or_else(out_of_range)?;
         Ok(Read { local_us, zone, precision: self.precision })
     }
 
