@@ -52,6 +52,8 @@ def with_adbc(uri: str) -> None:
             "SELECT temp FROM conditions WHERE device = ? AND time < ? ORDER BY time", ("d1 – ü", START.replace(day=2))
         )
         assert cursor.fetchmany(2) == [(0.125,), (1.375,)]
+        cursor.execute("SELECT extract(year FROM time), extract(epoch FROM time) FROM conditions LIMIT 1")
+        assert cursor.fetch_arrow_table().schema.types == [pyarrow.decimal128(38, 0), pyarrow.decimal128(38, 6)]
         cursor.executemany("INSERT INTO conditions (time, temp) VALUES (?, ?)", [(START, 1.5), (START, None)])
         cursor.execute("SELECT count(*) FROM conditions")
         assert cursor.fetchone() == (10_002,)

@@ -169,6 +169,7 @@ async fn context_noting(
     own.extend_from_slice(&session.functions.transition);
     let present = Present { cluster: Arc::clone(session.cluster()), snapshot: Arc::downgrade(&snapshot) };
     let relations = relations.with_present(present).with_sequences(session.sequences(catalog)).with_own(own);
+    let relations = relations.with_decimal_extract(session.variables.is_on(settings::DECIMAL_EXTRACT));
     let relations = Arc::new(relations.noting(reads.clone()).with_unstored(session.unstored.clone()));
     let context = QueryContext {
         settings,

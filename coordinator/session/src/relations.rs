@@ -44,6 +44,7 @@ pub(super) struct StatementRelations {
     /// Tables that lack rows which the statement should see.
     unstored: Vec<TableId>,
     present: Option<Present>,
+    extracts_decimals: bool,
 }
 
 impl StatementRelations {
@@ -71,6 +72,7 @@ impl StatementRelations {
             sequences,
             unstored: Vec::new(),
             present: None,
+            extracts_decimals: false,
         }
     }
 
@@ -85,6 +87,10 @@ impl StatementRelations {
 
     pub fn with_sequences(self, sequences: Arc<dyn Sequences>) -> Self {
         StatementRelations { sequences: Some(sequences), ..self }
+    }
+
+    pub fn with_decimal_extract(self, extracts_decimals: bool) -> Self {
+        StatementRelations { extracts_decimals, ..self }
     }
 
     pub fn with_unstored(self, unstored: Vec<TableId>) -> Self {
@@ -230,7 +236,7 @@ impl Aggregates for StatementRelations {
             reads.note_chunks(self.catalog.chunks(aggregate.hypertable).iter().map(|chunk| chunk.id));
         }
         let dirty = self.changes.dirty(&self.catalog, aggregate);
-        match aggregate.has_untracked_source(self.catalog.aggregates()) {
+        match aggregate.has_untracked_source(self.catalog.aggregates()) || self.catalog.has_former_partials(aggregate) {
             true => dirty.union(&self.catalog.extent(aggregate)),
             false => dirty,
         }
@@ -238,6 +244,10 @@ impl Aggregates for StatementRelations {
 }
 
 impl Relations for StatementRelations {
+    fn extracts_decimals(&self) -> bool {
+        self.extracts_decimals
+    }
+
     fn aggregates(&self) -> Option<&dyn Aggregates> {
         Some(self)
     }

@@ -69,6 +69,9 @@ pub const USE_AGGREGATES: &str = "seriatim.use_continuous_aggregates";
 /// Whether Arrow Flight clients are sent to the data nodes for large results; `auto`: those that read more than one part.
 pub const FLIGHT_ENDPOINTS: &str = "seriatim.flight_endpoints";
 
+/// Whether `extract` gives a client decimals of one scale, and so fails for infinite results. Arrow Flight turns it on.
+pub const DECIMAL_EXTRACT: &str = "seriatim.decimal_extract";
+
 /// The query memory that the sessions of the login role share in each process. Only superusers set it.
 pub const QUERY_MEMORY_LIMIT: &str = "seriatim.query_memory_limit";
 
@@ -145,6 +148,7 @@ const DEFINITIONS: &[Definition] = &[
     var("role", "none", Kind::Text, "Sets the current role."),
     var("row_security", "on", Kind::Bool, "Enable row security."),
     var("search_path", "\"$user\", public", Kind::Text, "Sets the schema search order for names."),
+    var(DECIMAL_EXTRACT, "off", Kind::Bool, "Makes extract return decimals, which cannot be infinite."),
     var(IDEMPOTENCY_KEY, "", Kind::Text, "Sets a name for the next transaction, under which it happens once."),
     var(
         SHUFFLE,

@@ -20,8 +20,8 @@ mod zone;
 
 pub use check::is_on;
 pub use definitions::{
-    FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, QUERY_MEMORY_LIMIT, SERVER_VERSION, SHUFFLE, UNNEST,
-    USE_AGGREGATES, all_definitions,
+    DECIMAL_EXTRACT, FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, QUERY_MEMORY_LIMIT, SERVER_VERSION,
+    SHUFFLE, UNNEST, USE_AGGREGATES, all_definitions,
 };
 pub use roles::{role_of, stored_role};
 

@@ -69,6 +69,11 @@ pub trait Relations: Send + Sync {
         None
     }
 
+    /// `seriatim.decimal_extract`.
+    fn extracts_decimals(&self) -> bool {
+        false
+    }
+
     fn aggregates(&self) -> Option<&dyn super::Aggregates> {
         None
     }

@@ -50,6 +50,7 @@ pub(crate) struct Planner<'a> {
     aggregate: Option<TableId>,
     /// Whether the query that is being lowered is that of a continuous aggregate.
     defines_aggregate: Cell<bool>,
+    is_for_client: Cell<bool>,
 }
 
 /// A relation that the statement reads.
@@ -84,8 +85,17 @@ impl<'a> Planner<'a> {
     /// As `new`.
     pub fn reading_as(state: &'a SessionState, scope: &'a Scope, reading: &DateParsingContext) -> Result<Planner<'a>> {
         let time = reading.context(scope.context.settings.now_us)?;
-        let (depth, sources, hidden, reads_clock, parameters, reads_parameters, aggregate, defines_aggregate) =
-            Default::default();
+        let (
+            depth,
+            sources,
+            hidden,
+            reads_clock,
+            parameters,
+            reads_parameters,
+            aggregate,
+            defines_aggregate,
+            is_for_client,
+        ) = Default::default();
         Ok(Planner {
             state,
             scope,
@@ -98,6 +108,7 @@ impl<'a> Planner<'a> {
             reads_parameters,
             aggregate,
             defines_aggregate,
+            is_for_client,
         })
     }
 
@@ -115,6 +126,7 @@ impl<'a> Planner<'a> {
     /// Those of binding and lowering, and the analyzer's for gap filling and sub-queries that cannot be planned.
     pub fn plan(&self, query: &dyn Bindable) -> Result<Planned> {
         let config = self.state.config_options();
+        self.is_for_client.set(query.is_for_client());
         let bound = query.bind(&self.environment())?;
         let (mut plan, mut params) = (query.above(self.lowered(&bound)?)?, bound.parameters.clone());
         if query.is_for_client() {
@@ -267,6 +279,10 @@ impl lower::Relations for Planner<'_> {
 
     fn defines_aggregate(&self) -> bool {
         self.defines_aggregate.get()
+    }
+
+    fn extracts_decimals(&self) -> bool {
+        self.is_for_client.get() && self.scope.context.relations.extracts_decimals()
     }
 
     fn parameter(&self, id: &str) -> Option<ScalarValue> {

@@ -225,7 +225,10 @@ impl Session {
         let startup = Startup {
             user: login.user().to_owned(),
             database: database.clone(),
-            options: BTreeMap::from([("application_name".to_owned(), application.chars().take(63).collect())]),
+            options: BTreeMap::from([
+                ("application_name".to_owned(), application.chars().take(63).collect()),
+                ("seriatim.decimal_extract".to_owned(), "on".to_owned()),
+            ]),
             origin: origin.clone(),
             pid: registration.pid,
         };

@@ -128,6 +128,10 @@ impl Context<'_> {
         self.around.statement.relations.defines_aggregate()
     }
 
+    pub fn extracts_decimals(&self) -> bool {
+        self.defines_aggregate() || self.around.statement.relations.extracts_decimals()
+    }
+
     /// The schema of the operator's input.
     pub fn schema(&self) -> &DFSchema {
         self.schema

@@ -78,6 +78,11 @@ pub trait Relations {
         false
     }
 
+    /// Whether the client wants decimals from `extract`, although they cannot be infinite.
+    fn extracts_decimals(&self) -> bool {
+        false
+    }
+
     /// The value of `$1` or another parameter, if the plan is made for one run.
     fn parameter(&self, _id: &str) -> Option<datafusion::common::ScalarValue> {
         None
