@@ -3,6 +3,7 @@
 pub mod bucket_ranges;
 pub mod casts;
 mod circular;
+mod common_parts;
 mod constants;
 pub mod effects;
 pub mod equality;

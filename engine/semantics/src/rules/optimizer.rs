@@ -3,6 +3,7 @@
 //! of another type than `sum` wherever PostgreSQL widens it. Its groups would also tell `1 day` from `24:00:00`.
 
 use super::circular::CircularEqualities;
+use super::common_parts::CommonParts;
 use super::constants::LongConstants;
 use super::equality::has_distinct_keys;
 use super::filters::{OffsetFences, PushDownFilters};
@@ -30,9 +31,10 @@ struct DistinctsByGroup(SingleDistinctToGroupBy);
 const OF_SUBQUERIES: [&str; 4] =
     ["rewrite_set_comparison", "decorrelate_predicate_subquery", "scalar_subquery_to_join", "decorrelate_lateral_join"];
 
-/// DataFusion's rules without those of sub-queries, with four in the places of its own, and ours around them.
+/// DataFusion's rules without those of sub-queries, with five in the places of its own, and ours around them.
 pub fn optimizer_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
-    let mended: [Arc<dyn OptimizerRule + Send + Sync>; 4] = [
+    let mended: [Arc<dyn OptimizerRule + Send + Sync>; 5] = [
+        Arc::new(CommonParts::default()),
         Arc::new(TypedNulls::default()),
         Arc::new(DistinctsByGroup::default()),
         Arc::new(PushDownFilters::default()),
