@@ -97,7 +97,7 @@ impl Answer<'_> {
             StoredCall::States(states) => {
                 states.merged(states.calls.iter().cloned().map(read).collect(), found.has_same_groups)
             }
-            StoredCall::Nested(call) => above(&read(Expr::AggregateFunction(call.as_ref().clone()))),
+            StoredCall::Nested(call) => read(Expr::AggregateFunction(call.as_ref().clone())),
             StoredCall::Collected(collected) => collected.over_rows(position, &stored),
         });
         grouped(plan, "result", grouping.keys.iter().map(above).collect(), calls.collect())

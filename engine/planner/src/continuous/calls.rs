@@ -3,7 +3,6 @@
 //!
 //! | call | stored |
 //! |---|---|
-//! | the value that a group shows for a `bpchar` key | nothing: the key is shown |
 //! | one over the source alone that has mergeable states | its `States` |
 //! | the first value in some order, which is also `min` and `max` of an enum | that value and its sort keys |
 //! | one with joined values that `joined` can take apart | counts, sums and extremes of the source |
@@ -22,9 +21,7 @@ use functions::canonical::CANONICAL;
 use functions::comparison::Key;
 use functions::hyperfunctions::Accuracy;
 use functions::nested_keys::NESTED_KEY;
-use functions::padding::WITHOUT_BLANKS;
 use semantics::continuous::States;
-use std::sync::Arc;
 use types::PgType;
 
 pub(super) enum StoredCall {
@@ -42,9 +39,7 @@ impl StoredCall {
         let nested = |call| StoredCall::Nested(Box::new(call));
         let of = |expr: &Expr| -> Result<StoredCall> {
             let Expr::AggregateFunction(call) = expr else { return internal_err!("{expr} is not an aggregate") };
-            let compact = if let Some(call) = of_key(call, grouping) {
-                Some(nested(call))
-            } else if is_of_source(expr) {
+            let compact = if is_of_source(expr) {
                 let states = States::of(expr, &schema).ok().map(|states| StoredCall::States(Box::new(states)));
                 states.or_else(|| first_of_firsts(call, &schema).map(nested))
             } else {
@@ -89,14 +84,6 @@ pub(super) fn inputs(call: &AggregateFunction) -> impl Iterator<Item = &Expr> {
     call.params.args.iter().chain(call.params.order_by.iter().map(|key| &key.expr))
 }
 
-/// A group of `bpchar` values shows its key, which has no trailing blanks.
-fn of_key(call: &AggregateFunction, grouping: &Grouping) -> Option<AggregateFunction> {
-    let is_first = call.func.name() == "first_value" && call.params.order_by.is_empty() && call.params.filter.is_none();
-    let key = is_first.then(|| functions::call(WITHOUT_BLANKS, call.params.args.clone()));
-    let args = vec![key.filter(|key| grouping.keys.contains(key))?];
-    Some(AggregateFunction::new_udf(Arc::clone(&call.func), args, false, None, Vec::new(), None))
-}
-
 /// The first row of a group is the first among the first rows of its partials.
 fn first_of_firsts(call: &AggregateFunction, schema: &DFSchema) -> Option<AggregateFunction> {
     if call.func.name() != "first_value" || call.params.null_treatment.is_some() {
@@ -122,6 +109,6 @@ fn first_of_firsts(call: &AggregateFunction, schema: &DFSchema) -> Option<Aggreg
 
 fn is_sort_key(call: &ScalarFunction, schema: &DFSchema) -> bool {
     let key = call.args.first().and_then(|value| Key::of(&PgType::from_field(&value.to_field(schema).ok()?.1)?));
-    [CANONICAL, NESTED_KEY, WITHOUT_BLANKS].contains(&call.name())
+    [CANONICAL, NESTED_KEY].contains(&call.name())
         || key.is_some_and(|key| key.orders_only && key.function == call.name())
 }
