@@ -89,6 +89,7 @@ impl Binder<'_> {
         conditions.extend(filter);
         let filter = (!conditions.is_empty()).then(|| Expr::all(conditions));
         let action = Action::Change(Box::new(Change { from, filter, is_joined, set, cursor }));
+        self.return_drawn_numbers(&target, &action, returning.as_mut())?;
         Ok(Write { with: Vec::new(), target: target.bound, action, returning })
     }
 

@@ -168,6 +168,7 @@ impl Binder<'_> {
         xmax.iter().chain(&table_oid).for_each(|column| column.note_read(&mut target.bound));
         table_oid.iter().for_each(|column| column.compute_for(&mut returning));
         let action = Action::Insert(Box::new(Insert { rows, conflict }));
+        self.return_drawn_numbers(&target, &action, returning.as_mut())?;
         Ok(Write { with: Vec::new(), target: target.bound, action, returning })
     }
 

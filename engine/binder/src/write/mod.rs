@@ -2,13 +2,14 @@
 //! their columns. `insert` with `conflict`, `change` and `merge` bind the statements, `set` their SET lists, and `returning`
 //! what they show. `view` leads from a view to its table. `copy` has the condition of a COPY.
 //! `with` splits a statement whose WITH writes into parts, and `locking` has SELECT … FOR UPDATE.
-//! `current_of` finds the row of a cursor.
+//! `current_of` finds the row of a cursor, and `drawn_numbers` the `currval` of a returned row.
 
 mod assign;
 mod change;
 mod conflict;
 mod copy;
 mod current_of;
+mod drawn_numbers;
 mod insert;
 mod locking;
 mod merge;
