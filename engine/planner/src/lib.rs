@@ -20,7 +20,7 @@
 //! 5. There, `exec` runs the fragment, and batches stream back; or to a client, where nothing is left to do here (`direct`).
 //!
 //! `subquery` makes joins of sub-queries, or runs them for each outer row. `restricted` stands for a relation with hidden rows or
-//! columns, and `row_by_row` feeds the operators that call the session.
+//! columns, and `row_by_row` feeds the operators that call the session. `union_in_turn` orders branches that have effects.
 //!
 //! A GROUP BY may be answered from a `continuous` aggregate. `prometheus` evaluates PromQL.
 //!
@@ -79,6 +79,7 @@ mod subquery;
 mod subquery_results;
 pub mod target;
 mod time_limit;
+mod union_in_turn;
 
 #[cfg(test)]
 mod tests;

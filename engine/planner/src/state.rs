@@ -7,6 +7,7 @@ use crate::missed_order::MissedOrder;
 use crate::prometheus::PromqlPlanner;
 use crate::statistics::Needs;
 use crate::subquery::{ApplyPlanner, Lift, Seal, with_buffers};
+use crate::union_in_turn::UnionsInTurn;
 use chrono::DateTime;
 use cost::BuildSides;
 use datafusion::catalog::Session;
@@ -99,6 +100,7 @@ fn base() -> SessionState {
     let pushdown =
         physical.iter().position(|rule| rule.name() == "ProjectionPushdown").expect("DataFusion has this rule");
     physical.insert(pushdown + 1, Arc::new(MissedOrder));
+    physical.insert(0, Arc::new(UnionsInTurn));
     SessionStateBuilder::new()
         .with_config(base_config())
         .with_runtime_env(runtime())

@@ -86,7 +86,7 @@ pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
         "SentRows" => "Broadcast Scan",
         "ShuffledRows" => "Shuffle Scan",
         "SortPreservingMergeExec" => "Merge Append",
-        "InterleaveExec" | "UnionExec" => "Append",
+        "InterleaveExec" | "UnionExec" | "UnionInTurnExec" => "Append",
         "PlaceholderRowExec" | "EmptyExec" => "Result",
         other => other.strip_suffix("Exec").unwrap_or(other),
     })

@@ -1,0 +1,120 @@
+//! DataFusion runs all branches of a UNION ALL at once. If their calls can see each other's effects, they run one after the other.
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::config::ConfigOptions;
+use datafusion::execution::TaskContext;
+use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::union::UnionExec;
+use datafusion::physical_plan::{
+    DisplayAs, DisplayFormatType, Distribution, ExecutionPlan, ExecutionPlanProperties, InputDistributionRequirements,
+    Partitioning, PlanProperties, SendableRecordBatchStream,
+};
+use futures::{StreamExt, TryStreamExt, stream};
+use semantics::host::Effects;
+use std::fmt;
+use std::sync::Arc;
+
+type Plan = Arc<dyn ExecutionPlan>;
+
+/// It must come before the rules that rely on the partitions of a union and on their order.
+#[derive(Debug)]
+pub(crate) struct UnionsInTurn;
+
+impl PhysicalOptimizerRule for UnionsInTurn {
+    fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
+        let rewritten = plan.transform_up(|node| match node.is::<UnionExec>() && needs_order(&node)? {
+            true => Ok(Transformed::yes(in_turn(node))),
+            false => Ok(Transformed::no(node)),
+        });
+        rewritten.data()
+    }
+
+    fn name(&self) -> &str {
+        "UnionsInTurn"
+    }
+
+    fn schema_check(&self) -> bool {
+        true
+    }
+}
+
+fn needs_order(union: &Plan) -> Result<bool> {
+    let mut effects = Effects::default();
+    union.apply(|node| {
+        node.apply_expressions(&mut |expr| {
+            effects.add(expr);
+            Ok(TreeNodeRecursion::Continue)
+        })
+    })?;
+    Ok(effects.have_write() && effects.need_row_order())
+}
+
+fn in_turn(union: Plan) -> Plan {
+    let properties = PlanProperties::new(
+        EquivalenceProperties::new(union.schema()),
+        Partitioning::UnknownPartitioning(1),
+        union.pipeline_behavior(),
+        union.boundedness(),
+    );
+    Arc::new(UnionInTurnExec { union, properties: Arc::new(properties) })
+}
+
+#[derive(Debug)]
+struct UnionInTurnExec {
+    union: Plan,
+    properties: Arc<PlanProperties>,
+}
+
+impl DisplayAs for UnionInTurnExec {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl ExecutionPlan for UnionInTurnExec {
+    fn name(&self) -> &str {
+        "UnionInTurnExec"
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        &self.properties
+    }
+
+    fn children(&self) -> Vec<&Plan> {
+        self.union.children()
+    }
+
+    fn apply_expressions(
+        &self,
+        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
+    ) -> Result<TreeNodeRecursion> {
+        Ok(TreeNodeRecursion::Continue)
+    }
+
+    fn required_input_distribution(&self) -> Vec<Distribution> {
+        self.input_distribution_requirements().into_per_child()
+    }
+
+    fn input_distribution_requirements(&self) -> InputDistributionRequirements {
+        InputDistributionRequirements::new(vec![Distribution::SinglePartition; self.children().len()])
+    }
+
+    fn replace_children(self: Arc<Self>, branches: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
+        UnionExec::try_new(branches).map(in_turn)
+    }
+
+    fn with_new_children(self: Arc<Self>, branches: Vec<Plan>) -> Result<Plan> {
+        self.replace_children(branches, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
+    }
+
+    fn execute(&self, _: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let union = Arc::clone(&self.union);
+        let branches = stream::iter(0..union.output_partitioning().partition_count());
+        let rows = branches.map(move |branch| union.execute(branch, Arc::clone(&context))).try_flatten();
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows)))
+    }
+}
