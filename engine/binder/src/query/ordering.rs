@@ -28,11 +28,13 @@ impl Binder<'_> {
         let named = output_named(clause, outputs.shown(), written).map_err(|error| self.located(error, written))?;
         let at = match named
             .or_else(|| outputs.written.iter().position(|own| own.is_some_and(|own| bare(own) == bare(written))))
+            .or_else(|| outputs.added.iter().find(|(own, _)| own == bare(written)).map(|(_, at)| *at))
         {
             Some(at) => at,
             None => {
                 let value = self.value(written)?;
                 outputs.all.iter().position(|output| output.value == value).unwrap_or_else(|| {
+                    outputs.added.push((bare(written).clone(), outputs.all.len()));
                     outputs.all.push(self.computed(self.column_name(written), value));
                     outputs.all.len() - 1
                 })
@@ -108,7 +110,7 @@ impl Binder<'_> {
         let source = self.derived(query);
         self.level().clause = Clause::Values;
         let all = source.columns.iter().map(|column| self.computed(&column.name, column.read())).collect::<Vec<_>>();
-        let mut outputs = Outputs { written: vec![None; all.len()], all };
+        let mut outputs = Outputs { written: vec![None; all.len()], all, added: Vec::new() };
         let order_by = self.order_by(&mut outputs, written)?;
         let shown_count = outputs.shown().len();
         let from = Some(FromItem::Source(Box::new(source)));

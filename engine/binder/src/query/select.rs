@@ -18,6 +18,8 @@ pub(crate) struct Outputs<'a> {
     pub all: Vec<Computed<Expr>>,
     /// How each column of the select list was written; `None` for those of a `*`.
     pub written: Vec<Option<&'a ast::Expr>>,
+    /// How the other outputs were written, with their positions. Equal subqueries differ once they are bound.
+    pub added: Vec<(ast::Expr, usize)>,
 }
 
 impl Outputs<'_> {
@@ -95,7 +97,7 @@ impl Binder<'_> {
     }
 
     pub(crate) fn select_list<'a>(&mut self, items: &'a [SelectItem]) -> Result<Outputs<'a>> {
-        let mut outputs = Outputs { all: Vec::new(), written: Vec::new() };
+        let mut outputs = Outputs { all: Vec::new(), written: Vec::new(), added: Vec::new() };
         for item in items {
             self.environment.catalog.check_interrupt()?;
             let (columns, written) = match item {
