@@ -7,8 +7,7 @@ use super::scalar::{no_function, raise};
 use super::types::{Class, NUMERIC, class, is_exact};
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::Result;
-use datafusion::functions_aggregate::stddev::{stddev_pop_udaf, stddev_udaf};
-use datafusion::functions_aggregate::variance::{var_pop_udaf, var_samp_udaf};
+use datafusion::functions_aggregate::variance::var_samp_udaf;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, ReversedUDAF, Signature, Volatility,
@@ -18,18 +17,18 @@ use types::numeric;
 
 pub fn functions() -> Vec<Arc<AggregateUDF>> {
     let measure = |sample, root| Measure { sample, root };
-    let named: [(&'static str, &[&str], Arc<AggregateUDF>, Measure); 4] = [
-        ("variance", &["var_samp"], var_samp_udaf(), measure(true, false)),
-        ("var_pop", &[], var_pop_udaf(), measure(false, false)),
-        ("stddev", &["stddev_samp"], stddev_udaf(), measure(true, true)),
-        ("stddev_pop", &[], stddev_pop_udaf(), measure(false, true)),
+    let named: [(&'static str, &[&str], Measure); 4] = [
+        ("variance", &["var_samp"], measure(true, false)),
+        ("var_pop", &[], measure(false, false)),
+        ("stddev", &["stddev_samp"], measure(true, true)),
+        ("stddev_pop", &[], measure(false, true)),
     ];
     named
         .into_iter()
-        .map(|(name, aliases, inner, measure)| {
+        .map(|(name, aliases, measure)| {
             let aliases = aliases.iter().map(|alias| (*alias).to_owned()).collect();
             let signature = Signature::user_defined(Volatility::Immutable);
-            Arc::new(AggregateUDF::new_from_impl(Spread { name, aliases, inner, measure, signature }))
+            Arc::new(AggregateUDF::new_from_impl(Spread { name, aliases, inner: var_samp_udaf(), measure, signature }))
         })
         .collect()
 }
@@ -38,6 +37,7 @@ pub fn functions() -> Vec<Arc<AggregateUDF>> {
 struct Spread {
     name: &'static str,
     aliases: Vec<String>,
+    /// It only collects distinct values.
     inner: Arc<AggregateUDF>,
     measure: Measure,
     signature: Signature,
