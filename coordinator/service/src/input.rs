@@ -16,7 +16,7 @@ use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use types::TimeContext;
+use types::{PgType, TimeContext};
 
 /// Opens a client's session, in which all input is checked.
 ///
@@ -175,6 +175,10 @@ impl SqlSession for Checked {
 
     fn sync(&mut self) -> BoxFuture<'_, Result<()>> {
         self.0.sync()
+    }
+
+    fn renewed_type(&self, ty: &PgType) -> Option<PgType> {
+        self.0.renewed_type(ty)
     }
 
     fn allow_dictionaries(&mut self) {

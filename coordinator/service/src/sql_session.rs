@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use types::TimeContext;
+use types::{PgType, TimeContext};
 
 /// How a session wants a lost client to be noticed. `None` is the system's default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -128,6 +128,11 @@ pub trait SqlSession: Send {
 
     /// Finds the types of parameters and result. `param_types` are OIDs; 0, and those beyond its end, are to be inferred.
     fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>>;
+
+    /// The type with its present labels, if it is an enum or an array of one. They may change after a statement is prepared.
+    fn renewed_type(&self, _ty: &PgType) -> Option<PgType> {
+        None
+    }
 
     /// The client had asked for the next `execute` before the last `prepare` began. If no statement has run in between, the
     /// session need not ask the leader for news again.

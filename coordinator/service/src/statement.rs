@@ -67,7 +67,10 @@ impl OutputColumn {
 
     /// Whether a client that was told of one list of columns can read rows of the other. They may come from other tables.
     pub fn are_alike(told: &[OutputColumn], now: &[OutputColumn]) -> bool {
-        told.len() == now.len() && told.iter().zip(now).all(|(told, now)| told.ty == now.ty && told.name == now.name)
+        // An enum stays the same type when its labels change.
+        let is_kept = |a: &PgType, b: &PgType| a == b || (a.innermost().0.as_user_type().is_some() && a.same_as(b));
+        told.len() == now.len()
+            && told.iter().zip(now).all(|(told, now)| is_kept(&told.ty, &now.ty) && told.name == now.name)
     }
 }
 

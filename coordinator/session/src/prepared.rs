@@ -55,6 +55,17 @@ pub(super) async fn declared_types(session: &mut Session, oids: &[u32]) -> Vec<O
     types
 }
 
+pub(super) fn renewed_type(session: &Session, ty: &PgType) -> Option<PgType> {
+    let oid = ty.innermost().0.as_user_type()?.oid;
+    let catalog = match &session.transaction {
+        Some(transaction) => Arc::clone(transaction.try_lock().ok()?.catalog()),
+        None => session.cluster.catalog(),
+    };
+    let mut renewed = ty.clone();
+    tree::replace_type(&mut renewed, &catalog.type_by_oid(oid)?.ty);
+    Some(renewed)
+}
+
 pub(super) fn executed<'a>(statements: &'a Statements, statement: &Statement) -> Result<&'a Prepared> {
     let Statement::Execute { name: Some(name), .. } = statement else {
         return Err(Error::unsupported("EXECUTE without a name")
@@ -116,6 +127,7 @@ async fn constants(session: &mut Session, name: &str, exprs: &[Expr], types: &[P
         return Ok(Vec::new());
     }
     let argument = |(expr, ty): (&Expr, &PgType), environment: &Environment| {
+        let ty = &environment.renewed(ty.clone());
         let bound = bind_expression(expr, Some(ty), environment)?;
         if !bound.parameters.is_empty() {
             return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));

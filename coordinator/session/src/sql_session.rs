@@ -61,6 +61,10 @@ impl SqlSession for Session {
         boxed_for(self.reserve_for(statement), self.prepare_with_failover(statement, param_types))
     }
 
+    fn renewed_type(&self, ty: &PgType) -> Option<PgType> {
+        super::prepared::renewed_type(self, ty)
+    }
+
     fn allow_dictionaries(&mut self) {
         self.client_texts = TextForm::Any;
     }

@@ -133,6 +133,14 @@ pub fn bind_type(written: &ast::DataType, environment: &Environment) -> Result<P
     binder.domain(written)?.map_or_else(|| binder.data_type(written), |domain| Ok(domain.base_type()))
 }
 
+impl Environment<'_> {
+    /// The type of a parameter, with the labels that its enum has now.
+    pub fn renewed(&self, mut ty: PgType) -> PgType {
+        stored::refresh(&mut ty, self.catalog);
+        ty
+    }
+}
+
 impl BoundQuery {
     /// Its one expression, if it has no other clause and needs no query to compute that.
     pub fn as_expression(&self) -> Option<&Expr> {
@@ -173,7 +181,8 @@ struct Binder<'a> {
 
 impl<'a> Binder<'a> {
     fn new(environment: &'a Environment<'a>, parameters: &[Option<PgType>]) -> Binder<'a> {
-        let declared = |ty: &Option<PgType>| ty.clone().filter(|ty| *ty != PgType::Unknown);
+        let declared =
+            |ty: &Option<PgType>| ty.clone().filter(|ty| *ty != PgType::Unknown).map(|ty| environment.renewed(ty));
         let variables = environment.variables.all.iter().map(|variable| Some(variable.ty.clone()));
         Binder {
             environment,

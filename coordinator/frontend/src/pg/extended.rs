@@ -175,7 +175,8 @@ impl Connection {
         let context = self.sql_session.time_context();
         let values = bind.params.iter().zip(formats).zip(prepared.params.iter()).zip(1..);
         let read = values.map(|(((value, format), ty), number)| {
-            let read = read_param(ty, format, value.as_deref(), &context);
+            let renewed = self.sql_session.renewed_type(ty);
+            let read = read_param(renewed.as_ref().unwrap_or(ty), format, value.as_deref(), &context);
             read.map_err(|error| error.context(place_of_param(&bind.portal, number, format)))
         });
         read.collect()
