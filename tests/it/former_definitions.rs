@@ -1,4 +1,4 @@
-//! Unique indexes and columns of domains that release `d63bcdb` has made, before and after the upgrade is finalized.
+//! Indexes, aggregates and columns that release `d63bcdb` has made, before and after the upgrade is finalized.
 //! `tests/compat/d63bcdb/definitions.sql` has their statements.
 
 use crate::cluster::{Cluster, Session, Shape};
@@ -69,4 +69,10 @@ async fn arrays_of_intervals_are_stored_only_when_the_release_cannot_return() {
     fails(&session, "55000", insert).await;
     session.run(FINALIZE).await;
     session.run(insert).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_aggregate_over_arrays_of_padded_texts_keeps_its_partials() {
+    let (_cluster, session) = opened().await;
+    assert_eq!(session.lines("SELECT tags, max, first FROM by_tags").await, ["{a,b}|{a,b}|7"]);
 }

@@ -27,3 +27,8 @@ SELECT create_hypertable('events', 'time');
 INSERT INTO events SELECT timestamptz '2024-01-01 00:00+00' + i * interval '1 hour', 'Maße' FROM generate_series(0, 47) i;
 CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS
 SELECT time_bucket('1 day', time), upper(w), count(*) FROM events GROUP BY 1, 2;
+CREATE TABLE tagged (time timestamptz NOT NULL, tags bpchar[], n integer);
+SELECT create_hypertable('tagged', 'time');
+INSERT INTO tagged VALUES ('2024-01-01 00:00+00', '{a,b}', 7);
+CREATE MATERIALIZED VIEW by_tags WITH (timescaledb.continuous) AS
+SELECT time_bucket('1 day', time), tags, max(tags), first(n, tags) FROM tagged GROUP BY 1, 2;

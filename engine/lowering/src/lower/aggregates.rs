@@ -124,7 +124,7 @@ pub(super) fn accumulation(
             args.push(key);
             (if name == "min" { "first" } else { "last" }, result_of(ty))
         }
-        name @ ("first" | "last") => {
+        name @ ("first" | "last") if !context.stores_as_text(&call.args[1].ty) => {
             if let Some(key) = order_key(&args[1], &call.args[1].ty)? {
                 args[1] = key;
             }

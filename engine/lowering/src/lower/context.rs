@@ -13,6 +13,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tree::{ColumnRef, CteRef};
+use types::PgType;
 
 /// What each column of the tree is in a plan: one of the plan's columns, or an expression over them.
 pub(super) type Columns = HashMap<ColumnRef, Expr>;
@@ -124,7 +125,12 @@ impl Context<'_> {
         Value::new(reference.data()?, self.schema)
     }
 
-    pub fn defines_aggregate(&self) -> bool {
+    /// The partials of a continuous aggregate store a `bpchar` as a text without trailing blanks, also within an array.
+    pub fn stores_as_text(&self, ty: &PgType) -> bool {
+        *ty.innermost().0 == PgType::Bpchar(None) && self.defines_aggregate()
+    }
+
+    fn defines_aggregate(&self) -> bool {
         self.around.statement.relations.defines_aggregate()
     }
 

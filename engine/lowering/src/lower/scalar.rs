@@ -26,9 +26,11 @@ const CHAIN_OPERANDS_MAX: usize = 32;
 
 pub(super) fn expression(expr: &tree::Expr, context: &Context) -> Result<Value> {
     let value = with_large_stack(|| super::once::operation(expr, context)?.map_or_else(|| lowered(expr, context), Ok))?;
-    // Partials store a `bpchar` as a text without trailing blanks.
-    let is_stored_as_text = expr.ty == PgType::Bpchar(None) && context.defines_aggregate();
-    Ok(if is_stored_as_text { value.with_blanks_of(&expr.ty, &PgType::Text) } else { value })
+    if !context.stores_as_text(&expr.ty) {
+        return Ok(value);
+    }
+    let text = (0..expr.ty.innermost().1).fold(PgType::Text, |element, _| PgType::Array(element.into()));
+    Ok(value.with_blanks_of(&expr.ty, &text).typed(&text))
 }
 
 pub(super) fn expressions<'a>(
