@@ -62,7 +62,8 @@ find_ignored() {
     local names unknown
     mapfile -t names < <(cargo test --workspace --tests -- --list --ignored 2>/dev/null | sed -n 's/: test$//p')
     cargo test --workspace --tests -- --exact no_test "${names[@]}" 2>/dev/null |
-        sed -n 's/^test \([^ ]*\) \.\.\. ignored,\? \?\([^:]*\).*/\1 \2/p' >"$scratch/ignored"
+        sed -n 's/^test \([^ ]*\) \.\.\. ignored,\? \?\([^:]*\).*/\1 \2/p' >"$scratch/ignored" ||
+        { finish "listing the ignored tests" "$SECONDS" 0 1; report; exit 1; }
     unknown="$(cut -d' ' -f2- "$scratch/ignored" |
         grep -vxFf <(printf '%s\n' "${groups_of_gate[@]}" "${groups_of_long[@]}" "${groups_by_hand[@]}") | sed 's/^/no stage runs: /' || true)"
     [ -z "$unknown" ] || printf '%s\n' "$unknown" | tee -a "$scratch/failures"
@@ -86,6 +87,11 @@ group() {
 skip() {
     local name
     for name in "$@"; do members "$name" | sed "s/\$/ ($name)/" >>"$scratch/skipped"; done
+}
+
+# lacks_root TEST: whether the test needs root, and this user is another.
+lacks_root() {
+    [ "$(id -u)" -ne 0 ] && grep -qxF "$1 needs root" "$scratch/ignored"
 }
 
 # seeded TEST SEED: runs one round of a randomized test. PostgreSQL must be running.
