@@ -153,6 +153,7 @@ pub(crate) fn scripts() -> Vec<PathBuf> {
     let mut scripts = paths
         .filter(|path| path.extension().is_some_and(|e| e == "slt") && stem(path).contains(&wanted))
         .collect::<Vec<_>>();
+    assert!(!scripts.is_empty(), "no script has {wanted} in its name");
     scripts.sort();
     scripts
 }

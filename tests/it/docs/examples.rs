@@ -23,6 +23,7 @@ async fn the_examples_of_the_reference_print_what_is_shown() {
 
 async fn run_pages(is_wanted: fn(&Page) -> bool) {
     let filter = std::env::var("SERIATIM_PAGE").unwrap_or_default();
+    assert!(Page::all().iter().any(|page| page.path.contains(&filter)), "no page has {filter} in its name");
     let mut failures = Vec::<String>::new();
     for page in Page::all() {
         if is_wanted(&page) && page.path.contains(&filter) && page.blocks().iter().any(is_example) {

@@ -40,6 +40,7 @@ impl Script {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interleavings");
         let mut paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
         paths.retain(|path| path.extension().is_some_and(|ending| ending == "txt") && stem(path).contains(&wanted));
+        assert!(!paths.is_empty(), "no script has {wanted} in its name");
         paths.sort();
         paths.into_iter().map(Script::read).collect()
     }

@@ -64,6 +64,8 @@ fn found(test: &str, bug: &str) -> Option<(u64, String)> {
 
 fn all_are_found(test: &str, bugs: &[&str]) {
     let wanted = std::env::var("SERIATIM_BUGS").unwrap_or_else(|_| "all".to_owned());
+    let known = [&["all"][..], &OF_REPLICAS, &OF_HINTS, &OF_AGGREGATES].concat();
+    assert!(wanted.split(',').all(|bug| known.contains(&bug)), "SERIATIM_BUGS must name some of {known:?}");
     let is_missed =
         |bug: &&&str| found(test, bug).inspect(|(life, why)| println!("{bug}: life {life}: {why}")).is_none();
     let missed = bugs
