@@ -194,17 +194,18 @@ impl Rewriter<'_> {
         layout.outdated(aggregate, &stored)
     }
 
-    /// As `derive`, with the precision that decimals have in the partials. Another release may have estimated a different one
-    /// for the same values.
+    /// As `derive`, with the precision of decimals and the element type of arrays that the partials have. Another release may have
+    /// chosen different ones for the same values.
     pub(super) fn stored_layout(&self, aggregate: &ContinuousDef) -> Result<(Layout, LogicalPlan)> {
         let (mut layout, source) = derive(aggregate.view, aggregate.source, &self.scope.context)?;
         let partials = self.aggregates.unchecked(&RelationName::unchecked(aggregate.partials));
         let stored = partials.iter().filter_map(Relation::table).flat_map(|table| &table.columns);
         for ((_, ty), stored) in layout.columns.iter_mut().zip(stored) {
-            if let (DataType::Decimal128(_, scale), DataType::Decimal128(_, stored_scale)) =
-                (ty.arrow(), stored.ty.arrow())
-                && scale == stored_scale
-            {
+            let holds_same_values = match (ty.arrow(), stored.ty.arrow()) {
+                (DataType::Decimal128(_, scale), DataType::Decimal128(_, stored_scale)) => scale == stored_scale,
+                (derived, stored) => derived != stored && derived.equals_datatype(&stored),
+            };
+            if holds_same_values {
                 ty.clone_from(&stored.ty);
             }
         }
