@@ -3,12 +3,14 @@
 use crate::group::{Group, GroupArgs};
 use crate::serve::World;
 use anyhow::{Context, bail};
-use cluster::txn::{RecoveryPlan, Survivor, describe_chunks};
-use proto::NodeName;
+use cluster::txn::{RecoveryPlan, SurvivingStore, Survivor, describe_chunks};
+use proto::{ClusterId, NodeName, NodeStatus, ReplicaId};
 use std::io::{self, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
+use storage::{Store, StoreOptions};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -36,7 +38,10 @@ pub struct Recover {
 pub fn run(args: Recover) -> anyhow::Result<()> {
     let group = args.group.group()?;
     let World { vfs, clock, rng, .. } = World::real();
-    let survivor = Survivor::open(vfs, clock, rng, &args.data_dir)?;
+    let options = StoreOptions { background: false, ..StoreOptions::default() };
+    let survivor = Survivor::open(Arc::clone(&vfs), &args.data_dir, |dir| {
+        Ok(LocalStore(Store::open(vfs, clock, rng, dir, options)?))
+    })?;
     if group.as_ref().is_some_and(|group| group.member != survivor.member()) {
         bail!("{} belongs to member {}", args.data_dir.display(), survivor.member());
     }
@@ -55,7 +60,7 @@ pub fn run(args: Recover) -> anyhow::Result<()> {
     )?)
 }
 
-fn check_others_are_gone(survivor: &Survivor, group: Option<&Group>) -> anyhow::Result<()> {
+fn check_others_are_gone(survivor: &Survivor<LocalStore>, group: Option<&Group>) -> anyhow::Result<()> {
     let mut given = group.map(Group::others).unwrap_or_default();
     for (member, listed) in survivor.others() {
         let address = listed
@@ -114,4 +119,25 @@ fn print_plan(out: &mut impl Write, plan: &RecoveryPlan) -> io::Result<()> {
         )?;
     }
     Ok(())
+}
+
+struct LocalStore(Store);
+
+impl SurvivingStore for LocalStore {
+    fn status(&self) -> NodeStatus {
+        self.0.status()
+    }
+
+    fn replicas(&self) -> Vec<ReplicaId> {
+        self.0.chunks()
+    }
+
+    fn is_dropped(&self, replica: ReplicaId) -> bool {
+        self.0.is_dropped(replica)
+    }
+
+    fn close_fenced(self, cluster: ClusterId, epoch: u64) -> proto::Result<()> {
+        self.0.fence(cluster, epoch)?;
+        Ok(self.0.close()?)
+    }
 }

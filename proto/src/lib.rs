@@ -11,16 +11,17 @@
 //!   one batch of a result.
 //! - Ranges are half-open; times are i64 microseconds since 1970-01-01 UTC.
 //!
-//! A write, seen from here: the coordinator calls `DataNode::stage` with Arrow IPC bodies, then either
+//! A write, seen from here: the coordinator calls `NodeTransactions::stage` with Arrow IPC bodies, then either
 //! `commit(.., CommitMode::OnePhase)` or `prepare` followed by `commit(.., CommitMode::Prepared)`. In between, `discard`
 //! takes back what came behind a savepoint.
-//! A read is one `DataNode::execute` per node, whose stream the caller may drop at any time; of a join whose rows go from
+//! A read is one `NodeQueries::execute` per node, whose stream the caller may drop at any time; of a join whose rows go from
 //! node to node, some of these publish rows, and other nodes take them by `Publisher::fetch`.
 
 pub mod budget;
 pub mod data_node;
 pub mod env;
 pub mod error;
+pub mod failpoint;
 pub mod flight;
 pub mod footprint;
 pub mod frames;
@@ -36,6 +37,7 @@ pub mod peer;
 pub mod predicate;
 pub mod raw_bytes;
 pub mod shared_scan;
+pub mod shortcut;
 pub mod shuffle;
 pub mod slots;
 pub mod statistics;
@@ -50,8 +52,9 @@ pub mod wire;
 
 pub use data_node::{
     Changed, ChunkLayout, ChunkStats, ChunkWrite, CommitMode, DataNode, Digest, FragmentMessage, FragmentRequest,
-    FragmentStream, FrameStream, MemoryQuota, NodeIdentity, NodeStatus, NodeUsage, Offer, Round, ScanChunks, Traffic,
-    TxnOutcome, TxnStep, UniqueKey, WriteKind, WriteStream,
+    FragmentStream, FrameStream, MemoryQuota, NodeChunks, NodeControl, NodeIdentity, NodeQueries, NodeReplicas,
+    NodeStatus, NodeTransactions, NodeUsage, Offer, Resolved, Round, ScanChunks, Traffic, TxnOutcome, TxnStep,
+    UniqueKey, WriteKind, WriteStream,
 };
 pub use env::{Clock, Rng, SystemClock, SystemRng};
 pub use error::{Error, Reaction, Result, SqlState};
@@ -64,6 +67,7 @@ pub use predicate::{
     ColumnPredicate, JsonCondition, LastPoint, MovingBound, PredicateKind, Scalar, SeriesSelector, ValueTest,
 };
 pub use shared_scan::{ColumnMetadata, MetadataSink, PartsMetadata, SharedScan};
+pub use shortcut::{Shortcut, Shortcuts};
 pub use shuffle::{FetchRequest, NodeAddress, Publisher, Publishers, Shuffle, ShuffledInput, Source};
 pub use slots::{SLOTS_COUNT, Slot, SlotSet};
 pub use tally::{ScanTally, ScanTotals};

@@ -7,8 +7,10 @@
 //! small exponents; beyond them three more bytes do. For negative numbers all bytes before the scale are inverted. Equal
 //! values have equal bytes but for their scale, the number of digits that are shown after the point.
 
+mod comparable;
 mod views;
 
+pub use comparable::comparable;
 pub use views::{POWERS, VIEW_SCALE_MAX, ViewMaker, read_view, trimmed};
 
 pub const NEGATIVE_INFINITY: u8 = 0x00;

@@ -13,8 +13,9 @@ use proto::{
 };
 use std::hint::black_box;
 use std::sync::Arc;
-use storage::{Log, LogOptions, RealVfs, ScanColumn, ScanRequest, Store, StoreOptions};
+use storage::{RealVfs, ScanColumn, ScanRequest, Store, StoreOptions};
 use tempfile::TempDir;
+use wal::{Log, LogOptions};
 
 const HOSTS: usize = 100;
 const METRICS: usize = 10;

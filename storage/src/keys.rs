@@ -5,10 +5,11 @@
 //! Values of different types are compared in the type of the rows to be added.
 
 use crate::error::{Result, StorageError};
-use arrow::array::{Array, ArrayRef, AsArray, BinaryViewArray, make_comparator};
+use arrow::array::{Array, ArrayRef, AsArray, make_comparator};
 use arrow::compute::{SortOptions, cast, max, min};
 use arrow::datatypes::{DataType, Float32Type, Float64Type, Int64Type};
 use arrow::row::{RowConverter, SortField};
+use proto::numeric::comparable;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, UniqueKey};
 use segment::decimals;
 use std::collections::BTreeSet;
@@ -176,26 +177,6 @@ fn same_hashes(a: &SortedHashes, b: &SortedHashes) -> Vec<(u32, u32)> {
         pairs.extend(same.map(|(_, other)| (*row, *other)));
     }
     pairs
-}
-
-/// A column in which equal values have equal bits.
-pub fn comparable(column: &ArrayRef) -> ArrayRef {
-    match column.data_type() {
-        DataType::Float64 => {
-            let canonical = |value: f64| if value.is_nan() { f64::NAN } else { value + 0.0 };
-            Arc::new(column.as_primitive::<Float64Type>().unary::<_, Float64Type>(canonical))
-        }
-        DataType::Float32 => {
-            let canonical = |value: f32| if value.is_nan() { f32::NAN } else { value + 0.0 };
-            Arc::new(column.as_primitive::<Float32Type>().unary::<_, Float32Type>(canonical))
-        }
-        // How many places it shows does not tell a numeric from another.
-        DataType::BinaryView => {
-            let values = column.as_binary_view();
-            Arc::new(values.iter().map(|value| Some(value?.split_last_chunk::<2>()?.0)).collect::<BinaryViewArray>())
-        }
-        _ => Arc::clone(column),
-    }
 }
 
 /// Bounds of a column's values as scans prune by them; `None` for types they do not prune by.

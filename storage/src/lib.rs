@@ -1,7 +1,7 @@
 //! Bytes on disk: log, delta, segments, manifest, recovery. Synchronous; no SQL, no DataFusion, no sockets, no tokio.
 //!
-//! What it is: the storage engine of a data node ([`Store`]), and two parts of it that the coordinator uses too: the
-//! framed log ([`Log`]) and the door to the disk ([`Vfs`]).
+//! What it is: the storage engine of a data node ([`Store`]). What the coordinator uses too is in the crates `vfs`, `wal` and
+//! `replication`.
 //! What it is not: it does not know SQL types, who may read, or how transactions are decided. It keeps Arrow columns by
 //! `ColumnId` and does what a coordinator tells it.
 //!
@@ -35,9 +35,8 @@
 //! - Rows are removed where they are, by position, instead of by key: the writer pays nothing while rows are read, and
 //!   a moved row is found out (40001). Would change: many conflicts between updates and sealing.
 
-pub mod failpoint;
-pub mod log;
 pub mod manifest;
+pub mod participant;
 pub mod store;
 pub mod verify;
 
@@ -45,16 +44,12 @@ mod deletes;
 mod delta;
 mod dump;
 mod keys;
-mod reserve;
 mod series_index;
 
 pub use dump::dump_segment;
-pub use error::{SYNC, StorageError};
-pub use keys::comparable;
-pub use log::{Log, LogOptions, Lsn};
-pub use reserve::{RESERVE_BYTES, Reserve};
-pub use segment::error;
+pub use replication::ExportHead;
 pub use segment::projection::ScanColumn;
-pub use store::{ChunkScan, ExportHead, Frames, HintChunks, HintReplay, Import, ScanRequest, Store, StoreOptions};
+pub use store::{ChunkScan, Frames, Import, ScanRequest, Store, StoreOptions};
 pub use verify::{Problem, verify};
 pub use vfs::{self, Fault, RealVfs, SimVfs, Vfs};
+pub use wal::{RESERVE_BYTES, StorageError, error};

@@ -2,7 +2,6 @@
 
 use crate::deletes::{self, DeletesRecord, Part, PartView};
 use crate::error::{Result, StorageError};
-use crate::log::{Log, Lsn};
 use crate::manifest::{ChunkRecord, Manifest};
 use crate::store::indexes::index_files;
 use crate::store::record::{Kind, decode};
@@ -18,6 +17,7 @@ use segment::{OpenSegment, SEQ, SegmentRecord, SegmentScan, check_order};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use wal::{Log, Lsn};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {

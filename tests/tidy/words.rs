@@ -15,6 +15,7 @@ const HOMES: &[Home] = &[
         words: &["std::fs", "File::open", "File::create", "OpenOptions", "tokio::fs"],
         homes: &[
             "storage/vfs/",
+            "proto/src/failpoint/marks.rs",
             "coordinator/bin/",
             "coordinator/tools/",
             "engine/resources/src/spill.rs",

@@ -7,11 +7,11 @@
 use super::chunks::ChunkKey;
 use super::{CatalogChange, CatalogState, ReplicaChange};
 use definitions::{ChunkDef, Replica, ReplicaState};
+use proto::failpoint::has_bug;
 use proto::{ChunkId, CommitSeq, NodeName, Result};
+use replication::HintChunks;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use storage::HintChunks;
-use storage::failpoint::has_bug;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Hints {

@@ -15,10 +15,10 @@ use super::errors;
 use super::hints::HintPlace;
 use super::state::CatalogState;
 use definitions::{ChunkDef, Replica, ReplicaState, TableDef};
+use proto::failpoint::has_bug;
 use proto::{CommitSeq, Error, NodeName, ReplicaId, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use storage::failpoint::has_bug;
 
 /// Stored as JSON: a variant may be added, never changed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

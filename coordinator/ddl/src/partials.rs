@@ -11,10 +11,10 @@ use definitions::continuous::{ContinuousDef, Coverage, RANGES_MAX, times_of};
 use definitions::{ChunkDef, TableDef};
 use futures::TryStreamExt;
 use planner::{Layout, Maintenance};
+use proto::failpoint::has_bug;
 use proto::{Error, Result, TableId, TimeRange, TimeRanges};
 use service::RowStream;
 use std::sync::Arc;
-use storage::failpoint::has_bug;
 
 pub struct Partials {
     pub aggregate: Arc<ContinuousDef>,

@@ -8,10 +8,10 @@ use definitions::ChunkDef;
 use definitions::continuous::{ContinuousDef, RANGES_MAX};
 use futures::future::join_all;
 use planner::{Maintenance, Series, SeriesKey};
+use proto::failpoint::has_bug;
 use proto::statistics::{ChangedSeries, ChangesRequest};
-use proto::{CommitSeq, DataNode, Result, Scalar, TimeRange, TimeRanges};
+use proto::{CommitSeq, NodeChunks, Result, Scalar, TimeRange, TimeRanges};
 use std::cmp::Ordering;
-use storage::failpoint::has_bug;
 use types::PgType;
 use types::calendar::US_PER_DAY;
 

@@ -4,7 +4,7 @@
 //! `configuration` changes its members one at a time, and a `survivor` gives up all the others at once.
 //!
 //! `core` decides: messages, ticks and proposals in; what to persist, to send and to apply out, in that order (`step`) →
-//! `disk` persists: one record of `storage::Log` per step (`record`), a snapshot now and then, all of it read back at
+//! `disk` persists: one record of `wal::Log` per step (`record`), a snapshot now and then, all of it read back at
 //! start into `entries`, the log as the algorithm sees it. `driver` owns both in a thread, and gives who leads a `Leadership`,
 //! the right to propose. `simulation/` runs a group in one thread, on a disk, a network and a clock that fail.
 //! `elections` has the rules that keep a member with an old or empty directory from electing a leader that lacks

@@ -10,7 +10,7 @@
 //!        16  length u32    its highest bit marks a change of the configuration
 //!        20  data
 //! ```
-//! An entry replaces those at its index and behind. The frame around a record, and its checksum, are `storage::Log`'s.
+//! An entry replaces those at its index and behind. The frame around a record, and its checksum, are `wal::Log`'s.
 
 use bytes::{Buf, Bytes};
 use raft::prelude::{Entry, EntryType, HardState};

@@ -9,7 +9,8 @@ use super::entries::Entries;
 use proto::{Error, Result, SqlState};
 use std::path::Path;
 use std::sync::Arc;
-use storage::{LogOptions, StorageError, Vfs};
+use vfs::Vfs;
+use wal::{LogOptions, StorageError};
 
 /// Holds the lock of the directory.
 pub struct SurvivingLog {

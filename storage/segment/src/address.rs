@@ -5,10 +5,7 @@ use proto::{ColumnId, ReplicaId};
 use roaring::RoaringBitmap;
 use std::ops::Range;
 use std::sync::Arc;
-
-/// Where a record begins: its byte position in the log since the beginning of time.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
-pub struct Lsn(pub u64);
+use wal::Lsn;
 
 /// A segment's number; or, negative, a batch: the log position of its stage record plus its index in the record, which
 /// is shorter than the record. The same after recovery. Never given twice, but for a batch that was lost in a power cut

@@ -24,7 +24,6 @@
 
 pub mod address;
 pub mod decimals;
-pub mod error;
 pub mod projection;
 
 mod blocks;
@@ -83,6 +82,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 use vfs::Vfs;
+use wal::error;
 
 /// Pages are found by their own index: row groups need not be small.
 pub const ROW_GROUP_ROWS: usize = 256 << 10;

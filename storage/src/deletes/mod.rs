@@ -15,7 +15,6 @@ pub(crate) use file::{file_name, load, write};
 pub(crate) use segment::address::{Part, PartView, ctids, is_address};
 
 use crate::error::{Result, StorageError};
-use crate::log::Lsn;
 use arrow::array::{Array, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use bytes::Bytes;
@@ -26,6 +25,7 @@ use segment::SegmentRecord;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::sync::Arc;
+use wal::Lsn;
 
 /// What a set costs beyond its serialized size.
 const SET_OVERHEAD_BYTES: usize = 256;

@@ -2,13 +2,13 @@
 
 use super::rows::DeltaRows;
 use crate::deletes::{self, Part, PartDeletes, Removal, RowSet};
-use crate::log::Lsn;
 use arrow::array::{ArrayRef, BooleanArray, BooleanBufferBuilder, Int64Array};
 use proto::{ColumnId, CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
 use segment::Seqs;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
+use wal::Lsn;
 
 /// What is known of a write's rows beyond their values.
 #[derive(Debug, Clone, Copy)]

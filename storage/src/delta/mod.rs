@@ -42,11 +42,11 @@ pub(crate) use view::DeltaView;
 pub(crate) use watermarks::{Arrival, Stamp};
 
 use crate::deletes::{Part, Removal};
-use crate::log::Lsn;
 use proto::CommitSeq;
 use roaring::RoaringBitmap;
 use std::collections::BTreeSet;
 use std::ops::Range;
+use wal::Lsn;
 
 /// So many neighbours of about one size are merged. Tests have few rows, and should meet merged blocks.
 const MERGED_BLOCKS: usize = if cfg!(test) { 3 } else { 8 };

@@ -2,10 +2,10 @@
 
 use super::{ChunkRecord, Manifest};
 use crate::deletes::DeletesRecord;
-use crate::log::Lsn;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, ReplicaId, TxnId};
 use segment::SegmentRecord;
 use serde::{Deserialize, Serialize};
+use wal::Lsn;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]

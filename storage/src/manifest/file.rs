@@ -17,9 +17,9 @@
 
 use super::{Edit, FILE, FORMAT_VERSION, FORMAT_VERSION_MIN, Manifest};
 use crate::error::{Result, SYNC, StorageError};
-use crate::failpoint;
 use crate::vfs::{Vfs, VfsFile, read_all};
 use crc32c::crc32c_append;
+use proto::failpoint;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -73,6 +73,7 @@ impl ManifestFile {
         if let Err(source) = stored.file.append(&[&crc.to_le_bytes(), &length, &payload]) {
             let error = StorageError::io("write", &path)(source);
             if error.is_disk_full() {
+                proto::mark!("recovery: an edit of the manifest does not fit on the disk");
                 // The caller removes the files that the edit lists, so it must not come back after a crash.
                 let cut = stored.file.truncate(stored.checkpoint_bytes + stored.edits_bytes);
                 cut.and_then(|()| stored.file.sync()).map_err(StorageError::io(SYNC, &path))?;

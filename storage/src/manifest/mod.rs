@@ -13,7 +13,6 @@ pub(crate) use file::{ManifestFile, Stored};
 
 use crate::deletes::DeletesRecord;
 use crate::error::{Result, StorageError};
-use crate::log::Lsn;
 use crate::vfs::Vfs;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, ReplicaId, TxnId};
 use segment::SegmentRecord;
@@ -21,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
+use wal::Lsn;
 
 /// 5: edits follow the manifest's checkpoint, and transactions have private segments.
 /// 4: columns of `numeric` are kept as `proto::numeric`; before, as decimals.

@@ -5,7 +5,6 @@ use super::seal::Cause;
 use super::state::{Chunk, State};
 use super::{Core, Store};
 use crate::error::{Result, StorageError};
-use crate::log::Lsn;
 use crate::manifest::Edit;
 use crossbeam::channel::Receiver;
 use proto::{ReplicaId, TableId};
@@ -16,6 +15,7 @@ use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use thread_priority::{ThreadPriority, ThreadPriorityValue};
+use wal::Lsn;
 
 /// How often the thread looks for chunks that have come of age.
 const TICK: Duration = Duration::from_secs(1);

@@ -34,7 +34,7 @@ impl Store {
     /// For each chunk, a commit after which none has added or removed a row. All commits so far are durable on return.
     pub fn last_commits(&self, chunks: &[ReplicaId]) -> Result<Vec<CommitSeq>, StorageError> {
         self.core.check()?;
-        if !crate::failpoint::has_bug("refresh-without-sync") {
+        if !proto::failpoint::has_bug("refresh-without-sync") {
             self.core.sync_committed()?;
         }
         let state = self.core.state.lock();

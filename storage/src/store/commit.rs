@@ -5,10 +5,10 @@ use super::record::Kind;
 use super::state::Phase;
 use super::{Core, Store, committed_otherwise, refused};
 use crate::error::{Result, StorageError};
-use crate::failpoint;
-use crate::log::Lsn;
+use proto::failpoint;
 use proto::{CommitMode, CommitSeq, TxnId, TxnStep};
 use std::collections::BTreeSet;
+use wal::Lsn;
 
 /// A vote or a commit that is in the log, and not known to be durable.
 struct Logged {

@@ -11,8 +11,8 @@ use super::state::{Phase, State, Txn};
 use super::{Core, Store, refused};
 use crate::deletes::RowSet;
 use crate::error::{Result, StorageError};
-use crate::failpoint;
 use parking_lot::MutexGuard;
+use proto::failpoint;
 use proto::{ScanTally, SubTxn, TxnId};
 use std::ops::Range;
 
@@ -32,7 +32,8 @@ impl Store {
             let spilled = core.spilled_under(&mut state, txn, &subs)?;
             let entry = core.discardable(&mut state, txn)?;
             entry.staging += 1;
-            let head = entry.record(txn, Kind::Discard(subs.clone()));
+            let logged = if failpoint::has_bug("rollback-not-logged") { subs.end..subs.end } else { subs.clone() };
+            let head = entry.record(txn, Kind::Discard(logged));
             state.discard(txn, &subs, &spilled);
             head
         };

@@ -2,11 +2,11 @@
 
 use super::Core;
 use crate::error::{Result, StorageError};
-use crate::log::Lsn;
 use crate::manifest::{Edit, Manifest, ManifestFile, Progress};
 use proto::{CommitSeq, ReplicaId};
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
+use wal::Lsn;
 
 impl Core {
     /// Makes the edit durable. `leaving` are the rows that are about to leave the delta: those of the chunk whose commit record

@@ -61,14 +61,12 @@ mod vacuum;
 mod visible;
 mod write;
 
-pub use replica::{ExportHead, Frames, HintChunks, HintReplay, Import};
+pub use replica::{Frames, Import};
 pub use scan::{ChunkScan, ScanRequest};
 
 use crate::delta::Intakes;
 use crate::error::{Result, StorageError};
-use crate::log::{Log, Lsn};
 use crate::manifest::{Edit, ManifestFile};
-use crate::reserve::{RESERVE_BYTES, Reserve};
 use crate::vfs::{DirLock, Vfs};
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, NodeIdentity, NodeStatus, ReplicaId, Rng, ScanTally, TxnId};
@@ -79,6 +77,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use wal::{Log, Lsn, RESERVE_BYTES, Reserve};
 
 pub const LOG_DIR: &str = "log";
 pub const SEGMENTS_DIR: &str = "segments";
@@ -213,7 +212,7 @@ impl Store {
     /// the node look dead.
     pub fn status(&self) -> NodeStatus {
         // The first who asks after a start is the coordinator, and settles what is in doubt.
-        crate::failpoint::pass("d9");
+        proto::failpoint::pass("d9");
         let state = self.core.state.lock();
         NodeStatus {
             protocol: proto::version::protocol(),
@@ -303,6 +302,7 @@ impl Core {
 
     fn poison(&self, reason: impl Into<String>) {
         let reason = reason.into();
+        proto::mark!("recovery: a store stops after a failed write");
         tracing::error!(reason, "the store stops");
         self.poison.set(reason).ok();
         self.changed.notify_all();

@@ -9,13 +9,11 @@ use super::{background, format};
 use crate::deletes::{self, Part, Removal, RowSet};
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
-use crate::failpoint;
-use crate::log::{Log, LogOptions, Lsn};
 use crate::manifest::{Manifest, ManifestFile, Stored};
-use crate::reserve::Reserve;
 use crate::vfs::{DirLock, Vfs};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
+use proto::failpoint;
 use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind};
 use segment::{OpenFiles, Segment};
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
@@ -23,6 +21,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
+use wal::{Log, LogOptions, Lsn, Reserve};
 
 const LOCK_FILE: &str = "LOCK";
 
@@ -130,6 +129,7 @@ fn close_incomplete(state: &mut State, there: &HashSet<String>) {
             chunk.adopted.iter().find(|adopted| !there.contains(&adopted.segment.record.file_name(*id)))
         {
             let path = missing.segment.path().to_owned();
+            proto::mark!("recovery: a spilled segment is missing");
             tracing::error!(chunk = %id, file = %path.display(), "a chunk is closed, as a file is missing");
             chunk.damage = Some(Damage { path, offset: 0, reason: "the file is missing".to_owned() });
             state.damaged.insert(*id);
@@ -150,6 +150,7 @@ fn remove_unlisted(
         listed.extend(state.all_segments(id).map(|segment| segment.record.file_name(id)));
     }
     for name in there.difference(&listed) {
+        proto::mark!("recovery: an unlisted file is removed");
         let path = dir.join(name);
         vfs.remove(&path).map_err(StorageError::io("remove", &path))?;
     }
@@ -177,6 +178,7 @@ fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &HashSet<String
             }
         }
         if let Err(error) = chunk.check() {
+            proto::mark!("recovery: a listed file is missing or damaged");
             tracing::error!(chunk = %id, %error, "a chunk is closed");
         }
         (*id, chunk)
@@ -237,6 +239,7 @@ fn replay(
         Kind::Stage(..) | Kind::Discard(_) | Kind::Reset | Kind::Segments(..) | Kind::Removal(..) if ended => {}
         Kind::Reset => state.bytes -= state.txns.insert(txn, Txn::new(record.first)).map_or(0, |former| former.bytes),
         Kind::Segments(chunk, layout, records) => {
+            proto::mark!("recovery: spilled segments are replayed");
             let (entry, layout) = (state.txns.entry(txn).or_insert_with(|| Txn::new(record.first)), Arc::new(layout));
             for record in records {
                 *segment_next = (*segment_next).max(record.number + 1);
@@ -246,6 +249,7 @@ fn replay(
             }
         }
         Kind::Removal(chunk, removal) => {
+            proto::mark!("recovery: the removals of a spilled transaction are replayed");
             let entry = state.txns.entry(txn).or_insert_with(|| Txn::new(record.first));
             state.bytes -= entry.bytes;
             entry.change(chunk, |staged| staged.add_removal(StagedRemoval { sub: SubTxn::FIRST, removal }));
@@ -258,6 +262,7 @@ fn replay(
                 let chunk = write.chunk;
                 match write.kind {
                     WriteKind::Insert => {
+                        proto::mark!("recovery: an insert is replayed");
                         let rows = DeltaRows::decode(&write, intakes);
                         let rows = Arc::new(rows.map_err(|error| bad(error.to_string()))?);
                         let staged = StagedWrite { sub, chunk, layout: write.layout, rows: Arc::clone(&rows) };
@@ -265,6 +270,7 @@ fn replay(
                         entry.change(chunk, |own| own.set_logged(&rows, Part::batch(lsn, index)));
                     }
                     WriteKind::Delete => {
+                        proto::mark!("recovery: a removal is replayed");
                         let removal = Removal::decode(&write.body).map_err(|error| bad(error.to_string()))?;
                         let staged = StagedRemoval { sub, removal: Arc::new(removal) };
                         entry.change(chunk, |own| own.add_removal(staged));
@@ -276,6 +282,7 @@ fn replay(
             state.bytes = state.bytes + entry.bytes - before;
         }
         Kind::Discard(subs) => {
+            proto::mark!("recovery: a rollback to a savepoint is replayed");
             // The transaction may have nothing else in the log: all that it tried was refused.
             state.txns.entry(txn).or_insert_with(|| Txn::new(record.first));
             state.discard(txn, &subs, &RowSet::new());
@@ -284,12 +291,14 @@ fn replay(
             return Err(bad(format!("the rows of transaction {txn} are missing")));
         }
         Kind::Prepare => {
+            proto::mark!("recovery: a vote is replayed");
             if let Some(entry) = state.txns.get_mut(&txn) {
                 entry.phase = Phase::Prepared;
                 entry.recovered = true;
             }
         }
         Kind::Commit(seq) => {
+            proto::mark!("recovery: a commit is replayed");
             state.pass_over_vacuumed(txn, manifest.log_needed);
             if let Some(part) = state.lacking(txn, lsn) {
                 return Err(bad(format!("transaction {txn} removed rows of part {part}, which is not there")));
@@ -298,7 +307,10 @@ fn replay(
             state.commit_seq_max = state.commit_seq_max.max(seq);
             state.ended.insert(txn, Some(seq));
         }
-        Kind::Abort => state.forget(txn),
+        Kind::Abort => {
+            proto::mark!("recovery: an abort is replayed");
+            state.forget(txn)
+        }
         Kind::Epoch => {}
     }
     Ok(())
@@ -307,7 +319,10 @@ fn replay(
 /// What was staged and not prepared can no longer become whole: later writes may have been lost.
 fn end_replay(state: &mut State, manifest: &Manifest) {
     let staged = state.txns.iter().filter(|(_, txn)| txn.phase == Phase::Staged).map(|(id, _)| *id);
-    staged.collect::<Vec<_>>().into_iter().for_each(|txn| state.forget(txn));
+    for txn in staged.collect::<Vec<_>>() {
+        proto::mark!("recovery: a transaction without a vote is discarded");
+        state.forget(txn);
+    }
     // Which files are useless is decided from the final state alone.
     state.garbage.take();
     state.last_recovered = state.commit_seq_max;

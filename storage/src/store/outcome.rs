@@ -3,10 +3,10 @@
 use super::spill::Adopted;
 use super::state::{Chunk, StagedRemoval, State};
 use crate::deletes::DeltaRemoval;
-use crate::log::Lsn;
 use proto::{CommitSeq, TxnId};
 use std::sync::Arc;
 use std::time::Duration;
+use wal::Lsn;
 
 impl State {
     /// A part of which a transaction removes rows that are neither in the delta nor in a listed segment. There is none,

@@ -22,13 +22,13 @@
 //! the arrays of a replayed record can point into the file's bytes.
 
 use crate::deletes::{Part, Removal, RowSet};
-use crate::log::Lsn;
 use bytes::Bytes;
 use proto::{ChunkLayout, ChunkWrite, ClusterId, ColumnId, CommitSeq, ReplicaId, SubTxn, TableId, TxnId, WriteKind};
 use roaring::RoaringBitmap;
 use segment::SegmentRecord;
 use std::ops::Range;
 use std::sync::Arc;
+use wal::Lsn;
 
 const FIXED_BYTES: usize = 48;
 const HAS_TIME: u32 = 1;

@@ -14,11 +14,11 @@ use super::staged::{RemainingRows, StagedChunk};
 use super::state::{StagedRemoval, StagedWrite, State, Txn};
 use crate::deletes::{Part, Removal, RowSet};
 use crate::error::{Result, SYNC, StorageError};
-use crate::log::Lsn;
 use parking_lot::MutexGuard;
 use proto::{ChunkWrite, ReplicaId, SubTxn, TxnId, WriteKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use wal::Lsn;
 
 /// A transaction is unlogged when the log has grown by so many shares of memory since its first record.
 const LAG_SHARES: u64 = 4;

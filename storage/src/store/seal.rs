@@ -14,13 +14,13 @@ use super::{Core, Store};
 use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part};
 use crate::delta::{DeltaBlock, SharedEntries, Stamp};
 use crate::error::{Result, SYNC, StorageError};
-use crate::log::Lsn;
 use crate::manifest::{ChunkEdit, Edit, Replaced};
 use proto::metrics::METRICS;
 use proto::{ChunkLayout, ReplicaId};
 use segment::{Segment, SegmentRecord, SegmentRows, Shape};
 use std::path::PathBuf;
 use std::sync::Arc;
+use wal::Lsn;
 
 /// Dictionary-encoded rows of one segment may be so many times `segment_bytes_max` once they are decoded.
 const DECODED_FACTOR: usize = 4;

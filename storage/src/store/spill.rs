@@ -15,7 +15,6 @@ use super::state::{Phase, State, Txn};
 use crate::deletes::{Part, PartView};
 use crate::delta::DeltaBlock;
 use crate::error::{Result, StorageError};
-use crate::log::Lsn;
 use arrow::array::AsArray;
 use arrow::datatypes::{DataType, Field, Int64Type};
 use parking_lot::Mutex;
@@ -29,6 +28,7 @@ use std::io::ErrorKind;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use wal::Lsn;
 
 /// Spilled rows of an open transaction. They read as rows of commit 0, like its rows in memory.
 #[derive(Clone)]

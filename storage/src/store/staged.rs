@@ -8,12 +8,12 @@ use super::spill::{Garbage, PrivateSegment};
 use super::state::{CTID_READERS_MAX, StagedRemoval, StagedWrite};
 use crate::deletes::{Part, Removal, RowSet, unite};
 use crate::delta::{Delta, DeltaBlock, DeltaRows, DeltaWrite};
-use crate::log::Lsn;
 use arrow::array::BooleanArray;
 use proto::{ChunkLayout, CommitSeq, QueryId, SubTxn};
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
+use wal::Lsn;
 
 #[derive(Default)]
 pub(super) struct StagedChunk {

@@ -10,7 +10,6 @@ use super::staged::StagedChunk;
 use crate::deletes::{ChunkDeletes, DeletesRecord, DeltaRemoval, Part, Removal};
 use crate::delta::{Delta, DeltaRows};
 use crate::error::{Result, StorageError};
-use crate::log::Lsn;
 use crate::manifest::ChunkSet;
 use parking_lot::Mutex;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, QueryId, ReplicaId, SubTxn, TxnId};
@@ -21,6 +20,7 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use wal::Lsn;
 
 /// Outcomes remembered in memory. A coordinator asks within seconds; this is a minute of small transactions.
 const ENDED_MAX: usize = 64 << 10;

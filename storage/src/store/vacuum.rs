@@ -8,10 +8,10 @@ use super::Store;
 use super::state::{Chunk, State};
 use crate::deletes::{Part, Removal};
 use crate::error::StorageError;
-use crate::log::Lsn;
 use proto::{CommitSeq, TxnId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use wal::Lsn;
 
 impl Store {
     /// No older snapshot than this one is read any more, nor will be.

@@ -18,11 +18,11 @@ use super::{Core, Store, committed_otherwise, refused};
 use crate::deletes::{Part, Removal};
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
-use crate::failpoint;
-use crate::log::Lsn;
 use parking_lot::MutexGuard;
+use proto::failpoint;
 use proto::{ChunkWrite, ClusterId, SubTxn, TxnId, TxnOutcome, WriteKind};
 use std::sync::Arc;
+use wal::Lsn;
 
 /// How often rows are looked up by their identities, if seals and spills move them meanwhile.
 const LOOKUPS_MAX: usize = 8;
@@ -110,7 +110,10 @@ impl Store {
             let before = relocations();
             let addressed = writes.iter().map(|write| self.core.addressed(txn, write.clone()));
             match self.add(txn, sub, addressed.collect::<Result<_>>()?) {
-                Err(StorageError::Conflict(_)) if lookups < LOOKUPS_MAX && relocations() != before => lookups += 1,
+                Err(StorageError::Conflict(_)) if lookups < LOOKUPS_MAX && relocations() != before => {
+                    proto::mark!("retry: rows moved while they were looked up");
+                    lookups += 1
+                }
                 added => return added,
             }
         }
@@ -272,6 +275,7 @@ impl Core {
             if !outdated {
                 return Ok(self.register(&mut state, txn, staging, is_relocated));
             }
+            proto::mark!("retry: a segment appeared during the search for keys");
         }
     }
 

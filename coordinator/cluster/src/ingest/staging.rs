@@ -18,12 +18,12 @@ use super::blocks::Block;
 use crate::txn::{Link, Waiter};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
-use proto::{ChunkWrite, DataNode, Error, NodeName, Reaction, Result, SqlState, SubTxn, TxnId, WriteKind};
+use proto::failpoint;
+use proto::{ChunkWrite, Error, NodeName, NodeTransactions, Reaction, Result, SqlState, SubTxn, TxnId, WriteKind};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
-use storage::failpoint;
 use tokio::task::{JoinError, JoinHandle};
 
 /// One being written by the node, one on the wire.
@@ -157,6 +157,15 @@ impl Lane {
     }
 
     async fn wait_oldest(&mut self) -> Result<()> {
+        let outcome = self.take_oldest().await;
+        // A later block may have overtaken it and failed. The node then refuses all others, and only that one has the cause.
+        if outcome.as_ref().is_err_and(refuses_transaction) {
+            self.take_oldest().await?;
+        }
+        outcome
+    }
+
+    async fn take_oldest(&mut self) -> Result<()> {
         // Taken out only when it has ended: a dropped future leaves it to be waited for.
         let Some(call) = self.under_way.front_mut() else { return Ok(()) };
         let outcome = call.ended().await;
@@ -174,8 +183,7 @@ impl Lane {
     /// Whether the `refusal` of a discard only means that the node never knew the transaction: its first block waited for
     /// another one in vain.
     fn was_never_admitted(&self, from: SubTxn, refusal: &Error) -> bool {
-        let is_unknown = refusal.code == SqlState::SERIALIZATION_FAILURE && refusal.reaction == Reaction::GiveUp;
-        is_unknown && !self.started && !self.lost && self.subs.is_some_and(|(first, _)| first >= from)
+        refuses_transaction(refusal) && !self.started && !self.lost && self.subs.is_some_and(|(first, _)| first >= from)
     }
 
     /// # Errors
@@ -192,6 +200,11 @@ impl Lane {
         self.subs = kept.map(|(first, _)| (first, SubTxn(subs.start.0 - 1)));
         Ok(())
     }
+}
+
+/// The node does not know the transaction, or takes nothing more from it.
+fn refuses_transaction(error: &Error) -> bool {
+    error.code == SqlState::SERIALIZATION_FAILURE && error.reaction == Reaction::GiveUp
 }
 
 fn is_unanswered(error: &Error) -> bool {
@@ -256,6 +269,7 @@ impl Staging {
     }
 
     pub(crate) fn leave_out(&mut self, node: &NodeName, reason: Error) {
+        proto::mark!("recovery: a transaction goes on without a node");
         tracing::debug!(txn = %self.txn, %node, %reason, "a transaction goes on without a node");
         for call in self.lanes.remove(node).into_iter().flat_map(|lane| lane.under_way) {
             if let Call::Spawned(call) = call {

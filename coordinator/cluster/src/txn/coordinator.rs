@@ -22,7 +22,7 @@ use proto::{Clock, ClusterId, Error, PeerIdentity, Result, Rng, SqlState};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
-use storage::Vfs;
+use vfs::Vfs;
 
 /// What a new directory begins with. Afterwards the log decides who votes.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,8 +9,9 @@ use consensus::{Driver, Leadership, StateMachine, read_only, with_hint};
 use proto::{Error, NodeName, Result};
 use std::path::Path;
 use std::sync::Arc;
-use storage::{StorageError, Vfs};
 use tokio::sync::watch;
+use vfs::Vfs;
+use wal::StorageError;
 
 pub use consensus::SNAPSHOT_FILE as CATALOG;
 

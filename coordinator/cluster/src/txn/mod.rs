@@ -102,5 +102,5 @@ pub use sequencer::leases::Lease;
 pub use sequencer::membership::{DEFAULT_NODE_PORT, NewNode};
 pub use sequencer::replicas::{ListedReplica, ReplicaGoal, ReplicaOptions, ReplicaReport, Verified, describe_chunks};
 pub use serializable::Reads;
-pub use servers::{JoinRequest, ServerIdentity, ServerSeat};
-pub use survivor::{RecoveryPlan, Survivor};
+pub use servers::{JoinRequest, PeerConnection, PeerConnector, PeerMessages, ServerIdentity, ServerSeat};
+pub use survivor::{RecoveryPlan, SurvivingStore, Survivor};

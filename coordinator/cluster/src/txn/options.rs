@@ -4,7 +4,7 @@ use super::BackupDestination;
 use super::ReplicaOptions;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::RESERVE_BYTES;
+use wal::RESERVE_BYTES;
 
 #[derive(Debug, Clone)]
 pub struct ClusterOptions {

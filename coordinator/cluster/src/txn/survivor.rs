@@ -7,21 +7,31 @@
 use super::record::Machine;
 use catalog::{Action, CatalogChange, CatalogState, Job, Loss, ServerChange, VACANT, node_of_member};
 use consensus::SurvivingLog;
-use proto::{Clock, CommitSeq, Error, NodeIdentity, NodeName, NodeStatus, Result, Rng, SqlState};
+use proto::{ClusterId, CommitSeq, Error, NodeIdentity, NodeName, NodeStatus, ReplicaId, Result, SqlState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
-use storage::{StorageError, Store, StoreOptions, Vfs};
+use vfs::Vfs;
+use wal::StorageError;
 
 /// More elections than the lost members can plausibly have held without the survivor.
 const TERM_MARGIN: u64 = 10_000;
 
+/// What a recovery needs of the store of the stopped server's data node.
+pub trait SurvivingStore {
+    fn status(&self) -> NodeStatus;
+    fn replicas(&self) -> Vec<ReplicaId>;
+    fn is_dropped(&self, replica: ReplicaId) -> bool;
+    /// Shuts out the leaders of earlier epochs, and closes the store. Durable on return.
+    fn close_fenced(self, cluster: ClusterId, epoch: u64) -> Result<()>;
+}
+
 /// Holds the locks of the server's directories.
-pub struct Survivor {
+pub struct Survivor<S> {
     log: SurvivingLog,
     machine: Machine,
     /// `None` for a server without data.
-    store: Option<(Store, NodeStatus)>,
+    store: Option<(S, NodeStatus)>,
     node: NodeName,
 }
 
@@ -41,12 +51,12 @@ pub struct RecoveryPlan {
     pub paused_jobs: Vec<u32>,
 }
 
-impl Survivor {
+impl<S: SurvivingStore> Survivor<S> {
     /// Opens a server's data directory as a start would. Blocks.
     ///
     /// # Errors
     /// 55000 when it is in use, or not that of a voter in a cluster of servers; XX001 for damage.
-    pub fn open(vfs: Arc<dyn Vfs>, clock: Arc<dyn Clock>, rng: Arc<dyn Rng>, dir: &Path) -> Result<Survivor> {
+    pub fn open(vfs: Arc<dyn Vfs>, dir: &Path, open_store: impl FnOnce(&Path) -> Result<S>) -> Result<Self> {
         let refused =
             |text: &str| Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("{} {text}", dir.display()));
         let log = SurvivingLog::open(Arc::clone(&vfs), &dir.join("coordinator"))?;
@@ -68,8 +78,7 @@ impl Survivor {
         if !vfs.exists(&node_dir).map_err(StorageError::io("open", &node_dir))? {
             return Err(no_server());
         }
-        let store =
-            Store::open(vfs, clock, rng, &node_dir, StoreOptions { background: false, ..StoreOptions::default() })?;
+        let store = open_store(&node_dir)?;
         let (status, identity) =
             (store.status(), NodeIdentity { cluster: machine.catalog.cluster(), name: node.clone() });
         let is_listed = machine.catalog.node(&node).is_ok_and(|listed| listed.incarnation == status.incarnation);
@@ -138,6 +147,7 @@ impl Survivor {
     /// # Errors
     /// The disk's.
     pub fn recover(self, plan: &RecoveryPlan) -> Result<()> {
+        proto::mark!("recovery: one survivor goes on alone");
         let others = self.others();
         let Survivor { log, mut machine, store, node } = self;
         let (store, status) = store.unzip();
@@ -145,7 +155,7 @@ impl Survivor {
         machine.seq = CommitSeq::before(term);
         let catalog = Arc::make_mut(&mut machine.catalog);
         catalog.apply_commit(machine.seq, &plan.loss.changes)?;
-        catalog.follow_lost_log(&node, &store.as_ref().map(Store::chunks).unwrap_or_default());
+        catalog.follow_lost_log(&node, &store.as_ref().map(S::replicas).unwrap_or_default());
         // Whatever the survivor has is the truth from now on. It is only told the outcomes that it is waiting for.
         machine.acknowledged.retain(|name, _| *name != node && !plan.lost_nodes.contains(name));
         for (txn, decision) in &mut machine.undone {
@@ -159,8 +169,7 @@ impl Survivor {
         machine.recoveries += 1;
         machine.has_sole_voter = false;
         if let Some(store) = store {
-            store.fence(machine.catalog.cluster(), term)?;
-            store.close()?;
+            store.close_fenced(machine.catalog.cluster(), term)?;
         }
         log.replace(term, &machine)
     }

@@ -3,13 +3,13 @@
 use super::Mirror;
 use crate::runtime::sleep;
 use futures::future::{BoxFuture, OptionFuture};
+use proto::failpoint;
 use std::future::{Future, poll_fn};
 use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use storage::failpoint;
 use tokio::sync::oneshot;
 
 /// Work that comes to its end although this is dropped.

@@ -3,7 +3,7 @@
 //! ```text
 //! LOCK       held while the member runs
 //! CATALOG    the last snapshot; replaced whole (see `snapshot`)
-//! log/       records since then (`storage::Log`, see `record`)
+//! log/       records since then (`wal::Log`, see `record`)
 //! ```
 //!
 //! Invariants
@@ -22,6 +22,7 @@ use super::injected::{InjectedBug, InjectedBugs};
 use super::record;
 use super::step::Persist;
 use bytes::Bytes;
+use proto::failpoint;
 use raft::prelude::HardState;
 use snapshot::SnapshotFile;
 pub use snapshot::{FORMAT, SNAPSHOT_FILE};
@@ -29,8 +30,8 @@ use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use storage::vfs::DirLock;
-use storage::{Log, LogOptions, Lsn, StorageError, Vfs, failpoint};
+use vfs::{DirLock, Vfs};
+use wal::{Log, LogOptions, Lsn, StorageError};
 
 /// What a new directory begins with. The same for all members of a group but for `member` and
 /// `incarnation`.
@@ -163,6 +164,7 @@ impl Disk {
         }
         if let Some(snapshot) = persist.snapshot.as_ref().filter(|_| !self.bugs.has(InjectedBug::SnapshotInMemoryOnly))
         {
+            proto::mark!("recovery: a member installs a snapshot of raft");
             let meta = snapshot.get_metadata();
             let members = Configuration::of_state(meta.get_conf_state());
             let mut entries = Entries::new(members, meta.index, meta.term, snapshot.data.clone());

@@ -20,8 +20,8 @@ use bytes::Bytes;
 use proto::version::Window;
 use raft::prelude::HardState;
 use std::path::Path;
-use storage::vfs::read_all;
-use storage::{Lsn, SYNC, StorageError, Vfs};
+use vfs::{Vfs, read_all};
+use wal::{Lsn, SYNC, StorageError};
 
 pub const SNAPSHOT_FILE: &str = "CATALOG";
 const MAGIC: &[u8; 8] = b"SERICAT\0";

@@ -2,7 +2,7 @@
 
 use super::*;
 use raft::prelude::Entry;
-use storage::SimVfs;
+use vfs::SimVfs;
 
 const DIR: &str = "/raft";
 

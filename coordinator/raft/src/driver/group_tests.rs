@@ -6,8 +6,7 @@ use super::*;
 use parking_lot::Mutex;
 use proto::SystemClock;
 use std::collections::BTreeMap;
-use storage::SimVfs;
-use storage::vfs::Fault;
+use vfs::{Fault, SimVfs};
 
 /// Elections after 200 to 400 milliseconds of silence.
 const TICK: Duration = Duration::from_millis(20);

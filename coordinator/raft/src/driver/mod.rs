@@ -46,8 +46,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use storage::{LogOptions, Reserve, StorageError, Vfs};
 use tokio::sync::watch;
+use vfs::Vfs;
+use wal::{LogOptions, Reserve, StorageError};
 
 /// Messages of other members that wait; what comes then is dropped, as a network may. The last may be longer: a
 /// snapshot is taken however long it is.

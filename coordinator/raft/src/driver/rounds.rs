@@ -15,8 +15,8 @@ use raft::prelude::{Message, MessageType};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::Reserve;
 use tokio::sync::watch;
+use wal::Reserve;
 
 /// How often a write that a full disk refused is tried again.
 const FULL_DISK_INTERVAL: Duration = Duration::from_millis(100);
@@ -152,6 +152,7 @@ impl<M: StateMachine> Rounds<M> {
         let mut waiting = self.shared.waiting.lock();
         while !waiting.has_work() {
             if waiting.disk_full && self.reserve.as_mut().is_some_and(Reserve::restore) {
+                proto::mark!("recovery: the log of raft has room again");
                 tracing::info!("there is room again on the disk of the coordinator's log");
                 waiting.disk_full = false;
             }

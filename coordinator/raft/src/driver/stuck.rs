@@ -4,8 +4,7 @@ use parking_lot::{Condvar, Mutex};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use storage::vfs::{DirLock, VfsFile};
-use storage::{SimVfs, Vfs};
+use vfs::{DirLock, SimVfs, Vfs, VfsFile};
 
 #[derive(Clone)]
 pub(super) struct StuckVfs {

@@ -2,8 +2,7 @@
 
 use super::stuck::StuckVfs;
 use super::*;
-use storage::SimVfs;
-use storage::vfs::Fault;
+use vfs::{Fault, SimVfs};
 
 /// All entries, one after the other.
 #[derive(Clone, Debug, PartialEq)]
@@ -118,7 +117,7 @@ async fn a_long_log_becomes_a_snapshot() {
         leadership.committed(proposal).await.unwrap();
     }
     drop(driver);
-    let files = storage::Vfs::list(&vfs, Path::new("/c/log")).unwrap();
+    let files = vfs::Vfs::list(&vfs, Path::new("/c/log")).unwrap();
     assert!(files.len() <= 4, "40 KB in files of 4 KB, of which the snapshot covers most: {files:?}");
     assert_eq!(open(&vfs).2.len(), 1 + 200 * 200);
 }

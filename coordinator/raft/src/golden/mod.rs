@@ -12,7 +12,8 @@ use raft::prelude::{Message, MessageType};
 use std::fmt::Write;
 use std::path::Path;
 use std::sync::Arc;
-use storage::{LogOptions, SimVfs};
+use vfs::SimVfs;
+use wal::LogOptions;
 
 struct Stage {
     members: Vec<Actor>,

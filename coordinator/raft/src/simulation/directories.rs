@@ -9,7 +9,7 @@ use super::world::World;
 use crate::injected::InjectedBugs;
 use crate::step::{Input, Role};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use storage::SimVfs;
+use vfs::SimVfs;
 
 const SEEDS: u64 = 20;
 

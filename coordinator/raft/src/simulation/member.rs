@@ -9,7 +9,8 @@ use crate::step::{Input, Persist};
 use bytes::Bytes;
 use std::path::Path;
 use std::sync::Arc;
-use storage::{LogOptions, SimVfs, StorageError};
+use vfs::SimVfs;
+use wal::{LogOptions, StorageError};
 
 /// Inputs a paused or busy process lets wait; what comes then is dropped, as a full socket would.
 const INBOX_MAX: usize = 5_000;

@@ -4,7 +4,7 @@ use super::app::App;
 use super::dice::Dice;
 use super::tally::Event as Counted;
 use super::world::{Happening, World};
-use storage::vfs::{Fault, SimVfs};
+use vfs::{Fault, SimVfs};
 
 /// Drawn once per seed, so that seeds differ in kind: some are all network, some all disk.
 pub struct Rates {
@@ -191,7 +191,7 @@ impl<A: App> World<A> {
     }
 
     fn log_bytes(&self, member: usize) -> usize {
-        use storage::Vfs;
+        use vfs::Vfs;
         let dir = std::path::Path::new("/raft/log");
         let vfs = &self.members[member].vfs;
         let names = vfs.list(dir).unwrap_or_default();

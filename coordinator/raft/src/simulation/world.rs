@@ -12,7 +12,7 @@ use crate::step::{After, Apply, Input, Persist, Role};
 use raft::prelude::Message;
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use storage::StorageError;
+use wal::StorageError;
 
 /// Trouble lasts this long …
 pub const TROUBLE_MS: u64 = 45_000;
@@ -156,7 +156,7 @@ impl<A: App> World<A> {
         let interrupt = attempt > 0 && attempt < INTERRUPTED_STARTS_MAX && !self.healed;
         if interrupt && self.dice.percent(self.rates.interrupted_start_percent) {
             let at = self.dice.between(0, 6);
-            self.members[member].vfs.set_fault(storage::vfs::Fault::Crash(at));
+            self.members[member].vfs.set_fault(vfs::Fault::Crash(at));
         }
         let genesis = self.app.genesis();
         match self.members[member].start(member, seed, bugs, genesis) {

@@ -2,7 +2,7 @@
 //! read, and addresses again where they are staged. The log has addresses only.
 
 use super::history::{Batches, History, Run, taken};
-use super::identity::{self, Group, Identity};
+use super::identity::group_of;
 use crate::deletes::{Part, Removal};
 use crate::error::{Result, StorageError};
 use crate::store::spill::PrivateSegment;
@@ -11,6 +11,7 @@ use crate::store::{Core, Store, refused};
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use proto::{ChunkLayout, ChunkWrite, MESSAGE_BYTES_MAX, ReplicaId, ScanTally, TxnId, WriteKind};
+use replication::identity::{self, Group, Identity};
 use roaring::RoaringBitmap;
 use std::collections::HashMap;
 use std::iter::once;
@@ -25,14 +26,6 @@ pub(in crate::store) fn names_identities(write: &ChunkWrite) -> bool {
 }
 
 impl Store {
-    /// The identities in a body that [`Store::identify`] has made.
-    ///
-    /// # Errors
-    /// `BadWrite` for any other bytes.
-    pub fn identities_in(body: &[u8]) -> Result<Vec<u128>, StorageError> {
-        Ok(identity::decode(body)?.into_iter().flat_map(|group| group.rows).collect())
-    }
-
     /// A body that names on every replica the rows whose addresses the write has.
     ///
     /// # Errors
@@ -50,6 +43,7 @@ impl Store {
             if !self.core.state.lock().relocations.translate(id, &mut rows) {
                 return Err(StorageError::Conflict(id));
             }
+            proto::mark!("retry: rows moved while they were identified");
         }
     }
 
@@ -146,7 +140,7 @@ impl History {
         let mut groups = Vec::new();
         for run in &self.runs {
             for versions in run.at(&run.positions(rows))? {
-                groups.extend(Group::of(&versions?)?);
+                groups.extend(group_of(&versions?)?);
             }
         }
         Ok(groups)

@@ -1,18 +1,21 @@
 //! A range of a replica's commits as frames, read as they are taken. A segment that lies within the range goes as the file it
 //! is; of other segments and of the delta go the rows within it; of older rows, which were removed.
 
-use super::frame::{self, ExportHead, Head};
-use super::hints::{HINTED_REMOVALS, holds_hints, removal_frames};
+use super::Head;
 use super::history::{Run, Versions, overlaps};
-use super::identity::{self, Group};
+use super::identity::group_of;
 use crate::deletes::PartDeletes;
 use crate::error::{Result, StorageError};
-use crate::failpoint::has_bug;
 use crate::store::Store;
-use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
+use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Schema};
 use bytes::{BufMut, Bytes};
+use proto::failpoint::has_bug;
 use proto::{CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
+use replication::frame::{self, ExportHead, bad};
+use replication::hints::{HINTED_REMOVALS, holds_hints};
+use replication::identity;
 use roaring::RoaringBitmap;
 use segment::OpenSegment;
 use std::collections::HashMap;
@@ -22,6 +25,8 @@ use std::sync::Arc;
 
 /// Of a file, in one frame.
 const PIECE_BYTES: usize = 1 << 20;
+/// The stored values of hinted removals that make one frame.
+const FRAME_VALUES_MAX: usize = 256;
 /// An import keeps the identities of removed rows in memory and searches for each. Beyond this, files are cheaper.
 const REMOVALS_MAX: usize = 1 << 20;
 /// An identity takes about 200 bytes there, so that all take a tenth of the memory budget.
@@ -51,7 +56,9 @@ impl Store {
             return self.export(id, CommitSeq::ZERO, until);
         }
         // What this node could still lose must not be found on another.
-        self.core.sync_committed()?;
+        if !has_bug("export-without-sync") {
+            self.core.sync_committed()?;
+        }
         let begin = Head::Begin(ExportHead { after, until, horizon: history.horizon, layout: history.layout });
         let frames = if table == Some(HINTED_REMOVALS) { removal_frames } else { frames_of };
         let runs = history.runs.into_iter().flat_map(move |run| or_error(frames(&run, seqs.clone())));
@@ -73,7 +80,7 @@ fn within<'a>(deletes: &'a PartDeletes, seqs: &'a Seqs) -> impl Iterator<Item = 
     deletes.by_seq().filter(|(seq, _)| seqs.contains(seq))
 }
 
-pub(super) fn or_error(frames: Result<Frames>) -> Frames {
+fn or_error(frames: Result<Frames>) -> Frames {
     frames.unwrap_or_else(|error| Box::new(once(Err(error))))
 }
 
@@ -90,7 +97,7 @@ fn frames_of(run: &Run, seqs: Seqs) -> Result<Frames> {
         let mut frames = Vec::new();
         rows(&versions.filtered(|seq, _| seqs.contains(&seq))?, &removed, &mut frames)?;
         let older = versions.filtered(|seq, position| seq < *seqs.start() && removed.contains_key(&position))?;
-        if let Some(group) = Group::of(&older)?.filter(|_| !has_bug("removals-not-exported")) {
+        if let Some(group) = group_of(&older)?.filter(|_| !has_bug("removals-not-exported")) {
             let by = older.positions.iter().map(|position| removed[position]).collect();
             frames.push(frame::encode(&Head::Removals { by }, &identity::encode(&[group])));
         }
@@ -131,4 +138,26 @@ fn rows(versions: &Versions, removed: &HashMap<u32, CommitSeq>, frames: &mut Vec
     let packed = zstd::bulk::compress(&body, 1).expect("any bytes can be packed");
     frames.push(frame::encode(&Head::Rows { ids: versions.ids.clone() }, &packed));
     Ok(())
+}
+
+/// The removals of these commits that a run of hinted removals holds.
+fn removal_frames(run: &Run, seqs: RangeInclusive<CommitSeq>) -> Result<Frames> {
+    let frames_of = move |versions: Versions| -> Result<Frames> {
+        let values = cast(versions.batch.column(0), &DataType::Binary)?;
+        let values = values.as_binary::<i32>().iter().zip(&versions.seqs);
+        let values = values.filter(|(_, seq)| seqs.contains(*seq)).collect::<Vec<_>>();
+        let mut frames = Vec::new();
+        for values in values.chunks(FRAME_VALUES_MAX) {
+            let (mut groups, mut by) = (Vec::new(), Vec::new());
+            for (value, seq) in values.iter().copied() {
+                for group in identity::decode(value.ok_or_else(|| bad("would lack a removal"))?)? {
+                    by.extend(std::iter::repeat_n(*seq, group.rows.len()));
+                    groups.push(group);
+                }
+            }
+            frames.push(frame::encode(&Head::Removals { by }, &identity::encode(&groups)));
+        }
+        Ok(Box::new(frames.into_iter().map(Ok)))
+    };
+    Ok(Box::new(run.matching(&[])?.flat_map(move |versions| or_error(versions.and_then(&frames_of)))))
 }

@@ -7,100 +7,50 @@
 //! hashed (XXH3)  commit u64, then for each column that is not NULL, by id:  id u32, value
 //! value          floats: as f64, NaN all ones · boolean: 0 | 1 · other fixed widths: as in Arrow
 //!                text, bytes: length u32, bytes · list: length u32, (0 | 1, value)…
-//! sent           "SERIROWS", then groups:  length u32, JSON of `Bounds`, count u32, hashes u128…
 //! ```
 
 use super::history::{Versions, overlaps};
-use crate::error::{Result, StorageError};
+use crate::error::Result;
 use crate::keys::bounds;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float32Type, Float64Type};
-use bytes::{Buf, BufMut, Bytes};
-use proto::{ColumnId, ColumnPredicate, CommitSeq, PredicateKind, Scalar};
+use bytes::BufMut;
+use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar};
+use replication::identity::{Bounds, Group, Identity};
 use segment::SegmentRecord;
-use serde::{Deserialize, Serialize};
-use std::ops::RangeInclusive;
 use xxhash_rust::xxh3::xxh3_128;
-
-pub(super) const MAGIC: &[u8; 8] = b"SERIROWS";
 
 /// Columns whose bounds travel along. More of them seldom narrow a search further.
 const PREDICATES_MAX: usize = 8;
 /// A column with a longer text has no bounds.
 const TEXT_BYTES_MAX: usize = 256;
 
-pub(super) type Identity = u128;
-
-/// Rows that were read together, and where to look for them.
-pub(super) struct Group {
-    pub(super) bounds: Bounds,
-    pub(super) rows: Vec<Identity>,
-}
-
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Bounds {
-    pub(super) seqs: RangeInclusive<CommitSeq>,
-    pub(super) predicates: Vec<ColumnPredicate>,
-}
-
-impl Bounds {
-    /// Whether one of the rows may be in the segment, as far as its record tells.
-    pub(super) fn may_be_in(&self, segment: &SegmentRecord, time: Option<ColumnId>) -> bool {
-        let is_apart = |predicate: &ColumnPredicate| match (&predicate.kind, segment.time) {
-            (PredicateKind::Range { min: Some(Scalar::Int(min)), max: Some(Scalar::Int(max)) }, Some((low, high))) => {
-                Some(predicate.column) == time && (*max < low || high < *min)
-            }
-            _ => false,
-        };
-        overlaps(segment, &self.seqs) && !self.predicates.iter().any(is_apart)
-    }
-}
-
-impl Group {
-    /// `None` for no rows.
-    pub(super) fn of(versions: &Versions) -> Result<Option<Group>> {
-        let Some((first, last)) = versions.seqs.iter().min().zip(versions.seqs.iter().max()) else { return Ok(None) };
-        let is_short = |values: &ArrayRef| {
-            values
-                .as_string_opt::<i32>()
-                .is_none_or(|texts| texts.iter().flatten().all(|text| text.len() <= TEXT_BYTES_MAX))
-        };
-        let columns = versions.ids.iter().zip(versions.batch.columns());
-        let columns = columns.filter(|(_, values)| values.null_count() == 0 && is_short(values));
-        let predicates = columns.filter_map(|(id, values)| {
-            Some(bounds(values).transpose()?.map(|kind| ColumnPredicate { column: *id, kind }))
-        });
-        let predicates = predicates.take(PREDICATES_MAX).collect::<Result<_>>()?;
-        Ok(Some(Group { bounds: Bounds { seqs: *first..=*last, predicates }, rows: identities(versions)? }))
-    }
-}
-
-pub(super) fn encode(groups: &[Group]) -> Bytes {
-    let mut bytes = MAGIC.to_vec();
-    for group in groups {
-        put_counted(&mut bytes, &serde_json::to_vec(&group.bounds).expect("bounds are plain data"));
-        bytes.put_u32_le(group.rows.len() as u32);
-        group.rows.iter().for_each(|row| bytes.put_u128_le(*row));
-    }
-    bytes.into()
-}
-
-/// # Errors
-/// `BadWrite` for other bytes than `encode` makes.
-pub(super) fn decode(bytes: &[u8]) -> Result<Vec<Group>> {
-    let read = || {
-        let (mut bytes, mut groups) = (bytes.strip_prefix(MAGIC)?, Vec::new());
-        while !bytes.is_empty() {
-            let length = bytes.try_get_u32_le().ok()? as usize;
-            let bounds = serde_json::from_slice(bytes.split_off(..length)?).ok()?;
-            let count = bytes.try_get_u32_le().ok()?;
-            let rows = (0..count).map(|_| bytes.try_get_u128_le().ok()).collect::<Option<_>>()?;
-            groups.push(Group { bounds, rows });
+/// Whether one of the rows may be in the segment, as far as its record tells.
+pub(super) fn may_be_in(bounds: &Bounds, segment: &SegmentRecord, time: Option<ColumnId>) -> bool {
+    let is_apart = |predicate: &ColumnPredicate| match (&predicate.kind, segment.time) {
+        (PredicateKind::Range { min: Some(Scalar::Int(min)), max: Some(Scalar::Int(max)) }, Some((low, high))) => {
+            Some(predicate.column) == time && (*max < low || high < *min)
         }
-        Some(groups)
+        _ => false,
     };
-    read().ok_or_else(|| StorageError::BadWrite("these are no identities of rows".to_owned()))
+    overlaps(segment, &bounds.seqs) && !bounds.predicates.iter().any(is_apart)
+}
+
+/// `None` for no rows.
+pub(super) fn group_of(versions: &Versions) -> Result<Option<Group>> {
+    let Some((first, last)) = versions.seqs.iter().min().zip(versions.seqs.iter().max()) else { return Ok(None) };
+    let is_short = |values: &ArrayRef| {
+        values
+            .as_string_opt::<i32>()
+            .is_none_or(|texts| texts.iter().flatten().all(|text| text.len() <= TEXT_BYTES_MAX))
+    };
+    let columns = versions.ids.iter().zip(versions.batch.columns());
+    let columns = columns.filter(|(_, values)| values.null_count() == 0 && is_short(values));
+    let predicates = columns
+        .filter_map(|(id, values)| Some(bounds(values).transpose()?.map(|kind| ColumnPredicate { column: *id, kind })));
+    let predicates = predicates.take(PREDICATES_MAX).collect::<Result<_>>()?;
+    Ok(Some(Group { bounds: Bounds { seqs: *first..=*last, predicates }, rows: identities(versions)? }))
 }
 
 pub(super) fn identities(versions: &Versions) -> Result<Vec<Identity>> {
@@ -178,6 +128,7 @@ mod tests {
     use super::*;
     use arrow::array::{Float32Array, Int16Array, ListArray, RecordBatch, StringArray};
     use arrow::datatypes::Int16Type;
+    use proto::CommitSeq;
     use std::sync::Arc;
 
     #[test]

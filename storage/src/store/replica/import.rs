@@ -5,7 +5,7 @@
 //! - An import that comes late, or twice, changes nothing: the replica must have no commit that the export does not count on.
 //! - No transaction that was judged against the rows from before commits afterwards.
 
-use super::frame::{self, ExportHead, Head, bad};
+use super::Head;
 use super::history::{Run, overlaps};
 use super::removals::{Removals, SpilledRemovals};
 use crate::deletes::{self, ChunkDeletes, Part, PartDeletes};
@@ -20,6 +20,7 @@ use arrow::array::{AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::Int64Type;
 use bytes::{Buf, Bytes};
 use proto::{ColumnId, CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
+use replication::frame::{self, ExportHead, bad};
 use roaring::RoaringBitmap;
 use segment::{OpenSegment, Segment, SegmentRecord, SegmentRows, Seqs, Shape, comparable};
 use std::io::Read;
@@ -293,6 +294,7 @@ impl Import {
         let mut found = history.find(&groups).inspect_err(|error| self.core.note_damage(self.id, error))?;
         for (row, seq) in groups.iter().flat_map(|group| &group.rows).zip(&by) {
             let Some((part, position)) = found.get_mut(row).and_then(Vec::pop) else {
+                proto::mark!("recovery: a replica needs a whole copy");
                 tracing::error!(replica = %self.id, "a replica lacks a row that another has removed; it needs a whole copy");
                 self.core.state.lock().damaged.insert(self.id);
                 return Err(self.refused("it lacks a row that was removed"));

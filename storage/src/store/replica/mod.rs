@@ -3,16 +3,13 @@
 //! there is no other log of it.
 //!
 //! `history` reads it from segments and delta alike · `identity` names a row on every replica, and `search` finds it ·
-//! `claims` turns addresses into identities and back, for open transactions · `export` and `import` move a range of commits, as
-//! `frame`s, and `removals` wait for the end of an import · `hints` are commits kept for a replica elsewhere ·
-//! `scrub` checks files and sums rows up.
+//! `claims` turns addresses into identities and back, for open transactions · `export` and `import` move a range of commits,
+//! and `removals` wait for the end of an import · `scrub` checks files and sums rows up.
 //!
-//! Who is to exchange what with whom, the coordinator knows.
+//! The crate `replication` has the formats. Who is to exchange what with whom, the coordinator knows.
 
 mod claims;
 mod export;
-mod frame;
-mod hints;
 mod history;
 mod identity;
 mod import;
@@ -22,6 +19,6 @@ mod search;
 
 pub(super) use claims::names_identities;
 pub use export::Frames;
-pub use frame::ExportHead;
-pub use hints::{HintChunks, HintReplay};
 pub use import::Import;
+
+type Head = replication::frame::Head<segment::SegmentRecord>;

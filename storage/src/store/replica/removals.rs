@@ -1,12 +1,13 @@
 //! The removals of an import, which wait until all its rows have arrived. Those that do not fit into memory wait in a file.
 
+use super::Head;
 use super::export::removals_max;
-use super::frame::{self, Head, bad};
-use super::identity::{self, Group};
 use crate::error::{Result, StorageError};
 use crate::vfs::VfsFile;
 use bytes::Bytes;
 use proto::CommitSeq;
+use replication::frame::{self, bad};
+use replication::identity::{self, Group};
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -4,13 +4,14 @@
 //! search hashes each row at most once, and a transaction indexes the segments that it has read in vain several times over.
 
 use super::history::{Batches, History, Run};
-use super::identity::{Group, Identity, identities};
+use super::identity::{identities, may_be_in};
 use crate::deletes::Part;
 use crate::delta::KeyLookup;
 use crate::error::Result;
 use crate::store::Core;
 use crate::store::key_index::{Entry, KeyIndex};
 use proto::{ChunkWrite, CommitSeq, TxnId};
+use replication::identity::{Group, Identity};
 use roaring::RoaringBitmap;
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -48,7 +49,7 @@ impl Core {
         let history =
             self.history(write.chunk, Some(txn), |segment, _| match index.covered.contains(&segment.number) {
                 true => candidates.contains_key(&segment.number),
-                false => groups.iter().any(|group| group.bounds.may_be_in(segment, write.layout.time)),
+                false => groups.iter().any(|group| may_be_in(&group.bounds, segment, write.layout.time)),
             })?;
         let mut search = Search::new(&history, groups);
         for run in &history.runs {

@@ -6,11 +6,11 @@
 
 use super::{Stored, hull, projection_of, scalar_at};
 use crate::error::{Result, StorageError};
-use crate::failpoint::has_bug;
 use crate::store::Store;
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
 use proto::Scalar;
+use proto::failpoint::has_bug;
 use proto::statistics::{ChangedSeries, ChangesRequest, ScalarKind};
 use roaring::RoaringBitmap;
 use segment::SEQ;

@@ -7,10 +7,10 @@ use crate::txn::{Cluster, Transaction};
 use catalog::{CatalogChange, CatalogState};
 use definitions::ChunkDef;
 use definitions::continuous::{ContinuousDef, RANGES_MAX};
+use proto::failpoint::has_bug;
 use proto::{ChunkId, CommitSeq, Result, TableId, TimeRanges};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use storage::failpoint::has_bug;
 
 /// What has changed, for the statements of one transaction.
 pub struct ChangeView {

@@ -7,11 +7,11 @@ use crate::txn::leader::commit_request::{Touched, replicas_changed};
 use crate::txn::{Cluster, Transaction};
 use catalog::{CatalogState, ChunkKey};
 use definitions::{ChunkDef, Replica};
+use proto::failpoint::has_bug;
 use proto::{NodeName, OwnChanges, Result, SubTxn};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use storage::failpoint::has_bug;
 
 pub struct ReplicaChoice {
     cluster: Arc<Cluster>,

@@ -21,7 +21,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use storage::Vfs;
+use vfs::Vfs;
 
 /// How often a gateway reports to the leader, and has its mirror updated although no statement arrives.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);

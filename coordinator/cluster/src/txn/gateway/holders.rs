@@ -21,10 +21,10 @@ use crate::txn::serializable::ReadSet;
 use catalog::{CatalogState, ChunkKey};
 use definitions::{ChunkDef, Replica};
 use futures::TryStreamExt;
-use proto::{ChunkWrite, CommitSeq, DataNode, Error, NodeName, Result, SqlState, WriteKind};
+use proto::failpoint::has_bug;
+use proto::{ChunkWrite, CommitSeq, Error, NodeName, NodeTransactions, Result, SqlState, WriteKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use storage::failpoint::has_bug;
 
 /// How often a commit turns back from the barrier for replicas that got in sync while it waited.
 const ENTRIES_MAX: u32 = 8;
@@ -128,6 +128,7 @@ impl Transaction {
 
     /// A replica that has left keeps what it got, and commits it: nobody reads it there.
     async fn hand_over(&mut self, held: &ChunkDef, listed: &ChunkDef) -> Result<()> {
+        proto::mark!("recovery: staged rows are handed to a new replica");
         self.staging.flush().await?;
         let lacking = self.lacking(held, listed);
         let holds = |replica: &&Replica| held.replica(replica.id).is_some() || lacking.contains(replica);
@@ -219,6 +220,7 @@ impl Transaction {
             if !self.must_follow || entries == ENTRIES_MAX {
                 break catalog;
             }
+            proto::mark!("retry: replicas changed just before a commit");
             cluster.leader.notify(Notice::Leave { txn });
         };
         self.leave_out_outdated(&catalog);

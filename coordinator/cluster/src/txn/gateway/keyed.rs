@@ -5,10 +5,10 @@ use crate::ingest::Blocks;
 use bytes::Bytes;
 use catalog::ChunkKey;
 use definitions::{ChunkDef, TableDef};
+use proto::failpoint::has_bug;
 use proto::metrics::METRICS;
 use proto::{Changed, ChunkWrite, Result, Slot, WriteKind};
 use std::sync::Arc;
-use storage::failpoint::has_bug;
 
 /// A write by key, and its place.
 pub struct KeyedChange<'a> {
@@ -71,7 +71,7 @@ impl Transaction {
             self.note_change(change)?;
             let mut blocks = Blocks::default();
             for (rank, replica) in replicas.iter().skip(1).enumerate() {
-                for write in &changed.writes {
+                for write in changed.writes.iter().filter(|_| !has_bug("change-stays-on-primary")) {
                     blocks.add(&change.chunk, rank, &replica.node, ChunkWrite { chunk: replica.id, ..write.clone() });
                 }
             }

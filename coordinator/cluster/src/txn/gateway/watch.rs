@@ -8,7 +8,7 @@ use crate::txn::{Cluster, Transaction};
 use arrow::array::UInt32Array;
 use definitions::TableDef;
 use parking_lot::Mutex;
-use proto::{ChunkLayout, ChunkWrite, DataNode, Error, NodeName, Result, SubTxn, TableId, TxnId, WriteKind};
+use proto::{ChunkLayout, ChunkWrite, Error, NodeName, NodeTransactions, Result, SubTxn, TableId, TxnId, WriteKind};
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
 
@@ -92,7 +92,7 @@ impl Watch {
     async fn identities(&self, node: &NodeName, writes: Vec<ChunkWrite>) -> Result<Vec<u128>> {
         let mut all = Vec::new();
         for body in self.cluster.nodes.link(node)?.identify(self.txn, writes).await? {
-            all.extend(storage::Store::identities_in(&body)?);
+            all.extend(replication::identity::decode(&body)?.into_iter().flat_map(|group| group.rows));
         }
         Ok(all)
     }

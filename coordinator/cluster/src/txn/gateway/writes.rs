@@ -8,11 +8,11 @@ use crate::ingest;
 use crate::ingest::{Addresses, Block, Blocks, is_node_failure};
 use crate::txn::{Transaction, Watched};
 use arrow::array::RecordBatch;
-use catalog::CatalogChange;
+use catalog::{CatalogChange, CatalogState};
 use definitions::{ChunkDef, TableDef};
 use proto::metrics::METRICS;
 use proto::upsert::Overwrite;
-use proto::{ChunkWrite, DataNode, Error, NodeName, Reaction, ReplicaId, Result, SqlState, WriteKind};
+use proto::{ChunkWrite, Error, NodeName, NodeTransactions, Reaction, ReplicaId, Result, SqlState, WriteKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::PgType;
@@ -179,7 +179,8 @@ impl Transaction {
         let writes = rows.writes(&table.layout(), WriteKind::Delete)?;
         let (mut read, mut by_node) = (self.chunks_of(table, &writes), BTreeMap::<NodeName, Vec<ChunkWrite>>::new());
         for write in writes {
-            let (_, node) = read.remove(&write.chunk).ok_or_else(replica_gone)?;
+            let (chunk, node) = read.remove(&write.chunk).ok_or_else(replica_gone)?;
+            self.check_not_dropped(&chunk)?;
             by_node.entry(node).or_default().push(write);
         }
         let (txn, waiter, mut are_unchanged) = (self.id, self.staging.waiter().clone(), true);
@@ -231,7 +232,7 @@ impl Transaction {
             }
             if kind == WriteKind::Delete
                 && table.hypertable.is_some()
-                && !storage::failpoint::has_bug("removals-unmarked")
+                && !proto::failpoint::has_bug("removals-unmarked")
             {
                 self.note_written(&chunk, times.get(&write.chunk).map(Vec::as_slice));
             }
@@ -307,6 +308,7 @@ impl Transaction {
                 let hint = "Use a longer chunk time interval, or several transactions.";
                 return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text).hint(hint));
             }
+            self.check_not_dropped(chunk)?;
             if self.first_snapshot.is_none() {
                 self.announce();
                 self.first_snapshot = Some(Arc::clone(self.snapshot()));
@@ -320,6 +322,18 @@ impl Transaction {
             });
         }
         Ok(Arc::clone(&self.touched[&chunk.id]))
+    }
+
+    /// The snapshot still shows the rows of a chunk that was dropped since, but they must not be locked or count as duplicates.
+    fn check_not_dropped(&self, chunk: &ChunkDef) -> Result<()> {
+        let has_chunk = |catalog: &CatalogState| catalog.chunks(chunk.table).contains(chunk);
+        if has_chunk(&self.cluster.catalog()) || !has_chunk(&self.base) {
+            return Ok(());
+        }
+        Err(Error::new(
+            SqlState::SERIALIZATION_FAILURE,
+            "could not serialize access due to a concurrent drop of chunks",
+        ))
     }
 }
 

@@ -7,11 +7,11 @@ use crate::txn::log::unknown_outcome;
 use crate::txn::serializable::ReadSet;
 use catalog::{CatalogChange, CatalogState, ChunkKey, ReplicaChange};
 use definitions::{ChunkDef, KeyDef, Replica};
+use proto::failpoint::has_bug;
 use proto::{ChunkId, CommitSeq, Error, NodeName, Reaction, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use storage::failpoint::has_bug;
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct CommitRequest {

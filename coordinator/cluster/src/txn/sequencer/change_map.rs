@@ -10,10 +10,10 @@ use crate::txn::cells::{CELLS_COUNT, Cells, MINUTE_US, Written, cell_range, set_
 use catalog::CatalogState;
 use definitions::ChunkDef;
 use futures::future::join_all;
-use proto::{ChunkId, CommitSeq, DataNode, Error, NodeName, Result, SqlState, TableId, TimeRange, TimeRanges};
+use proto::failpoint::has_bug;
+use proto::{ChunkId, CommitSeq, Error, NodeChunks, NodeName, Result, SqlState, TableId, TimeRange, TimeRanges};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use storage::failpoint::has_bug;
 
 /// For so long after a write, a chunk is expected to get another.
 const ACTIVE_US: u64 = 10 * MINUTE_US;

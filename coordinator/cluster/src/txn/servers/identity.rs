@@ -8,8 +8,8 @@ use proto::{ClusterId, NodeName, Result};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use storage::vfs::read_all;
-use storage::{SYNC, StorageError, Vfs};
+use vfs::{Vfs, read_all};
+use wal::{SYNC, StorageError};
 
 const LOG_DIR: &str = "coordinator";
 const FILE: &str = "SERVER";

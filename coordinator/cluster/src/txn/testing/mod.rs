@@ -16,7 +16,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use storage::SimVfs;
+use vfs::SimVfs;
 
 pub const WEEK_US: i64 = 7 * 24 * 3600 * 1_000_000;
 /// 2019-01-01 00:00 UTC.

@@ -3,7 +3,7 @@
 use crate::txn::testing::{DEVICES, Death, World, begin_insert, devices_of, insert};
 use futures::future::join_all;
 use proto::{CommitSeq, Result, SqlState, TxnId};
-use storage::Fault;
+use vfs::Fault;
 
 /// The sentence above, once all are back.
 fn check(world: &World, txn: TxnId, answer: &Result<CommitSeq>, nodes_wanted: usize, what: &str) {
@@ -131,7 +131,7 @@ async fn a_decision_that_no_node_heard_of_is_told_after_a_restart() {
 
 #[tokio::test]
 async fn prepared_and_never_decided_is_aborted_after_a_restart() {
-    use proto::DataNode;
+    use proto::NodeTransactions;
     let (world, cluster, table) = World::with_table(3).await;
     let mut txn = begin_insert(&cluster, &table).await;
     let id = txn.own_changes().await.unwrap().unwrap().txn;
@@ -227,7 +227,7 @@ async fn what_is_open_is_listed_with_whom_it_waits_for() {
 async fn locks_are_held_until_snapshots_show_the_commit() {
     use crate::txn::locks::{Mode, Object, Owner, Term, Wanted};
     use futures::FutureExt;
-    use proto::{DataNode, TxnOutcome};
+    use proto::{NodeTransactions, TxnOutcome};
     let (world, cluster, table) = World::with_table(12).await;
     // Two nodes and a record first, then one node in one round.
     for devices in [DEVICES.to_vec(), devices_of(0)] {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use storage::{SimVfs, Vfs};
+use vfs::{SimVfs, Vfs};
 
 const DIR: &str = "/coordinator";
 const COMMITS: u64 = 40;

@@ -3,10 +3,10 @@
 use crate::txn::testing::{DEVICES, World, add, begin_insert, insert};
 use bytes::Bytes;
 use proto::{
-    ClusterId, DataNode, Error, FragmentRequest, NodeIdentity, NodeName, QueryId, Reaction, Shuffle, SqlState,
+    ClusterId, Error, FragmentRequest, NodeControl, NodeIdentity, NodeName, QueryId, Reaction, Shuffle, SqlState,
 };
 use std::path::Path;
-use storage::Vfs;
+use vfs::Vfs;
 
 #[tokio::test]
 async fn a_node_is_refused_for_the_right_reason() {
@@ -82,6 +82,7 @@ async fn a_query_that_is_lost_takes_no_node_down_that_still_answers() {
         shuffle: Shuffle::default(),
         is_brief: false,
         takes_dictionaries: false,
+        shortcuts: proto::Shortcuts::default(),
         quota: None,
     };
     for is_up in [true, false] {

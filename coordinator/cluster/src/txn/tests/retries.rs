@@ -6,7 +6,7 @@ use definitions::TableDef;
 use futures::future::join;
 use proto::{CommitSeq, Result, SqlState};
 use std::sync::Arc;
-use storage::Fault;
+use vfs::Fault;
 
 async fn attempt(cluster: &Arc<Cluster>, table: &TableDef, devices: &[i32], key: &str) -> Result<CommitSeq> {
     let mut txn = cluster.begin();

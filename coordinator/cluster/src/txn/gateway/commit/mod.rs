@@ -21,11 +21,11 @@ use crate::txn::tasks::the_living;
 use crate::txn::{Cluster, Link, Phase, Transaction};
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
-use proto::{CommitSeq, DataNode, Error, NodeName, Result, SqlState};
+use proto::{CommitSeq, Error, NodeName, NodeTransactions, Result, SqlState};
+use proto::{Shortcut, failpoint};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use storage::failpoint;
 
 /// More rows than this do not travel through a leader in another process.
 const RELAYED_BYTES_MAX: usize = 4 << 10;
@@ -78,9 +78,9 @@ async fn send_rows(txn: &mut Transaction, rows: Rows) -> Result<bool> {
         txn.staging.arrived().await?;
         return Err(Error::new(SqlState::SERIALIZATION_FAILURE, "the transaction was aborted"));
     }
-    let needs_record = !txn.changes.is_empty() || txn.key.is_some();
+    let needs_record = !txn.shortcuts.takes(Shortcut::OnePhaseCommits, txn.changes.is_empty() && txn.key.is_none());
     let is_too_large = !needs_record && txn.cluster.is_remote() && txn.staging.sole_unsent_bytes() > RELAYED_BYTES_MAX;
-    if rows == Rows::All || is_too_large {
+    if rows == Rows::All || is_too_large || !txn.shortcuts.allows(Shortcut::RowsWithCommit) {
         txn.staging.flush().await?;
     }
     Ok(txn.enter().await?

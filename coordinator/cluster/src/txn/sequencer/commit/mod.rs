@@ -34,12 +34,12 @@ use catalog::CatalogChange;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use proto::{CommitMode, CommitSeq, DataNode, Error, NodeName, Reaction, Result, SqlState, TxnId};
+use proto::failpoint;
+use proto::{CommitMode, CommitSeq, Error, NodeName, NodeTransactions, Reaction, Result, SqlState, TxnId};
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::failpoint;
 
 /// How often the leader looks whether a lost node is back to tell how a commit ended.
 const RESOLVE_INTERVAL: Duration = Duration::from_millis(50);
@@ -166,6 +166,7 @@ impl Ending {
             return if has_marks { Ok(None) } else { sequencer.take_sequence(request) };
         }
         if has_marks {
+            proto::mark!("recovery: a commit leaves a replica behind");
             sequencer.outlast_former_leader().await;
         }
         failpoint::pass("c5");
@@ -173,6 +174,7 @@ impl Ending {
             if let Some(appended) = sequencer.decide(request, &mut self.hints, &mut self.repeated)? {
                 return Ok(Some(self.appended.insert(appended).seq));
             }
+            proto::mark!("recovery: a commit writes hints");
             self.hints.write(sequencer, self.id).boxed().await?;
         }
     }
@@ -313,6 +315,7 @@ pub(crate) async fn push(sequencer: &Sequencer, txn: TxnId, seq: CommitSeq, link
 
 fn take_down(link: &Link, txn: TxnId, error: Error) {
     if link.is_up() {
+        proto::mark!("recovery: a node has not confirmed a commit");
         tracing::error!(node = %link.name(), %txn, %error, "a data node has not confirmed a commit");
         link.set_down(error);
     }

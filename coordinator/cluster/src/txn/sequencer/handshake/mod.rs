@@ -17,11 +17,14 @@ use crate::txn::{Link, Sequencer};
 use catalog::{CatalogChange, NodeDef};
 use consensus::DIVERGENCE_REMEDY;
 use futures::future::{join_all, try_join};
-use proto::{ClusterId, CommitMode, CommitSeq, DataNode, Error, NodeStatus, Reaction, ReplicaId, Result, SqlState};
+use proto::failpoint;
+use proto::{
+    ClusterId, CommitMode, CommitSeq, Error, NodeControl, NodeStatus, NodeTransactions, Reaction, ReplicaId, Result,
+    SqlState,
+};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::failpoint;
 use types::{TimeZone, ZoneFiles};
 
 /// Chunks removed by one call.
@@ -56,6 +59,7 @@ impl Sequencer {
                 Ok(status) => match self.check_same(node, &status, acknowledged) {
                     Ok(()) => return self.resend_decisions(&link, &before, &status).await,
                     Err(error) => {
+                        proto::mark!("recovery: a node has restarted unnoticed");
                         tracing::warn!(node = %link.name(), %error, "a data node is another than it was");
                         link.set_down(error);
                     }
@@ -136,6 +140,7 @@ impl Sequencer {
     async fn sweep(&self, link: &Link, before: &Census, status: &NodeStatus) {
         let undecided = never_decided(status, before, self.leadership(), &self.owed.lock());
         for txn in undecided {
+            proto::mark!("recovery: the sweep aborts a transaction");
             tracing::info!(node = %link.name(), %txn, "aborting a transaction that was never decided");
             let _ = link.abort(txn).await;
         }
@@ -219,13 +224,19 @@ impl Sequencer {
             failpoint::pass("c12");
             answer = Some(match action {
                 Action::Abort(txn) => {
+                    proto::mark!("recovery: a handshake aborts a transaction");
                     tracing::info!(node = %name, %txn, "aborting a transaction that was not decided");
                     Input::Aborted(within(timeouts.call, node.abort(txn)).await)
                 }
-                Action::Ask(txn) => Input::Outcome(within(timeouts.call, node.outcome(txn)).await),
+                Action::Ask(txn) => {
+                    proto::mark!("recovery: a handshake asks for an outcome");
+                    Input::Outcome(within(timeouts.call, node.outcome(txn)).await)
+                }
                 Action::Commit(txn, seq) => {
+                    proto::mark!("recovery: a handshake commits a transaction");
                     let outcome = within(timeouts.commit, node.commit(txn, seq, CommitMode::Prepared)).await;
                     if let Err(error) = &outcome {
+                        proto::mark!("retry: a node did not take a decision");
                         tracing::warn!(node = %name, %txn, %error, "a data node did not take a decision");
                     }
                     link.acknowledged().lock().note_commit(seq, CommitMode::Prepared, outcome.is_ok());
@@ -266,6 +277,7 @@ impl Sequencer {
                 Err(error) => Err(error),
             };
             if let Err(error) = outcome {
+                proto::mark!("retry: dropped chunks were not removed");
                 tracing::warn!(node = %name, %error, "could not remove dropped chunks");
             }
         }

@@ -9,13 +9,13 @@ use crate::txn::{Link, Sequencer, Snapshot};
 use catalog::{ChunkKey, ReplicaChange, errors};
 use definitions::{ChunkDef, Replica, ReplicaState};
 use futures::{StreamExt, TryStreamExt};
+use proto::failpoint::has_bug;
 use proto::metrics::METRICS;
-use proto::{CommitSeq, DataNode, Error, Result, SqlState};
+use proto::{CommitSeq, Error, NodeChunks, NodeControl, NodeReplicas, Result, SqlState};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::failpoint::has_bug;
 
 /// After a round that took less, or was not shorter than the one before, the barrier is tried.
 const SHORT_ROUND: Duration = Duration::from_millis(100);
@@ -64,6 +64,7 @@ impl Sequencer {
                 progress.is_running = false;
                 let (chunk, node, bytes) = (chunk.id, &replica.node, progress.copied_bytes);
                 let Err(error) = outcome else { return tracing::info!(%chunk, %node, bytes, "a replica is in sync") };
+                proto::mark!("retry: a replica could not catch up");
                 tracing::warn!(%chunk, %node, %error, "a replica could not catch up");
                 let pause = Duration::from_millis(250 << progress.failures.min(8)).min(RETRY_PAUSE_MAX);
                 (progress.error, progress.retry_at) = (Some(error), self.clock.elapsed() + pause);
@@ -189,6 +190,7 @@ impl Rounds<'_> {
         let frames = match (source, self.sequencer.hints_for(&catalog, chunk, self.replica)) {
             (None, Some(hints)) => self.sequencer.export_hints(hints, self.after, until).await?,
             _ => {
+                proto::mark!("recovery: a replica catches up from another");
                 let source = source.unwrap_or(chunk.preferred());
                 nodes.link(&source.node)?.export(source.id, self.after, until, until.epoch()).await?
             }

@@ -6,10 +6,10 @@ use crate::txn::{Link, Record, Sequencer};
 use catalog::{CatalogChange, CatalogState, ChunkKey, HintPlace};
 use definitions::{ChunkDef, Replica};
 use proto::NodeName;
+use proto::failpoint::has_bug;
+use replication::HintChunks;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
-use storage::HintChunks;
-use storage::failpoint::has_bug;
 
 /// The hints of one commit. Companions that are dropped undecided are aborted by the leader's sweep.
 #[derive(Default)]

@@ -5,9 +5,9 @@ use crate::txn::{Mirror, Sequencer};
 use catalog::{CatalogState, Hints, errors};
 use definitions::{ChunkDef, Replica};
 use futures::{StreamExt, TryStreamExt};
-use proto::{CommitSeq, DataNode, Error, FrameStream, Result, SqlState};
-use storage::HintReplay;
-use storage::failpoint::has_bug;
+use proto::failpoint::has_bug;
+use proto::{CommitSeq, Error, FrameStream, NodeReplicas, Result, SqlState};
+use replication::HintReplay;
 
 impl Mirror {
     /// The hints that have all that the replica lacks, if they can be read.
@@ -42,7 +42,7 @@ impl Mirror {
 }
 
 impl Sequencer {
-    /// As `DataNode::export` of the replica that is in sync. All commits on the chunk up to `until` have ended.
+    /// As `NodeReplicas::export` of the replica that is in sync. All commits on the chunk up to `until` have ended.
     pub(crate) async fn export_hints(&self, hints: &Hints, after: CommitSeq, until: CommitSeq) -> Result<FrameStream> {
         let (link, chunks) = (self.nodes.link(&hints.place.node)?, hints.place.chunks);
         let owed = self.owed.lock().commits_of(link.name());
@@ -57,6 +57,7 @@ impl Sequencer {
         let catalog = self.catalog();
         let table = catalog.table_by_id(hints.chunk.table).filter(|_| catalog.hints(hints.chunk.id) == Some(hints));
         let layout = table.ok_or_else(|| errors::changed_meanwhile("the chunk"))?.layout();
+        proto::mark!("recovery: a replica catches up from hints");
         let mut replay = HintReplay::new(after, until, layout);
         let translate = move |frame| std::future::ready(replay.translate(frame).map_err(Error::from));
         Ok(rows.chain(removals).try_filter_map(translate).boxed())

@@ -10,11 +10,11 @@ use crate::txn::{Link, Sequencer};
 use catalog::HintPlace;
 use futures::TryStreamExt;
 use futures::future::join_all;
-use proto::{CommitSeq, DataNode, Error, NodeName, Reaction, Result, SqlState, SubTxn, TxnId};
+use proto::failpoint::has_bug;
+use proto::{CommitSeq, Error, NodeName, NodeTransactions, Reaction, Result, SqlState, SubTxn, TxnId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::failpoint::has_bug;
 
 /// How often a commit writes hints, if nodes and replicas keep changing meanwhile.
 const ROUNDS_MAX: u32 = 8;
@@ -66,6 +66,7 @@ impl CommitHints {
                 // The node may have restarted, or have dropped hints that ended meanwhile.
                 Err(Failure::OfTarget(error)) if !is_node_failure(&error) && self.rounds < ROUNDS_MAX / 2 => {}
                 Err(Failure::OfSource(error) | Failure::OfTarget(error)) => {
+                    proto::mark!("retry: a node does not take hints");
                     tracing::warn!(%node, %error, "a data node does not take hints, so new rows may be on one disk only");
                     self.failed.insert(node);
                 }
@@ -107,6 +108,7 @@ async fn write_patiently(
         if !is_down || sequencer.clock.elapsed() >= deadline {
             return outcome;
         }
+        proto::mark!("retry: the node for hints is down");
         sleep(RETRY_PAUSE).await;
     }
 }

@@ -5,10 +5,14 @@
 //!
 //! With `SERIATIM_FAILPOINT_PAUSES` set, the process gets SIGSTOP there instead, and goes on after SIGCONT.
 //!
-//! `has_bug` marks places at which such a build can be told to be wrong instead.
+//! `has_bug` marks places at which such a build can be told to be wrong instead. [`mark!`](crate::mark) notes that a rare branch has run.
 //!
 //! It is not for errors: those come from `SimVfs`. The points are named after the list that `tests/it/killpoints.rs`
 //! goes through.
+
+mod marks;
+
+pub use marks::Mark;
 
 /// Whether this build has failpoints.
 pub const ENABLED: bool = cfg!(debug_assertions);
@@ -38,7 +42,7 @@ pub fn is_next(name: &str) -> bool {
     ENABLED && armed::is_next(name)
 }
 
-/// Whether the code is to be wrong here, as `SERIATIM_BUG` says: `tests/it/simulation` must notice.
+/// Whether the code is to be wrong here, as `SERIATIM_BUG` says: a randomized test must notice.
 #[inline]
 pub fn has_bug(name: &str) -> bool {
     ENABLED && armed::BUG.as_deref() == Some(name)

@@ -14,13 +14,11 @@ mod recover;
 #[cfg(test)]
 mod tests;
 
-pub use segment::address::Lsn;
-
+use crate::Lsn;
 use crate::error::{Result, SYNC, StorageError};
-use crate::failpoint;
-use crate::vfs::{Vfs, VfsFile};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use proto::failpoint;
 use proto::metrics::METRICS;
 use record::{FILE_HEADER_BYTES, FileHeader};
 use std::collections::VecDeque;
@@ -28,6 +26,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use vfs::{Vfs, VfsFile};
 
 /// Longest payload of one record: a whole wire message and room for its frame.
 pub const RECORD_BYTES_MAX: usize = 128 << 20;

@@ -1,10 +1,10 @@
 //! Room that is kept on a disk. When the disk is full it is given up for what must be written all the same: how transactions
 //! ended that others know of, and what makes room. Until it can be kept again, nothing else is taken in.
 
-use crate::vfs::Vfs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use vfs::Vfs;
 
 /// Far more than the ends of all transactions that can be under way, and a new log file.
 pub const RESERVE_BYTES: usize = 4 << 20;
@@ -38,6 +38,7 @@ impl Reserve {
 
     /// Whether there is room now that there was not before.
     pub fn give_up(&mut self) -> bool {
+        proto::mark!("recovery: a full disk gives up its reserve");
         std::mem::take(&mut self.is_there) && self.vfs.remove(&self.path).is_ok()
     }
 

@@ -19,14 +19,14 @@
 use super::record::{self, FILE_HEADER_BYTES, FileHeader, VERSION};
 use super::{Log, LogOptions, Lsn, State, file_name, new_file, parse_file_name};
 use crate::error::{Result, SYNC, StorageError};
-use crate::failpoint;
-use crate::vfs::{Vfs, VfsFile, read_all};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
+use proto::failpoint;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use vfs::{Vfs, VfsFile, read_all};
 
 /// The copy of a log file in the making.
 const SCRATCH: &str = "copy.new";
@@ -40,11 +40,13 @@ pub(super) fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: LogOptions, visit: Vi
     let file = match last {
         Last::Whole { path, file } => written_anew(vfs.as_ref(), &path, file)?,
         Last::Torn { path, file, offset } => {
+            proto::mark!("recovery: a log has a torn tail");
             tracing::info!(file = %path.display(), offset, "cut the torn tail of the log");
             file.truncate(offset).map_err(StorageError::io("cut", &path))?;
             written_anew(vfs.as_ref(), &path, file)?
         }
         Last::HalfMade { path } => {
+            proto::mark!("recovery: a log file is half made");
             vfs.remove(&path).map_err(StorageError::io("remove", &path))?;
             let file = new_file(vfs.as_ref(), dir, FileHeader { start: end, chain })?;
             end += FILE_HEADER_BYTES;
@@ -89,7 +91,10 @@ fn written_anew(vfs: &dyn Vfs, path: &Path, file: Arc<dyn VfsFile>) -> Result<Ar
 fn remove_scratch(vfs: &dyn Vfs, dir: &Path) -> Result<()> {
     let scratch = dir.join(SCRATCH);
     match vfs.exists(&scratch).map_err(StorageError::io("look for", &scratch))? {
-        true => vfs.remove(&scratch).map_err(StorageError::io("remove", &scratch)),
+        true => {
+            proto::mark!("recovery: the recovery of a log was interrupted");
+            vfs.remove(&scratch).map_err(StorageError::io("remove", &scratch))
+        }
         false => Ok(()),
     }
 }

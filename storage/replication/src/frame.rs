@@ -8,11 +8,11 @@
 //! an export:  Begin ( Segment FileBytes… SegmentDeletes… | Rows | Removals )… End
 //! ```
 
-use crate::error::{Result, StorageError};
 use bytes::{Buf, Bytes};
 use proto::{ChunkLayout, ColumnId, CommitSeq};
-use segment::SegmentRecord;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
+use wal::error::{Result, StorageError};
 
 /// What an export holds: the commits behind `after`, up to and with `until`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -32,18 +32,19 @@ impl ExportHead {
     /// # Errors
     /// `BadWrite` for any other bytes.
     pub fn of(frame: &Bytes) -> Result<ExportHead, StorageError> {
-        match decode(frame)? {
+        match decode::<IgnoredAny>(frame)? {
             (Head::Begin(head), _) => Ok(head),
             _ => Err(bad("is out of order")),
         }
     }
 }
 
+/// `S` is the record of a segment, which only a store can read.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Head {
+pub enum Head<S> {
     Begin(ExportHead),
     /// A file, all of whose rows belong to the export.
-    Segment(SegmentRecord),
+    Segment(S),
     /// Payload: its next bytes.
     FileBytes,
     /// Payload: its removed rows; again and again a commit u64, and their positions as a portable Roaring bitmap.
@@ -60,7 +61,7 @@ pub(super) enum Head {
     End,
 }
 
-pub(super) fn encode(head: &Head, payload: &[u8]) -> Bytes {
+pub fn encode<S: Serialize>(head: &Head<S>, payload: &[u8]) -> Bytes {
     let head = serde_json::to_vec(head).expect("a head is plain data");
     let mut frame = [&[0; 4], &(head.len() as u32).to_le_bytes(), &head[..], payload].concat();
     let crc = crc32c::crc32c(&frame[4..]);
@@ -68,7 +69,7 @@ pub(super) fn encode(head: &Head, payload: &[u8]) -> Bytes {
     frame.into()
 }
 
-pub(super) fn decode(frame: &Bytes) -> Result<(Head, Bytes)> {
+pub fn decode<S: DeserializeOwned>(frame: &Bytes) -> Result<(Head<S>, Bytes)> {
     let mut rest = frame.clone();
     if rest.try_get_u32_le().ok() != Some(crc32c::crc32c(&rest)) {
         return Err(bad("has a wrong checksum"));
@@ -78,6 +79,6 @@ pub(super) fn decode(frame: &Bytes) -> Result<(Head, Bytes)> {
     Ok((head.ok_or_else(|| bad("is of an unknown kind"))?, rest))
 }
 
-pub(super) fn bad(reason: &str) -> StorageError {
+pub fn bad(reason: &str) -> StorageError {
     StorageError::BadWrite(format!("a frame of an export {reason}"))
 }

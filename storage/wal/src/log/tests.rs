@@ -1,10 +1,10 @@
 //! The log by itself: what survives a power cut, what is told from damage, who waits for whom.
 
 use super::*;
-use crate::vfs::{Fault, SimVfs};
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
+use vfs::{Fault, SimVfs};
 
 const DIR: &str = "/log";
 
@@ -329,7 +329,7 @@ impl<F: Fn() + Send + Sync + 'static> Vfs for BeforeRemoval<F> {
         self.0.sync_dir(dir)
     }
 
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn crate::vfs::DirLock>> {
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn vfs::DirLock>> {
         self.0.lock(path)
     }
 }

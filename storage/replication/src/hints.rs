@@ -4,30 +4,25 @@
 //! has the identities of the removed rows, which its export gives as removals. Nothing is ever removed from either, and each row
 //! has the sequence of its commit. So the two exports together equal an export of the replica that took the commits.
 
-use super::export::{Frames, or_error};
-use super::frame::{self, ExportHead, Head, bad};
-use super::history::{Run, Versions};
-use super::identity::{self, Group};
-use crate::error::{Result, StorageError};
-use crate::failpoint::has_bug;
-use arrow::array::{ArrayRef, AsArray, BinaryArray, RecordBatch};
-use arrow::compute::cast;
+use crate::frame::{self, ExportHead, Head};
+use crate::identity::{self, Group};
+use arrow::array::{ArrayRef, BinaryArray, RecordBatch};
 use arrow::datatypes::{DataType, Field, Schema};
 use bytes::Bytes;
 use proto::data_node::FIELD_ID;
+use proto::failpoint::has_bug;
 use proto::{ChunkLayout, ChunkWrite, CommitSeq, ReplicaId, TableId, WriteKind};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use std::ops::RangeInclusive;
 use std::sync::Arc;
+use wal::error::{Result, StorageError};
 
 /// These ids are stored, and lie below those of all tables.
 const HINTED_ROWS: TableId = TableId(1000);
-pub(super) const HINTED_REMOVALS: TableId = TableId(1001);
+pub const HINTED_REMOVALS: TableId = TableId(1001);
 
 /// In one stored value, so that a page of values fits into memory.
 const IDENTITIES_MAX: usize = 128;
-/// The stored values that make one frame.
-const FRAME_VALUES_MAX: usize = 256;
 
 /// The two chunks that hold the hints for one chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -84,10 +79,10 @@ impl HintReplay {
     /// # Errors
     /// `BadWrite` for a damaged frame.
     pub fn translate(&mut self, frame: Bytes) -> Result<Option<Bytes>, StorageError> {
-        Ok(match frame::decode(&frame)?.0 {
+        Ok(match frame::decode::<IgnoredAny>(&frame)?.0 {
             Head::Begin(_) => {
                 self.begun_count += 1;
-                (self.begun_count == 1).then(|| frame::encode(&Head::Begin(self.head.clone()), &[]))
+                (self.begun_count == 1).then(|| frame::encode::<()>(&Head::Begin(self.head.clone()), &[]))
             }
             Head::End => {
                 self.ended_count += 1;
@@ -98,7 +93,7 @@ impl HintReplay {
     }
 }
 
-pub(super) fn holds_hints(table: TableId) -> bool {
+pub fn holds_hints(table: TableId) -> bool {
     table == HINTED_ROWS || table == HINTED_REMOVALS
 }
 
@@ -114,26 +109,4 @@ fn as_rows(identities: &[u8]) -> Result<Bytes> {
     let column: ArrayRef = Arc::new(BinaryArray::from_iter_values(values));
     let batch = RecordBatch::try_new(Arc::new(Schema::new(vec![field])), vec![column])?;
     proto::ipc::encode_body(&batch).map_err(|error| StorageError::BadWrite(error.message))
-}
-
-/// The removals of these commits that a run of hinted removals holds.
-pub(super) fn removal_frames(run: &Run, seqs: RangeInclusive<CommitSeq>) -> Result<Frames> {
-    let frames_of = move |versions: Versions| -> Result<Frames> {
-        let values = cast(versions.batch.column(0), &DataType::Binary)?;
-        let values = values.as_binary::<i32>().iter().zip(&versions.seqs);
-        let values = values.filter(|(_, seq)| seqs.contains(*seq)).collect::<Vec<_>>();
-        let mut frames = Vec::new();
-        for values in values.chunks(FRAME_VALUES_MAX) {
-            let (mut groups, mut by) = (Vec::new(), Vec::new());
-            for (value, seq) in values.iter().copied() {
-                for group in identity::decode(value.ok_or_else(|| bad("would lack a removal"))?)? {
-                    by.extend(std::iter::repeat_n(*seq, group.rows.len()));
-                    groups.push(group);
-                }
-            }
-            frames.push(frame::encode(&Head::Removals { by }, &identity::encode(&groups)));
-        }
-        Ok(Box::new(frames.into_iter().map(Ok)))
-    };
-    Ok(Box::new(run.matching(&[])?.flat_map(move |versions| or_error(versions.and_then(&frames_of)))))
 }

@@ -1,6 +1,6 @@
 //! What can go wrong below, and how it looks to the callers above.
 
-use crate::address::Lsn;
+use crate::Lsn;
 use proto::{CommitSeq, Reaction, ReplicaId, SqlState, TxnId};
 use std::io;
 use std::path::{Path, PathBuf};
