@@ -131,13 +131,29 @@ pub struct Wanted {
 /// In the order in which they came.
 pub type Ticket = u64;
 
+/// Why somebody waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Need {
+    Exclusion,
+    /// The lock only makes its users take turns, so two may have it if they would otherwise deadlock.
+    Fairness,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    wanted: Wanted,
+    need: Need,
+    /// It waits only for those whom it cannot pass.
+    overtakes: bool,
+}
+
 #[derive(Debug, Default)]
 pub struct Core {
     held: BTreeMap<Object, Vec<Held>>,
     /// Who holds what, so that it is found when one ends.
     owned: BTreeSet<(Owner, Object)>,
     held_count: usize,
-    waiting: BTreeMap<Ticket, Wanted>,
+    waiting: BTreeMap<Ticket, Waiting>,
     /// Open transactions: whose they are, and when they last gave up rows.
     open: HashMap<u64, (Owner, u64)>,
     /// Counts tickets, and the times at which rows were given up.
@@ -180,9 +196,9 @@ impl Core {
 
     /// The transactions of others that hold the object in a mode that excludes the wanted one.
     pub fn conflicting_transactions(&self, wanted: &Wanted) -> Vec<u64> {
-        let held = self.held.get(&wanted.object).into_iter().flatten();
-        let conflicting = held.filter(|held| held.owner != wanted.owner && held.mode.conflicts(wanted.mode));
-        conflicting.filter_map(|held| if let Term::Transaction(txn) = held.term { Some(txn) } else { None }).collect()
+        self.conflicting(wanted)
+            .filter_map(|held| if let Term::Transaction(txn) = held.term { Some(txn) } else { None })
+            .collect()
     }
 
     pub fn held_count(&self) -> usize {
@@ -223,17 +239,35 @@ impl Core {
         }
     }
 
-    /// Queues up.
+    /// Queues up. [`Core::reorder`] must follow.
     ///
     /// # Errors
-    /// Those who wait for each other, when that would close a cycle: the first waits for the second, and so on.
-    pub fn wait(&mut self, wanted: &Wanted) -> Result<Ticket, Vec<Owner>> {
-        if let Some(cycle) = self.cycle(wanted) {
-            return Err(cycle);
-        }
+    /// Those who would wait for each other in any order of the queues: the first waits for the second, and so on.
+    pub fn wait(&mut self, wanted: &Wanted, need: Need) -> Result<Ticket, Vec<Owner>> {
         self.clock += 1;
-        self.waiting.insert(self.clock, wanted.clone());
-        Ok(self.clock)
+        self.waiting.insert(self.clock, Waiting { wanted: wanted.clone(), need, overtakes: false });
+        let Some(cycle) = self.cycle(self.clock, Core::impassable) else { return Ok(self.clock) };
+        self.waiting.remove(&self.clock);
+        Err(cycle)
+    }
+
+    /// Breaks the cycles that the new ticket has closed, by letting one waiter of each overtake. Returns those who got their locks.
+    pub fn reorder(&mut self, ticket: Ticket) -> Vec<Ticket> {
+        let mut admitted = Vec::new();
+        while let Some(cycle) = self.cycle(ticket, Core::blockers) {
+            let can_pass = |(ticket, Waiting { wanted, .. }): &(&Ticket, &Waiting)| {
+                let at = cycle.iter().position(|owner| *owner == wanted.owner);
+                at.map(|at| &cycle[(at + 1) % cycle.len()]).is_some_and(|next| {
+                    self.blockers(wanted, **ticket).contains(next) && !self.impassable(wanted, **ticket).contains(next)
+                })
+            };
+            let Some((&oldest, waiting)) = self.waiting.iter().find(can_pass) else { break };
+            proto::mark!("retry: a waiter overtakes to avoid a deadlock");
+            let object = waiting.wanted.object.clone();
+            self.waiting.entry(oldest).and_modify(|waiting| waiting.overtakes = true);
+            admitted.extend(self.admit(&object));
+        }
+        admitted
     }
 
     /// Whether the ticket is still in the queue.
@@ -243,7 +277,7 @@ impl Core {
 
     /// Takes it out of the queue. Who stood behind it may go on.
     pub fn leave(&mut self, ticket: Ticket) -> Vec<Ticket> {
-        self.waiting.remove(&ticket).map_or_else(Vec::new, |wanted| self.admit(&wanted.object))
+        self.waiting.remove(&ticket).map_or_else(Vec::new, |waiting| self.admit(&waiting.wanted.object))
     }
 
     /// Gives one back. `None`: it is not held; else who got theirs by it.
@@ -292,7 +326,7 @@ impl Core {
             return admitted;
         }
         for ticket in self.waiting_for(object) {
-            let wanted = self.waiting[&ticket].clone();
+            let wanted = self.waiting[&ticket].wanted.clone();
             if self.blockers(&wanted, ticket).is_empty() {
                 self.waiting.remove(&ticket);
                 self.grant(&wanted);
@@ -302,19 +336,24 @@ impl Core {
         admitted
     }
 
+    fn queue(&self) -> impl Iterator<Item = (&Ticket, &Wanted)> {
+        self.waiting.iter().map(|(ticket, waiting)| (ticket, &waiting.wanted))
+    }
+
     fn waiting_for(&self, object: &Object) -> Vec<Ticket> {
-        self.waiting.iter().filter(|(_, wanted)| wanted.object == *object).map(|(ticket, _)| *ticket).collect()
+        self.queue().filter(|(_, wanted)| wanted.object == *object).map(|(ticket, _)| *ticket).collect()
     }
 
     /// Whom the lock must wait for: those who hold it otherwise, and those who came before. Who holds the object already
     /// does not stand in line for more of it.
     fn blockers(&self, wanted: &Wanted, ticket: Ticket) -> BTreeSet<Owner> {
-        if let Object::Transaction(txn) = &wanted.object {
-            return self.open.get(txn).map(|(owner, _)| *owner).into_iter().collect();
+        if matches!(wanted.object, Object::Transaction(_)) || self.waiting.get(&ticket).is_some_and(|own| own.overtakes)
+        {
+            return self.impassable(wanted, ticket);
         }
         let held = self.held.get(&wanted.object).map_or(&[][..], Vec::as_slice);
         let in_line = !held.iter().any(|held| held.owner == wanted.owner);
-        let before = self.waiting.range(..ticket).map(|(_, other)| other);
+        let before = self.waiting.range(..ticket).map(|(_, other)| &other.wanted);
         let before = before.filter(|other| in_line && other.object == wanted.object);
         let others =
             held.iter().map(|held| (held.owner, held.mode)).chain(before.map(|other| (other.owner, other.mode)));
@@ -322,11 +361,29 @@ impl Core {
         others.map(|(owner, _)| owner).collect()
     }
 
-    /// The way through the wait-for graph along which the owner would wait for itself.
-    fn cycle(&self, wanted: &Wanted) -> Option<Vec<Owner>> {
+    /// The blockers that no order of the queue avoids.
+    fn impassable(&self, wanted: &Wanted, ticket: Ticket) -> BTreeSet<Owner> {
+        if let Object::Transaction(txn) = &wanted.object {
+            // A waiter that has been woken up keeps its ticket until it runs.
+            let holder = self.open.get(txn).filter(|(_, gave_up)| *gave_up < ticket);
+            return holder.map(|(owner, _)| *owner).into_iter().collect();
+        }
+        if self.waiting.get(&ticket).is_some_and(|own| own.need == Need::Fairness) {
+            return BTreeSet::new();
+        }
+        self.conflicting(wanted).map(|held| held.owner).collect()
+    }
+
+    fn conflicting(&self, wanted: &Wanted) -> impl Iterator<Item = &Held> {
+        let held = self.held.get(&wanted.object).into_iter().flatten();
+        held.filter(|held| held.owner != wanted.owner && held.mode.conflicts(wanted.mode))
+    }
+
+    /// The way through the wait-for graph along which the ticket's owner would wait for itself.
+    fn cycle(&self, ticket: Ticket, edges: fn(&Core, &Wanted, Ticket) -> BTreeSet<Owner>) -> Option<Vec<Owner>> {
+        let wanted = &self.waiting.get(&ticket)?.wanted;
         let mut from: BTreeMap<Owner, Owner> = BTreeMap::new();
-        let mut next =
-            self.blockers(wanted, Ticket::MAX).into_iter().map(|owner| (owner, wanted.owner)).collect::<Vec<_>>();
+        let mut next = edges(self, wanted, ticket).into_iter().map(|owner| (owner, wanted.owner)).collect::<Vec<_>>();
         while let Some((owner, before)) = next.pop() {
             if owner == wanted.owner {
                 let mut cycle = vec![before];
@@ -340,8 +397,8 @@ impl Core {
                 continue;
             }
             from.insert(owner, before);
-            for (ticket, other) in self.waiting.iter().filter(|(_, other)| other.owner == owner) {
-                next.extend(self.blockers(other, *ticket).into_iter().map(|blocker| (blocker, owner)));
+            for (ticket, other) in self.queue().filter(|(_, other)| other.owner == owner) {
+                next.extend(edges(self, other, *ticket).into_iter().map(|blocker| (blocker, owner)));
             }
         }
         None
@@ -352,11 +409,11 @@ impl Core {
     }
 
     pub fn awaited(&self) -> Vec<Wanted> {
-        self.waiting.values().cloned().collect()
+        self.queue().map(|(_, wanted)| wanted.clone()).collect()
     }
 
     pub fn blockers_of(&self, owner: Owner) -> BTreeSet<Owner> {
-        let own = self.waiting.iter().filter(|(_, wanted)| wanted.owner == owner);
+        let own = self.queue().filter(|(_, wanted)| wanted.owner == owner);
         own.flat_map(|(ticket, wanted)| self.blockers(wanted, *ticket)).collect()
     }
 
@@ -371,7 +428,7 @@ impl Core {
             let object = Object::Transaction(*txn);
             (Wanted { owner: *owner, object, mode: Mode::Exclusive, term: Term::Transaction(*txn) }, true)
         });
-        held.chain(open).chain(self.waiting.values().map(|wanted| (wanted.clone(), false))).collect()
+        held.chain(open).chain(self.queue().map(|(_, wanted)| (wanted.clone(), false))).collect()
     }
 }
 

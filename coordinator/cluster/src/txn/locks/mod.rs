@@ -15,7 +15,7 @@ pub use super::gateway::row_queues::{RowName, RowTurn};
 pub use key_ranges::KeyRange;
 pub(crate) use key_ranges::KeyRangeLocks;
 
-use self::core::{Core, Ticket};
+use self::core::{Core, Need, Ticket};
 use crate::runtime::timeout;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
@@ -124,7 +124,7 @@ impl LockTable {
             if limit == Some(Duration::ZERO) {
                 return Err(timed_out());
             }
-            self.queue(&mut state, wanted)?
+            self.queue(&mut state, wanted, Need::Exclusion)?
         };
         let ended = in_time(limit, woken.notified()).await;
         drop(place);
@@ -144,7 +144,7 @@ impl LockTable {
             return Ok(None);
         }
         if let Some(turn) = turn {
-            self.acquire(turn, limit).await?;
+            self.acquire_for(Need::Fairness, turn, limit).await?;
         }
         self.wait_for_end(owner, txn, since, limit).await?;
         Ok(Some(self.now()))
@@ -155,6 +155,10 @@ impl LockTable {
     /// # Errors
     /// 40P01 when its holder waits for the owner, 55P03 when the time is over, 53200 when there are too many.
     pub async fn acquire(&self, wanted: Wanted, limit: Option<Duration>) -> Result<()> {
+        self.acquire_for(Need::Exclusion, wanted, limit).await
+    }
+
+    async fn acquire_for(&self, need: Need, wanted: Wanted, limit: Option<Duration>) -> Result<()> {
         let (mut place, woken) = {
             let mut state = self.state.lock();
             check_room(&state.core)?;
@@ -164,7 +168,7 @@ impl LockTable {
             if state.core.take(&wanted) {
                 return Ok(());
             }
-            let (mut place, woken) = self.queue(&mut state, wanted.clone())?;
+            let (mut place, woken) = self.queue(&mut state, wanted.clone(), need)?;
             place.unclaimed = Some(wanted);
             (place, woken)
         };
@@ -262,10 +266,12 @@ impl LockTable {
         self.state.lock().core.everything()
     }
 
-    fn queue<'a>(&'a self, state: &mut State, wanted: Wanted) -> Result<(Place<'a>, Arc<Notify>)> {
-        let ticket = state.core.wait(&wanted).map_err(|cycle| deadlock(&wanted, &cycle))?;
+    fn queue<'a>(&'a self, state: &mut State, wanted: Wanted, need: Need) -> Result<(Place<'a>, Arc<Notify>)> {
+        let ticket = state.core.wait(&wanted, need).map_err(|cycle| deadlock(&wanted, &cycle))?;
         let woken = Arc::new(Notify::new());
         state.asleep.insert(ticket, Arc::clone(&woken));
+        let admitted = state.core.reorder(ticket);
+        state.wake(admitted);
         Ok((Place { locks: self, ticket, unclaimed: None }, woken))
     }
 }

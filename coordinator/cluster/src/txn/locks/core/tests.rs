@@ -39,9 +39,9 @@ fn modes_conflict_as_in_postgres() {
 fn locks_are_given_in_the_order_in_which_they_were_asked_for() {
     let mut core = Core::default();
     assert!(core.take(&wanted(1, 7, Mode::Share)) && core.take(&wanted(2, 7, Mode::Share)));
-    let exclusive = core.wait(&wanted(3, 7, Mode::Exclusive)).unwrap();
+    let exclusive = core.wait(&wanted(3, 7, Mode::Exclusive), Need::Exclusion).unwrap();
     assert!(!core.take(&wanted(4, 7, Mode::Share)), "who came before goes first");
-    let shared = core.wait(&wanted(4, 7, Mode::Share)).unwrap();
+    let shared = core.wait(&wanted(4, 7, Mode::Share), Need::Exclusion).unwrap();
     assert!(core.take(&wanted(1, 7, Mode::Share)), "who has it does not stand in line");
     let object = &wanted(0, 7, Mode::Share).object;
     let release = |core: &mut Core, owner, mode| core.release(Owner(owner), object, mode, TERM);
@@ -60,10 +60,10 @@ fn who_closes_a_cycle_is_told() {
     core.begin(10, Owner(1));
     core.begin(20, Owner(2));
     assert!(core.take(&wanted(3, 7, Mode::Exclusive)));
-    core.wait(&end_of(1, 20)).unwrap();
-    core.wait(&wanted(2, 7, Mode::Share)).unwrap();
-    assert_eq!(core.wait(&end_of(3, 10)), Err(vec![Owner(3), Owner(1), Owner(2)]));
-    assert!(core.wait(&end_of(4, 10)).is_ok());
+    core.wait(&end_of(1, 20), Need::Exclusion).unwrap();
+    core.wait(&wanted(2, 7, Mode::Share), Need::Exclusion).unwrap();
+    assert_eq!(core.wait(&end_of(3, 10), Need::Exclusion), Err(vec![Owner(3), Owner(1), Owner(2)]));
+    assert!(core.wait(&end_of(4, 10), Need::Exclusion).is_ok());
 }
 
 #[test]
@@ -72,11 +72,22 @@ fn rows_given_up_since_block_nobody() {
     core.begin(10, Owner(1));
     let since = core.now();
     assert!(core.blocks(10, since));
-    let waiting = core.wait(&end_of(2, 10)).unwrap();
+    let waiting = core.wait(&end_of(2, 10), Need::Exclusion).unwrap();
     assert_eq!(core.give_up_rows(10), [waiting]);
     assert!(!core.blocks(10, since) && core.blocks(10, core.now()));
     assert_eq!(core.end(10), [waiting]);
     assert!(!core.blocks(10, core.now()));
+}
+
+#[test]
+fn a_waiter_that_a_savepoint_has_woken_up_is_part_of_no_deadlock() {
+    let mut core = Core::default();
+    core.begin(10, Owner(1));
+    core.begin(20, Owner(2));
+    core.wait(&end_of(2, 10), Need::Exclusion).unwrap();
+    core.give_up_rows(10);
+    assert!(core.blockers_of(Owner(2)).is_empty());
+    assert!(core.wait(&end_of(1, 20), Need::Exclusion).is_ok());
 }
 
 /// splitmix64.
@@ -127,19 +138,21 @@ fn nobody_waits_for_ever_and_nobody_is_refused_without_a_cycle() {
             if !matches!(wish.object, Object::Transaction(_)) && core.take(&wish) {
                 continue;
             }
-            match core.wait(&wish) {
+            match core.wait(&wish, Need::Exclusion) {
                 Ok(ticket) => {
                     waits += 1;
                     asleep.insert(owner, ticket);
+                    let admitted = core.reorder(ticket);
+                    asleep.retain(|_, ticket| !admitted.contains(ticket));
                 }
                 Err(cycle) => {
                     deadlocks += 1;
                     assert_eq!(cycle[0], wish.owner, "seed {seed}");
-                    let waiting = |of: Owner| core.waiting.iter().find(|(_, other)| other.owner == of);
+                    let waiting = |of: Owner| core.queue().find(|(_, other)| other.owner == of);
                     for (at, owner) in cycle.iter().enumerate() {
                         let next = cycle[(at + 1) % cycle.len()];
                         let (ticket, wish) = if at == 0 { (&Ticket::MAX, &wish) } else { waiting(*owner).unwrap() };
-                        assert!(core.blockers(wish, *ticket).contains(&next), "seed {seed}: {cycle:?}");
+                        assert!(core.impassable(wish, *ticket).contains(&next), "seed {seed}: {cycle:?}");
                     }
                 }
             }
