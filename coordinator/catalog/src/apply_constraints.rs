@@ -50,7 +50,7 @@ impl CatalogState {
                 let of_table = self.existing_table(*table)?;
                 self.check_index_name(of_table, &index.name)?;
                 let is_gone = |item: &IndexItem| matches!(item, IndexItem::Column { column, .. } if of_table.column_by_id(*column).is_none());
-                if index.is_exclusion() && index.items.iter().any(is_gone) {
+                if index.constraint().is_some() && index.items.iter().any(is_gone) {
                     return Err(errors::changed_meanwhile(&format!("table \"{}\"", of_table.name)));
                 }
                 self.edit_table(*table)?.indexes.push(index.clone());

@@ -7,7 +7,7 @@ use super::errors;
 use super::expressions::expressions;
 use super::state::CatalogState;
 use definitions::partition::{Bound, KeyItem, Partition};
-use definitions::{ChunkDef, ColumnDef, ColumnSource, ForeignKeyDef, KeyDef, KeyKind, TableDef};
+use definitions::{ChunkDef, ColumnDef, ColumnSource, Demand, ForeignKeyDef, KeyDef, KeyKind, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -337,13 +337,14 @@ pub fn inherited_column(column: &ColumnDef) -> ColumnDef {
     }
 }
 
+/// Whether a row that is written through the parent must pass more than the parent's rules.
 fn has_own_rules(table: &TableDef) -> bool {
-    let keys = table.keys.iter().map(|key| key.oid).chain(table.foreign_keys.iter().map(|key| key.oid));
-    let mut constraints = keys.chain(table.checks.iter().map(|check| check.oid));
-    constraints.any(|oid| !table.partition.inherited.contains_key(&oid))
-        || table.triggers.iter().any(|trigger| !trigger.each_statement)
-        || table.has_exclusions()
-        || table.partition.has_rules_below()
+    table.demands().any(|demand| match demand {
+        Demand::Constraint(constraint) => !table.partition.inherited.contains_key(&constraint.oid()),
+        Demand::Trigger(trigger) => !trigger.each_statement,
+        Demand::RulesOfPartitions => true,
+        Demand::GeneratedColumn(_) | Demand::ReferencedBy(_) | Demand::Policies(_) | Demand::Partitioning(_) => false,
+    })
 }
 
 /// Equal keys must meet in one partition to be found equal.

@@ -8,7 +8,7 @@ use super::table::{column_of, owned};
 use super::{checks, foreign_keys, keys, skip_or, validation};
 use crate::Context;
 use catalog::{CatalogChange, Relation, errors};
-use definitions::{CheckDef, KeyKind, TableDef};
+use definitions::{Constraint, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{
     AlterColumnOperation, AlterTable, AlterTableOperation, DataType, DropBehavior, Expr, Ident, Owner,
@@ -169,16 +169,13 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &Alte
         AlterTableOperation::AddConstraint { constraint, not_valid } => {
             add_constraint(session, table, constraint, *not_valid).await
         }
-        AlterTableOperation::ValidateConstraint { name } => match check_named(table, name) {
-            Some(check) => validation::check(session, table, check).await,
-            None => match table.foreign_keys.iter().find(|key| key.name == fold(name)) {
-                Some(key) => foreign_keys::check_rows(session, table, key).await,
-                None => Err(no_constraint(table, &fold(name))),
-            },
+        AlterTableOperation::ValidateConstraint { name } => match table.constraint(&fold(name)) {
+            Some(constraint) if !constraint.has_index() => validate_constraint(session, table, constraint).await,
+            _ => Err(no_constraint(table, &fold(name))),
         },
         AlterTableOperation::RenameConstraint { old_name, new_name } => {
             let (old, new) = (fold(old_name), fold(new_name));
-            let is_index = table.indexes.iter().any(|index| index.name == old && !index.is_exclusion());
+            let is_index = table.indexes.iter().any(|index| index.name == old && index.constraint().is_none());
             let changes = renamed_part(table, &old, &new)?.filter(|_| !is_index);
             let missing = || {
                 let text = format!("constraint \"{old}\" for table \"{}\" does not exist", table.name);
@@ -190,36 +187,9 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &Alte
             Ok(())
         }
         AlterTableOperation::DropConstraint { if_exists, name, drop_behavior } => {
-            if let Some(check) = check_named(table, name) {
-                return session.change(CatalogChange::DropCheck { table: table.id, check: check.name.clone() }).await;
-            }
-            let name = fold(name);
-            if table.exclusion(&name).is_some() {
-                return session.change(CatalogChange::DropIndex { table: table.id, index: name }).await;
-            }
-            if table.foreign_keys.iter().any(|key| key.name == name) {
-                return session.change(CatalogChange::DropForeignKey { table: table.id, key: name }).await;
-            }
-            if table.key(&name).is_some_and(|key| foreign_keys::needs_key(&catalog, table, key)) {
-                let text =
-                    format!("cannot drop constraint {name} on table {} because other objects depend on it", table.name);
-                return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
-            }
-            if table.primary_key().is_some_and(|key| key.name == name) {
-                let object = catalog::Object::PrimaryKey(table.id);
-                match drop_behavior {
-                    Some(sqlparser::ast::DropBehavior::Cascade) => {
-                        super::dependents::drop_dependents(session, object).await?
-                    }
-                    _ => catalog.check_unused(
-                        object,
-                        &format!("constraint {name} on table {}", table.name),
-                        Vec::new(),
-                    )?,
-                }
-            }
-            match table.key(&name).filter(|key| key.kind != KeyKind::Index) {
-                Some(_) => session.change(CatalogChange::DropKey { table: table.id, key: name }).await,
+            let (name, cascade) = (fold(name), *drop_behavior == Some(DropBehavior::Cascade));
+            match table.constraint(&name) {
+                Some(constraint) => drop_constraint(session, table, constraint, cascade).await,
                 None => skip_or(session, *if_exists, no_constraint(table, &name)),
             }
         }
@@ -228,9 +198,47 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &Alte
     }
 }
 
-fn check_named<'a>(table: &'a TableDef, name: &Ident) -> Option<&'a CheckDef> {
-    let name = fold(name);
-    table.checks.iter().find(|check| check.name == name)
+/// Checks the rows that the table has.
+pub async fn validate_constraint(
+    session: &mut dyn Context,
+    table: &TableDef,
+    constraint: Constraint<'_>,
+) -> Result<()> {
+    match constraint {
+        Constraint::Key(key) => keys::check_rows(session, table, key).await,
+        Constraint::Check(check) => validation::check(session, table, check).await,
+        Constraint::ForeignKey(key) => foreign_keys::check_rows(session, table, key).await,
+        Constraint::Exclusion(index) => super::exclusion::validate(session, table, index).await,
+    }
+}
+
+async fn drop_constraint(
+    session: &mut dyn Context,
+    table: &TableDef,
+    constraint: Constraint<'_>,
+    cascade: bool,
+) -> Result<()> {
+    let name = constraint.name().to_owned();
+    let change = match constraint {
+        Constraint::Check(_) => CatalogChange::DropCheck { table: table.id, check: name },
+        Constraint::ForeignKey(_) => CatalogChange::DropForeignKey { table: table.id, key: name },
+        Constraint::Exclusion(_) => CatalogChange::DropIndex { table: table.id, index: name },
+        Constraint::Key(key) => {
+            let (catalog, described) = (session.catalog().await, format!("constraint {name} on table {}", table.name));
+            if foreign_keys::needs_key(&catalog, table, key) {
+                let text = format!("cannot drop {described} because other objects depend on it");
+                return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
+            }
+            let object = catalog::Object::PrimaryKey(table.id);
+            match key.kind {
+                KeyKind::Primary if cascade => super::dependents::drop_dependents(session, object).await?,
+                KeyKind::Primary => catalog.check_unused(object, &described, Vec::new())?,
+                KeyKind::Unique | KeyKind::Index => {}
+            }
+            CatalogChange::DropKey { table: table.id, key: name }
+        }
+    };
+    session.change(change).await
 }
 
 fn no_constraint(table: &TableDef, name: &str) -> Error {

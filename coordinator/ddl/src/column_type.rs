@@ -8,7 +8,7 @@ use crate::Context;
 use binder::{Definition, Violation};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Object, Part, expressions};
 use cluster::txn::locks::Mode;
-use definitions::{ColumnDef, ColumnSource, KeyDef, KeyKind, TableDef};
+use definitions::{ColumnDef, ColumnSource, Constraint, KeyDef, TableDef};
 use pgcatalog::deparse::text_to_rebind;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, DataType};
@@ -315,18 +315,11 @@ async fn stays(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, 
 async fn check_constraints(session: &mut dyn Context, before: &TableDef, column: &ColumnDef) -> Result<()> {
     let catalog = session.catalog().await;
     let table = catalog.table_by_id(before.id).ok_or_else(|| Error::internal("the table was there"))?;
-    for check in &table.checks {
-        if check.condition.reads(column.id) {
-            validation::check(session, table, check).await?;
-        }
-    }
-    for key in table.keys.iter().filter(|key| key.kind != KeyKind::Index && key.columns.contains(&column.id)) {
-        keys::check_rows(session, table, key).await?;
-    }
-    for index in &table.indexes {
-        if index.is_exclusion() && index.reads(column.id) {
-            super::exclusion::validate(session, table, index).await?;
-        }
+    let mut reading = table.constraints().filter(|constraint| constraint.reads(column.id)).collect::<Vec<_>>();
+    // Foreign keys are checked below, together with those that refer to the column.
+    reading.retain(|constraint| !matches!(constraint, Constraint::ForeignKey(_)));
+    for constraint in reading {
+        super::alter::validate_constraint(session, table, constraint).await?;
     }
     foreign_keys::check_column(session, table, column.id).await
 }

@@ -5,6 +5,7 @@ use super::table::{column_of, owned};
 use super::{function, index, no_relation, skip_or};
 use crate::Context;
 use catalog::{CatalogChange, CommentTarget, Relation};
+use definitions::Constraint;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{CommentObject, ObjectName};
 use syntax::parse::{Commented, object_name};
@@ -149,12 +150,7 @@ pub async fn comment_on(
             let (kind, class) = if *is_trigger { ("trigger", "pg_trigger") } else { ("constraint", "pg_constraint") };
             let oid = match is_trigger {
                 true => table.triggers.iter().find(|trigger| trigger.name == *name).map(|trigger| trigger.oid),
-                false => {
-                    let check = table.checks.iter().find(|check| check.name == *name).map(|check| check.oid);
-                    let foreign = || table.foreign_keys.iter().find(|key| key.name == *name).map(|key| key.oid);
-                    let index = table.key(name).map(|key| key.oid).or(table.exclusion(name).map(|index| index.oid));
-                    check.or_else(foreign).or(index.map(pgcatalog::constraint_of_key))
-                }
+                false => table.constraint(name).or(table.key(name).map(Constraint::Key)).map(pgcatalog::constraint_oid),
             };
             let missing = || {
                 let text = format!("{kind} \"{name}\" for table \"{}\" does not exist", table.name);

@@ -4,7 +4,7 @@ use crate::{Caller, locks, validation};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Job, Relation, Right};
 use cluster::txn::locks::Mode;
 use cluster::txn::{Cluster, Transaction};
-use definitions::{ChunkDef, ColumnDef, IndexDef, TableDef};
+use definitions::{ChunkDef, ColumnDef, Constraint, TableDef};
 use futures::future::BoxFuture;
 use planner::{Bindable, Engine, QueryContext};
 use proto::{ColumnId, Error, Result, Rng, SqlState, TableId, TimeRanges};
@@ -73,8 +73,8 @@ pub trait Context: Send + 'static {
     /// Stores the rows, and returns their number. No trigger or policy applies.
     fn insert<'a>(&'a mut self, table: &'a TableDef, rows: RowStream) -> BoxFuture<'a, Result<u64>>;
 
-    /// Fails with `23P01` if two rows of the table conflict under the exclusion constraint.
-    fn validate_exclusion<'a>(&'a mut self, table: &'a TableDef, index: &'a IndexDef) -> BoxFuture<'a, Result<()>>;
+    /// Checks all rows of the table against a constraint of a kind that is checked after staging.
+    fn validate<'a>(&'a mut self, table: &'a TableDef, constraint: Constraint<'a>) -> BoxFuture<'a, Result<()>>;
 
     /// Gives each row the default or the generated value of a column that was just added.
     fn fill_column<'a>(&'a mut self, table: &'a TableDef, column: ColumnId) -> BoxFuture<'a, Result<()>>;

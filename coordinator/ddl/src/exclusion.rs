@@ -4,17 +4,16 @@
 use super::columns::{checked_name, unserved};
 use super::computed_key::checked_type;
 use super::definition::{bind, of_table};
-use super::index::{is_taken, item, name_of};
+use super::index::{item, name_with};
 use super::keys;
-use super::names::free_name;
+use super::partition::current;
 use crate::Context;
 use binder::Definition;
-use catalog::{CatalogChange, CatalogState};
+use catalog::CatalogChange;
 use cluster::txn::locks::Mode;
-use definitions::{ExclusionOperator, IndexDef, IndexItem, TableDef};
-use proto::{ColumnId, Error, Result, SqlState, TableId};
+use definitions::{Constraint, ExclusionOperator, IndexDef, IndexItem, TableDef};
+use proto::{Error, Result, SqlState, TableId};
 use sqlparser::ast::{DeferrableInitial, ExcludeConstraint, ExcludeConstraintOperator, Expr};
-use std::sync::Arc;
 use syntax::parse::fold;
 use tree::Stored;
 use tree::signatures::resolve_operator;
@@ -55,13 +54,13 @@ pub async fn add(session: &mut dyn Context, table: TableId, written: &ExcludeCon
     };
     let name = match &written.name {
         Some(name) => checked_name(fold(name))?,
-        None => default_name(&*session.catalog().await, &table, &items),
+        None => name_with(&*session.catalog().await, &table, &items, "excl"),
     };
     if table.checks.iter().any(|check| check.name == name) || table.foreign_keys.iter().any(|key| key.name == name) {
         let message = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
         return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
     }
-    let index = IndexDef { oid: session.new_oid(), name, method, items, condition, exclusion };
+    let index = IndexDef { method, condition, exclusion, ..IndexDef::new(session.new_oid(), name, items) };
     validate(session, &table, &index).await?;
     session.change(CatalogChange::AddIndex { table: table.id, index }).await
 }
@@ -90,35 +89,7 @@ pub async fn validate(session: &mut dyn Context, table: &TableDef, index: &Index
         return Err(unserved("an exclusion constraint with more than one &&")
             .hint("Keep one && in the constraint, or check the overlap in a trigger."));
     }
-    session.validate_exclusion(table, index).await
-}
-
-/// `LIKE … INCLUDING INDEXES`. `copy_of` gives the new table's column for one of the source.
-///
-/// # Errors
-/// For an expression that is not bound.
-pub fn copy(
-    session: &dyn Context,
-    catalog: &CatalogState,
-    source: &TableDef,
-    table: &mut TableDef,
-    copy_of: &dyn Fn(ColumnId) -> ColumnId,
-) -> Result<()> {
-    for index in source.exclusions() {
-        let index = index.moved(copy_of)?;
-        let name = default_name(catalog, table, &index.items);
-        table.indexes.push(IndexDef { oid: session.new_oid(), name, ..index });
-    }
-    Ok(())
-}
-
-async fn current(session: &mut dyn Context, table: TableId) -> Result<Arc<TableDef>> {
-    session.catalog().await.table_by_id(table).cloned().ok_or_else(|| catalog::errors::changed_meanwhile("the table"))
-}
-
-fn default_name(catalog: &CatalogState, table: &TableDef, items: &[IndexItem]) -> String {
-    let names = items.iter().filter_map(|item| name_of(table, item)).collect::<Vec<_>>();
-    free_name(&table.name, &names, "excl", |name| is_taken(catalog, table, name))
+    session.validate(table, Constraint::Exclusion(index)).await
 }
 
 fn check_clauses(written: &ExcludeConstraint, method: &str) -> Result<()> {

@@ -53,8 +53,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateIndex) -> Result<&
         return Ok("CREATE INDEX");
     }
     let method = create.using.as_ref().map_or_else(|| "btree".to_owned(), |using| using.to_string().to_lowercase());
-    let index =
-        IndexDef { oid: session.new_oid(), name: checked_name(name)?, method, items, condition, exclusion: Vec::new() };
+    let index = IndexDef { method, condition, ..IndexDef::new(session.new_oid(), checked_name(name)?, items) };
     if !create.unique {
         let notice = (!table.serves(&index)).then(|| format!("queries will not use index \"{}\"", index.name));
         session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
@@ -135,8 +134,13 @@ pub fn is_taken(catalog: &CatalogState, table: &TableDef, name: &str) -> bool {
 
 /// The one PostgreSQL gives.
 pub fn default_name(catalog: &CatalogState, table: &TableDef, items: &[IndexItem]) -> String {
+    name_with(catalog, table, items, "idx")
+}
+
+/// A free name for an index or its constraint.
+pub fn name_with(catalog: &CatalogState, table: &TableDef, items: &[IndexItem], suffix: &str) -> String {
     let names = items.iter().filter_map(|item| name_of(table, item)).collect::<Vec<_>>();
-    free_name(&table.name, &names, "idx", |name| is_taken(catalog, table, name))
+    free_name(&table.name, &names, suffix, |name| is_taken(catalog, table, name))
 }
 
 /// As PostgreSQL calls a column of an index.
@@ -184,14 +188,7 @@ pub async fn store_defaults_beside(session: &mut dyn Context, name: &(Option<Str
         });
         let items = items.collect::<Vec<_>>();
         let name = if is_taken(&catalog, table, &name) { default_name(&catalog, table, &items) } else { name };
-        let index = IndexDef {
-            oid: session.new_oid(),
-            name,
-            method: "btree".to_owned(),
-            items,
-            condition: None,
-            exclusion: Vec::new(),
-        };
+        let index = IndexDef::new(session.new_oid(), name, items);
         session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
     }
     session.change(CatalogChange::ForgetDefaultIndexes(table.id)).await
@@ -224,7 +221,7 @@ pub async fn drop(session: &mut dyn Context, name: &(Option<String>, String), if
         return skip_or(session, if_exists, missing);
     };
     session.check_owner_of("index", &name.1, &table.owner).await?;
-    if table.key(&name.1).is_some_and(|key| key.kind != KeyKind::Index) || table.exclusion(&name.1).is_some() {
+    if table.constraints().any(|constraint| constraint.has_index() && constraint.name() == name.1) {
         let constraint = format!("constraint {} on table {}", name.1, table.name);
         let text = format!("cannot drop index {} because {constraint} requires it", name.1);
         return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text)

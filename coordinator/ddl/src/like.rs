@@ -2,10 +2,10 @@
 
 use super::sequence::{self, Numbered};
 use super::table::{id_at, new_table};
-use super::{checks, column_domain, computed_key, exclusion, index, keys, no_relation, query_domains};
+use super::{checks, column_domain, computed_key, index, keys, no_relation, query_domains};
 use crate::Context;
 use catalog::{CatalogState, Privilege, Relation};
-use definitions::{CheckDef, ColumnDef, ColumnSource, IndexDef, TableDef};
+use definitions::{CheckDef, ColumnDef, ColumnSource, Constraint, IndexDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use syntax::parse::{Copied, LikeTable};
 use tree::DomainRef;
@@ -109,11 +109,10 @@ impl Like {
         }
         if self.copies(Copied::Indexes) {
             computed_key::copy(session, catalog, &self.source, table, &copy_of).await?;
-            exclusion::copy(session, catalog, &self.source, table, &copy_of)?;
             // An index over functions that do not exist here is only text, and cannot be moved.
-            let plain = self.source.indexes.iter().filter(|index| index.exclusion.is_empty());
-            for moved in plain.filter_map(|index| index.moved(&copy_of).ok()) {
-                let name = index::default_name(catalog, table, &moved.items);
+            for moved in self.source.indexes.iter().filter_map(|index| index.moved(&copy_of).ok()) {
+                let suffix = moved.constraint().map_or("idx", Constraint::suffix);
+                let name = index::name_with(catalog, table, &moved.items, suffix);
                 table.indexes.push(IndexDef { oid: session.new_oid(), name, ..moved });
             }
         }

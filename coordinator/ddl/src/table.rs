@@ -3,8 +3,7 @@
 use super::column_domain::{self, Values};
 use super::columns::{bind_values, checked_name, column, column_type, numbered, unserved};
 use super::like::Like;
-use super::partition;
-use super::{check_exist, checks, foreign_keys, keys, not_changeable, query_domains, sequence, skip_or};
+use super::{check_exist, checks, foreign_keys, keys, not_changeable, partition, query_domains, sequence, skip_or};
 use crate::timescale::{Host, NewHypertable, with_host};
 use crate::{Context, done};
 use catalog::{CatalogChange, CatalogState, Privilege, Relation, SequenceDef, temporary};
@@ -96,13 +95,15 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
         }
     }
     check_columns(&columns)?;
-    let mut exclusions = Vec::new();
+    let mut others = Vec::new();
     for constraint in &create.constraints {
         match (checks::of_constraint(constraint), foreign_keys::of_constraint(constraint)) {
             (Some(check), _) => conditions.push(check),
             (_, Some(key)) => references.push(key.clone()),
-            _ if let TableConstraint::Exclude(written) = constraint => exclusions.push(written),
-            (None, None) => wanted.push(keys::of_constraint(constraint)?),
+            _ if matches!(constraint, TableConstraint::PrimaryKey(_) | TableConstraint::Unique(_)) => {
+                wanted.push(keys::of_constraint(constraint)?);
+            }
+            (None, None) => others.push(constraint),
         }
     }
     let next_column = id_at(columns.len());
@@ -129,8 +130,9 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     for key in known.foreign_keys {
         session.change(CatalogChange::AddForeignKey { table: table.id, key }).await?;
     }
-    for written in exclusions {
-        Box::pin(super::exclusion::add(session, table.id, written)).await?;
+    for written in others {
+        let table = partition::current(session, table.id).await?;
+        Box::pin(super::alter::add_constraint(session, &table, written, false)).await?;
     }
     if let Some(hypertable) = &hypertable {
         Box::pin(with_host(session, |host: &mut Host<'_>| hypertable.make(host, &table))).await?;

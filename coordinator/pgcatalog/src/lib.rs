@@ -38,7 +38,8 @@ pub use extensions::extension_comment;
 pub use functions::{answers, call, call_rows};
 pub use gateway::{Activity, ActivityDetails};
 pub use label::{AggregateLabel, CompressionLabel, HypertableLabel};
-pub use relations::oids::{chunk as chunk_oid, constraint as constraint_of_key};
+pub use relations::constraint_oid;
+pub use relations::oids::chunk as chunk_oid;
 pub use relations::sequence_rows;
 pub use schema::is_system_schema;
 pub use system::{

@@ -45,9 +45,7 @@ impl HiddenKeys {
         if table.is_partitioned() && !may_see_values(catalog, role, table, &columns()) {
             self.has_partition_keys = true;
             for below in catalog.tree(table.id) {
-                self.names.extend(
-                    below.keys.iter().map(|key| &key.name).chain(below.exclusions().map(|index| &index.name)).cloned(),
-                );
+                self.names.extend(below.keys.iter().map(|key| key.name.clone()));
             }
         }
         let hidden = table.keys.iter().filter(|key| !may_see_values(catalog, role, table, &key.columns));

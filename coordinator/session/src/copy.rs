@@ -1,13 +1,10 @@
 //! COPY FROM and COPY TO, between a table or a query and bytes.
 
-use super::Session;
 use super::copy_file::CopyFile;
 use super::copy_parquet::{self, Upload};
 use super::dispatch::rows_of_any;
-use super::query;
 use super::relations::LocalRelations;
-use super::write::{self, Event, RowCoercion, RowExpressions, RowRules, fitted, for_binder, target_columns};
-use crate::SharedTransaction;
+use super::{Session, query};
 use ::copy::{BinaryParser, BinaryWriter, CopyDirection, CopyForm, CopyWriter, ParallelParser, ParquetTarget};
 use arrow::array::{ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::compute::filter_record_batch;
@@ -21,7 +18,6 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use pgcatalog::privileges::HiddenKeys;
 use planner::{Bindable, ForClient};
-use proto::upsert::Overwrite;
 use proto::{Error, Result, SqlState};
 use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, PointTarget, RowStream};
 use std::sync::Arc;
@@ -29,6 +25,7 @@ use syntax::ast::{CopySource, Expr, Statement};
 use syntax::parse::{CopySetting, fold};
 use tree::{Builder, Coercion, Column, ExprKind, FromItem, RelationName};
 use types::{PgType, TimeContext};
+use write::{Changes, Progress, RowCoercion, RowExpressions, Writer, fitted, for_binder, target_columns};
 
 pub(super) async fn run(
     session: &mut Session,
@@ -178,7 +175,8 @@ pub(super) async fn columns_in(
     let mut target = Target::open(session, name, names, None, points).await?;
     let mut read_as = target.columns.clone();
     if let Some(points) = points {
-        target.overwrite = session.overwrite_points(&target.table, &target.columns, &points.key).await?;
+        let rules = session.point_rules(&target.table, &target.columns, &points.key).await;
+        target.writer.overwrite(session, rules, None).await?;
         for column in &mut read_as {
             if column.ty == PgType::Jsonb && points.normalized == Some(column.name.as_str()) {
                 column.ty = PgType::Text;
@@ -254,14 +252,11 @@ struct Target {
     defaults: Option<(Vec<usize>, RowExpressions)>,
     /// WHERE.
     filter: Option<RowExpressions>,
-    rules: Option<Arc<RowRules>>,
     context: TimeContext,
-    transaction: SharedTransaction,
     hidden_keys: HiddenKeys,
     scattered: ScatteredRows,
-    /// For rows that replace those with their keys.
-    overwrite: Option<Overwrite>,
-    rows_count: u64,
+    writer: Writer,
+    progress: Progress,
 }
 
 impl Target {
@@ -294,28 +289,12 @@ impl Target {
             None => None,
         };
         // Where the server has printed the labels, it has printed the series keys, too.
-        let has_keys = points.is_some_and(|points| points.normalized.is_some()) && samples::constraint::holds(&table);
-        let is_complete = has_keys && table.has_no_rules_but_series_key();
-        let rules = if is_complete { None } else { RowRules::of(session, &table, Some(&Event::INSERT)).await? };
-        let context = session.times()?;
-        if let Some(rules) = &rules {
-            rules.begin_copy(session).await?;
-        }
-        let (transaction, hidden_keys) = (session.transaction(), session.block.hidden_keys.clone());
+        let has_keys = points.is_some_and(|points| points.normalized.is_some());
+        let mut writer = Writer::new(session, &table);
+        let progress = writer.begin_load(session, &target, has_keys).await?;
+        let (context, hidden_keys) = (session.times()?, session.block.hidden_keys.clone());
         let scattered = ScatteredRows::new(&table);
-        Ok(Target {
-            scattered,
-            table,
-            columns,
-            defaults,
-            filter,
-            rules,
-            context,
-            transaction,
-            hidden_keys,
-            overwrite: None,
-            rows_count: 0,
-        })
+        Ok(Target { table, columns, defaults, filter, context, hidden_keys, scattered, writer, progress })
     }
 
     async fn store(&mut self, batch: &RecordBatch) -> Result<()> {
@@ -328,27 +307,15 @@ impl Target {
 
     async fn write(&mut self, mut batch: RecordBatch) -> Result<()> {
         if let Some((places, defaults)) = &self.defaults {
-            batch = RowCoercion::new(&self.table, self.context).replaced(
-                &batch,
-                places,
-                &defaults.values_alone(&batch)?,
-            )?;
+            let values = defaults.values(None, &batch).await?;
+            batch = RowCoercion::new(&self.table, self.context).replaced(&batch, places, &values)?;
         }
         if let Some(filter) = &self.filter {
-            let kept = filter_record_batch(&batch, filter.values_alone(&batch)?[0].as_boolean());
+            let kept = filter_record_batch(&batch, filter.values(None, &batch).await?[0].as_boolean());
             batch = kept.map_err(|error| Error::internal(error.to_string()))?;
         }
-        if let Some(rules) = self.rules.as_ref().filter(|_| batch.num_rows() > 0) {
-            batch = rules.applied(batch)?;
-        }
-        // The session goes on without this.
-        self.rules.as_ref().map_or(Ok(()), |rules| rules.written(None, Some(&batch), true))?;
-        let written = match &self.overwrite {
-            Some(overwrite) => self.transaction.lock().await.upsert(&self.table, batch, overwrite).await,
-            None => self.transaction.lock().await.write(&self.table, batch).await,
-        };
-        self.rows_count += written.map_err(|error| self.hidden_keys.conceal(error))?;
-        Ok(())
+        let written = self.writer.write(None, vec![Changes::inserted(batch, self.progress)]).await;
+        written.map_err(|error| self.hidden_keys.conceal(error))
     }
 
     /// Every column of the table, in its order. Those that are not given are NULL.
@@ -368,11 +335,8 @@ impl Target {
         if let Some(batch) = self.scattered.take() {
             self.write(batch?).await?;
         }
-        if self.table.checks_keys() {
-            let settled = self.transaction.lock().await.flush().await;
-            settled.map_err(|error| self.hidden_keys.conceal(error))?;
-        }
-        Ok(self.rows_count)
+        self.writer.finish().await.map_err(|error| self.hidden_keys.conceal(error))?;
+        Ok(self.writer.rows_count)
     }
 }
 

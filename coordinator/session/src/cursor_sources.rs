@@ -19,6 +19,7 @@ use service::{Notice, OutputColumn, RowStream};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use syntax::ast::{GroupByExpr, Query, SetExpr, TableFactor};
+use write::identity_columns;
 
 /// The values of an identity; `None` for a row that is gone.
 pub type Identity = Option<Vec<ScalarValue>>;
@@ -58,12 +59,6 @@ pub struct Scan {
     pub address: Option<usize>,
     /// The savepoint generation in which another statement first updated columns of the identity.
     pub updated_in: Option<u64>,
-}
-
-pub fn identity_columns(table: &TableDef) -> Vec<ColumnId> {
-    table
-        .primary_key()
-        .map_or_else(|| table.columns.iter().map(|column| column.id).collect(), |key| key.columns.clone())
 }
 
 /// The values of the first row at these positions.

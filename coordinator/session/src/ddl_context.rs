@@ -7,9 +7,10 @@ use super::{Session, SharedTransaction, query, temporary};
 use catalog::CatalogChange;
 use cluster::txn::locks::{Mode, Object, Wanted};
 use ddl::{Caller, Commits, Context, Server, Upkeep};
-use definitions::{IndexDef, TableDef};
+use definitions::{Constraint, TableDef};
 use futures::future::BoxFuture;
 use planner::{Bindable, ExplainOptions, QueryContext};
+use proto::failpoint::has_bug;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, OutputColumn, RowStream};
 use std::sync::Arc;
@@ -104,6 +105,9 @@ impl Context for Session {
 
     fn on_commit(&mut self, table: TableId, action: OnCommit) {
         self.block.effects.on_commit.push((table, action));
+        if has_bug("on-commit-outlives-rollback") {
+            self.temporary.emptied.push(table);
+        }
     }
 
     fn query_context(&mut self) -> BoxFuture<'_, Result<QueryContext>> {
@@ -172,16 +176,16 @@ impl Context for Session {
         Box::pin(self.store_rows(table, rows))
     }
 
-    fn validate_exclusion<'a>(&'a mut self, table: &'a TableDef, index: &'a IndexDef) -> BoxFuture<'a, Result<()>> {
-        Box::pin(crate::write::validate_exclusion(self, table, index))
+    fn validate<'a>(&'a mut self, table: &'a TableDef, constraint: Constraint<'a>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(write::validate(self, table, constraint))
     }
 
     fn fill_column<'a>(&'a mut self, table: &'a TableDef, column: ColumnId) -> BoxFuture<'a, Result<()>> {
-        Box::pin(Session::fill_column(self, table, column))
+        Box::pin(write::fill_column(self, table, column))
     }
 
     fn fire_truncate<'a>(&'a mut self, tables: &'a [TableId], after: bool) -> BoxFuture<'a, Result<()>> {
-        Box::pin(crate::write::fire_truncate(self, tables, after))
+        Box::pin(write::fire_truncate(self, tables, after))
     }
 
     fn refill_table<'a>(

@@ -5,8 +5,8 @@ use super::locking::LockingPlan;
 use super::query::QueryPlan;
 use super::statement_cache::{Shape, SharedPlan};
 use super::{
-    Session, backup, control, copy, cursor_statements, explain, locking, notifications, prepared, procedure, query,
-    routines, savepoint, setting_statements, table_locks, write,
+    Session, backup, control, copy, cursor_statements, dml, explain, locking, notifications, prepared, procedure,
+    query, routines, savepoint, setting_statements, table_locks,
 };
 use binder::Variables;
 use datafusion::scalar::ScalarValue;
@@ -26,7 +26,7 @@ pub(super) enum Plan {
     /// One that is shared, and the values of its parameters.
     Shared(Arc<Shape>, Arc<[ScalarValue]>),
     Write(Arc<write::WritePlan>),
-    With(Arc<write::WithPlan>),
+    With(Arc<dml::WithPlan>),
     Locking(Arc<LockingPlan>),
     Explain(Arc<ExplainPlan>),
     /// Of the query that a cursor is declared for.
@@ -109,11 +109,11 @@ pub(super) async fn prepare(
         _ => return Ok(Typed::utility(None)),
     };
     if binder::writes_in_with(statement) {
-        let plan = Box::pin(write::prepare_with(session, statement, declared, variables)).await?;
+        let plan = Box::pin(dml::prepare_with(session, statement, declared, variables)).await?;
         return Ok(Typed { params: plan.params(), columns: plan.columns(), plan: Plan::With(Arc::new(plan)) });
     }
-    if write::writes(statement) {
-        let plan = write::prepare_in(session, statement, declared, variables).await?;
+    if dml::writes(statement) {
+        let plan = write::prepare(session, statement, declared, variables, write::Way::Shortest).await?;
         return Ok(Typed { params: plan.params(), columns: plan.columns(), plan: Plan::Write(Arc::new(plan)) });
     }
     Ok(match statement {
@@ -187,16 +187,18 @@ pub(super) async fn route(
         (_, Some(Plan::Query(plan))) => query::run(session, plan, &params, prepared.columns.clone(), texts).await,
         (_, Some(Plan::Shared(shape, values))) => match (&shape.plan, &shape.parsed.command) {
             (SharedPlan::Query(plan), _) => query::run(session, plan, values, prepared.columns.clone(), texts).await,
-            (SharedPlan::Write(plan), Command::Sql(statement)) => write::run(session, statement, plan, values).await,
+            (SharedPlan::Write(plan), Command::Sql(statement)) => {
+                dml::run(session, Some(statement), plan, values).await
+            }
             (SharedPlan::Write(_), _) => Err(Error::internal("a plan to write of a statement that does not")),
         },
         (Command::Sql(statement), Some(Plan::With(plan))) => {
-            Box::pin(write::run_with(session, statement, plan, &params)).await
+            Box::pin(dml::run_with(session, statement, plan, &params)).await
         }
         (Command::Sql(Statement::Query(query)), Some(Plan::Locking(plan))) => {
             Box::pin(locking::run(session, query, plan, &params)).await
         }
-        (Command::Sql(statement), Some(Plan::Write(plan))) => write::run(session, statement, plan, &params).await,
+        (Command::Sql(statement), Some(Plan::Write(plan))) => dml::run(session, Some(statement), plan, &params).await,
         (Command::Sql(statement), Some(Plan::Explain(plan))) => {
             Box::pin(explain::run(session, statement, plan, &params)).await
         }
@@ -303,7 +305,7 @@ pub(super) async fn route(
 /// # Errors
 /// Of the query; `0A000` when it returns nothing.
 pub(super) async fn rows_of_any(session: &mut Session, query: &Statement) -> Result<(Arc<[OutputColumn]>, RowStream)> {
-    if !binder::writes_in_with(query) && !write::writes(query) {
+    if !binder::writes_in_with(query) && !dml::writes(query) {
         return query::rows_of(session, query).await;
     }
     session.forget_alone();

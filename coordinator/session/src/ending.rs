@@ -1,10 +1,11 @@
 //! How a session's transaction ends: what must be settled before, the commit, the way back.
 
 use super::block::{Ending, State};
-use super::{Session, temporary, write};
+use super::{Session, temporary};
 use cluster::txn::Transaction;
 use cluster::txn::admin::Notifications;
 use gateway::failover::{explained, lease_lost, unless_ended};
+use proto::failpoint::has_bug;
 use proto::metrics::METRICS;
 use proto::{Error, Result};
 use settings::IDEMPOTENCY_KEY;
@@ -33,8 +34,8 @@ impl Session {
             Ending::Commit => unless_ended(&cluster, self.before_commit()).await,
             Ending::Rollback => Ok(None),
         };
-        self.pending_keys.lock().clear();
-        self.fired.lock().clear();
+        self.writes.pending_keys.lock().clear();
+        self.writes.fired.lock().clear();
         // A statement that was cancelled has not counted back.
         self.procedures_depth = 0;
         self.cursors.close_unheld();
@@ -60,10 +61,15 @@ impl Session {
             && self.block.has_read_rows
             && (matches!(ending, Ending::Rollback) || self.block.has_set(IDEMPOTENCY_KEY, &self.variables));
         self.block.end(*ended.as_ref().unwrap_or(&Ending::Rollback), &mut self.variables);
-        if has_failed || was_attempt || (wrote && ended.is_ok()) {
+        if ((has_failed || was_attempt) && !has_bug("key-outlives-attempt")) || (wrote && ended.is_ok()) {
             self.use_up_key();
         }
         ended.map(|_| ())
+    }
+
+    /// Checks what a COPY has staged, because the session had no part in that.
+    pub(super) async fn check_staged(&mut self) -> Result<()> {
+        if self.transaction.is_some() { write::check_staged(self, 0).await } else { Ok(()) }
     }
 
     /// What must be done, or can still fail, before the rows are committed. Returns what is to be sent with them.
@@ -74,7 +80,7 @@ impl Session {
         }
         temporary::run_on_commit(self).await?;
         Box::pin(write::run_deferred_checks(self, true)).await?;
-        write::check_exclusions(self, 0).await?;
+        self.check_staged().await?;
         let notifications = match &self.block.effects.channels {
             changes if changes.is_empty() => None,
             changes => Box::pin(self.subscription.prepare(changes, &self.cluster)).await?,
@@ -88,6 +94,7 @@ impl Session {
         match self.transaction.take().map(Arc::into_inner) {
             Some(Some(transaction)) => {
                 let mut transaction = transaction.into_inner();
+                transaction.shortcuts = self.variables.shortcuts();
                 if self.variables.commits_asynchronously() {
                     transaction.set_asynchronous();
                 }

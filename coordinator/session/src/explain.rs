@@ -1,6 +1,7 @@
 //! EXPLAIN: its options, as PostgreSQL reads them, and its answer as text or JSON. What is shown is made by the engine.
 
 use super::Session;
+use super::dml;
 use super::query::{self, QueryPlan};
 use super::relations::LocalRelations;
 use datafusion::scalar::ScalarValue;
@@ -61,10 +62,10 @@ pub(super) async fn prepare(
     }
     let (options, format) = read_options(*analyze, *verbose, options.as_deref().unwrap_or_default())?;
     let query = match &**statement {
-        inner @ Statement::Query(_) if !super::write::writes(inner) => {
+        inner @ Statement::Query(_) if !dml::writes(inner) => {
             Some(Arc::new(query::prepare(session, inner, declared).await?))
         }
-        inner if super::write::writes(inner) => None,
+        inner if dml::writes(inner) => None,
         _ => {
             return Err(
                 Error::unsupported("EXPLAIN of a statement that is not a query").hint("Explain its query alone.")
@@ -84,9 +85,7 @@ pub(super) async fn run(
 ) -> Result<Outcome> {
     let explained = match (&plan.query, statement) {
         (Some(query), _) => query::explain(session, query, params, &LocalRelations::default(), &plan.options).await?,
-        (None, Statement::Explain { statement, .. }) => {
-            super::write::explain(session, statement, &plan.options).await?
-        }
+        (None, Statement::Explain { statement, .. }) => dml::explain(session, statement, &plan.options).await?,
         _ => return Err(Error::internal("not an EXPLAIN")),
     };
     let lines = match plan.format {

@@ -128,7 +128,7 @@ impl Session {
             return Err(self.terminate("its database was dropped"));
         }
         self.cluster = next;
-        self.rules.clear();
+        self.writes.rules.clear();
         Ok(())
     }
 
@@ -196,6 +196,7 @@ impl Session {
             if !is_first || !is_lease_lost(&error) || reruns.next().is_none() {
                 return Err(error);
             }
+            proto::mark!("retry: a statement lost its lease while it was prepared");
             self.fail_before_rerun().await;
         }
     }
@@ -214,6 +215,7 @@ impl Session {
                 Err(error) if is_lease_lost(&error) && self.failover.is_repeatable => {}
                 done => return done,
             }
+            proto::mark!("retry: a statement lost its lease");
             self.notices.truncate(notices_count);
             self.fail_before_rerun().await;
         }

@@ -1,5 +1,5 @@
-//! One client's session: its identity, settings, transaction block, prepared statements and cursors. It runs queries and writes,
-//! and hands definitions to `ddl`.
+//! One client's session: its identity, settings, transaction block, prepared statements and cursors. It runs queries, and hands
+//! writes to `write` and definitions to `ddl`.
 //!
 //! It stores no rows (nodes do, behind `proto::DataNode`) and speaks no protocol: `frontend` does, and reaches it through the
 //! traits of `service`. `binder` gives SQL its meaning, and `cluster` routes rows and decides commits.
@@ -9,7 +9,7 @@
 //!
 //! - Queries: `query`, `explain`, `cursor`, `locking`, `locked_keys` and `lock_calls`. `relations`, `past` and `lookups` resolve their names, `restricted`
 //!   limits what a role sees by the current `rights`, and `host` answers the calls of their plans.
-//! - Writes: `write/`, `copy` and `points`. Routines: `routines/` calls them, and `procedure/` runs PL/pgSQL.
+//! - Writes: `dml/`, `copy` and `points`. Routines: `routines/` calls them, and `procedure/` runs PL/pgSQL.
 //! - The session's own state: `control`, `effects`, `savepoint`, `snapshots`,
 //!   `setting_statements`, `prepared`, `notifications`, `sequences` and `temporary`.
 //! - For the crates below: `ddl_context` answers `ddl`, `system` answers `pgcatalog`, and `job` runs jobs.
@@ -37,6 +37,7 @@ mod cursor_statements;
 mod ddl_context;
 mod ddl_statements;
 mod dispatch;
+mod dml;
 mod effects;
 mod ending;
 mod endpoints;
@@ -80,18 +81,18 @@ mod temporary;
 mod tests;
 mod text_rows;
 mod upgrade;
-mod write;
 
 pub use gate::Gate;
 pub use server::{SqlServer, SqlServerOptions};
 
 use block::{Block, Isolation};
+use catalog::temporary::with_own;
 use catalog::{CatalogChange, CatalogState, Relation};
 use cluster::txn::locks::{Owner, Term};
 use cluster::txn::{Cluster, Reads, Snapshot, Transaction};
 use cursor::Cursors;
-use definitions::{AggregateUse, Settings, Shuffling};
-use proto::{Error, MemoryQuota, OwnChanges, Result, SqlState};
+use definitions::{AggregateUse, Settings};
+use proto::{Error, OwnChanges, Result, Shortcuts, SqlState};
 use routines::Reading;
 use service::{Configuration, Notice, Statements};
 use settings::Variables;
@@ -123,11 +124,11 @@ pub struct Session {
     statements: Statements,
     cursors: Cursors,
     /// Rows of statements that are not written yet.
-    group: Option<write::insert_batching::Group>,
+    group: Option<dml::insert_batching::Group>,
     temporary: Temporary,
     /// Whether a statement that may change something ran in the open transaction.
     wrote: AtomicBool,
-    autocommit: write::Autocommit,
+    autocommit: dml::Autocommit,
     /// Of the last SELECT, until its transaction ends.
     source: Option<endpoints::Source>,
     /// How the protocol takes the texts of results.
@@ -138,22 +139,14 @@ pub struct Session {
     subscription: gateway::Subscription,
     /// What it got of sequences.
     given: Arc<parking_lot::Mutex<sequences::Given>>,
-    /// Keys that foreign keys are still to be looked after for.
-    pending_keys: Arc<parking_lot::Mutex<write::PendingKeys>>,
-    /// Triggers that are still to run.
-    fired: Arc<parking_lot::Mutex<write::Fired>>,
+    writes: write::State,
     /// Of a statement with others in its WITH, while it runs.
-    parts: write::WithParts,
+    parts: dml::WithParts,
     functions: routines::Running,
     /// How many statements of procedures, functions and triggers are under way, one within the other.
     procedures_depth: u32,
     /// The compiled bodies of the PL/pgSQL functions that it has called.
     bodies: procedure::Bodies,
-    /// Tables whose trigger runs while earlier rows of its statement are not stored yet. In PostgreSQL it would see them.
-    unstored: Vec<proto::TableId>,
-    /// Of the tables it wrote to last.
-    rules: Vec<Arc<write::RowRules>>,
-    exclusion_plans: write::ExclusionPlans,
 }
 
 impl Session {
@@ -296,11 +289,6 @@ impl Session {
         self.caller().find(catalog, name)
     }
 
-    /// Where relations are looked for that are named without a schema.
-    fn search_path(&self) -> Vec<String> {
-        self.caller().search_path()
-    }
-
     /// Adds a change to the open transaction.
     async fn change(&mut self, change: CatalogChange) -> Result<()> {
         self.transaction().lock().await.change(change)
@@ -319,43 +307,28 @@ impl Session {
     }
 
     pub(crate) fn settings(&self) -> Settings {
-        let user = self.current_user().to_owned();
-        Settings {
-            time_zone: self.variables.raw("TimeZone").to_owned(),
-            styles: self.variables.styles(),
+        let mut settings = Settings {
             now_us: self.block.now_us,
-            search_path: self.variables.search_path(&user),
-            user,
-            database: self.database.clone(),
-            push_down: self.variables.is_on("enable_partitionwise_aggregate")
-                && !self.cluster.nodes().have_other_release(),
-            shuffle: match self.variables.raw(settings::SHUFFLE) {
-                "on" => Shuffling::On,
-                "off" => Shuffling::Off,
-                _ => Shuffling::Auto,
-            },
-            aggregates: match self.variables.raw(settings::USE_AGGREGATES) {
-                // Whatever of the hypertable changes would keep it from committing.
-                _ if self.block.characteristics.isolation == Isolation::Serializable => AggregateUse::Off,
-                "on" => AggregateUse::On,
-                "exact" => AggregateUse::Exact,
-                _ => AggregateUse::Off,
-            },
-            unnest: self.variables.is_on(settings::UNNEST),
+            shortcuts: self.shortcuts(),
             partitions: self.server.partitions,
-            quota: self.quota(),
+            ..self.variables.settings().clone()
+        };
+        settings.database.clone_from(&self.database);
+        settings.search_path = with_own(settings.search_path, self.caller().temporary_schema);
+        if self.block.characteristics.isolation == Isolation::Serializable {
+            // Any change of the hypertable would keep it from committing.
+            settings.aggregates = AggregateUse::Off;
         }
+        settings
     }
 
-    /// It is that of the role that has logged in, so SET ROLE gains no memory.
-    fn quota(&self) -> Option<MemoryQuota> {
-        let kilobytes = self.variables.raw(settings::QUERY_MEMORY_LIMIT).parse::<u64>().ok().filter(|it| *it > 0)?;
-        Some(MemoryQuota { role: self.login_user.clone(), bytes_max: kilobytes << 10 })
+    pub(crate) fn shortcuts(&self) -> Shortcuts {
+        self.variables.shortcuts().with_push_down(!self.cluster.nodes().have_other_release())
     }
 
     /// For rows that the session itself keeps: they count against its role's limit.
     pub(crate) fn engine(&self) -> planner::Engine {
-        self.server.engine.limited(self.quota().as_ref())
+        self.server.engine.limited(self.variables.settings().quota.as_ref())
     }
 
     /// # Errors

@@ -1,7 +1,7 @@
 //! Row locks that a plan takes as it runs: those in a WITH, a sub-query, a view or a statement that writes. The binder makes calls
 //! of the session out of them. This module gives the plan the relations with addresses, and answers the calls.
 //!
-//! A row that has changed since the plan read it fails the call with `40001`, and the statement runs again (`write::rerun`).
+//! A row that has changed since the plan read it fails the call with `40001`, and the statement runs again (`dml::rerun`).
 
 use super::Session;
 use super::locking::{found_addresses, lock_rows, unless_held};

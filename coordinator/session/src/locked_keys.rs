@@ -5,13 +5,13 @@
 //! key's holder may be about to update one of them.
 
 use super::Session;
-use super::write::{self, Target};
 use binder::BoundQuery;
 use catalog::CatalogState;
 use cluster::txn::locks::Wanted;
 use proto::{Error, Result, TableId};
 use resources::Spool;
 use std::collections::BTreeSet;
+use write::Target;
 
 /// Each key's table, and its positions among the columns of the query.
 #[derive(Default)]

@@ -1,14 +1,14 @@
 //! SELECT … FOR UPDATE and FOR SHARE: the rows are read with their addresses, locked on their nodes until the transaction
-//! ends, and shown then. Who meets one that another transaction holds waits, as a statement that writes does (`write::rerun`).
+//! ends, and shown then. Who meets one that another transaction holds waits, as a statement that writes does (`dml::rerun`).
 //!
 //! This is the way of an outermost query over tables and simple views. All other plans lock their rows through `lock_calls`.
 
 use super::Session;
-use super::cursor_sources::{Opened, Scan, Sources, identity_columns};
+use super::cursor_sources::{Opened, Scan, Sources};
+use super::dml::Start;
 use super::locked_keys::LockedKeys;
 use super::query::{self, QueryPlan};
 use super::relations::LocalRelations;
-use super::write::{self, Basis, Start, Target, is_unchanged};
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, is_not_null, take_record_batch};
 use binder::{BoundLocking, Environment, RowsCount, Variables, Waiting, bind_locking};
@@ -20,7 +20,7 @@ use definitions::TableDef;
 use futures::StreamExt;
 use planner::target::ADDRESS;
 use planner::{Bindable, ForClient};
-use proto::{ColumnId, Error, Result, SqlState, WriteKind};
+use proto::{ColumnId, Error, Result, Shortcut, SqlState, WriteKind};
 use resources::Spool;
 use service::{Outcome, OutputColumn, Tag};
 use std::collections::HashSet;
@@ -29,6 +29,7 @@ use std::time::Duration;
 use syntax::ast::Query;
 use tree::LockStrength;
 use types::PgType;
+use write::{Basis, Target, identity_columns, is_unchanged};
 
 /// After so many waits for keys, a statement keeps each key that it gets, so that a stream of referring rows cannot starve it.
 const KEY_WAITS_MAX: usize = 8;
@@ -54,8 +55,9 @@ impl LockingPlan {
     }
 
     /// Whether it skips rows at which another statement has the turn, without asking their nodes.
-    fn skips_by_turns(&self) -> bool {
-        matches!((self.waiting, &self.targets[..]), (Waiting::Skip { .. }, [(_, WriteKind::Lock)]))
+    fn skips_by_turns(&self, session: &Session) -> bool {
+        session.variables.shortcuts().allows(Shortcut::RowQueues)
+            && matches!((self.waiting, &self.targets[..]), (Waiting::Skip { .. }, [(_, WriteKind::Lock)]))
     }
 
     pub fn columns(&self) -> Vec<OutputColumn> {
@@ -97,7 +99,7 @@ async fn prepare_for(
         return Ok(None);
     }
     let catalog = session.catalog().await;
-    let basis = basis.with_time(session, bound.reads_zone, bound.reads_clock);
+    let basis = basis.with_time(bound.reads_zone, bound.reads_clock);
     let targets = targets.iter().map(|(target, strength)| {
         let kind = if *strength == LockStrength::Share { WriteKind::Share } else { WriteKind::Lock };
         Ok((Target::of(&catalog, target)?, kind))
@@ -230,6 +232,7 @@ async fn locked_rows(
         start.roll_back(session).await?;
         let locks = Arc::clone(session.cluster.locks());
         locks.acquire(busy.clone(), session.lock_timeout()).await?;
+        proto::mark!("retry: a row lock waited for a referring row");
         waits_count += 1;
         if waits_count <= KEY_WAITS_MAX {
             locks.release(busy.owner, &busy.object, busy.mode, busy.term);
@@ -278,7 +281,7 @@ async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Re
 async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValue]) -> Result<Spool> {
     let own = relations(session, &plan.targets).await?;
     // These may be changed by the time they are tried, and would make the statement begin again.
-    let held = if plan.skips_by_turns() { session.cluster.locks().row_queues.taken() } else { HashSet::new() };
+    let held = if plan.skips_by_turns(session) { session.cluster.locks().row_queues.taken() } else { HashSet::new() };
     let (_, stream) = query::rows_with(session, &plan.query, params, &own).await?;
     let rows = session.spool().filled(stream).await?;
     match plan.waiting {
@@ -385,7 +388,7 @@ async fn candidates(
     held: &HashSet<RowName>,
 ) -> Result<Vec<Candidate>> {
     let addresses = addresses(plan, batch, 0)?;
-    if !plan.skips_by_turns() || addresses.len() != batch.num_rows() {
+    if !plan.skips_by_turns(session) || addresses.len() != batch.num_rows() {
         return Ok(rows.take(count).map(|row| (row as u32, None)).collect());
     }
     let (queues, transaction) = (Arc::clone(&session.cluster.locks().row_queues), session.transaction());

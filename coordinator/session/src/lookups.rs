@@ -111,6 +111,6 @@ impl binder::Catalog for StatementRelations {
         if let Some((table, _)) = self.find_chunk(name) {
             return Err(ddl::timescale::unchangeable_chunk(table));
         }
-        super::write::writable(&self.catalog, &self.database, &self.search_path, name)
+        write::writable(&self.catalog, &self.database, &self.search_path, name)
     }
 }

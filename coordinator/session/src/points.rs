@@ -1,7 +1,7 @@
 //! Columns that come without a statement, and the tables of points that agents write to.
 
 use crate::relations::LocalRelations;
-use crate::{Session, copy, query, write};
+use crate::{Session, copy, query};
 use arrow::array::{ArrayRef, StringArray};
 use binder::BoundQuery;
 use catalog::{Privilege, Relation};
@@ -11,8 +11,8 @@ use datafusion::scalar::ScalarValue;
 use definitions::{ColumnDef, TableDef};
 use futures::future::BoxFuture;
 use gateway::failover::{guarded_batches, unless_ended};
-use proto::upsert::{ColumnRule, Overwrite};
-use proto::{Error, Result, SqlState};
+use proto::upsert::ColumnRule;
+use proto::{Error, Result, Shortcuts, SqlState};
 use service::{BatchSink, OutputColumn, PointTables, PointTarget, RowStream, SeriesQuery};
 use std::sync::Arc;
 use tree::{ArrayTest, Body, Builder, Coercion, Comparison, Distinct, Expr, ExprKind, FromItem, RelationName};
@@ -54,6 +54,10 @@ impl PointTables for Session {
         Box::pin(
             async move { self.open_trusted(target.schema, &target.table, target.columns.clone(), Some(&target)).await },
         )
+    }
+
+    fn allowed_shortcuts(&mut self) -> Result<Shortcuts> {
+        Ok(self.shortcuts())
     }
 
     fn new_series_per_hour(&mut self) -> Option<u32> {
@@ -131,32 +135,18 @@ impl Session {
     }
 
     /// `None` unless the nodes can overwrite these points, and the role has the privileges that `ON CONFLICT` would take.
-    pub(crate) async fn overwrite_points(
+    pub(crate) async fn point_rules(
         &mut self,
         table: &TableDef,
         given: &[ColumnDef],
         key: &[&str],
-    ) -> Result<Option<Overwrite>> {
+    ) -> Option<Vec<ColumnRule>> {
         let catalog = self.catalog().await;
         let ids = given.iter().map(|column| column.id).collect::<Vec<_>>();
         let is_allowed = [Privilege::Select, Privilege::Update]
             .into_iter()
             .all(|privilege| catalog.may_with_columns(self.current_user(), table.id, privilege, &ids));
-        match exec::change::point_rules(table, given, key) {
-            Some(rules) if is_allowed => self.overwrite(table, rules).await,
-            _ => Ok(None),
-        }
-    }
-
-    /// `None` if the current statement must find the rows that it replaces with a query.
-    pub(crate) async fn overwrite(&mut self, table: &TableDef, rules: Vec<ColumnRule>) -> Result<Option<Overwrite>> {
-        let is_plain = self.settings().push_down && !self.parts.is_running() && self.unstored.is_empty();
-        if !is_plain || self.reads().await.is_some() {
-            return Ok(None);
-        }
-        let snapshot = self.snapshot().await?.0.seq();
-        let can_upsert = self.transaction().lock().await.can_upsert(table);
-        Ok(can_upsert.then_some(Overwrite { snapshot, rules }))
+        exec::change::point_rules(table, given, key).filter(|_| is_allowed)
     }
 }
 

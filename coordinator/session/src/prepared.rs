@@ -1,9 +1,8 @@
 //! PREPARE, EXECUTE, DEALLOCATE and their arguments.
 
-use super::Session;
 use super::dispatch::{self, Plan, done};
 use super::sql_session::parsed_of;
-use super::write::{self, RowExpressions};
+use super::{Session, dml};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::Schema;
 use binder::{Environment, bind_expression};
@@ -11,12 +10,12 @@ use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use planner::TextForm;
 use proto::{Error, Result, SqlState};
-use service::Statements;
-use service::{Outcome, OutputColumn, Prepared, SqlSession, Statement as WireStatement};
+use service::{Outcome, OutputColumn, Prepared, SqlSession, Statement as WireStatement, Statements};
 use std::sync::Arc;
 use syntax::ast::{CreateTable, Expr, Ident, Statement};
 use syntax::parse::{Command, Parsed, fold};
 use types::PgType;
+use write::RowExpressions;
 
 /// The statement inside is shown by the text of the whole PREPARE.
 pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<str>) -> Result<Outcome> {
@@ -105,7 +104,7 @@ pub(super) async fn create_table(
             return Err(Error::unsupported("CREATE TABLE AS EXECUTE of a query that writes and has parameters")
                 .hint("Write the query itself after AS, with the values in it."));
         }
-        Some(Command::Sql(statement @ Statement::Query(query))) if !write::writes(statement) => query.clone(),
+        Some(Command::Sql(statement @ Statement::Query(query))) if !dml::writes(statement) => query.clone(),
         _ => return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "prepared statement is not a SELECT")),
     };
     let values = constants(session, name, arguments, &prepared.params).await?;
@@ -141,7 +140,7 @@ async fn constants(session: &mut Session, name: &str, exprs: &[Expr], types: &[P
     let options = RecordBatchOptions::new().with_row_count(Some(1));
     let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &options);
     let row = row.map_err(|error| to_error(error.into()))?;
-    let values = RowExpressions::new(session, &arguments, &[]).await?.values(session, &row).await?;
+    let values = RowExpressions::new(session, &arguments, &[]).await?.values(Some(session), &row).await?;
     values.iter().map(|value| ScalarValue::try_from_array(value, 0).map_err(to_error)).collect()
 }
 

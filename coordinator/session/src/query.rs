@@ -1,13 +1,12 @@
 //! SELECT: a query is prepared and run by the engine, with the relations, the snapshot and the host of its statement.
 
-use super::Session;
 use super::endpoints::Source;
 use super::host::{StatementHost, answering, served};
-use super::lock_calls;
 use super::nodes::{ClusterNodes, with_failover};
 use super::past::Present;
 use super::relations::{LocalRelations, StatementRelations};
-use super::write::Start;
+use super::{Session, lock_calls};
+use crate::dml::Start;
 use crate::system::System;
 use catalog::{CatalogState, Relation as Found};
 use cluster::txn::{Reads, Snapshot};
@@ -29,26 +28,7 @@ impl Session {
     }
 }
 
-pub(super) struct QueryPlan {
-    pub prepared: Prepared,
-    columns: Vec<OutputColumn>,
-}
-
-impl QueryPlan {
-    pub fn params(&self) -> Vec<PgType> {
-        self.prepared.params().to_vec()
-    }
-
-    pub fn columns(&self) -> Vec<OutputColumn> {
-        self.columns.clone()
-    }
-
-    /// For other sessions too. `None` for one that causes a warning.
-    pub fn shared(self) -> Option<QueryPlan> {
-        let prepared = Some(self.prepared).filter(|prepared| prepared.warnings().is_empty())?.shared()?;
-        Some(QueryPlan { prepared, columns: self.columns })
-    }
-}
+pub(super) use write::QueryPlan;
 
 /// # Errors
 /// What PostgreSQL reports when it analyses a query.
@@ -166,11 +146,10 @@ async fn context_noting(
         chunks,
     );
     let mut own = session.parts.beside(own);
-    own.extend_from_slice(&session.functions.transition);
+    own.extend_from_slice(&session.writes.transition);
     let present = Present { cluster: Arc::clone(session.cluster()), snapshot: Arc::downgrade(&snapshot) };
     let relations = relations.with_present(present).with_sequences(session.sequences(catalog)).with_own(own);
-    let relations = relations.with_decimal_extract(session.variables.is_on(settings::DECIMAL_EXTRACT));
-    let relations = Arc::new(relations.noting(reads.clone()).with_unstored(session.unstored.clone()));
+    let relations = Arc::new(relations.noting(reads.clone()).with_unstored(session.writes.unstored.clone()));
     let context = QueryContext {
         settings,
         relations: relations.clone(),

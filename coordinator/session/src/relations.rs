@@ -22,8 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::{Reader, RelationName};
 
-/// Relations that only one statement knows.
-pub(super) type LocalRelations = Vec<(RelationName, Relation)>;
+pub(super) use write::LocalRelations;
 
 pub(super) struct StatementRelations {
     own: LocalRelations,
@@ -44,7 +43,6 @@ pub(super) struct StatementRelations {
     /// Tables that lack rows which the statement should see.
     unstored: Vec<TableId>,
     present: Option<Present>,
-    extracts_decimals: bool,
 }
 
 impl StatementRelations {
@@ -72,7 +70,6 @@ impl StatementRelations {
             sequences,
             unstored: Vec::new(),
             present: None,
-            extracts_decimals: false,
         }
     }
 
@@ -87,10 +84,6 @@ impl StatementRelations {
 
     pub fn with_sequences(self, sequences: Arc<dyn Sequences>) -> Self {
         StatementRelations { sequences: Some(sequences), ..self }
-    }
-
-    pub fn with_decimal_extract(self, extracts_decimals: bool) -> Self {
-        StatementRelations { extracts_decimals, ..self }
     }
 
     pub fn with_unstored(self, unstored: Vec<TableId>) -> Self {
@@ -244,10 +237,6 @@ impl Aggregates for StatementRelations {
 }
 
 impl Relations for StatementRelations {
-    fn extracts_decimals(&self) -> bool {
-        self.extracts_decimals
-    }
-
     fn aggregates(&self) -> Option<&dyn Aggregates> {
         Some(self)
     }

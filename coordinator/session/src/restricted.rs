@@ -1,8 +1,6 @@
-//! Relations of which a role sees only some rows or some columns: those that a statement reads, and the one that it changes.
+//! Relations of which a role sees only some rows or some columns.
 
-use super::Session;
-use super::relations::{LocalRelations, StatementRelations};
-use super::write::Target;
+use super::relations::StatementRelations;
 use catalog::row_security::{Policies, check_not_circular};
 use catalog::{Privilege, Relation as Found, Securable};
 use definitions::TableDef;
@@ -69,40 +67,5 @@ impl StatementRelations {
         let row_security = self.host.system.setting("row_security").as_deref() != Some("off");
         let policies = Policies::of(&self.catalog, table, role, row_security)?;
         Ok(policies.map_or_else(Vec::new, |policies| policies.visible(commands)))
-    }
-}
-
-impl Target {
-    /// What `RelationName::Target` means to a query over the rows that the statement may change.
-    ///
-    /// # Errors
-    /// As [`Policies::of`].
-    pub async fn own(&self, session: &mut Session) -> Result<LocalRelations> {
-        let catalog = session.catalog().await;
-        let (name, all) = self.relation(&catalog, Vec::new());
-        let Some(policies) = self.policies(session, &catalog)? else { return Ok(vec![(name, all)]) };
-        let own = if self.needs(Privilege::Delete) { PolicyCommand::Delete } else { PolicyCommand::Update };
-        let source = RelationName::WholeTarget(self.table.id);
-        let part = Restricted {
-            source: source.clone(),
-            table: Some(Arc::clone(&self.table)),
-            conditions: policies.visible(&[own, PolicyCommand::Select][..=usize::from(self.is_read())]),
-            reader: self.reader(),
-            hides_rows: true,
-            hidden_columns: Vec::new(),
-            shown_as: String::new(),
-        };
-        Ok(vec![(source, all), (name, Relation::Restricted(Arc::new(part)))])
-    }
-
-    /// `None`: whoever writes to it is under no policies.
-    ///
-    /// # Errors
-    /// As [`Policies::of`].
-    pub(super) fn policies(&self, session: &Session, catalog: &catalog::CatalogState) -> Result<Option<Policies<'_>>> {
-        match self.table.security.is_enabled.then(|| self.role(session, catalog)).flatten() {
-            Some(role) => Policies::of(catalog, &self.table, &role, session.variables.is_on("row_security")),
-            None => Ok(None),
-        }
     }
 }

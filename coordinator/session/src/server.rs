@@ -5,7 +5,7 @@ use super::cursor::Cursors;
 use super::setting_statements::check_role;
 use super::statement_cache::StatementCache;
 use super::temporary::Temporary;
-use super::{Session, write};
+use super::{Session, dml};
 use catalog::{CatalogState, Database, Right, Role};
 use cluster::txn::Cluster;
 use futures::future::BoxFuture;
@@ -272,15 +272,11 @@ impl SqlServer {
             notices,
             late_notices: Arc::default(),
             given: Arc::default(),
-            pending_keys: Arc::default(),
-            fired: Arc::default(),
+            writes: write::State::default(),
             functions: Default::default(),
             procedures_depth: 0,
-            unstored: Vec::new(),
             bodies: Default::default(),
-            rules: Vec::new(),
-            exclusion_plans: write::ExclusionPlans::default(),
-            parts: write::WithParts::default(),
+            parts: dml::WithParts::default(),
         })
     }
 

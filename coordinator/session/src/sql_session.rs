@@ -7,12 +7,13 @@ use super::measure::Measure;
 use super::parse_memory::{BLOCKING_BYTES_MIN, parse_counted, reserve};
 use super::setting_statements::check_carried;
 use super::statement_cache::{self, CacheKey, SharedPlan};
-use super::{Session, temporary, write};
+use super::{Session, dml, temporary};
 use datafusion::scalar::ScalarValue;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use gateway::failover::{explained, is_lease_lost, unless_ended};
 use planner::{Memory, TextForm};
+use proto::failpoint::has_bug;
 use proto::{Error, Result, SqlState};
 use resources::interrupt;
 use service::{
@@ -102,7 +103,7 @@ impl SqlSession for Session {
         params: &'a [ScalarValue],
     ) -> BoxFuture<'a, Result<Option<Gathered>>> {
         Box::pin(async move {
-            match write::insert_batching::gather(self, prepared, params).await {
+            match dml::insert_batching::gather(self, prepared, params).await {
                 // Without a transaction, it has found no lease.
                 Err(error) if self.transaction.is_some() => Err(explained(&self.cluster, error).await),
                 gathered => gathered,
@@ -113,7 +114,7 @@ impl SqlSession for Session {
     fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let cluster = Arc::clone(&self.cluster);
-            unless_ended(&cluster, write::insert_batching::write(self)).await.map_err(|error| self.placed(error))
+            unless_ended(&cluster, dml::insert_batching::write(self)).await.map_err(|error| self.placed(error))
         })
     }
 
@@ -169,7 +170,7 @@ impl SqlSession for Session {
                 }
                 State::Idle | State::Failed => {}
             }
-            if self.block.state == State::Idle {
+            if self.block.state == State::Idle && !has_bug("key-outlives-attempt") {
                 self.use_up_key();
             }
             self.rest();
@@ -388,9 +389,9 @@ impl Session {
         if !dispatch::leaves_failed_block(&parsed.command) {
             self.check_held_roles().await;
             // The rows of a COPY are still unchecked.
-            write::check_exclusions(self, 0).await?;
+            self.check_staged().await?;
         }
-        if !dispatch::leaves_failed_block(&parsed.command) && !self.fired.lock().is_empty() {
+        if !dispatch::leaves_failed_block(&parsed.command) && !self.writes.fired.lock().is_empty() {
             // Of a COPY, which the session had no part in.
             Box::pin(write::run_deferred_checks(self, false)).await?;
         }
@@ -489,10 +490,11 @@ impl Session {
     /// A transaction begins, unless there is one.
     pub(super) fn enter(&mut self) {
         // The last statement may have been cancelled between two of its parts.
-        self.parts = write::WithParts::default();
+        self.parts = dml::WithParts::default();
         self.functions.begin();
         self.cursors.end_loops();
-        self.unstored.clear();
+        self.writes.unstored.clear();
+        self.writes.transition.clear();
         self.failover.is_repeatable = false;
         self.block.enter(&self.variables, self.server.clock.now_us());
     }

@@ -16,10 +16,9 @@ use ddl::timescale::{Statistics, bytes_of};
 use definitions::{ChunkDef, Replica, TableDef};
 use jobs::History;
 use parking_lot::Mutex;
-use pgcatalog::privileges;
 use pgcatalog::{
     Activity, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor, PreparedStatement, Role, Schema,
-    Setting, SlowQuery, SystemCatalog, View, deparse,
+    Setting, SlowQuery, SystemCatalog, View, deparse, privileges,
 };
 use proto::{ChunkStats, ReplicaId, TableId};
 use service::access::Line;
@@ -124,7 +123,7 @@ impl SystemCatalog for System {
     }
 
     fn updatable_columns(&self, view: TableId) -> Vec<String> {
-        super::write::updatable_columns(&self.catalog, view)
+        write::updatable_columns(&self.catalog, view)
     }
 
     fn views(&self) -> Vec<View> {

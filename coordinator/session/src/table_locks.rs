@@ -8,7 +8,7 @@ use super::Session;
 use catalog::{Privilege, Relation};
 use cluster::txn::locks::{Mode, Object, Wanted};
 use ddl::no_relation;
-use definitions::{ColumnDef, ColumnSource, TableDef};
+use definitions::{ColumnDef, ColumnSource, Constraint, Demand, TableDef};
 use proto::{Error, Result, SqlState, TableId};
 use service::Outcome;
 use std::sync::Arc;
@@ -134,7 +134,10 @@ fn takes_rows_of(newest: &TableDef, known: &TableDef) -> bool {
         None if column.missing.is_some() => true,
         None => column.nullable && column.default.is_none() && column.source == ColumnSource::default(),
     };
-    newest.columns.iter().all(fits) && newest.has_rules_of(known)
+    // The commit compares the keys, and `fits` refuses a new generated column.
+    let counts =
+        |demand: &Demand<'_>| !matches!(demand, Demand::Constraint(Constraint::Key(_)) | Demand::GeneratedColumn(_));
+    newest.columns.iter().all(fits) && newest.demands().filter(counts).eq(known.demands().filter(counts))
 }
 
 /// LOCK TABLE, against those who write or lock: who reads is never kept waiting.

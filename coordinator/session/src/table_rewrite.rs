@@ -1,8 +1,6 @@
 //! Fills a table with the rows of a query on behalf of DDL.
 
-use super::Session;
-use super::query;
-use super::write::RowCoercion;
+use super::{Session, query};
 use catalog::CatalogChange;
 use cluster::ingest::ScatteredRows;
 use cluster::txn::locks::Mode;
@@ -11,6 +9,7 @@ use futures::StreamExt;
 use planner::Bindable;
 use proto::{Error, Result};
 use std::sync::Arc;
+use write::RowCoercion;
 
 impl Session {
     /// Puts the rows of a query in the place of those that the table has. Returns how many there are.

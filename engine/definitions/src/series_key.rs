@@ -36,15 +36,6 @@ impl TableDef {
         self.checks.iter().find_map(CheckDef::series_key)
     }
 
-    /// Whether rows that come with the right series key pass no other check, trigger or generated column.
-    pub fn has_no_rules_but_series_key(&self) -> bool {
-        matches!(&self.checks[..], [only] if only.series_key().is_some())
-            && self.triggers.is_empty()
-            && self.foreign_keys.is_empty()
-            && self.partition.is_empty()
-            && !self.columns.iter().any(|column| matches!(column.source, ColumnSource::Computed(_)))
-    }
-
     /// Whether an update of the columns `set` may give `column` a new value, even without triggers.
     pub fn may_change(&self, column: &ColumnDef, set: &[ColumnId]) -> bool {
         let follows = |it: SeriesKey| it.key == column.id && (set.contains(&it.metric) || set.contains(&it.labels));

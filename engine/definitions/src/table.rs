@@ -2,7 +2,7 @@
 //! who may change them is the catalog's business.
 
 use crate::computed_key::ComputedKey;
-use crate::{ColumnDomain, ExclusionOperator, TriggerDef};
+use crate::{CheckDef, ColumnDomain, IndexDef, TriggerDef};
 use arrow::array::ArrayRef;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use proto::data_node::{FIELD_ID, UniqueKey};
@@ -196,14 +196,7 @@ impl KeyDef {
     /// What one that is computed was asked to be.
     pub fn index(&self) -> Option<IndexDef> {
         let ComputedKey { items, condition, .. } = self.computed.clone()?;
-        Some(IndexDef {
-            oid: self.oid,
-            name: self.name.clone(),
-            method: "btree".to_owned(),
-            items,
-            condition,
-            exclusion: Vec::new(),
-        })
+        Some(IndexDef { condition, ..IndexDef::new(self.oid, self.name.clone(), items) })
     }
 }
 
@@ -250,69 +243,6 @@ pub enum ReferenceAction {
     Cascade,
     SetNull,
     SetDefault,
-}
-
-/// An index that is not unique. [`TableDef::index_keys`] says what the nodes build for it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IndexDef {
-    pub oid: u32,
-    pub name: String,
-    /// `btree`, `gin`, ….
-    pub method: String,
-    pub items: Vec<IndexItem>,
-    /// Of a partial index.
-    pub condition: Option<Stored>,
-    /// An `EXCLUDE` constraint has an operator for each item. There are no two rows for which all of them hold.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub exclusion: Vec<ExclusionOperator>,
-}
-
-impl IndexDef {
-    /// Whether an item or the condition depends on the column.
-    pub fn reads(&self, id: ColumnId) -> bool {
-        self.items.iter().any(|item| matches!(item, IndexItem::Column { column, .. } if *column == id))
-            || self.items.iter().filter_map(IndexItem::expression).chain(&self.condition).any(|stored| stored.reads(id))
-    }
-
-    /// The same index on another table. `copy_of` gives that table's column for each of this one's.
-    ///
-    /// # Errors
-    /// For an expression that is not bound.
-    pub fn moved(&self, copy_of: &dyn Fn(ColumnId) -> ColumnId) -> proto::Result<IndexDef> {
-        let condition = self.condition.as_ref().map(|stored| stored.moved(copy_of)).transpose()?;
-        let mut index = IndexDef { condition, ..self.clone() };
-        for item in &mut index.items {
-            match item {
-                IndexItem::Column { column, .. } => *column = copy_of(*column),
-                IndexItem::Expression(stored) => *stored = stored.moved(copy_of)?,
-            }
-        }
-        Ok(index)
-    }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum IndexItem {
-    Column { column: ColumnId, descending: bool, nulls_first: bool },
-    Expression(Stored),
-}
-
-impl IndexItem {
-    pub fn expression(&self) -> Option<&Stored> {
-        if let IndexItem::Expression(expression) = self { Some(expression) } else { None }
-    }
-
-    pub fn expression_mut(&mut self) -> Option<&mut Stored> {
-        if let IndexItem::Expression(expression) = self { Some(expression) } else { None }
-    }
-}
-
-/// `CHECK`: no row may be stored for which this is false.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CheckDef {
-    pub oid: u32,
-    pub name: String,
-    pub condition: Stored,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -371,20 +301,17 @@ impl PartialEq for KnownSchema {
 }
 
 impl TableDef {
-    /// Whether rows are checked and followed up alike in both.
-    pub fn has_rules_of(&self, other: &TableDef) -> bool {
-        (&self.checks, &self.triggers, &self.security) == (&other.checks, &other.triggers, &other.security)
-            && (&self.foreign_keys, &self.referenced_by) == (&other.foreign_keys, &other.referenced_by)
-            && self.partition == other.partition
-            && self.exclusions().eq(other.exclusions())
-    }
-
     pub fn column(&self, name: &str) -> Option<&ColumnDef> {
         self.columns.iter().find(|column| column.name == name)
     }
 
     pub fn column_by_id(&self, id: ColumnId) -> Option<&ColumnDef> {
         self.columns.iter().find(|column| column.id == id)
+    }
+
+    /// The position of a column among `columns`.
+    pub fn position(&self, id: ColumnId) -> Option<usize> {
+        self.columns.iter().position(|column| column.id == id)
     }
 
     /// Of a hypertable: its position, and itself.

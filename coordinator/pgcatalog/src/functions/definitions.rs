@@ -1,12 +1,12 @@
 //! Definitions as SQL: `pg_get_indexdef`, `pg_get_viewdef` and their kin.
 
 use super::Eval;
-use crate::relations::{Index, Parameter, indexes, oids, parameters, view_definition};
+use crate::relations::{Index, Parameter, constraint_definition, indexes, oids, parameters, view_definition};
 use crate::schema::column_of;
 use crate::{Catalogs, ListedFunction, Value, quote_ident};
 use catalog::FunctionDef;
-use definitions::{CheckDef, ColumnDef, IndexItem, ReferenceAction, TableDef};
-use proto::{ColumnId, Result};
+use definitions::{ColumnDef, IndexItem, TableDef};
+use proto::Result;
 use std::sync::Arc;
 use types::PgType;
 
@@ -23,7 +23,7 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     }),
     ("pg_get_constraintdef", |catalogs, args| {
         let pretty = args.get(1).is_some_and(Value::is_true);
-        Ok(constraint_definition(catalogs, &args[0], pretty))
+        Ok(Value::opt_text(args[0].as_int().and_then(|oid| constraint_definition(catalogs, oid, pretty))))
     }),
     ("pg_get_viewdef", |catalogs, args| {
         let oid = args[0].as_int().map_or_else(|| catalogs.object_oid(&PgType::Regclass, args[0].as_str()), Ok)?;
@@ -112,17 +112,6 @@ fn prettified(catalogs: &Catalogs, text: &Value, relation: &Value) -> Option<Str
     Some(system.expression_text(found, Some(&table), true))
 }
 
-/// The condition of a table's or a domain's CHECK.
-fn check_condition(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String> {
-    let system = catalogs.system();
-    let text = |checks: &[CheckDef], table: Option<&TableDef>| {
-        let check = checks.iter().find(|check| Some(check.oid.into()) == oid.as_int())?;
-        Some(system.expression_text(&check.condition, table, pretty))
-    };
-    let of_table = system.tables().iter().find_map(|table| text(&table.checks, Some(table)));
-    of_table.or_else(|| system.domains().iter().find_map(|domain| text(&domain.checks, None)))
-}
-
 fn relation_name(catalogs: &Catalogs, oid: &Value, only_if_needed: bool) -> String {
     let regclass = types::PgType::Regclass;
     let name = catalogs.object_name(&regclass, oid.as_int().unwrap_or(0));
@@ -155,64 +144,6 @@ fn index_definition(catalogs: &Catalogs, oid: &Value, column: i64, pretty: bool)
             pretty,
         )),
     }
-}
-
-/// `FOREIGN KEY (a) REFERENCES t(id) ON DELETE CASCADE`.
-fn foreign_key_definition(catalogs: &Catalogs, oid: &Value) -> Option<String> {
-    let tables = catalogs.system().tables();
-    let of = |table: &Arc<TableDef>| {
-        let key = table.foreign_keys.iter().find(|key| Some(i64::from(key.oid)) == oid.as_int())?;
-        Some((Arc::clone(table), key.clone()))
-    };
-    let (table, key) = tables.iter().find_map(of)?;
-    let other = tables.iter().find(|other| other.id == key.references)?;
-    let names = |of: &TableDef, ids: &[ColumnId]| {
-        let names = ids.iter().filter_map(|id| of.column_by_id(*id)).map(|column| quote_ident(&column.name));
-        names.collect::<Vec<_>>().join(", ")
-    };
-    let action = |event: &str, action: ReferenceAction| match action {
-        ReferenceAction::NoAction => String::new(),
-        ReferenceAction::Restrict => format!(" ON {event} RESTRICT"),
-        ReferenceAction::Cascade => format!(" ON {event} CASCADE"),
-        ReferenceAction::SetNull => format!(" ON {event} SET NULL"),
-        ReferenceAction::SetDefault => format!(" ON {event} SET DEFAULT"),
-    };
-    let relation = relation_name(catalogs, &Value::Int(other.id.0.into()), true);
-    let actions = action("UPDATE", key.on_update) + &action("DELETE", key.on_delete);
-    let deferred = if key.deferred {
-        " DEFERRABLE INITIALLY DEFERRED"
-    } else if key.deferrable {
-        " DEFERRABLE"
-    } else {
-        ""
-    };
-    let (own, others) = (names(&table, &key.columns), names(other, &key.referenced));
-    Some(format!("FOREIGN KEY ({own}) REFERENCES {relation}({others}){actions}{deferred}"))
-}
-
-/// `PRIMARY KEY (a, b)`.
-fn constraint_definition(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Value {
-    let Some(row) = catalogs.lookup("pg_constraint", "oid", oid).into_iter().next() else {
-        return Value::Null;
-    };
-    let of = |name| row[column_of("pg_constraint", name)].clone();
-    if of("contype").as_str() == "f" {
-        return foreign_key_definition(catalogs, oid).map_or(Value::Null, Value::text);
-    }
-    if of("contype").as_str() == "c" {
-        return Value::opt_text(check_condition(catalogs, oid, pretty).map(|condition| format!("CHECK ({condition})")));
-    }
-    if of("contype").as_str() == "x" {
-        let found = find_index(catalogs, &of("conindid"));
-        return Value::opt_text(
-            found.and_then(|(table, index)| index.exclusion_definition(catalogs.system(), &table, pretty)),
-        );
-    }
-    let kind = if of("contype").as_str() == "p" { "PRIMARY KEY" } else { "UNIQUE" };
-    let index = of("conindid");
-    let columns = (1..=of("conkey").elements().len() as i64).map(|at| index_definition(catalogs, &index, at, false));
-    let columns = columns.map(|column| column.as_str().to_owned()).collect::<Vec<_>>();
-    Value::text(format!("{kind} ({})", columns.join(", ")))
 }
 
 fn listed(catalogs: &Catalogs, oid: &Value) -> Option<ListedFunction> {

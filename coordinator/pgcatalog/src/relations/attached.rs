@@ -64,9 +64,7 @@ fn commented(catalog: &dyn SystemCatalog) -> BTreeSet<u32> {
     there.extend(catalog.user_types().iter().map(|own| own.ty.oid));
     there.extend(catalog.domains().iter().map(|own| own.oid));
     for table in catalog.tables() {
-        there.extend(table.checks.iter().map(|check| check.oid));
-        there.extend(table.foreign_keys.iter().map(|key| key.oid));
-        there.extend(table.keys.iter().map(|key| oids::constraint(key.oid)));
+        there.extend(table.constraints().map(super::constraint_oid));
         there.extend(table.security.policies.iter().map(|policy| policy.oid));
         there.extend(table.triggers.iter().map(|trigger| trigger.oid));
     }

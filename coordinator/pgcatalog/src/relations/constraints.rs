@@ -1,15 +1,156 @@
-//! Constraints in `information_schema`.
+//! Constraints in `pg_constraint`, as SQL, and in `information_schema`.
 
-use super::model::Names;
+use super::model::{Index, Names, indexes};
+use super::objects::{char, int};
 use super::standard::yes_or_no;
-use super::{Maker, Viewer};
+use super::{Maker, Viewer, domains, oids, partitions};
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
-use definitions::{ForeignKeyDef, KeyKind, ReferenceAction, TableDef};
+use crate::{Catalogs, quote_ident};
+use definitions::{CheckDef, Constraint, ForeignKeyDef, KeyDef, KeyKind, ReferenceAction, TableDef};
 use proto::ColumnId;
 use std::sync::Arc;
+use types::PgType;
 
+/// Its oid in `pg_constraint`.
+pub fn constraint_oid(constraint: Constraint<'_>) -> u32 {
+    if constraint.has_index() { oids::constraint(constraint.oid()) } else { constraint.oid() }
+}
+
+pub(super) fn pg_constraint(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (schemas, tables) = (Names::schemas(catalog), catalog.tables());
+    let mut rows = domains::constraints(fill, catalog);
+    for table in tables.iter().filter(|table| fill.wants_oid("conrelid", table.id.0)) {
+        for constraint in table.constraints() {
+            let mut values = vec![
+                ("oid", int(constraint_oid(constraint))),
+                ("conname", Value::text(constraint.name())),
+                ("connamespace", Value::Int(schemas.oid(&table.schema))),
+                ("convalidated", Value::Bool(true)),
+                ("conrelid", int(table.id.0)),
+                ("connoinherit", Value::Bool(!matches!(constraint, Constraint::Check(_)))),
+            ];
+            if let Some(index) = index_of(table, constraint) {
+                let positions = index.columns.iter().map(|(position, _)| Value::Int(*position as i64));
+                values.extend([("conindid", int(index.oid)), ("conkey", Value::array(positions))]);
+            }
+            let (kind, parent): (_, fn(u32) -> u32) = match constraint {
+                Constraint::Key(key) => (if key.kind == KeyKind::Primary { 'p' } else { 'u' }, oids::constraint),
+                Constraint::Exclusion(_) => ('x', oids::constraint),
+                Constraint::Check(check) => {
+                    values.push(("conbin", Value::text(catalog.expression_text(&check.condition, Some(table), false))));
+                    ('c', |_| 0)
+                }
+                Constraint::ForeignKey(key) => {
+                    values.extend(foreign_key_values(table, key, other(key, &tables).map(Arc::as_ref)));
+                    ('f', |oid| oid)
+                }
+            };
+            values.push(("contype", char(kind)));
+            values.extend(partitions::inheritance(table, constraint.oid(), parent));
+            rows.push(fill.row(values));
+        }
+    }
+    rows
+}
+
+fn index_of(table: &TableDef, constraint: Constraint<'_>) -> Option<Index> {
+    indexes(table).into_iter().find(|index| index.oid == constraint.oid())
+}
+
+fn foreign_key_values(table: &TableDef, key: &ForeignKeyDef, other: Option<&TableDef>) -> [(&'static str, Value); 9] {
+    let positions = |of: Option<&TableDef>, ids: &[ColumnId]| {
+        Value::array(ids.iter().filter_map(|id| of?.position(*id)).map(|at| Value::Int(at as i64 + 1)))
+    };
+    [
+        ("condeferrable", Value::Bool(key.is_deferrable())),
+        ("condeferred", Value::Bool(key.deferred)),
+        ("confrelid", int(key.references.0)),
+        ("conindid", int(other.and_then(|other| key_over(other, &key.referenced)).unwrap_or(0))),
+        ("confupdtype", char(action_code(key.on_update))),
+        ("confdeltype", char(action_code(key.on_delete))),
+        ("confmatchtype", char('s')),
+        ("conkey", positions(Some(table), &key.columns)),
+        ("confkey", positions(other, &key.referenced)),
+    ]
+}
+
+/// The unique key over these columns, in whatever order.
+fn key_over(table: &TableDef, columns: &[ColumnId]) -> Option<u32> {
+    let is_over =
+        |key: &&KeyDef| key.columns.len() == columns.len() && key.columns.iter().all(|id| columns.contains(id));
+    table.keys.iter().find(is_over).map(|key| key.oid)
+}
+
+fn action_code(action: ReferenceAction) -> char {
+    match action {
+        ReferenceAction::NoAction => 'a',
+        ReferenceAction::Restrict => 'r',
+        ReferenceAction::Cascade => 'c',
+        ReferenceAction::SetNull => 'n',
+        ReferenceAction::SetDefault => 'd',
+    }
+}
+
+/// `PRIMARY KEY (a, b)`, for a constraint of a table or a domain.
+pub(crate) fn constraint_definition(catalogs: &Catalogs, oid: i64, pretty: bool) -> Option<String> {
+    let (system, oid) = (catalogs.system(), u32::try_from(oid).ok()?);
+    let of_check = |check: &CheckDef, table: Option<&TableDef>| {
+        format!("CHECK ({})", system.expression_text(&check.condition, table, pretty))
+    };
+    let (tables, domains) = (system.tables(), system.domains());
+    let found =
+        tables.iter().find_map(|table| Some((table, table.constraints().find(|it| constraint_oid(*it) == oid)?)));
+    let Some((table, constraint)) = found else {
+        return domains.iter().flat_map(|domain| &domain.checks).find(|it| it.oid == oid).map(|it| of_check(it, None));
+    };
+    let index = index_of(table, constraint);
+    let item = |at: usize, with_order: bool| index.as_ref()?.item(system, table, at, with_order, pretty);
+    Some(match constraint {
+        Constraint::Check(check) => of_check(check, Some(table)),
+        Constraint::ForeignKey(key) => foreign_key_definition(catalogs, table, key, other(key, &tables)?),
+        Constraint::Key(key) => {
+            let kind = if key.kind == KeyKind::Primary { "PRIMARY KEY" } else { "UNIQUE" };
+            format!("{kind} ({})", (0..).map_while(|at| item(at, false)).collect::<Vec<_>>().join(", "))
+        }
+        Constraint::Exclusion(index) => {
+            let operators = index.exclusion.iter().enumerate();
+            let items = operators.map(|(at, operator)| Some(format!("{} WITH {}", item(at, true)?, operator.symbol())));
+            let condition = index.condition.as_ref().map(|it| system.expression_text(it, Some(table), pretty));
+            let condition = condition.map_or(String::new(), |condition| format!(" WHERE ({condition})"));
+            format!("EXCLUDE USING {} ({}){condition}", index.method, items.collect::<Option<Vec<_>>>()?.join(", "))
+        }
+    })
+}
+
+/// `FOREIGN KEY (a) REFERENCES t(id) ON DELETE CASCADE`.
+fn foreign_key_definition(catalogs: &Catalogs, table: &TableDef, key: &ForeignKeyDef, other: &TableDef) -> String {
+    let names = |of: &TableDef, ids: &[ColumnId]| {
+        let names = ids.iter().filter_map(|id| of.column_by_id(*id)).map(|column| quote_ident(&column.name));
+        names.collect::<Vec<_>>().join(", ")
+    };
+    let action = |event: &str, action: ReferenceAction| match action {
+        ReferenceAction::NoAction => String::new(),
+        ReferenceAction::Restrict => format!(" ON {event} RESTRICT"),
+        ReferenceAction::Cascade => format!(" ON {event} CASCADE"),
+        ReferenceAction::SetNull => format!(" ON {event} SET NULL"),
+        ReferenceAction::SetDefault => format!(" ON {event} SET DEFAULT"),
+    };
+    let relation = catalogs.object_name(&PgType::Regclass, other.id.0.into());
+    let actions = action("UPDATE", key.on_update) + &action("DELETE", key.on_delete);
+    let deferred = if key.deferred {
+        " DEFERRABLE INITIALLY DEFERRED"
+    } else if key.deferrable {
+        " DEFERRABLE"
+    } else {
+        ""
+    };
+    let (own, others) = (names(table, &key.columns), names(other, &key.referenced));
+    format!("FOREIGN KEY ({own}) REFERENCES {relation}({others}){actions}{deferred}")
+}
+
+/// The relations of `information_schema`.
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
         "table_constraints" => |fill, catalog| of_each_table(fill, catalog, may_change, table_constraints),

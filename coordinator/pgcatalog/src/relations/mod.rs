@@ -27,6 +27,8 @@ mod user_types;
 mod views;
 mod visible;
 
+pub(super) use constraints::constraint_definition;
+pub use constraints::constraint_oid;
 pub(super) use continuous::tables_with_partials;
 pub(super) use functions::{Parameter, parameters};
 pub(super) use model::{Index, indexes};

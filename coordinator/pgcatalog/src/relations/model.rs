@@ -76,18 +76,6 @@ impl Index {
         self.named.as_ref().is_some_and(IndexDef::is_exclusion)
     }
 
-    /// `EXCLUDE USING gist (a WITH =, b WITH &&)`.
-    pub fn exclusion_definition(&self, catalog: &dyn SystemCatalog, table: &TableDef, pretty: bool) -> Option<String> {
-        let index = self.named.as_ref()?;
-        let items = index.exclusion.iter().enumerate().map(|(at, operator)| {
-            Some(format!("{} WITH {}", self.item(catalog, table, at, true, pretty)?, operator.symbol()))
-        });
-        let condition = index.condition.as_ref().map_or(String::new(), |condition| {
-            format!(" WHERE ({})", catalog.expression_text(condition, Some(table), pretty))
-        });
-        Some(format!("EXCLUDE USING {} ({}){condition}", index.method, items.collect::<Option<Vec<_>>>()?.join(", ")))
-    }
-
     /// `CREATE INDEX …`, on `relation`.
     pub fn definition(&self, catalog: &dyn SystemCatalog, table: &TableDef, relation: &str, pretty: bool) -> String {
         let items = (0..self.columns.len())

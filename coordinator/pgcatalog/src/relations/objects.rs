@@ -1,15 +1,12 @@
 //! `pg_class` and what hangs on it.
 
-use super::Maker;
 use super::model::{Class, Names, What, classes, indexes, schemas, system_schema_oid};
 use super::sequences::identity;
-use super::{attached, domains, index_rows, oids, partitions, user_types};
+use super::{Maker, attached, domains, index_rows, oids, partitions, user_types};
 use crate::schema::{self, Filler, RelationDef};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
-use definitions::{ColumnDef, ColumnSource, KeyDef, KeyKind, ReferenceAction, TableDef};
-use proto::ColumnId;
-use std::sync::Arc;
+use definitions::{ColumnDef, ColumnSource, TableDef};
 use types::PgType;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
@@ -19,7 +16,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_attribute" => attributes,
         "pg_attrdef" => defaults,
         "pg_index" => index_rows::rows,
-        "pg_constraint" => constraints,
+        "pg_constraint" => super::constraints::pg_constraint,
         "pg_inherits" => inherits,
         "pg_partitioned_table" => partitions::partitioned_tables,
         "pg_trigger" => attached::triggers,
@@ -320,108 +317,6 @@ fn defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         }
     }
     rows
-}
-
-/// PRIMARY KEY, UNIQUE, EXCLUDE, CHECK and FOREIGN KEY.
-fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let schemas = Names::schemas(catalog);
-    let mut rows = Vec::new();
-    rows.extend(domains::constraints(fill, catalog));
-    let tables = catalog.tables();
-    for table in tables.iter().filter(|table| fill.wants_oid("conrelid", table.id.0)) {
-        for index in indexes(table) {
-            let kind = match index.key {
-                Some(KeyKind::Primary) => 'p',
-                Some(KeyKind::Unique) => 'u',
-                None if index.is_exclusion() => 'x',
-                Some(KeyKind::Index) | None => continue,
-            };
-            rows.push(
-                fill.row(
-                    [
-                        ("oid", int(oids::constraint(index.oid))),
-                        ("conname", Value::text(&index.name)),
-                        ("connamespace", Value::Int(schemas.oid(&table.schema))),
-                        ("contype", char(kind)),
-                        ("convalidated", Value::Bool(true)),
-                        ("conrelid", int(table.id.0)),
-                        ("conindid", int(index.oid)),
-                        ("connoinherit", Value::Bool(true)),
-                        (
-                            "conkey",
-                            Value::array(index.columns.iter().map(|(position, _)| Value::Int(*position as i64))),
-                        ),
-                    ]
-                    .into_iter()
-                    .chain(partitions::inheritance(table, index.oid, oids::constraint)),
-                ),
-            );
-        }
-        rows.extend(table.checks.iter().map(|check| {
-            fill.row(
-                [
-                    ("oid", int(check.oid)),
-                    ("conname", Value::text(&check.name)),
-                    ("connamespace", Value::Int(schemas.oid(&table.schema))),
-                    ("contype", char('c')),
-                    ("convalidated", Value::Bool(true)),
-                    ("conrelid", int(table.id.0)),
-                    ("conbin", Value::text(catalog.expression_text(&check.condition, Some(table), false))),
-                ]
-                .into_iter()
-                .chain(partitions::inheritance(table, check.oid, |_| 0)),
-            )
-        }));
-        for key in &table.foreign_keys {
-            let other = tables.iter().find(|other| other.id == key.references);
-            let places = |of: Option<&Arc<TableDef>>, ids: &[ColumnId]| {
-                let place = |id: &ColumnId| of?.columns.iter().position(|column| column.id == *id);
-                Value::array(ids.iter().filter_map(place).map(|at| Value::Int(at as i64 + 1)))
-            };
-            rows.push(
-                fill.row(
-                    [
-                        ("oid", int(key.oid)),
-                        ("conname", Value::text(&key.name)),
-                        ("connamespace", Value::Int(schemas.oid(&table.schema))),
-                        ("contype", char('f')),
-                        ("condeferrable", Value::Bool(key.is_deferrable())),
-                        ("condeferred", Value::Bool(key.deferred)),
-                        ("convalidated", Value::Bool(true)),
-                        ("conrelid", int(table.id.0)),
-                        ("confrelid", int(key.references.0)),
-                        ("conindid", int(other.and_then(|other| key_over(other, &key.referenced)).unwrap_or(0))),
-                        ("confupdtype", char(action(key.on_update))),
-                        ("confdeltype", char(action(key.on_delete))),
-                        ("confmatchtype", char('s')),
-                        ("connoinherit", Value::Bool(true)),
-                        ("conkey", places(Some(table), &key.columns)),
-                        ("confkey", places(other, &key.referenced)),
-                    ]
-                    .into_iter()
-                    .chain(partitions::inheritance(table, key.oid, |oid| oid)),
-                ),
-            );
-        }
-    }
-    rows
-}
-
-/// The unique key over these columns, in whatever order.
-fn key_over(table: &TableDef, columns: &[ColumnId]) -> Option<u32> {
-    let is_over =
-        |key: &&KeyDef| key.columns.len() == columns.len() && key.columns.iter().all(|id| columns.contains(id));
-    table.keys.iter().find(is_over).map(|key| key.oid)
-}
-
-fn action(action: ReferenceAction) -> char {
-    match action {
-        ReferenceAction::NoAction => 'a',
-        ReferenceAction::Restrict => 'r',
-        ReferenceAction::Cascade => 'c',
-        ReferenceAction::SetNull => 'n',
-        ReferenceAction::SetDefault => 'd',
-    }
 }
 
 fn inherits(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {

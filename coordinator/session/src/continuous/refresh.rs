@@ -2,8 +2,8 @@
 
 use crate::Session;
 use crate::block::{Isolation, State};
+use crate::dml::Start;
 use crate::nodes::{FAILOVERS_MAX, may_fail_over};
-use crate::write::Start;
 use ddl::{Commits, Partials, Refresh};
 use definitions::continuous::RANGES_MAX;
 use planner::Maintenance;
@@ -72,6 +72,7 @@ impl Session {
                     Err(error)
                         if may_fail_over(&error) && self.block.reads_committed() && failovers_count < FAILOVERS_MAX =>
                     {
+                        proto::mark!("retry: a refresh lost its node");
                         failovers_count += 1;
                         Arc::clone(self.cluster()).nodes().probe().await;
                         start.again(self, Error { code: SqlState::SERIALIZATION_FAILURE, ..error }, false).await?;

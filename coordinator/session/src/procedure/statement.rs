@@ -1,11 +1,11 @@
 //! An SQL statement within a routine: it is prepared once with the variables as its parameters, and its rows are read to their end.
 
 use super::values::Epoch;
-use crate::Session;
 use crate::cursor_sources::{Opened, Sources};
 use crate::dispatch::{self, Plan, Typed};
 use crate::parse_memory::reserve;
 use crate::routines::{self, Reading};
+use crate::{Session, dml};
 use arrow::array::{ArrayRef, RecordBatch, new_empty_array};
 use arrow::compute::concat;
 use binder::{BoundQuery, Conflict, Environment, Variables, bind_query};
@@ -105,7 +105,7 @@ impl Statement {
     }
 
     pub(super) fn writes(&self) -> bool {
-        matches!(self.command(), Command::Sql(statement) if crate::write::writes(statement) || binder::writes_in_with(statement))
+        matches!(self.command(), Command::Sql(statement) if dml::writes(statement) || binder::writes_in_with(statement))
     }
 
     /// Starts it for a cursor. `None` if it returns no rows.

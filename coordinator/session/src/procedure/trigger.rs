@@ -13,18 +13,22 @@ use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
 use definitions::{TableDef, TriggerDef};
 use functions::error::to_error;
+use futures::future::BoxFuture;
+use lowering::Surroundings;
 use lowering::routine::{Computation, Expression, Frame, Routine, held_as, null};
 use plpgsql::body::{Body, Output};
 use plpgsql::compile;
-use proto::{Error, Result};
+use proto::{Error, Result, Shortcut};
 use std::sync::Arc;
 use tree::program::field;
 use tree::signatures::Place;
+use tree::stack::with_large_stack_async;
 use tree::{Expr, ExprKind, RelationName, StoredColumn, Test};
 use types::PgType;
+use write::{Context, Records, Reply, Selected};
 
-#[derive(Clone)]
 pub struct TriggerBody {
+    def: Arc<FunctionDef>,
     body: Arc<Compiled>,
     /// The type of NEW and OLD, which are the first two slots.
     row: PgType,
@@ -50,7 +54,7 @@ impl TriggerBody {
         session: &mut Session,
         table: &TableDef,
         trigger: &TriggerDef,
-        def: &FunctionDef,
+        def: &Arc<FunctionDef>,
         command: &str,
     ) -> Result<TriggerBody> {
         let (row, special) = (row_type(table), special_variables(table, trigger, command));
@@ -67,6 +71,7 @@ impl TriggerBody {
         let condition = trigger.condition.as_ref().filter(|_| !trigger.each_statement);
         let mut condition = condition.map(|stored| stored.over(&column)).transpose()?;
         let may_batch = !trigger.each_statement && !trigger.after && !def.has_environment();
+        let may_batch = session.shortcuts().takes(Shortcut::BatchTriggers, may_batch);
         let (scope, epoch) = (Scope::of(session).await?, Epoch::of(session).await);
         let program = session.server.engine.bind(&scope.context, |environment| {
             condition.iter_mut().try_for_each(|condition| binder::inline_expression(condition, environment))?;
@@ -79,6 +84,7 @@ impl TriggerBody {
         let program = program.filter(|(program, _)| !program.expressions.iter().chain(&condition).any(calls_session));
         let condition = condition.map(|condition| Expression::new(&condition.is(Test::True, false), &scope.around));
         Ok(TriggerBody {
+            def: Arc::clone(def),
             body,
             row,
             constants: special.into_iter().map(|(_, _, value)| value).collect(),
@@ -89,79 +95,20 @@ impl TriggerBody {
         })
     }
 
-    /// Whether it still means what it was bound to.
-    pub async fn is_current(&self, session: &mut Session) -> bool {
-        !self.reads_clock && self.epoch.is_like(&*Epoch::of(session).await)
-    }
-
-    pub fn needs_session(&self) -> bool {
-        self.routine.is_none()
-    }
-
-    /// Rows of the table as values of NEW or OLD.
-    ///
-    /// # Errors
-    /// None for rows that have the table's columns.
-    pub fn records(&self, rows: Option<&RecordBatch>) -> Result<ColumnarValue> {
-        let (Some(rows), PgType::Composite(fields)) = (rows, &self.row) else {
-            return Ok(ColumnarValue::Scalar(null(&self.row)));
-        };
-        let columns = rows.columns().iter().zip(fields).map(|(values, (_, ty))| held_as(values, ty));
-        Ok(ColumnarValue::Array(Arc::new(records(&self.row, columns.collect::<Result<_>>()?, rows.num_rows())?)))
-    }
-
-    /// The rows for which WHEN is true; `None` without a condition. `rows` are NEW and OLD.
-    ///
-    /// # Errors
-    /// Those of the condition.
-    pub async fn selected(
-        &self,
-        session: &mut Session,
-        rows: &[ColumnarValue; 2],
-        count: usize,
-    ) -> Result<Option<BooleanArray>> {
+    fn selected_in(&self, around: &Surroundings, rows: &Records, count: usize) -> Result<Selected> {
         let Some(condition) = &self.condition else { return Ok(None) };
-        let scope = Scope::of(session).await?;
-        match condition.calls_session() {
-            true => truths(scope.served(session, condition, &self.frame(rows, count)?).await?, count).map(Some),
-            false => self.selected_in(&scope, rows, count),
-        }
+        truths(Computation::new(Arc::clone(condition)).value(&self.frame(rows, count)?, around)?, count).map(Some)
     }
 
-    fn selected_in(&self, scope: &Scope, rows: &[ColumnarValue; 2], count: usize) -> Result<Option<BooleanArray>> {
-        let Some(condition) = &self.condition else { return Ok(None) };
-        truths(Computation::new(Arc::clone(condition)).value(&self.frame(rows, count)?, &scope.around)?, count)
-            .map(Some)
-    }
-
-    fn frame(&self, rows: &[ColumnarValue; 2], count: usize) -> Result<Frame> {
+    fn frame(&self, rows: &Records, count: usize) -> Result<Frame> {
         Frame::new(rows.to_vec(), &[self.row.clone(), self.row.clone()], count)
-    }
-
-    /// Runs it for all rows at once. It gives the records that the function returns, and the rows that WHEN selected.
-    ///
-    /// # Errors
-    /// Those of the function; `0A000` if it [needs the session](Self::needs_session).
-    pub fn run_batch(
-        &self,
-        scope: &Scope,
-        rows: &[ColumnarValue; 2],
-        count: usize,
-    ) -> Result<(ArrayRef, Option<BooleanArray>)> {
-        let routine = self.routine.as_ref().ok_or_else(|| {
-            Error::unsupported("a BEFORE row trigger that runs SQL during a bulk load")
-                .hint("Load the rows into a staging table, and move them with INSERT … SELECT.")
-        })?;
-        let selected = self.selected_in(scope, rows, count)?;
-        let inputs = rows.iter().cloned().chain(self.constants.iter().cloned().map(ColumnarValue::Scalar));
-        Ok((routine.run(inputs.collect(), count, selected.as_ref(), &scope.around)?, selected))
     }
 
     /// Runs it for one of the rows, and gives the record that it returns.
     ///
     /// # Errors
     /// Those of the function; `2F005` when it returns nothing.
-    pub async fn run(&self, session: &mut Session, rows: &[ColumnarValue; 2], row: usize) -> Result<ArrayRef> {
+    async fn run_row(&self, session: &mut Session, rows: &Records, row: usize) -> Result<ArrayRef> {
         let records = rows.iter().map(|records| match records {
             ColumnarValue::Array(records) => ScalarValue::Struct(Arc::new(records.as_struct().slice(row, 1))),
             ColumnarValue::Scalar(record) => record.clone(),
@@ -172,6 +119,53 @@ impl TriggerBody {
             return Err(Error::internal("a trigger returns one record"));
         };
         held_as(&run.frame.value(slots[0])?.to_array().map_err(to_error)?, &self.row)
+    }
+}
+
+impl write::TriggerBody for TriggerBody {
+    fn is_current<'a>(&'a self, session: &'a mut dyn Context) -> BoxFuture<'a, bool> {
+        Box::pin(async move { !self.reads_clock && self.epoch.is_like(&*Epoch::of(Session::behind(session)).await) })
+    }
+
+    fn needs_session(&self) -> bool {
+        self.routine.is_none()
+    }
+
+    fn records(&self, rows: Option<&RecordBatch>) -> Result<ColumnarValue> {
+        let (Some(rows), PgType::Composite(fields)) = (rows, &self.row) else {
+            return Ok(ColumnarValue::Scalar(null(&self.row)));
+        };
+        let columns = rows.columns().iter().zip(fields).map(|(values, (_, ty))| held_as(values, ty));
+        Ok(ColumnarValue::Array(Arc::new(records(&self.row, columns.collect::<Result<_>>()?, rows.num_rows())?)))
+    }
+
+    fn selected<'a>(&'a self, session: &'a mut dyn Context, rows: &'a Records, count: usize) -> Reply<'a, Selected> {
+        let session = Session::behind(session);
+        Box::pin(async move {
+            let Some(condition) = &self.condition else { return Ok(None) };
+            let scope = Scope::of(session).await?;
+            match condition.calls_session() {
+                true => truths(scope.served(session, condition, &self.frame(rows, count)?).await?, count).map(Some),
+                false => self.selected_in(&scope.around, rows, count),
+            }
+        })
+    }
+
+    fn run_batch(&self, around: &Surroundings, rows: &Records, count: usize) -> Result<(ArrayRef, Selected)> {
+        let routine = self.routine.as_ref().expect("only a function that needs no session runs over batches");
+        let selected = self.selected_in(around, rows, count)?;
+        let inputs = rows.iter().cloned().chain(self.constants.iter().cloned().map(ColumnarValue::Scalar));
+        Ok((routine.run(inputs.collect(), count, selected.as_ref(), around)?, selected))
+    }
+
+    fn run<'a>(&'a self, session: &'a mut dyn Context, rows: &'a Records, row: usize) -> Reply<'a, ArrayRef> {
+        let session = Session::behind(session);
+        Box::pin(async move {
+            let (caller, parts) = (session.enter_function(&self.def)?, std::mem::take(&mut session.parts));
+            let returned = with_large_stack_async(Box::pin(self.run_row(session, rows, row))).await;
+            session.parts = parts;
+            session.leave_function(caller).and(returned)
+        })
     }
 }
 

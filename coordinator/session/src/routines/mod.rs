@@ -8,7 +8,6 @@ mod environment;
 mod run;
 
 use super::procedure::{self, Statement};
-use crate::relations::LocalRelations;
 use binder::{Environment, RoutineBody, Variables};
 use catalog::{CatalogState, FunctionDef};
 use datafusion::scalar::ScalarValue;
@@ -50,8 +49,6 @@ pub(super) struct Running {
     pub writing_loops_count: usize,
     /// The variables of a routine and their values, from the start of its CREATE TABLE AS until the query takes them.
     pub passed: Option<(Arc<Variables>, Vec<ScalarValue>)>,
-    /// The transition tables of the innermost trigger.
-    pub transition: LocalRelations,
     /// How many are under way.
     depth: usize,
     /// One of them runs as its owner.
@@ -74,7 +71,6 @@ impl Running {
         self.incomplete.clear();
         self.openings.clear();
         (self.writing_loops_count, self.passed) = (0, None);
-        self.transition.clear();
     }
 
     /// # Errors

@@ -1,7 +1,6 @@
 //! Runs one call of a routine that was not inlined.
 
-use super::Running;
-use super::{declared, executable};
+use super::{Running, declared, executable};
 use crate::Session;
 use crate::procedure::{self, Answer, Statement};
 use arrow::array::{Array, ArrayRef, AsArray, StringArray, StructArray, new_empty_array, new_null_array};
@@ -58,12 +57,12 @@ pub async fn run(
     // A volatile routine sees its own writes, which the parts of a WITH do not.
     let parts = (def.volatility == 'v').then(|| std::mem::take(&mut session.parts));
     // The triggers of the calling statement wait for its end.
-    let fired = std::mem::take(&mut *session.fired.lock());
+    let fired = std::mem::take(&mut *session.writes.fired.lock());
     let returned = match def.language.as_str() {
         "sql" => Box::pin(statements(session, &def, arguments)).await,
         _ => Box::pin(procedure::call(session, &def, arguments)).await.map(Some),
     };
-    session.fired.lock().put_back(fired);
+    session.writes.fired.lock().put_back(fired);
     if let Some(parts) = parts {
         session.parts = parts;
     }

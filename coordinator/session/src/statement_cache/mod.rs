@@ -10,24 +10,23 @@
 
 use super::Session;
 use super::query::{self, QueryPlan};
-use super::write::{self, WritePlan};
+use crate::dml;
 use catalog::CatalogState;
 use datafusion::scalar::ScalarValue;
-use lru::LruCache;
+use definitions::cache::{Cache, Key};
+use definitions::{SettingsKey, Stage};
 use parking_lot::Mutex;
 use planner::constant_exchange::{Exchanged, exchange};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, Shortcut, SqlState};
 use service::OutputColumn;
 use std::borrow::Cow;
 use std::fmt;
-use std::num::NonZeroUsize;
 use std::sync::{Arc, Weak};
 use syntax::ast::Statement;
 use syntax::parse::{Command, Constant, Parsed, normalize, with_placeholders, without_passwords};
 use types::{PgType, TimeContext};
+use write::WritePlan;
 
-/// Shapes that are remembered.
-const SHAPES_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
 /// Of one shape, with other constants that are not exchanged.
 const VARIANTS_MAX: usize = 4;
 /// Longer texts are parsed.
@@ -37,8 +36,9 @@ const TEXT_BYTES_MAX: usize = 16 << 10;
 const REFUSALS: [&str; 5] = ["42725", "42804", "42P08", "42P18", "0A000"];
 
 /// What all sessions know of shapes.
-pub(super) struct StatementCache(Mutex<LruCache<String, Known>>);
+pub(super) struct StatementCache(Cache<String, Known>);
 
+#[derive(Clone)]
 enum Known {
     /// It came once: a statement that never comes again is not worth more.
     Seen,
@@ -60,7 +60,7 @@ pub(super) struct Shape {
     /// The other constants.
     fixed: Vec<(usize, String)>,
     /// Where its names were looked up.
-    search_path: Vec<String>,
+    settings: SettingsKey,
     /// The catalog under which its relations were last what they were when it was made.
     valid_under: Mutex<Weak<CatalogState>>,
 }
@@ -96,7 +96,7 @@ impl fmt::Debug for Shape {
 /// A statement as it was met: the shapes it may have, by the types of its parameters, and its constants.
 #[derive(Debug)]
 pub struct CacheKey {
-    key: String,
+    key: Key<String>,
     constants: Vec<Constant>,
     shapes: Vec<Arc<Shape>>,
     /// Its text, if it is worth learning a shape from.
@@ -109,7 +109,7 @@ pub struct CacheKey {
 
 impl Default for StatementCache {
     fn default() -> Self {
-        StatementCache(Mutex::new(LruCache::new(SHAPES_MAX)))
+        StatementCache(Cache::new(Shortcut::StatementCache, Stage::Binding))
     }
 }
 
@@ -118,12 +118,9 @@ pub(super) fn look_up(session: &Session, sql: &str) -> Option<CacheKey> {
     if sql.len() > TEXT_BYTES_MAX || !may_have_plan(sql) || matches!(without_passwords(sql), Cow::Owned(_)) {
         return None;
     }
-    let user = session.current_user();
-    let path = session.search_path().join(",");
-    let mut key = format!("{}\0{user}\0{path}\0{}\0", session.database, session.variables.raw("TimeZone"));
-    key.push(if session.variables.is_on(settings::DECIMAL_EXTRACT) { '1' } else { '0' });
-    let (constants, parameterised) = normalize(sql, &mut key)?;
-    let mut known = session.server.shapes.0.lock();
+    let (known, mut normalized) = (&session.server.shapes.0, String::with_capacity(sql.len()));
+    let (constants, parameterised) = normalize(sql, &mut normalized)?;
+    let key = known.key(normalized, &session.settings());
     let (shapes, worth_learning) = match known.get(&key) {
         None => {
             known.put(key.clone(), Known::Seen);
@@ -131,11 +128,8 @@ pub(super) fn look_up(session: &Session, sql: &str) -> Option<CacheKey> {
         }
         Some(Known::Seen) => (Vec::new(), true),
         Some(Known::Refused) => return None,
-        Some(Known::Learned(shapes)) => {
-            (shapes.iter().filter(|shape| shape.is_of(&constants)).cloned().collect(), true)
-        }
+        Some(Known::Learned(shapes)) => (shapes.into_iter().filter(|shape| shape.is_of(&constants)).collect(), true),
     };
-    drop(known);
     let offset = (sql.chars().count() - sql.trim_start().chars().count()) as u32;
     let sql = (worth_learning && (shapes.is_empty() || parameterised)).then(|| sql.to_owned());
     Some(CacheKey { key, constants, shapes, sql, parameterised, offset })
@@ -149,12 +143,12 @@ fn may_have_plan(sql: &str) -> bool {
 }
 
 impl Shape {
-    /// For a statement that was prepared earlier. Under another search path, its constants may stand beside columns of other types.
+    /// For a statement that was prepared earlier. For another role or search path, its constants may stand beside columns of other types.
     pub async fn still_holds(&self, session: &mut Session) -> bool {
-        self.search_path == session.search_path() && self.is_valid(session).await
+        self.settings.is_of(&session.settings()) && self.is_valid(session).await
     }
 
-    /// Whether its relations are what they were when it was made, in a session that has its search path.
+    /// Whether its relations are what they were when it was made, in a session that has its role and search path.
     async fn is_valid(&self, session: &mut Session) -> bool {
         let catalog = session.catalog().await;
         if self.valid_under.lock().upgrade().is_some_and(|known| Arc::ptr_eq(&known, &catalog)) {
@@ -189,7 +183,7 @@ impl CacheKey {
     pub async fn is_valid(&self, session: &mut Session, shape: &Arc<Shape>) -> bool {
         let valid = shape.is_valid(session).await;
         if !valid {
-            session.server.shapes.0.lock().pop(&self.key);
+            session.server.shapes.0.remove(&self.key);
         }
         valid
     }
@@ -223,23 +217,12 @@ impl CacheKey {
             Err(error) if REFUSALS.into_iter().any(|code| error.code == SqlState::new(code)) => None,
             Err(_) => return None,
         };
-        let mut known = session.server.shapes.0.lock();
-        let Some(shape) = learned.map(Arc::new) else {
-            if !matches!(known.get(&self.key), Some(Known::Learned(_))) {
-                known.put(self.key.clone(), Known::Refused);
-            }
-            return None;
-        };
-        match known.get_mut(&self.key) {
-            Some(Known::Learned(shapes)) => {
-                shapes.insert(0, shape.clone());
-                shapes.truncate(VARIANTS_MAX);
-            }
-            _ => {
-                known.put(self.key.clone(), Known::Learned(vec![shape.clone()]));
-            }
-        }
-        Some(shape)
+        // Of two sessions that learn at the same time, one may lose its shape, and learns it again.
+        let (known, shape) = (&session.server.shapes.0, learned.map(Arc::new));
+        let earlier = if let Some(Known::Learned(shapes)) = known.get(&self.key) { shapes } else { Vec::new() };
+        let shapes = shape.iter().cloned().chain(earlier).take(VARIANTS_MAX).collect::<Vec<_>>();
+        known.put(self.key.clone(), if shapes.is_empty() { Known::Refused } else { Known::Learned(shapes) });
+        shape
     }
 
     /// `None` when its plan cannot be shared.
@@ -281,7 +264,7 @@ impl CacheKey {
             declared: declared.to_vec(),
             exchanged,
             fixed,
-            search_path: session.search_path(),
+            settings: session.settings().key(Stage::Names),
             valid_under: Mutex::new(Arc::downgrade(&catalog)),
         }))
     }
@@ -294,8 +277,8 @@ async fn shared_plan(
     declared: &[Option<PgType>],
 ) -> Result<Option<SharedPlan>> {
     // WITH … DELETE reads like a query.
-    if write::writes(statement) {
-        let plan = write::prepare(session, statement, declared).await?.shared();
+    if dml::writes(statement) {
+        let plan = write::prepare(session, statement, declared, &Arc::default(), write::Way::Shortest).await?.shared();
         return Ok(plan.map(|plan| SharedPlan::Write(Arc::new(plan))));
     }
     let Statement::Query(query) = statement else { return Ok(None) };

@@ -2,7 +2,8 @@
 
 use super::{BYTES_MAX, Program};
 use datafusion::scalar::ScalarValue;
-use definitions::{ColumnDef, ColumnSource, KeyDef, TableDef};
+use definitions::Constraint::{Check, ForeignKey, Key};
+use definitions::{ColumnDef, Demand, KeyDef, TableDef};
 use functions::scalar_value::parse_scalar;
 use proto::ColumnId;
 use std::convert::Infallible;
@@ -79,14 +80,20 @@ impl KeyedWrite {
 }
 
 fn compiled(table: &TableDef, target: &Target, parts: Parts<'_>) -> Option<KeyedWrite> {
-    if !target.views.is_empty() || !is_plain(table) {
+    let is_handled = table.demands().all(|demand| match demand {
+        Demand::Constraint(Key(key)) => key.computed.is_none(),
+        // The node tests the checks, and `assignments` lets no key change.
+        Demand::Constraint(Check(_) | ForeignKey(_)) => true,
+        Demand::ReferencedBy(_) => parts.set.is_some(),
+        _ => false,
+    });
+    if !is_handled || !target.views.is_empty() {
         return None;
     }
     let Parts { key, proposed, mut condition, set } = parts;
     let (mut set, checks) = match set {
         Some(set) => (Some(assignments(table, set)?), checks(table, &target.columns)?),
-        None if table.referenced_by.is_empty() => (None, Vec::new()),
-        None => return None,
+        None => (None, Vec::new()),
     };
     let mut inputs = [&target.columns[..], &proposed].concat();
     let (mut builder, mut parameters) = (Builder::after(&inputs), Vec::new());
@@ -117,20 +124,6 @@ fn compiled(table: &TableDef, target: &Target, parts: Parts<'_>) -> Option<Keyed
     Some(KeyedWrite { program, key, parameters })
 }
 
-/// Whether a row's successor needs nothing of the session before it is stored.
-pub(super) fn is_plain(table: &TableDef) -> bool {
-    table.triggers.is_empty()
-        && table.partition.is_empty()
-        && !table.security.is_enabled
-        && !table.has_exclusions()
-        && table.computed_keys().next().is_none()
-        && !table.columns.iter().any(|column| matches!(column.source, ColumnSource::Computed(_)))
-}
-
-fn position(table: &TableDef, id: ColumnId) -> Option<usize> {
-    table.columns.iter().position(|column| column.id == id)
-}
-
 /// `None` unless equal values of all columns have equal bytes.
 pub(super) fn positions(table: &TableDef, key: &KeyDef) -> Option<Vec<usize>> {
     let is_exact = |at: &usize| {
@@ -138,7 +131,7 @@ pub(super) fn positions(table: &TableDef, key: &KeyDef) -> Option<Vec<usize>> {
         matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8 | PgType::Text | PgType::Varchar(_) | PgType::Uuid)
             || matches!(ty, PgType::Date | PgType::Timestamp | PgType::Timestamptz | PgType::Bool | PgType::Bytea)
     };
-    key.columns.iter().map(|id| position(table, *id).filter(is_exact)).collect()
+    key.columns.iter().map(|id| table.position(*id).filter(is_exact)).collect()
 }
 
 /// `None` if a column of a unique or a foreign key is set.
@@ -146,12 +139,12 @@ fn assignments(table: &TableDef, set: &[(ColumnId, Expr)]) -> Option<Vec<(usize,
     let is_of_key = |id: ColumnId| {
         table.keys.iter().any(|key| key.reads(id)) || table.foreign_keys.iter().any(|key| key.columns.contains(&id))
     };
-    set.iter().map(|(id, value)| Some((position(table, *id).filter(|_| !is_of_key(*id))?, value.clone()))).collect()
+    set.iter().map(|(id, value)| Some((table.position(*id).filter(|_| !is_of_key(*id))?, value.clone()))).collect()
 }
 
 fn checks(table: &TableDef, row: &[Column]) -> Option<Vec<Expr>> {
     let column =
-        |read: StoredColumn| row[position(table, read.id).expect("a check reads the columns of its table")].read();
+        |read: StoredColumn| row[table.position(read.id).expect("a check reads the columns of its table")].read();
     table.checks.iter().map(|check| check.condition.over(&column).ok().filter(|expr| is_cheap(expr, row))).collect()
 }
 

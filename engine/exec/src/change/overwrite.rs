@@ -1,8 +1,9 @@
 //! Which upserts of many rows a node's store can do by itself (`proto::upsert`): those that only choose, for each column, between
 //! the new value and the stored one.
 
-use super::compile::{is_plain, positions};
-use definitions::{ColumnDef, TableDef};
+use super::compile::positions;
+use definitions::Constraint::{Check, ForeignKey, Key};
+use definitions::{ColumnDef, Demand, TableDef};
 use proto::upsert::ColumnRule;
 use tree::{Column, Conflict, Expr, ExprKind, Target};
 
@@ -41,16 +42,20 @@ fn rule_of(value: &Expr, new: &Column, stored: &Column) -> Option<ColumnRule> {
 
 /// The rules, if the checks that the session makes of a new row also hold for the row that is stored in its place.
 fn checked(table: &TableDef, mut rules: Vec<ColumnRule>) -> Option<Vec<ColumnRule>> {
-    let key = table.valid_keys().next().filter(|_| table.keys.len() == 1)?;
+    let key = table.valid_keys().next()?;
     for at in positions(table, key)? {
         rules[at] = ColumnRule::New;
     }
-    // A store does not know the value of a column that was added with a default. Rows with one series key have the same labels.
-    let may_keep = |column: &ColumnDef| {
-        column.missing.is_none()
-            && table.checks.iter().all(|check| check.series_key().is_some_and(|it| key.columns.contains(&it.key)))
-            && !table.foreign_keys.iter().any(|key| key.columns.contains(&column.id))
-    };
-    let fits = table.columns.iter().zip(&rules).all(|(column, rule)| *rule == ColumnRule::New || may_keep(column));
-    (fits && is_plain(table) && table.referenced_by.is_empty()).then_some(rules)
+    let kept = || table.columns.iter().zip(&rules).filter(|(_, rule)| **rule != ColumnRule::New).map(|(own, _)| own);
+    let is_handled = table.demands().all(|demand| match demand {
+        Demand::Constraint(Key(other)) => other.oid == key.oid && key.computed.is_none(),
+        // Rows with one series key have the same labels.
+        Demand::Constraint(Check(check)) => {
+            kept().next().is_none() || check.series_key().is_some_and(|it| key.columns.contains(&it.key))
+        }
+        Demand::Constraint(ForeignKey(key)) => kept().all(|column| !key.columns.contains(&column.id)),
+        _ => false,
+    });
+    // A store does not know the value of a column that was added with a default.
+    (is_handled && kept().all(|column| column.missing.is_none())).then_some(rules)
 }

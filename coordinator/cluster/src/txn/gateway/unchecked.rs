@@ -1,11 +1,11 @@
-//! Rows that a transaction has written to tables with exclusion constraints, until the session has checked them. Every write
+//! Rows whose constraints are checked after staging, as exclusion constraints are, until the session has done that. Every write
 //! passes here, and a transaction with unchecked rows cannot commit, so no way of writing escapes a constraint.
 
 use crate::txn::Transaction;
 use crate::txn::leader::Request;
 use crate::txn::locks::KeyRange;
 use arrow::array::RecordBatch;
-use definitions::TableDef;
+use definitions::{Constraint, TableDef};
 use proto::footprint::{bytes_of, detached};
 use proto::{Result, SubTxn, TableId};
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ pub(crate) struct UncheckedWrite {
 
 impl Transaction {
     pub(crate) fn note_unchecked(&mut self, table: &TableDef, rows: &RecordBatch) {
-        if rows.num_rows() > 0 && table.has_exclusions() {
+        if rows.num_rows() > 0 && table.constraints().any(Constraint::is_checked_after_staging) {
             let before = self.unchecked.last().map_or(0, |last| last.total_bytes);
             let rows = (before + bytes_of(rows) <= kept_bytes_max()).then(|| detached(rows).ok()).flatten();
             let total_bytes = before + rows.as_ref().map_or(0, RecordBatch::get_array_memory_size);
@@ -34,7 +34,7 @@ impl Transaction {
         }
     }
 
-    /// The number of writes that are yet to be checked against exclusion constraints.
+    /// The number of writes that are yet to be checked.
     pub fn unchecked_count(&self) -> usize {
         self.unchecked.len()
     }

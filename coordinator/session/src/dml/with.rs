@@ -1,0 +1,283 @@
+//! `WITH gone AS (DELETE … RETURNING *) INSERT …`. The binder splits such a statement into parts. They run one after another, each
+//! with the rows of those before it. All read the data as it was when the statement began. If one loses a race, all run again.
+
+use super::Start;
+use crate::Session;
+use crate::query::{self, QueryPlan};
+use crate::relations::LocalRelations;
+use crate::routines::Reading;
+use arrow::array::{RecordBatch, RecordBatchOptions};
+use binder::{Environment, Part, Variables, bind_parts};
+use cluster::txn::locks::Mode;
+use cluster::txn::{Snapshot, Transaction};
+use datafusion::scalar::ScalarValue;
+use futures::StreamExt;
+use lowering::fitted_array;
+use planner::{Bindable, ForClient, Relation, TextForm};
+use proto::{CommitSeq, Error, Result, SqlState};
+use resources::Spool;
+use service::{Outcome, OutputColumn};
+use std::sync::Arc;
+use syntax::ast::Statement;
+use tree::{Column, RelationName};
+use types::PgType;
+use write::{Basis, Way, WritePlan, schema_of};
+
+/// Each time somebody else has changed one of the tables.
+const RENEWALS_MAX: usize = 100;
+
+/// What the parts of a running statement know of each other.
+#[derive(Default)]
+pub(crate) struct WithParts {
+    rows: LocalRelations,
+    /// Until all are done nobody looks for foreign keys.
+    is_running: bool,
+    /// What all parts read, although a trigger or a function renews the transaction's snapshot. With it, the catalog's `rewritten`.
+    snapshot: Option<(Arc<Snapshot>, CommitSeq)>,
+}
+
+impl WithParts {
+    pub fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    pub fn rerun_together(&self) -> bool {
+        self.is_running && !proto::failpoint::has_bug("with-parts-rerun-alone")
+    }
+
+    /// The snapshot that a query is to read.
+    ///
+    /// # Errors
+    /// `40001` if the transaction's catalog has chunks whose rows the snapshot of the parts would miss.
+    pub fn snapshot(&self, transaction: &Transaction) -> Result<Arc<Snapshot>> {
+        match self.snapshot.as_ref().filter(|_| self.rerun_together()) {
+            None => Ok(Arc::clone(transaction.snapshot())),
+            Some((snapshot, rewritten)) if transaction.catalog().rewritten() <= *rewritten => Ok(Arc::clone(snapshot)),
+            Some(_) => Err(Error::new(SqlState::SERIALIZATION_FAILURE, "a table was rewritten during the statement")),
+        }
+    }
+
+    /// Relations of a query, with the rows of the parts before it.
+    pub fn beside(&self, own: &LocalRelations) -> LocalRelations {
+        own.iter().chain(&self.rows).cloned().collect()
+    }
+
+    /// Those of the next part.
+    fn add(&mut self, columns: &[Column], rows: Spool) {
+        let relation = Relation::Spooled { schema: schema_of(columns), rows: Arc::new(rows) };
+        self.rows.push((RelationName::Rows(self.rows.len() as u32), relation));
+    }
+}
+
+pub(crate) struct WithPlan {
+    /// With the columns that each gives. The last one is the statement itself.
+    parts: Vec<(PartPlan, Vec<Column>)>,
+    basis: Basis,
+    variables: Arc<Variables>,
+}
+
+enum PartPlan {
+    Write(Box<WritePlan>),
+    Query(Box<QueryPlan>),
+}
+
+impl PartPlan {
+    fn writing(&self) -> Option<&WritePlan> {
+        if let PartPlan::Write(plan) = self { Some(plan) } else { None }
+    }
+}
+
+impl WithPlan {
+    fn last(&self) -> &PartPlan {
+        &self.parts.last().expect("the statement itself is a part").0
+    }
+
+    pub fn params(&self) -> Vec<PgType> {
+        match self.last() {
+            PartPlan::Write(plan) => plan.params(),
+            PartPlan::Query(plan) => plan.params(),
+        }
+    }
+
+    pub fn columns(&self) -> Option<Vec<OutputColumn>> {
+        match self.last() {
+            PartPlan::Write(plan) => plan.columns(),
+            PartPlan::Query(plan) => Some(plan.columns()),
+        }
+    }
+
+    fn writes(&self) -> impl Iterator<Item = &WritePlan> {
+        self.parts.iter().filter_map(|(part, _)| part.writing())
+    }
+
+    /// Locks the tables that it writes to, and tells whether the plan is good for them as they are then.
+    async fn lock(&self, session: &mut Session) -> Result<bool> {
+        let mut is_current = true;
+        for plan in self.writes() {
+            plan.target().lock(session, Mode::RowExclusive).await?;
+            is_current &= write::is_unchanged(&*session.catalog().await, plan.table());
+        }
+        Ok(is_current && self.basis.holds(session).await?)
+    }
+}
+
+/// # Errors
+/// What PostgreSQL reports when it analyses one of the parts.
+pub(crate) async fn prepare(
+    session: &mut Session,
+    statement: &Statement,
+    declared: &[Option<PgType>],
+    variables: &Arc<Variables>,
+) -> Result<WithPlan> {
+    let bind = |environment: &Environment| bind_parts(statement, declared, &Environment { variables, ..*environment });
+    let (bound, basis) = write::bound(session, bind).await?;
+    let (reads_zone, reads_clock) = match &bound[0] {
+        Part::Write(write) => (write.reads_zone, write.reads_clock),
+        Part::Query(query) => (query.reads_zone, query.reads_clock),
+    };
+    let basis = basis.with_time(reads_zone, reads_clock);
+    let outer = std::mem::replace(&mut session.parts, WithParts { is_running: true, ..WithParts::default() });
+    let parts = planned(session, &bound, variables.is_empty()).await;
+    session.parts = outer;
+    check_apart(&bound)?;
+    Ok(WithPlan { parts: parts?, basis, variables: Arc::clone(variables) })
+}
+
+async fn planned(session: &mut Session, bound: &[Part], is_for_client: bool) -> Result<Vec<(PartPlan, Vec<Column>)>> {
+    let mut parts = Vec::with_capacity(bound.len());
+    for part in bound {
+        let is_shown = is_for_client && parts.len() + 1 == bound.len();
+        let (plan, columns) = match part {
+            Part::Write(write) => {
+                let columns = write.write.returning.as_ref().map_or_else(Vec::new, |it| it.query.columns.clone());
+                (
+                    PartPlan::Write(Box::new(Box::pin(write::plan_of(session, write, is_shown, Way::Shortest)).await?)),
+                    columns,
+                )
+            }
+            Part::Query(bound) => {
+                let own = (**bound).clone();
+                let own: Arc<dyn Bindable> = if is_shown { Arc::new(ForClient(own)) } else { Arc::new(own) };
+                let plan = query::prepare_bindable(session, own, &Vec::new()).await?;
+                (PartPlan::Query(Box::new(plan)), bound.query.columns.clone())
+            }
+        };
+        let empty = session.spool();
+        session.parts.add(&columns, empty);
+        parts.push((plan, columns));
+    }
+    Ok(parts)
+}
+
+/// # Errors
+/// `0A000` when two parts change rows of the same table: which of them wins would be open.
+fn check_apart(bound: &[Part]) -> Result<()> {
+    let mut changed = Vec::new();
+    for part in bound {
+        let Part::Write(bound) = part else { continue };
+        let table = bound.write.target.table;
+        let changes = match &bound.write.action {
+            tree::Action::Insert(insert) => insert.conflict.as_ref().is_some_and(|conflict| conflict.update.is_some()),
+            tree::Action::Change(_) | tree::Action::Merge(_) => true,
+        };
+        if changes && changed.contains(&table) {
+            return Err(Error::unsupported("two parts of a WITH statement that change rows of the same table")
+                .hint("Use two statements in one transaction."));
+        }
+        changed.extend(changes.then_some(table));
+    }
+    Ok(())
+}
+
+/// # Errors
+/// Of each part. The transaction is then to be rolled back.
+pub(crate) async fn run(
+    session: &mut Session,
+    statement: &Statement,
+    prepared: &WithPlan,
+    params: &[ScalarValue],
+) -> Result<Outcome> {
+    session.forget_alone();
+    let mut current = renewed(session, statement, prepared).await?;
+    let mut start = Start::from_here(session, false).await?;
+    loop {
+        let plan = current.as_ref().unwrap_or(prepared);
+        let mut last_part = 0;
+        let error = match attempt(session, plan, params, &mut last_part).await {
+            Ok(outcome) => return Box::pin(write::run_deferred_checks(session, false)).await.map(|()| outcome),
+            Err(error) => error,
+        };
+        session.writes.pending_keys.lock().forget_statement();
+        session.writes.fired.lock().clear();
+        // The ON CONFLICT of one part says nothing about a duplicate key in another.
+        let failed = plan.parts[last_part].0.writing();
+        let may_have_raced = failed.is_some_and(|part| part.may_have_raced(&error));
+        let blamed = |error| failed.iter().fold(error, |error, part| part.blamed(error));
+        start.again(session, error, may_have_raced).await.map_err(blamed)?;
+        proto::mark!("retry: all parts of a WITH run again");
+        current = renewed(session, statement, prepared).await?;
+    }
+}
+
+/// Sets `last_part` to the index of the last part that has begun.
+async fn attempt(
+    session: &mut Session,
+    plan: &WithPlan,
+    params: &[ScalarValue],
+    last_part: &mut usize,
+) -> Result<Outcome> {
+    let (snapshot, own) = session.snapshot().await?;
+    let snapshot = Some((snapshot, session.catalog().await.rewritten()));
+    let reading = std::mem::replace(&mut session.functions.reading, Reading::AsOf(own));
+    let outer = std::mem::replace(&mut session.parts, WithParts { is_running: true, snapshot, rows: Vec::new() });
+    let outcome = run_parts(session, plan, params).await;
+    *last_part = session.parts.rows.len();
+    (session.parts, session.functions.reading) = (outer, reading);
+    // Nobody else has the rows of the parts.
+    session.source = None;
+    let outcome = outcome?;
+    Box::pin(write::check_pending(session, false)).await.map(|()| outcome)
+}
+
+/// Locks the tables. `None`: `prepared` is still good.
+async fn renewed(session: &mut Session, statement: &Statement, prepared: &WithPlan) -> Result<Option<WithPlan>> {
+    let mut renewed = None;
+    for _ in 0..RENEWALS_MAX {
+        if renewed.as_ref().unwrap_or(prepared).lock(session).await? {
+            return Ok(renewed);
+        }
+        let declared = prepared.params().into_iter().map(Some).collect::<Vec<_>>();
+        let plan = Box::pin(prepare(session, statement, &declared, &prepared.variables)).await?;
+        if !OutputColumn::are_alike(&prepared.columns().unwrap_or_default(), &plan.columns().unwrap_or_default()) {
+            return Err(Error::result_changed());
+        }
+        renewed = Some(plan);
+    }
+    Err(Error::new(SqlState::SERIALIZATION_FAILURE, "the tables of the statement kept changing"))
+}
+
+async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue]) -> Result<Outcome> {
+    for (part, columns) in &plan.parts[..plan.parts.len() - 1] {
+        let outcome = run_one(session, part, params).await?;
+        let (schema, context, mut rows) = (schema_of(columns), session.times()?, session.spool());
+        if let Outcome::Rows { mut stream, .. } = outcome {
+            while let Some(batch) = stream.next().await.transpose()? {
+                let arrays = columns.iter().zip(batch.columns());
+                let arrays = arrays.map(|(column, array)| fitted_array(&column.name, &column.ty, array, context));
+                let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+                let batch =
+                    RecordBatch::try_new_with_options(Arc::clone(&schema), arrays.collect::<Result<_>>()?, &options);
+                rows.push(&batch.map_err(|error| Error::internal(error.to_string()))?)?;
+            }
+        }
+        session.parts.add(columns, rows);
+    }
+    run_one(session, plan.last(), params).await
+}
+
+async fn run_one(session: &mut Session, part: &PartPlan, params: &[ScalarValue]) -> Result<Outcome> {
+    match part {
+        PartPlan::Write(plan) => Box::pin(super::run(session, None, plan, params)).await,
+        PartPlan::Query(plan) => query::run(session, plan, params, None, TextForm::Plain).await,
+    }
+}

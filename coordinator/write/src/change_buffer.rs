@@ -1,0 +1,109 @@
+//! The removals and new rows of one statement, until they are staged. A small statement stages them at its end. A large one stages
+//! them as it goes, as far as its result allows, and spools the rest.
+
+use crate::context::Session;
+use crate::event::Changes;
+use cluster::ingest::Addresses;
+use cluster::txn::Transaction;
+use definitions::TableDef;
+use proto::Result;
+use resources::Spool;
+use service::RowStream;
+use std::sync::Arc;
+
+/// So many rows are gathered before they are removed, so that all statements take them in one order: node by node. A larger
+/// statement takes them as they come, and may have to begin again when it meets another.
+const ORDERED_ROWS_MAX: usize = 50_000;
+/// Fewer are gathered if their successors are more than so many portions.
+const ORDERED_PORTIONS_MAX: usize = 8;
+
+/// What decides how early a statement's changes may be staged.
+#[derive(Clone, Copy)]
+pub(crate) struct Effects {
+    /// Each removed row gets a successor with the same unique keys. Otherwise a new row may take the key of a row that the
+    /// statement has yet to remove, so all new rows wait.
+    pub keeps_keys: bool,
+    /// Triggers, checks or policies may run queries on the way. These must not see a part of the changes, so everything waits.
+    pub runs_queries: bool,
+}
+
+pub(crate) struct ChangeBuffer {
+    table: Arc<TableDef>,
+    effects: Effects,
+    removed: Spool,
+    added: Spool,
+    has_staged: bool,
+    /// Removals may still be on their way, and new rows must not overtake them.
+    is_removing: bool,
+}
+
+impl ChangeBuffer {
+    pub fn new(session: &Session, table: Arc<TableDef>, effects: Effects) -> ChangeBuffer {
+        let (removed, added) = (session.spool(), session.spool());
+        ChangeBuffer { table, effects, removed, added, has_staged: false, is_removing: false }
+    }
+
+    /// The rows of the statement's query. It runs to its end first if other queries will run, which may need its memory.
+    ///
+    /// # Errors
+    /// Of the query and of spooling.
+    pub async fn input(&self, rows: RowStream) -> Result<RowStream> {
+        if !self.effects.runs_queries {
+            return Ok(rows);
+        }
+        Ok(self.added.new_empty().filled(rows).await?.batches().into_stream())
+    }
+
+    /// # Errors
+    /// Of spooling and of the nodes.
+    pub async fn push(&mut self, transaction: &mut Transaction, rows: &Changes) -> Result<()> {
+        rows.addresses.iter().try_for_each(|removed| self.removed.push(removed))?;
+        rows.new.iter().try_for_each(|added| self.added.push(added))?;
+        let may_add = self.effects.keeps_keys || !self.table.checks_keys();
+        let is_streaming = self.has_staged || self.removed.is_empty();
+        let portion = self.added.portion_bytes();
+        let is_due = self.removed.rows_count() > ORDERED_ROWS_MAX
+            || self.removed.bytes() >= portion
+            || may_add && self.added.bytes() >= portion * if is_streaming { 1 } else { ORDERED_PORTIONS_MAX };
+        if is_due && !self.effects.runs_queries {
+            let added = if may_add { self.added.take() } else { self.added.new_empty() };
+            Box::pin(self.stage(transaction, added)).await?;
+        }
+        Ok(())
+    }
+
+    /// Stages the rest, and waits for the nodes as a statement must.
+    ///
+    /// # Errors
+    /// As `push`.
+    pub async fn finish(&mut self, transaction: &mut Transaction) -> Result<()> {
+        let added = self.added.take();
+        Box::pin(self.stage(transaction, added)).await?;
+        transaction.flush().await
+    }
+
+    /// All removals so far, and then `added`.
+    async fn stage(&mut self, transaction: &mut Transaction, added: Spool) -> Result<()> {
+        self.has_staged = true;
+        let (mut removed, mut added) = (self.removed.take().portions(), added.portions());
+        let mut next = added.next().await?;
+        while let Some(batch) = removed.next().await? {
+            let mut addresses = Addresses::from_batch(&batch)?;
+            addresses.keeps_keys = self.effects.keeps_keys;
+            let is_all = !self.is_removing && removed.has_ended() && added.has_ended();
+            if let Some(rows) = next.take_if(|_| is_all) {
+                return transaction.replace(&self.table, &addresses, rows).await;
+            }
+            transaction.remove(&self.table, &addresses).await?;
+            self.is_removing = true;
+        }
+        while let Some(rows) = next {
+            if std::mem::take(&mut self.is_removing) {
+                transaction.flush().await?;
+            }
+            transaction.write(&self.table, rows).await?;
+            next = added.next().await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,156 @@
+//! What a write asks of the session that runs it, and what the session keeps for its writes.
+
+use crate::rules::RowRules;
+use crate::rules::pending_keys::PendingKeys;
+use crate::triggers::{Fired, TriggerBody};
+use arrow::array::ArrayRef;
+use catalog::FunctionDef;
+use cluster::txn::locks::Mode;
+use cluster::txn::{Cluster, Reads, Snapshot};
+use datafusion::scalar::ScalarValue;
+use definitions::{Settings, TableDef, TriggerDef};
+use futures::future::BoxFuture;
+use lowering::Surroundings;
+use parking_lot::Mutex;
+use pgcatalog::privileges::HiddenKeys;
+use planner::{Bindable, Engine, Prepared, Relation};
+use proto::{OwnChanges, Result, Shortcuts, TableId};
+use resources::Spool;
+use service::{OutputColumn, RowStream};
+use std::any::Any;
+use std::sync::Arc;
+use tree::{Query, RelationName};
+use types::{PgType, TimeContext};
+
+pub type Session = dyn Context;
+pub type Reply<'a, T> = BoxFuture<'a, Result<T>>;
+/// Relations that only one statement knows.
+pub type LocalRelations = Vec<(RelationName, Relation)>;
+/// What a statement sees, and where a SERIALIZABLE transaction notes what it reads.
+pub type DirectRead = (Arc<Snapshot>, Option<OwnChanges>, Option<Arc<Reads>>);
+pub type Undo = Box<dyn FnOnce(&mut Session) + Send>;
+
+/// The session, as a write sees it. Its identity, catalog and transaction are those that DDL sees.
+pub trait Context: ddl::Context + Any {
+    fn state(&mut self) -> &mut State;
+    fn statement(&self) -> Circumstances;
+    fn settings(&self) -> Settings;
+    /// Its memory counts against the role's limit.
+    fn engine(&self) -> Engine;
+    fn hidden_keys(&mut self) -> &mut HiddenKeys;
+
+    /// Takes a new snapshot at READ COMMITTED.
+    fn refresh(&mut self) -> Reply<'_, ()>;
+    /// Lets the next `refresh` see all that other servers have committed. Returns whether it had to ask the leader.
+    fn sync_within_statement(&mut self) -> Reply<'_, bool>;
+    /// Locks the table, and then sees what the lock's previous holder has committed.
+    fn lock_for_rows<'a>(&'a mut self, table: &'a TableDef, mode: Mode) -> Reply<'a, ()>;
+
+    fn prepare<'a>(&'a mut self, query: Arc<dyn Bindable>, own: &'a LocalRelations) -> Reply<'a, QueryPlan>;
+    fn query<'a>(
+        &'a mut self,
+        plan: &'a QueryPlan,
+        params: &'a [ScalarValue],
+        own: &'a LocalRelations,
+        view: View,
+    ) -> Reply<'a, RowStream>;
+    /// The nodes are about to find rows by themselves, where the statement would otherwise run this query.
+    fn read_directly<'a>(&'a mut self, instead_of: Option<&'a QueryPlan>) -> Reply<'a, DirectRead>;
+
+    fn scope(&mut self) -> Reply<'_, Scope>;
+    /// Runs `work`, and meanwhile answers the calls that its expressions make of the session.
+    fn serve<'a>(&'a mut self, scope: &'a Scope, work: Reply<'a, Vec<ArrayRef>>) -> Reply<'a, Vec<ArrayRef>>;
+    /// `command` is the value of TG_OP.
+    fn compile<'a>(
+        &'a mut self,
+        table: &'a TableDef,
+        trigger: &'a TriggerDef,
+        function: &'a Arc<FunctionDef>,
+        command: &'a str,
+    ) -> Reply<'a, Arc<dyn TriggerBody>>;
+    /// Makes `owner` the current role of a security-restricted operation.
+    fn act_as<'a>(&'a mut self, owner: &'a str) -> Reply<'a, Undo>;
+}
+
+/// Of the running statement.
+pub struct Circumstances {
+    pub reads_committed: bool,
+    /// It is a part of a WITH.
+    pub is_part: bool,
+    /// Only its commit follows, and it is executed again if that meets other transactions.
+    pub is_last: bool,
+}
+
+/// Which rows a query sees.
+pub enum View {
+    Statement,
+    /// Also all that the transaction has written since the statement began.
+    OwnWrites,
+    /// The same at another snapshot. This does not count as a read of a SERIALIZABLE transaction.
+    At(Arc<Snapshot>),
+}
+
+/// The session as expressions see it, during one statement.
+#[derive(Clone)]
+pub struct Scope {
+    pub around: Surroundings,
+    /// Their calls are answered for as long as this lives.
+    pub host: Arc<dyn Any + Send + Sync>,
+}
+
+#[derive(Default)]
+pub struct State {
+    pub pending_keys: Arc<Mutex<PendingKeys>>,
+    pub fired: Arc<Mutex<Fired>>,
+    /// The transition tables of the innermost trigger.
+    pub transition: LocalRelations,
+    /// Tables whose trigger runs while earlier rows of its statement are not stored yet. In PostgreSQL it would see them.
+    pub unstored: Vec<TableId>,
+    /// The rules of tables and the queries of constraints that the session has prepared, with the most recent first.
+    pub rules: Vec<Arc<RowRules>>,
+    pub(crate) queries: Vec<(Arc<TableDef>, Query, Arc<QueryPlan>)>,
+}
+
+impl dyn Context {
+    pub(crate) fn current_user(&self) -> &str {
+        self.caller().variables.current_user()
+    }
+
+    pub(crate) fn times(&self) -> Result<TimeContext> {
+        self.caller().variables.times(self.caller().now_us)
+    }
+
+    pub(crate) fn shortcuts(&self) -> Shortcuts {
+        self.caller().variables.shortcuts()
+    }
+
+    pub(crate) fn cluster(&self) -> &Arc<Cluster> {
+        self.server().cluster
+    }
+
+    pub(crate) fn spool(&self) -> Spool {
+        self.engine().spool()
+    }
+}
+
+#[derive(Clone)]
+pub struct QueryPlan {
+    pub prepared: Prepared,
+    pub columns: Vec<OutputColumn>,
+}
+
+impl QueryPlan {
+    pub fn params(&self) -> Vec<PgType> {
+        self.prepared.params().to_vec()
+    }
+
+    pub fn columns(&self) -> Vec<OutputColumn> {
+        self.columns.clone()
+    }
+
+    /// For other sessions too. `None` for one that causes a warning.
+    pub fn shared(self) -> Option<QueryPlan> {
+        let prepared = Some(self.prepared).filter(|prepared| prepared.warnings().is_empty())?.shared();
+        Some(QueryPlan { prepared, columns: self.columns })
+    }
+}

@@ -1,0 +1,52 @@
+//! INSERT, UPDATE, DELETE, MERGE and bulk loads, from the binder's trees to the transaction. Batches stay columns all the way.
+//!
+//! It plans a statement and runs it once. The session, which it reaches only through [`Context`], repeats and commits it.
+//!
+//! 1. `plan` prepares a statement for its `target`, and tells by its `basis` whether the plan is still good.
+//! 2. `statements/` find or make the rows, in the form that `assign` gives them, as the changes of an `event`.
+//! 3. [`Writer::write`] takes these through `rules/` (`triggers/`, generated columns and checks) and `row_checks` (policies and
+//!    views), keeps them for `returning`, and stages them, through `change_buffer` if rows are removed.
+//! 4. `constraints/` checks foreign keys and exclusion constraints, and AFTER triggers fire.
+//!
+//! Invariants
+//! - A statement does not see what it writes itself. Its queries read with the view of the transaction at its start, so it can
+//!   stage while it reads.
+//! - Whatever a statement keeps for each row is in a `resources::Spool`, or is a single bit.
+//! - Rows are removed before their successors are added.
+//! - A statement returns when the nodes have taken all of its removals, and all of its rows where keys are checked; one that
+//!   is alone in its transaction may leave that to the commit.
+//! - A shortcut names the [`definitions::Demand`]s that it can meet, and declines all others.
+
+mod assign;
+mod basis;
+mod change_buffer;
+mod constraints;
+mod context;
+mod event;
+mod expressions;
+mod plan;
+mod returning;
+mod row_checks;
+mod rules;
+mod statements;
+mod target;
+mod triggers;
+mod view;
+mod writer;
+
+pub use assign::{RowCoercion, fitted, target_columns};
+pub use basis::{Basis, bound};
+pub use constraints::{
+    check_staged, foreign_keys::check_pending, run_deferred_checks, timing::set_constraints, validate,
+};
+pub use context::{Circumstances, Context, DirectRead, LocalRelations, QueryPlan, Reply, Scope, State, Undo, View};
+pub use event::{Changes, Progress};
+pub use expressions::{RowExpressions, schema_of};
+pub use plan::{Action, WritePlan, inserted, is_current, is_unchanged, plan_of, prepare, renew};
+pub use statements::change::{columns, identity_columns};
+pub use statements::insert::{Way, source_rows};
+pub use statements::{constants::Rows, fill::fill_column};
+pub use target::{Target, for_binder, writable};
+pub use triggers::{Records, Selected, TriggerBody, fire_truncate};
+pub use view::updatable_columns;
+pub use writer::Writer;

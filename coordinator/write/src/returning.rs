@@ -1,0 +1,131 @@
+//! RETURNING: a query over the rows that were changed, as they are now stored (or were, for DELETE), beside the columns that it
+//! reads of FROM and USING.
+
+use crate::assign::internal;
+use crate::context::{LocalRelations, QueryPlan, Session, View};
+use crate::event::{Changes, Writing};
+use crate::expressions::schema_of;
+use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::datatypes::SchemaRef;
+use binder::{BoundQuery, BoundWrite};
+use catalog::CatalogState;
+use cluster::txn::Cluster;
+use datafusion::scalar::ScalarValue;
+use definitions::TableDef;
+use lowering::fitted_array;
+use planner::{Bindable, ForClient, Relation};
+use proto::{Error, Result};
+use resources::Spool;
+use service::RowStream;
+use std::sync::Arc;
+use tree::{Column, RelationName};
+use types::TimeContext;
+
+pub struct Returning {
+    pub query: QueryPlan,
+    layout: Arc<Layout>,
+}
+
+/// The columns of the rows that the query reads.
+struct Layout {
+    table: Arc<TableDef>,
+    /// Of the changed rows.
+    changed: Vec<Column>,
+    /// The position of `tableoid` among them, if the rows come without it.
+    table_oid: Option<usize>,
+    schema: SchemaRef,
+}
+
+impl Returning {
+    /// `None` for a statement without one.
+    ///
+    /// # Errors
+    /// `0A000` for a sub-query that reads the changed table: it would have the new rows already.
+    pub async fn prepare(
+        session: &mut Session,
+        bound: &BoundWrite,
+        table: &Arc<TableDef>,
+        is_for_client: bool,
+    ) -> Result<Option<Returning>> {
+        let Some(returning) = &bound.write.returning else { return Ok(None) };
+        let mut changed = [&bound.write.target.columns[..], &returning.carried].concat();
+        let mut table_oid = None;
+        if let Some((at, column)) = &returning.table_oid {
+            if table.hypertable.is_some() {
+                return Err(Error::unsupported("tableoid in RETURNING of new rows of a hypertable")
+                    .hint("Return the key, and select tableoid by that key afterwards."));
+            }
+            changed.insert(*table_oid.insert(table.columns.len() + at), column.clone());
+        }
+        let query = BoundQuery { origins: bound.origins.clone(), ..bound.query(returning.query.clone()) };
+        let query: Arc<dyn Bindable> = if is_for_client { Arc::new(ForClient(query)) } else { Arc::new(query) };
+        let schema = schema_of(&changed);
+        let layout = Arc::new(Layout { table: Arc::clone(table), changed, table_oid, schema });
+        let own = layout.relation(session.spool());
+        let query = session.prepare(query, &own).await?;
+        let mut has_subquery = false;
+        returning.query.visit(&mut |part| has_subquery |= matches!(part.kind, tree::ExprKind::Subquery(_)));
+        let catalog = session.catalog().await;
+        if has_subquery && catalog.sharing_rows(table.id).any(|other| query.prepared.dependencies().has_table(other)) {
+            return Err(Error::unsupported("a sub-query in RETURNING that reads the changed table")
+                .hint("Put the write into WITH, and the subquery into the SELECT that follows it."));
+        }
+        Ok(Some(Returning { query, layout }))
+    }
+
+    pub async fn rows(&self, session: &mut Session, params: &[ScalarValue], kept: Returned) -> Result<RowStream> {
+        session.query(&self.query, params, &self.layout.relation(kept.rows), View::Statement).await
+    }
+}
+
+impl Layout {
+    fn relation(&self, rows: Spool) -> LocalRelations {
+        let (def, schema) = (Arc::clone(&self.table), Arc::clone(&self.schema));
+        vec![(RelationName::CHANGED, Relation::Changed { def, schema, rows: Arc::new(rows) })]
+    }
+}
+
+/// The rows that one run has changed.
+pub struct Returned {
+    layout: Arc<Layout>,
+    context: TimeContext,
+    catalog: Arc<CatalogState>,
+    cluster: Arc<Cluster>,
+    rows: Spool,
+}
+
+impl Returned {
+    pub async fn of(session: &mut Session, returning: &Returning) -> Result<Returned> {
+        let (catalog, cluster) = (session.catalog().await, Arc::clone(session.cluster()));
+        let (layout, context, rows) = (Arc::clone(&returning.layout), session.times()?, session.spool());
+        Ok(Returned { layout, context, catalog, cluster, rows })
+    }
+
+    /// Carried columns beyond those that RETURNING reads are ignored.
+    pub fn push(&mut self, changes: &Changes) -> Result<()> {
+        let Returned { layout, context, catalog, cluster, rows } = self;
+        let batch = changes.new.as_ref().or(changes.old.as_ref()).expect("the rows are read for RETURNING");
+        let mut columns = batch.columns().to_vec();
+        match &changes.carried {
+            Some(carried) => columns.extend_from_slice(carried.columns()),
+            None => columns.push(xmax(changes.writing, batch.num_rows())),
+        }
+        if let Some(at) = layout.table_oid {
+            let tables = cluster.router(catalog, &layout.table)?.leaves(batch)?;
+            columns.insert(at, Arc::new(UInt32Array::from_iter_values(tables.into_iter().map(|table| table.0))));
+        }
+        // A computed column of FROM may have another width than its SQL type is kept in.
+        let column = |(array, column): (&ArrayRef, &Column)| match *array.data_type() == column.ty.arrow() {
+            true => Ok(Arc::clone(array)),
+            false => fitted_array(&column.name, &column.ty, array, *context),
+        };
+        let columns = columns.iter().zip(&layout.changed).map(column).collect::<Result<_>>()?;
+        let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+        rows.push(&RecordBatch::try_new_with_options(Arc::clone(&layout.schema), columns, &options).map_err(internal)?)
+    }
+}
+
+/// The only column that an INSERT may carry. Applications tell by it that ON CONFLICT has updated a row.
+pub fn xmax(writing: Writing, rows_count: usize) -> ArrayRef {
+    Arc::new(UInt32Array::from_value(u32::from(writing == Writing::Update), rows_count))
+}

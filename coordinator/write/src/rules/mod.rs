@@ -1,0 +1,280 @@
+//! What happens to each row before it is stored: triggers, then generated columns, then `CHECK` constraints. Rows go through
+//! them batch by batch.
+
+mod partitions;
+pub(crate) mod pending_keys;
+
+use crate::assign::RowCoercion;
+use crate::context::Session;
+use crate::event::{Changes, Event, Writing};
+use crate::expressions::RowExpressions;
+use crate::rules::partitions::PartitionRules;
+use crate::rules::pending_keys::{KeyEvent, PendingKeys, columns_of};
+use crate::triggers::{Fired, Triggers, needs_session};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use catalog::FunctionDef;
+use definitions::{ColumnSource, Constraint, Demand, SettingsKey, Stage, TableDef};
+use parking_lot::Mutex;
+use proto::{ColumnId, Error, Result, Shortcut, SqlState};
+use resources::Spool;
+use std::sync::Arc;
+use types::TimeContext;
+
+/// Of tables and events, whose rules a session keeps.
+const KEPT_MAX: usize = 8;
+
+/// The generated columns, constraints and triggers of a table, ready to be held against rows.
+#[derive(Clone)]
+pub struct RowRules {
+    table: Arc<TableDef>,
+    event: Event,
+    inputs: Inputs,
+    triggers: Triggers,
+    context: TimeContext,
+    /// With the places of the columns.
+    computed: Option<(Vec<usize>, RowExpressions)>,
+    checks: Option<RowExpressions>,
+    /// If there are any, rows pass these, and the table itself has only its statement triggers.
+    partitions: Option<Arc<PartitionRules>>,
+    pending: Arc<Mutex<PendingKeys>>,
+    fired: Arc<Mutex<Fired>>,
+    /// Keys and rows are kept in spools like it.
+    empty: Spool,
+}
+
+/// What rules are made of, besides their table and event.
+#[derive(Clone, PartialEq)]
+struct Inputs {
+    settings: SettingsKey,
+    /// Generated columns are computed as the previous release does, because that may still write.
+    has_former_case: bool,
+    /// The triggers that fire, by their positions, with their functions.
+    triggers: Vec<(usize, Arc<FunctionDef>)>,
+}
+
+impl RowRules {
+    /// `None`: rows may be staged as they are.
+    ///
+    /// # Errors
+    /// Of names and types, for a table that was changed since.
+    pub(crate) async fn of(session: &mut Session, table: &Arc<TableDef>, event: &Event) -> Result<Option<Arc<Self>>> {
+        let has_work = table.demands().any(|demand| match demand {
+            Demand::Trigger(trigger) => event.fires(trigger),
+            Demand::GeneratedColumn(_) | Demand::RulesOfPartitions => true,
+            // The writer, the transaction and the nodes see to these.
+            Demand::Constraint(Constraint::Key(_))
+            | Demand::ReferencedBy(_)
+            | Demand::Policies(_)
+            | Demand::Partitioning(_) => false,
+            Demand::Constraint(other) => !other.is_checked_after_staging(),
+        });
+        if has_work { Box::pin(RowRules::current(session, table, event)).await.map(Some) } else { Ok(None) }
+    }
+
+    async fn current(session: &mut Session, table: &Arc<TableDef>, event: &Event) -> Result<Arc<RowRules>> {
+        let mut triggers = Vec::new();
+        for (at, trigger) in table.triggers.iter().enumerate() {
+            // Each partition has copies of the row triggers.
+            if event.fires(trigger)
+                && trigger.is_enabled(session.caller().variables.raw("session_replication_role"))
+                && (trigger.each_statement || !table.is_partitioned())
+            {
+                triggers.push((at, ddl::routines::existing(&*session.catalog().await, trigger.function)?));
+            }
+        }
+        let has_former_case = session.cluster().catalog().cluster_version() < catalog::SIMPLE_CASE_VERSION;
+        let inputs = Inputs { settings: session.settings().key(Stage::Binding), has_former_case, triggers };
+        let is_same = |known: &&Arc<RowRules>| {
+            (Arc::ptr_eq(&known.table, table) || known.table == *table)
+                && known.event == *event
+                && known.inputs == inputs
+        };
+        let (shortcuts, kept) = (session.shortcuts(), &session.state().rules);
+        let rules = match shortcuts.attempt(Shortcut::WriteCaches, || kept.iter().find(is_same).cloned()) {
+            Some(known) if known.has_only_keys() => return Ok(known),
+            Some(known) => RowRules::clone(&known).renewed(session).await?,
+            None => RowRules::prepare(session, table, event, inputs).await?,
+        };
+        let rules = Arc::new(RowRules { partitions: PartitionRules::of(session, table, event).await, ..rules });
+        let kept = &mut session.state().rules;
+        kept.retain(|known| known.table.id != table.id || known.event != *event);
+        kept.truncate(KEPT_MAX - 1);
+        kept.insert(0, Arc::clone(&rules));
+        Ok(rules)
+    }
+
+    async fn prepare(session: &mut Session, table: &Arc<TableDef>, event: &Event, inputs: Inputs) -> Result<RowRules> {
+        let (mut places, mut items) = (Vec::new(), Vec::new());
+        for (place, column) in table.columns.iter().enumerate() {
+            if let ColumnSource::Computed(expression) = &column.source {
+                places.push(place);
+                let former = inputs.has_former_case.then(|| ddl::former_keys::with_former_case(expression)).flatten();
+                items.push(former.unwrap_or_else(|| expression.clone()));
+            }
+        }
+        let items = items.iter().collect::<Vec<_>>();
+        let computed = match items.is_empty() {
+            true => None,
+            false => Some((places, RowExpressions::of_table(session, table, &items).await?)),
+        };
+        let conditions = table.checks.iter().map(|check| &check.condition).collect::<Vec<_>>();
+        let checks = match conditions.is_empty() {
+            true => None,
+            false => Some(RowExpressions::of_table(session, table, &conditions).await?),
+        };
+        Ok(RowRules {
+            table: Arc::clone(table),
+            event: event.clone(),
+            triggers: Triggers::prepare(session, table, event, &inputs.triggers).await?,
+            inputs,
+            context: session.times()?,
+            computed,
+            checks,
+            partitions: None,
+            pending: Arc::clone(&session.state().pending_keys),
+            fired: Arc::clone(&session.state().fired),
+            empty: session.spool(),
+        })
+    }
+
+    /// The same for a later statement of the session.
+    async fn renewed(mut self, session: &mut Session) -> Result<RowRules> {
+        if let Some((_, expressions)) = &mut self.computed {
+            expressions.renew(session).await?;
+        }
+        if let Some(checks) = &mut self.checks {
+            checks.renew(session).await?;
+        }
+        self.triggers.renew(session).await?;
+        Ok(RowRules { context: session.times()?, empty: session.spool(), ..self })
+    }
+
+    /// Then nothing in it belongs to one statement.
+    fn has_only_keys(&self) -> bool {
+        self.computed.is_none() && self.checks.is_none() && self.inputs.triggers.is_empty() && self.partitions.is_none()
+    }
+
+    /// Whether they may read tables while rows are on their way.
+    pub(crate) fn run_queries(&self) -> bool {
+        let mut expressions = self.computed.iter().map(|(_, expressions)| expressions).chain(&self.checks);
+        self.triggers.runs_before_rows() || self.partitions.is_some() || expressions.any(RowExpressions::run_queries)
+    }
+
+    pub(crate) fn triggers(&self) -> &Triggers {
+        &self.triggers
+    }
+
+    pub(crate) fn writing(&self) -> Writing {
+        self.event.writing
+    }
+
+    /// Fires the triggers BEFORE a statement with these events. They end in the opposite order.
+    pub(crate) async fn begin(session: &mut Session, all: &[&Arc<RowRules>]) -> Result<()> {
+        for rules in all {
+            rules.triggers.begin(session).await?;
+        }
+        let mut fired = session.state().fired.lock();
+        fired.has_unstored_rows = false;
+        all.iter().rev().filter(|rules| rules.triggers.has_end()).for_each(|rules| fired.note_statement(rules));
+        Ok(())
+    }
+
+    /// Prepares all that rows will need if they come without a session.
+    ///
+    /// # Errors
+    /// `0A000` for triggers that run statements while rows come in.
+    pub(crate) async fn detach(self: &Arc<Self>, session: &mut Session) -> Result<()> {
+        let below = match &self.partitions {
+            Some(partitions) => partitions.prepare_all(session).await?,
+            None => Vec::new(),
+        };
+        let runs_statements = below.iter().chain([self]).any(|rules| rules.triggers.runs_before_rows());
+        if runs_statements { Err(needs_session(&self.table)) } else { Ok(()) }
+    }
+
+    /// Rows as triggers leave them, with what is computed of them.
+    pub(crate) async fn apply(&self, mut session: Option<&mut Session>, rows: Changes) -> Result<Changes> {
+        if let Some(partitions) = &self.partitions {
+            return Box::pin(partitions.apply(session, rows)).await;
+        }
+        let rows = self.triggers.before(session.as_deref_mut(), rows).await?;
+        self.completed(session, rows).await
+    }
+
+    /// Gives the new rows their generated columns, and checks them.
+    ///
+    /// # Errors
+    /// `23514` for the first row that a constraint does not let in; of evaluating an expression.
+    async fn completed(&self, mut session: Option<&mut Session>, mut changes: Changes) -> Result<Changes> {
+        let Some(mut rows) = changes.new.take() else { return Ok(changes) };
+        if let Some((places, expressions)) = &self.computed {
+            rows = self.with_series_keys(rows)?;
+            let values = expressions.values(session.as_deref_mut(), &rows).await?;
+            rows = self.coercion().replaced(&rows, places, &values)?;
+        }
+        if let Some(checks) = &self.checks {
+            rows = self.with_series_keys(rows)?;
+            self.check(&checks.values(session, &rows).await?)?;
+        }
+        Ok(Changes { new: Some(rows), ..changes })
+    }
+
+    /// It runs before and after the generated columns, because each may be made from the other.
+    fn with_series_keys(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        let Some((place, keys)) = samples::constraint::computed_keys(&self.table, &rows)? else { return Ok(rows) };
+        self.coercion().replaced(&rows, &[place], &[keys])
+    }
+
+    fn coercion(&self) -> RowCoercion<'_> {
+        RowCoercion::new(&self.table, self.context)
+    }
+
+    /// Notes the keys that rows refer to, and the rows for the AFTER triggers of partitions. `at_commit`: nobody looks before.
+    pub(crate) fn note_references(&self, rows: &Changes, at_commit: bool) -> Result<()> {
+        if let Some(partitions) = &self.partitions {
+            partitions.note(rows, at_commit)?;
+        } else if let [_, Some(new)] = rows.seen() {
+            for key in self.table.foreign_keys.iter().filter(|key| self.may_set(&key.columns)) {
+                let columns = columns_of(&self.table, new, &key.columns)?;
+                self.pending.lock().note(&self.table, key, KeyEvent::Referred, columns, at_commit, &self.empty)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps the rows for the table's own AFTER triggers and transition tables.
+    pub(crate) fn note_fired(self: &Arc<Self>, rows: &Changes) -> Result<()> {
+        if self.triggers.need_rows() {
+            self.fired.lock().note_rows(self, rows, &self.empty)?;
+        }
+        Ok(())
+    }
+
+    /// Whether a row that is written may have a new value in one of these columns.
+    fn may_set(&self, columns: &[ColumnId]) -> bool {
+        // A row that moves would escape a deferred check of its former partition.
+        self.event.writing != Writing::Update
+            || columns.iter().any(|column| self.event.set.contains(column))
+            || self.table.is_partitioned()
+            || self.table.series_key().is_some()
+            || self.table.triggers.iter().any(|trigger| !trigger.after && self.event.fires(trigger))
+    }
+
+    fn check(&self, outcomes: &[ArrayRef]) -> Result<()> {
+        let fails = |outcome: &ArrayRef| {
+            let outcome = outcome.as_boolean();
+            (0..outcome.len()).find(|row| outcome.is_valid(*row) && !outcome.value(*row))
+        };
+        let failing = outcomes.iter().zip(&self.table.checks);
+        let failing = failing.filter_map(|(outcome, check)| Some((fails(outcome)?, &check.name)));
+        // PostgreSQL looks at the constraints of a row in the order of their names.
+        match failing.min() {
+            None => Ok(()),
+            Some((_, check)) => {
+                let TableDef { schema, name: table, .. } = &*self.table;
+                let text = format!("new row for relation \"{table}\" violates check constraint \"{check}\"");
+                Err(Error::new(SqlState::CHECK_VIOLATION, text).constraint(check).of_table(schema, table, None))
+            }
+        }
+    }
+}

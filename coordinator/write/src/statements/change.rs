@@ -1,0 +1,160 @@
+//! UPDATE and DELETE: a query over the table and the relations of FROM or USING yields `chunk, part, row` of each row that
+//! is meant, for UPDATE then the row as it is to be, and what RETURNING needs beside.
+
+use crate::assign::{RowCoercion, internal, taken};
+use crate::context::{QueryPlan, Session, View};
+use crate::event::{Changes, Event, Writing};
+use crate::statements::keyed::{KeyedPlan, KeyedStatement};
+use crate::statements::new_row::{NewRow, updated};
+use crate::statements::row_key::RowKey;
+use crate::target::Target;
+use crate::writer::Writer;
+use binder::BoundWrite;
+use cluster::ingest::{Addresses, Met};
+use datafusion::scalar::ScalarValue;
+use definitions::TableDef;
+use exec::change::KeyedWrite;
+use futures::StreamExt;
+use planner::{PlanNode, Title};
+use proto::{ColumnId, Result};
+use std::sync::Arc;
+use tree::{Builder, Change, Column, Expr};
+
+/// Columns of an address, in front of all others.
+const ADDRESS: usize = 3;
+
+pub struct ChangePlan {
+    pub target: Target,
+    pub query: QueryPlan,
+    /// The only row that it may change.
+    pub(crate) row_key: Option<RowKey>,
+    keyed: Option<KeyedPlan>,
+    /// A row may be met several times.
+    joined: bool,
+    /// The positions of the columns that are read as they were, after the addresses.
+    old: Vec<usize>,
+    pub event: Event,
+    /// Of WHERE CURRENT OF.
+    pub cursor: Option<tree::CursorName>,
+    new: NewRow,
+}
+
+impl ChangePlan {
+    /// For EXPLAIN.
+    pub fn node(&self) -> PlanNode {
+        let table = &self.target.table;
+        let verb = if self.event.writing == Writing::Update { "Update" } else { "Delete" };
+        let alias = if self.target.alias == table.name { String::new() } else { format!(" {}", self.target.alias) };
+        let mut node = PlanNode::new(Title::new(verb).on(format!("{}{alias}", table.name)));
+        node.tell_text("Removals staged", "on the data node of each row's chunk");
+        if self.event.writing == Writing::Update {
+            let name = |id| table.column_by_id(id).map(|column| column.name.clone());
+            let dimensions = table.hypertable.iter().flat_map(|hypertable| hypertable.dimensions());
+            let dimensions = dimensions.filter_map(name).collect::<Vec<_>>().join(", ");
+            let place = match dimensions.as_str() {
+                _ if table.is_partitioned() => "routed by the partition key".to_owned(),
+                "" => "in the table's only chunk".to_owned(),
+                of => format!("routed by {of}"),
+            };
+            node.tell_text("New rows staged", place);
+        }
+        node
+    }
+}
+
+/// # Errors
+/// Of planning its query, and of the policies.
+pub(crate) async fn prepare(
+    session: &mut Session,
+    bound: &BoundWrite,
+    change: &Change,
+    target: Target,
+) -> Result<ChangePlan> {
+    let (table, row) = (&target.table, &bound.write.target.columns);
+    let set = change.set.as_deref().unwrap_or_default();
+    let event = match change.set {
+        Some(_) => Event::update(table, set.iter().map(|(column, _)| *column).collect()),
+        None => Event::DELETE,
+    };
+    let (is_update, returning) = (event.writing == Writing::Update, bound.write.returning.as_ref());
+    let old = if returning.is_some() && !is_update { (0..row.len()).collect() } else { event.old_columns(table) };
+    let mut values = bound.write.target.address.iter().map(Column::read).collect::<Vec<_>>();
+    values.extend(columns(table, row, table.hypertable.as_ref().map(|hypertable| hypertable.time_column).as_slice()));
+    let (new, read) = NewRow::of(if is_update { updated(table, row, set) } else { Vec::new() });
+    values.extend(old.iter().map(|at| row[*at].read()).chain(read));
+    values.extend(returning.iter().flat_map(|returning| &returning.carried).map(Column::read));
+    let select =
+        Builder::after(&bound.write.target.address).select(values, Some(change.from.clone()), change.filter.clone());
+    let own = target.own(session).await?;
+    let mut select = bound.query(select);
+    if change.cursor.is_some() {
+        let identity = identity_columns(table).into_iter().filter_map(|id| table.position(id));
+        let identity = identity.map(|at| (&row[at], table.columns[at].nullable)).collect::<Vec<_>>();
+        select.select_one_row(&identity, table.primary_key().is_some());
+        if table.primary_key().is_none() {
+            select.prefer_address();
+        }
+    }
+    Ok(ChangePlan {
+        cursor: change.cursor.clone(),
+        query: session.prepare(Arc::new(select), &own).await?,
+        row_key: change.filter.as_ref().filter(|_| !change.is_joined).and_then(|filter| RowKey::of(table, row, filter)),
+        keyed: KeyedWrite::of_change(table, &bound.write.target, change)
+            .filter(|_| returning.is_none_or(|returning| returning.carried.is_empty()))
+            .map(KeyedPlan::new),
+        joined: change.is_joined,
+        old,
+        event,
+        new,
+        target,
+    })
+}
+
+/// These columns of the table, whose `row` is given.
+pub fn columns(table: &TableDef, row: &[Column], ids: &[ColumnId]) -> Vec<Expr> {
+    ids.iter().filter_map(|id| table.position(*id)).map(|at| row[at].read()).collect()
+}
+
+/// The columns by which WHERE CURRENT OF finds the row of a cursor.
+pub fn identity_columns(table: &TableDef) -> Vec<ColumnId> {
+    table
+        .primary_key()
+        .map_or_else(|| table.columns.iter().map(|column| column.id).collect(), |key| key.columns.clone())
+}
+
+pub async fn run(session: &mut Session, plan: &ChangePlan, params: &[ScalarValue], writer: &mut Writer) -> Result<()> {
+    let (table, writing, context) = (&plan.target.table, plan.event.writing, session.times()?);
+    let (constants, is_delete) = (plan.new.constants(table, params, &context)?, writing == Writing::Delete);
+    if let Some(keyed) = &plan.keyed {
+        let wants_row = writer.returned.is_some();
+        let statement = KeyedStatement { table, query: &plan.query, params, proposed: None, is_delete, wants_row };
+        if keyed.run(session, statement, writer).await? {
+            return Ok(());
+        }
+    }
+    writer.begin(session, &plan.target, std::slice::from_ref(&plan.event)).await?;
+    let own = plan.target.own(session).await?;
+    let mut stream = writer.input(session.query(&plan.query, params, &own, View::Statement).await?).await?;
+    let (coercion, mut met) = (RowCoercion::new(table, context), Met::default());
+    let old_from = ADDRESS + usize::from(table.hypertable.is_some());
+    let new_from = old_from + plan.old.len();
+    while let Some(mut batch) = stream.next().await.transpose()? {
+        if plan.joined {
+            batch = taken(&batch, &met.first(&Addresses::of(&batch)?))?;
+        }
+        let mut addresses = Addresses::of(&batch)?;
+        if table.hypertable.is_some() {
+            addresses = addresses.at_times(batch.column(ADDRESS))?;
+        }
+        let from = |first: usize| batch.project(&(first..batch.num_columns()).collect::<Vec<_>>()).map_err(internal);
+        let rows = Changes {
+            addresses: Some(addresses.into_batch()),
+            old: coercion.partial(&plan.old, &batch.columns()[old_from..])?,
+            new: (!is_delete).then(|| plan.new.rows(&coercion, &from(new_from)?, &constants)).transpose()?,
+            carried: Some(from(new_from + plan.new.read())?).filter(|carried| carried.num_columns() > 0),
+            ..Changes::of(writing)
+        };
+        writer.write(Some(session), vec![rows]).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,470 @@
+//! INSERT … VALUES of nothing but constants and parameters: its cells go straight into columns, without a query. So do
+//! the constants of an UPDATE's SET list.
+//!
+//! What it takes must come out as the query would bring it; whatever is in doubt it leaves to the query, above all every
+//! number that does not fit its column, so that errors are worded in one place.
+//!
+//! Taken: quoted literals, NULL, DEFAULT, numbers for columns of numbers (and whole ones for text), booleans for
+//! booleans, `now()` for timestamps, parameters; each of these also behind a cast to the column's own type.
+
+use crate::target::Target;
+use arrow::array::{ArrayRef, RecordBatch};
+use arrow::datatypes::SchemaRef;
+use binder::{bare_values, builtin_type, column_positions, is_default};
+use catalog::{CatalogState, Relation};
+use datafusion::scalar::ScalarValue;
+use ddl::Caller;
+use definitions::{ColumnDef, ColumnSource, TableDef};
+use functions::error::to_error;
+use functions::scalar_value::{append_scalar, parse_scalar};
+use proto::{Error, Result};
+use semantics::rules::assigned;
+use std::sync::Arc;
+use syntax::ast::{
+    CastKind, DataType, Expr, Function, FunctionArguments, Insert, ObjectNamePart, TableObject, UnaryOperator,
+    Value as Literal,
+};
+use syntax::marks::Overriding;
+use syntax::parse::object_name;
+use tree::{Coercion, Constant, ExprKind};
+use types::numeric::Numeric;
+use types::{ColumnBuilder, DecimalLimits, PgType, TimeContext, parse_decimal, parse_float4, parse_float8};
+
+/// How the rows of one statement become rows of its table.
+pub struct Constants {
+    /// Of the table, as the statement spells it.
+    pub name: (Option<String>, String),
+    params: Vec<PgType>,
+    columns: Vec<Source>,
+    /// Columns in the order in which their values are read: the statement's, then the table's.
+    order: Vec<usize>,
+}
+
+/// Where a column of the table gets its values from.
+struct Source {
+    /// In the statement's rows; `None` when it does not name the column.
+    position: Option<usize>,
+    /// What DEFAULT means.
+    default: Cell<'static>,
+}
+
+/// What one place in VALUES says, as far as it can be said before the parameters are known.
+enum Cell<'a> {
+    Null,
+    Default,
+    /// To be read as a value of the column's type.
+    Text(&'a str),
+    /// Of the column's type.
+    Value(ScalarValue),
+    Now,
+    /// From 0.
+    Param(usize),
+}
+
+impl Constants {
+    /// `None`: it is left to the binder, which also words all mistakes. `declared` are the client's types of the parameters.
+    pub fn of(
+        caller: Caller<'_>,
+        catalog: &CatalogState,
+        insert: &Insert,
+        declared: &[Option<PgType>],
+    ) -> Option<(Target, Constants)> {
+        let is_plain = insert.on.is_none()
+            && insert.returning.is_none()
+            && insert.settings.is_none()
+            && insert.columns.iter().all(|name| name.0.len() == 1)
+            && !(insert.overwrite || insert.replace_into || insert.ignore);
+        let (TableObject::TableName(name), true) = (&insert.table, is_plain) else { return None };
+        let name = Some(name).filter(|name| name.0.len() <= 2).map(object_name)?;
+        let Some(Relation::Table(table)) = caller.find(catalog, &name) else { return None };
+        let all = table.columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>();
+        let named = insert.columns.iter().map(|name| object_name(name).1).collect::<Vec<_>>();
+        let mut given = column_positions(&table.name, &all, &named).ok()?;
+        let width = rows(insert)?.next()?.len();
+        let fits = (named.len()..=given.len()).contains(&width) && rows(insert)?.all(|row| row.len() == width);
+        if !fits || table.query.is_some() || Overriding::of(insert) == Some(Overriding::User) {
+            return None;
+        }
+        given.truncate(width);
+        let mut params = declared.to_vec();
+        let source = |(place, column)| source(column, given.iter().position(|at| *at == place), insert, &mut params);
+        let columns = table.columns.iter().enumerate().map(source).collect::<Option<Vec<_>>>()?;
+        let mut order = (0..columns.len()).collect::<Vec<_>>();
+        order.sort_by_key(|place| columns[*place].position.unwrap_or(usize::MAX));
+        let target = Target::inserting(Arc::clone(table), given.iter().map(|at| &table.columns[*at]));
+        Some((target, Constants { name, params: params.into_iter().collect::<Option<_>>()?, columns, order }))
+    }
+
+    pub fn params(&self) -> &[PgType] {
+        &self.params
+    }
+
+    /// Adds the statement's rows. `params` has a value for each of [`Constants::params`].
+    ///
+    /// # Errors
+    /// Of the first value that does not fit its column. Rows before the one at fault are then there, and can be taken.
+    pub fn append(&self, insert: &Insert, table: &TableDef, params: &[ScalarValue], into: &mut Rows) -> Result<()> {
+        let rows = rows(insert).ok_or_else(|| Error::internal("an INSERT of constants has other rows than before"))?;
+        for row in rows {
+            for &place in &self.order {
+                let (source, column) = (&self.columns[place], &table.columns[place]);
+                let expr = source.position.map_or(Some(Cell::Default), |position| cell(&row[position], &column.ty));
+                let value = expr.ok_or_else(|| Error::internal("a constant that was none before"))?;
+                let value = if matches!(value, Cell::Default) { &source.default } else { &value };
+                into.append_cell(place, &column.ty, value, params)?;
+            }
+            into.count += 1;
+        }
+        Ok(())
+    }
+}
+
+/// How many rows the statement has, before they are looked at.
+pub fn rows_count(insert: &Insert) -> usize {
+    rows(insert).map_or(0, |rows| rows.len())
+}
+
+/// The rows of VALUES; `DEFAULT VALUES` is one without cells. `None` when the source is anything else.
+fn rows(insert: &Insert) -> Option<impl ExactSizeIterator<Item = &[Expr]>> {
+    const NO_CELLS: &[Expr] = &[];
+    let values = match insert.source.as_deref() {
+        None => None,
+        Some(query) => Some(&bare_values(query)?.rows),
+    };
+    let count = values.map_or(1, Vec::len);
+    Some((0..count).map(move |n| values.map_or(NO_CELLS, |rows| &rows[n].content)))
+}
+
+/// A parameter without a type gets that of the column.
+fn source(
+    column: &ColumnDef,
+    position: Option<usize>,
+    insert: &Insert,
+    params: &mut Vec<Option<PgType>>,
+) -> Option<Source> {
+    if !is_taken(&column.ty) {
+        return None;
+    }
+    let takes_values = match column.source {
+        ColumnSource::Given | ColumnSource::Identity { always: false } => true,
+        ColumnSource::Identity { always: true } => Overriding::of(insert).is_some(),
+        ColumnSource::Computed(_) => false,
+    };
+    let mut uses_default = position.is_none();
+    if let Some(position) = position {
+        for row in rows(insert)? {
+            match cell(row.get(position)?, &column.ty)? {
+                Cell::Default => uses_default = true,
+                _ if !takes_values => return None,
+                Cell::Param(number) => {
+                    params.resize(params.len().max(number + 1), None);
+                    takes_param(&column.ty, params[number].get_or_insert_with(|| column.ty.clone())).then_some(())?;
+                }
+                _ => {}
+            }
+        }
+    }
+    let default = match &column.default {
+        Some(default) if uses_default => default_cell(default.expr().ok()?, &column.ty)?,
+        _ => Cell::Null,
+    };
+    Some(Source { position, default })
+}
+
+fn default_cell(default: &tree::Expr, ty: &PgType) -> Option<Cell<'static>> {
+    let inner = without_assignment(default);
+    let is_now = matches!(&inner.kind, ExprKind::Call(call) if call.function.implementation == "now");
+    if is_now && matches!(ty.unlimited(), PgType::Timestamptz | PgType::Timestamp) {
+        return Some(Cell::Now);
+    }
+    // A date becomes a time in the zone of each session.
+    if !is_value(default) || (matches!(ty.unlimited(), PgType::Timestamptz) && !inner.ty.same_as(ty)) {
+        return None;
+    }
+    let value = ScalarValue::try_from_array(&value(default, ty, &[], &TimeContext::UTC).ok()?, 0).ok()?;
+    Some(if value.is_null() { Cell::Null } else { Cell::Value(value) })
+}
+
+/// Types whose text is read the same way wherever it stands.
+fn is_taken(ty: &PgType) -> bool {
+    match ty.unlimited() {
+        PgType::Array(element) => is_taken(element),
+        ty if ty.is_wide() || ty.is_object() => false,
+        PgType::Bool | PgType::Bytea => true,
+        ty if ty.has_own_text() => true,
+        PgType::Date | PgType::Time | PgType::Timestamp | PgType::Timestamptz | PgType::Interval => true,
+        ty => is_number(ty) || is_string(ty),
+    }
+}
+
+fn is_integer(ty: &PgType) -> bool {
+    matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8)
+}
+
+fn is_number(ty: &PgType) -> bool {
+    is_integer(ty) || matches!(ty, PgType::Float4 | PgType::Float8 | PgType::Numeric(_))
+}
+
+fn is_string(ty: &PgType) -> bool {
+    matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_))
+}
+
+/// Whether a parameter's value can be brought to the column without a query.
+fn takes_param(column: &PgType, param: &PgType) -> bool {
+    let column = column.unlimited();
+    let is_float = |ty: &PgType| matches!(ty, PgType::Float4 | PgType::Float8);
+    match (param, column) {
+        (param, column) if param == column => true,
+        (PgType::Text | PgType::Varchar(_), column) => is_string(column),
+        (param, column) if is_integer(param) => is_number(column),
+        (param, column) if is_float(param) => is_number(column),
+        (PgType::Timestamp | PgType::Date, PgType::Timestamp | PgType::Timestamptz) => true,
+        _ => false,
+    }
+}
+
+/// What stands in a place of a column of this type; `None` when only a query can tell.
+fn cell<'a>(expr: &'a Expr, ty: &PgType) -> Option<Cell<'a>> {
+    match expr {
+        Expr::Value(value) => match &value.value {
+            Literal::Null => Some(Cell::Null),
+            Literal::Boolean(value) if *ty == PgType::Bool => Some(Cell::Value(ScalarValue::from(*value))),
+            Literal::Number(digits, false) => number(digits, false, ty),
+            Literal::Placeholder(id) => param(id),
+            literal => text(literal),
+        },
+        Expr::UnaryOp { op: UnaryOperator::Minus, expr } => match &**expr {
+            Expr::Value(value) => match &value.value {
+                Literal::Number(digits, false) => number(digits, true, ty),
+                _ => None,
+            },
+            _ => None,
+        },
+        Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, expr, data_type, format: None } => {
+            match (&**expr, is_own_type(data_type, ty)) {
+                (Expr::Value(_), true) => cell(expr, ty),
+                _ => None,
+            }
+        }
+        Expr::TypedString(typed) if !typed.uses_odbc_syntax && is_own_type(&typed.data_type, ty) => {
+            text(&typed.value.value)
+        }
+        Expr::Interval(interval) if *ty == PgType::Interval && interval.leading_field.is_none() => {
+            match &*interval.value {
+                Expr::Value(value) => text(&value.value),
+                _ => None,
+            }
+        }
+        Expr::Function(call) => {
+            (matches!(ty.unlimited(), PgType::Timestamptz | PgType::Timestamp) && is_now(call)).then_some(Cell::Now)
+        }
+        expr => is_default(expr).then_some(Cell::Default),
+    }
+}
+
+fn text(literal: &Literal) -> Option<Cell<'_>> {
+    match literal {
+        Literal::SingleQuotedString(text) => Some(Cell::Text(text)),
+        _ => None,
+    }
+}
+
+/// A cast to another type may change the value on its way, and one to `varchar(n)` cuts it.
+fn is_own_type(ast: &DataType, ty: &PgType) -> bool {
+    let has_length = ast.to_string().contains('(') && !matches!(ty, PgType::Numeric(_));
+    !has_length && !matches!(ty, PgType::Varchar(_) | PgType::Bpchar(_)) && builtin_type(ast).is_ok_and(|of| of == *ty)
+}
+
+fn is_now(call: &Function) -> bool {
+    let [ObjectNamePart::Identifier(name)] = &call.name.0[..] else { return false };
+    let has_no_args = match &call.args {
+        FunctionArguments::None => true,
+        FunctionArguments::List(list) => list.args.is_empty() && list.clauses.is_empty(),
+        FunctionArguments::Subquery(_) => false,
+    };
+    let is_call = matches!(call.args, FunctionArguments::List(_));
+    let is_named = match name.value.to_ascii_lowercase().as_str() {
+        "now" | "transaction_timestamp" => is_call,
+        "current_timestamp" => !is_call,
+        _ => false,
+    };
+    let is_plain = call.filter.is_none() && call.over.is_none() && call.within_group.is_empty();
+    is_named && has_no_args && is_plain && name.quote_style.is_none()
+}
+
+fn param(id: &str) -> Option<Cell<'static>> {
+    let number = usize::from(id.strip_prefix('$')?.parse::<u16>().ok()?);
+    number.checked_sub(1).map(Cell::Param)
+}
+
+/// A number that fits the column as it stands. A fraction for an integer is left to the query, which rounds it.
+fn number<'a>(digits: &'a str, is_negative: bool, ty: &PgType) -> Option<Cell<'a>> {
+    let is_whole = digits.bytes().all(|byte| byte.is_ascii_digit());
+    if !digits.bytes().all(|byte| byte.is_ascii_digit() || b".eE+-".contains(&byte)) {
+        return None;
+    }
+    if matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_)) {
+        let is_shortest = is_whole && digits.parse::<i64>().is_ok() && (digits == "0" || !digits.starts_with('0'));
+        return (is_shortest && !is_negative).then_some(Cell::Text(digits));
+    }
+    let signed = if is_negative { &format!("-{digits}") } else { digits };
+    let value = match ty {
+        PgType::Int2 if is_whole => ScalarValue::from(signed.parse::<i16>().ok()?),
+        PgType::Int4 if is_whole => ScalarValue::from(signed.parse::<i32>().ok()?),
+        PgType::Int8 if is_whole => ScalarValue::from(signed.parse::<i64>().ok()?),
+        // The literal is a numeric, which has no negative zero.
+        PgType::Float4 => ScalarValue::from(parse_float4(signed).ok()? + 0.0),
+        PgType::Float8 => ScalarValue::from(parse_float8(signed).ok()? + 0.0),
+        PgType::Numeric(None) => {
+            let mut key = Vec::new();
+            Numeric::parse(signed).ok()?.write_key(&mut key);
+            ScalarValue::BinaryView(Some(key))
+        }
+        PgType::Numeric(Some((precision, scale))) if !ty.is_wide() => {
+            let (precision, scale) = (*precision as u8, *scale as i8);
+            let limits = DecimalLimits { precision, scale };
+            ScalarValue::Decimal128(Some(parse_decimal(signed, limits).ok()?), precision, scale)
+        }
+        _ => return None,
+    };
+    Some(Cell::Value(value))
+}
+
+/// Rows of one table while they come in.
+pub struct Rows {
+    context: TimeContext,
+    columns: Vec<ColumnBuilder>,
+    count: usize,
+    /// What the texts among them take, about.
+    text_bytes: usize,
+    /// Which columns of the last row are NULL.
+    nulls: Vec<bool>,
+}
+
+impl Rows {
+    /// Room is made for `capacity` rows.
+    pub fn new(table: &TableDef, context: TimeContext, capacity: usize) -> Rows {
+        let builder = |column: &ColumnDef| ColumnBuilder::new(&column.ty, context, capacity);
+        Rows {
+            context,
+            columns: table.columns.iter().map(builder).collect(),
+            count: 0,
+            text_bytes: 0,
+            nulls: vec![false; table.columns.len()],
+        }
+    }
+
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The last row is not wanted. Nothing can be added then; the others can be taken.
+    pub fn retract(&mut self) {
+        self.count -= 1;
+    }
+
+    pub fn text_bytes(&self) -> usize {
+        self.text_bytes
+    }
+
+    /// Whether the last row has NULL in the column at this place.
+    pub fn is_null(&self, place: usize) -> bool {
+        self.nulls[place]
+    }
+
+    fn append_cell(&mut self, place: usize, ty: &PgType, cell: &Cell<'_>, params: &[ScalarValue]) -> Result<()> {
+        self.text_bytes += match cell {
+            Cell::Text(text) => text.len(),
+            Cell::Param(number) => params.get(*number).map_or(0, bytes_of),
+            Cell::Null | Cell::Default | Cell::Value(_) | Cell::Now => 0,
+        };
+        self.nulls[place] = append(&mut self.columns[place], ty, cell, params, &self.context)?;
+        Ok(())
+    }
+
+    /// All whole rows, under the schema of `RowCoercion`; none are left.
+    pub fn take(&mut self, schema: SchemaRef) -> Result<RecordBatch> {
+        let count = std::mem::take(&mut self.count);
+        self.text_bytes = 0;
+        // The columns before a value that did not fit are longer by it.
+        let columns = self.columns.iter_mut().map(|column| column.finish().slice(0, count)).collect();
+        crate::assign::table_rows(schema, columns)
+    }
+}
+
+/// Whether it was NULL.
+fn append(
+    builder: &mut ColumnBuilder,
+    ty: &PgType,
+    cell: &Cell<'_>,
+    params: &[ScalarValue],
+    context: &TimeContext,
+) -> Result<bool> {
+    match cell {
+        Cell::Null | Cell::Default => {
+            builder.append_null();
+            return Ok(true);
+        }
+        Cell::Text(text) => builder.append_text(text.as_bytes())?,
+        Cell::Value(value) => append_scalar(builder, value)?,
+        Cell::Now if *ty.unlimited() == PgType::Timestamp => {
+            let local = context.zone.to_local(context.now_us).ok_or_else(|| Error::internal("now is out of range"))?;
+            append_scalar(builder, &ScalarValue::TimestampMicrosecond(Some(local), None))?;
+        }
+        Cell::Now => {
+            append_scalar(builder, &ScalarValue::TimestampMicrosecond(Some(context.now_us), Some("UTC".into())))?;
+        }
+        Cell::Param(number) => {
+            let value = params.get(*number).ok_or_else(|| Error::internal("a parameter without a value"))?;
+            match value.data_type() == ty.arrow() {
+                true => append_scalar(builder, value)?,
+                false => append_scalar(builder, &assigned(value, ty, context)?)?,
+            }
+            return Ok(value.is_null());
+        }
+    }
+    Ok(false)
+}
+
+fn without_assignment(expr: &tree::Expr) -> &tree::Expr {
+    match &expr.kind {
+        ExprKind::Cast(inner, Coercion::Assignment | Coercion::Implicit) => inner,
+        _ => expr,
+    }
+}
+
+/// Whether it is a constant or a parameter that [`value`] can bring to the expression's type.
+pub fn is_value(expr: &tree::Expr) -> bool {
+    let inner = without_assignment(expr);
+    let is_numeric = matches!(inner.ty, PgType::Numeric(_)) && !inner.ty.is_wide() && is_number(&expr.ty);
+    let fits = inner.ty == expr.ty || is_numeric || takes_param(&expr.ty, &inner.ty);
+    matches!(inner.kind, ExprKind::Constant(_) | ExprKind::Parameter(_)) && is_taken(&expr.ty) && fits
+}
+
+/// What [`is_value`] accepts, as a column of one row.
+///
+/// # Errors
+/// Of a value that does not fit.
+pub fn value(expr: &tree::Expr, ty: &PgType, params: &[ScalarValue], context: &TimeContext) -> Result<ArrayRef> {
+    let inner = without_assignment(expr);
+    let given = match &inner.kind {
+        ExprKind::Constant(Constant::Null) => ScalarValue::try_from(ty.arrow()).map_err(to_error)?,
+        ExprKind::Constant(Constant::Bool(value)) => ScalarValue::from(*value),
+        ExprKind::Constant(Constant::Integer(value)) => ScalarValue::from(*value),
+        ExprKind::Constant(Constant::Text(text)) => parse_scalar(&inner.ty, text, &TimeContext::UTC)?,
+        ExprKind::Parameter(at) if *at < params.len() => params[*at].clone(),
+        _ => return Err(Error::internal("a constant that was none before")),
+    };
+    let mut builder = ColumnBuilder::new(ty, *context, 1);
+    append(&mut builder, ty, &Cell::Param(0), &[given], context)?;
+    Ok(builder.finish())
+}
+
+fn bytes_of(value: &ScalarValue) -> usize {
+    match value {
+        ScalarValue::Utf8(Some(text)) => text.len(),
+        ScalarValue::Binary(Some(bytes)) => bytes.len(),
+        ScalarValue::List(list) => proto::footprint::array_bytes(list.value(0).as_ref()),
+        _ => 0,
+    }
+}

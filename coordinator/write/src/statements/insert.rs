@@ -1,0 +1,175 @@
+//! INSERT: its source yields every column of the table, in its order and of its type. The batches go straight to the
+//! transaction, or through `conflict`. VALUES of constants need no binder (`constants`), and a single row needs no query.
+
+use crate::assign::{RowCoercion, internal};
+use crate::context::{LocalRelations, QueryPlan, Session, View};
+use crate::event::{Changes, Event, Progress};
+use crate::expressions::{calls_routine, schema_of};
+use crate::statements::conflict::{Conflict, Upsert};
+use crate::statements::constants::Constants;
+use crate::target::Target;
+use crate::writer::Writer;
+use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::datatypes::SchemaRef;
+use binder::BoundWrite;
+use cluster::ingest::ScatteredRows;
+use datafusion::scalar::ScalarValue;
+use functions::error::to_error;
+use futures::{StreamExt, stream};
+use lowering::Evaluator;
+use planner::{PlanNode, Title};
+use proto::{Error, Result, Shortcut};
+use service::RowStream;
+use std::convert::Infallible;
+use std::sync::Arc;
+use tree::signatures::Place;
+use tree::{Body, Builder, Expr, ExprKind, Query};
+use types::PgType;
+
+pub struct InsertPlan {
+    pub target: Target,
+    source: Source,
+    pub conflict: Option<Conflict>,
+}
+
+#[expect(clippy::large_enum_variant, reason = "kept behind one Arc")]
+enum Source {
+    Constants(Constants),
+    /// One row. The inputs of its expressions are the parameters, which have this schema.
+    Row(Evaluator, SchemaRef),
+    Query(QueryPlan),
+}
+
+/// How the rows may be made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Way {
+    Shortest,
+    /// For EXPLAIN, and as the other way's twin.
+    Query,
+}
+
+impl InsertPlan {
+    pub fn of_constants(target: Target, constants: Constants) -> InsertPlan {
+        InsertPlan { target, source: Source::Constants(constants), conflict: None }
+    }
+
+    pub fn queries(&mut self) -> Vec<&mut QueryPlan> {
+        let source = if let Source::Query(plan) = &mut self.source { Some(plan) } else { None };
+        source.into_iter().chain(self.conflict.iter_mut().flat_map(Conflict::queries)).collect()
+    }
+
+    pub fn constants(&self) -> Option<&Constants> {
+        if let Source::Constants(constants) = &self.source { Some(constants) } else { None }
+    }
+
+    pub fn query(&self) -> Option<&QueryPlan> {
+        if let Source::Query(plan) = &self.source { Some(plan) } else { None }
+    }
+
+    /// For EXPLAIN.
+    pub fn node(&self) -> PlanNode {
+        let mut node = PlanNode::new(Title::new("Insert").on(&self.target.table.name));
+        if let Some(conflict) = &self.conflict {
+            conflict.tell(&mut node);
+        }
+        node
+    }
+}
+
+/// # Errors
+/// Of planning its queries.
+pub(crate) async fn prepare(
+    session: &mut Session,
+    bound: &BoundWrite,
+    insert: &tree::Insert,
+    target: Target,
+    way: Way,
+) -> Result<InsertPlan> {
+    let row = || plain_row(&insert.rows).filter(|_| way == Way::Shortest);
+    let source = match session.shortcuts().attempt(Shortcut::SingleRowInserts, row) {
+        Some(values) => row_source(session, values, &bound.parameters)?,
+        None => {
+            let query = Arc::new(bound.query(insert.rows.clone()));
+            Source::Query(session.prepare(query, &LocalRelations::default()).await?)
+        }
+    };
+    let conflict = match &insert.conflict {
+        Some(conflict) => Some(Box::pin(Conflict::prepare(session, bound, conflict, &target)).await?),
+        None => None,
+    };
+    Ok(InsertPlan { target, source, conflict })
+}
+
+/// The values of a query that has one row, if an evaluator computes them by itself.
+fn plain_row(rows: &Query) -> Option<Vec<Expr>> {
+    let Body::Select(select) = &rows.body else { return None };
+    let values = select.outputs.iter().map(|output| output.value.clone()).collect::<Vec<_>>();
+    let mut is_plain = select.from.is_none() && select.sets.is_empty() && !values.is_empty();
+    rows.visit(&mut |part| {
+        is_plain &= !matches!(&part.kind, ExprKind::Call(call) if call.function.place == Place::Session)
+    });
+    (is_plain && values.iter().all(|value| Evaluator::serves(value) && !calls_routine(value))).then_some(values)
+}
+
+fn row_source(session: &Session, mut values: Vec<Expr>, parameters: &[PgType]) -> Result<Source> {
+    let mut builder = Builder::default();
+    let inputs = parameters.iter().map(|ty| builder.column("parameter", ty.clone())).collect::<Vec<_>>();
+    for value in &mut values {
+        let Ok(()) = value.rewrite::<Infallible>(&mut |part| {
+            if let ExprKind::Parameter(at) = part.kind {
+                *part = inputs[at].read();
+            }
+            Ok(true)
+        });
+    }
+    Ok(Source::Row(Evaluator::new(&values, &inputs, &session.settings())?, schema_of(&inputs)))
+}
+
+/// `constants` are the rows of a plan that has such. They are read before any trigger fires.
+pub async fn run(
+    session: &mut Session,
+    plan: &InsertPlan,
+    constants: Option<RecordBatch>,
+    params: &[ScalarValue],
+    writer: &mut Writer,
+) -> Result<()> {
+    writer.begin(session, &plan.target, &[Event::INSERT]).await?;
+    let mut stream = match constants {
+        Some(rows) => stream::iter([Ok(rows)]).boxed(),
+        None => source_rows(session, plan, params).await?,
+    };
+    if let Some(conflict) = &plan.conflict {
+        let incoming = Box::pin(conflict.propose(session, &plan.target.table, stream, writer)).await?;
+        return Box::pin(Upsert { conflict, target: &plan.target, incoming, params }.run(session, writer)).await;
+    }
+    while let Some(rows) = stream.next().await.transpose()? {
+        let parts = match writer.needs_single_rows() {
+            true => (0..rows.num_rows()).map(|at| rows.slice(at, 1)).collect(),
+            false => vec![rows],
+        };
+        for rows in parts {
+            writer.write(Some(session), vec![Changes::inserted(rows, Progress::Proposed)]).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The rows of a plan that the binder has seen, in their stored form.
+pub async fn source_rows(session: &mut Session, plan: &InsertPlan, params: &[ScalarValue]) -> Result<RowStream> {
+    let (table, context) = (Arc::clone(&plan.target.table), session.times()?);
+    let (evaluator, schema) = match &plan.source {
+        Source::Constants(_) => return Err(Error::internal("constants are read from their statement")),
+        Source::Query(query) => {
+            let rows = session.query(query, params, &Vec::new(), View::Statement).await?;
+            let rows = ScatteredRows::new(&table).gather(rows);
+            return Ok(rows.map(move |batch| RowCoercion::new(&table, context).fit(&batch?)).boxed());
+        }
+        Source::Row(evaluator, schema) => (evaluator, schema),
+    };
+    let inputs = params.iter().zip(schema.fields()).map(|(value, field)| value.cast_to(field.data_type())?.to_array());
+    let inputs = inputs.collect::<datafusion::common::Result<_>>().map_err(to_error)?;
+    let one = RecordBatchOptions::new().with_row_count(Some(1));
+    let inputs = RecordBatch::try_new_with_options(Arc::clone(schema), inputs, &one).map_err(internal)?;
+    let values = evaluator.evaluate(&inputs, &session.scope().await?.around)?;
+    Ok(stream::iter([RowCoercion::new(&table, context).fit_columns(&values)]).boxed())
+}

@@ -1,0 +1,114 @@
+//! UPDATE, DELETE and upsert of one row by a unique key, in one call to the row's node (`exec::change`). Wherever that declines,
+//! nothing has happened, and the statement runs its query.
+
+use crate::context::{QueryPlan, Session};
+use crate::event::{Changes, Progress, Writing};
+use crate::writer::Writer;
+use arrow::array::RecordBatch;
+use cluster::txn::KeyedChange;
+use datafusion::scalar::ScalarValue;
+use definitions::{Settings, TableDef};
+use exec::change::{KeyedWrite, RunOptions};
+use proto::ipc::decode_body;
+use proto::{Result, Shortcut, WriteKind};
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// After a run has quickly changed its row, so many count on the same and travel with their commits. A wrong guess costs a
+/// failed commit, after which the statement is executed again (`autocommit`).
+const GUESSES_MAX: u32 = 32;
+
+pub(crate) struct KeyedPlan {
+    write: KeyedWrite,
+    guesses_left: AtomicU32,
+}
+
+/// One run of the statement.
+pub(crate) struct KeyedStatement<'a> {
+    pub table: &'a TableDef,
+    /// The query that it would run otherwise.
+    pub query: &'a QueryPlan,
+    pub params: &'a [ScalarValue],
+    /// The row of an upsert.
+    pub proposed: Option<&'a RecordBatch>,
+    pub is_delete: bool,
+    pub wants_row: bool,
+}
+
+enum Outcome {
+    Count(u64),
+    /// The new row or the deleted one, if it was wanted.
+    Row(Writing, RecordBatch),
+}
+
+impl KeyedPlan {
+    pub fn new(write: KeyedWrite) -> KeyedPlan {
+        KeyedPlan { write, guesses_left: AtomicU32::new(0) }
+    }
+
+    /// `false`: the statement needs its query.
+    ///
+    /// # Errors
+    /// Of the nodes; the transaction is then to be rolled back.
+    pub async fn run(&self, session: &mut Session, statement: KeyedStatement<'_>, writer: &mut Writer) -> Result<bool> {
+        let settings = session.settings();
+        if !settings.shortcuts.allows(Shortcut::WritesByKey) {
+            return Ok(false);
+        }
+        let outcome = self.change(session, &settings, statement).await?;
+        Shortcut::WritesByKey.note(outcome.is_some());
+        match outcome {
+            None => return Ok(false),
+            Some(Outcome::Count(rows_count)) => writer.rows_count += rows_count,
+            Some(Outcome::Row(writing, row)) => {
+                let (old, new) = if writing == Writing::Delete { (Some(row), None) } else { (None, Some(row)) };
+                let row = Changes { old, new, progress: Progress::Staged, ..Changes::of(writing) };
+                Box::pin(writer.write(Some(session), vec![row])).await?;
+            }
+        }
+        Ok(true)
+    }
+
+    async fn change(
+        &self,
+        session: &mut Session,
+        settings: &Settings,
+        run: KeyedStatement<'_>,
+    ) -> Result<Option<Outcome>> {
+        let KeyedStatement { table, query, params, proposed, is_delete, wants_row } = run;
+        if session.statement().is_part || !session.state().unstored.is_empty() {
+            return Ok(None);
+        }
+        let Some(run) = self.write.with_values(table, params, proposed) else { return Ok(None) };
+        let (snapshot, own, reads) = session.read_directly(Some(query)).await?;
+        let (transaction, time) = (session.transaction(), run.time);
+        let mut transaction = transaction.lock().await;
+        let Some(chunk) = transaction.chunk_of_key(table, time, run.slot).await? else { return Ok(None) };
+        if let Some(reads) = reads {
+            reads.note_table(table.id);
+            reads.note_chunks(std::iter::once(chunk.id));
+        }
+        let wants_identity = chunk.replicas.len() > 1;
+        let options = RunOptions { snapshot: snapshot.seq(), own, wants_identity, wants_deleted: wants_row };
+        let Some(body) = run.encode(settings, options) else { return Ok(None) };
+        let change = KeyedChange { table, chunk, time, is_delete, body };
+
+        let guesses = self.guesses_left.load(Ordering::Relaxed);
+        let may_guess = guesses > 0 && !wants_row && session.statement().is_last;
+        if settings.shortcuts.takes(Shortcut::KeyedCommits, may_guess) && transaction.change_at_commit(&change).await? {
+            self.guesses_left.store(guesses - 1, Ordering::Relaxed);
+            return Ok(Some(Outcome::Count(1)));
+        }
+        let changed = transaction.change_by_key(&change).await?;
+        let was_quick = changed.as_ref().is_some_and(|changed| changed.is_quick && !changed.writes.is_empty());
+        self.guesses_left.store(if was_quick { GUESSES_MAX } else { 0 }, Ordering::Relaxed);
+        let Some(changed) = changed else { return Ok(None) };
+        let Some(last) = changed.writes.last() else { return Ok(Some(Outcome::Count(0))) };
+        let (writing, row) = match changed.writes[0].kind {
+            _ if !wants_row => return Ok(Some(Outcome::Count(1))),
+            _ if is_delete => (Writing::Delete, &changed.deleted),
+            WriteKind::Insert => (Writing::Insert, &last.body),
+            _ => (Writing::Update, &last.body),
+        };
+        Ok(Some(Outcome::Row(writing, decode_body(row.clone())?)))
+    }
+}

@@ -1,0 +1,118 @@
+//! AFTER triggers, from the moment their rows are written until the statement is done.
+
+use super::function::{RowFunction, is_selected};
+use super::queue::Queue;
+use super::transition::Transitions;
+use crate::context::Session;
+use crate::event::Changes;
+use crate::rules::RowRules;
+use proto::Result;
+use resources::Spool;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// What is still to be told.
+#[derive(Default)]
+pub struct Fired {
+    rows: Vec<Queue>,
+    statements: Vec<Arc<RowRules>>,
+    /// The statement has rows behind their BEFORE triggers that no query sees yet.
+    pub has_unstored_rows: bool,
+}
+
+impl Fired {
+    pub fn is_empty(&self) -> bool {
+        self.rows.is_empty() && self.statements.is_empty()
+    }
+
+    /// Of a statement that is taken back, or runs again.
+    pub fn clear(&mut self) {
+        *self = Fired::default();
+    }
+
+    pub fn put_back(&mut self, earlier: Fired) {
+        self.has_unstored_rows = earlier.has_unstored_rows;
+        self.rows.splice(0..0, earlier.rows);
+        self.statements.splice(0..0, earlier.statements);
+    }
+
+    /// # Errors
+    /// Of spooling the rows, in a spool like `empty`.
+    pub(crate) fn note_rows(&mut self, rules: &Arc<RowRules>, rows: &Changes, empty: &Spool) -> Result<()> {
+        if self.rows.is_empty() {
+            self.rows.push(Queue::new(empty.new_empty()));
+        }
+        self.rows.last_mut().expect("it has a queue").push(rules, rows)
+    }
+
+    pub(crate) fn note_statement(&mut self, rules: &Arc<RowRules>) {
+        // The triggers for the UPDATE of an upsert come before those for its INSERT.
+        let event =
+            |rules: &RowRules| rules.triggers().end.first().map(|function| (function.table.id, function.command));
+        let insert = event(rules).map(|(table, _)| (table, "INSERT"));
+        let at = self.statements.iter().position(|other| event(other) == insert);
+        self.statements.insert(at.unwrap_or(self.statements.len()), Arc::clone(rules));
+    }
+}
+
+/// Runs what was fired. `false`: there was nothing.
+///
+/// # Errors
+/// Of the functions.
+pub async fn run_fired(session: &mut Session) -> Result<bool> {
+    let Fired { rows, statements, .. } = std::mem::take(&mut *session.state().fired.lock());
+    if rows.is_empty() && statements.is_empty() {
+        return Ok(false);
+    }
+    let outer = std::mem::take(&mut session.state().transition);
+    let ran = Box::pin(run(session, &rows, &statements)).await;
+    session.state().transition = outer;
+    ran.map(|()| true)
+}
+
+async fn run(session: &mut Session, queues: &[Queue], statements: &[Arc<RowRules>]) -> Result<()> {
+    let mut transitions = Transitions::new(queues, session.spool());
+    for queue in queues {
+        let mut batches = queue.spool.batches();
+        while queue.has_row_triggers()
+            && let Some(batch) = batches.next().await?
+        {
+            for (rules, rows) in queue.rows_of(&batch)? {
+                run_for_each(session, &rules.triggers().after, &rows, &mut transitions).await?;
+            }
+        }
+    }
+    // A trigger fires once, however many parts of a WITH or actions of foreign keys have written to its table.
+    let mut done = HashSet::new();
+    for rules in statements {
+        for function in &rules.triggers().end {
+            if done.insert((function.trigger.oid, function.command)) {
+                session.state().transition = transitions.of(function).await?;
+                function.run_once(session).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn run_for_each(
+    session: &mut Session,
+    functions: &[RowFunction],
+    rows: &Changes,
+    transitions: &mut Transitions<'_>,
+) -> Result<()> {
+    let Some(first) = functions.first() else { return Ok(()) };
+    let (records, mut selected) = (first.records(rows)?, Vec::with_capacity(functions.len()));
+    for function in functions {
+        selected.push(function.body.selected(session, &records, rows.count()).await?);
+    }
+    for row in 0..rows.count() {
+        for (function, selected) in functions.iter().zip(&selected) {
+            if is_selected(selected.as_ref(), row) {
+                session.state().transition = transitions.of(function).await?;
+                function.run(session, &records, row).await?;
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,164 @@
+//! Triggers. BEFORE triggers run while the rows are on their way: over whole batches if their function needs no session, and else
+//! row by row (`function`). AFTER triggers run when the statement is done (`fired`, `queue`), and may read all its rows
+//! as `transition` tables.
+//!
+//! Invariants
+//! - Triggers of one kind fire in the order of their names, each for a whole batch before the next one.
+//! - What a function does is not part of the statement that fires it: the statement's keys and parts are put aside meanwhile
+//!   (`RowFunction::run`).
+
+mod fired;
+mod function;
+mod queue;
+mod transition;
+
+pub use fired::{Fired, run_fired};
+pub use function::{Records, Selected, TriggerBody};
+
+use crate::assign::internal;
+use crate::context::{Scope, Session};
+use crate::event::{Changes, Event};
+use arrow::array::{Array, UInt32Array};
+use arrow::compute::take;
+use catalog::FunctionDef;
+use definitions::TableDef;
+use function::{RowFunction, as_rows};
+use proto::{Error, Result, TableId};
+use std::sync::Arc;
+
+/// The triggers that an event fires.
+#[derive(Clone, Default)]
+pub(crate) struct Triggers {
+    begin: Vec<RowFunction>,
+    before: Vec<RowFunction>,
+    after: Vec<RowFunction>,
+    end: Vec<RowFunction>,
+    /// The statement's, if a function runs over batches.
+    scope: Option<Scope>,
+}
+
+impl Triggers {
+    /// # Errors
+    /// Of the syntax of functions, and of conditions.
+    pub async fn prepare(
+        session: &mut Session,
+        table: &Arc<TableDef>,
+        event: &Event,
+        fired: &[(usize, Arc<FunctionDef>)],
+    ) -> Result<Triggers> {
+        let mut triggers = Triggers::default();
+        for (at, function) in fired {
+            let trigger = &table.triggers[*at];
+            let function = RowFunction::prepare(session, table, trigger, function, event.writing.command()).await?;
+            match (trigger.each_statement, trigger.after) {
+                (false, false) => triggers.before.push(function),
+                (false, true) => triggers.after.push(function),
+                (true, false) => triggers.begin.push(function),
+                (true, true) => triggers.end.push(function),
+            }
+        }
+        triggers.renew_scope(session).await.map(|()| triggers)
+    }
+
+    /// Makes them valid for a later statement of the session.
+    pub async fn renew(&mut self, session: &mut Session) -> Result<()> {
+        for functions in [&mut self.begin, &mut self.before, &mut self.after, &mut self.end] {
+            for function in functions {
+                function.renew(session).await?;
+            }
+        }
+        self.renew_scope(session).await
+    }
+
+    async fn renew_scope(&mut self, session: &mut Session) -> Result<()> {
+        if self.before.iter().any(|function| !function.body.needs_session()) {
+            self.scope = Some(session.scope().await?);
+        }
+        Ok(())
+    }
+
+    /// Whether the rows must be kept until the statement is done.
+    pub fn need_rows(&self) -> bool {
+        !self.after.is_empty() || self.referencing().is_some()
+    }
+
+    /// One of those that have transition tables.
+    fn referencing(&self) -> Option<&RowFunction> {
+        self.after.iter().chain(&self.end).find(|function| function.trigger.has_transition_tables())
+    }
+
+    pub fn has_end(&self) -> bool {
+        !self.end.is_empty()
+    }
+
+    /// # Errors
+    /// Of triggers BEFORE the statement.
+    pub async fn begin(&self, session: &mut Session) -> Result<()> {
+        for function in &self.begin {
+            function.run_once(session).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether statements run while rows are on their way.
+    pub fn runs_before_rows(&self) -> bool {
+        self.before.iter().any(|function| function.body.needs_session())
+    }
+
+    /// Whether each row must be stored before the triggers of the next one run.
+    pub fn see_earlier_rows(&self) -> bool {
+        self.before.iter().any(RowFunction::sees_earlier_rows)
+    }
+
+    /// Runs the BEFORE triggers of rows. They may change the new rows, and leave rows out.
+    ///
+    /// # Errors
+    /// Of the functions; `0A000` for one that needs a session if there is none.
+    pub async fn before(&self, mut session: Option<&mut Session>, mut rows: Changes) -> Result<Changes> {
+        for function in &self.before {
+            let mut records = match (&self.scope, session.as_deref_mut()) {
+                _ if rows.count() == 0 => break,
+                (Some(scope), _) if !function.body.needs_session() => function.on_batch(scope, &rows)?,
+                (_, Some(session)) => function.on_each(session, &rows).await?,
+                (_, None) => return Err(needs_session(&function.table)),
+            };
+            if let Some(nulls) = records.nulls().filter(|nulls| nulls.null_count() > 0) {
+                let kept = nulls.valid_indices().map(|row| row as u32).collect::<UInt32Array>();
+                (records, rows) = (take(&records, &kept, None).map_err(internal)?, rows.chosen(&kept)?);
+            }
+            if let [_, Some(new)] = rows.seen() {
+                rows.new = Some(as_rows(&records, new)?);
+            }
+        }
+        if let Some(session) = session {
+            session.state().fired.lock().has_unstored_rows = true;
+        }
+        Ok(rows)
+    }
+}
+
+/// Runs the tables' triggers BEFORE or `after` TRUNCATE.
+///
+/// # Errors
+/// Of the functions.
+pub async fn fire_truncate(session: &mut Session, tables: &[TableId], after: bool) -> Result<()> {
+    let catalog = session.catalog().await;
+    for id in tables {
+        let Some(table) = catalog.table_by_id(*id) else { continue };
+        for trigger in &table.triggers {
+            if trigger.on_truncate
+                && trigger.after == after
+                && trigger.is_enabled(session.caller().variables.raw("session_replication_role"))
+            {
+                let function = ddl::routines::existing(&catalog, trigger.function)?;
+                RowFunction::prepare(session, table, trigger, &function, "TRUNCATE").await?.run_once(session).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn needs_session(table: &TableDef) -> Error {
+    Error::unsupported(format!("COPY into \"{}\", whose triggers run statements before a row is stored", table.name))
+        .hint("Load the rows with INSERT, or copy them into a staging table and move them with INSERT … SELECT.")
+}

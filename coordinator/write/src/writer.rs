@@ -1,0 +1,237 @@
+//! The one way from a statement's rows to the transaction: [`Writer::write`].
+
+use crate::change_buffer::{ChangeBuffer, Effects};
+use crate::context::{QueryPlan, Session};
+use crate::event::{Changes, Event, Progress, Writing};
+use crate::returning::Returned;
+use crate::row_checks::RowChecks;
+use crate::rules::RowRules;
+use crate::target::Target;
+use arrow::array::RecordBatch;
+use catalog::row_security::Clause;
+use cluster::txn::Transaction;
+use definitions::policy::PolicyCommand;
+use definitions::{Constraint, Demand, TableDef};
+use proto::upsert::{ColumnRule, Overwrite};
+use proto::{Result, Shortcut};
+use service::RowStream;
+use std::sync::Arc;
+use tokio::sync::Mutex;
+
+/// It serves one run of a statement on one table. After an error, that run is to be rolled back.
+pub struct Writer {
+    table: Arc<TableDef>,
+    transaction: Arc<Mutex<Transaction>>,
+    events: Vec<EventRules>,
+    staging: Staging,
+    /// Rows whose keys a node has yet to check may be on their way.
+    is_unsettled: bool,
+    /// Queries may run between two batches.
+    pub(crate) runs_queries: bool,
+    /// MERGE buffers even if it only inserts. As in PostgreSQL, a row that moves to another partition is deleted and inserted
+    /// for its transition tables.
+    pub(crate) is_merge: bool,
+    pub(crate) returned: Option<Box<Returned>>,
+    /// The last rows that replaced others.
+    pub successors: Option<RecordBatch>,
+    pub rows_count: u64,
+}
+
+struct EventRules {
+    writing: Writing,
+    keeps_keys: bool,
+    rules: Option<Arc<RowRules>>,
+    policies: RowChecks,
+    check_options: RowChecks,
+}
+
+enum Staging {
+    /// Rows are only added.
+    Direct,
+    /// They replace the rows that the nodes find with their keys.
+    Overwriting(Overwrite),
+    Buffered(Box<ChangeBuffer>),
+}
+
+impl Writer {
+    pub fn new(session: &mut Session, table: &Arc<TableDef>) -> Writer {
+        Writer {
+            table: Arc::clone(table),
+            transaction: session.transaction(),
+            events: Vec::new(),
+            staging: Staging::Direct,
+            is_unsettled: false,
+            runs_queries: false,
+            is_merge: false,
+            returned: None,
+            successors: None,
+            rows_count: 0,
+        }
+    }
+
+    /// Fires the triggers BEFORE the statement, and prepares all that the rows of these events must pass.
+    pub(crate) async fn begin(&mut self, session: &mut Session, target: &Target, events: &[Event]) -> Result<()> {
+        let mut all = Vec::new();
+        for event in events {
+            all.push(RowRules::of(session, &self.table, event).await?);
+        }
+        let present = all.iter().flatten().collect::<Vec<_>>();
+        RowRules::begin(session, &present).await?;
+        for (event, rules) in events.iter().zip(all) {
+            let (writing, keeps_keys) = (event.writing, event.keeps_keys(&self.table));
+            let (mut policies, mut check_options) = (RowChecks::default(), RowChecks::default());
+            if writing != Writing::Delete {
+                let command = if writing == Writing::Insert { PolicyCommand::Insert } else { PolicyCommand::Update };
+                policies = RowChecks::of_policies(session, target, command, Clause::Check).await?;
+                check_options = RowChecks::of_views(session, target).await?;
+            }
+            self.runs_queries |= rules.as_deref().is_some_and(RowRules::run_queries)
+                || policies.run_queries()
+                || check_options.run_queries();
+            self.events.push(EventRules { writing, keeps_keys, rules, policies, check_options });
+        }
+        if self.is_merge || events.iter().any(|event| event.writing != Writing::Insert) {
+            let keeps_keys = self.events.iter().all(|event| event.keeps_keys);
+            let effects = Effects { keeps_keys, runs_queries: self.runs_queries };
+            self.staging = Staging::Buffered(Box::new(ChangeBuffer::new(session, Arc::clone(&self.table), effects)));
+        }
+        Ok(())
+    }
+
+    /// As `begin`, for new rows that will come without a session. Returns how far they have come by then. They `have_series_keys`
+    /// if the server has computed these.
+    pub async fn begin_load(&mut self, session: &mut Session, to: &Target, have_series_keys: bool) -> Result<Progress> {
+        let is_handled = |demand: Demand<'_>| match demand {
+            Demand::Constraint(Constraint::Key(_)) | Demand::ReferencedBy(_) => true,
+            Demand::Constraint(Constraint::Check(check)) => check.series_key() == self.table.series_key(),
+            _ => false,
+        };
+        let applies =
+            have_series_keys && samples::constraint::holds(&self.table) && self.table.demands().all(is_handled);
+        if session.shortcuts().takes(Shortcut::TrustedSeriesKeys, applies) {
+            return Ok(Progress::Admitted);
+        }
+        self.begin(session, to, &[Event::INSERT]).await?;
+        if let Some(rules) = &self.events[0].rules {
+            rules.detach(session).await?;
+        }
+        Ok(Progress::Proposed)
+    }
+
+    /// Has the nodes replace stored rows by these `rules`. `false`: a query must find the rows, such as `query`.
+    pub async fn overwrite(
+        &mut self,
+        session: &mut Session,
+        rules: Option<Vec<ColumnRule>>,
+        query: Option<&QueryPlan>,
+    ) -> Result<bool> {
+        let is_plain = !session.statement().is_part && session.state().unstored.is_empty() && self.returned.is_none();
+        let mut overwrite = None;
+        if let Some(rules) = rules.filter(|_| is_plain) {
+            let (snapshot, _, reads) = session.read_directly(query).await?;
+            let applies = reads.is_none() && self.transaction.lock().await.can_upsert(&self.table);
+            overwrite = applies.then(|| Overwrite { snapshot: snapshot.seq(), rules });
+        }
+        let overwrite = session.settings().shortcuts.attempt(Shortcut::Overwrites, || overwrite);
+        self.staging = overwrite.map_or(Staging::Direct, Staging::Overwriting);
+        Ok(matches!(self.staging, Staging::Overwriting(_)))
+    }
+
+    /// As [`ChangeBuffer::input`].
+    pub(crate) async fn input(&self, rows: RowStream) -> Result<RowStream> {
+        if let Staging::Buffered(buffer) = &self.staging { buffer.input(rows).await } else { Ok(rows) }
+    }
+
+    /// Whether each row must be staged before the triggers of the next one run.
+    pub(crate) fn needs_single_rows(&self) -> bool {
+        self.events.iter().flat_map(|event| &event.rules).any(|rules| rules.triggers().see_earlier_rows())
+    }
+
+    /// Carries rows from their BEFORE triggers to staging. Several `parts` are returned and staged in the order of their last
+    /// carried column. Without a session, foreign keys are checked at the commit.
+    pub async fn write(&mut self, mut session: Option<&mut Session>, parts: Vec<Changes>) -> Result<()> {
+        let mut all: Option<Changes> = None;
+        for rows in parts {
+            let rows = self.admit(session.as_deref_mut(), rows).await?;
+            if rows.count() == 0 {
+                continue;
+            }
+            if let Some(event) = self.event(rows.writing) {
+                if let Some(new) = &rows.new {
+                    event.check_options.check(session.as_deref_mut(), new).await?;
+                }
+                self.note(session.as_deref_mut(), event, &rows).await?;
+            }
+            all = Some(if let Some(earlier) = all { earlier.interleaved(rows)? } else { rows });
+        }
+        if let (Some(session), Staging::Direct) = (session, &self.staging) {
+            session.state().fired.lock().has_unstored_rows = false;
+        }
+        let Some(rows) = all else { return Ok(()) };
+        self.rows_count += rows.count() as u64;
+        self.returned.iter_mut().try_for_each(|returned| returned.push(&rows))?;
+        if rows.progress == Progress::Staged { Ok(()) } else { self.stage(rows).await }
+    }
+
+    /// The first step of `write`. ON CONFLICT takes it ahead of the others, because it compares the rows that come out of it.
+    pub(crate) async fn admit(&self, mut session: Option<&mut Session>, mut rows: Changes) -> Result<Changes> {
+        if rows.progress != Progress::Proposed || rows.count() == 0 {
+            return Ok(rows);
+        }
+        let event = self.event(rows.writing).expect("an event begins before its rows are proposed");
+        if let Some(rules) = &event.rules {
+            rows = Box::pin(rules.apply(session.as_deref_mut(), rows)).await?;
+        }
+        if let Some(new) = &rows.new {
+            event.policies.check(session, new).await?;
+        }
+        Ok(Changes { progress: Progress::Admitted, ..rows })
+    }
+
+    /// Keeps what foreign keys and AFTER triggers need at the end of the statement.
+    async fn note(&self, session: Option<&mut Session>, event: &EventRules, rows: &Changes) -> Result<()> {
+        event.rules.iter().try_for_each(|rules| rules.note_references(rows, session.is_none()))?;
+        if let (Some(session), Some(old)) = (session, &rows.old) {
+            let (catalog, empty) = (session.catalog().await, session.spool());
+            if !event.keeps_keys {
+                session.state().pending_keys.lock().note_removed(&catalog, &self.table, rows, &empty)?;
+            }
+            if let Some(new) = rows.new.as_ref().filter(|_| self.is_merge && self.table.is_partitioned()) {
+                let router = session.cluster().router(&catalog, &self.table)?;
+                let (from, to) = (router.leaves(old)?, router.leaves(new)?);
+                return self.events.iter().flat_map(|event| &event.rules).try_for_each(|rules| {
+                    let writing = rules.writing();
+                    let own = (0..from.len()).filter(|row| (from[*row] == to[*row]) == (writing == Writing::Update));
+                    rules.note_fired(&Changes { writing, ..rows.chosen(&own.map(|row| row as u32).collect())? })
+                });
+            }
+        }
+        event.rules.iter().try_for_each(|rules| rules.note_fired(rows))
+    }
+
+    async fn stage(&mut self, rows: Changes) -> Result<()> {
+        let mut transaction = self.transaction.lock().await;
+        let added = |rows: Changes| rows.new.expect("removals are buffered");
+        self.is_unsettled = self.table.checks_keys();
+        match &mut self.staging {
+            Staging::Direct => transaction.write(&self.table, added(rows)).await.map(drop),
+            Staging::Overwriting(overwrite) => transaction.upsert(&self.table, added(rows), overwrite).await.map(drop),
+            Staging::Buffered(buffer) => {
+                buffer.push(&mut transaction, &rows).await.map(|()| self.successors = rows.new)
+            }
+        }
+    }
+
+    /// Stages the rest, and waits until the nodes have taken all removals and checked all keys.
+    pub async fn finish(&mut self) -> Result<()> {
+        match &mut self.staging {
+            Staging::Buffered(buffer) => buffer.finish(&mut *self.transaction.lock().await).await,
+            _ if std::mem::take(&mut self.is_unsettled) => self.transaction.lock().await.flush().await,
+            _ => Ok(()),
+        }
+    }
+
+    fn event(&self, writing: Writing) -> Option<&EventRules> {
+        self.events.iter().find(|event| event.writing == writing)
+    }
+}

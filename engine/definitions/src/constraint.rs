@@ -1,0 +1,179 @@
+//! The kinds of constraints, and the stored forms of checks and indexes. `table` has those of unique and foreign keys.
+//!
+//! A further kind is stored as an [`IndexDef`] with a field of its own, as `EXCLUDE` is. The catalog then adds, drops, renames,
+//! renumbers and restores it without knowing its kind.
+
+use crate::{Demand, ForeignKeyDef, KeyDef, KeyKind, TableDef};
+use proto::ColumnId;
+use serde::{Deserialize, Serialize};
+use tree::Stored;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Constraint<'a> {
+    Key(&'a KeyDef),
+    Check(&'a CheckDef),
+    ForeignKey(&'a ForeignKeyDef),
+    Exclusion(&'a IndexDef),
+}
+
+impl<'a> Constraint<'a> {
+    /// That of its index, if it has one.
+    pub fn oid(self) -> u32 {
+        self.identity().0
+    }
+
+    pub fn name(self) -> &'a str {
+        self.identity().1
+    }
+
+    fn identity(self) -> (u32, &'a str) {
+        let (Constraint::Key(KeyDef { oid, name, .. })
+        | Constraint::Check(CheckDef { oid, name, .. })
+        | Constraint::ForeignKey(ForeignKeyDef { oid, name, .. })
+        | Constraint::Exclusion(IndexDef { oid, name, .. })) = self;
+        (*oid, name)
+    }
+
+    /// The end of the name that it gets by default.
+    pub fn suffix(self) -> &'static str {
+        match self {
+            Constraint::Key(key) if key.kind == KeyKind::Primary => "pkey",
+            Constraint::Key(_) => "key",
+            Constraint::Check(_) => "check",
+            Constraint::ForeignKey(_) => "fkey",
+            Constraint::Exclusion(_) => "excl",
+        }
+    }
+
+    /// Whether it depends on this column of its own table.
+    pub fn reads(self, column: ColumnId) -> bool {
+        match self {
+            Constraint::Key(key) => key.reads(column),
+            Constraint::Check(check) => check.condition.reads(column),
+            Constraint::ForeignKey(key) => key.columns.contains(&column),
+            Constraint::Exclusion(index) => index.reads(column),
+        }
+    }
+
+    pub fn has_index(self) -> bool {
+        !matches!(self, Constraint::Check(_) | Constraint::ForeignKey(_))
+    }
+
+    /// Whether a transaction keeps the rows that it stages, and cannot commit until they have passed this constraint.
+    pub fn is_checked_after_staging(self) -> bool {
+        !matches!(self, Constraint::Key(_) | Constraint::Check(_) | Constraint::ForeignKey(_))
+    }
+}
+
+impl TableDef {
+    /// Those that SQL calls constraints. A unique index is none.
+    pub fn constraints(&self) -> impl Iterator<Item = Constraint<'_>> {
+        self.demands().filter_map(|demand| match demand {
+            Demand::Constraint(Constraint::Key(key)) if key.kind == KeyKind::Index => None,
+            Demand::Constraint(constraint) => Some(constraint),
+            _ => None,
+        })
+    }
+
+    pub fn constraint(&self, name: &str) -> Option<Constraint<'_>> {
+        self.constraints().find(|constraint| constraint.name() == name)
+    }
+
+    pub fn exclusions(&self) -> impl Iterator<Item = &IndexDef> {
+        self.indexes.iter().filter(|index| index.is_exclusion())
+    }
+}
+
+/// An index that is not unique. [`TableDef::index_keys`] says what the nodes build for it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndexDef {
+    pub oid: u32,
+    pub name: String,
+    /// `btree`, `gin`, ….
+    pub method: String,
+    pub items: Vec<IndexItem>,
+    /// Of a partial index.
+    pub condition: Option<Stored>,
+    /// An `EXCLUDE` constraint has an operator for each item. There are no two rows for which all of them hold.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exclusion: Vec<ExclusionOperator>,
+}
+
+impl IndexDef {
+    /// A B-tree over all rows, which enforces nothing.
+    pub fn new(oid: u32, name: String, items: Vec<IndexItem>) -> IndexDef {
+        IndexDef { oid, name, method: "btree".to_owned(), items, condition: None, exclusion: Vec::new() }
+    }
+
+    /// The constraint that it stands for. The pattern has no `..`, so that a new field cannot be overlooked.
+    pub fn constraint(&self) -> Option<Constraint<'_>> {
+        let IndexDef { exclusion, oid: _, name: _, method: _, items: _, condition: _ } = self;
+        (!exclusion.is_empty()).then_some(Constraint::Exclusion(self))
+    }
+
+    pub fn is_exclusion(&self) -> bool {
+        !self.exclusion.is_empty()
+    }
+
+    /// Whether an item or the condition depends on the column.
+    pub fn reads(&self, id: ColumnId) -> bool {
+        self.items.iter().any(|item| matches!(item, IndexItem::Column { column, .. } if *column == id))
+            || self.items.iter().filter_map(IndexItem::expression).chain(&self.condition).any(|stored| stored.reads(id))
+    }
+
+    /// The same index on another table. `copy_of` gives that table's column for each of this one's.
+    ///
+    /// # Errors
+    /// For an expression that is not bound.
+    pub fn moved(&self, copy_of: &dyn Fn(ColumnId) -> ColumnId) -> proto::Result<IndexDef> {
+        let condition = self.condition.as_ref().map(|stored| stored.moved(copy_of)).transpose()?;
+        let mut index = IndexDef { condition, ..self.clone() };
+        for item in &mut index.items {
+            match item {
+                IndexItem::Column { column, .. } => *column = copy_of(*column),
+                IndexItem::Expression(stored) => *stored = stored.moved(copy_of)?,
+            }
+        }
+        Ok(index)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum IndexItem {
+    Column { column: ColumnId, descending: bool, nulls_first: bool },
+    Expression(Stored),
+}
+
+impl IndexItem {
+    pub fn expression(&self) -> Option<&Stored> {
+        if let IndexItem::Expression(expression) = self { Some(expression) } else { None }
+    }
+
+    pub fn expression_mut(&mut self) -> Option<&mut Stored> {
+        if let IndexItem::Expression(expression) = self { Some(expression) } else { None }
+    }
+}
+
+/// `CHECK`: no row may be stored for which this is false.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckDef {
+    pub oid: u32,
+    pub name: String,
+    pub condition: Stored,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ExclusionOperator {
+    Equals,
+    /// Of ranges. A constraint has it at most once.
+    Overlaps,
+}
+
+impl ExclusionOperator {
+    pub fn symbol(self) -> &'static str {
+        match self {
+            ExclusionOperator::Equals => "=",
+            ExclusionOperator::Overlaps => "&&",
+        }
+    }
+}
