@@ -11,8 +11,9 @@ use futures::{StreamExt, TryStreamExt};
 use planner::{Engine, Nodes, QueryContext, Relation, Relations};
 use proto::wire::{GrpcNode, serve_node};
 use proto::{
-    ChunkId, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, DataNode, FragmentRequest, NodeIdentity, NodeName,
-    QueryId, Result, SlotSet, SqlState, SubTxn, SystemClock, SystemRng, TableId, TimeSlicing, TxnId, WriteKind, ipc,
+    ChunkId, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, DataNode, FragmentRequest, NodeControl,
+    NodeIdentity, NodeName, NodeQueries, QueryId, Result, SlotSet, SqlState, SubTxn, SystemClock, SystemRng, TableId,
+    TimeSlicing, TxnId, WriteKind, ipc,
 };
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -43,7 +44,7 @@ struct World {
 }
 
 impl Nodes for World {
-    fn node(&self, name: &NodeName) -> Result<Arc<dyn DataNode>> {
+    fn node(&self, name: &NodeName) -> Result<Arc<dyn NodeQueries>> {
         Ok(self.nodes[name].clone())
     }
 }
@@ -185,7 +186,11 @@ fn disks() -> [SimVfs; 2] {
 
 fn context(world: &Arc<World>, push_down: bool, snapshot: CommitSeq) -> QueryContext {
     QueryContext {
-        settings: Settings { push_down, now_us: START_US, ..Settings::default() },
+        settings: Settings {
+            shortcuts: proto::Shortcuts::default().with_push_down(push_down),
+            now_us: START_US,
+            ..Settings::default()
+        },
         relations: world.clone(),
         nodes: world.clone(),
         snapshot,
@@ -322,6 +327,7 @@ async fn a_fragment_that_is_no_plan_is_an_error() {
         shuffle: Default::default(),
         is_brief: false,
         takes_dictionaries: false,
+        shortcuts: proto::Shortcuts::default(),
         quota: None,
     };
     let mut stream = node.execute(request).await.unwrap();

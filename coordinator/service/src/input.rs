@@ -12,7 +12,7 @@ use super::{
 use arrow::array::{Array, AsArray, RecordBatch};
 use datafusion::scalar::ScalarValue;
 use futures::future::{BoxFuture, ready};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, Shortcuts, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -102,6 +102,10 @@ impl PointTables for Checked {
             let sink = self.0.points()?.open_points(target).await?;
             Ok(Box::new(CheckedSink(sink)) as Box<dyn BatchSink>)
         })
+    }
+
+    fn allowed_shortcuts(&mut self) -> Result<Shortcuts> {
+        self.0.points()?.allowed_shortcuts()
     }
 
     fn new_series_per_hour(&mut self) -> Option<u32> {

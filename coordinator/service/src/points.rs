@@ -2,7 +2,7 @@
 
 use crate::{BatchSink, OutputColumn, RowStream};
 use futures::future::BoxFuture;
-use proto::Result;
+use proto::{Result, Shortcuts};
 
 /// Each call runs in the session's transaction, as a statement does. The server has picked these tables by name, so each is
 /// used only if the role trusts its owner.
@@ -32,6 +32,8 @@ pub trait PointTables: Send {
     /// # Errors
     /// The sink gives `23505` for a row that it has not replaced. `ON CONFLICT` may still do that.
     fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>>;
+
+    fn allowed_shortcuts(&mut self) -> Result<Shortcuts>;
 
     /// The limit of the login role. `None` if it may add any number of series.
     fn new_series_per_hour(&mut self) -> Option<u32>;

@@ -9,7 +9,7 @@ use exec::client::ClientRows;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use planner::Direct;
-use proto::{DataNode, FragmentRequest, Offer};
+use proto::{FragmentRequest, NodeQueries, Offer, Shortcut};
 use service::{OfferRequest, OfferedRows};
 use settings::FLIGHT_ENDPOINTS;
 use std::sync::Arc;
@@ -28,6 +28,7 @@ impl Session {
             "one" => false,
             _ => wanted.reads_all_parts,
         };
+        let by_nodes = self.shortcuts().takes(Shortcut::FlightEndpoints, by_nodes);
         // What a SERIALIZABLE transaction reads must be noted, and read before it ends.
         if !by_nodes || self.block.characteristics.isolation == Isolation::Serializable {
             return None;

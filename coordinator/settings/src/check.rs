@@ -1,9 +1,9 @@
 //! Values on their way in and out: checked and brought to the stored form, shown with their unit.
 
 use super::Variables;
-use super::definitions::{Kind, definition};
+use super::definitions::{DISABLE_SHORTCUTS, Kind, definition};
 use super::{recorded, unit, unserved, zone};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, Shortcuts, SqlState};
 
 pub(super) fn unknown(name: &str) -> Error {
     Error::new(SqlState::UNDEFINED_OBJECT, format!("unrecognized configuration parameter \"{name}\""))
@@ -130,6 +130,7 @@ fn text(name: &str, value: &str) -> Result<String> {
         "timescaledb.default_chunk_time_interval" if !value.is_empty() => {
             types::parse_interval(value).map(|_| value.to_owned())
         }
+        DISABLE_SHORTCUTS => value.parse::<Shortcuts>().map(|_| value.to_owned()),
         _ => Ok(value.to_owned()),
     }
 }

@@ -1,6 +1,8 @@
 //! The settings there are: name, default, what values they take. Those of PostgreSQL that mean nothing here are recorded
 //! (`recorded`), with the ranges they have there.
 
+use super::effects::Effect::{Ignored, Uncached};
+use super::effects::{self, Effect};
 use super::recorded::{self, Recorded, recorded};
 use super::unit::Unit;
 use std::collections::HashMap;
@@ -30,6 +32,7 @@ pub(super) enum Kind {
 #[derive(Debug, Clone, Copy)]
 pub struct Definition {
     pub name: &'static str,
+    pub(super) effect: Effect,
     pub default: &'static str,
     pub(super) kind: Kind,
     /// Sent to the client as ParameterStatus, at start and on change.
@@ -45,12 +48,24 @@ impl Definition {
     }
 }
 
-const fn var(name: &'static str, default: &'static str, kind: Kind, description: &'static str) -> Definition {
-    Definition { name, default, kind, reported: false, description }
+const fn var(
+    name: &'static str,
+    effect: Effect,
+    default: &'static str,
+    kind: Kind,
+    description: &'static str,
+) -> Definition {
+    Definition { name, effect, default, kind, reported: false, description }
 }
 
-const fn reported(name: &'static str, default: &'static str, kind: Kind, description: &'static str) -> Definition {
-    Definition { name, default, kind, reported: true, description }
+const fn reported(
+    name: &'static str,
+    effect: Effect,
+    default: &'static str,
+    kind: Kind,
+    description: &'static str,
+) -> Definition {
+    Definition { name, effect, default, kind, reported: true, description }
 }
 
 /// The version we answer as; clients choose their catalog queries by it.
@@ -61,16 +76,16 @@ const SERVER_VERSION_NUM: &str = "150018";
 pub const IDEMPOTENCY_KEY: &str = "seriatim.idempotency_key";
 
 /// `on`: all joins that can be.
-pub const SHUFFLE: &str = "seriatim.shuffle";
+const SHUFFLE: &str = "seriatim.shuffle";
 
 /// Whether queries of hypertables are answered from continuous aggregates.
-pub const USE_AGGREGATES: &str = "seriatim.use_continuous_aggregates";
+const USE_AGGREGATES: &str = "seriatim.use_continuous_aggregates";
 
 /// Whether Arrow Flight clients are sent to the data nodes for large results; `auto`: those that read more than one part.
 pub const FLIGHT_ENDPOINTS: &str = "seriatim.flight_endpoints";
 
 /// Whether `extract` gives a client decimals of one scale, and so fails for infinite results. Arrow Flight turns it on.
-pub const DECIMAL_EXTRACT: &str = "seriatim.decimal_extract";
+const DECIMAL_EXTRACT: &str = "seriatim.decimal_extract";
 
 /// The query memory that the sessions of the login role share in each process. Only superusers set it.
 pub const QUERY_MEMORY_LIMIT: &str = "seriatim.query_memory_limit";
@@ -79,7 +94,10 @@ pub const QUERY_MEMORY_LIMIT: &str = "seriatim.query_memory_limit";
 pub const NEW_SERIES_PER_HOUR: &str = "seriatim.new_series_per_hour";
 
 /// `off`: sub-queries do not become joins.
-pub const UNNEST: &str = "seriatim.unnest";
+const UNNEST: &str = "seriatim.unnest";
+
+/// `all`, or a list of the names of `proto::Shortcut`.
+pub(super) const DISABLE_SHORTCUTS: &str = "seriatim.disable_shortcuts";
 
 /// Of TimescaleDB's settings for its planner.
 const PLANNER: &str = "Accepted without effect: there is another planner here.";
@@ -92,159 +110,260 @@ const MILLISECONDS: Kind = Kind::Int { min: 0, max: i32::MAX as i64, unit: Unit:
 
 /// The settings that have an effect, or another default than PostgreSQL's.
 const DEFINITIONS: &[Definition] = &[
-    reported("application_name", "", Kind::Text, "Sets the application name to be reported in statistics and logs."),
-    var("array_nulls", "on", Kind::Choice(&["on"]), "Enable input of NULL elements in arrays."),
-    var("block_size", "8192", Kind::Fixed, "Shows the size of a disk block."),
-    var("bytea_output", "hex", Kind::Choice(&["escape", "hex"]), "Sets the output format for bytea."),
-    reported("client_encoding", "UTF8", Kind::Text, "Sets the client's character set encoding."),
-    var("client_min_messages", "notice", Kind::Choice(LEVELS), "Sets the message levels that are sent to the client."),
-    var("data_directory_mode", "0700", Kind::Fixed, "Shows the mode of the data directory."),
-    reported("DateStyle", "ISO, MDY", Kind::Text, "Sets the display format for date and time values."),
-    var("default_transaction_deferrable", "off", Kind::Bool, "Sets the default deferrable status of new transactions."),
+    reported(
+        "application_name",
+        Uncached,
+        "",
+        Kind::Text,
+        "Sets the application name to be reported in statistics and logs.",
+    ),
+    var("array_nulls", Ignored, "on", Kind::Choice(&["on"]), "Enable input of NULL elements in arrays."),
+    var("block_size", Ignored, "8192", Kind::Fixed, "Shows the size of a disk block."),
+    var(
+        "bytea_output",
+        effects::OUTPUT_STYLE,
+        "hex",
+        Kind::Choice(&["escape", "hex"]),
+        "Sets the output format for bytea.",
+    ),
+    reported("client_encoding", Uncached, "UTF8", Kind::Text, "Sets the client's character set encoding."),
+    var(
+        "client_min_messages",
+        Uncached,
+        "notice",
+        Kind::Choice(LEVELS),
+        "Sets the message levels that are sent to the client.",
+    ),
+    var("data_directory_mode", Ignored, "0700", Kind::Fixed, "Shows the mode of the data directory."),
+    reported(
+        "DateStyle",
+        effects::DATE_STYLE,
+        "ISO, MDY",
+        Kind::Text,
+        "Sets the display format for date and time values.",
+    ),
+    var(
+        "default_transaction_deferrable",
+        Uncached,
+        "off",
+        Kind::Bool,
+        "Sets the default deferrable status of new transactions.",
+    ),
     var(
         "default_transaction_isolation",
+        Uncached,
         "read committed",
         Kind::Choice(ISOLATION),
         "Sets the default isolation level.",
     ),
-    reported("default_transaction_read_only", "off", Kind::Bool, "Sets the default read-only status."),
-    var("enable_partitionwise_aggregate", "on", Kind::Bool, "Enables push-down of aggregation to the data nodes."),
+    reported("default_transaction_read_only", Uncached, "off", Kind::Bool, "Sets the default read-only status."),
+    var(
+        "enable_partitionwise_aggregate",
+        effects::PUSH_DOWN,
+        "on",
+        Kind::Bool,
+        "Enables push-down of aggregation to the data nodes.",
+    ),
     var(
         "extra_float_digits",
+        effects::OUTPUT_STYLE,
         "1",
         Kind::Int { min: -15, max: 3, unit: Unit::None },
         "Sets the number of digits of floating-point values.",
     ),
-    var("idle_in_transaction_session_timeout", "0", MILLISECONDS, "Sets the maximum idle time in a transaction."),
-    var("idle_session_timeout", "0", MILLISECONDS, "Sets the maximum idle time outside of a transaction."),
-    reported("in_hot_standby", "off", Kind::Fixed, "Shows whether hot standby is currently active."),
-    reported("integer_datetimes", "on", Kind::Fixed, "Shows whether datetimes are integer based."),
+    var(
+        "idle_in_transaction_session_timeout",
+        Uncached,
+        "0",
+        MILLISECONDS,
+        "Sets the maximum idle time in a transaction.",
+    ),
+    var("idle_session_timeout", Uncached, "0", MILLISECONDS, "Sets the maximum idle time outside of a transaction."),
+    reported("in_hot_standby", Ignored, "off", Kind::Fixed, "Shows whether hot standby is currently active."),
+    reported("integer_datetimes", Ignored, "on", Kind::Fixed, "Shows whether datetimes are integer based."),
     reported(
         "IntervalStyle",
+        effects::INTERVAL_STYLE,
         "postgres",
         Kind::Choice(INTERVAL_STYLES),
         "Sets the display format for interval values.",
     ),
-    reported("is_superuser", "off", Kind::Fixed, "Shows whether the current user is a superuser."),
-    var("jit", "off", Kind::Bool, "Allow JIT compilation."),
-    var("lc_collate", "C.UTF-8", Kind::Fixed, "Shows the collation order locale."),
-    var("lc_ctype", "C.UTF-8", Kind::Fixed, "Shows the character classification and case conversion locale."),
-    var("lc_messages", "C.UTF-8", Kind::Text, "Sets the language in which messages are displayed."),
-    var("lc_monetary", "C.UTF-8", Kind::Text, "Sets the locale for formatting monetary amounts."),
-    var("lc_numeric", "C.UTF-8", Kind::Text, "Sets the locale for formatting numbers."),
-    var("lc_time", "C.UTF-8", Kind::Text, "Sets the locale for formatting date and time values."),
-    var("lock_timeout", "0", MILLISECONDS, "Sets the maximum allowed duration of any wait for a lock."),
-    var("max_connections", "1000", Kind::Fixed, "Sets the maximum number of concurrent connections."),
-    var("max_identifier_length", "63", Kind::Fixed, "Shows the maximum identifier length."),
-    var("max_index_keys", "32", Kind::Fixed, "Shows the maximum number of index keys."),
-    var("max_prepared_transactions", "150", Kind::Fixed, "Sets the maximum number of prepared transactions."),
+    reported("is_superuser", Uncached, "off", Kind::Fixed, "Shows whether the current user is a superuser."),
+    var("jit", Ignored, "off", Kind::Bool, "Allow JIT compilation."),
+    var("lc_collate", Ignored, "C.UTF-8", Kind::Fixed, "Shows the collation order locale."),
+    var("lc_ctype", Ignored, "C.UTF-8", Kind::Fixed, "Shows the character classification and case conversion locale."),
+    var("lc_messages", Ignored, "C.UTF-8", Kind::Text, "Sets the language in which messages are displayed."),
+    var("lc_monetary", Ignored, "C.UTF-8", Kind::Text, "Sets the locale for formatting monetary amounts."),
+    var("lc_numeric", Ignored, "C.UTF-8", Kind::Text, "Sets the locale for formatting numbers."),
+    var("lc_time", Ignored, "C.UTF-8", Kind::Text, "Sets the locale for formatting date and time values."),
+    var("lock_timeout", Uncached, "0", MILLISECONDS, "Sets the maximum allowed duration of any wait for a lock."),
+    var("max_connections", Uncached, "1000", Kind::Fixed, "Sets the maximum number of concurrent connections."),
+    var("max_identifier_length", Ignored, "63", Kind::Fixed, "Shows the maximum identifier length."),
+    var("max_index_keys", Ignored, "32", Kind::Fixed, "Shows the maximum number of index keys."),
+    var("max_prepared_transactions", Ignored, "150", Kind::Fixed, "Sets the maximum number of prepared transactions."),
     var(
         "password_encryption",
+        Ignored,
         "scram-sha-256",
         Kind::Choice(&["scram-sha-256", "md5"]),
         "Chooses the password algorithm.",
     ),
-    var("port", "5433", Kind::Fixed, "Sets the TCP port the server listens on."),
-    var("role", "none", Kind::Text, "Sets the current role."),
-    var("row_security", "on", Kind::Bool, "Enable row security."),
-    var("search_path", "\"$user\", public", Kind::Text, "Sets the schema search order for names."),
-    var(DECIMAL_EXTRACT, "off", Kind::Bool, "Makes extract return decimals, which cannot be infinite."),
-    var(IDEMPOTENCY_KEY, "", Kind::Text, "Sets a name for the next transaction, under which it happens once."),
+    var("port", Uncached, "5433", Kind::Fixed, "Sets the TCP port the server listens on."),
+    var("role", effects::USER, "none", Kind::Text, "Sets the current role."),
+    var("row_security", effects::ROW_SECURITY, "on", Kind::Bool, "Enable row security."),
+    var(
+        "search_path",
+        effects::SEARCH_PATH,
+        "\"$user\", public",
+        Kind::Text,
+        "Sets the schema search order for names.",
+    ),
+    var(
+        DECIMAL_EXTRACT,
+        effects::DECIMAL_EXTRACT,
+        "off",
+        Kind::Bool,
+        "Makes extract return decimals, which cannot be infinite.",
+    ),
+    var(
+        DISABLE_SHORTCUTS,
+        effects::SHORTCUTS,
+        "",
+        Kind::Text,
+        "Lists the caches, rewrites and other shortcuts that are not used.",
+    ),
+    var(
+        IDEMPOTENCY_KEY,
+        Uncached,
+        "",
+        Kind::Text,
+        "Sets a name for the next transaction, under which it happens once.",
+    ),
     var(
         SHUFFLE,
+        effects::SHUFFLE,
         "auto",
         Kind::Choice(&["auto", "on", "off"]),
         "Sets which joins have data nodes send each other their rows.",
     ),
     var(
         USE_AGGREGATES,
+        effects::AGGREGATES,
         "on",
         Kind::Choice(&["on", "exact", "off"]),
         "Sets which queries of hypertables are answered from continuous aggregates.",
     ),
     var(
         FLIGHT_ENDPOINTS,
+        Uncached,
         "auto",
         Kind::Choice(&["auto", "one", "nodes"]),
         "Sets whether Arrow Flight clients fetch large results from the data nodes.",
     ),
     var(
         NEW_SERIES_PER_HOUR,
+        Uncached,
         "-1",
         Kind::Int { min: -1, max: i32::MAX as i64, unit: Unit::None },
         "Sets the maximum number of series that a role adds over HTTP in an hour.",
     ),
     var(
         QUERY_MEMORY_LIMIT,
+        effects::QUOTA,
         "0",
         Kind::Int { min: 0, max: i32::MAX as i64, unit: Unit::Kilobytes },
         "Sets the maximum query memory of a role's sessions in each process.",
     ),
-    var(UNNEST, "on", Kind::Bool, "Enables joins in the place of sub-queries."),
-    reported("server_encoding", "UTF8", Kind::Fixed, "Shows the server (database) character set encoding."),
-    reported("server_version", SERVER_VERSION, Kind::Fixed, "Shows the server version."),
-    var("server_version_num", SERVER_VERSION_NUM, Kind::Fixed, "Shows the server version as an integer."),
-    reported("session_authorization", "", Kind::Text, "Sets the session user name."),
-    var("shared_preload_libraries", "timescaledb", Kind::Fixed, "Lists shared libraries to preload into server."),
-    var("ssl", "off", Kind::Fixed, "Enables SSL connections."),
+    var(UNNEST, effects::UNNEST, "on", Kind::Bool, "Enables joins in the place of sub-queries."),
+    reported("server_encoding", Ignored, "UTF8", Kind::Fixed, "Shows the server (database) character set encoding."),
+    reported("server_version", Ignored, SERVER_VERSION, Kind::Fixed, "Shows the server version."),
+    var("server_version_num", Ignored, SERVER_VERSION_NUM, Kind::Fixed, "Shows the server version as an integer."),
+    reported("session_authorization", effects::USER, "", Kind::Text, "Sets the session user name."),
+    var(
+        "shared_preload_libraries",
+        Ignored,
+        "timescaledb",
+        Kind::Fixed,
+        "Lists shared libraries to preload into server.",
+    ),
+    var("ssl", Uncached, "off", Kind::Fixed, "Enables SSL connections."),
     reported(
         "standard_conforming_strings",
+        Ignored,
         "on",
         Kind::Choice(&["on"]),
         "Causes '...' strings to treat backslashes literally.",
     ),
-    var("statement_timeout", "0", MILLISECONDS, "Sets the maximum allowed duration of any statement."),
+    var("statement_timeout", Uncached, "0", MILLISECONDS, "Sets the maximum allowed duration of any statement."),
     var(
         "superuser_reserved_connections",
+        Uncached,
         "0",
         Kind::Int { min: 0, max: 262_143, unit: Unit::None },
         "Sets the number of connection slots reserved for superusers.",
     ),
     var(
         "synchronous_commit",
+        Uncached,
         "on",
         Kind::Choice(&["local", "remote_write", "remote_apply", "on", "off"]),
         "Sets the current transaction's synchronization level.",
     ),
-    reported("TimeZone", "UTC", Kind::TimeZone, "Sets the time zone for displaying and interpreting time stamps."),
+    reported(
+        "TimeZone",
+        effects::TIME_ZONE,
+        "UTC",
+        Kind::TimeZone,
+        "Sets the time zone for displaying and interpreting time stamps.",
+    ),
     var(
         "timescaledb.default_chunk_time_interval",
+        Uncached,
         "",
         Kind::Text,
         "Sets the chunk interval of new hypertables that name none.",
     ),
-    var("timescaledb.enable_2pc", "on", Kind::Bool, "Two-phase commit over nodes; always on here."),
-    var("timescaledb.enable_chunk_append", "on", Kind::Bool, PLANNER),
+    var("timescaledb.enable_2pc", Ignored, "on", Kind::Bool, "Two-phase commit over nodes; always on here."),
+    var("timescaledb.enable_chunk_append", Ignored, "on", Kind::Bool, PLANNER),
     var(
         "timescaledb.enable_chunk_skipping",
+        Ignored,
         "on",
         Kind::Bool,
         "Skips rows by the statistics of any column; always on here.",
     ),
-    var("timescaledb.enable_chunkwise_aggregation", "on", Kind::Bool, PLANNER),
-    var("timescaledb.enable_constraint_aware_append", "on", Kind::Bool, PLANNER),
-    var("timescaledb.enable_constraint_exclusion", "on", Kind::Bool, PLANNER),
-    var("timescaledb.enable_now_constify", "on", Kind::Bool, PLANNER),
-    var("timescaledb.enable_optimizations", "on", Kind::Bool, PLANNER),
-    var("timescaledb.enable_ordered_append", "on", Kind::Bool, PLANNER),
-    var("timescaledb.enable_parallel_chunk_append", "on", Kind::Bool, PLANNER),
-    var("timescaledb.enable_qual_propagation", "on", Kind::Bool, PLANNER),
-    var("timescaledb.enable_runtime_exclusion", "on", Kind::Bool, PLANNER),
+    var("timescaledb.enable_chunkwise_aggregation", Ignored, "on", Kind::Bool, PLANNER),
+    var("timescaledb.enable_constraint_aware_append", Ignored, "on", Kind::Bool, PLANNER),
+    var("timescaledb.enable_constraint_exclusion", Ignored, "on", Kind::Bool, PLANNER),
+    var("timescaledb.enable_now_constify", Ignored, "on", Kind::Bool, PLANNER),
+    var("timescaledb.enable_optimizations", Ignored, "on", Kind::Bool, PLANNER),
+    var("timescaledb.enable_ordered_append", Ignored, "on", Kind::Bool, PLANNER),
+    var("timescaledb.enable_parallel_chunk_append", Ignored, "on", Kind::Bool, PLANNER),
+    var("timescaledb.enable_qual_propagation", Ignored, "on", Kind::Bool, PLANNER),
+    var("timescaledb.enable_runtime_exclusion", Ignored, "on", Kind::Bool, PLANNER),
     var(
         "timescaledb.license",
+        Ignored,
         "timescale",
         Kind::Fixed,
         "Shows the edition of TimescaleDB whose functions are served.",
     ),
-    var("transaction_deferrable", "off", Kind::Bool, "Whether to defer a read-only serializable transaction."),
+    var(
+        "transaction_deferrable",
+        Uncached,
+        "off",
+        Kind::Bool,
+        "Whether to defer a read-only serializable transaction.",
+    ),
     var(
         "transaction_isolation",
+        Uncached,
         "read committed",
         Kind::Choice(ISOLATION),
         "Sets the current transaction's isolation level.",
     ),
-    var("transaction_read_only", "off", Kind::Bool, "Sets the current transaction's read-only status."),
-    var("wal_level", "replica", Kind::Fixed, "Sets the level of information written to the WAL."),
+    var("transaction_read_only", Uncached, "off", Kind::Bool, "Sets the current transaction's read-only status."),
+    var("wal_level", Ignored, "replica", Kind::Fixed, "Sets the level of information written to the WAL."),
 ];
 
 static ALL: LazyLock<Vec<Definition>> = LazyLock::new(|| {
@@ -276,7 +395,7 @@ fn of_postgres(setting: &'static Recorded) -> Definition {
         "enum" => Kind::Choice(&setting.choices),
         _ => Kind::Text,
     };
-    var(setting.name, setting.default, kind, setting.description)
+    var(setting.name, effects::of_recorded(setting.name), setting.default, kind, setting.description)
 }
 
 /// Every setting that can be shown, sorted by name.

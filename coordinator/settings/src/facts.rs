@@ -1,7 +1,9 @@
 //! What follows from the settings and every statement asks for: worked out once for each change of them.
 
-use super::{IDEMPOTENCY_KEY, Variables};
-use proto::Result;
+use super::effects::Effect;
+use super::{IDEMPOTENCY_KEY, Variables, all_definitions};
+use definitions::Settings;
+use proto::{Result, Shortcuts};
 use service::TcpSettings;
 use std::time::Duration;
 use types::{Styles, TimeContext, TimeZone};
@@ -9,7 +11,7 @@ use types::{Styles, TimeContext, TimeZone};
 #[derive(Debug, Clone)]
 pub(super) struct Facts {
     zone: Result<TimeZone>,
-    styles: Styles,
+    settings: Settings,
     statement_timeout: Option<Duration>,
     lock_timeout: Option<Duration>,
     idle_in_transaction_timeout: Option<Duration>,
@@ -28,14 +30,15 @@ impl Facts {
         };
         let positive = |name| variables.raw(name).parse::<u32>().ok().filter(|number| *number > 0);
         let seconds = |name| positive(name).map(|number| Duration::from_secs(u64::from(number)));
-        let mut styles = Styles::ISO;
-        // What is kept was checked; a default that came another way leaves things as they are.
-        let _ = styles.set_date(variables.raw("DateStyle"));
-        let _ = styles.set_interval(variables.raw("IntervalStyle"));
-        styles.set_output(variables.raw("bytea_output"), variables.raw("extra_float_digits"));
+        let mut settings = Settings::default();
+        for definition in all_definitions() {
+            if let Effect::Plans(apply) = definition.effect {
+                apply(&mut settings, variables.stored(definition), variables);
+            }
+        }
         Facts {
-            zone: TimeZone::of_session(variables.raw("TimeZone")),
-            styles,
+            zone: TimeZone::of_session(&settings.time_zone),
+            settings,
             statement_timeout: limit("statement_timeout"),
             lock_timeout: limit("lock_timeout"),
             idle_in_transaction_timeout: limit("idle_in_transaction_session_timeout"),
@@ -64,9 +67,18 @@ impl Variables {
         &self.facts().held_roles
     }
 
+    /// The settings of a statement, as far as the variables decide them.
+    pub fn settings(&self) -> &Settings {
+        &self.facts().settings
+    }
+
+    pub fn shortcuts(&self) -> Shortcuts {
+        self.settings().shortcuts
+    }
+
     /// How values are written, and in which order days and months are read.
     pub fn styles(&self) -> Styles {
-        self.facts().styles
+        self.settings().styles
     }
 
     /// How times are read and written in a transaction that began then.
@@ -74,8 +86,8 @@ impl Variables {
     /// # Errors
     /// 22023 when the session's zone is not known.
     pub fn times(&self, now_us: i64) -> Result<TimeContext> {
-        let Facts { zone, styles, .. } = self.facts();
-        Ok(TimeContext { zone: zone.clone()?, styles: *styles, now_us })
+        let Facts { zone, settings, .. } = self.facts();
+        Ok(TimeContext { zone: zone.clone()?, styles: settings.styles, now_us })
     }
 
     pub fn statement_timeout(&self) -> Option<Duration> {

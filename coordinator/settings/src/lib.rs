@@ -2,7 +2,7 @@
 //!
 //! `definitions` which exist, with their defaults · `recorded` what PostgreSQL says of them · `check` what values they take,
 //! and how they are shown · `unit` numbers · `zone` time zones · `facts` what every statement asks for ·
-//! `roles` who the session is · `unserved` values that are refused because they would have no effect.
+//! `effects` which of them reach cached plans · `roles` who the session is · `unserved` values that are refused because they would have no effect.
 //!
 //! It runs no statements: `SET` and `SHOW` are the session's.
 //!
@@ -11,6 +11,7 @@
 
 mod check;
 mod definitions;
+mod effects;
 mod facts;
 mod recorded;
 mod roles;
@@ -18,15 +19,13 @@ mod unit;
 mod unserved;
 mod zone;
 
+pub use self::definitions::{FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, SERVER_VERSION, all_definitions};
 pub use check::is_on;
-pub use definitions::{
-    DECIMAL_EXTRACT, FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, QUERY_MEMORY_LIMIT, SERVER_VERSION,
-    SHUFFLE, UNNEST, USE_AGGREGATES, all_definitions,
-};
 pub use roles::{role_of, stored_role};
 
+use self::definitions::{Definition, Kind, QUERY_MEMORY_LIMIT, definition};
 use check::{checked, fixed, is_custom, of_any_kind, unknown, with_unit};
-use definitions::{Definition, Kind, definition};
+use effects::Effect;
 use facts::Facts;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
@@ -117,6 +116,11 @@ impl Variables {
     /// The stored form: milliseconds and kilobytes as plain numbers. Of a role, it gives only the name.
     pub fn raw(&self, name: &str) -> &str {
         let definition = definition(name).expect("asked for by a name in the table");
+        debug_assert!(!matches!(definition.effect, Effect::Ignored), "{name} is read, so it must declare its effect");
+        self.stored(definition)
+    }
+
+    fn stored(&self, definition: &Definition) -> &str {
         let set = self.0.values.get(definition.name).or_else(|| self.0.base.get(definition.name));
         set.map_or(definition.default, |stored| without_oid(stored))
     }
@@ -229,13 +233,13 @@ impl Variables {
         if self.is_same(before) {
             return Vec::new();
         }
-        let changed = |(name, value): &(String, String)| value != before.raw(name);
+        let changed = |(name, value): &(String, String)| definition(name).is_some_and(|it| value != before.stored(it));
         self.reported().into_iter().filter(changed).collect()
     }
 
     pub fn reported(&self) -> Vec<(String, String)> {
         let reported = all_definitions().iter().filter(|definition| definition.reported);
-        reported.map(|definition| (definition.name.to_owned(), self.raw(definition.name).to_owned())).collect()
+        reported.map(|definition| (definition.name.to_owned(), self.stored(definition).to_owned())).collect()
     }
 
     /// Everything there is, for `SHOW ALL` and `pg_settings`.
@@ -275,9 +279,9 @@ impl Variables {
         };
         Shown {
             name: definition.name.to_owned(),
-            value: self.raw(definition.name).to_owned(),
+            value: self.stored(definition).to_owned(),
             unit,
-            text: with_unit(self.raw(definition.name), definition.kind),
+            text: with_unit(self.stored(definition), definition.kind),
             category: recorded.map_or("Customized Options", |recorded| recorded.category),
             description: definition.description,
             context: recorded.map_or(context, |recorded| recorded.context),
@@ -373,125 +377,4 @@ pub fn check_settable(name: &str, is_superuser: bool) -> Result<()> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn values_are_checked_and_shown_as_postgres_shows_them() {
-        let mut variables = Variables::default();
-        variables.set("statement_timeout", "90s").unwrap();
-        assert_eq!(variables.show("statement_timeout").unwrap(), "90s");
-        variables.set("STATEMENT_TIMEOUT", "120000").unwrap();
-        assert_eq!(variables.show("statement_timeout").unwrap(), "2min");
-        assert_eq!(variables.raw("statement_timeout"), "120000");
-        assert_eq!(variables.show("work_mem").unwrap(), "4MB");
-        assert_eq!(variables.set("jit", "maybe").unwrap_err().code.as_str(), "22023");
-        assert_eq!(variables.set("nonsense", "1").unwrap_err().code.as_str(), "42704");
-        assert_eq!(variables.set("max_prepared_transactions", "1").unwrap_err().code.as_str(), "55P02");
-        assert_eq!(variables.show("max_prepared_transactions").unwrap(), "150");
-    }
-
-    /// As PostgreSQL 15 takes, shows and refuses them.
-    #[test]
-    fn levels_of_synchronous_commit_are_postgres() {
-        let mut variables = Variables::default();
-        assert_eq!(variables.show("synchronous_commit").unwrap(), "on");
-        for (given, shown) in [
-            ("off", "off"),
-            ("LOCAL", "local"),
-            ("remote_write", "remote_write"),
-            ("remote_apply", "remote_apply"),
-            ("true", "on"),
-            ("no", "off"),
-            ("1", "on"),
-            ("0", "off"),
-        ] {
-            variables.set("synchronous_commit", given).unwrap();
-            assert_eq!(variables.show("synchronous_commit").unwrap(), shown);
-        }
-        let error = variables.set("synchronous_commit", "maybe").unwrap_err();
-        assert_eq!(error.code.as_str(), "22023");
-        assert_eq!(error.message, "invalid value for parameter \"synchronous_commit\": \"maybe\"");
-        let hint = "Available values: local, remote_write, remote_apply, on, off.";
-        assert_eq!(error.hint.as_deref(), Some(hint));
-    }
-
-    #[test]
-    fn what_came_at_the_start_survives_a_reset() {
-        let mut variables = Variables::default();
-        variables.set_start("statement_timeout", "5s").unwrap();
-        variables.set("statement_timeout", "1s").unwrap();
-        variables.reset_all();
-        assert_eq!((variables.raw("statement_timeout"), variables.source("statement_timeout")), ("5000", "client"));
-    }
-
-    #[test]
-    fn settings_of_the_planner_are_taken_and_change_nothing() {
-        let mut variables = Variables::default();
-        for (name, value, shown) in [
-            ("enable_sort", "off", "off"),
-            ("enable_bitmapscan", "tru", "on"),
-            ("jit_above_cost", "-1", "-1"),
-            ("parallel_setup_cost", "1e3", "1000"),
-            ("constraint_exclusion", "yes", "on"),
-            ("effective_cache_size", "1GB", "1GB"),
-        ] {
-            variables.set(name, value).unwrap();
-            assert_eq!(variables.show(name).unwrap(), shown, "{name}");
-        }
-        assert!(variables.set("enable_sort", "o").is_err());
-    }
-
-    #[test]
-    fn a_search_path_has_names_in_quotes() {
-        let mut variables = Variables::default();
-        for (path, schemas) in [
-            ("\"$user\", public", &["me", "public"][..]),
-            ("A, \"B c\",\"d,\"\"e\"", &["a", "B c", "d,\"e"]),
-            ("\"\"", &[]),
-            ("", &[]),
-        ] {
-            variables.set("search_path", path).unwrap();
-            assert_eq!(variables.search_path("me"), schemas);
-        }
-    }
-
-    /// Left to right in one session of PostgreSQL 15.
-    #[test]
-    fn a_part_of_the_date_style_changes_that_part() {
-        let mut variables = Variables::default();
-        for (given, shown) in
-            [("DMY", "ISO, DMY"), ("SQL", "SQL, DMY"), ("postgres, mdy", "Postgres, MDY"), ("German", "German, DMY")]
-        {
-            variables.set("datestyle", given).unwrap();
-            assert_eq!(variables.show("DateStyle").unwrap(), shown);
-        }
-        let before = variables.clone();
-        assert_eq!(variables.set("DateStyle", "foo").unwrap_err().code.as_str(), "22023");
-        variables.set("intervalstyle", "ISO_8601").unwrap();
-        assert_eq!(variables.reported_changes(&before), [("IntervalStyle".to_owned(), "iso_8601".to_owned())]);
-        assert_eq!(variables.styles().to_string(), "German, DMY; iso_8601");
-    }
-
-    #[test]
-    fn names_with_a_dot_are_free() {
-        let mut variables = Variables::default();
-        assert!(variables.show("myapp.user").is_err());
-        variables.set("myapp.user", "7").unwrap();
-        assert_eq!(variables.show("MyApp.User").unwrap(), "7");
-    }
-
-    #[test]
-    fn changes_of_reported_settings_are_told() {
-        let before = Variables::default();
-        let mut after = before.clone();
-        after.set("timezone", "Asia/Tokyo").unwrap();
-        after.set("jit", "on").unwrap();
-        assert_eq!(after.reported_changes(&before), [("TimeZone".to_owned(), "Asia/Tokyo".to_owned())]);
-    }
-
-    #[test]
-    fn thirteen_settings_are_reported() {
-        assert_eq!(Variables::default().reported().len(), 13);
-    }
-}
+mod tests;

@@ -33,18 +33,19 @@ use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::{OptimizerContext, OptimizerRule};
 use functions::effects::{Rewrite, may};
 use logical::Estimator;
+use proto::{Shortcut, Shortcuts};
 
 /// Inputs with fewer rows are joined within a fraction of a millisecond in any order.
 const ROWS_MIN: f64 = 10_000.0;
 
 /// A cheaper plan with the same columns, if one is found.
-pub fn optimized(plan: &LogicalPlan, scans: &Scans<'_>) -> Option<LogicalPlan> {
-    rewritten(plan, &Estimator::new(scans))
+pub fn optimized(plan: &LogicalPlan, scans: &Scans<'_>, shortcuts: Shortcuts) -> Option<LogicalPlan> {
+    rewritten(plan, &Estimator::new(scans), shortcuts)
         .inspect_err(|error| tracing::debug!(%error, "joins stay as written"))
         .ok()?
 }
 
-fn rewritten(plan: &LogicalPlan, estimator: &Estimator<'_>) -> Result<Option<LogicalPlan>> {
+fn rewritten(plan: &LogicalPlan, estimator: &Estimator<'_>, shortcuts: Shortcuts) -> Result<Option<LogicalPlan>> {
     let mut is_large = false;
     plan.apply_with_subqueries(|node| {
         is_large |= matches!(node, LogicalPlan::TableScan(_)) && estimator.of(node).rows >= ROWS_MIN;
@@ -54,11 +55,12 @@ fn rewritten(plan: &LogicalPlan, estimator: &Estimator<'_>) -> Result<Option<Log
         return Ok(None);
     }
     let either = |new: Option<LogicalPlan>, old: LogicalPlan| new.map_or(Transformed::no(old), Transformed::yes);
-    let ordered = plan
-        .clone()
-        .transform_down_with_subqueries(|node| Ok(either(join_order::reordered(&node, estimator)?, node)))?;
-    let grouped =
-        ordered.data.transform_up_with_subqueries(|node| Ok(either(eager::grouped_early(&node, estimator)?, node)))?;
+    let ordered = plan.clone().transform_down_with_subqueries(|node| {
+        Ok(either(shortcuts.try_attempt(Shortcut::JoinOrder, || join_order::reordered(&node, estimator))?, node))
+    })?;
+    let grouped = ordered.data.transform_up_with_subqueries(|node| {
+        Ok(either(shortcuts.try_attempt(Shortcut::EagerAggregation, || eager::grouped_early(&node, estimator))?, node))
+    })?;
     if !ordered.transformed && !grouped.transformed {
         return Ok(None);
     }

@@ -1,10 +1,10 @@
 //! What a statement inherits from its session.
 
-use proto::{MemoryQuota, Result};
+use proto::{MemoryQuota, Result, Shortcuts};
 use types::{Styles, TimeContext, TimeZone};
 
 /// Which joins have their rows sent from node to node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Shuffling {
     /// Those that would be worse off otherwise: both sides are large, and lie apart.
     #[default]
@@ -15,7 +15,7 @@ pub enum Shuffling {
 }
 
 /// Which queries of a hypertable are answered from its continuous aggregates.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum AggregateUse {
     #[default]
     On,
@@ -34,13 +34,16 @@ pub struct Settings {
     pub now_us: i64,
     pub user: String,
     pub database: String,
+    /// With the session's temporary schema, if it has one.
     pub search_path: Vec<String>,
-    /// `enable_partitionwise_aggregate`, the tutorial's switch for push-down. Off: nodes return bare rows.
-    pub push_down: bool,
+    pub row_security: bool,
+    /// Whether `session_replication_role` is `replica`, which decides what triggers fire.
+    pub is_replica: bool,
+    /// `seriatim.decimal_extract`.
+    pub decimal_extract: bool,
+    pub shortcuts: Shortcuts,
     /// `seriatim.shuffle`: whether data nodes may send each other rows of a join.
     pub shuffle: Shuffling,
-    /// `seriatim.unnest`: whether sub-queries may become joins. Off, for tests: each is run for the rows that ask it.
-    pub unnest: bool,
     /// `seriatim.use_continuous_aggregates`.
     pub aggregates: AggregateUse,
     /// Parallel streams per process.
@@ -67,9 +70,11 @@ impl Default for Settings {
             user: "postgres".to_owned(),
             database: "postgres".to_owned(),
             search_path: vec!["public".to_owned()],
-            push_down: true,
+            row_security: true,
+            is_replica: false,
+            decimal_extract: false,
+            shortcuts: Shortcuts::default(),
             shuffle: Shuffling::default(),
-            unnest: true,
             aggregates: AggregateUse::default(),
             partitions: 2,
             quota: None,

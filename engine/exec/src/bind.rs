@@ -26,7 +26,8 @@ use functions::error::to_datafusion;
 use futures::stream;
 use proto::{
     Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, MetadataSink, OwnChanges,
-    PredicateKind, QueryId, ReplicaId, Scalar, ScanChunks, ScanTally, ScanTotals, SharedScan, SqlState,
+    PredicateKind, QueryId, ReplicaId, Scalar, ScanChunks, ScanTally, ScanTotals, SharedScan, Shortcut, Shortcuts,
+    SqlState,
 };
 use resources::admission::Admission;
 use std::collections::VecDeque;
@@ -70,7 +71,7 @@ pub fn bind(
     });
     let bound = bound?;
     leaves_declare_no_hash(bound.as_ref())?;
-    operators::on_node(bound, request.takes_dictionaries)
+    operators::on_node(bound, request.takes_dictionaries, request.shortcuts)
 }
 
 pub(crate) struct BoundScan {
@@ -84,6 +85,7 @@ pub(crate) struct BoundScan {
     /// Set when a sort above wants its first rows only.
     bound: Option<Arc<SortBound>>,
     limit: Option<usize>,
+    shortcuts: Shortcuts,
     query: QueryId,
     snapshot: CommitSeq,
     txn: Option<OwnChanges>,
@@ -122,6 +124,7 @@ impl BoundScan {
             bound: None,
             limit: scan.limit,
             clock,
+            shortcuts: request.shortcuts,
             query: request.query,
             snapshot: chunks.as_of.unwrap_or(request.snapshot),
             txn: request.txn.filter(|_| chunks.as_of.is_none()),
@@ -183,7 +186,7 @@ impl BoundScan {
     pub(crate) fn coded(&self) -> Option<BoundScan> {
         let mut scan = self.again();
         let mut texts = scan.columns.iter_mut().filter(|column| *column.field.data_type() == DataType::Utf8).peekable();
-        texts.peek()?;
+        self.shortcuts.takes(Shortcut::Dictionaries, texts.peek().is_some()).then_some(())?;
         texts.for_each(|column| column.field.set_data_type(coded_type()));
         let fields = scan.columns.iter().map(|column| column.field.clone()).collect::<Vec<_>>();
         scan.properties = with_schema(&self.properties, Arc::new(Schema::new(fields)));
@@ -201,8 +204,11 @@ impl BoundScan {
 
     /// The same, but the store may leave out rows that fail `condition`. `None` if it would learn nothing new.
     pub(crate) fn below_filter(&self, condition: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn ExecutionPlan>> {
-        let more = operators::scan_predicates(condition, &self.columns, &self.predicates);
-        let mut scan = (self.limit.is_none() && !more.is_empty()).then(|| self.again())?;
+        let more = self.shortcuts.attempt(Shortcut::ScanPredicates, || {
+            let more = operators::scan_predicates(condition, &self.columns, &self.predicates);
+            (self.limit.is_none() && !more.is_empty()).then_some(more)
+        })?;
+        let mut scan = self.again();
         scan.predicates.extend(more);
         Some(Arc::new(scan))
     }

@@ -19,16 +19,15 @@ use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::{SpillFile, TaskContext, TempFileFactory};
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::SessionConfig;
-use definitions::Settings;
+use definitions::cache::Cache;
+use definitions::{Settings, Stage};
 use functions::FUNCTIONS;
 use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
 use futures::{Stream, StreamExt, stream};
-use lru::LruCache;
-use parking_lot::Mutex;
 use proto::metrics::METRICS;
 use proto::{
-    Clock, Error, FetchRequest, FragmentMessage, FragmentRequest, FragmentStream, MemoryQuota, Publishers, Reaction,
+    Clock, Error, FetchRequest, FragmentMessage, FragmentRequest, FragmentStream, Publishers, Reaction, Shortcut,
     Shuffle, SqlState,
 };
 use resources::admission::Admission;
@@ -38,7 +37,6 @@ use resources::quota::Quotas;
 use resources::spill::Spill;
 use resources::unread::{Unread, bytes_of};
 use std::collections::HashMap;
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 use types::{Styles, TimeZone};
 
@@ -60,8 +58,7 @@ const FAN_IN_BYTES: usize = 16 << 20;
 /// when the batch that is wanted was written to another one, for ever if nothing more comes. With a file for each batch
 /// there is nothing to wait for.
 const SPILL_FILE_BYTES: usize = 1;
-/// Plans kept as they were decoded, and the largest of them.
-const DECODED_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
+/// Larger plans are decoded for each run.
 const DECODED_BYTES_MAX: usize = 64 << 10;
 /// No process plans or runs wider than this, whatever it is asked.
 pub const PARTITIONS_MAX: usize = 64;
@@ -132,18 +129,17 @@ pub struct Executor {
     runtime: Arc<RuntimeEnv>,
     quotas: Quotas,
     published: Sources,
-    decoded: Mutex<LruCache<PlanKey, Plan>>,
+    /// By the bytes of a plan, and whether it runs in one partition.
+    decoded: Cache<(Bytes, bool), Plan>,
 }
 
-/// The bytes of a plan, and the settings that functions take from their session.
-type PlanKey = (Bytes, String, u32, u32, Option<MemoryQuota>);
 type Plan = Arc<dyn ExecutionPlan>;
 
 impl Executor {
     pub fn new(store: Arc<dyn ChunkStore>, clock: Arc<dyn Clock>, options: &EngineOptions) -> Executor {
         let (published, runtime) = (Sources::default(), runtime(options));
         let quotas = Quotas::new(&runtime.memory_pool);
-        Executor { store, clock, runtime, quotas, published, decoded: Mutex::new(LruCache::new(DECODED_MAX)) }
+        Executor { store, clock, runtime, quotas, published, decoded: Cache::new(Shortcut::NodeCache, Stage::Planning) }
     }
 
     /// Finds the nodes that fragments fetch rows from.
@@ -178,15 +174,16 @@ impl Executor {
             return Err(Error::new(SqlState::CONNECTION_FAILURE, text).reaction(Reaction::Retry));
         }
         let admission = admission.filter(|_| request.shuffle == Shuffle::default());
+        let (settings, runtime) = (settings_of(request), self.runtime_of(request));
         let context = task(
-            config(&settings_of(request)),
-            &self.runtime_of(request),
+            config(&settings),
+            &runtime,
             Scheduling { clock: Arc::clone(&self.clock), admission: admission.cloned() },
         );
-        let plan = self.decoded(request)?;
+        let plan = self.decoded(request, &settings, &runtime)?;
         let plan =
             bind(&plan, request, &self.store, &self.clock, admission, &self.published).map_err(from_datafusion)?;
-        let plan = runnable(plan).map_err(from_datafusion)?;
+        let plan = runnable(plan, settings.shortcuts).map_err(from_datafusion)?;
         let batches = match request.shuffle.publishes {
             None if request.takes_dictionaries && has_codes(&plan) => {
                 let batches = execute_stream(Arc::clone(&plan), context).map_err(from_datafusion)?;
@@ -241,30 +238,29 @@ impl Executor {
     }
 
     /// Statements come again, and decoding their plan costs as much as running it. What is kept was never executed.
-    fn decoded(&self, request: &FragmentRequest) -> proto::Result<Plan> {
+    fn decoded(
+        &self,
+        request: &FragmentRequest,
+        settings: &Settings,
+        runtime: &Arc<RuntimeEnv>,
+    ) -> proto::Result<Plan> {
+        // One that publishes ends in an exchange, which must stay.
+        let narrows = request.partitions == 1 && request.shuffle.publishes.is_none();
         let decode = || {
-            let plan = codec::decode(&request.plan, &decoding(&settings_of(request), &self.runtime_of(request)))?;
+            let plan = codec::decode(&request.plan, &decoding(settings, runtime))?;
             let plan = crate::operators::operands_in_turn(plan).map_err(from_datafusion)?;
-            // One that publishes ends in an exchange, which must stay.
-            let narrows = request.partitions == 1 && request.shuffle.publishes.is_none();
             if narrows { narrow(plan).map_err(from_datafusion) } else { Ok(plan) }
         };
         if request.plan.len() > DECODED_BYTES_MAX {
             return decode();
         }
-        let key = (
-            request.plan.clone(),
-            request.time_zone.clone(),
-            request.styles,
-            request.partitions,
-            request.quota.clone(),
-        );
-        if let Some(plan) = self.decoded.lock().get(&key) {
-            return Ok(Arc::clone(plan));
+        let key = self.decoded.key((request.plan.clone(), narrows), settings);
+        if let Some(plan) = self.decoded.get(&key) {
+            return Ok(plan);
         }
         let plan = decode()?;
         if is_lasting(&plan) {
-            self.decoded.lock().put(key, Arc::clone(&plan));
+            self.decoded.put(key, Arc::clone(&plan));
         }
         Ok(plan)
     }
@@ -276,6 +272,8 @@ fn settings_of(request: &FragmentRequest) -> Settings {
         styles: Styles::from_code(request.styles),
         now_us: request.now_us,
         partitions: (request.partitions as usize).clamp(1, PARTITIONS_MAX),
+        shortcuts: request.shortcuts,
+        quota: request.quota.clone(),
         ..Settings::default()
     }
 }

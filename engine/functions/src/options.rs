@@ -7,6 +7,7 @@ use datafusion::execution::memory_pool::MemoryPool;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::prelude::SessionConfig;
 use definitions::Settings;
+use proto::Shortcuts;
 use std::any::Any;
 use std::sync::{Arc, LazyLock};
 
@@ -17,8 +18,8 @@ extensions_options! {
         pub time_zone: String, default = "UTC".to_owned()
         /// The transaction's `now()`, microseconds since 1970-01-01 UTC (an i64, bit for bit).
         pub now_us: u64, default = 0
-        /// Whether sub-queries may become joins.
-        pub unnest: bool, default = true
+        /// As `Shortcuts::disabled`.
+        pub disabled_shortcuts: u64, default = 0
         /// `DateStyle` and `IntervalStyle`, as `types::Styles` encodes them.
         pub styles: u64, default = 0
     }
@@ -79,7 +80,7 @@ pub fn config(settings: &Settings) -> SessionConfig {
     if let Some(ours) = options.extensions.get_mut::<SqlOptions>() {
         ours.now_us = settings.now_us.cast_unsigned();
         ours.time_zone.clone_from(&settings.time_zone);
-        ours.unnest = settings.unnest;
+        ours.disabled_shortcuts = settings.shortcuts.disabled;
         ours.styles = u64::from(settings.styles.code());
     }
     if let Some(schema) = settings.search_path.first() {
@@ -87,6 +88,11 @@ pub fn config(settings: &Settings) -> SessionConfig {
     }
     options.catalog.default_catalog = settings.database.clone();
     config
+}
+
+/// The shortcuts that the statement may take.
+pub fn shortcuts(config: &ConfigOptions) -> Shortcuts {
+    Shortcuts { disabled: config.extensions.get::<SqlOptions>().map_or(0, |options| options.disabled_shortcuts) }
 }
 
 /// The configuration before any session has changed it.

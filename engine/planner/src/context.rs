@@ -11,7 +11,7 @@ use definitions::{ChunkDef, Settings, TableDef};
 use functions::sequences::Sequences;
 use lowering::Surroundings;
 use parking_lot::Mutex;
-use proto::{CommitSeq, DataNode, NodeAddress, NodeName, OwnChanges, QueryId, Result};
+use proto::{CommitSeq, NodeAddress, NodeName, NodeQueries, OwnChanges, QueryId, Result, Shortcut, Shortcuts};
 use resources::Spool;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use tree::RelationName;
 pub trait Nodes: Send + Sync {
     /// # Errors
     /// When there is no such node, or it is known to be unreachable.
-    fn node(&self, name: &NodeName) -> Result<Arc<dyn DataNode>>;
+    fn node(&self, name: &NodeName) -> Result<Arc<dyn NodeQueries>>;
 
     /// That of the leadership. Nodes refuse a fragment whose snapshot is of an earlier one.
     fn epoch(&self) -> u64 {
@@ -67,11 +67,6 @@ pub trait Relations: Send + Sync {
     /// Who answers the calls that the engine cannot compute. The implementation keeps it alive.
     fn host(&self) -> Option<Arc<dyn semantics::host::Host>> {
         None
-    }
-
-    /// `seriatim.decimal_extract`.
-    fn extracts_decimals(&self) -> bool {
-        false
     }
 
     fn aggregates(&self) -> Option<&dyn super::Aggregates> {
@@ -188,6 +183,21 @@ impl Scope {
             next_scan: AtomicU32::new(0),
             notes: Mutex::default(),
         }
+    }
+
+    pub fn shortcuts(&self) -> Shortcuts {
+        self.context.settings.shortcuts
+    }
+
+    /// Applies a rewrite if its shortcut is allowed. The rewrite declines by returning the plan that it was given.
+    pub fn rewritten<P: ?Sized, E>(
+        &self,
+        shortcut: Shortcut,
+        plan: Arc<P>,
+        rewrite: impl FnOnce(Arc<P>) -> Result<Arc<P>, E>,
+    ) -> Result<Arc<P>, E> {
+        let changed = || rewrite(Arc::clone(&plan)).map(|new| (!Arc::ptr_eq(&new, &plan)).then_some(new));
+        Ok(self.shortcuts().try_attempt(shortcut, changed)?.unwrap_or(plan))
     }
 
     /// What was looked up already stays so; everything else is the new context's.

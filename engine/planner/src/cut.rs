@@ -37,7 +37,7 @@ use exec::fragment::shards::{Shards, home};
 use exec::fragment::shuffled_rows::ShuffledRows;
 use functions::error::from_datafusion;
 use functions::sequences::is_of_sequences;
-use proto::{NodeName, ReplicaId, ScanChunks};
+use proto::{NodeName, ReplicaId, ScanChunks, Shortcut};
 use semantics::gapfill::GapFillExec;
 use semantics::host::HostFunction;
 use semantics::rules::order::settled;
@@ -52,10 +52,10 @@ type Plan = Arc<dyn ExecutionPlan>;
 /// # Errors
 /// When not even the scans can be sent, or DataFusion refuses the cut plan.
 pub(crate) fn fragment(plan: Plan, scope: &Scope, options: &ConfigOptions) -> Result<Plan> {
-    if !scope.context.settings.push_down {
+    if !scope.shortcuts().takes_always(Shortcut::PushDown) {
         let why = match scope.context.nodes.have_other_release() {
             true => "a data node runs another release",
-            false => "enable_partitionwise_aggregate is off",
+            false => "push-down is off",
         };
         return cut(plan, Some(why.to_owned()), scope, options);
     }

@@ -1,11 +1,11 @@
-//! What a prepared statement depends on, and whether that has changed: its relations, other objects, and settings of its session.
+//! What a prepared statement depends on, and whether that has changed: its relations and other objects.
 
 use crate::context::{QueryContext, Relation, Scope};
 use crate::lookups::session_catalog;
 use arrow::datatypes::SchemaRef;
+use definitions::TableDef;
 use definitions::view::ViewQuery;
-use definitions::{DateParsingContext, Settings, TableDef};
-use proto::{MemoryQuota, TableId};
+use proto::TableId;
 use std::sync::Arc;
 use tree::RelationName;
 
@@ -66,41 +66,6 @@ impl Dependencies {
 
     pub(super) fn has_changed_rows(&self) -> bool {
         self.relations.iter().any(|(_, used)| matches!(used, Used::Changed(_)))
-    }
-}
-
-/// The settings that a plan may hold as constants: names of objects, and times that were read or converted.
-#[derive(Clone)]
-pub(super) struct FoldedSettings {
-    reading: DateParsingContext,
-    user: String,
-    database: String,
-    search_path: Vec<String>,
-    /// Functions keep the pool in which they reserve their results.
-    quota: Option<MemoryQuota>,
-}
-
-impl FoldedSettings {
-    pub fn of(settings: &Settings) -> FoldedSettings {
-        FoldedSettings {
-            reading: DateParsingContext::of(settings),
-            user: settings.user.clone(),
-            database: settings.database.clone(),
-            search_path: settings.search_path.clone(),
-            quota: settings.quota.clone(),
-        }
-    }
-
-    pub fn read_as(&self, reading: &DateParsingContext) -> bool {
-        self.reading == *reading
-    }
-
-    pub fn are_of(&self, settings: &Settings) -> bool {
-        self.reading.is_of(settings)
-            && self.user == settings.user
-            && self.database == settings.database
-            && self.search_path == settings.search_path
-            && self.quota == settings.quota
     }
 }
 

@@ -21,6 +21,7 @@ use datafusion::physical_plan::{
     ChildrenPropertiesMode, DisplayAs, DisplayFormatType, EmptyRecordBatchStream, ExecutionPlan, Partitioning,
     PlanProperties, SendableRecordBatchStream, execute_stream,
 };
+use definitions::Settings;
 use exec::fragment::answer::{conformed, conformed_with_codes, cut_short};
 use exec::fragment::metrics::{Answer, FragmentMetrics};
 use functions::error::to_datafusion;
@@ -210,6 +211,23 @@ pub(crate) fn request(
     if snapshot != context.snapshot {
         scans.iter_mut().for_each(|scan| scan.as_of = scan.as_of.or(Some(context.snapshot)));
     }
+    // There is no `..`: a new setting that nodes read must be sent, or they would compute and cache with its default.
+    let Settings {
+        time_zone,
+        styles,
+        now_us,
+        shortcuts,
+        partitions,
+        quota,
+        user: _,
+        database: _,
+        search_path: _,
+        row_security: _,
+        is_replica: _,
+        decimal_extract: _,
+        shuffle: _,
+        aggregates: _,
+    } = &context.settings;
     FragmentRequest {
         query: context.query,
         plan,
@@ -217,15 +235,16 @@ pub(crate) fn request(
         scans,
         snapshot,
         txn: context.txn,
-        time_zone: context.settings.time_zone.clone(),
-        styles: context.settings.styles.code(),
+        time_zone: time_zone.clone(),
+        styles: styles.code(),
         time_zones: TimeZone::digest(),
-        partitions: u32::try_from(context.settings.partitions.max(1)).unwrap_or(u32::MAX),
-        now_us: context.settings.now_us,
+        partitions: u32::try_from(*partitions).unwrap_or(u32::MAX).max(1),
+        now_us: *now_us,
+        shortcuts: *shortcuts,
         shuffle,
         is_brief: false,
         takes_dictionaries: false,
-        quota: context.settings.quota.clone(),
+        quota: quota.clone(),
     }
 }
 

@@ -10,6 +10,7 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::ExecutionPlan;
 use exec::operators::{conditions_in_turn, runnable};
+use proto::Shortcut;
 use std::sync::Arc;
 use tree::stack::with_large_stack_async;
 
@@ -21,11 +22,9 @@ pub(crate) async fn planned_inner(plan: &LogicalPlan, state: &SessionState) -> R
     let physical = with_large_stack_async(state.query_planner().create_physical_plan(plan, state)).await?;
     // Tests of the semantics have no nodes, and plans without a scope.
     let Some(scope) = state.config().get_extension::<Scope>() else { return Ok(physical) };
-    let marked = match scope.context.settings.push_down {
-        true => last_point::mark(physical).and_then(time_limit::mark)?,
-        false => physical,
-    };
-    runnable(conditions_in_turn(fragment(marked, &scope, state.config_options())?)?)
+    let marked = scope.rewritten(Shortcut::LastPoints, physical, last_point::mark)?;
+    let marked = scope.rewritten(Shortcut::TimeLimits, marked, time_limit::mark)?;
+    runnable(conditions_in_turn(fragment(marked, &scope, state.config_options())?)?, scope.shortcuts())
 }
 
 /// Whether the plan can be run again when its operators are reset. Joins, and fragments that learn from the rows of others,

@@ -22,6 +22,7 @@ use datafusion::physical_plan::{
 use definitions::Shuffling;
 use exec::fragment::estimate::{Confidence, Estimate};
 use exec::fragment::shards::column;
+use proto::Shortcut;
 use std::sync::Arc;
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -119,8 +120,7 @@ impl Cutter<'_> {
                 };
                 match together {
                     Ok(shards) => return Ok(Piece { plan: as_they_are(inputs)?, shards: Some(shards) }),
-                    Err(why) => match [Side::Left, Side::Right].into_iter().find(|side| sendable(join, *side, &inputs))
-                    {
+                    Err(why) => match self.side_to_send(join, &inputs) {
                         Some(side) => return self.send(plan, join, side, inputs),
                         None if self.both_large(join, &inputs) => {
                             let few = self.perhaps_few(join, &inputs[0], &why)?;
@@ -162,6 +162,11 @@ impl Cutter<'_> {
             });
         }
         Ok(Piece { plan: replace_children_if_necessary(Arc::clone(plan), inputs)?, shards: together.ok() })
+    }
+
+    fn side_to_send(&self, join: &Join, inputs: &[Input; 2]) -> Option<Side> {
+        let side = || [Side::Left, Side::Right].into_iter().find(|side| sendable(join, *side, inputs));
+        self.scope.shortcuts().attempt(Shortcut::BroadcastJoins, side)
     }
 
     /// The rows of `side` go to the nodes of the other, when they are few.
@@ -233,7 +238,8 @@ impl Cutter<'_> {
 
     /// Scans below `other` will be told the keys of `rows`, which are those of `side`. Whether there are any.
     fn learn(&mut self, join: &Join, side: Side, rows: &Plan, other: &Plan) -> bool {
-        let Some(rows) = rows.downcast_ref::<CollectedExec>().filter(|_| join.wants_matches_only(side.other())) else {
+        let may_filter = self.scope.shortcuts().takes(Shortcut::RuntimeFilters, join.wants_matches_only(side.other()));
+        let Some(rows) = rows.downcast_ref::<CollectedExec>().filter(|_| may_filter) else {
             return false;
         };
         let before = self.filters.len();

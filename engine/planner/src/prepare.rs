@@ -51,6 +51,8 @@ pub(crate) struct Planner<'a> {
     /// Whether the query that is being lowered is that of a continuous aggregate.
     defines_aggregate: Cell<bool>,
     is_for_client: Cell<bool>,
+    /// Whether the session could run the routines that are being inlined. It cannot for a stored key or a continuous aggregate.
+    pub(super) may_keep_calls: Cell<bool>,
 }
 
 /// A relation that the statement reads.
@@ -95,6 +97,7 @@ impl<'a> Planner<'a> {
             aggregate,
             defines_aggregate,
             is_for_client,
+            may_keep_calls,
         ) = Default::default();
         Ok(Planner {
             state,
@@ -109,6 +112,7 @@ impl<'a> Planner<'a> {
             aggregate,
             defines_aggregate,
             is_for_client,
+            may_keep_calls,
         })
     }
 
@@ -168,7 +172,10 @@ impl<'a> Planner<'a> {
     }
 
     fn lowered(&self, bound: &BoundQuery) -> Result<LogicalPlan> {
-        let bound = binder::inline(bound, &self.environment())?;
+        let outer = self.may_keep_calls.replace(!self.is_of_aggregate(&bound.query));
+        let inlined = binder::inline(bound, &self.environment());
+        self.may_keep_calls.set(outer);
+        let bound = inlined?;
         self.check_sources(&bound.query)?;
         let bound = binder::with_lock_calls(&bound, &self.environment())?;
         check_columns(&bound.query, &self.hidden.borrow())?;
@@ -282,7 +289,7 @@ impl lower::Relations for Planner<'_> {
     }
 
     fn extracts_decimals(&self) -> bool {
-        self.is_for_client.get() && self.scope.context.relations.extracts_decimals()
+        self.is_for_client.get() && self.scope.context.settings.decimal_extract
     }
 
     fn parameter(&self, id: &str) -> Option<ScalarValue> {

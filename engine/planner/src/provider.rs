@@ -28,7 +28,7 @@ use definitions::TableDef;
 use exec::fragment::scan::{ChunkScan, RelationName, ScanSource, ScannedColumn};
 use functions::error::to_datafusion;
 use futures::future::{BoxFuture, ready};
-use proto::{ColumnId, ColumnPredicate, Error};
+use proto::{ColumnId, ColumnPredicate, Error, Shortcut};
 use std::sync::Arc;
 use types::PgType;
 
@@ -195,8 +195,10 @@ impl Located {
         let mut conditions = with_values(filters, values)?;
         conditions.extend(narrowing.clone());
         let zone = &scope.context.settings.time_zone;
-        let predicates = bounds::predicates(&table, zone, &conditions);
-        let (chunks_total, chunks) = (chunks.len(), bounds::surviving(&table, &chunks, &predicates));
+        let mut predicates = bounds::predicates(&table, zone, &conditions);
+        let excludes = scope.shortcuts().takes(Shortcut::ChunkExclusion, !predicates.is_empty());
+        let excluding = if excludes { &predicates[..] } else { &[] };
+        let (chunks_total, chunks) = (chunks.len(), bounds::surviving(&table, &chunks, excluding));
         let (relation, filters) = (name.clone(), filters.to_vec());
         let mut source = ScanSource { table, chunks, chunks_total, relation, filters, as_of, estimate: None };
         if let Some(statistics) = scope.statistics.of(source.table.id) {
@@ -205,6 +207,9 @@ impl Located {
             });
             let now_us = scope.context.settings.now_us;
             source.estimate = statistics.scan(&source, schema, &predicates, &conditions, now_us).map(Arc::new);
+        }
+        if !scope.shortcuts().allows(Shortcut::ScanPredicates) {
+            predicates.clear();
         }
         Ok(Located { source, predicates, narrowing })
     }

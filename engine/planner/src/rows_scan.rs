@@ -24,7 +24,7 @@ use datafusion::physical_plan::{
 use exec::fragment::scan::{RelationName, scan_properties};
 use functions::error::to_datafusion;
 use futures::StreamExt;
-use proto::Error;
+use proto::{Error, Shortcut};
 use resources::Spool;
 use std::fmt;
 use std::sync::Arc;
@@ -67,7 +67,11 @@ impl RowsScan {
     pub fn read(&self, values: &[ScalarValue], scope: &Scope) -> Result<(Plan, usize)> {
         let chosen = |rows: &RecordBatch| rows.project(&self.columns);
         let batches = match scope.relation(&self.relation) {
-            Some(Relation::Catalog(table)) => table.rows(&self.columns, &self.keys(values)?).map_err(to_datafusion)?,
+            Some(Relation::Catalog(table)) => {
+                let keys =
+                    if scope.shortcuts().allows(Shortcut::ScanPredicates) { self.keys(values)? } else { Vec::new() };
+                table.rows(&self.columns, &keys).map_err(to_datafusion)?
+            }
             Some(Relation::Rows(rows)) if rows.schema() == self.whole => vec![chosen(&rows)?],
             Some(Relation::Changed { schema, rows, .. } | Relation::Spooled { schema, rows })
                 if schema == self.whole =>

@@ -23,7 +23,7 @@ use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::{conditions_in_turn, runnable};
 use futures::future::Shared;
-use proto::{ColumnPredicate, PredicateKind, ReplicaId, Scalar};
+use proto::{ColumnPredicate, PredicateKind, ReplicaId, Scalar, Shortcut};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
@@ -144,14 +144,15 @@ pub(crate) async fn resolve_inputs(fragment: &Fragment, context: &Arc<TaskContex
     if stays {
         drop(below);
         let plan = whole(Arc::clone(&fragment.plan), runtime)?;
-        let plan = runnable(conditions_in_turn(crate::cut::recut(plan, runtime.partitions, &scope)?)?)?;
+        let plan =
+            runnable(conditions_in_turn(crate::cut::recut(plan, runtime.partitions, &scope)?)?, scope.shortcuts())?;
         let sides = runtime.sides.iter().map(|(number, _)| runtime.side(*number));
         let _in_hand = sides.zip(in_hand).filter(|(side, _)| side.is_in(&plan)).map(|(_, rows)| rows).collect();
         return Ok(Settled::Instead { plan, _in_hand });
     }
     let (bytes, parts, learnt) = match runtime.is_known() {
         true => (fragment.bytes.clone(), fragment.parts.clone(), Vec::new()),
-        false => completed(fragment, &heads).await?,
+        false => completed(fragment, &heads, &scope).await?,
     };
     let started = runtime.inputs.iter().zip(below).map(|(input, settled)| shuffle::start(input, settled, &scope));
     let inputs = futures::future::try_join_all(started).await?;
@@ -185,7 +186,11 @@ fn whole(plan: Arc<dyn ExecutionPlan>, runtime: &RuntimeInputs) -> Result<Arc<dy
 }
 
 /// The fragment with what it has waited for.
-async fn completed(fragment: &Fragment, heads: &BTreeMap<u32, Head>) -> Result<(Bytes, Vec<NodePart>, Vec<Learnt>)> {
+async fn completed(
+    fragment: &Fragment,
+    heads: &BTreeMap<u32, Head>,
+    scope: &Scope,
+) -> Result<(Bytes, Vec<NodePart>, Vec<Learnt>)> {
     let runtime = &fragment.runtime;
     let plan = SentRows::replaced(Arc::clone(&fragment.plan), |sent| match &heads[&sent.side].seen {
         Seen::All(rows) => sent.filled(vec![rows.clone()]),
@@ -199,7 +204,7 @@ async fn completed(fragment: &Fragment, heads: &BTreeMap<u32, Head>) -> Result<(
             predicates.entry(filter.scanned.scan).or_default().push(predicate);
         }
     }
-    if runtime.results.is_some() {
+    if runtime.results.is_some() && scope.shortcuts().allows(Shortcut::RuntimeFilters) {
         for (scanned, predicate) in subquery_results::predicates(&plan)? {
             predicates.entry(scanned.scan).or_default().push(predicate);
         }

@@ -29,6 +29,7 @@ use functions::FUNCTIONS;
 use functions::options::{QueryMemory, base_config, config};
 use functions::sequences::{SequenceAccess, Sequences};
 use futures::future::BoxFuture;
+use proto::Shortcut;
 use semantics::as_of::{AsOfPlanner, with_own_nodes};
 use semantics::gapfill::{FillGaps, GapFillPlanner};
 use semantics::host::{Host, KeepEffects, PlaceCalls, attach};
@@ -41,11 +42,37 @@ use semantics::rules::windows::WindowCalls;
 use semantics::security::{BarrierPlanner, without_barriers};
 use std::sync::{Arc, LazyLock};
 
-static BASE: LazyLock<SessionState> = LazyLock::new(base);
+static BASE: LazyLock<SessionState> = LazyLock::new(|| base(&[]));
+static PLAIN: LazyLock<SessionState> = LazyLock::new(|| base(OPTIONAL_RULES));
+
+/// The logical and physical rules that only gain speed. The others make a plan runnable, or decide as PostgreSQL's planner does
+/// which rows an expression is computed for: they fold constants, find the keys of joins, and push down conditions and limits.
+const OPTIONAL_RULES: &[&str] = &[
+    "common_sub_expression_eliminate",
+    "eliminate_aggregate_distinct",
+    "eliminate_group_by_constant",
+    "eliminate_join",
+    "eliminate_outer_join",
+    "extract_leaf_expressions",
+    "filter_null_join_keys",
+    "long_lists",
+    "propagate_empty_relation",
+    "push_down_leaf_projections",
+    "single_distinct_aggregation_to_group_by",
+    "unions_to_filter",
+    "aggregate_statistics",
+    "EliminateConstantJoin",
+    "LimitAggregation",
+    "LimitedDistinctAggregation",
+    "LimitPushPastWindows",
+    "PushdownSort",
+    "TopKRepartition",
+    "WindowTopN",
+];
 
 /// A state with all functions and rules, for one statement under `settings`.
 pub fn session_state(settings: &Settings, memory: QueryMemory) -> SessionState {
-    let mut state = BASE.clone();
+    let mut state = if settings.shortcuts.allows(Shortcut::OptimizerRules) { BASE.clone() } else { PLAIN.clone() };
     *state.config_mut() = config(settings);
     state.config_mut().options_mut().extensions.insert(memory);
     let now = DateTime::from_timestamp_micros(settings.now_us).unwrap_or(DateTime::UNIX_EPOCH);
@@ -78,7 +105,7 @@ pub fn coerced(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan>
     rules.into_iter().try_fold(plan, |plan, rule| rule.analyze(plan, config))
 }
 
-fn base() -> SessionState {
+fn base(omitted_rules: &[&str]) -> SessionState {
     let analyzer: Vec<Arc<dyn AnalyzerRule + Send + Sync>> = vec![
         Arc::new(PlaceCalls),
         Arc::new(Lift),
@@ -101,11 +128,16 @@ fn base() -> SessionState {
         physical.iter().position(|rule| rule.name() == "ProjectionPushdown").expect("DataFusion has this rule");
     physical.insert(pushdown + 1, Arc::new(MissedOrder));
     physical.insert(0, Arc::new(UnionsInTurn));
+    let mut logical = optimizer_rules();
+    let rules_count = logical.len() + physical.len();
+    logical.retain(|rule| !omitted_rules.contains(&rule.name()));
+    physical.retain(|rule| !omitted_rules.contains(&rule.name()));
+    debug_assert_eq!(logical.len() + physical.len() + omitted_rules.len(), rules_count, "a rule has been renamed");
     SessionStateBuilder::new()
         .with_config(base_config())
         .with_runtime_env(runtime())
         .with_analyzer_rules(interruptible::analyzer_rules(analyzer))
-        .with_optimizer_rules(interruptible::optimizer_rules(optimizer_rules()))
+        .with_optimizer_rules(interruptible::optimizer_rules(logical))
         .with_physical_optimizer_rules(physical)
         .with_query_planner(Arc::new(Planner))
         .with_scalar_functions(FUNCTIONS.scalars())

@@ -106,14 +106,15 @@ impl Needs {
     pub fn optimized(&self, plan: &LogicalPlan, session: &dyn Session) -> Option<LogicalPlan> {
         let template = TemplateValues::of(session);
         let values = template.as_ref().map_or(&[][..], |template| &template.0);
-        cost::optimized(plan, &|scan: &TableScan| {
+        let estimate = |scan: &TableScan| {
             let (name, schema) = (scanned_relation(scan)?, scan.projected_schema.as_arrow());
             Located::of(&name, schema, &scan.filters, values, &self.scope)
                 .ok()?
                 .source
                 .estimate
                 .map(Arc::unwrap_or_clone)
-        })
+        };
+        cost::optimized(plan, &estimate, self.scope.shortcuts())
     }
 }
 

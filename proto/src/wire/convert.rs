@@ -107,7 +107,7 @@ pub(super) fn attach_from(request: v1::AttachRequest) -> Result<NodeIdentity> {
 const KINDS: [WriteKind; 6] =
     [WriteKind::Insert, WriteKind::Delete, WriteKind::Lock, WriteKind::Share, WriteKind::Change, WriteKind::Upsert];
 
-/// What `DataNode::stage` is told.
+/// What `NodeTransactions::stage` is told.
 pub(super) struct Stage {
     pub(super) txn: TxnId,
     pub(super) sub: SubTxn,
@@ -267,6 +267,7 @@ pub(super) fn fragment_to(fragment: FragmentRequest) -> v1::FragmentRequest {
         now_us: fragment.now_us,
         quota: fragment.quota.map(|quota| v1::MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),
         takes_dictionaries: fragment.takes_dictionaries,
+        disabled_shortcuts: fragment.shortcuts.disabled,
         publishes: fragment.shuffle.publishes,
         inputs: fragment.shuffle.inputs.into_iter().map(input_to).collect(),
     }
@@ -327,6 +328,7 @@ pub(super) fn fragment_from(fragment: v1::FragmentRequest) -> Result<FragmentReq
             publishes: fragment.publishes,
             inputs: fragment.inputs.into_iter().map(input_from).collect::<Result<_>>()?,
         },
+        shortcuts: crate::Shortcuts { disabled: fragment.disabled_shortcuts },
         is_brief: false,
         takes_dictionaries: fragment.takes_dictionaries,
         quota: fragment.quota.map(|quota| MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),

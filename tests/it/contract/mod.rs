@@ -116,6 +116,7 @@ pub(crate) fn fragment(snapshot: CommitSeq) -> FragmentRequest {
         shuffle: Default::default(),
         is_brief: false,
         takes_dictionaries: false,
+        shortcuts: proto::Shortcuts::default(),
         quota: None,
     }
 }

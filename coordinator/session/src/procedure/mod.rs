@@ -10,7 +10,7 @@
 //!
 //! Invariants
 //! - The engine's `Frame` gives each step its meaning, however the body is run.
-//! - What is bound is kept until the catalog, the role, the search path, the zone or the type of a variable changes.
+//! - What is bound is kept until the catalog, a setting that binding reads, or the type of a variable changes.
 
 mod compiled;
 mod cursors;

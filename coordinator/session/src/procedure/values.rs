@@ -9,6 +9,7 @@ use binder::{DeclaredType, Variables};
 use catalog::CatalogState;
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
+use definitions::{SettingsKey, Stage};
 use functions::error::to_error;
 use futures::StreamExt;
 use lowering::Surroundings;
@@ -16,18 +17,15 @@ use lowering::routine::{Computation, Expression, Frame, held_as, null};
 use planner::QueryContext;
 use plpgsql::body::Body;
 use plpgsql::site::Meaning;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, Shortcut, SqlState};
 use std::sync::{Arc, Weak};
 use tree::{Expr, ExprKind};
-use types::{PgType, Styles};
+use types::PgType;
 
 /// What the meaning of an expression or a statement depends on, apart from the types of variables.
 pub(super) struct Epoch {
     catalog: Weak<CatalogState>,
-    role: String,
-    search_path: Vec<String>,
-    time_zone: String,
-    styles: Styles,
+    settings: SettingsKey,
     now_us: i64,
 }
 
@@ -35,19 +33,15 @@ impl Epoch {
     pub async fn of(session: &mut Session) -> Arc<Epoch> {
         Arc::new(Epoch {
             catalog: Arc::downgrade(&session.catalog().await),
-            role: session.current_user().to_owned(),
-            search_path: session.search_path(),
-            time_zone: session.variables.raw("TimeZone").to_owned(),
-            styles: session.variables.styles(),
+            settings: session.settings().key(Stage::Binding),
             now_us: session.block.now_us,
         })
     }
 
-    /// The time does not count.
+    /// Whether what was bound in one may be used in the other. The time does not count.
     pub fn is_like(&self, other: &Epoch) -> bool {
-        self.catalog.ptr_eq(&other.catalog)
-            && (&self.role, &self.search_path, &self.time_zone, self.styles)
-                == (&other.role, &other.search_path, &other.time_zone, other.styles)
+        let is_same = self.catalog.ptr_eq(&other.catalog) && self.settings == other.settings;
+        other.settings.settings().shortcuts.takes(Shortcut::RoutineCache, is_same)
     }
 }
 

@@ -18,7 +18,7 @@ mod resolve;
 pub use compile::KeyedWrite;
 pub use overwrite::{conflict_rules, point_rules};
 pub use request::{KeyedRun, RunOptions};
-pub use resolve::{Resolved, Resolver};
+pub use resolve::Resolver;
 
 use definitions::ColumnDef;
 use proto::{CommitSeq, Scalar, SubTxn};
@@ -59,6 +59,7 @@ struct Request<'a> {
     time_zones: u64,
     styles: u32,
     now_us: i64,
+    disabled_shortcuts: u64,
     wants_identity: bool,
     wants_deleted: bool,
 }

@@ -92,6 +92,7 @@ impl KeyedRun<'_> {
             time_zones: TimeZone::digest(),
             styles: settings.styles.code(),
             now_us: settings.now_us,
+            disabled_shortcuts: settings.shortcuts.disabled,
             wants_identity: options.wants_identity,
             wants_deleted: options.wants_deleted,
         };

@@ -8,45 +8,28 @@ use arrow::compute::kernels::cmp::eq;
 use arrow::compute::{and, filter_record_batch};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use bytes::Bytes;
-use definitions::{ColumnDef, Settings};
+use definitions::cache::Cache;
+use definitions::{ColumnDef, Settings, Stage};
 use lowering::{Evaluator, Surroundings, fitted_array};
-use lru::LruCache;
-use parking_lot::Mutex;
 use proto::data_node::FIELD_ID;
 use proto::footprint::bytes_of;
 use proto::ipc::encode_body;
 use proto::{
-    ChunkWrite, ColumnId, ColumnPredicate, OwnChanges, PredicateKind, QueryId, ReplicaId, Scalar, TxnId, WriteKind,
+    ChunkWrite, ColumnId, ColumnPredicate, OwnChanges, PredicateKind, QueryId, ReplicaId, Resolved, Scalar, Shortcut,
+    Shortcuts, TxnId, WriteKind,
 };
 use std::cell::LazyCell;
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 use tree::{Column, Expr};
 use types::{Styles, TimeZone};
 
-/// Programs that are kept as they were compiled.
-const COMPILED_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
 /// A lookup by key returns few rows, and a scan allocates room for a whole batch.
 const BATCH_ROWS: usize = 256;
 
-/// A program's text, and the zone and styles that it was compiled for.
-type ProgramKey = (String, String, u32);
-
 pub struct Resolver {
     store: Arc<dyn ChunkStore>,
-    compiled: Mutex<LruCache<ProgramKey, Arc<Compiled>>>,
-}
-
-/// What a write by key comes to.
-#[derive(Default)]
-pub struct Resolved {
-    /// A removal by address, a new row, both or neither.
-    pub writes: Vec<ChunkWrite>,
-    /// As `proto::Changed::deleted`.
-    pub deleted: Bytes,
-    pub wants_identity: bool,
-    /// The address of the row that made DO NOTHING do nothing. The change is to be declined if another transaction removes that row.
-    pub met: Option<ChunkWrite>,
+    /// By the text of the program.
+    compiled: Cache<String, Arc<Compiled>>,
 }
 
 struct Compiled {
@@ -63,7 +46,7 @@ struct Compiled {
 
 impl Resolver {
     pub fn new(store: Arc<dyn ChunkStore>) -> Resolver {
-        Resolver { store, compiled: Mutex::new(LruCache::new(COMPILED_MAX)) }
+        Resolver { store, compiled: Cache::new(Shortcut::NodeCache, Stage::Binding) }
     }
 
     /// Reads the chunk, so it may block. `None`: the change is declined.
@@ -71,7 +54,8 @@ impl Resolver {
         let request = postcard::from_bytes::<Request<'_>>(&change.body).ok()?;
         (request.time_zones == TimeZone::digest()).then_some(())?;
         let (time_zone, styles) = (request.time_zone.to_owned(), Styles::from_code(request.styles));
-        let settings = Settings { time_zone, styles, now_us: request.now_us, ..Settings::default() };
+        let shortcuts = Shortcuts { disabled: request.disabled_shortcuts };
+        let settings = Settings { time_zone, styles, shortcuts, now_us: request.now_us, ..Settings::default() };
         let compiled = self.compiled(&request, &settings)?;
         let (program, width) = (&compiled.program, compiled.program.columns.len());
         let values = request.values.iter().zip(&program.inputs[width..]);
@@ -119,12 +103,12 @@ impl Resolver {
     }
 
     fn compiled(&self, request: &Request<'_>, settings: &Settings) -> Option<Arc<Compiled>> {
-        let key = (request.program.to_owned(), settings.time_zone.clone(), request.styles);
-        if let Some(compiled) = self.compiled.lock().get(&key) {
-            return Some(Arc::clone(compiled));
+        let key = self.compiled.key(request.program.to_owned(), settings);
+        if let Some(compiled) = self.compiled.get(&key) {
+            return Some(compiled);
         }
         let compiled = Arc::new(Compiled::new(serde_json::from_str(request.program).ok()?, settings).ok()?);
-        self.compiled.lock().put(key, Arc::clone(&compiled));
+        self.compiled.put(key, Arc::clone(&compiled));
         Some(compiled)
     }
 

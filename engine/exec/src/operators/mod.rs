@@ -75,6 +75,7 @@ use from_metadata::FromMetadata;
 use grouping_sets::GroupingSets;
 use join::SpillingJoinExec;
 use projection::Projection;
+use proto::{Shortcut, Shortcuts};
 use resources::cooperative::interruptible;
 use samples::SeriesExec;
 use sieve::{Sieve, SieveExec};
@@ -109,13 +110,13 @@ pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
 }
 
 /// Puts our operators into a fragment whose scans are bound and whose parameters have their values.
-pub(crate) fn on_node(plan: Plan, takes_dictionaries: bool) -> Result<Plan> {
+pub(crate) fn on_node(plan: Plan, takes_dictionaries: bool, shortcuts: Shortcuts) -> Result<Plan> {
     let by_time = counted(plan)?.transform_up(|node| {
         let Some(sort) = node.downcast_ref::<SortExec>() else { return Ok(Transformed::no(node)) };
-        let sort = match SequenceExec::in_place_of(sort)? {
-            Some(sequence) => Some(Arc::new(sequence) as Plan),
-            None => top_rows::bounded(sort)?,
-        };
+        let sort = shortcuts.try_attempt(Shortcut::OwnSorts, || match SequenceExec::in_place_of(sort)? {
+            Some(sequence) => Ok(Some(Arc::new(sequence) as Plan)),
+            None => top_rows::bounded(sort),
+        })?;
         Ok(sort.map_or(Transformed::no(node), Transformed::yes))
     });
     // From the top: who takes codes asks for them before a filter below makes texts.
@@ -128,7 +129,7 @@ pub(crate) fn on_node(plan: Plan, takes_dictionaries: bool) -> Result<Plan> {
                 .transpose()?
                 .map(|sieve| Arc::new(sieve) as Plan),
             None if node.is::<ProjectionExec>() => Projection::in_place_of(&node)?,
-            _ => substitute(&node)?,
+            _ => substitute(&node, shortcuts)?,
         };
         Ok(own.map_or(Transformed::no(node), Transformed::yes))
     });
@@ -136,7 +137,7 @@ pub(crate) fn on_node(plan: Plan, takes_dictionaries: bool) -> Result<Plan> {
 }
 
 /// Puts our operators into what a coordinator runs. Some of them may run several times.
-pub fn on_coordinator(plan: Plan) -> Result<Plan> {
+pub fn on_coordinator(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
     let substituted = plan.transform_down(|node| {
         // What a fragment takes along may have to be cut again.
         if node.name() == "RemoteExec" {
@@ -146,7 +147,7 @@ pub fn on_coordinator(plan: Plan) -> Result<Plan> {
             Some(filter) if FirstOfGroup::of(filter.predicate()).is_some() => {
                 Some(Sieve::in_place_of(filter, Arc::clone(node.children()[0]), Arc::clone(filter.predicate())))
             }
-            _ => substitute(&node)?,
+            _ => substitute(&node, shortcuts)?,
         };
         Ok(own.map_or(Transformed::no(node), Transformed::yes))
     });
@@ -155,15 +156,16 @@ pub fn on_coordinator(plan: Plan) -> Result<Plan> {
 
 /// The last step before a plan runs, on a node or the coordinator: its joins can be interrupted, and they and its DISTINCT
 /// aggregates spill. Such a plan does not travel.
-pub fn runnable(plan: Plan) -> Result<Plan> {
+pub fn runnable(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
     let spilling = interruptible(plan)?.transform_up(|node| {
         let own = match node.downcast_ref::<AggregateExec>() {
+            Some(_) if !shortcuts.allows(Shortcut::OwnAggregates) => None,
             Some(aggregate) if SubstituteExec::is(&node) || !has_lists(aggregate) => None,
             Some(aggregate) if aggregate.group_expr().is_true_no_grouping() => {
                 let own = Ungrouped(Arc::new(aggregate.clone()));
                 Some(SubstituteExec::plan(&node, Arc::clone(aggregate.input()), own))
             }
-            Some(_) => substitute(&node)?,
+            Some(_) => substitute(&node, shortcuts)?,
             None if let Some(own) = recursion::KeyedRecursionExec::in_place_of(&node) => Some(own),
             None => SpillingJoinExec::in_place_of(&node)?,
         };
@@ -173,35 +175,43 @@ pub fn runnable(plan: Plan) -> Result<Plan> {
 }
 
 /// Ours in the place of an aggregate, a sort or a window.
-fn substitute(node: &Plan) -> Result<Option<Plan>> {
+fn substitute(node: &Plan, shortcuts: Shortcuts) -> Result<Option<Plan>> {
     let [input] = node.children()[..] else { return Ok(None) };
     if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
         let input = streaming(input)?;
-        if let Some(own) = FromMetadata::in_place_of(node, &input) {
+        if let Some(own) = shortcuts.attempt(Shortcut::MetadataAggregates, || FromMetadata::in_place_of(node, &input)) {
             return Ok(Some(own));
         }
-        return Ok(Some(match Aggregation::of(aggregate) {
-            Some(own) => SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own),
-            None if let Some(own) = GroupingSets::of(aggregate)? => {
-                SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own)
-            }
-            None if let Some(input) = Ungrouped::coded_input(aggregate, &input)? => {
-                SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
-            }
-            None if Ungrouped::takes_numerics(aggregate) || Ungrouped::takes_steps(aggregate) => {
-                SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
-            }
-            None => replace_children_if_necessary(Arc::clone(node), vec![input])?,
-        }));
+        let own =
+            shortcuts.try_attempt(Shortcut::OwnAggregates, || own_aggregate(node, aggregate, Arc::clone(&input)))?;
+        return own.map_or_else(|| replace_children_if_necessary(Arc::clone(node), vec![input]), Ok).map(Some);
     }
     if node.is::<SeriesExec>() {
         return coded(input)?.map(|input| replace_children_if_necessary(Arc::clone(node), vec![input])).transpose();
     }
     if let Some(sort) = node.downcast_ref::<SortExec>() {
-        return Ok(Sort::of(sort)?.map(|own| SubstituteExec::plan(node, Arc::clone(input), own)));
+        let own = shortcuts.try_attempt(Shortcut::OwnSorts, || Sort::of(sort))?;
+        return Ok(own.map(|own| SubstituteExec::plan(node, Arc::clone(input), own)));
     }
-    let window = node.downcast_ref().and_then(WindowFunctions::of);
+    let window =
+        node.downcast_ref().and_then(|window| shortcuts.attempt(Shortcut::OwnWindows, || WindowFunctions::of(window)));
     Ok(window.map(|own| SubstituteExec::plan(node, Arc::clone(input), own)))
+}
+
+fn own_aggregate(node: &Plan, aggregate: &AggregateExec, input: Plan) -> Result<Option<Plan>> {
+    Ok(Some(match Aggregation::of(aggregate) {
+        Some(own) => SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own),
+        None if let Some(own) = GroupingSets::of(aggregate)? => {
+            SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own)
+        }
+        None if let Some(input) = Ungrouped::coded_input(aggregate, &input)? => {
+            SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
+        }
+        None if Ungrouped::takes_numerics(aggregate) || Ungrouped::takes_steps(aggregate) => {
+            SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
+        }
+        None => return Ok(None),
+    }))
 }
 
 /// An aggregate takes batches of any size: the filters right below it need not gather them.

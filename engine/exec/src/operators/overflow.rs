@@ -257,7 +257,8 @@ mod tests {
         let groups = PhysicalGroupBy::new_single(vec![(col("k", &schema).unwrap(), "k".to_owned())]);
         let sums = vec![Arc::new(sum.alias("sum").build().unwrap())];
         let aggregate = AggregateExec::try_new(AggregateMode::Single, groups, sums, vec![None], input, schema);
-        let aggregate = super::super::on_coordinator(Arc::new(aggregate.unwrap())).unwrap();
+        let aggregate =
+            super::super::on_coordinator(Arc::new(aggregate.unwrap()), proto::Shortcuts::default()).unwrap();
 
         let dir = tempfile::tempdir().unwrap();
         let spill = Spill::open(dir.path(), 1 << 30).unwrap();

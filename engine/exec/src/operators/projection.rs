@@ -38,7 +38,10 @@ impl Projection {
 impl Operator for Projection {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
         let (given, schema) = (input.schema(), Arc::clone(&run.schema));
-        let exprs: Vec<_> = self.0.iter().map(|expr| with_steps(expr, &given)).collect();
+        let exprs = match run.takes_own_expressions() {
+            true => self.0.iter().map(|expr| with_steps(expr, &given)).collect(),
+            false => Arc::clone(&self.0),
+        };
         let batches = input.map(move |batch| {
             let (batch, _busy) = (batch?, run.metrics.elapsed_compute().timer());
             let columns = exprs.iter().map(|expr| expr.evaluate(&batch)?.into_array_of_size(batch.num_rows()));

@@ -60,6 +60,9 @@ impl Sieve {
 impl Operator for Sieve {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
         let predicate = FirstOfGroup::of(&self.predicate).unwrap_or_else(|| {
+            if !run.takes_own_expressions() {
+                return in_turn(&self.predicate);
+            }
             let (parts, given) = (split_conjunction(&self.predicate), input.schema());
             vectorized(&in_turn(&conjunction(parts.into_iter().map(|part| with_steps(part, &given)))))
         });

@@ -10,6 +10,8 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
+use functions::options::shortcuts;
+use proto::Shortcut;
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
@@ -38,6 +40,10 @@ impl Run {
     ) -> Run {
         let metrics = BaselineMetrics::new(all_metrics, partition);
         Run { partition, schema: plan.schema(), context, metrics, all_metrics: all_metrics.clone() }
+    }
+
+    pub fn takes_own_expressions(&self) -> bool {
+        shortcuts(self.context.session_config().options()).takes_always(Shortcut::OwnExpressions)
     }
 
     pub fn batch_rows(&self) -> usize {

@@ -5,7 +5,8 @@ use super::frame::Frame;
 use crate::evaluator::{Evaluator, Ready, Surroundings};
 use datafusion::logical_expr::ColumnarValue;
 use functions::error::from_datafusion;
-use proto::{Error, Result};
+use functions::options::shortcuts;
+use proto::{Error, Result, Shortcut};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::{Column, ColumnRef, Expr, ExprKind, Volatility};
@@ -48,7 +49,7 @@ impl Expression {
             ty: expr.ty.clone(),
             reads,
             is_volatile: expr.volatility() == Volatility::Volatile,
-            direct: Direct::of(expr),
+            direct: shortcuts(&around.0).attempt(Shortcut::OwnExpressions, || Direct::of(expr)),
             evaluator: Evaluator::new_in(&[over_columns], &inputs, around)?,
         })
     }

@@ -45,7 +45,7 @@ use functions::error::to_datafusion;
 use functions::hyperfunctions::Accuracy;
 use grouping::Grouping;
 use matching::Match;
-use proto::{Error, TableId, TimeRanges};
+use proto::{Error, Shortcut, TableId, TimeRanges};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -157,7 +157,9 @@ impl<'a> Rewriter<'a> {
             let LogicalPlan::Aggregate(groups) = &node else { return Ok(Transformed::no(node)) };
             let answer = match Grouping::of(groups, self.state, &|node| self.reader_of(node).is_some()) {
                 Some(grouping) => Some(self.of_view(&grouping, freshness)?),
-                None => self.of_hypertable(groups)?,
+                None => {
+                    self.scope.shortcuts().try_attempt(Shortcut::ContinuousAggregates, || self.of_hypertable(groups))?
+                }
             };
             Ok(answer.map_or_else(|| Transformed::no(node), Transformed::yes))
         })

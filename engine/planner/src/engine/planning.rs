@@ -20,10 +20,10 @@ use definitions::DateParsingContext;
 use exec::executor::{PARTITIONS_MAX, task};
 use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use functions::error::from_datafusion;
-use functions::options::{QueryMemory, config};
+use functions::options::{QueryMemory, config, shortcuts};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
-use proto::{Error, Result};
+use proto::{Error, Result, Shortcut};
 use resources::workers::Rows;
 use semantics::host;
 use std::sync::Arc;
@@ -43,7 +43,8 @@ pub(super) struct Planned {
 
 impl Planned {
     pub fn interruptible(self) -> Result<Planned> {
-        let plan = conditions_in_turn(self.plan).and_then(on_coordinator).and_then(runnable);
+        let shortcuts = shortcuts(self.task.session_config().options());
+        let plan = conditions_in_turn(self.plan).and_then(|plan| runnable(on_coordinator(plan, shortcuts)?, shortcuts));
         Ok(Planned { plan: plan.map_err(from_datafusion)?, ..self })
     }
 
@@ -73,14 +74,16 @@ impl Engine {
         params: &[ScalarValue],
         context: &QueryContext,
     ) -> Result<Planned> {
-        let typed = prepared.typed(params)?;
+        let (typed, shortcuts) = (prepared.typed(params)?, context.settings.shortcuts);
         if !prepared.cache.is_empty() {
             let scope = self.scope(prepared, context);
             let mut config = configured(config(&context.settings), &scope);
             config.options_mut().extensions.insert(self.query_memory());
             context.relations.host().into_iter().for_each(|host| host::attach(config.options_mut(), host));
             let evaluator = Evaluator { params: &typed, config: config.options() };
-            if let Some((generic, values)) = prepared.cache.find(&scope, &evaluator) {
+            if let Some((generic, values)) =
+                shortcuts.attempt(Shortcut::PlanCache, || prepared.cache.find(&scope, &evaluator))
+            {
                 let instance = generic.template().map(|template| template.instance(&values, &scope, config.options()));
                 return match instance.transpose().map_err(from_datafusion)?.flatten() {
                     Some(instance) => Ok(self.ready(instance, config)),
@@ -88,7 +91,10 @@ impl Engine {
                 };
             }
         }
-        if prepared.cache.missed() && prepared.expressions_count <= CACHED_EXPRESSIONS_MAX {
+        if shortcuts.allows(Shortcut::PlanCache)
+            && prepared.cache.missed()
+            && prepared.expressions_count <= CACHED_EXPRESSIONS_MAX
+        {
             // If the error is the statement's own, planning it with its values will tell.
             match with_large_stack_async(Box::pin(self.newly_cached(prepared, &typed, context))).await {
                 Ok(planned) => return Ok(planned),
@@ -218,7 +224,7 @@ fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionSta
         let (plan, dependencies) = (prepared.plan.clone(), prepared.dependencies.clone());
         return Ok(Lowered { plan, dependencies, reads_clock: prepared.now_us.is_some(), params: None });
     }
-    let reading = prepared.reading.clone().unwrap_or_else(|| DateParsingContext::of(&scope.context.settings));
+    let reading = DateParsingContext::of(prepared.settings.settings());
     let values = params.iter().map(|param| param.value.clone()).collect::<Vec<_>>();
     let planned = Planner::reading_as(state, scope, &reading)?.with_parameters(&values).plan(&*prepared.query)?;
     let same_shape = |a: &OutputColumn, b: &OutputColumn| {
@@ -244,13 +250,10 @@ async fn physical(optimized: &LogicalPlan, reads_partials: bool, state: &Session
 
 /// Tells scans and nodes which rows they may leave out.
 fn marked(plan: Plan, state: &SessionState, scope: &Scope) -> datafusion::common::Result<Plan> {
-    match scope.context.settings.push_down {
-        true => ranked_rows::mark(plan, state.config_options())
-            .and_then(last_point::mark)
-            .and_then(crate::prometheus::mark_newest)
-            .and_then(time_limit::mark),
-        false => Ok(plan),
-    }
+    let plan = scope.rewritten(Shortcut::RankedRows, plan, |plan| ranked_rows::mark(plan, state.config_options()))?;
+    let plan =
+        scope.rewritten(Shortcut::LastPoints, plan, |plan| crate::prometheus::mark_newest(last_point::mark(plan)?))?;
+    scope.rewritten(Shortcut::TimeLimits, plan, time_limit::mark)
 }
 
 fn fit_to_relations(state: &mut SessionState, dependencies: &Dependencies, scope: &Scope) {

@@ -2,14 +2,14 @@
 
 use crate::bindable::Bindable;
 use crate::context::{QueryContext, Scope};
-use crate::dependencies::{Dependencies, FoldedSettings};
+use crate::dependencies::Dependencies;
 use crate::output::OutputColumn;
 use crate::plan_cache::PlanCache;
 use datafusion::common::ScalarValue;
 use datafusion::common::metadata::{FieldMetadata, ScalarAndMetadata};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::LogicalPlan;
-use definitions::{DateParsingContext, Settings};
+use definitions::{Settings, SettingsKey};
 use functions::cast::convert_scalar;
 use functions::error::from_datafusion;
 use proto::{Error, Result, SqlState};
@@ -29,10 +29,8 @@ pub struct Prepared {
     /// What it looked up, for a run in the same breath.
     pub(super) fresh: Option<Arc<Scope>>,
     pub(super) cache: Arc<PlanCache>,
-    /// How its constants are read; `None`: as whoever runs it reads them.
-    pub(super) reading: Option<DateParsingContext>,
-    /// Those under which `plan` was made.
-    pub(super) settings: FoldedSettings,
+    /// Those under which `plan` was made. Its constants are always read in their zone and styles.
+    pub(super) settings: SettingsKey,
     /// The `now()` under which `plan` was made, if that matters.
     pub(super) now_us: Option<i64>,
     /// Lowering needs the values of its parameters, as for the offset of a window frame. `plan` only tells its columns then.
@@ -57,11 +55,6 @@ impl Prepared {
         &self.warnings
     }
 
-    /// How its constants are read; `None` once it is shared.
-    pub fn reading(&self) -> Option<&DateParsingContext> {
-        self.reading.as_ref()
-    }
-
     /// Whether it calls a function that the session's task must answer.
     pub fn calls_session(&self) -> bool {
         let mut found = false;
@@ -81,21 +74,14 @@ impl Prepared {
         self.dependencies.hold(context)
     }
 
-    /// For whoever runs it again and again, and from other sessions: it keeps nothing of the one that prepared it, and its
-    /// constants are read as each run's session reads them. `None` when it has constants that were read in another way.
-    pub fn shared(self) -> Option<Prepared> {
-        let is_lasting = self.reading.as_ref().is_none_or(|own| self.settings.read_as(own));
-        is_lasting.then(|| Prepared {
-            fresh: None,
-            cache: Arc::new(PlanCache::expecting_runs()),
-            reading: None,
-            ..self
-        })
+    /// For sessions that would have prepared it under the same settings, and run it again and again.
+    pub fn shared(self) -> Prepared {
+        Prepared { fresh: None, cache: Arc::new(PlanCache::expecting_runs()), ..self }
     }
 
     pub(super) fn holds_for(&self, settings: &Settings) -> bool {
         !self.reads_parameters
-            && self.settings.are_of(settings)
+            && self.settings.is_of(settings)
             && self.now_us.is_none_or(|now_us| now_us == settings.now_us)
     }
 
@@ -103,7 +89,11 @@ impl Prepared {
     pub(super) fn scope(&self, context: &QueryContext) -> Arc<Scope> {
         let same =
             |fresh: &&Arc<Scope>| (fresh.context.query, fresh.context.snapshot) == (context.query, context.snapshot);
-        Arc::new(self.fresh.as_ref().filter(same).map_or_else(|| Scope::new(context), |fresh| fresh.continued(context)))
+        let mut scope =
+            self.fresh.as_ref().filter(same).map_or_else(|| Scope::new(context), |fresh| fresh.continued(context));
+        // It decides the types of columns, which the client has been told.
+        scope.context.settings.decimal_extract = self.settings.settings().decimal_extract;
+        Arc::new(scope)
     }
 
     /// Values in the types of its parameters. One such as a `jsonb` is a text to Arrow, so it takes its type along as a constant does.

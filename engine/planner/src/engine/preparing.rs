@@ -3,10 +3,10 @@
 use super::{Engine, Prepared, state};
 use crate::bindable::{Bindable, Written};
 use crate::context::{QueryContext, Scope};
-use crate::dependencies::{Dependencies, FoldedSettings};
+use crate::dependencies::Dependencies;
 use crate::prepare::Planner;
 use binder::Environment;
-use definitions::DateParsingContext;
+use definitions::Stage;
 use proto::Result;
 use sqlparser::ast::Statement;
 use std::sync::Arc;
@@ -24,23 +24,9 @@ impl Engine {
         param_types: &[Option<PgType>],
         context: &QueryContext,
     ) -> Result<Prepared> {
-        self.prepare_as(statement, param_types, DateParsingContext::of(&context.settings), context)
-    }
-
-    /// As [`Engine::prepare`], for a query that was written in another zone or style than the session has.
-    ///
-    /// # Errors
-    /// As [`Engine::prepare`].
-    pub fn prepare_as(
-        &self,
-        statement: &Statement,
-        param_types: &[Option<PgType>],
-        reading: DateParsingContext,
-        context: &QueryContext,
-    ) -> Result<Prepared> {
         let statement = Arc::new(with_large_stack(|| statement.clone()));
         let written = |parameters| Arc::new(Written { statement: Arc::clone(&statement), parameters });
-        let prepared = self.prepared(written(param_types.to_vec()), reading, context)?;
+        let prepared = self.prepare_bindable(written(param_types.to_vec()), context)?;
         // The client has been told the types of the parameters, so they stay.
         Ok(Prepared { query: written(prepared.params.iter().cloned().map(Some).collect()), ..prepared })
     }
@@ -48,7 +34,27 @@ impl Engine {
     /// # Errors
     /// As [`Engine::prepare`].
     pub fn prepare_bindable(&self, query: Arc<dyn Bindable>, context: &QueryContext) -> Result<Prepared> {
-        self.prepared(query, DateParsingContext::of(&context.settings), context)
+        let scope = Arc::new(Scope::new(context));
+        let state = state(&scope, &self.limited(scope.context.settings.quota.as_ref()).runtime);
+        with_large_stack(|| {
+            let expressions_count = query.expressions_count();
+            let _memory = self.statements.for_planning(expressions_count, &[])?;
+            let planned = Planner::new(&state, &scope)?.plan(&*query)?;
+            Ok(Prepared {
+                query,
+                plan: planned.plan,
+                params: planned.params,
+                columns: planned.columns,
+                dependencies: Dependencies::of(&scope),
+                fresh: Some(Arc::clone(&scope)),
+                cache: Arc::default(),
+                settings: context.settings.key(Stage::Binding),
+                now_us: planned.reads_clock.then_some(context.settings.now_us),
+                reads_parameters: planned.reads_parameters,
+                warnings: planned.warnings,
+                expressions_count,
+            })
+        })
     }
 
     /// Calls the binder with the context's catalog.
@@ -72,35 +78,5 @@ impl Engine {
         let state = state(&scope, &self.limited(scope.context.settings.quota.as_ref()).runtime);
         let bound = with_large_stack(|| bind(&Planner::new(&state, &scope)?.environment()))?;
         Ok((bound, Dependencies::of(&scope)))
-    }
-
-    fn prepared(
-        &self,
-        query: Arc<dyn Bindable>,
-        reading: DateParsingContext,
-        context: &QueryContext,
-    ) -> Result<Prepared> {
-        let scope = Arc::new(Scope::new(context));
-        let state = state(&scope, &self.limited(scope.context.settings.quota.as_ref()).runtime);
-        with_large_stack(|| {
-            let expressions_count = query.expressions_count();
-            let _memory = self.statements.for_planning(expressions_count, &[])?;
-            let planned = Planner::reading_as(&state, &scope, &reading)?.plan(&*query)?;
-            Ok(Prepared {
-                query,
-                plan: planned.plan,
-                params: planned.params,
-                columns: planned.columns,
-                dependencies: Dependencies::of(&scope),
-                fresh: Some(Arc::clone(&scope)),
-                cache: Arc::default(),
-                reading: Some(reading),
-                settings: FoldedSettings::of(&context.settings),
-                now_us: planned.reads_clock.then_some(context.settings.now_us),
-                reads_parameters: planned.reads_parameters,
-                warnings: planned.warnings,
-                expressions_count,
-            })
-        })
     }
 }

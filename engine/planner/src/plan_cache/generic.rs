@@ -6,7 +6,7 @@ use super::parameters::{filled_in, map_expressions, map_inner, with_opaque_calls
 use super::template::Template;
 use crate::context::Scope;
 use crate::continuous::{self, Basis, Rewritten, Window};
-use crate::dependencies::{Dependencies, FoldedSettings};
+use crate::dependencies::Dependencies;
 use crate::subquery::Apply;
 use datafusion::common::tree_node::{TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result, ScalarValue};
@@ -14,16 +14,16 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::{Optimizer, OptimizerRule};
-use definitions::{AggregateUse, Settings, Shuffling};
+use definitions::{Settings, SettingsKey, Stage};
 use functions::error::to_datafusion;
 use parking_lot::Mutex;
-use proto::Error;
+use proto::{Error, Shortcut};
 use semantics::host::{self, HostFunction};
 use std::sync::Arc;
 
 pub(crate) struct GenericPlan {
-    settings: FoldedSettings,
-    switches: Switches,
+    /// Its template and its cuts have no other key.
+    settings: SettingsKey,
     pub dependencies: Dependencies,
     aggregates: Basis,
     /// The values of the statement's parameters, if it was lowered with them.
@@ -32,13 +32,6 @@ pub(crate) struct GenericPlan {
     windows: Vec<Window>,
     plan: LogicalPlan,
     physical: Mutex<Physical>,
-}
-
-/// The settings that planners and the cut read.
-type Switches = (bool, Shuffling, bool, AggregateUse, usize);
-
-fn switches(settings: &Settings) -> Switches {
-    (settings.push_down, settings.shuffle, settings.unnest, settings.aggregates, settings.partitions)
 }
 
 enum Physical {
@@ -72,13 +65,14 @@ impl GenericPlan {
             _ => rule,
         });
         let plan = optimized(plan, &Optimizer::with_rules(rules.collect()), state)?;
-        let physical = Mutex::new(if needs_its_run(&plan) { Physical::EachRun } else { Physical::Untried });
-        let (settings, switches) = (FoldedSettings::of(&scope.context.settings), switches(&scope.context.settings));
-        Ok(GenericPlan { settings, switches, dependencies, aggregates, params, constants, windows, plan, physical })
+        let has_template = scope.shortcuts().takes(Shortcut::PlanTemplates, !needs_its_run(&plan));
+        let physical = Mutex::new(if has_template { Physical::Untried } else { Physical::EachRun });
+        let settings = scope.context.settings.key(Stage::Planning);
+        Ok(GenericPlan { settings, dependencies, aggregates, params, constants, windows, plan, physical })
     }
 
     pub(super) fn is_for(&self, settings: &Settings) -> bool {
-        self.switches == switches(settings) && self.settings.are_of(settings)
+        self.settings.is_of(settings)
     }
 
     /// The values of its parameters; `None` when the run has other keys.

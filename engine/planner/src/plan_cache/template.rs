@@ -27,7 +27,7 @@ use exec::fragment::parameter;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::home;
 use parking_lot::Mutex;
-use proto::{NodeName, ScanChunks};
+use proto::{NodeName, ScanChunks, Shortcut};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tree::stack::with_large_stack;
@@ -147,7 +147,8 @@ impl Template {
                 predicates: predicates.clone(),
             }
         };
-        let small = cut.load.is_small(inputs.tables.values().map(|table| most_on_a_node(&table.source.chunks)).sum());
+        let chunks_count = inputs.tables.values().map(|table| most_on_a_node(&table.source.chunks)).sum();
+        let small = scope.shortcuts().takes(Shortcut::SmallQueries, cut.load.is_small(chunks_count));
         let run = Run { values: &encoded, chunks: &chunks, narrow: small, load: &cut.load };
         let leaf = &mut |leaf: &Plan| {
             let remote = leaf.downcast_ref::<RemoteExec>();

@@ -14,21 +14,18 @@ use binder::{BoundQuery, Environment};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
+use definitions::Stage;
+use definitions::cache::Cache;
 use functions::error::from_datafusion;
-use lru::LruCache;
-use parking_lot::Mutex;
 use promql::{Comparison, NAME};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, Shortcut, SqlState};
 use samples::conditions::{self, KEY_MATCHES, LABELS_MATCH, METRIC_MATCHES};
 use samples::{Compiled, Identity, KEY, LABELS, METRIC, Mode, TIME, Task, VALUE};
-use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use tree::{Body, Builder, Coercion, Computed, ExprKind, FromItem, Query, RelationName, Select};
 use types::PgType;
 
-/// A role uses about eight in a database.
-const SCANS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
 /// Times within this distance from 1970 can be subtracted as microseconds.
 const TIME_MS_MAX: i64 = 1 << 51;
 /// A store finds the last rows of all metrics together. For a time this short, reading the samples of one metric is less work.
@@ -132,28 +129,24 @@ impl Bindable for Scan {
     }
 }
 
-/// The database, the role and the scan.
-type Key = (String, String, Scan);
-
-/// The prepared scans of a process.
-pub(crate) struct Scans(Mutex<LruCache<Key, Arc<Prepared>>>);
+/// The prepared scans of a process. A role uses about eight in a database.
+pub(crate) struct Scans(Cache<Scan, Arc<Prepared>>);
 
 impl Default for Scans {
     fn default() -> Scans {
-        Scans(Mutex::new(LruCache::new(SCANS_MAX)))
+        Scans(Cache::new(Shortcut::StatementCache, Stage::Binding))
     }
 }
 
 impl Scans {
     pub(super) fn prepared(&self, scan: Scan, engine: &Engine, context: &QueryContext) -> Result<Arc<Prepared>> {
-        let key = (context.settings.database.clone(), context.settings.user.clone(), scan);
-        let known = self.0.lock().get(&key).cloned();
-        if let Some(known) = known.filter(|known| known.is_current(context)) {
+        let key = self.0.key(scan.clone(), &context.settings);
+        if let Some(known) = self.0.get(&key).filter(|known| known.is_current(context)) {
             return Ok(known);
         }
-        let prepared = engine.prepare_bindable(Arc::new(key.2.clone()), context)?;
-        let prepared = Arc::new(prepared.shared().expect("it was prepared under the session's own settings"));
-        self.0.lock().put(key, Arc::clone(&prepared));
+        let prepared = engine.prepare_bindable(Arc::new(scan), context)?;
+        let prepared = Arc::new(prepared.shared());
+        self.0.put(key, Arc::clone(&prepared));
         Ok(prepared)
     }
 }

@@ -17,7 +17,7 @@ use datafusion::physical_plan::{
 use definitions::Shuffling;
 use exec::fragment::shards::{Shards, column, plain};
 use exec::fragment::shuffled_rows::{ShuffledFrom, ShuffledRows};
-use proto::NodeName;
+use proto::{NodeName, Shortcut};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -50,7 +50,9 @@ impl Cutter<'_> {
             && fits(left, &left_keys)
             && fits(right, &right_keys);
         let names = nodes.iter().cloned().collect::<Vec<_>>();
-        if !possible || self.scope.context.nodes.addresses(&names).is_none() {
+        if !self.scope.shortcuts().takes(Shortcut::ShuffleJoins, possible)
+            || self.scope.context.nodes.addresses(&names).is_none()
+        {
             return Ok(None);
         }
         let pairs = join.on.iter().map(|(l, r)| format!("{l} = {r}")).collect::<Vec<_>>().join(", ");

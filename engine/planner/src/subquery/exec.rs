@@ -27,9 +27,10 @@ use datafusion::physical_plan::{
     SendableRecordBatchStream,
 };
 use functions::error::from_datafusion;
+use functions::options::shortcuts;
 use functions::raise;
 use futures::{StreamExt, TryStreamExt, stream};
-use proto::Error;
+use proto::{Error, Shortcut};
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -279,6 +280,8 @@ impl Work {
             return Ok(Found { results: Vec::from_iter(self.shape.only.get().cloned()), of });
         }
         let values = self.converter.convert_columns(&columns)?;
+        let reuses =
+            shortcuts(self.context.session_config().options()).takes(Shortcut::SubqueryCache, self.shape.repeatable);
         let (mut places, mut results, mut wanted) = (HashMap::new(), Vec::new(), Vec::new());
         let mut of = Vec::with_capacity(outer.num_rows());
         for row in 0..outer.num_rows() {
@@ -287,14 +290,12 @@ impl Work {
                 continue;
             }
             let key = Key::from(AsRef::<[u8]>::as_ref(&values.row(row)));
-            if self.shape.repeatable
-                && let Some(place) = places.get(&key)
-            {
+            if reuses && let Some(place) = places.get(&key) {
                 self.known_count.add(1);
                 of.push(Some(*place));
                 continue;
             }
-            let known = if self.shape.repeatable { self.memo.get(&key) } else { None };
+            let known = if reuses { self.memo.get(&key) } else { None };
             match &known {
                 Some(_) => self.known_count.add(1),
                 None => wanted.push((results.len(), Arc::clone(&key), self.row(&columns, row)?)),
@@ -312,7 +313,7 @@ impl Work {
             made => made?,
         };
         for ((place, key, _), rows) in wanted.into_iter().zip(made) {
-            if self.shape.repeatable {
+            if reuses {
                 self.memo.keep(key, rows.clone());
             }
             results[place] = Some(rows);

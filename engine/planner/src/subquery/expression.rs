@@ -15,8 +15,9 @@ use datafusion::logical_expr::expr::{Case, InSubquery, SetComparison, SetQuantif
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Subquery, lit, when};
 use functions::effects::Rewrite;
+use functions::options::shortcuts;
 use functions::raise;
-use proto::Error;
+use proto::{Error, Shortcut};
 use semantics::host::calls_session;
 use semantics::rules::effects::{all_nodes, expr_may, plan_may};
 use semantics::rules::shared::SharedRows;
@@ -96,8 +97,7 @@ pub fn inside(condition: Expr, left: &DFSchema, right: &DFSchema) -> Result<Expr
 
 impl<'a> Lifter<'a> {
     pub fn new(config: &'a ConfigOptions) -> Lifter<'a> {
-        let options = config.extensions.get::<functions::options::SqlOptions>();
-        Lifter { config, numbers: Numbers::default(), unnest: options.is_none_or(|options| options.unnest) }
+        Lifter { config, numbers: Numbers::default(), unnest: shortcuts(config).allows(Shortcut::Unnest) }
     }
 
     /// `expr` without sub-queries that would have to run more than once.
@@ -235,6 +235,7 @@ impl<'a> Lifter<'a> {
         let turned = |answer: Expr| if negated { !answer } else { answer };
         if self.unnest && !question.is_asked_once(&inner, place.input.schema())? {
             let marked = unnest::mark(&place.asking(&self.numbers), &question, &inner, place.truth && !negated)?;
+            Shortcut::Unnest.note(marked.is_some());
             if let Some((input, mark)) = marked {
                 *place.input = input;
                 return Ok(turned(mark));
@@ -319,6 +320,7 @@ impl<'a> Lifter<'a> {
             }
         } else if self.unnest {
             let found = unnest::looked_up(&place.asking(&self.numbers), &inner, Kind::Value)?;
+            Shortcut::Unnest.note(found.is_some());
             if let Some((input, mut values)) = found {
                 *place.input = input;
                 return Ok(values.swap_remove(0));
@@ -340,7 +342,7 @@ impl<'a> Lifter<'a> {
         let why = match self.unnest {
             _ if keys.is_empty() => "the sub-query runs once, when a row needs it",
             true => unnest::obstacle(&inner, outer.schema())?,
-            false => "seriatim.unnest is off",
+            false => "unnesting is off",
         };
         let row = Arc::new(Schema::new(self.fields(&outer, &keys)?));
         let inner = bound(inner, &keys, Arc::clone(&row), number)?;

@@ -13,10 +13,11 @@ use datafusion::execution::{SessionState, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::execution_plan::reset_plan_states;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use functions::options::shortcuts;
 use functions::raise;
 use futures::StreamExt;
 use parking_lot::Mutex;
-use proto::{Error, SqlState};
+use proto::{Error, Shortcut, SqlState};
 use std::fmt;
 use std::sync::Arc;
 
@@ -97,7 +98,7 @@ impl Runs {
         drop(stream);
         // What it holds, such as a join's table, goes now.
         let schema = plan.schema();
-        if is_reusable(&plan) {
+        if shortcuts(context.session_config().options()).takes(Shortcut::SubqueryCache, is_reusable(&plan)) {
             self.idle.lock().push(reset_plan_states(plan)?);
         }
         // Whoever wants to end this has a chance here: a run over rows in memory never waits.

@@ -17,13 +17,13 @@ use exec::{ChunkRequest, ChunkRows, ChunkStore, EngineOptions, Executor};
 use futures::TryStreamExt;
 use parking_lot::Mutex;
 use proto::data_node::FIELD_ID;
+use proto::statistics::{Sample, SampleRequest};
 use proto::{
-    ChunkLayout, ChunkStats, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, DataNode, Error, FetchRequest,
-    FragmentRequest, FragmentStream, NodeAddress, NodeIdentity, NodeName, NodeStatus, Publisher, Publishers, QueryId,
-    ReplicaId, Result, SlotSet, SubTxn, SystemClock, TableId, TimeRange, TimeSlicing, TxnId, TxnOutcome,
+    ClusterId, ColumnId, CommitSeq, Error, FetchRequest, FragmentRequest, FragmentStream, NodeAddress, NodeIdentity,
+    NodeName, NodeQueries, Offer, Publisher, Publishers, QueryId, ReplicaId, Result, SlotSet, SystemClock, TableId,
+    TimeRange, TimeSlicing, TxnId,
 };
 use std::collections::{BTreeMap, HashMap};
-use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use tree::{RelationName, StoredQuery};
@@ -158,45 +158,17 @@ impl Publisher for MemoryNode {
 }
 
 #[async_trait]
-impl DataNode for MemoryNode {
+impl NodeQueries for MemoryNode {
     async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
         self.0.start(&fragment)
     }
-    async fn hello(&self) -> Result<NodeStatus> {
-        Err(Error::unsupported("hello"))
+
+    async fn offer(&self, _: Offer) -> Result<()> {
+        Err(Error::unsupported("offer"))
     }
-    async fn attach(&self, _: NodeIdentity) -> Result<()> {
-        Err(Error::unsupported("attach"))
-    }
-    async fn fence(&self, _: ClusterId, _: u64) -> Result<()> {
-        Err(Error::unsupported("fence"))
-    }
-    async fn stage(&self, _: TxnId, _: SubTxn, _: bool, _: Vec<ChunkWrite>) -> Result<CommitSeq> {
-        Err(Error::unsupported("stage"))
-    }
-    async fn discard(&self, _: TxnId, _: Range<SubTxn>) -> Result<()> {
-        Err(Error::unsupported("discard"))
-    }
-    async fn prepare(&self, _: TxnId) -> Result<()> {
-        Err(Error::unsupported("prepare"))
-    }
-    async fn commit(&self, _: TxnId, _: CommitSeq, _: CommitMode) -> Result<()> {
-        Err(Error::unsupported("commit"))
-    }
-    async fn abort(&self, _: TxnId) -> Result<()> {
-        Err(Error::unsupported("abort"))
-    }
-    async fn outcome(&self, _: TxnId) -> Result<TxnOutcome> {
-        Err(Error::unsupported("outcome"))
-    }
-    async fn chunk_stats(&self, _: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {
-        Err(Error::unsupported("chunk_stats"))
-    }
-    async fn seal_chunks(&self, _: Vec<ReplicaId>, _: ChunkLayout) -> Result<()> {
-        Err(Error::unsupported("seal_chunks"))
-    }
-    async fn drop_chunks(&self, _: Vec<ReplicaId>) -> Result<()> {
-        Err(Error::unsupported("drop_chunks"))
+
+    async fn sample(&self, _: SampleRequest) -> Result<Sample> {
+        Ok(Sample::default())
     }
 }
 
@@ -214,7 +186,7 @@ pub struct Cluster {
 struct World(Arc<Cluster>);
 
 impl Nodes for World {
-    fn node(&self, name: &NodeName) -> Result<Arc<dyn DataNode>> {
+    fn node(&self, name: &NodeName) -> Result<Arc<dyn NodeQueries>> {
         Ok(self.0.nodes[name].clone())
     }
 
@@ -432,7 +404,12 @@ impl Cluster {
 
     pub fn context(self: &Arc<Self>, push_down: bool) -> QueryContext {
         QueryContext {
-            settings: Settings { push_down, shuffle: *self.shuffle.lock(), now_us: START_US, ..Settings::default() },
+            settings: Settings {
+                shortcuts: proto::Shortcuts::default().with_push_down(push_down),
+                shuffle: *self.shuffle.lock(),
+                now_us: START_US,
+                ..Settings::default()
+            },
             relations: Arc::new(World(self.clone())),
             nodes: Arc::new(World(self.clone())),
             snapshot: CommitSeq::MAX,

@@ -35,7 +35,7 @@ async fn it_says_why_something_is_not_pushed_down() {
     assert!(text.starts_with("HashAggregate (final)  (cost="), "{text}");
     assert!(text.contains("Not pushed down: keys (host) do not contain the space column"), "{text}");
     let text = cluster.explain("SELECT host, count(*) FROM conditions GROUP BY host", false, false).await;
-    assert!(text.contains("Not pushed down: enable_partitionwise_aggregate is off"), "{text}");
+    assert!(text.contains("Not pushed down: push-down is off"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

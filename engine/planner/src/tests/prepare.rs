@@ -3,7 +3,6 @@
 use super::cluster::{Cluster, statement, text};
 use crate::{Prepared, QueryContext, Relation};
 use arrow::array::RecordBatch;
-use definitions::DateParsingContext;
 use futures::TryStreamExt;
 use proto::{ColumnId, SqlState, TableId};
 use std::sync::Arc;
@@ -86,17 +85,17 @@ async fn value(cluster: &Cluster, prepared: &Prepared, context: &QueryContext) -
 }
 
 #[tokio::test]
-async fn a_prepared_statement_keeps_its_times_and_a_shared_one_reads_them_again() {
+async fn a_prepared_statement_keeps_its_times_whether_it_is_shared_or_not() {
     let cluster = Cluster::new(&["dn1"]);
     let sql = "SELECT extract(epoch FROM '1970-01-02 00:00'::timestamptz)::bigint";
     let mut tokyo = cluster.context(true);
     tokyo.settings.time_zone = "Asia/Tokyo".to_owned();
     let prepared = prepare(&cluster, sql, &[]).unwrap();
     assert_eq!(value(&cluster, &prepared, &tokyo).await, "86400");
-    assert_eq!(value(&cluster, &prepared.shared().unwrap(), &tokyo).await, "54000");
+    assert_eq!(value(&cluster, &prepared.shared(), &tokyo).await, "86400");
 
-    let (utc, reading) = (cluster.context(true), DateParsingContext::of(&tokyo.settings));
-    let written_in_tokyo = cluster.engine.prepare_as(&statement(sql), &[], reading, &utc).unwrap();
+    let utc = cluster.context(true);
+    let written_in_tokyo = cluster.engine.prepare(&statement(sql), &[], &tokyo).unwrap();
     assert_eq!(value(&cluster, &written_in_tokyo, &utc).await, "54000");
     cluster.define_view("v", sql, &tokyo);
     assert_eq!(value(&cluster, &prepare(&cluster, "SELECT * FROM v", &[]).unwrap(), &utc).await, "54000");

@@ -266,6 +266,7 @@ async fn on_first_node(cluster: &Arc<Cluster>, sql: &str) -> Option<Arc<dyn Exec
             shuffle: Default::default(),
             is_brief: false,
             takes_dictionaries: false,
+            shortcuts: proto::Shortcuts::default(),
             quota: None,
         };
         let task =

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 async fn answered(cluster: &Arc<Cluster>, sql: &str, push_down: bool, unnest: bool) -> Vec<String> {
     let mut context = cluster.context(push_down);
-    context.settings.unnest = unnest;
+    if !unnest {
+        context.settings.shortcuts = context.settings.shortcuts.without(proto::Shortcut::Unnest);
+    }
     let prepared = cluster.engine.prepare(&statement(sql), &[], &context).unwrap_or_else(|e| panic!("{sql}: {e}"));
     let result = cluster.engine.run(&prepared, &[], &context).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
     let batches = result.stream.try_collect::<Vec<_>>().await.unwrap_or_else(|e| panic!("{sql}: {e}"));

@@ -21,8 +21,7 @@ async fn run(cluster: &Cluster, prepared: &Prepared, values: &[ScalarValue], con
 
 fn shared(cluster: &Arc<Cluster>, sql: &str) -> Prepared {
     let types = if sql.contains("LIMIT $2") { vec![None, Some(PgType::Int8)] } else { vec![] };
-    let prepare = || cluster.engine.prepare(&statement(sql), &types, &cluster.context(true)).unwrap();
-    prepare().shared().unwrap_or_else(prepare)
+    cluster.engine.prepare(&statement(sql), &types, &cluster.context(true)).unwrap().shared()
 }
 
 fn templates_count(prepared: &Prepared) -> usize {

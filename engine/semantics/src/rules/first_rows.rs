@@ -12,6 +12,8 @@ use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, Proj
 use datafusion::optimizer::optimizer::ApplyOrder;
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
 use functions::FUNCTIONS;
+use functions::options::shortcuts;
+use proto::Shortcut;
 use std::sync::Arc;
 
 /// Begins the names of columns that order by chance.
@@ -29,13 +31,14 @@ impl OptimizerRule for FirstRows {
         Some(ApplyOrder::BottomUp)
     }
 
-    fn rewrite(&self, plan: LogicalPlan, _config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
         let drawn = drawn_once(aggregate)?;
         let (mut changed, aggregate) = (drawn.is_some(), drawn.as_ref().unwrap_or(aggregate));
         let mut calls = Vec::with_capacity(aggregate.aggr_expr.len());
         for call in &aggregate.aggr_expr {
-            let simpler = simpler(call, &aggregate.group_expr, aggregate.input.schema())?;
+            let simpler = || simpler(call, &aggregate.group_expr, aggregate.input.schema());
+            let simpler = shortcuts(&config.options()).try_attempt(Shortcut::OptimizerRules, simpler)?;
             changed |= simpler.is_some();
             calls.push(simpler.unwrap_or_else(|| call.clone()));
         }

@@ -16,7 +16,8 @@ use catalog::{CatalogChange, CatalogState};
 use chrono::DateTime;
 use definitions::{KeyDef, TableDef};
 use futures::FutureExt;
-use proto::{ChunkId, CommitSeq, Error, NodeName, OwnChanges, Result, SqlState, TableId, TxnId};
+use proto::failpoint::has_bug;
+use proto::{ChunkId, CommitSeq, Error, NodeName, OwnChanges, Result, Shortcuts, SqlState, TableId, TxnId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -71,6 +72,8 @@ pub struct Transaction {
     pub(crate) notifications: Option<Notifications>,
     /// It need not be durable when `commit` returns.
     pub(crate) asynchronous: bool,
+    /// Those that its commit may take.
+    pub shortcuts: Shortcuts,
     /// It has a client's writes, which must not commit during a restore. The cluster's own upkeep may.
     pub(crate) is_client_write: bool,
     /// What it has read; `None` when that may change before it commits.
@@ -116,8 +119,9 @@ impl Transaction {
             staging: Staging::new(id, waiter),
             turns: Vec::new(),
             watches: Default::default(),
-            asynchronous: false,
+            asynchronous: has_bug("every-commit-asynchronous"),
             is_client_write: false,
+            shortcuts: Shortcuts::default(),
             reads: None,
             key: None,
             ended: false,

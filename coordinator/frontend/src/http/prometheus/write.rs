@@ -20,7 +20,7 @@ use crate::http::points::WriteContext;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use parking_lot::RwLock;
-use proto::{Error, Result};
+use proto::{Error, Result, Shortcut};
 use std::time::Duration;
 
 const HISTOGRAMS: &str = "native histograms, which are not supported";
@@ -64,9 +64,11 @@ impl Failure {
 pub async fn write(client: &mut Client, context: &WriteContext<'_>, body: &[u8]) -> Result<Response> {
     let media = context.request.header("content-type").unwrap_or_default();
     let message = media.split(';').find_map(|part| part.trim().strip_prefix("proto="));
+    let (shortcuts, empty) = (client.worker.sql_session().points()?.allowed_shortcuts()?, RwLock::default());
+    let cache = if shortcuts.takes_always(Shortcut::LabelCache) { &context.state.series } else { &empty };
     let memory = client.memory.take();
     let (samples, exemplars_count) = tokio::task::block_in_place(|| match message {
-        None | Some("prometheus.WriteRequest") => read_v1(body, &context.state.series, memory).map(|all| (all, 0)),
+        None | Some("prometheus.WriteRequest") => read_v1(body, cache, memory).map(|all| (all, 0)),
         Some("io.prometheus.write.v2.Request") => read_v2(body, memory),
         Some(other) => Err(Error::new(UNKNOWN_MEDIA, format!("message \"{other}\" is not supported"))),
     })?;

@@ -1,0 +1,225 @@
+//! Shortcuts: the caches, rewrites, operators and ways to write that exist only for speed. Each has a plain equivalent with the same
+//! result, and the setting `seriatim.disable_shortcuts` turns it off.
+//!
+//! Whatever is needed for a right answer or for row security is not a shortcut.
+
+use crate::{Error, Result, SqlState};
+use std::str::FromStr;
+
+macro_rules! shortcuts {
+    ($(#[doc = $description:literal] $variant:ident = $name:literal,)*) => {
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum Shortcut {
+            $(#[doc = $description] $variant,)*
+        }
+
+        impl Shortcut {
+            pub const ALL: &[Shortcut] = &[$(Shortcut::$variant,)*];
+
+            /// Its name in the setting.
+            pub fn name(self) -> &'static str {
+                [$($name,)*][self as usize]
+            }
+
+            /// What the manual says of it.
+            pub fn description(self) -> &'static str {
+                [$($description,)*][self as usize].trim()
+            }
+
+            /// Marks it as taken or declined. The methods of [`Shortcuts`] that decide do this themselves.
+            pub fn note(self, is_taken: bool) {
+                match (self, is_taken) {
+                    $((Shortcut::$variant, true) => { crate::mark!(concat!("shortcut: ", $name, " taken")); })*
+                    $((Shortcut::$variant, false) => { crate::mark!(concat!("shortcut: ", $name, " declined")); })*
+                }
+            }
+        }
+    };
+}
+
+shortcuts! {
+    // Caches
+    /// Statements that differ only in constants are parsed and bound once. So are the scans of PromQL.
+    StatementCache = "statement_cache",
+    /// A repeated statement keeps its optimized plan.
+    PlanCache = "plan_cache",
+    /// A cached plan also keeps its operators and fragments.
+    PlanTemplates = "plan_templates",
+    /// A cached plan that has read few rows runs in one partition, and its answer comes in one message.
+    SmallQueries = "small_queries",
+    /// Data nodes keep decoded fragments and compiled writes by key.
+    NodeCache = "node_cache",
+    /// Routines keep their bound expressions and prepared statements.
+    RoutineCache = "routine_cache",
+    /// A subquery that runs for each row keeps its plan, and its results for equal values.
+    SubqueryCache = "subquery_cache",
+    /// A session keeps the prepared rules of a table and the queries of its constraints.
+    WriteCaches = "write_caches",
+    /// A foreign key needs no query for a key that was written or found before.
+    KeyCache = "key_cache",
+    /// Remote write keeps the texts of the labels that it has seen.
+    LabelCache = "label_cache",
+
+    // Plans
+    /// Data nodes compute as much of a query as they can, instead of sending bare rows.
+    PushDown = "push_down",
+    /// The small side of a join is sent to the nodes of the other side.
+    BroadcastJoins = "broadcast_joins",
+    /// Data nodes send each other the rows of a large join.
+    ShuffleJoins = "shuffle_joins",
+    /// Scans skip rows by the keys of a join's other side, and by the results of subqueries.
+    RuntimeFilters = "runtime_filters",
+    /// Chunks and partitions that cannot match a query's conditions are not read.
+    ChunkExclusion = "chunk_exclusion",
+    /// Scans skip rows by statistics, dictionaries and indexes.
+    ScanPredicates = "scan_predicates",
+    /// A query for the first or last row of each series skips the other rows.
+    LastPoints = "last_points",
+    /// A query for the first rows in time order reads from one end of time.
+    TimeLimits = "time_limits",
+    /// Data nodes drop the rows that rank too low for a condition on `row_number()` or `rank()`.
+    RankedRows = "ranked_rows",
+    /// Subqueries become joins.
+    Unnest = "unnest",
+    /// Joins are reordered by statistics.
+    JoinOrder = "join_order",
+    /// A large input is grouped before it is joined.
+    EagerAggregation = "eager_aggregation",
+    /// A query of a hypertable is answered from its continuous aggregates.
+    ContinuousAggregates = "continuous_aggregates",
+    /// A query computes a user-defined function itself, instead of calling the session for each row.
+    FunctionInlining = "function_inlining",
+    /// The optimizer applies its optional rules, such as those for common subexpressions, `DISTINCT` and long lists.
+    OptimizerRules = "optimizer_rules",
+
+    // Operators
+    /// Seriatim's aggregation runs instead of DataFusion's.
+    OwnAggregates = "own_aggregates",
+    /// Seriatim's sorts run instead of DataFusion's.
+    OwnSorts = "own_sorts",
+    /// Seriatim's window functions run instead of DataFusion's.
+    OwnWindows = "own_windows",
+    /// Filters, select lists and PL/pgSQL use special code for comparisons, functions of time and single numbers.
+    OwnExpressions = "own_expressions",
+    /// `count`, `min`, `max`, `first` and `last` use the metadata of segments.
+    MetadataAggregates = "metadata_aggregates",
+    /// Text columns stay dictionary-encoded after the scan.
+    Dictionaries = "dictionaries",
+    /// A trigger function without SQL runs over many rows at once.
+    BatchTriggers = "batch_triggers",
+    /// Arrow Flight clients fetch large results from the data nodes.
+    FlightEndpoints = "flight_endpoints",
+
+    // Writes
+    /// An `INSERT` of constants puts them straight into columns.
+    ConstantInserts = "constant_inserts",
+    /// Pipelined runs of a prepared `INSERT` are written together.
+    PipelinedInserts = "pipelined_inserts",
+    /// An `INSERT` of one row computes its expressions without a query.
+    SingleRowInserts = "single_row_inserts",
+    /// An `UPDATE`, `DELETE` or upsert of one row by a unique key runs on the row's node, without a query.
+    WritesByKey = "writes_by_key",
+    /// Data nodes replace the rows of simple upserts and of agents, without a join.
+    Overwrites = "overwrites",
+    /// The series keys that the server has made for an agent's points are not computed again.
+    TrustedSeriesKeys = "trusted_series_keys",
+    /// Statements that want the same row queue for it on their server.
+    RowQueues = "row_queues",
+    /// A few rows are sent together with their commit.
+    RowsWithCommit = "rows_with_commit",
+    /// A write by key is sent together with its commit.
+    KeyedCommits = "keyed_commits",
+    /// A transaction that wrote to one node commits without a vote.
+    OnePhaseCommits = "one_phase_commits",
+}
+
+const _: () = assert!(Shortcut::ALL.len() <= u64::BITS as usize);
+
+impl Shortcut {
+    /// The shortcuts that rely on this one, and so are disabled with it.
+    fn dependents(self) -> &'static [Shortcut] {
+        match self {
+            Shortcut::PushDown => &[Shortcut::LastPoints, Shortcut::TimeLimits, Shortcut::RankedRows],
+            Shortcut::ScanPredicates => {
+                &[Shortcut::LastPoints, Shortcut::TimeLimits, Shortcut::MetadataAggregates, Shortcut::RuntimeFilters]
+            }
+            _ => &[],
+        }
+    }
+}
+
+/// The shortcuts that a statement may take. The default allows all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub struct Shortcuts {
+    /// One bit for each of [`Shortcut::ALL`]. Another release may number them differently, which cannot change a bare scan's rows.
+    pub disabled: u64,
+}
+
+impl Shortcuts {
+    pub const NONE: Shortcuts = Shortcuts { disabled: u64::MAX };
+
+    pub fn without(self, shortcut: Shortcut) -> Shortcuts {
+        let fewer = Shortcuts { disabled: self.disabled | (1 << shortcut as u32) };
+        shortcut.dependents().iter().copied().fold(fewer, Shortcuts::without)
+    }
+
+    /// Unless `nodes_compute`, data nodes only scan and store rows.
+    pub fn with_push_down(self, nodes_compute: bool) -> Shortcuts {
+        match nodes_compute {
+            true => self,
+            false => self.without(Shortcut::PushDown).without(Shortcut::WritesByKey).without(Shortcut::Overwrites),
+        }
+    }
+
+    pub fn allows(self, shortcut: Shortcut) -> bool {
+        self.disabled & (1 << shortcut as u32) == 0
+    }
+
+    /// Whether it is allowed and `applies`.
+    pub fn takes(self, shortcut: Shortcut, applies: bool) -> bool {
+        self.attempt(shortcut, || applies.then_some(())).is_some()
+    }
+
+    /// For a shortcut that applies wherever it is asked for, so that only the setting declines it.
+    pub fn takes_always(self, shortcut: Shortcut) -> bool {
+        shortcut.note(self.allows(shortcut));
+        self.allows(shortcut)
+    }
+
+    /// Tries it if it is allowed. With `None`, the caller takes the plain way.
+    pub fn attempt<T>(self, shortcut: Shortcut, attempt: impl FnOnce() -> Option<T>) -> Option<T> {
+        self.allows(shortcut).then(attempt).inspect(|outcome| shortcut.note(outcome.is_some()))?
+    }
+
+    /// As [`Shortcuts::attempt`].
+    ///
+    /// # Errors
+    /// Those of `attempt`.
+    pub fn try_attempt<T, E>(
+        self,
+        shortcut: Shortcut,
+        attempt: impl FnOnce() -> Result<Option<T>, E>,
+    ) -> Result<Option<T>, E> {
+        self.attempt(shortcut, || attempt().transpose()).transpose()
+    }
+}
+
+/// Reads a list of the shortcuts to disable, or `all`.
+impl FromStr for Shortcuts {
+    type Err = Error;
+
+    fn from_str(disabled: &str) -> Result<Shortcuts> {
+        let mut names = disabled.split(',').map(str::trim).filter(|name| !name.is_empty());
+        names.try_fold(Shortcuts::default(), |allowed, name| {
+            match Shortcut::ALL.iter().find(|shortcut| shortcut.name().eq_ignore_ascii_case(name)) {
+                Some(shortcut) => Ok(allowed.without(*shortcut)),
+                None if name.eq_ignore_ascii_case("all") => Ok(Shortcuts::NONE),
+                None => {
+                    let known = Shortcut::ALL.iter().map(|shortcut| shortcut.name()).collect::<Vec<_>>().join(", ");
+                    Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("unrecognized shortcut \"{name}\""))
+                        .hint(format!("Available values: all, {known}.")))
+                }
+            }
+        })
+    }
+}
