@@ -11,7 +11,7 @@ use node::{Node, NodeOptions, OverGrpc};
 use proto::health::DiskHealth;
 use proto::tls::Encryption;
 use proto::wire::{GrpcNode, serve_node};
-use proto::{DataNode, NodeAddress, NodeIdentity, NodeName, Publisher, Publishers};
+use proto::{DataNode, NodeAddress, NodeControl, NodeIdentity, NodeName, Publisher, Publishers};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use tokio::runtime::Handle;

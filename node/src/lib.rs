@@ -22,7 +22,6 @@ mod flight_tickets;
 mod node;
 mod peers;
 mod queries;
-mod writes;
 
 #[cfg(test)]
 mod tests;

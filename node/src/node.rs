@@ -4,7 +4,6 @@ use crate::chunks::Chunks;
 use crate::disks::WatchedDisk;
 use crate::flight_tickets::Offers;
 use crate::queries::Queries;
-use crate::writes::{change, stage, step_all};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -17,9 +16,10 @@ use proto::health::DiskHealth;
 use proto::metrics::METRICS;
 use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::{
-    Changed, ChunkLayout, ChunkStats, ChunkWrite, Clock, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error,
-    FetchRequest, FragmentRequest, FragmentStream, FrameStream, NodeIdentity, NodeStatus, Offer, Publisher, Publishers,
-    ReplicaId, Result, Rng, Round, SqlState, SubTxn, TxnId, TxnOutcome, TxnStep, WriteStream,
+    Changed, ChunkLayout, ChunkStats, ChunkWrite, Clock, ClusterId, CommitMode, CommitSeq, Digest, Error, FetchRequest,
+    FragmentRequest, FragmentStream, FrameStream, NodeChunks, NodeControl, NodeIdentity, NodeQueries, NodeReplicas,
+    NodeStatus, NodeTransactions, Offer, Publisher, Publishers, ReplicaId, Result, Rng, Round, SqlState, SubTxn, TxnId,
+    TxnOutcome, TxnStep, WriteStream,
 };
 use resources::Spill;
 use std::ops::Range;
@@ -27,6 +27,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use storage::participant::{Resolve, change, stage, step_all};
 use storage::{StorageError, Store, StoreOptions, Vfs};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
@@ -59,10 +60,10 @@ impl Default for NodeOptions {
 /// Must not be dropped without `close` when its log is to be marked clean; nothing is lost either way.
 pub struct Node {
     store: Arc<Store>,
-    /// See `DataNode::process`.
+    /// See `NodeControl::process`.
     process: u64,
     queries: Queries,
-    resolver: Arc<Resolver>,
+    resolver: Arc<Resolve<'static>>,
     offers: Offers,
     flight_addr: OnceLock<String>,
     disk: Option<Arc<WatchedDisk>>,
@@ -92,7 +93,8 @@ impl Node {
         }
         let executor = Executor::new(Arc::new(Chunks(Arc::clone(&store))), Arc::clone(&clock), &engine);
         let executor = executor.with_publishers(publishers);
-        let resolver = Arc::new(Resolver::new(Arc::new(Chunks(Arc::clone(&store)))));
+        let resolver = Resolver::new(Arc::new(Chunks(Arc::clone(&store))));
+        let resolver = Arc::new(move |txn, change: &ChunkWrite| resolver.resolve(txn, change));
         let offers = Offers::new(Arc::clone(&clock));
         let queries = Queries::new(executor, options.query_threads, options.reader_threads, clock)
             .map_err(|error| Error::new(SqlState::INTERNAL_ERROR, format!("could not start query threads: {error}")))?;
@@ -119,7 +121,7 @@ impl Node {
         Node { commits_inline: false, ..self }
     }
 
-    /// As `DataNode::disk_health`.
+    /// As `NodeControl::disk_health`.
     pub fn health(&self) -> Option<DiskHealth> {
         let mut health = self.disk.as_ref()?.health();
         if self.store.poisoned().is_some() {
@@ -163,7 +165,7 @@ impl Node {
     async fn stage_rows(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
         let (here, resolver) = (!self.store.may_wait(&writes), Arc::clone(&self.resolver));
         let stage =
-            move |store: &Store| stage(store, &resolver, txn, sub, continues, writes).map(|()| store.predecessor(txn));
+            move |store: &Store| stage(store, &*resolver, txn, sub, continues, writes).map(|()| store.predecessor(txn));
         if here { self.stored_here(stage).await } else { self.stored(stage).await }
     }
 
@@ -203,7 +205,7 @@ fn streamed<T: Send + 'static>(
 }
 
 #[async_trait]
-impl DataNode for Node {
+impl NodeControl for Node {
     async fn hello(&self) -> Result<NodeStatus> {
         let status = self.stored(|store| Ok(NodeStatus { usage: store.usage(), ..store.status() })).await?;
         let flight_addr = self.flight_addr.get().cloned().unwrap_or_default();
@@ -227,10 +229,6 @@ impl DataNode for Node {
         self.stored(move |store| store.fence(cluster, epoch)).await
     }
 
-    async fn adopt_version(&self, cluster_version: u32) -> Result<()> {
-        self.stored(move |store| store.adopt_version(cluster_version)).await
-    }
-
     async fn adopt_time_zones(&self, rules: Bytes) -> Result<()> {
         let files = ZoneFiles::decode(&rules)?;
         tracing::info!(version = files.version, "computing with the coordinator's time zone rules");
@@ -238,6 +236,13 @@ impl DataNode for Node {
         Ok(())
     }
 
+    async fn adopt_version(&self, cluster_version: u32) -> Result<()> {
+        self.stored(move |store| store.adopt_version(cluster_version)).await
+    }
+}
+
+#[async_trait]
+impl NodeTransactions for Node {
     async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
         METRICS.node_calls.add(1);
         self.stage_rows(txn, sub, continues, writes).await
@@ -246,14 +251,23 @@ impl DataNode for Node {
     async fn change(&self, txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Result<Option<Changed>> {
         METRICS.node_calls.add(1);
         let (is_quick, resolver) = (!self.store.may_wait(std::slice::from_ref(&write)), Arc::clone(&self.resolver));
-        let change = move |store: &Store| change(store, &resolver, txn, sub, continues, &write);
+        let change = move |store: &Store| change(store, &*resolver, txn, sub, continues, &write);
         let changed = if is_quick { self.stored_here(change).await } else { self.stored(change).await };
         Ok(changed?.map(|changed| Changed { is_quick, ..changed }))
     }
 
-    async fn stage_and_prepare(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
-        self.stage_rows(txn, sub, false, writes).await?;
-        self.prepare(txn).await
+    async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
+        METRICS.node_calls.add(1);
+        self.stored_here(move |store| claims.iter().map(|claim| store.identify(txn, claim)).collect()).await
+    }
+
+    async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
+        METRICS.node_calls.add(1);
+        self.stored_here(move |store| store.check_unremoved(txn, &rows)).await
+    }
+
+    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
+        self.stored(move |store| store.staged(txn, replica).map(streamed)).await
     }
 
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
@@ -264,13 +278,9 @@ impl DataNode for Node {
         self.stored(move |store| store.prepare(txn)).await
     }
 
-    async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
-        let commit = move |store: &Store| store.commit(txn, seq, mode);
-        match mode {
-            CommitMode::OnePhase | CommitMode::Asynchronous if self.commits_inline => self.stored_here(commit).await,
-            // The caller of a prepared commit tells other participants at the same time.
-            _ => self.stored(commit).await,
-        }
+    async fn stage_and_prepare(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
+        self.stage_rows(txn, sub, false, writes).await?;
+        self.prepare(txn).await
     }
 
     async fn stage_and_commit(
@@ -284,13 +294,22 @@ impl DataNode for Node {
         let round = Round { txn, stage: Some((sub, writes)), step: TxnStep::Commit(seq, mode) };
         let resolver = Arc::clone(&self.resolver);
         let step =
-            move |store: &Store| step_all(store, &resolver, vec![round]).pop().expect("each round has an outcome");
+            move |store: &Store| step_all(store, &*resolver, vec![round]).pop().expect("each round has an outcome");
         if self.commits_inline { self.stored_here(step).await } else { self.stored(step).await }
+    }
+
+    async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
+        let commit = move |store: &Store| store.commit(txn, seq, mode);
+        match mode {
+            CommitMode::OnePhase | CommitMode::Asynchronous if self.commits_inline => self.stored_here(commit).await,
+            // The caller of a prepared commit tells other participants at the same time.
+            _ => self.stored(commit).await,
+        }
     }
 
     async fn step_all(&self, rounds: Vec<Round>) -> Vec<Result<bool>> {
         let (count, resolver) = (rounds.len(), Arc::clone(&self.resolver));
-        let outcomes = self.stored_here(move |store| Ok(step_all(store, &resolver, rounds))).await;
+        let outcomes = self.stored_here(move |store| Ok(step_all(store, &*resolver, rounds))).await;
         match outcomes {
             Ok(outcomes) => outcomes.into_iter().map(|outcome| outcome.map_err(Error::from)).collect(),
             Err(error) => vec![Err(error); count],
@@ -304,7 +323,10 @@ impl DataNode for Node {
     async fn outcome(&self, txn: TxnId) -> Result<TxnOutcome> {
         self.stored(move |store| store.outcome(txn)).await
     }
+}
 
+#[async_trait]
+impl NodeQueries for Node {
     async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
         METRICS.node_calls.add(1);
         self.store.check_epoch(fragment.snapshot.epoch())?;
@@ -319,6 +341,13 @@ impl DataNode for Node {
         self.offers.keep(offer)
     }
 
+    async fn sample(&self, request: SampleRequest) -> Result<Sample> {
+        self.stored(move |store| store.sample(&request)).await
+    }
+}
+
+#[async_trait]
+impl NodeChunks for Node {
     async fn advance_horizon(&self, horizon: CommitSeq) -> Result<()> {
         self.stored(move |store| store.advance_horizon(horizon)).await
     }
@@ -336,10 +365,6 @@ impl DataNode for Node {
         self.stored(|store| Ok(store.index_sizes())).await
     }
 
-    async fn sample(&self, request: SampleRequest) -> Result<Sample> {
-        self.stored(move |store| store.sample(&request)).await
-    }
-
     async fn changed_series(&self, request: ChangesRequest) -> Result<Vec<ChangedSeries>> {
         self.stored(move |store| store.changed_series(&request)).await
     }
@@ -355,21 +380,10 @@ impl DataNode for Node {
     async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()> {
         self.stored(move |store| store.drop_chunks(&chunks)).await
     }
+}
 
-    async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
-        METRICS.node_calls.add(1);
-        self.stored_here(move |store| claims.iter().map(|claim| store.identify(txn, claim)).collect()).await
-    }
-
-    async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
-        METRICS.node_calls.add(1);
-        self.stored_here(move |store| store.check_unremoved(txn, &rows)).await
-    }
-
-    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
-        self.stored(move |store| store.staged(txn, replica).map(streamed)).await
-    }
-
+#[async_trait]
+impl NodeReplicas for Node {
     async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq, epoch: u64) -> Result<FrameStream> {
         self.store.check_epoch(epoch)?;
         self.stored(move |store| store.export(replica, after, until).map(streamed)).await

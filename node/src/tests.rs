@@ -12,8 +12,8 @@ use planner::{Engine, Nodes, QueryContext, Relation, Relations};
 use proto::wire::{GrpcNode, serve_node};
 use proto::{
     ChunkId, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, DataNode, FragmentRequest, NodeControl,
-    NodeIdentity, NodeName, NodeQueries, QueryId, Result, SlotSet, SqlState, SubTxn, SystemClock, SystemRng, TableId,
-    TimeSlicing, TxnId, WriteKind, ipc,
+    NodeIdentity, NodeName, NodeQueries, NodeTransactions, QueryId, Result, SlotSet, SqlState, SubTxn, SystemClock,
+    SystemRng, TableId, TimeSlicing, TxnId, WriteKind, ipc,
 };
 use std::collections::BTreeMap;
 use std::path::Path;

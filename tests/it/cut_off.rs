@@ -2,7 +2,7 @@
 //! connection there, and nobody answers.
 
 use crate::cluster::{Cluster, Host, Process, Shape, binary, scratch_dir};
-use proto::DataNode;
+use proto::NodeControl;
 use proto::wire::GrpcNode;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

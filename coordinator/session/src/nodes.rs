@@ -6,7 +6,7 @@ use cluster::txn::{Cluster, Reads};
 use datafusion::scalar::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
 use planner::{Nodes, Prepared, QueryContext};
-use proto::{DataNode, Error, NodeAddress, NodeIdentity, NodeName, Result, SqlState};
+use proto::{Error, NodeAddress, NodeIdentity, NodeName, NodeQueries, Result, SqlState};
 use service::RowStream;
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ pub(super) struct ClusterNodes {
 }
 
 impl Nodes for ClusterNodes {
-    fn node(&self, name: &NodeName) -> Result<Arc<dyn DataNode>> {
+    fn node(&self, name: &NodeName) -> Result<Arc<dyn NodeQueries>> {
         Ok(Arc::new(self.cluster.nodes().link(name)?.noting(self.reads.clone())))
     }
 
@@ -65,6 +65,7 @@ pub(super) fn with_failover(
                 Some(first) => return Ok(stream::iter([first]).chain(rows).boxed()),
             }
             drop(rows);
+            proto::mark!("retry: a query lost its node");
             cluster.nodes().probe().await;
             context.query = cluster.next_query();
             rows = Box::pin(server.engine.run(&prepared, &params, &context)).await?.stream;

@@ -9,7 +9,7 @@ use definitions::{ChunkDef, TableDef};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use proto::statistics::{ColumnSample, Sample, SampleRequest, ScalarKind};
-use proto::{ChunkId, Clock, ColumnId, CommitSeq, DataNode, NodeName, ReplicaId, TableId};
+use proto::{ChunkId, Clock, ColumnId, CommitSeq, NodeName, NodeQueries, ReplicaId, TableId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,7 @@ const RECENT: Duration = Duration::from_millis(100);
 const RECENT_PER_CHUNK: Duration = Duration::from_micros(100);
 
 /// Gives the node of this name, if it may be asked.
-pub type Connect<'a> = dyn Fn(&NodeName) -> Option<Arc<dyn DataNode>> + 'a;
+pub type Connect<'a> = dyn Fn(&NodeName) -> Option<Arc<dyn NodeQueries>> + 'a;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Freshness {
@@ -152,7 +152,7 @@ impl StatisticsCache {
 }
 
 struct Refresh {
-    nodes: Vec<(NodeName, Option<Arc<dyn DataNode>>)>,
+    nodes: Vec<(NodeName, Option<Arc<dyn NodeQueries>>)>,
     chunks: Arc<Vec<Arc<ChunkDef>>>,
     columns: Vec<(ColumnId, ScalarKind)>,
     clock: Arc<dyn Clock>,
@@ -223,6 +223,6 @@ impl Refresh {
     }
 }
 
-async fn sample(node: Option<Arc<dyn DataNode>>, request: SampleRequest) -> Option<Sample> {
+async fn sample(node: Option<Arc<dyn NodeQueries>>, request: SampleRequest) -> Option<Sample> {
     node?.sample(request).await.inspect_err(|error| tracing::debug!(%error, "a node gives no statistics")).ok()
 }

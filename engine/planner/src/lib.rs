@@ -14,7 +14,7 @@
 //! 3. `cut` divides the plan: what can run where the rows are is encoded and replaced by an `exchange::RemoteExec`. Joins
 //!    are cut by `join_cut`, as `join` allows, or by `shuffle`, when nodes are to send each other rows; `check` refuses what
 //!    would join wrongly.
-//! 4. Executing the rest on the coordinator makes each `RemoteExec` call `DataNode::execute` on its nodes. Some wait for
+//! 4. Executing the rest on the coordinator makes each `RemoteExec` call `NodeQueries::execute` on its nodes. Some wait for
 //!    rows (`build_side`, put into the plan where `broadcast` stood) or results (`subquery_results`) that go along, or that tell
 //!    which values a scan can skip (`runtime_filter`): `runtime_inputs` puts them in.
 //! 5. There, `exec` runs the fragment, and batches stream back; or to a client, where nothing is left to do here (`direct`).
@@ -32,7 +32,7 @@
 //!
 //! Invariants
 //! - Every query returns the same rows with push-down on and off.
-//! - No statement can reach a file or an address from here. Nodes are reached through `proto::DataNode`.
+//! - No statement can reach a file or an address from here. Nodes are reached through `proto::NodeQueries`.
 
 mod bindable;
 mod bounds;

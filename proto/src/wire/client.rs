@@ -20,9 +20,9 @@ use crate::ipc::{BatchDecoder, decode_body};
 use crate::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use crate::tls::{Encryption, Member};
 use crate::{
-    ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitSeq, DataNode, Error, FetchRequest, FragmentRequest,
-    MESSAGE_BYTES_MAX, NodeIdentity, NodeStatus, Offer, Publisher, Reaction, ReplicaId, Result, Round, SqlState,
-    SubTxn, TxnId, TxnOutcome, TxnStep,
+    ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitSeq, Error, FetchRequest, FragmentRequest, MESSAGE_BYTES_MAX,
+    NodeChunks, NodeControl, NodeIdentity, NodeQueries, NodeReplicas, NodeStatus, NodeTransactions, Offer, Publisher,
+    Reaction, ReplicaId, Result, Round, SqlState, SubTxn, TxnId, TxnOutcome, TxnStep,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -180,7 +180,7 @@ impl GrpcNode {
 }
 
 #[async_trait]
-impl DataNode for GrpcNode {
+impl NodeControl for GrpcNode {
     async fn hello(&self) -> Result<NodeStatus> {
         let request =
             v1::HelloRequest { protocol: crate::version::protocol(), build: crate::version::build().to_owned() };
@@ -214,16 +214,19 @@ impl DataNode for GrpcNode {
         Ok(())
     }
 
-    async fn adopt_version(&self, version: u32) -> Result<()> {
-        self.client().adopt_version(v1::ClusterVersion { version }).await.map_err(retry)?;
-        Ok(())
-    }
-
     async fn adopt_time_zones(&self, rules: Bytes) -> Result<()> {
         self.client().adopt_time_zones(v1::TimeZones { rules }).await.map_err(retry)?;
         Ok(())
     }
 
+    async fn adopt_version(&self, version: u32) -> Result<()> {
+        self.client().adopt_version(v1::ClusterVersion { version }).await.map_err(retry)?;
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl NodeTransactions for GrpcNode {
     async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
         let request = checked(convert::stage_to(txn, sub, continues, writes))?;
         if request.encoded_len() <= REQUEST_BYTES_MAX {
@@ -248,6 +251,20 @@ impl DataNode for GrpcNode {
         Ok(Some(Changed { writes, deleted: changed.deleted, is_quick: changed.is_quick, predecessor }))
     }
 
+    async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
+        self.call_identify(txn, claims, false).await
+    }
+
+    async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
+        self.call_identify(txn, rows, true).await.map(drop)
+    }
+
+    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
+        let request = v1::StagedRequest { txn: Some(convert::txn_to(txn)), replica: replica.0 };
+        let writes = self.queries.clone().staged(request).await.map_err(retry)?.into_inner();
+        Ok(writes.map(|write| convert::write_from(write.map_err(retry)?)).boxed())
+    }
+
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
         let (from, until) = (subs.start.0, subs.end.0);
         let request = v1::DiscardRequest { txn: Some(convert::txn_to(txn)), from, until };
@@ -260,10 +277,6 @@ impl DataNode for GrpcNode {
 
     async fn prepare(&self, txn: TxnId) -> Result<()> {
         self.commits.step(Round { txn, stage: None, step: TxnStep::Prepare }).await.map(drop)
-    }
-
-    async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
-        self.commits.step(Round { txn, stage: None, step: TxnStep::Commit(seq, mode) }).await.map(drop)
     }
 
     async fn stage_and_prepare(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
@@ -288,6 +301,10 @@ impl DataNode for GrpcNode {
         self.commits.step(Round { txn, stage: Some((sub, writes)), step: TxnStep::Commit(seq, mode) }).await
     }
 
+    async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
+        self.commits.step(Round { txn, stage: None, step: TxnStep::Commit(seq, mode) }).await.map(drop)
+    }
+
     async fn abort(&self, txn: TxnId) -> Result<()> {
         let request = v1::TxnRequest { txn: Some(convert::txn_to(txn)) };
         self.client().abort(request).await.map_err(retry)?;
@@ -298,7 +315,10 @@ impl DataNode for GrpcNode {
         let request = v1::TxnRequest { txn: Some(convert::txn_to(txn)) };
         convert::outcome_from(self.client().outcome(request).await.map_err(retry)?.into_inner())
     }
+}
 
+#[async_trait]
+impl NodeQueries for GrpcNode {
     async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
         let is_brief = fragment.is_brief;
         let request = checked(convert::fragment_to(fragment))?;
@@ -322,6 +342,14 @@ impl DataNode for GrpcNode {
         Ok(())
     }
 
+    async fn sample(&self, request: SampleRequest) -> Result<Sample> {
+        let reply = self.client().sample(convert::json_to(&request)).await.map_err(retry)?;
+        convert::json_from(reply.get_ref())
+    }
+}
+
+#[async_trait]
+impl NodeChunks for GrpcNode {
     async fn advance_horizon(&self, horizon: CommitSeq) -> Result<()> {
         self.client().advance_horizon(v1::HorizonRequest { seq: horizon.0 }).await.map_err(retry)?;
         Ok(())
@@ -340,11 +368,6 @@ impl DataNode for GrpcNode {
 
     async fn index_sizes(&self) -> Result<Vec<crate::IndexSize>> {
         convert::indexes_from(self.client().index_sizes(v1::Empty {}).await.map_err(retry)?.get_ref())
-    }
-
-    async fn sample(&self, request: SampleRequest) -> Result<Sample> {
-        let reply = self.client().sample(convert::json_to(&request)).await.map_err(retry)?;
-        convert::json_from(reply.get_ref())
     }
 
     async fn changed_series(&self, request: ChangesRequest) -> Result<Vec<ChangedSeries>> {
@@ -370,21 +393,10 @@ impl DataNode for GrpcNode {
         self.client().drop_chunks(request).await.map_err(retry)?;
         Ok(())
     }
+}
 
-    async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
-        self.call_identify(txn, claims, false).await
-    }
-
-    async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
-        self.call_identify(txn, rows, true).await.map(drop)
-    }
-
-    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
-        let request = v1::StagedRequest { txn: Some(convert::txn_to(txn)), replica: replica.0 };
-        let writes = self.queries.clone().staged(request).await.map_err(retry)?.into_inner();
-        Ok(writes.map(|write| convert::write_from(write.map_err(retry)?)).boxed())
-    }
-
+#[async_trait]
+impl NodeReplicas for GrpcNode {
     async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq, epoch: u64) -> Result<FrameStream> {
         let request = v1::ExportRequest { replica: replica.0, after: after.0, until: until.0, epoch };
         let frames = self.copies.clone().export(request).await.map_err(retry)?.into_inner();

@@ -46,7 +46,7 @@ impl GroupCommit {
     }
 
     /// # Errors
-    /// As of `DataNode::step_all`.
+    /// As of `NodeTransactions::step_all`.
     pub(super) async fn step(&self, round: Round) -> Result<bool> {
         let round = super::client::checked(convert::round_to(round))?;
         let entered = self.queue.lock().enter(round);

@@ -4,7 +4,7 @@ use super::{PASSWORD, Secured, files_with, ran, run};
 use crate::cluster::free_addrs;
 use proto::tls::{Encryption, Identity, Tls};
 use proto::wire::{GrpcNode, GrpcPublisher};
-use proto::{CommitSeq, DataNode, FetchRequest, Publisher, SqlState};
+use proto::{CommitSeq, FetchRequest, NodeControl, Publisher, SqlState};
 use std::sync::Arc;
 
 const TABLE: &str = "CREATE TABLE t (time timestamptz NOT NULL, device integer, v double precision);

@@ -2,7 +2,7 @@
 
 use super::{PASSWORD, Secured};
 use crate::cluster::{Host, binary};
-use proto::DataNode;
+use proto::NodeControl;
 use proto::tls::{Encryption, Identity, Tls};
 use proto::wire::GrpcNode;
 use std::sync::Arc;

@@ -10,8 +10,9 @@ use node::{Node, NodeOptions};
 use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error, FragmentRequest,
-    FragmentStream, FrameStream, NodeAddress, NodeIdentity, NodeName, NodeStatus, Publisher, Publishers, Reaction,
-    ReplicaId, Result, SqlState, SubTxn, SystemClock, SystemRng, TxnId, TxnOutcome, WriteStream,
+    FragmentStream, FrameStream, NodeAddress, NodeChunks, NodeControl, NodeIdentity, NodeName, NodeQueries,
+    NodeReplicas, NodeStatus, NodeTransactions, Publisher, Publishers, Reaction, ReplicaId, Result, SqlState, SubTxn,
+    SystemClock, SystemRng, TxnId, TxnOutcome, WriteStream,
 };
 use std::ops::Range;
 use std::path::Path;
@@ -204,56 +205,88 @@ impl Wire {
     }
 }
 
-/// Each method is the node's, with what its caller is to do when the connection breaks.
+/// Each method in the list is the node's, with what its caller is to do when the connection breaks.
 macro_rules! calls {
-    ($($on_loss:ident $name:ident($($argument:ident: $ty:ty),*) -> $answer:ty;)*) => {
+    ($role:ident [$($on_loss:ident $name:ident($($argument:ident: $ty:ty),*) -> $answer:ty;)*] $($others:tt)*) => {
         #[async_trait]
-        impl DataNode for Wire {
+        impl $role for Wire {
             $(async fn $name(&self, $($argument: $ty),*) -> Result<$answer> {
                 self.unless_swallowed(stringify!($name)).await;
                 self.call(Reaction::$on_loss, move |node| async move { node.$name($($argument),*).await }).await
             })*
 
-            async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
-                self.stream(move |node| async move { node.execute(fragment).await }).await
-            }
-
-            async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
-                self.unless_swallowed("staged").await;
-                self.stream(move |node| async move { node.staged(txn, replica).await }).await
-            }
-
-            async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq, epoch: u64) -> Result<FrameStream> {
-                self.stream(move |node| async move { node.export(replica, after, until, epoch).await }).await
-            }
+            $($others)*
         }
     };
 }
 
 calls! {
-    Retry hello() -> NodeStatus;
-    Retry attach(identity: NodeIdentity) -> ();
-    Retry fence(cluster: ClusterId, epoch: u64) -> ();
-    Abort stage(txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> CommitSeq;
-    Abort change(txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Option<proto::Changed>;
-    Abort discard(txn: TxnId, subs: Range<SubTxn>) -> ();
-    Abort prepare(txn: TxnId) -> ();
-    Abort stage_and_prepare(txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> ();
-    Resolve stage_and_commit(txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>, seq: CommitSeq, mode: CommitMode) -> bool;
-    Resolve commit(txn: TxnId, seq: CommitSeq, mode: CommitMode) -> ();
-    Retry abort(txn: TxnId) -> ();
-    Retry outcome(txn: TxnId) -> TxnOutcome;
-    Retry advance_horizon(horizon: CommitSeq) -> ();
-    Retry chunk_stats(chunks: Vec<ReplicaId>) -> Vec<ChunkStats>;
-    Retry sample(request: SampleRequest) -> Sample;
-    Retry changed_series(request: ChangesRequest) -> Vec<ChangedSeries>;
-    Retry set_indexes(list: proto::IndexList) -> ();
-    Retry index_sizes() -> Vec<proto::IndexSize>;
-    Retry last_commits(chunks: Vec<ReplicaId>) -> Vec<CommitSeq>;
-    Retry seal_chunks(chunks: Vec<ReplicaId>, layout: ChunkLayout) -> ();
-    Retry drop_chunks(chunks: Vec<ReplicaId>) -> ();
-    Retry identify(txn: TxnId, claims: Vec<ChunkWrite>) -> Vec<Bytes>;
-    Retry check_unremoved(txn: TxnId, rows: Vec<ChunkWrite>) -> ();
-    Retry import(replica: ReplicaId, frames: FrameStream) -> ();
-    Retry digest(replica: ReplicaId, snapshot: CommitSeq) -> Digest;
+    NodeControl [
+        Retry hello() -> NodeStatus;
+        Retry disk_health() -> Option<proto::health::DiskHealth>;
+        Retry attach(identity: NodeIdentity) -> ();
+        Retry fence(cluster: ClusterId, epoch: u64) -> ();
+        Retry adopt_time_zones(rules: Bytes) -> ();
+        Retry adopt_version(version: u32) -> ();
+    ]
+
+    fn process(&self) -> Option<u64> {
+        self.process.upgrade()?.process()
+    }
+}
+
+calls! {
+    NodeTransactions [
+        Abort stage(txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> CommitSeq;
+        Abort change(txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Option<proto::Changed>;
+        Retry identify(txn: TxnId, claims: Vec<ChunkWrite>) -> Vec<Bytes>;
+        Retry check_unremoved(txn: TxnId, rows: Vec<ChunkWrite>) -> ();
+        Abort discard(txn: TxnId, subs: Range<SubTxn>) -> ();
+        Abort prepare(txn: TxnId) -> ();
+        Abort stage_and_prepare(txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> ();
+        Resolve stage_and_commit(txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>, seq: CommitSeq, mode: CommitMode) -> bool;
+        Resolve commit(txn: TxnId, seq: CommitSeq, mode: CommitMode) -> ();
+        Retry abort(txn: TxnId) -> ();
+        Retry outcome(txn: TxnId) -> TxnOutcome;
+    ]
+
+    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
+        self.unless_swallowed("staged").await;
+        self.stream(move |node| async move { node.staged(txn, replica).await }).await
+    }
+}
+
+calls! {
+    NodeQueries [
+        Retry offer(offer: proto::Offer) -> ();
+        Retry sample(request: SampleRequest) -> Sample;
+    ]
+
+    async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
+        self.stream(move |node| async move { node.execute(fragment).await }).await
+    }
+}
+
+calls! {
+    NodeChunks [
+        Retry advance_horizon(horizon: CommitSeq) -> ();
+        Retry chunk_stats(chunks: Vec<ReplicaId>) -> Vec<ChunkStats>;
+        Retry set_indexes(list: proto::IndexList) -> ();
+        Retry index_sizes() -> Vec<proto::IndexSize>;
+        Retry changed_series(request: ChangesRequest) -> Vec<ChangedSeries>;
+        Retry last_commits(chunks: Vec<ReplicaId>) -> Vec<CommitSeq>;
+        Retry seal_chunks(chunks: Vec<ReplicaId>, layout: ChunkLayout) -> ();
+        Retry drop_chunks(chunks: Vec<ReplicaId>) -> ();
+    ]
+}
+
+calls! {
+    NodeReplicas [
+        Retry import(replica: ReplicaId, frames: FrameStream) -> ();
+        Retry digest(replica: ReplicaId, snapshot: CommitSeq) -> Digest;
+    ]
+
+    async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq, epoch: u64) -> Result<FrameStream> {
+        self.stream(move |node| async move { node.export(replica, after, until, epoch).await }).await
+    }
 }

@@ -6,7 +6,7 @@ use catalog::CatalogState;
 use definitions::{ChunkDef, Replica};
 use futures::future::join_all;
 use parking_lot::RwLock;
-use proto::{ChunkLayout, ChunkStats, DataNode, NodeName, ReplicaId, Result};
+use proto::{ChunkLayout, ChunkStats, DataNode, NodeChunks, NodeControl, NodeName, ReplicaId, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

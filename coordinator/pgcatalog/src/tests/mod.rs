@@ -12,7 +12,7 @@ use exec::EngineOptions;
 use fake::Tutorial;
 use futures::TryStreamExt;
 use planner::{Engine, Nodes, Prepared, QueryContext, Relation, Relations};
-use proto::{CommitSeq, DataNode, Error, NodeName, QueryId, Result};
+use proto::{CommitSeq, Error, NodeName, NodeQueries, QueryId, Result};
 use semantics::host::{Answer, Callee, Host, HostCall};
 use std::sync::Arc;
 use tree::RelationName;
@@ -75,7 +75,7 @@ impl Host for Functions {
 }
 
 impl Nodes for Reader {
-    fn node(&self, name: &NodeName) -> Result<Arc<dyn DataNode>> {
+    fn node(&self, name: &NodeName) -> Result<Arc<dyn NodeQueries>> {
         Err(Error::internal(format!("a query of the catalogs asks node {name}")))
     }
 }

@@ -10,7 +10,7 @@ use definitions::Settings;
 use exec::EngineOptions;
 use functions::text_form;
 use futures::TryStreamExt;
-use proto::{CommitSeq, DataNode, Error, NodeName, QueryId, SystemClock};
+use proto::{CommitSeq, Error, NodeName, NodeQueries, QueryId, SystemClock};
 use std::fmt::Write;
 use std::sync::Arc;
 use syntax::{check_depth, syntax_error};
@@ -45,7 +45,7 @@ impl Relations for NoCluster {
 }
 
 impl Nodes for NoCluster {
-    fn node(&self, name: &NodeName) -> Result<Arc<dyn DataNode>, Error> {
+    fn node(&self, name: &NodeName) -> Result<Arc<dyn NodeQueries>, Error> {
         Err(Error::internal(format!("there is no node {name}")))
     }
 }

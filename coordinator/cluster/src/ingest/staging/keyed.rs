@@ -1,10 +1,10 @@
-//! A call of `DataNode::change`. Only its answer tells whether the node takes part in the transaction.
+//! A call of `NodeTransactions::change`. Only its answer tells whether the node takes part in the transaction.
 
 use super::{Lane, Staging, is_unanswered};
 use crate::txn::Link;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use proto::{Changed, ChunkWrite, DataNode, Result};
+use proto::{Changed, ChunkWrite, NodeTransactions, Result};
 
 /// It is kept until it has ended, so that a cancelled statement leaves it to be waited for.
 pub(super) struct ChangeCall {

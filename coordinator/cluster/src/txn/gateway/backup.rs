@@ -7,7 +7,10 @@ use catalog::{BackupId, CatalogChange, CatalogState, ChunkKey, Restorer, errors}
 use consensus::FORMAT;
 use definitions::ChunkDef;
 use futures::{FutureExt, StreamExt, TryStreamExt};
-use proto::{ChunkId, CommitSeq, DataNode, Error, FrameStream, NodeName, ReplicaId, Result, SqlState, TableId};
+use proto::failpoint::has_bug;
+use proto::{
+    ChunkId, CommitSeq, Error, FrameStream, NodeChunks, NodeName, NodeReplicas, ReplicaId, Result, SqlState, TableId,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,7 +74,8 @@ impl Transaction {
                 by_node.entry(chunk.preferred().node.clone()).or_default().extend([(chunk.id, chunk.preferred().id)]);
             }
         }
-        let mut unchanged = Vec::new();
+        let (mut unchanged, after) =
+            (Vec::new(), if has_bug("changed-chunk-not-backed-up") { snapshot } else { after });
         for (node, (ids, replicas)) in by_node {
             let Ok(link) = self.cluster.nodes.link(&node) else { continue };
             let lasts = link.last_commits(replicas).await.unwrap_or_default();
@@ -80,7 +84,7 @@ impl Transaction {
         Ok(serde_json::to_vec(&unchanged).expect("ids are numbers"))
     }
 
-    /// The chunk's commits from an earlier backup's snapshot to this one's, or all of them: see `DataNode::export`.
+    /// The chunk's commits from an earlier backup's snapshot to this one's, or all of them: see `NodeReplicas::export`.
     ///
     /// # Errors
     /// Here or among the frames: 40001 when its node fails and another attempt may succeed, 08006 when no replica is left.

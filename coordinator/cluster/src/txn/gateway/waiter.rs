@@ -8,7 +8,7 @@ use crate::runtime::sleep;
 use crate::txn::locks::{Locks, Mode, Object, Owner, Term, Wanted};
 use crate::txn::{Link, Reads};
 use catalog::CatalogState;
-use proto::{ChunkWrite, CommitSeq, DataNode, Error, Result, SqlState, TxnId, WriteKind};
+use proto::{ChunkWrite, CommitSeq, Error, NodeChunks, Result, SqlState, TxnId, WriteKind};
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -124,9 +124,11 @@ impl Waiter {
                 if blocker.epoch == self.epoch
                     && self.locks.wait_for_rows(self.owner, blocker.number, since, turn.clone(), self.limit).await?
                 {
+                    proto::mark!("retry: the holder of a row has ended");
                     turn = None;
                     return Ok(());
                 }
+                proto::mark!("retry: the leader does not know the holder of a row");
                 unknown += 1;
                 if unknown > UNKNOWN_TRIES_MAX {
                     return Err(refusal);

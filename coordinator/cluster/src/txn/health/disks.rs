@@ -10,7 +10,7 @@ use crate::txn::{Link, Sequencer};
 use definitions::Replica;
 use futures::future::join_all;
 use proto::health::DiskHealth;
-use proto::{DataNode, Error, NodeName, Reaction, Result, SqlState};
+use proto::{DataNode, Error, NodeControl, NodeName, Reaction, Result, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -101,6 +101,7 @@ impl Sequencer {
                     && !(owed.commits_of(node).is_empty() && owed.outcomes_of(node).is_empty())
             };
             if lags && (self.can_do_without(link.name(), |other| self.is_prompt(other)) || hides_commits()) {
+                proto::mark!("recovery: a node is taken down because of its disk");
                 tracing::warn!(node = %link.name(), "a data node is taken down because of its disk");
                 link.set_down(sick(&report));
             }

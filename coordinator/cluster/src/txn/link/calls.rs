@@ -8,8 +8,8 @@ use proto::health::DiskHealth;
 use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Digest, FragmentRequest,
-    FragmentStream, FrameStream, NodeIdentity, NodeStatus, Offer, Reaction, ReplicaId, Result, SubTxn, TxnId,
-    TxnOutcome, WriteStream,
+    FragmentStream, FrameStream, NodeChunks, NodeControl, NodeIdentity, NodeQueries, NodeReplicas, NodeStatus,
+    NodeTransactions, Offer, Reaction, ReplicaId, Result, SubTxn, TxnId, TxnOutcome, WriteStream,
 };
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,13 +19,17 @@ use std::time::Duration;
 const IMPORT_TIMEOUT: Duration = Duration::from_hours(24);
 
 #[async_trait]
-impl DataNode for Link {
+impl NodeControl for Link {
     async fn hello(&self) -> Result<NodeStatus> {
         let status =
             self.call(self.shared.timeouts.hello, Reaction::Retry, |node| async move { node.hello().await }).await?;
         self.shared.state.write().damaged = status.damaged.iter().copied().collect();
         self.note_report(&status);
         Ok(status)
+    }
+
+    fn process(&self) -> Option<u64> {
+        self.shared.state.read().node.as_ref()?.process()
     }
 
     async fn disk_health(&self) -> Result<Option<DiskHealth>> {
@@ -41,16 +45,19 @@ impl DataNode for Link {
             .await
     }
 
-    async fn adopt_version(&self, version: u32) -> Result<()> {
-        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.adopt_version(version).await })
-            .await
-    }
-
     async fn adopt_time_zones(&self, rules: Bytes) -> Result<()> {
         self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.adopt_time_zones(rules).await })
             .await
     }
 
+    async fn adopt_version(&self, version: u32) -> Result<()> {
+        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.adopt_version(version).await })
+            .await
+    }
+}
+
+#[async_trait]
+impl NodeTransactions for Link {
     async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
         let limit = self.shared.timeouts.stage;
         self.call_with_rows(limit, |node| async move { node.stage(txn, sub, continues, writes).await }).await
@@ -67,20 +74,26 @@ impl DataNode for Link {
         self.call_with_rows(limit, |node| async move { node.change(txn, sub, continues, write).await }).await
     }
 
+    async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
+        self.call(self.shared.timeouts.stage, Reaction::Retry, |node| async move { node.identify(txn, claims).await })
+            .await
+    }
+
+    async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
+        let limit = self.shared.timeouts.stage;
+        self.call(limit, Reaction::Retry, |node| async move { node.check_unremoved(txn, rows).await }).await
+    }
+
+    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
+        self.stream(|node| async move { node.staged(txn, replica).await }).await
+    }
+
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
         self.call(self.shared.timeouts.call, Reaction::Abort, |node| async move { node.discard(txn, subs).await }).await
     }
 
     async fn prepare(&self, txn: TxnId) -> Result<()> {
         self.call_with_rows(self.shared.timeouts.commit, |node| async move { node.prepare(txn).await }).await
-    }
-
-    async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
-        let limit = self.shared.timeouts.commit;
-        let outcome =
-            self.call(limit, Reaction::Resolve, |node| async move { node.commit(txn, seq, mode).await }).await;
-        self.acknowledged().lock().note_commit(seq, mode, outcome.is_ok());
-        outcome
     }
 
     async fn stage_and_prepare(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
@@ -102,6 +115,14 @@ impl DataNode for Link {
         outcome
     }
 
+    async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
+        let limit = self.shared.timeouts.commit;
+        let outcome =
+            self.call(limit, Reaction::Resolve, |node| async move { node.commit(txn, seq, mode).await }).await;
+        self.acknowledged().lock().note_commit(seq, mode, outcome.is_ok());
+        outcome
+    }
+
     async fn abort(&self, txn: TxnId) -> Result<()> {
         self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.abort(txn).await }).await
     }
@@ -109,7 +130,10 @@ impl DataNode for Link {
     async fn outcome(&self, txn: TxnId) -> Result<TxnOutcome> {
         self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.outcome(txn).await }).await
     }
+}
 
+#[async_trait]
+impl NodeQueries for Link {
     async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
         if let Some(reads) = &self.reads {
             reads.note_replicas(fragment.scans.iter().flat_map(|scan| scan.chunks.iter().copied()));
@@ -121,9 +145,21 @@ impl DataNode for Link {
         self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.offer(offer).await }).await
     }
 
+    async fn sample(&self, request: SampleRequest) -> Result<Sample> {
+        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.sample(request).await }).await
+    }
+}
+
+#[async_trait]
+impl NodeChunks for Link {
     async fn advance_horizon(&self, horizon: CommitSeq) -> Result<()> {
         let limit = self.shared.timeouts.call;
         self.call(limit, Reaction::Retry, |node| async move { node.advance_horizon(horizon).await }).await
+    }
+
+    async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {
+        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.chunk_stats(chunks).await })
+            .await
     }
 
     async fn set_indexes(&self, list: proto::IndexList) -> Result<()> {
@@ -132,15 +168,6 @@ impl DataNode for Link {
 
     async fn index_sizes(&self) -> Result<Vec<proto::IndexSize>> {
         self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.index_sizes().await }).await
-    }
-
-    async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {
-        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.chunk_stats(chunks).await })
-            .await
-    }
-
-    async fn sample(&self, request: SampleRequest) -> Result<Sample> {
-        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.sample(request).await }).await
     }
 
     async fn changed_series(&self, request: ChangesRequest) -> Result<Vec<ChangedSeries>> {
@@ -166,21 +193,10 @@ impl DataNode for Link {
         self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.drop_chunks(chunks).await })
             .await
     }
+}
 
-    async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
-        self.call(self.shared.timeouts.stage, Reaction::Retry, |node| async move { node.identify(txn, claims).await })
-            .await
-    }
-
-    async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
-        let limit = self.shared.timeouts.stage;
-        self.call(limit, Reaction::Retry, |node| async move { node.check_unremoved(txn, rows).await }).await
-    }
-
-    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
-        self.stream(|node| async move { node.staged(txn, replica).await }).await
-    }
-
+#[async_trait]
+impl NodeReplicas for Link {
     async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq, epoch: u64) -> Result<FrameStream> {
         self.stream(|node| async move { node.export(replica, after, until, epoch).await }).await
     }

@@ -19,7 +19,8 @@ use crate::runtime::timeout;
 use crate::txn::{Link, Position, Record, Sequencer};
 use futures::future::join_all;
 use proto::{
-    CommitMode, CommitSeq, DataNode, Error, NodeName, NodeStatus, Reaction, Result, SqlState, TxnId, TxnOutcome,
+    CommitMode, CommitSeq, DataNode, Error, NodeName, NodeStatus, NodeTransactions, Reaction, Result, SqlState, TxnId,
+    TxnOutcome,
 };
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use super::leadership::Sequencer;
 use catalog::CatalogState;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use proto::{DataNode, IndexList, NodeName};
+use proto::{IndexList, NodeChunks, NodeName};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

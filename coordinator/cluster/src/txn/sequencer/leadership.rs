@@ -24,7 +24,7 @@ use crate::txn::{ClusterOptions, DecisionLog, Machine, Mirror, NodeConnector, Ph
 use catalog::CatalogState;
 use futures::future::{join, join_all};
 use parking_lot::{Mutex, RwLock};
-use proto::{ClusterId, CommitSeq, DataNode, NodeName, Result};
+use proto::{ClusterId, CommitSeq, NodeChunks, NodeName, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
@@ -132,6 +132,7 @@ impl Sequencer {
         let catalog = Arc::clone(&machine.catalog);
         let mut owed = Owed::default();
         for (txn, decision) in machine.undone.iter().filter(|_| !InjectedBug::ForgetUndone.is_on()) {
+            proto::mark!("recovery: a new leader inherits an unfinished commit");
             owed.owe_commit(*txn, decision.seq, decision.participants.iter().cloned());
         }
         let clock = Arc::clone(&clocks.clock);

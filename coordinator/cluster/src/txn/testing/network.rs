@@ -2,12 +2,16 @@
 
 use crate::txn::NodeConnector;
 use async_trait::async_trait;
+use bytes::Bytes;
 use parking_lot::Mutex;
+use proto::health::DiskHealth;
 use proto::ipc::decode_body;
+use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::{
-    ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Error, FragmentRequest,
-    FragmentStream, NodeIdentity, NodeName, NodeStatus, PROTOCOL, Reaction, ReplicaId, Result, SqlState, SubTxn, TxnId,
-    TxnOutcome,
+    Changed, ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error,
+    FragmentRequest, FragmentStream, FrameStream, IndexList, IndexSize, NodeChunks, NodeControl, NodeIdentity,
+    NodeName, NodeQueries, NodeReplicas, NodeStatus, NodeTransactions, Offer, PROTOCOL, Reaction, ReplicaId, Result,
+    SqlState, SubTxn, TxnId, TxnOutcome, WriteStream,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -66,6 +70,10 @@ impl Network {
         self.faults.lock().death = None;
         self.nodes.lock().values().for_each(|node| node.restart());
     }
+}
+
+fn not_modelled() -> Error {
+    Error::unsupported("this call on a node that only counts rows").hint("Test it with a real store.")
 }
 
 fn lost(reaction: Reaction) -> Error {
@@ -231,7 +239,7 @@ impl FakeNode {
 }
 
 #[async_trait]
-impl DataNode for FakeNode {
+impl NodeControl for FakeNode {
     async fn hello(&self) -> Result<NodeStatus> {
         let silent = self.state.lock().silent;
         if silent {
@@ -258,6 +266,14 @@ impl DataNode for FakeNode {
         })
     }
 
+    fn process(&self) -> Option<u64> {
+        None
+    }
+
+    async fn disk_health(&self) -> Result<Option<DiskHealth>> {
+        Ok(None)
+    }
+
     async fn attach(&self, identity: NodeIdentity) -> Result<()> {
         let mut state = self.state.lock();
         assert!(state.disk.identity.is_none() || state.disk.identity == Some(identity.clone()));
@@ -275,6 +291,17 @@ impl DataNode for FakeNode {
         })
     }
 
+    async fn adopt_time_zones(&self, _: Bytes) -> Result<()> {
+        Ok(())
+    }
+
+    async fn adopt_version(&self, _: u32) -> Result<()> {
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl NodeTransactions for FakeNode {
     async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
         let gate = self.gate.lock().clone();
         if let Some(gate) = gate {
@@ -298,6 +325,22 @@ impl DataNode for FakeNode {
             }
             Ok(state.predecessor)
         })
+    }
+
+    async fn change(&self, _: TxnId, _: SubTxn, _: bool, _: ChunkWrite) -> Result<Option<Changed>> {
+        Ok(None)
+    }
+
+    async fn identify(&self, _: TxnId, _: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
+        Err(not_modelled())
+    }
+
+    async fn check_unremoved(&self, _: TxnId, _: Vec<ChunkWrite>) -> Result<()> {
+        Ok(())
+    }
+
+    async fn staged(&self, _: TxnId, _: ReplicaId) -> Result<WriteStream> {
+        Err(not_modelled())
     }
 
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
@@ -361,14 +404,48 @@ impl DataNode for FakeNode {
             })
         })
     }
+}
 
+#[async_trait]
+impl NodeQueries for FakeNode {
     /// It computes nothing: every query loses its connection.
     async fn execute(&self, _: FragmentRequest) -> Result<FragmentStream> {
         Err(lost(Reaction::Retry))
     }
 
+    async fn offer(&self, _: Offer) -> Result<()> {
+        Err(not_modelled())
+    }
+
+    async fn sample(&self, _: SampleRequest) -> Result<Sample> {
+        Ok(Sample::default())
+    }
+}
+
+#[async_trait]
+impl NodeChunks for FakeNode {
+    async fn advance_horizon(&self, _: CommitSeq) -> Result<()> {
+        Ok(())
+    }
+
     async fn chunk_stats(&self, _: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {
         Ok(Vec::new())
+    }
+
+    async fn set_indexes(&self, _: IndexList) -> Result<()> {
+        Ok(())
+    }
+
+    async fn index_sizes(&self) -> Result<Vec<IndexSize>> {
+        Ok(Vec::new())
+    }
+
+    async fn changed_series(&self, _: ChangesRequest) -> Result<Vec<ChangedSeries>> {
+        Ok(ChangedSeries::unknown())
+    }
+
+    async fn last_commits(&self, _: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {
+        Err(not_modelled())
     }
 
     async fn seal_chunks(&self, _: Vec<ReplicaId>, _: ChunkLayout) -> Result<()> {
@@ -378,5 +455,20 @@ impl DataNode for FakeNode {
     async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()> {
         self.state.lock().disk.dropped.extend(chunks);
         Ok(())
+    }
+}
+
+#[async_trait]
+impl NodeReplicas for FakeNode {
+    async fn export(&self, _: ReplicaId, _: CommitSeq, _: CommitSeq, _: u64) -> Result<FrameStream> {
+        Err(not_modelled())
+    }
+
+    async fn import(&self, _: ReplicaId, _: FrameStream) -> Result<()> {
+        Err(not_modelled())
+    }
+
+    async fn digest(&self, _: ReplicaId, _: CommitSeq) -> Result<Digest> {
+        Err(not_modelled())
     }
 }

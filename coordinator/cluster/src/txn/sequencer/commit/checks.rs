@@ -8,7 +8,8 @@ use crate::txn::{Link, Position, Record, Sequencer};
 use catalog::{CatalogChange, CatalogState};
 use consensus::ELECTION_TICKS;
 use definitions::{ChunkDef, KeyDef};
-use proto::{ChunkId, CommitSeq, DataNode, Error, NodeName, Reaction, Result, SqlState, TableId};
+use proto::failpoint::has_bug;
+use proto::{ChunkId, CommitSeq, Error, NodeControl, NodeName, Reaction, Result, SqlState, TableId};
 use std::sync::Arc;
 
 /// A record that was appended, and is not durable yet.
@@ -123,7 +124,7 @@ impl Sequencer {
                 || self.new_chunks.is_pending(chunk)
         };
         let lost = |text: &str| Err(Error::new(SqlState::SERIALIZATION_FAILURE, text).reaction(Reaction::Abort));
-        if !request.holders.touched.values().all(is_live) {
+        if !request.holders.touched.values().all(is_live) && !has_bug("dropped-chunk-takes-rows") {
             return lost("could not serialize access due to a concurrent drop of chunks");
         }
         // Rows that are committed were checked against the keys their table has.

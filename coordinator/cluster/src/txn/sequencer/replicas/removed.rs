@@ -8,7 +8,7 @@ use crate::runtime::{sleep, timeout};
 use crate::txn::Sequencer;
 use catalog::{CatalogChange, ChunkKey, ReplicaChange};
 use proto::statistics::{ChangesRequest, ScalarKind};
-use proto::{ColumnId, CommitSeq, DataNode, NodeName, ReplicaId, Result, SqlState};
+use proto::{ColumnId, CommitSeq, NodeChunks, NodeName, ReplicaId, Result, SqlState};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,6 +80,7 @@ impl Sequencer {
         if chunk.in_sync().any(|other| other.id != id) {
             return self.change(vec![ReplicaChange::Renew(self.new_replica_id()).of(chunk, id)]).await;
         }
+        proto::mark!("recovery: a chunk without rows is dropped");
         tracing::warn!(table = %key.table, chunk = %key.id, "dropping a chunk whose rows were already removed");
         self.change(vec![CatalogChange::DropChunk { table: key.table, chunk: key.id }]).await
     }

@@ -6,7 +6,7 @@ use crate::runtime::sleep;
 use crate::txn::Sequencer;
 use catalog::ChunkKey;
 use futures::future::join_all;
-use proto::{DataNode, Digest, NodeName, Result};
+use proto::{Digest, NodeName, NodeReplicas, Result};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;

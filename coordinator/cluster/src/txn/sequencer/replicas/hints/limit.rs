@@ -2,7 +2,7 @@
 
 use crate::txn::Sequencer;
 use catalog::{CatalogChange, Hints};
-use proto::{DataNode, NodeName};
+use proto::{NodeChunks, NodeName};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
@@ -32,6 +32,7 @@ impl Sequencer {
             while bytes > self.options.replicas.hint_bytes_max
                 && let Some(largest) = all.pop()
             {
+                proto::mark!("recovery: hints exceed their limit");
                 tracing::warn!(%node, chunk = %largest.chunk.id, "hints exceed --hints-mib, so new rows are on one disk only");
                 bytes -= size_of(&largest);
                 changes.push(largest.end());

@@ -1,12 +1,16 @@
-//! The calls that stage rows, as they run on a thread that may block.
+//! The calls of `proto::NodeTransactions` that take more than one call of the store. They may block.
 
-use exec::change::{Resolved, Resolver};
-use proto::{Changed, ChunkWrite, Round, SubTxn, TxnId, TxnOutcome, WriteKind};
-use storage::{StorageError, Store};
+use crate::{StorageError, Store};
+use proto::failpoint::has_bug;
+use proto::{Changed, ChunkWrite, Resolved, Round, SubTxn, TxnId, TxnOutcome, WriteKind};
 
-pub(crate) fn stage(
+/// Looks up the row of a write by key, and computes its successor. `None` declines.
+pub type Resolve<'a> = dyn Fn(TxnId, &ChunkWrite) -> Option<Resolved> + Send + Sync + 'a;
+
+/// As `NodeTransactions::stage`.
+pub fn stage(
     store: &Store,
-    resolver: &Resolver,
+    resolve: &Resolve<'_>,
     txn: TxnId,
     sub: SubTxn,
     continues: bool,
@@ -14,7 +18,8 @@ pub(crate) fn stage(
 ) -> Result<(), StorageError> {
     if let [change @ ChunkWrite { kind: WriteKind::Change, .. }] = &writes[..] {
         // Its statement has counted on one row, and must run again otherwise.
-        let resolved = resolver.resolve(txn, change).filter(|resolved| !resolved.writes.is_empty());
+        let resolved = resolve(txn, change)
+            .filter(|resolved| !resolved.writes.is_empty() || has_bug("missing-row-counts-as-changed"));
         writes = resolved.ok_or(StorageError::Conflict(change.chunk))?.writes;
     }
     match continues {
@@ -27,7 +32,7 @@ pub(crate) fn stage(
 }
 
 /// Adds the rows of each transaction, then takes those that have theirs a step further.
-pub(crate) fn step_all(store: &Store, resolver: &Resolver, rounds: Vec<Round>) -> Vec<Result<bool, StorageError>> {
+pub fn step_all(store: &Store, resolve: &Resolve<'_>, rounds: Vec<Round>) -> Vec<Result<bool, StorageError>> {
     let mut steps = Vec::with_capacity(rounds.len());
     let staged = rounds.into_iter().map(|Round { txn, stage: rows, step }| {
         if let Some((sub, writes)) = rows {
@@ -35,7 +40,7 @@ pub(crate) fn step_all(store: &Store, resolver: &Resolver, rounds: Vec<Round>) -
             if store.may_wait(&writes) {
                 return Ok(false);
             }
-            stage(store, resolver, txn, sub, false, writes)?;
+            stage(store, resolve, txn, sub, false, writes)?;
         }
         steps.push((txn, step));
         Ok(true)
@@ -49,10 +54,10 @@ pub(crate) fn step_all(store: &Store, resolver: &Resolver, rounds: Vec<Round>) -
     staged.into_iter().map(outcome).collect()
 }
 
-/// As `DataNode::change`.
-pub(crate) fn change(
+/// As `NodeTransactions::change`.
+pub fn change(
     store: &Store,
-    resolver: &Resolver,
+    resolve: &Resolve<'_>,
     txn: TxnId,
     sub: SubTxn,
     continues: bool,
@@ -62,7 +67,7 @@ pub(crate) fn change(
     if continues && store.outcome(txn)? == TxnOutcome::Unknown {
         return Err(StorageError::TxnLost(txn));
     }
-    let resolved = store.check_epoch(txn.epoch).ok().and_then(|()| resolver.resolve(txn, write));
+    let resolved = store.check_epoch(txn.epoch).ok().and_then(|()| resolve(txn, write));
     let Some(Resolved { writes, deleted, wants_identity, met }) = resolved else { return Ok(None) };
     if met.is_some_and(|row| store.check_unremoved(txn, &[row]).is_err()) {
         return Ok(None);
@@ -74,7 +79,7 @@ pub(crate) fn change(
         removal.body = identity;
     }
     if !writes.is_empty() {
-        stage(store, resolver, txn, sub, continues, writes)?;
+        stage(store, resolve, txn, sub, continues, writes)?;
         changed.predecessor = store.predecessor(txn);
     }
     Ok(Some(changed))
