@@ -1,5 +1,8 @@
 //! Runs the tasks of all hosts in one thread. The seed picks among the tasks that are ready, and time jumps to the next
 //! timer when none is. A task belongs to the host that spawned it, and is paused and killed with it.
+//!
+//! A task that blocks its thread runs the others from within its own poll. If one of those blocks too, the first goes on only
+//! after it, as if its thread had been descheduled.
 
 use cluster::runtime::{SCHEDULER, Scheduler};
 use futures::FutureExt;
@@ -11,11 +14,12 @@ use rand::{Rng as _, SeedableRng};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::panic::AssertUnwindSafe;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
+use tokio::runtime::{Builder, Runtime};
 
 /// More polls than this at one instant are a busy loop.
 const POLLS_MAX: u32 = 100_000;
@@ -26,6 +30,12 @@ pub enum Host {
     Node(usize),
     /// The network and the test itself.
     Outside,
+}
+
+impl Host {
+    pub fn of_machine(index: usize) -> [Host; 2] {
+        [Host::Node(index), Host::Server(index)]
+    }
 }
 
 /// Sorted, so that the order in which tasks were woken has no effect.
@@ -43,51 +53,87 @@ struct Executor {
     paused: BTreeSet<Host>,
     /// The task of each host that waits in `until`.
     observers: BTreeMap<Host, TaskId>,
+    /// The tasks that are within `block_on`, outermost first, and whether each has been killed.
+    blocked: Vec<(TaskId, bool)>,
+    /// Since time last advanced.
+    polls_count: u32,
+    clock_errors_us: BTreeMap<Host, i64>,
 }
+
+/// Unwinds a task that was killed while it blocked. It has the last id that was given before.
+struct Killed(u64);
 
 thread_local! {
     static EXECUTOR: RefCell<Executor> = RefCell::new(Executor::new(0));
+    /// Tokio only passes on the outputs of tasks. It has no timers here, so code that asks it for one panics.
+    static TOKIO: RefCell<Option<Runtime>> = const { RefCell::new(None) };
 }
 
 /// # Errors
 /// The text of the first panic in any task.
-pub fn run(seed: u64, main: impl Future<Output = ()> + Send + 'static) -> Result<(), String> {
+pub fn run<T: Send + 'static>(seed: u64, main: impl Future<Output = T> + Send + 'static) -> Result<T, String> {
     EXECUTOR.set(Executor::new(seed));
-    SCHEDULER.set(Some(Scheduler { sleep: |duration| sleep(duration).boxed(), spawn: |work| spawn(host(), work) }));
-    spawn(Host::Outside, main);
-    // Tokio only passes on the outputs of tasks. It has no timers here, so code that asks it for one panics.
-    let runtime = tokio::runtime::Builder::new_current_thread().event_interval(u32::MAX).build().unwrap();
-    let ended = runtime.block_on(tokio::task::unconstrained(async {
-        let ended = AssertUnwindSafe(poll_until_end_of((Host::Outside, 1))).catch_unwind().await;
-        drop_tasks(|_| true);
-        ended
+    SCHEDULER.set(Some(Scheduler {
+        sleep: |duration| sleep(duration).boxed(),
+        spawn: |work| spawn(host(), work),
+        block_on,
     }));
+    let runtime = Builder::new_current_thread().event_interval(u32::MAX).build().unwrap();
+    let handle = runtime.handle().clone();
+    let entered = handle.enter();
+    TOKIO.set(Some(runtime));
+    let (main, output) = main.remote_handle();
+    spawn(Host::Outside, main);
+    let ended = catch_unwind(AssertUnwindSafe(|| cluster::runtime::block_on(output)));
+    drop_tasks(|_| true);
+    drop((entered, TOKIO.take()));
     ended.map_err(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
         format!("at {:.3?}: {}", now(), text.unwrap_or("a panic without a message"))
     })
 }
 
-async fn poll_until_end_of(main: TaskId) {
-    let mut polls = 0;
-    loop {
-        let mut next = EXECUTOR.with_borrow_mut(Executor::pick);
-        if next.is_none() {
-            tokio::task::yield_now().await;
-            next = EXECUTOR.with_borrow_mut(Executor::pick);
+fn block_on(mut work: Pin<&mut dyn Future<Output = ()>>) {
+    let (own, waker) = EXECUTOR.with_borrow_mut(|it| {
+        it.blocked.push((it.current, false));
+        (it.current, it.waker(it.current))
+    });
+    while work.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
+        std::iter::repeat_with(next_task).take_while(|id| *id != own).for_each(poll);
+        if let Some(last_id) =
+            EXECUTOR.with_borrow_mut(|it| it.blocked.pop_if(|(_, is_killed)| *is_killed).map(|_| it.last_id))
+        {
+            resume_unwind(Box::new(Killed(last_id)));
         }
-        let Some(id) = next else {
-            EXECUTOR.with_borrow_mut(Executor::advance).wake();
-            polls = 0;
-            continue;
-        };
-        polls += 1;
-        assert!(polls < POLLS_MAX, "{:?} is in a busy loop", id.0);
-        let Some((mut work, waker)) = EXECUTOR.with_borrow_mut(|it| it.tasks.remove(&id)) else { continue };
-        if work.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
-            EXECUTOR.with_borrow_mut(|it| it.tasks.insert(id, (work, waker)));
-        } else if id == main {
-            return;
+    }
+    EXECUTOR.with_borrow_mut(|it| it.blocked.pop());
+    // It may have been woken for something else meanwhile.
+    waker.wake();
+}
+
+fn next_task() -> TaskId {
+    let pick = || EXECUTOR.with_borrow_mut(Executor::pick);
+    let pick_after_tokio = || {
+        TOKIO.with_borrow(|runtime| runtime.as_ref().unwrap().block_on(tokio::task::yield_now()));
+        pick()
+    };
+    loop {
+        match pick().or_else(pick_after_tokio) {
+            Some(id) => return id,
+            None => EXECUTOR.with_borrow_mut(Executor::advance).wake(),
+        }
+    }
+}
+
+fn poll(id: TaskId) {
+    let Some((mut work, waker)) = EXECUTOR.with_borrow_mut(|it| it.tasks.remove(&id)) else { return };
+    match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(&mut Context::from_waker(&waker)))) {
+        Ok(Poll::Pending) => drop(EXECUTOR.with_borrow_mut(|it| it.tasks.insert(id, (work, waker)))),
+        Ok(Poll::Ready(())) => {}
+        Err(panic) => {
+            let Killed(last_id) = *panic.downcast().unwrap_or_else(|other| resume_unwind(other));
+            drop(work);
+            drop_tasks(|(_, number)| number > last_id);
         }
     }
 }
@@ -104,6 +150,9 @@ impl Executor {
             timers: BTreeMap::new(),
             paused: BTreeSet::new(),
             observers: BTreeMap::new(),
+            blocked: Vec::new(),
+            polls_count: 0,
+            clock_errors_us: BTreeMap::new(),
         }
     }
 
@@ -112,21 +161,29 @@ impl Executor {
         self.last_id
     }
 
+    fn waker(&self, id: TaskId) -> Waker {
+        Waker::from(Arc::new(TaskWaker(id, Arc::clone(&self.ready))))
+    }
+
     fn pick(&mut self) -> Option<TaskId> {
         let mut ready = self.ready.lock();
-        let runnable = ready.iter().copied().filter(|id| !self.paused.contains(&id.0)).collect::<Vec<_>>();
+        let is_buried = |id: &TaskId| self.blocked.iter().rev().skip(1).any(|(outer, _)| outer == id);
+        let runnable =
+            ready.iter().copied().filter(|id| !self.paused.contains(&id.0) && !is_buried(id)).collect::<Vec<_>>();
         if runnable.is_empty() {
             return None;
         }
         self.current = runnable[self.dice.random_range(0..runnable.len())];
         ready.extend(self.observers.remove(&self.current.0));
         ready.remove(&self.current);
+        self.polls_count += 1;
+        assert!(self.polls_count < POLLS_MAX, "{:?} is in a busy loop", self.current.0);
         Some(self.current)
     }
 
     fn advance(&mut self) -> Waker {
         let ((deadline, _), waker) = self.timers.pop_first().expect("some task waits for a timer");
-        self.now = deadline;
+        (self.now, self.polls_count) = (deadline, 0);
         waker
     }
 }
@@ -142,7 +199,7 @@ impl Wake for TaskWaker {
 pub fn spawn(host: Host, work: impl Future<Output = ()> + Send + 'static) {
     EXECUTOR.with_borrow_mut(|it| {
         let id = (host, it.new_id());
-        it.tasks.insert(id, (work.boxed(), Waker::from(Arc::new(TaskWaker(id, Arc::clone(&it.ready))))));
+        it.tasks.insert(id, (work.boxed(), it.waker(id)));
         it.ready.lock().insert(id);
     });
 }
@@ -157,15 +214,21 @@ pub fn set_paused(host: Host, is_paused: bool) {
 }
 
 pub fn kill(host: Host) {
-    drop_tasks(|other| other == host);
+    drop_tasks(|(other, _)| other == host);
+    EXECUTOR.with_borrow_mut(|it| {
+        for (id, is_killed) in it.blocked.iter_mut().filter(|(id, _)| id.0 == host) {
+            *is_killed = true;
+            it.ready.lock().insert(*id);
+        }
+    });
     set_paused(host, false);
 }
 
 /// A task that is dropped may spawn another, which must not run either.
-fn drop_tasks(is_chosen: impl Fn(Host) -> bool) {
+fn drop_tasks(is_chosen: impl Fn(TaskId) -> bool) {
     let caller = EXECUTOR.with_borrow(|it| it.current);
     let take = |it: &mut Executor| {
-        it.current = *it.tasks.keys().find(|id| is_chosen(id.0))?;
+        it.current = *it.tasks.keys().find(|id| is_chosen(**id))?;
         it.tasks.remove(&it.current)
     };
     while EXECUTOR.with_borrow_mut(take).is_some() {}
@@ -225,16 +288,25 @@ pub fn percent(chance: u64) -> bool {
     between(0..100) < chance
 }
 
-pub fn one_of<T: Copy>(choices: &[T]) -> T {
-    choices[between(0..choices.len() as u64) as usize]
+pub fn one_of<T: Clone>(choices: &[T]) -> T {
+    choices[between(0..choices.len() as u64) as usize].clone()
 }
 
-/// The time and the random numbers of the run, for the product's code.
-pub struct Simulated;
+/// What a correct wall clock shows at this moment.
+pub fn true_time_us(moment: Duration) -> i64 {
+    cluster::txn::testing::NEW_YEAR_US + moment.as_micros() as i64
+}
+
+pub fn set_clock_error(host: Host, error_us: i64) {
+    EXECUTOR.with_borrow_mut(|it| it.clock_errors_us.insert(host, error_us));
+}
+
+/// The clocks and the random numbers of a host, for the product's code.
+pub struct Simulated(pub Host);
 
 impl Clock for Simulated {
     fn now_us(&self) -> i64 {
-        cluster::txn::testing::NEW_YEAR_US + now().as_micros() as i64
+        EXECUTOR.with_borrow(|it| true_time_us(it.now) + it.clock_errors_us.get(&self.0).unwrap_or(&0))
     }
 
     fn elapsed(&self) -> Duration {

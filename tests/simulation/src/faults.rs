@@ -1,8 +1,9 @@
 //! What goes wrong. Each fault mends itself after a while.
 
-use crate::executor::{self, Host, between, one_of, percent, sleep, sleep_ms};
+use crate::executor::{self, Host, between, now, one_of, percent, sleep, sleep_ms};
 use crate::network::Trouble;
-use crate::world::{HOSTS, World};
+use crate::server;
+use crate::world::{MACHINES_MAX, World};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,12 +18,15 @@ pub enum Scenario {
     Leaders,
     Nodes,
     Routes,
+    PowerCuts,
     Everything,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
     Kill,
+    /// Its machine loses power, and sometimes all others do too.
+    CutPower,
     /// Its disk fails or fills up, and then it is killed.
     BreakDisk,
     Pause,
@@ -46,8 +50,21 @@ enum Victim {
 }
 
 impl Scenario {
-    pub const ALL: [Scenario; 7] =
-        [Self::Delays, Self::Streams, Self::Gateways, Self::Leaders, Self::Nodes, Self::Routes, Self::Everything];
+    pub const ALL: [Scenario; 8] = [
+        Self::Delays,
+        Self::Streams,
+        Self::Gateways,
+        Self::Leaders,
+        Self::Nodes,
+        Self::Routes,
+        Self::PowerCuts,
+        Self::Everything,
+    ];
+
+    /// Whether two faults strike at once. Otherwise that would often leave no majority, and nothing to check.
+    pub fn overlaps(self) -> bool {
+        matches!(self, Self::Delays | Self::Streams | Self::Nodes | Self::Everything)
+    }
 
     fn draw(self) -> (Fault, Victim) {
         use {Fault::*, Victim::*};
@@ -58,6 +75,7 @@ impl Scenario {
             Self::Leaders => (one_of(&[Kill, BreakDisk, Pause, Pause, Isolate, Deafen]), Leader),
             Self::Nodes => (one_of(&[Kill, Kill, BreakDisk, BreakCalls, BreakCalls]), Node),
             Self::Routes => (one_of(&[CutFromLeader, CutFromLeader, CutFromGateway, Pause, Isolate]), Node),
+            Self::PowerCuts => (CutPower, Node),
             Self::Everything => one_of(&Self::ALL).draw(),
         }
     }
@@ -65,29 +83,39 @@ impl Scenario {
     /// Strikes once, and returns when that is mended.
     pub async fn strike(self, world: &Arc<World>) {
         let (fault, victim) = self.draw();
-        let leader = world.leader().unwrap_or_else(|| one_of(&[0, 1, 2]));
-        let (leader, gateway) = (Host::Server(leader), Host::Server((leader + one_of(&[1, 2])) % HOSTS));
+        let machines = world.machines();
+        let (leader, any) = (world.leader().unwrap_or_else(|| one_of(&machines)), one_of(&machines));
+        let others = machines.iter().copied().filter(|index| *index != leader).collect::<Vec<_>>();
+        let gateway = Host::Server(if others.is_empty() { leader + 1 } else { one_of(&others) });
+        let (leader, node) = (Host::Server(leader), Host::Node(any));
         // A server that restarts within a leader's lease may vote at once, which the lease does not cover.
         let (host, length_ms): (Host, Range<u64>) = match (victim, self) {
-            (_, Self::Delays | Self::Streams) => {
-                (if let Victim::Node = victim { any_node() } else { gateway }, 500..1500)
-            }
-            (Victim::Node, Self::Nodes) => (any_node(), 50..600),
-            (Victim::Node, _) => (any_node(), 50..4000),
+            _ if matches!(fault, Fault::CutPower) => (node, 1000..1500),
+            (_, Self::Delays | Self::Streams) => (if let Victim::Node = victim { node } else { gateway }, 500..1500),
+            (Victim::Node, Self::Nodes) => (node, 50..600),
+            (Victim::Node, _) => (node, 50..4000),
             (Victim::Leader, _) => (leader, 1000..2500),
             (Victim::Gateway, _) => (gateway, 1000..4000),
         };
         let (network, length) = (&world.network, Duration::from_millis(between(length_ms)));
-        let takes_process = matches!(fault, Fault::Kill | Fault::BreakDisk | Fault::Pause);
-        if takes_process && !world.stricken.lock().insert(host) {
+        let taken = match fault {
+            Fault::Kill | Fault::BreakDisk | Fault::Pause => vec![host],
+            Fault::CutPower if percent(25) => machines.iter().copied().flat_map(Host::of_machine).collect(),
+            Fault::CutPower => Host::of_machine(any).to_vec(),
+            _ => Vec::new(),
+        };
+        let is_absent = others.is_empty() && host == gateway;
+        if is_absent || taken.iter().any(|host| world.stricken.lock().contains(host)) {
             return;
         }
-        world.until_commit_at(host).await;
+        world.stricken.lock().extend(&taken);
+        world.until_critical_step(host).await;
         sleep_ms(0..12).await;
-        tracing::warn!(?fault, ?host, ?length, "a fault strikes");
-        let servers = (0..HOSTS).map(Host::Server);
+        tracing::warn!(?fault, ?host, ?taken, ?length, "a fault strikes");
+        let servers = (0..MACHINES_MAX).map(Host::Server);
         match fault {
-            Fault::Kill => world.kill(host),
+            Fault::Kill => world.kill(host, percent(50)),
+            Fault::CutPower => taken.iter().for_each(|host| world.kill(*host, true)),
             Fault::BreakDisk => break_disk(world, host).await,
             Fault::Pause => executor::set_paused(host, true),
             Fault::Isolate => servers.for_each(|server| network.cut(server, host, length)),
@@ -100,17 +128,26 @@ impl Scenario {
             Fault::SlowLogs => network.begin(Trouble::SlowLogs, length),
         }
         sleep(length).await;
-        match fault {
-            Fault::Kill | Fault::BreakDisk => restart(world, host).await,
-            Fault::Pause => executor::set_paused(host, false),
-            _ => return,
+        for host in taken {
+            match fault {
+                Fault::Pause => executor::set_paused(host, false),
+                _ => restart(world, host).await,
+            }
+            world.stricken.lock().remove(&host);
         }
-        world.stricken.lock().remove(&host);
     }
 }
 
-fn any_node() -> Host {
-    Host::Node(one_of(&[0, 1, 2]))
+/// Lets the wall clock of one machine jump away and back. The majority is always right.
+pub async fn upset_clock_until(world: &World, end: Duration) {
+    let index = world.leader().filter(|_| percent(70)).unwrap_or_else(|| one_of(&world.machines()));
+    while now() < end {
+        for minutes in [one_of(&[10, 120, -10, -120]), 0] {
+            sleep_ms(100..2000).await;
+            tracing::warn!(machine = index, minutes, "a clock jumps");
+            Host::of_machine(index).into_iter().for_each(|host| executor::set_clock_error(host, minutes * 60_000_000));
+        }
+    }
 }
 
 async fn break_disk(world: &World, host: Host) {
@@ -119,16 +156,16 @@ async fn break_disk(world: &World, host: Host) {
     // Raft blocks its thread on a full disk.
     world.disk(host).set_fault(one_of(if let Host::Node(_) = host { &faults[..] } else { &faults[..2] }));
     sleep_ms(20..400).await;
-    world.kill(host);
+    world.kill(host, percent(50));
 }
 
 async fn restart(world: &Arc<World>, host: Host) {
     if percent(20) {
         // The power fails again during recovery.
         world.disk(host).set_fault(DiskFault::Crash(between(0..8)));
-        world.start(host);
+        server::start(world, host);
         sleep(Duration::from_micros(1)).await;
-        world.kill(host);
+        world.kill(host, percent(50));
     }
-    world.start(host);
+    server::start(world, host);
 }

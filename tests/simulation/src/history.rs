@@ -1,11 +1,17 @@
-//! What the clients did and saw, and what must be true of it. A broken rule is a panic.
+//! What the clients that append did and saw, and what must be true of it. A broken rule is a panic.
 //!
 //! During the run, the rules are checked for the attempts whose outcome a client has heard. At the end, the rows on the nodes
 //! decide the other attempts, and everything is checked again.
 
-use crate::tables::{Key, RowId};
+use crate::tables::{self, Key, RowId};
+use catalog::CatalogState;
 use proto::{CommitSeq, TableId, TxnId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+/// A server that goes by the clocks of others may be off by as much as their answers were late.
+const TIME_ERROR_MAX: Duration = Duration::from_millis(500);
 
 /// What a statement was given.
 #[derive(Debug, Clone)]
@@ -13,6 +19,12 @@ pub struct View {
     pub snapshot: CommitSeq,
     /// The attempts that have altered the tables in its catalog.
     pub alterations: Vec<usize>,
+}
+
+impl View {
+    pub fn of(catalog: &CatalogState, snapshot: CommitSeq) -> View {
+        View { snapshot, alterations: tables::alterations(catalog) }
+    }
 }
 
 /// A transaction that writes rows, or else alters the tables.
@@ -31,9 +43,12 @@ pub struct Attempt {
     pub has_happened: Option<bool>,
     /// The sequence with which its commit was acknowledged.
     pub acknowledged: Option<CommitSeq>,
+    pub is_asynchronous: bool,
+    /// Its node lost power before this asynchronous commit had to be durable. At the end: it is lost.
+    pub may_be_lost: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Read {
     pub table: TableId,
     pub view: View,
@@ -41,6 +56,14 @@ pub struct Read {
     /// The rows of the chunks that were said to be unchanged since `refreshed`.
     pub unchanged: Vec<RowId>,
     pub refreshed: CommitSeq,
+    /// It must show no asynchronous commit that is lost later.
+    pub is_durable: bool,
+}
+
+impl Read {
+    pub fn new(table: TableId, view: View) -> Read {
+        Read { table, view, rows: Vec::new(), unchanged: Vec::new(), refreshed: CommitSeq::ZERO, is_durable: false }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -55,16 +78,62 @@ pub struct History {
     pub aborted: BTreeSet<TxnId>,
     /// The newest commit that any client has heard of, or snapshot that it has read.
     pub known: CommitSeq,
+    /// When each commit was asked for and acknowledged.
+    answers: BTreeMap<CommitSeq, Range<Duration>>,
+    /// The asynchronous attempts that each node has committed and need not have synced, in its order.
+    unsynced: BTreeMap<usize, Vec<usize>>,
+    /// The same for each power cut.
+    endangered: Vec<Vec<usize>>,
 }
 
 impl History {
     pub fn acknowledge(&mut self, number: usize, seq: CommitSeq) {
-        self.known = self.known.max(seq);
         let attempt = &mut self.attempts[number];
         attempt.acknowledged = Some(seq);
         // With a key, the answer may be that of an earlier attempt.
         attempt.has_happened =
             Some(attempt.idempotency_key.is_none() || self.sequences.get(&attempt.txn) == Some(&seq));
+    }
+
+    pub fn note_answer(&mut self, seq: CommitSeq, span: Range<Duration>) {
+        self.known = self.known.max(seq);
+        // A repeated idempotency key is answered with the sequence of a commit that was asked for earlier.
+        let is_keyed = |it: &Attempt| it.idempotency_key.is_some() && self.sequences.get(&it.txn) == Some(&seq);
+        if !self.attempts.iter().any(is_keyed) {
+            self.answers.insert(seq, span);
+        }
+    }
+
+    /// The node has committed without an fsync. That excuses a loss only if the client has asked for it.
+    pub fn note_unsynced(&mut self, node: usize, txn: TxnId) {
+        let number = self.attempts.iter().rposition(|attempt| attempt.txn == txn && attempt.is_asynchronous);
+        self.unsynced.entry(node).or_default().extend(number);
+    }
+
+    pub fn note_synced(&mut self, node: usize) {
+        self.unsynced.remove(&node);
+    }
+
+    pub fn note_power_cut(&mut self, node: usize) {
+        let Some(unsynced) = self.unsynced.remove(&node) else { return };
+        unsynced.iter().for_each(|number| self.attempts[*number].may_be_lost = true);
+        self.endangered.push(unsynced);
+    }
+
+    pub fn had_commits_by(&self, moment: Duration) -> bool {
+        self.answers.values().any(|span| span.end + TIME_ERROR_MAX < moment)
+    }
+
+    /// Of a read of the past under this leader. The last commits of earlier leaders may count as made when it took over.
+    pub fn check_moment(&self, moment: Duration, snapshot: CommitSeq, epoch: u64) {
+        for (seq, span) in &self.answers {
+            let is_right = if *seq <= snapshot {
+                span.start < moment + TIME_ERROR_MAX
+            } else {
+                moment < span.end + TIME_ERROR_MAX || seq.epoch() != epoch
+            };
+            assert!(is_right, "the snapshot as of {moment:?} is {snapshot}, but {seq} was committed in {span:?}");
+        }
     }
 
     pub fn add_read(&mut self, read: Read) {
@@ -79,7 +148,7 @@ impl History {
 
     /// `None`: not known.
     fn is_visible(&self, attempt: &Attempt, snapshot: CommitSeq) -> Option<bool> {
-        Some(attempt.has_happened? && self.seq_of(attempt)? <= snapshot)
+        Some(attempt.has_happened.filter(|_| !attempt.may_be_lost)? && self.seq_of(attempt)? <= snapshot)
     }
 
     fn check_read(&self, read: &Read) {
@@ -111,7 +180,11 @@ impl History {
 
     /// Goes through the commits in their order. Each must have seen the earlier ones whose locks conflict with its own.
     pub fn check_commits(&self) {
-        let happened = self.attempts.iter().enumerate().filter(|(_, attempt)| attempt.has_happened == Some(true));
+        let happened = self
+            .attempts
+            .iter()
+            .enumerate()
+            .filter(|(_, attempt)| attempt.has_happened == Some(true) && !attempt.may_be_lost);
         let mut commits = happened.filter_map(|(number, it)| Some((self.seq_of(it)?, number))).collect::<Vec<_>>();
         commits.sort_unstable();
         let (mut last, mut last_locked, mut last_alteration) = (CommitSeq::ZERO, CommitSeq::ZERO, None);
@@ -152,14 +225,15 @@ impl History {
         }
     }
 
-    /// `last` has a read of each table, from after the end of all transactions.
-    pub fn check_all(&mut self, last: &[Read]) {
+    /// `last` has a read of each table, from after the end of all transactions. Returns how many asynchronous commits were lost.
+    pub fn check_all(&mut self, last: &[Read]) -> usize {
         let witnesses = last.iter().flat_map(|read| &read.rows).filter(|row| row.1 == 0).map(|row| row.0);
         let happened = witnesses.chain(last[0].view.alterations.iter().copied()).collect::<BTreeSet<_>>();
         for (number, attempt) in self.attempts.iter_mut().enumerate() {
             let told = attempt.has_happened.replace(happened.contains(&number));
+            attempt.may_be_lost &= !happened.contains(&number);
             assert!(
-                told.is_none() || told == attempt.has_happened,
+                told.is_none() || attempt.may_be_lost || told == attempt.has_happened,
                 "a client was told the wrong outcome of {attempt:?}"
             );
         }
@@ -171,6 +245,18 @@ impl History {
             );
         }
         self.check_commits();
-        self.reads.iter().chain(last).for_each(|read| self.check_read(read));
+        self.reads.iter().for_each(|read| self.check_read(read));
+        self.check_losses()
+    }
+
+    /// An asynchronous commit is lost completely, and only together with the later ones of its node.
+    fn check_losses(&mut self) -> usize {
+        for order in &self.endangered {
+            let is_tail_lost = order.is_sorted_by_key(|number| self.attempts[*number].may_be_lost);
+            assert!(is_tail_lost, "an asynchronous commit has outlived an earlier one: {order:?}");
+        }
+        let lost_count = self.attempts.iter_mut().map(|it| usize::from(std::mem::take(&mut it.may_be_lost))).sum();
+        self.reads.iter().filter(|read| read.is_durable).for_each(|read| self.check_read(read));
+        lost_count
     }
 }

@@ -1,26 +1,40 @@
-//! A whole cluster in one thread, on disks, a network and a clock that fail as one seed says.
+//! A whole cluster in one thread, on disks, a network and clocks that fail as one seed says.
 //!
-//! Three servers run the product's code from `Transaction` down: gateways, leases, the sequencer, replicas and raft. Three data
-//! nodes run the real store. It has no SQL, no gRPC and no changes of membership; `tests/it` covers those.
+//! Up to six servers run the product's code from `Transaction` down: gateways, leases, the sequencer, replicas, membership and
+//! raft. Their data nodes run the real store. There is no SQL and no gRPC, and a backup is restored into a store rather than into a
+//! cluster; `tests/it` covers those.
 //!
-//! `executor` runs the tasks of all hosts on virtual time, and `network` connects them. `server` and `node` are the processes.
-//! `client` runs transactions on the `tables`, while `faults` strike. `world` goes through one run, and `history` judges it.
-//! `tests` runs many seeds, and checks that each injected bug is found.
+//! - `executor` runs the tasks of all hosts on virtual time, and `network` and `peers` connect them.
+//! - `server` and `node` are the processes, and `world` is what they share.
+//! - A `workload` says what the sessions (`session`) do to the `tables`: `appends`, `updates`, `backup` and the calls of an
+//!   `operator`. `by_key` stands in for the engine. Meanwhile `faults` strike.
+//! - `history` judges the appends, `model` the updates, and `recovery` the state that the cluster ends in.
+//! - `run` goes through one seed. `tests` runs many, and checks that each injected bug is found.
 //!
 //! Invariants
-//! - A seed and a scenario determine the whole run.
+//! - A seed, a workload and a scenario of faults determine the whole run.
 //! - No check knows whether a bug was injected.
 
 #![cfg(test)]
 #![allow(clippy::unwrap_used, reason = "all of this is test code")]
 
-mod client;
+mod appends;
+mod backup;
+mod by_key;
 mod executor;
 mod faults;
 mod history;
+mod model;
 mod network;
 mod node;
+mod operator;
+mod peers;
+mod recovery;
+mod run;
 mod server;
+mod session;
 mod tables;
 mod tests;
+mod updates;
+mod workload;
 mod world;

@@ -1,52 +1,52 @@
-//! A data node: the real store, behind calls that may be late or lost. `node::Node` has threads, so its few lines between
-//! a call and the store are repeated here.
+//! A data node: the real store, behind calls that may be late or lost. A task does the work of the store's threads.
 
-use crate::executor::{Host, Simulated, between, percent, sleep_ms, spawn};
+use crate::executor::{Host, Simulated, between, percent, sleep, sleep_ms, spawn};
 use crate::network::{Trouble, lost};
-use crate::tables::{self, NODES};
-use crate::world::World;
+use crate::world::{Node, World};
+use crate::{by_key, tables};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::runtime::timeout;
 use cluster::txn::InjectedBug;
 use futures::{StreamExt, TryStreamExt, stream};
+use proto::health::DiskHealth;
+use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::{
-    ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error, FragmentMessage,
-    FragmentRequest, FragmentStream, FrameStream, NodeIdentity, NodeName, NodeStatus, Reaction, ReplicaId, Result,
-    SqlState, SubTxn, TxnId, TxnOutcome, WriteStream,
+    Changed, ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, Digest, Error, FragmentMessage,
+    FragmentRequest, FragmentStream, FrameStream, IndexList, IndexSize, NodeChunks, NodeControl, NodeIdentity,
+    NodeQueries, NodeReplicas, NodeStatus, NodeTransactions, Offer, Reaction, ReplicaId, Result, Round, SqlState,
+    SubTxn, TxnId, TxnOutcome, TxnStep, WriteStream,
 };
 use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use storage::{StorageError, Store, StoreOptions};
+use storage::{StorageError, Store, StoreOptions, participant};
 use tokio::sync::oneshot;
 
 /// A connection breaks when its packets are lost for so long.
 const SILENCE_MAX: Duration = Duration::from_millis(1000);
 
-/// One run of a node.
-pub struct Node {
-    pub store: Store,
-    pub horizon: CommitSeq,
-    process: u64,
-}
-
-pub fn start(world: &World, index: usize) {
+pub fn start(world: &Arc<World>, index: usize) {
     let options = StoreOptions {
         background: false,
         reserve_bytes: 0,
         log_segment_bytes_max: 64 << 10,
         // In some runs of a node, every transaction spills.
         spill_bytes: if world.has_faults() && percent(10) { 64 } else { 1 << 20 },
+        // In others, rows soon move into segments, and those are compacted.
+        seal_age: Duration::from_millis(if percent(15) { 1500 } else { 300_000 }),
+        address_pin: Duration::from_millis(20),
+        merge_segments_min: 2,
         stage_wait_max: Duration::ZERO,
         lock_wait_max: Duration::ZERO,
         ..StoreOptions::default()
     };
-    let disk = Arc::new(world.disk(Host::Node(index)));
-    let store = match Store::open(disk, Arc::new(Simulated), Arc::new(Simulated), Path::new("/node"), options) {
+    let (host, sync_delay) = (Host::Node(index), options.sync_delay);
+    let (disk, own) = (Arc::new(world.disk(host)), Arc::new(Simulated(host)));
+    let store = match Store::open(disk, own.clone(), own, Path::new("/node"), options) {
         Ok(store) => store,
-        Err(error) => return world.check_disk_has_failed(Host::Node(index), &error.into()),
+        Err(error) => return world.check_disk_has_failed(host, &error.into()),
     };
     for txn in store.status().in_doubt {
         world.count("vote in doubt after a restart");
@@ -55,21 +55,26 @@ pub fn start(world: &World, index: usize) {
         }
     }
     *world.nodes[index].lock() = Some(Node { store, horizon: CommitSeq::ZERO, process: between(0..u64::MAX) });
+    world.history.lock().note_synced(index);
+    spawn(host, keep_up(Arc::clone(world), index, sync_delay));
 }
 
-impl Node {
-    fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<(), StorageError> {
-        if continues && self.store.outcome(txn)? == TxnOutcome::Unknown {
-            return Err(StorageError::TxnLost(txn));
+/// A failure here is no caller's.
+async fn keep_up(world: Arc<World>, index: usize, interval: Duration) {
+    loop {
+        sleep(interval).await;
+        let node = world.nodes[index].lock();
+        let store = &node.as_ref().unwrap().store;
+        if store.sync().is_ok() {
+            world.history.lock().note_synced(index);
         }
-        if !continues && self.store.holds_rows_of(txn) {
-            return Err(StorageError::Txn { txn, reason: "its first rows came twice".to_owned() });
-        }
-        self.store.stage(txn, sub, writes)?;
-        // The work of the sealing thread, whose failure is not the caller's.
-        let _ = self.store.seal_due();
-        Ok(())
+        (0..store.seal_due().unwrap_or(0)).for_each(|_| world.count("seal"));
+        (0..store.merge_due().unwrap_or(0)).for_each(|_| world.count("compaction"));
     }
+}
+
+fn resolver(store: &Store) -> impl Fn(TxnId, &ChunkWrite) -> Option<proto::Resolved> {
+    |txn, write| by_key::resolve(store, txn, write)
 }
 
 /// A server's handle to a node. As over gRPC, it reaches only the run that answered first.
@@ -81,8 +86,8 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub fn new(world: &Arc<World>, from: Host, name: &NodeName) -> Connection {
-        Connection { world: Arc::clone(world), from, index: index_of(name), process: OnceLock::new() }
+    pub fn new(world: &Arc<World>, from: Host, index: usize) -> Connection {
+        Connection { world: Arc::clone(world), from, index, process: OnceLock::new() }
     }
 
     async fn call<T: Send + 'static>(
@@ -116,20 +121,52 @@ impl Connection {
         Ok(answered.await.map_err(|_| lost(on_loss))??)
     }
 
-    fn note_commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) {
-        self.world.history.lock().sequences.insert(txn, seq);
-        self.world.history.lock().decisions.insert((txn, self.index));
-        self.world.count(if mode == CommitMode::Prepared { "decision told" } else { "one-round commit" });
-        self.world.note_commit_at(Host::Node(self.index));
+    /// As `call`, for one that faults wait for.
+    async fn critical_call<T: Send + 'static>(
+        &self,
+        on_loss: Reaction,
+        work: impl FnOnce(&Store) -> Result<T, StorageError> + Send + 'static,
+    ) -> Result<T> {
+        self.world.note_critical_step(Host::Node(self.index));
+        self.call(on_loss, |node| work(&node.store)).await
+    }
+
+    async fn commit_with(
+        &self,
+        txn: TxnId,
+        stage: Option<(SubTxn, Vec<ChunkWrite>)>,
+        seq: CommitSeq,
+        mode: CommitMode,
+    ) -> Result<bool> {
+        let (world, index) = (Arc::clone(&self.world), self.index);
+        world.history.lock().sequences.insert(txn, seq);
+        world.history.lock().decisions.insert((txn, index));
+        world.count(match mode {
+            CommitMode::Prepared => "decision told",
+            CommitMode::OnePhase => "one-round commit",
+            CommitMode::Asynchronous => "asynchronous commit",
+        });
+        let commit = move |store: &Store| {
+            // It is short of memory.
+            if stage.as_ref().is_some_and(|(_, writes)| !writes.is_empty()) && percent(15) {
+                return Ok(false);
+            }
+            let is_repeated = matches!(store.outcome(txn)?, TxnOutcome::Committed(_));
+            let round = Round { txn, stage, step: TxnStep::Commit(seq, mode) };
+            let is_done = participant::step_all(store, &resolver(store), vec![round]).remove(0)?;
+            match mode {
+                _ if !is_done || is_repeated => {}
+                CommitMode::Asynchronous => world.history.lock().note_unsynced(index, txn),
+                _ => world.history.lock().note_synced(index),
+            }
+            Ok(is_done)
+        };
+        self.critical_call(Reaction::Resolve, commit).await
     }
 }
 
-pub fn index_of(name: &NodeName) -> usize {
-    NODES.iter().position(|known| *name == NodeName::from(*known)).unwrap()
-}
-
 #[async_trait]
-impl DataNode for Connection {
+impl NodeControl for Connection {
     async fn hello(&self) -> Result<NodeStatus> {
         let (status, process) = self.call(Reaction::Retry, |node| Ok((node.store.status(), node.process))).await?;
         self.bind_to(process)?;
@@ -144,6 +181,10 @@ impl DataNode for Connection {
         if *self.process.get_or_init(|| process) == process { Ok(()) } else { Err(lost(Reaction::Retry)) }
     }
 
+    async fn disk_health(&self) -> Result<Option<DiskHealth>> {
+        self.call(Reaction::Retry, |_| Ok(Some(DiskHealth::default()))).await
+    }
+
     async fn attach(&self, identity: NodeIdentity) -> Result<()> {
         self.call(Reaction::Retry, move |node| node.store.attach(identity)).await
     }
@@ -152,19 +193,53 @@ impl DataNode for Connection {
         self.call(Reaction::Retry, move |node| node.store.fence(cluster, epoch)).await
     }
 
+    async fn adopt_time_zones(&self, _: Bytes) -> Result<()> {
+        Ok(())
+    }
+
+    async fn adopt_version(&self, version: u32) -> Result<()> {
+        self.call(Reaction::Retry, move |node| node.store.adopt_version(version)).await
+    }
+}
+
+#[async_trait]
+impl NodeTransactions for Connection {
     async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
-        let stage =
-            move |node: &mut Node| node.stage(txn, sub, continues, writes).map(|()| node.store.predecessor(txn));
+        let stage = move |Node { store, .. }: &mut Node| {
+            participant::stage(store, &resolver(store), txn, sub, continues, writes)?;
+            // The sealing thread spills at once.
+            let _ = store.seal_due();
+            Ok(store.predecessor(txn))
+        };
         self.call(Reaction::Abort, stage).await
     }
 
+    async fn change(&self, txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Result<Option<Changed>> {
+        let change = move |store: &Store| participant::change(store, &resolver(store), txn, sub, continues, &write);
+        self.critical_call(Reaction::Abort, change).await
+    }
+
+    async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
+        self.call(Reaction::Retry, move |node| claims.iter().map(|claim| node.store.identify(txn, claim)).collect())
+            .await
+    }
+
+    async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
+        self.call(Reaction::Retry, move |node| node.store.check_unremoved(txn, &rows)).await
+    }
+
+    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
+        let writes: Vec<ChunkWrite> =
+            self.call(Reaction::Retry, move |node| node.store.staged(txn, replica)?.collect()).await?;
+        Ok(stream::iter(writes).map(Ok).boxed())
+    }
+
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
-        self.call(Reaction::Abort, move |node| node.store.discard(txn, subs)).await
+        self.critical_call(Reaction::Abort, move |store| store.discard(txn, subs)).await
     }
 
     async fn prepare(&self, txn: TxnId) -> Result<()> {
-        self.world.note_commit_at(Host::Node(self.index));
-        self.call(Reaction::Abort, move |node| node.store.prepare(txn)).await
+        self.critical_call(Reaction::Abort, move |store| store.prepare(txn)).await
     }
 
     async fn stage_and_commit(
@@ -175,20 +250,11 @@ impl DataNode for Connection {
         seq: CommitSeq,
         mode: CommitMode,
     ) -> Result<bool> {
-        self.note_commit(txn, seq, mode);
-        let commit = move |node: &mut Node| {
-            if !writes.is_empty() && percent(15) {
-                return Ok(false);
-            }
-            node.stage(txn, sub, false, writes)?;
-            node.store.commit(txn, seq, mode).map(|()| true)
-        };
-        self.call(Reaction::Resolve, commit).await
+        self.commit_with(txn, Some((sub, writes)), seq, mode).await
     }
 
     async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
-        self.note_commit(txn, seq, mode);
-        self.call(Reaction::Resolve, move |node| node.store.commit(txn, seq, mode)).await
+        self.commit_with(txn, None, seq, mode).await.map(drop)
     }
 
     async fn abort(&self, txn: TxnId) -> Result<()> {
@@ -199,19 +265,33 @@ impl DataNode for Connection {
     async fn outcome(&self, txn: TxnId) -> Result<TxnOutcome> {
         self.call(Reaction::Retry, move |node| node.store.outcome(txn)).await
     }
+}
 
+#[async_trait]
+impl NodeQueries for Connection {
     /// Scans one replica. It refuses every snapshot below the horizon, which the store does only after a vacuum.
     async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
         let (replica, snapshot) = (fragment.scans[0].chunks[0], fragment.snapshot);
         let scan = move |node: &mut Node| {
             node.store.check_epoch(snapshot.epoch())?;
-            (snapshot >= node.horizon).then(|| tables::scan(&node.store, replica, snapshot)).transpose()
+            (snapshot >= node.horizon).then(|| tables::scan(&node.store, replica, snapshot, fragment.txn)).transpose()
         };
         let batches = self.call(Reaction::Retry, scan).await?;
         let batches = batches.ok_or_else(|| Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old"))?;
         Ok(stream::iter(batches).map(FragmentMessage::Batch).map(Ok).boxed())
     }
 
+    async fn offer(&self, _: Offer) -> Result<()> {
+        unreachable!("only SQL asks for it")
+    }
+
+    async fn sample(&self, _: SampleRequest) -> Result<Sample> {
+        unreachable!("only SQL asks for it")
+    }
+}
+
+#[async_trait]
+impl NodeChunks for Connection {
     async fn advance_horizon(&self, horizon: CommitSeq) -> Result<()> {
         let advance = move |node: &mut Node| {
             node.horizon = node.horizon.max(horizon);
@@ -224,6 +304,22 @@ impl DataNode for Connection {
         self.call(Reaction::Retry, move |node| node.store.chunk_stats(&chunks)).await
     }
 
+    async fn set_indexes(&self, _: IndexList) -> Result<()> {
+        Ok(())
+    }
+
+    async fn index_sizes(&self) -> Result<Vec<IndexSize>> {
+        unreachable!("only SQL asks for it")
+    }
+
+    async fn changed_series(&self, request: ChangesRequest) -> Result<Vec<ChangedSeries>> {
+        self.call(Reaction::Retry, move |node| node.store.changed_series(&request)).await
+    }
+
+    async fn last_commits(&self, chunks: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {
+        self.call(Reaction::Retry, move |node| node.store.last_commits(&chunks)).await
+    }
+
     async fn seal_chunks(&self, chunks: Vec<ReplicaId>, layout: ChunkLayout) -> Result<()> {
         let seal =
             move |node: &mut Node| chunks.into_iter().try_for_each(|chunk| node.store.seal_sorted(chunk, &layout));
@@ -233,36 +329,23 @@ impl DataNode for Connection {
     async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()> {
         self.call(Reaction::Retry, move |node| node.store.drop_chunks(&chunks)).await
     }
+}
 
-    async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
-        self.call(Reaction::Retry, move |node| claims.iter().map(|claim| node.store.identify(txn, claim)).collect())
-            .await
-    }
-
-    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
-        let writes: Vec<ChunkWrite> =
-            self.call(Reaction::Retry, move |node| node.store.staged(txn, replica)?.collect()).await?;
-        Ok(stream::iter(writes).map(Ok).boxed())
-    }
-
+#[async_trait]
+impl NodeReplicas for Connection {
     async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq, epoch: u64) -> Result<FrameStream> {
-        let export = move |node: &mut Node| -> Result<Vec<Bytes>, StorageError> {
-            node.store.check_epoch(epoch)?;
-            node.store.export(replica, after, until)?.collect()
+        let export = move |store: &Store| -> Result<Vec<Bytes>, StorageError> {
+            store.check_epoch(epoch)?;
+            store.export(replica, after, until)?.collect()
         };
-        Ok(stream::iter(self.call(Reaction::Retry, export).await?).map(Ok).boxed())
+        Ok(stream::iter(self.critical_call(Reaction::Retry, export).await?).map(Ok).boxed())
     }
 
     async fn import(&self, replica: ReplicaId, frames: FrameStream) -> Result<()> {
         let frames: Vec<Bytes> = frames.try_collect().await?;
         self.world.count("round of a catch-up");
         sleep_ms(1..80).await;
-        let import = move |node: &mut Node| {
-            let mut import = node.store.import(replica, &frames[0])?;
-            frames[1..].iter().try_for_each(|frame| import.push(frame))?;
-            import.finish()
-        };
-        self.call(Reaction::Retry, import).await
+        self.critical_call(Reaction::Retry, move |store| tables::import(store, replica, &frames)).await
     }
 
     async fn digest(&self, replica: ReplicaId, snapshot: CommitSeq) -> Result<Digest> {

@@ -1,85 +1,140 @@
-//! A server without its data node: the coordinator, its leases and its clients, wired as the binary wires them.
+//! A server without its data node: the coordinator, its leases and its sessions, wired as the binary wires them.
 
-use crate::client::Client;
-use crate::executor::{Host, Simulated, sleep, sleep_ms, spawn, until};
-use crate::network::{Trouble, lost};
-use crate::node::Connection;
-use crate::world::{HOSTS, World};
-use bytes::Bytes;
+use crate::executor::{Host, Simulated, between, now, percent, sleep, sleep_ms, spawn, until};
+use crate::network::Trouble;
+use crate::peers::{Lines, address_of};
+use crate::session::Session;
+use crate::workload::Activity;
+use crate::world::{Server, Stage, World};
+use crate::{appends, backup, node, operator, updates};
+use catalog::node_of_member;
 use cluster::runtime::timeout;
-use cluster::txn::{Cluster, Coordinator, Group, NodeConnector, Seat};
-use consensus::Outbox;
+use cluster::txn::{
+    Cluster, Coordinator, DEFAULT_NODE_PORT, Group, JoinRequest, Peers, Seat, ServerIdentity, ServerSeat,
+};
 use consensus::stepped::{Steps, without_threads};
-use futures::future::BoxFuture;
-use lease::{Dialer, Grantor, Leases};
+use lease::{Grantor, Leases};
 use parking_lot::Mutex;
-use proto::frames::{Applicant, FramePipe};
-use proto::{DataNode, NodeName, Peer, PeerIdentity, Reaction, Result};
+use proto::health::DiskHealth;
+use proto::{CommitSeq, Result};
+use std::convert::Infallible;
 use std::path::Path;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
-const CLIENTS: usize = 2;
-const CONNECT_INTERVAL: Duration = Duration::from_millis(200);
-
-/// One run of a server. Only its own tasks keep it alive.
-pub struct Server {
-    coordinator: Arc<Coordinator>,
-    grantor: Arc<Grantor>,
-    cluster: Mutex<Weak<Cluster>>,
-    /// The run of each other server that has introduced itself.
-    admitted: Mutex<[Weak<Server>; HOSTS]>,
+/// Starts a process, unless its machine has been removed.
+pub fn start(world: &Arc<World>, host: Host) {
+    let world = Arc::clone(world);
+    match host {
+        Host::Node(index) if world.machines().contains(&index) => node::start(&world, index),
+        Host::Server(index) if world.machines().contains(&index) => spawn(host, async move {
+            let Err(error) = run(&world, index).await;
+            if error.message.contains("was removed") {
+                switch_off(world, index);
+            } else {
+                world.check_disk_has_failed(host, &error);
+            }
+        }),
+        _ => {}
+    }
 }
 
-impl Server {
-    /// `None` while it has no lease.
-    pub fn cluster(&self) -> Option<Arc<Cluster>> {
-        self.cluster.lock().upgrade().filter(|cluster| cluster.check().is_ok())
-    }
+/// A removed machine never comes back, and its disks are gone.
+fn switch_off(world: Arc<World>, index: usize) {
+    spawn(Host::Outside, async move {
+        world.machines.lock().retain(|other| *other != index);
+        Host::of_machine(index).into_iter().for_each(|host| world.kill(host, true));
+        world.count("server removed");
+    });
 }
 
 /// The main task of the process.
-pub async fn run(world: Arc<World>, index: usize) {
-    let (host, lines) = (Host::Server(index), Arc::new(Lines { world: Arc::clone(&world), index }));
-    let group = Group { member: index as u64 + 1, voters: (1..=HOSTS as u64).collect() };
-    let addresses = (0..HOSTS).map(|other| (other as u64 + 1, other.to_string())).collect();
-    let seat = Seat { group, outbox: lines.clone(), addresses, server: None };
+async fn run(world: &Arc<World>, index: usize) -> Result<Infallible> {
+    let host = Host::Server(index);
+    let lines = Arc::new(Lines { world: Arc::clone(world), from: host });
+    let peers = Arc::new(Peers::new(Lines::clone(&lines)));
+    let seat = find_seat(&lines, index, Arc::clone(&peers)).await?;
     let (coordinator, steps) = without_threads(|| {
-        let (disk, dir) = (Arc::new(world.disk(host)), Path::new("/coordinator"));
-        Coordinator::open(
-            disk,
-            Arc::new(Simulated),
-            Arc::new(Simulated),
-            dir,
-            seat,
-            lines.clone(),
-            world.options.clone(),
-        )
+        let (disk, dir, own) = (Arc::new(world.disk(host)), Path::new("/coordinator"), Arc::new(Simulated(host)));
+        Coordinator::open(disk, own.clone(), own, dir, seat, lines.clone(), world.options.clone())
     });
-    let coordinator = match coordinator {
-        Ok(coordinator) => Arc::new(coordinator),
-        Err(error) => return world.check_disk_has_failed(host, &error),
-    };
-    let (grantor, mut leases) = (Grantor::new(Arc::clone(&coordinator)), Leases::new(Arc::clone(&coordinator), lines));
-    let server = Arc::new(Server { coordinator, grantor, cluster: Mutex::default(), admitted: Mutex::default() });
+    let coordinator = Arc::new(coordinator?);
+    let (grantor, mut leases) =
+        (Grantor::new(Arc::clone(&coordinator)), Leases::new(Arc::clone(&coordinator), lines.clone()));
+    let server = Arc::new(Server { coordinator: Arc::clone(&coordinator), grantor, cluster: Mutex::default() });
     world.servers.lock()[index] = Arc::downgrade(&server);
-    spawn(host, run_raft(Arc::clone(&world), Mutex::new(steps.unwrap())));
-    spawn(host, admit_peers(Arc::clone(&world), Arc::clone(&server), index));
-    for number in 0..CLIENTS {
-        spawn(host, Client::new(&world, index, number).run());
+    spawn(host, run_raft(Arc::clone(world), Mutex::new(steps.unwrap())));
+    spawn(host, Arc::clone(&coordinator).watch_health(DiskHealth::default, CancellationToken::new()));
+    spawn(host, announce(Arc::clone(&coordinator), lines, index));
+    spawn(host, async move { peers.run(coordinator, CancellationToken::new()).await });
+    for (number, activity) in world.workload.activities().iter().enumerate() {
+        spawn(host, run_session(Session::new(world, index, number), *activity));
     }
     loop {
-        let cluster = match leases.renew().await {
-            Ok(cluster) => cluster,
-            Err(error) => return world.check_disk_has_failed(host, &error),
-        };
-        if let Some(sequencer) = cluster.sequencer() {
-            world.count(if world.leader().is_some() { "leader beside a deposed one" } else { "leader" });
-            server.grantor.open(sequencer);
-        }
+        let cluster = leases.renew().await?;
         world.count("lease");
-        *server.cluster.lock() = Arc::downgrade(&cluster);
+        if cluster.is_remote() {
+            *server.cluster.lock() = Arc::downgrade(&cluster);
+        } else {
+            lead(world, host, &server, &cluster).await;
+        }
     }
+}
+
+/// A server that is no founder joins the cluster first.
+async fn find_seat(lines: &Lines, index: usize, outbox: Arc<Peers>) -> Result<Seat> {
+    let (world, address, member) = (&lines.world, address_of(index), index as u64 + 1);
+    let founders_count = world.workload.founders_count();
+    let mut identity = ServerIdentity::read(Arc::new(world.disk(lines.from)), Path::new("/"))?;
+    let (mut seeds, mut addresses) = (Vec::new(), Default::default());
+    let group = if index < founders_count {
+        addresses = (1..).zip((0..founders_count).map(address_of)).collect();
+        Group { member, voters: (1..=founders_count as u64).collect() }
+    } else {
+        seeds.extend((0..index).map(address_of));
+        if identity.is_new()? {
+            let (incarnation, timeout) = (between(1..u64::MAX), Duration::from_mins(1));
+            identity
+                .join(JoinRequest { seeds: &seeds, address: &address, has_data: true, incarnation, timeout }, lines)
+                .await?;
+            world.count("server joined");
+        }
+        identity.group()
+    };
+    assert_eq!(group.member, member, "a server has joined twice, or got another one's number");
+    let server = ServerSeat { identity, address, seeds, nodes: vec![(node_of_member(member), DEFAULT_NODE_PORT)] };
+    Ok(Seat { group, outbox, addresses, server: (!world.has_separate_nodes).then_some(server) })
+}
+
+async fn announce(coordinator: Arc<Coordinator>, lines: Arc<Lines>, index: usize) {
+    coordinator.announce_until_removed(&*lines).await;
+    switch_off(Arc::clone(&lines.world), index);
+}
+
+/// Returns when the leadership has ended.
+async fn lead(world: &World, host: Host, server: &Server, cluster: &Arc<Cluster>) {
+    let (coordinator, sequencer, over) = (&server.coordinator, cluster.sequencer().unwrap(), CancellationToken::new());
+    while coordinator.prepare_servers(sequencer).await.is_err() {
+        if cluster.has_ended() {
+            return;
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+    world.count(if world.leader().is_some() { "leader beside a deposed one" } else { "leader" });
+    server.grantor.open(sequencer);
+    *server.cluster.lock() = Arc::downgrade(cluster);
+    spawn(host, Arc::clone(coordinator).keep_servers(Arc::clone(sequencer), over.clone()));
+    let mut voters = coordinator.voters();
+    while timeout(Duration::from_millis(100), cluster.ended()).await.is_err() {
+        if std::mem::replace(&mut voters, coordinator.voters()) != voters {
+            world.count("change of voters");
+            world.note_critical_step(host);
+        }
+        let catalog = cluster.catalog();
+        assert!(!voters.iter().any(|voter| catalog.servers().was_removed(*voter)), "a removed server still votes");
+    }
+    over.cancel();
 }
 
 async fn run_raft(world: Arc<World>, steps: Mutex<Box<dyn Steps>>) {
@@ -93,59 +148,32 @@ async fn run_raft(world: Arc<World>, steps: Mutex<Box<dyn Steps>>) {
     }
 }
 
-async fn admit_peers(world: Arc<World>, server: Arc<Server>, index: usize) {
-    loop {
-        for other in (0..HOSTS).filter(|other| *other != index) {
-            let Some(peer) = world.server(other) else { continue };
-            let is_known = server.admitted.lock()[other].ptr_eq(&Arc::downgrade(&peer));
-            if !is_known && !world.network.has(Trouble::Cut(Host::Server(other), Host::Server(index))) {
-                let identity = Peer::introduce(&*peer.coordinator);
-                Peer::found(&*server.coordinator, &identity);
-                Peer::admit(&*server.coordinator, &identity).unwrap();
-                server.admitted.lock()[other] = Arc::downgrade(&peer);
+async fn run_session(session: Session, activity: Activity) {
+    let (session, world, mut refreshed) = (&session, &session.world, CommitSeq::ZERO);
+    // A run with many sessions is to cost no more than others.
+    let share_percent = 250 / world.workload.activities().len() as u64;
+    while world.stage() < Stage::Settling {
+        // Clients come in bursts, so that few transactions are enough to meet each other.
+        let rest_ms = 250 - now().as_millis() as u64 % 250;
+        sleep_ms(rest_ms..rest_ms + 25).await;
+        let cluster = world.cluster(session.server).filter(|_| world.has_faults() && percent(share_percent));
+        let Some(cluster) = &cluster else { continue };
+        let outcome = match activity {
+            Activity::Append => appends::run(session, cluster, &mut refreshed).await,
+            Activity::AppendAsynchronously => appends::run_asynchronous(session, cluster, &mut refreshed).await,
+            Activity::Update => updates::run(session, cluster, 0).await,
+            Activity::Define if percent(40) => updates::run(session, cluster, 50).await,
+            Activity::Move if percent(25) => operator::move_chunk(session, cluster).await,
+            Activity::ChangeServers if percent(10) => operator::change_servers(session, cluster).await,
+            Activity::BackUp if percent(10) => backup::run(session, cluster).await,
+            Activity::UseClock => {
+                operator::check_retention(session, cluster);
+                operator::read_past(session, cluster).await
             }
+            Activity::Define | Activity::Move | Activity::ChangeServers | Activity::BackUp => Ok(()),
+        };
+        if let Err(error) = outcome {
+            session.note_error(&error);
         }
-        sleep(CONNECT_INTERVAL).await;
-    }
-}
-
-/// A server's ways to the other hosts. The address of a host is its index.
-struct Lines {
-    world: Arc<World>,
-    index: usize,
-}
-
-impl Outbox for Lines {
-    fn send(&self, to: u64, message: Bytes) {
-        let (world, from, to) = (Arc::clone(&self.world), self.index, to as usize - 1);
-        let sender = world.servers.lock()[from].clone();
-        spawn(Host::Server(to), async move {
-            if world.network.try_carry(Host::Server(from), Host::Server(to)).await
-                && let Some(server) = world.server(to).filter(|server| server.admitted.lock()[from].ptr_eq(&sender))
-            {
-                Peer::receive(&*server.coordinator, &message);
-            }
-        });
-    }
-}
-
-impl Dialer for Lines {
-    fn dial<'a>(&'a self, address: &'a str, identity: PeerIdentity) -> BoxFuture<'a, Result<FramePipe>> {
-        Box::pin(async move {
-            let (network, other) = (&self.world.network, address.parse::<usize>().unwrap());
-            let (from, to) = (Host::Server(self.index), Host::Server(other));
-            network.carry(from, to).await;
-            let server = self.world.server(other).filter(|_| !network.has(Trouble::NoDialing(from)));
-            let grantor = Arc::clone(&server.ok_or_else(|| lost(Reaction::Retry))?.grantor);
-            let (own, pipe) = network.stream(from, to);
-            spawn(to, grantor.serve(Applicant { identity, pipe }));
-            Ok(own)
-        })
-    }
-}
-
-impl NodeConnector for Lines {
-    fn connect(&self, name: &NodeName, _: &str) -> Result<Arc<dyn DataNode>> {
-        Ok(Arc::new(Connection::new(&self.world, Host::Server(self.index), name)))
     }
 }

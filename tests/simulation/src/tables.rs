@@ -1,61 +1,115 @@
-//! The two tables, and how their rows are written and read. Each row names the attempt that wrote it.
+//! The tables, and how their rows are written and read. All are hypertables with a unique key of time and device.
 
-use arrow::array::{ArrayRef, AsArray, Int32Array, Int64Array, RecordBatch, TimestampMicrosecondArray};
-use arrow::datatypes::{DataType, Field, Int64Type};
+use arrow::array::{ArrayRef, AsArray, Int32Array, Int64Array, RecordBatch, TimestampMicrosecondArray, new_null_array};
+use arrow::datatypes::{Field, Int32Type, Int64Type, TimestampMicrosecondType};
+use bytes::Bytes;
 use catalog::{CatalogChange, CatalogState, CommentTarget};
-use cluster::txn::{Cluster, NewNode};
+use cluster::txn::Cluster;
 use definitions::continuous::{Bucket, ContinuousDef, Coverage};
-use definitions::{ChunkDef, KeyDef, KeyKind, TableDef};
+use definitions::{ChunkDef, ColumnDef, KeyDef, KeyKind, TableDef};
 use futures::TryStreamExt;
 use proto::data_node::FIELD_ID;
+use proto::slots::slot_of_i64;
 use proto::{
-    ColumnId, CommitSeq, FragmentMessage, FragmentRequest, QueryId, ReplicaId, Result, ScanChunks, SlotSet, TableId,
+    ColumnId, CommitSeq, FragmentMessage, FragmentRequest, OwnChanges, QueryId, ReplicaId, Result, ScanChunks, Slot,
+    SlotSet, TableId, TimeRange,
 };
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use storage::{ScanColumn, ScanRequest, StorageError, Store};
 use types::PgType;
 use types::bucket::Width;
 
-pub const NODES: [&str; 3] = ["a", "b", "c"];
-/// It has two replicas. Its lock and its comment stand for the definitions of both tables.
+/// A table for appends, with two replicas. Its lock and its comment stand for the definitions of both such tables.
 pub const REPLICATED: TableId = TableId(30_000);
-/// It has one replica, so a commit to one chunk takes one round.
+/// The other one has one replica, so a commit to one chunk takes one round.
 pub const SINGLE: TableId = TableId(30_010);
-const VALUE: ColumnId = ColumnId(3);
+/// The first tables for updates, with two replicas and with one.
+pub const UPDATED: [TableId; 2] = [TableId(30_020), TableId(30_030)];
+/// Of a new table: time, device, value and origin.
+pub const COLUMNS_COUNT: usize = 4;
+pub const ORIGIN: ColumnId = ColumnId(4);
+const DEVICES_COUNT: usize = 3;
 
-/// The number of an attempt, and the row's position among its rows.
+/// Of an appended row: the number of its attempt, and its position among the rows of that.
 pub type RowId = (usize, usize);
-const ROWS_MAX: usize = 10;
+pub type Rows = Vec<(Key, Row)>;
 
-/// The unique key of a row.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Key {
     pub table: TableId,
     pub time_us: i64,
-    pub partition: usize,
+    pub device: i32,
+}
+
+impl Key {
+    pub fn slot(self) -> Slot {
+        slot_of_i64(self.device.into())
+    }
+
+    pub fn is_in(self, time: TimeRange, slots: &SlotSet) -> bool {
+        time.contains(self.time_us) && slots.contains(self.slot())
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Row {
+    pub value: i64,
+    /// It names the write that inserted the row, and never changes.
+    pub origin: i64,
+}
+
+impl Row {
+    pub fn new(value: i64) -> Row {
+        Row { value, origin: value }
+    }
+
+    pub fn appended((attempt, position): RowId) -> Row {
+        Row { value: position as i64, origin: attempt as i64 }
+    }
+
+    pub fn id(self) -> RowId {
+        (self.origin as usize, self.value as usize)
+    }
+}
+
+pub fn is_updated(table: TableId) -> bool {
+    table != REPLICATED && table != SINGLE
+}
+
+/// With three nodes, each device has its own chunks.
+pub fn device(number: usize) -> i32 {
+    let slots = SlotSet::partition(number, DEVICES_COUNT);
+    (0..1000).find(|device| slots.contains(slot_of_i64(i64::from(*device)))).unwrap()
 }
 
 pub async fn create(cluster: &Arc<Cluster>) -> Result<()> {
-    for name in NODES {
-        let (database, owner) = ("postgres".to_owned(), "postgres".to_owned());
-        cluster.add_node(NewNode { name: name.into(), host: name.to_owned(), port: None, database, owner }).await?;
-    }
-    cluster
-        .change(vec![CatalogChange::CreateTable(table(SINGLE, 1)), CatalogChange::CreateTable(table(REPLICATED, 2))])
-        .await
+    let tables = [(REPLICATED, 2), (SINGLE, 1), (UPDATED[0], 2), (UPDATED[1], 1)].map(|(TableId(oid), factor)| {
+        CatalogChange::CreateTable(define(&cluster.catalog(), [oid, oid + 1], cluster.new_hypertable_id(), factor))
+    });
+    cluster.change(tables.into()).await
 }
 
-fn table(id: TableId, factor: u16) -> TableDef {
-    let mut table = catalog::testing::conditions(id.0, &NODES);
-    table.name = format!("t{factor}");
+/// A hypertable on all nodes. The oids are its own and that of its key.
+pub fn define(catalog: &CatalogState, [oid, key]: [u32; 2], number: u32, factor: u16) -> TableDef {
+    let nodes = catalog.nodes().map(|node| node.name.as_str()).collect::<Vec<_>>();
+    let mut table = catalog::testing::conditions(oid, &nodes);
+    table.name = format!("t{oid}");
     table.columns[2].ty = PgType::Int8;
-    let (name, columns) = (format!("key{factor}"), vec![ColumnId(1), ColumnId(2)]);
-    table.keys.push(KeyDef { computed: None, oid: id.0 + 1, name, kind: KeyKind::Unique, columns });
+    table.columns.push(next_column(&table));
+    table.next_column.0 += 1;
+    let (name, columns) = (format!("key{key}"), vec![ColumnId(1), ColumnId(2)]);
+    table.keys.push(KeyDef { computed: None, oid: key, name, kind: KeyKind::Unique, columns });
     let hypertable = table.hypertable.as_mut().unwrap();
-    hypertable.id = factor.into();
-    hypertable.replication_factor = factor;
-    hypertable.chunk_prefix = format!("_dist_hyper_{factor}");
+    hypertable.id = number;
+    hypertable.had_all_nodes = Some(true);
+    hypertable.replication_factor = factor.min(nodes.len() as u16);
+    hypertable.chunk_prefix = format!("_dist_hyper_{number}");
     table
+}
+
+pub fn next_column(table: &TableDef) -> ColumnDef {
+    ColumnDef { id: table.next_column, name: format!("c{}", table.next_column), ..table.columns[2].clone() }
 }
 
 /// The attempts that have altered the tables.
@@ -86,26 +140,33 @@ pub fn aggregate(table: TableId, refreshed: CommitSeq) -> ContinuousDef {
     }
 }
 
-pub fn row(table: &TableDef, key: Key, (attempt, position): RowId) -> RecordBatch {
-    let slots = SlotSet::partition(key.partition, NODES.len());
-    let device = (0..1000_i32).find(|device| slots.contains(proto::slots::slot_of_i64((*device).into())));
-    let columns: Vec<ArrayRef> = vec![
-        Arc::new(TimestampMicrosecondArray::from(vec![key.time_us]).with_timezone("UTC")),
-        Arc::new(Int32Array::from(vec![device])),
-        Arc::new(Int64Array::from(vec![(attempt * ROWS_MAX + position) as i64])),
+/// Columns that were added later are NULL.
+pub fn batch(table: &TableDef, rows: &[(Key, Row)]) -> RecordBatch {
+    let times = TimestampMicrosecondArray::from_iter_values(rows.iter().map(|(key, _)| key.time_us));
+    let mut columns: Vec<ArrayRef> = vec![
+        Arc::new(times.with_timezone("UTC")),
+        Arc::new(Int32Array::from_iter_values(rows.iter().map(|(key, _)| key.device))),
+        Arc::new(Int64Array::from_iter_values(rows.iter().map(|(_, row)| row.value))),
+        Arc::new(Int64Array::from_iter_values(rows.iter().map(|(_, row)| row.origin))),
     ];
+    columns.resize_with(table.columns.len(), || new_null_array(&PgType::Int8.arrow(), rows.len()));
     RecordBatch::try_new(table.schema(), columns).unwrap()
 }
 
 /// Runs `scan` on the chunk's preferred replica.
-pub async fn fetch(cluster: &Cluster, chunk: &ChunkDef, snapshot: CommitSeq) -> Result<Vec<RecordBatch>> {
+pub async fn fetch(
+    cluster: &Cluster,
+    chunk: &ChunkDef,
+    snapshot: CommitSeq,
+    txn: Option<OwnChanges>,
+) -> Result<Vec<RecordBatch>> {
     let request = FragmentRequest {
         query: cluster.next_query(),
         plan: Default::default(),
         values: Default::default(),
         scans: vec![ScanChunks { scan: 0, chunks: vec![chunk.preferred().id], predicates: Vec::new(), as_of: None }],
         snapshot,
-        txn: None,
+        txn,
         time_zone: String::new(),
         styles: 0,
         time_zones: 0,
@@ -114,6 +175,7 @@ pub async fn fetch(cluster: &Cluster, chunk: &ChunkDef, snapshot: CommitSeq) -> 
         shuffle: Default::default(),
         is_brief: true,
         takes_dictionaries: false,
+        shortcuts: proto::Shortcuts::default(),
         quota: None,
     };
     let (mut messages, mut batches) =
@@ -124,29 +186,72 @@ pub async fn fetch(cluster: &Cluster, chunk: &ChunkDef, snapshot: CommitSeq) -> 
     Ok(batches)
 }
 
-/// The address and the value of each row.
-pub fn scan(store: &Store, chunk: ReplicaId, snapshot: CommitSeq) -> Result<Vec<RecordBatch>, StorageError> {
+/// The address and the first four columns of each row.
+pub fn scan(
+    store: &Store,
+    chunk: ReplicaId,
+    snapshot: CommitSeq,
+    txn: Option<OwnChanges>,
+) -> Result<Vec<RecordBatch>, StorageError> {
     let column = |id: ColumnId| {
-        let field = Field::new(id.to_string(), DataType::Int64, true).with_metadata([(FIELD_ID, id.to_string())]);
+        let ty = match id {
+            ColumnId(1) => PgType::Timestamptz,
+            ColumnId(2) => PgType::Int4,
+            _ => PgType::Int8,
+        };
+        let field = Field::new(id.to_string(), ty.arrow(), true).with_metadata([(FIELD_ID, id.to_string())]);
         ScanColumn { id, field, missing: None }
     };
     let request = ScanRequest {
         chunk,
         query: QueryId(0),
         snapshot,
-        txn: None,
-        columns: [ColumnId::CHUNK, ColumnId::PART, ColumnId::ROW, VALUE].map(column).into(),
+        txn,
+        columns: [ColumnId::CHUNK, ColumnId::PART, ColumnId::ROW, ColumnId(1), ColumnId(2), ColumnId(3), ORIGIN]
+            .map(column)
+            .into(),
         predicates: Vec::new(),
         last_point: None,
         shared: None,
         bound: None,
-        batch_rows: 8192,
+        batch_rows: 256,
         tally: Default::default(),
     };
     store.scan(request)?.collect()
 }
 
-pub fn ids(scanned: &RecordBatch) -> Vec<RowId> {
-    let values = scanned.column(3).as_primitive::<Int64Type>().values();
-    values.iter().map(|value| (*value as usize / ROWS_MAX, *value as usize % ROWS_MAX)).collect()
+pub fn rows(table: TableId, scanned: &RecordBatch) -> Rows {
+    let times = scanned.column(3).as_primitive::<TimestampMicrosecondType>();
+    let devices = scanned.column(4).as_primitive::<Int32Type>();
+    let [values, origins] = [5, 6].map(|at| scanned.column(at).as_primitive::<Int64Type>());
+    let key = |at| Key { table, time_us: times.value(at), device: devices.value(at) };
+    (0..scanned.num_rows()).map(|at| (key(at), Row { value: values.value(at), origin: origins.value(at) })).collect()
+}
+
+pub fn ids(table: TableId, scanned: &RecordBatch) -> Vec<RowId> {
+    rows(table, scanned).into_iter().map(|(_, row)| row.id()).collect()
+}
+
+/// The rows with this key, each with its part of the scan, which begins with its address.
+pub fn find<'a>(scanned: impl IntoIterator<Item = &'a RecordBatch>, key: Key) -> Vec<(Row, RecordBatch)> {
+    let mut found = Vec::new();
+    for batch in scanned {
+        let matches = rows(key.table, batch).into_iter().enumerate().filter(|(_, (other, _))| *other == key);
+        found.extend(matches.map(|(at, (_, row))| (row, batch.slice(at, 1))));
+    }
+    found
+}
+
+/// Sorted.
+pub fn stored_rows(store: &Store, table: TableId, replica: ReplicaId, snapshot: CommitSeq) -> Rows {
+    let batches = scan(store, replica, snapshot, None).expect("a listed replica can be read");
+    let mut all = batches.iter().flat_map(|batch| rows(table, batch)).collect::<Rows>();
+    all.sort_unstable();
+    all
+}
+
+pub fn import(store: &Store, replica: ReplicaId, frames: &[Bytes]) -> Result<(), StorageError> {
+    let mut import = store.import(replica, &frames[0])?;
+    frames[1..].iter().try_for_each(|frame| import.push(frame))?;
+    import.finish()
 }

@@ -1,23 +1,45 @@
 //! The runs.
 //!
-//! - `SERIATIM_ROUNDS=n` runs n seeds of each scenario, and `SERIATIM_SEED` is the first.
-//! - `SERIATIM_SCENARIO` and `SERIATIM_BUG` pick scenarios and bugs by name, separated by commas.
+//! - `SERIATIM_ROUNDS=n` runs n seeds, and `SERIATIM_SEED` is the first. `SERIATIM_FAILURES` says after how many failures to stop.
+//! - `SERIATIM_WORKLOAD`, `SERIATIM_SCENARIO` and `SERIATIM_BUGS` narrow the choice to some names, separated by commas.
 //! - `SERIATIM_LOG=info` prints the log of all hosts, with the simulated time.
 
 use crate::executor;
 use crate::faults::Scenario;
+use crate::workload::Workload;
 use crate::world::{Counts, World};
 use cluster::txn::InjectedBug;
 use std::fmt::{self, Debug};
 use std::ops::Range;
+use std::process::Command;
 use tracing_subscriber::fmt::format::Writer;
 
-const SEEDS: u64 = 2;
-/// Most bugs show within the first two.
-const SEEDS_PER_BUG_MAX: u64 = 100;
+/// Each workload comes twice. Eighty seeds in a row pair each with each scenario.
+const SEEDS: u64 = 20;
+/// Most bugs show within the first few.
+const SEEDS_PER_BUG_MAX: u64 = 300;
 
-/// A run of all scenarios that lacks one of these says nothing about it.
-const EXPECTED: [&str; 10] = [
+/// So many seeds are certain to have all of `EXPECTED`, without which they would say nothing about it.
+const SEEDS_FOR_ALL_EVENTS: u64 = 400;
+const EXPECTED: &[&str] = &[
+    "asynchronous commit lost",
+    "backup of a chunk tried again",
+    "backup of a chunk's increment",
+    "change of voters",
+    "compaction",
+    "DDL",
+    "move",
+    "read of own changes",
+    "read of the past",
+    "retention refused for a wrong clock",
+    "rollback of a failed statement",
+    "rollback to a savepoint",
+    "server joined",
+    "server removed",
+    "upsert on the nodes",
+    "write by key",
+    "write by key declined",
+    "write by key with its commit",
     "commit",
     "commit that outlived its lease",
     "one-round commit",
@@ -30,7 +52,7 @@ const EXPECTED: [&str; 10] = [
     "error 40001",
 ];
 
-/// Each bug, under the scenario that finds it soonest.
+/// The bugs that appends find, each under the scenario that finds it soonest.
 const BUGS: [(Scenario, &[InjectedBug]); 6] = {
     use InjectedBug::*;
     [
@@ -74,21 +96,60 @@ const BUGS: [(Scenario, &[InjectedBug]); 6] = {
     ]
 };
 
+/// Bugs of `proto::failpoint::has_bug`, which any crate can have. Each needs a process of its own.
+const NAMED_BUGS: &[(&str, Workload, Scenario)] = &[
+    ("change-stays-on-primary", Workload::Updates, Scenario::Delays),
+    ("missing-row-counts-as-changed", Workload::Updates, Scenario::Delays),
+    ("upsert-forgets-stored-values", Workload::Updates, Scenario::Delays),
+    ("rollback-not-logged", Workload::Updates, Scenario::Nodes),
+    ("every-commit-asynchronous", Workload::Updates, Scenario::PowerCuts),
+    ("export-without-sync", Workload::Asynchronous, Scenario::Nodes),
+    ("truncate-shares-chunks", Workload::Definitions, Scenario::Delays),
+    ("dropped-chunk-takes-rows", Workload::Definitions, Scenario::Delays),
+    ("on-commit-outlives-rollback", Workload::Definitions, Scenario::Leaders),
+    ("staged-rows-not-handed-over", Workload::Moves, Scenario::Delays),
+    ("in-sync-without-last-round", Workload::Moves, Scenario::Delays),
+    ("server-joins-twice", Workload::Membership, Scenario::Leaders),
+    ("late-table-misses-servers", Workload::Growth, Scenario::Delays),
+    ("server-leaves-with-its-vote", Workload::Membership, Scenario::Delays),
+    ("leader-keeps-its-vote", Workload::Membership, Scenario::Delays),
+    ("any-clock-drops-rows", Workload::Clocks, Scenario::Delays),
+    ("history-by-own-clock", Workload::Clocks, Scenario::Delays),
+    ("changed-chunk-not-backed-up", Workload::Backups, Scenario::Delays),
+    ("removals-not-exported", Workload::Backups, Scenario::Delays),
+];
+
+fn number(variable: &str) -> Option<u64> {
+    std::env::var(variable).ok().map(|number| number.parse().unwrap())
+}
+
 fn seeds(count: u64) -> Range<u64> {
-    let number = |name: &str| std::env::var(name).ok().map(|number| number.parse::<u64>().unwrap());
     let first = number("SERIATIM_SEED").unwrap_or(0);
     first..first + number("SERIATIM_ROUNDS").unwrap_or(count)
 }
 
 fn is_chosen(variable: &str, choice: impl Debug) -> bool {
-    std::env::var(variable).ok().is_none_or(|names| names.split(',').any(|name| name == format!("{choice:?}")))
+    let own = format!("{choice:?}");
+    std::env::var(variable).ok().is_none_or(|names| names.split(',').any(|name| name == own.trim_matches('"')))
 }
 
-/// Returns the counts, and the whole history as text.
+fn chosen<T: Debug + Copy>(variable: &str, all: &[T]) -> Vec<T> {
+    let chosen = all.iter().copied().filter(|choice| is_chosen(variable, choice)).collect::<Vec<_>>();
+    assert!(!chosen.is_empty(), "{variable} must name some of {all:?}");
+    chosen
+}
+
+/// Returns what `report` makes of the world at the end.
 ///
 /// # Errors
 /// Which rule was broken.
-fn run(scenario: Scenario, seed: u64, bug: Option<InjectedBug>) -> Result<(Counts, String), String> {
+fn run<T: Send + 'static>(
+    seed: u64,
+    workload: Workload,
+    scenario: Scenario,
+    bug: Option<InjectedBug>,
+    report: fn(&World) -> T,
+) -> Result<T, String> {
     let _log = std::env::var("SERIATIM_LOG").ok().map(|filter| {
         let stamp: fn(&mut Writer<'_>) -> fmt::Result =
             |line| write!(line, "{:.4?} {:?}", executor::now(), executor::host());
@@ -96,62 +157,90 @@ fn run(scenario: Scenario, seed: u64, bug: Option<InjectedBug>) -> Result<(Count
             tracing_subscriber::fmt().with_env_filter(filter).with_timer(stamp).with_target(false).with_ansi(false);
         tracing::subscriber::set_default(log.with_test_writer().finish())
     });
-    let bugs = Vec::from_iter(bug.into_iter().chain(seed.is_multiple_of(2).then_some(InjectedBug::ShortMemory)));
-    let (sender, result) = std::sync::mpsc::channel();
-    let ended = executor::run(seed ^ ((scenario as u64) << 56), async move {
-        let world = World::new();
-        world.live(scenario, bugs).await;
-        sender
-            .send((world.counts.lock().clone(), format!("{:?} {:?}", executor::now(), world.history.lock())))
-            .unwrap();
+    let ended = executor::run(seed, async move {
+        let world = World::new(workload);
+        crate::run::run(&world, scenario, bug).await;
+        report(&world)
     });
-    ended.map_err(|broken| format!("SERIATIM_SCENARIO={scenario:?} SERIATIM_SEED={seed} {broken}"))?;
-    Ok(result.recv().unwrap())
+    ended.map_err(|broken| {
+        format!("SERIATIM_WORKLOAD={workload:?} SERIATIM_SCENARIO={scenario:?} SERIATIM_SEED={seed} {broken:.300}")
+    })
+}
+
+/// Runs the seeds, and prints their failures and counts.
+fn search(seeds: Range<u64>) -> Counts {
+    let (workloads, scenarios) =
+        (chosen("SERIATIM_WORKLOAD", &Workload::ALL), chosen("SERIATIM_SCENARIO", &Scenario::ALL));
+    let (mut sums, mut failures_count) = (Counts::new(), 0);
+    for seed in seeds.clone() {
+        let (round, place) = (seed as usize / workloads.len(), seed as usize % workloads.len());
+        let scenario = scenarios[(round + place) % scenarios.len()];
+        match run(seed, workloads[place], scenario, None, |world| world.counts.lock().clone()) {
+            Ok(counts) => counts.into_iter().for_each(|(event, count)| *sums.entry(event).or_default() += count),
+            Err(broken) => {
+                println!("{broken}");
+                failures_count += 1;
+                assert!(Some(failures_count) != number("SERIATIM_FAILURES"), "too many runs have failed");
+            }
+        }
+    }
+    println!("{failures_count} failures in the seeds {seeds:?}: {sums:#?}");
+    assert_eq!(failures_count, 0, "runs have failed");
+    sums
 }
 
 #[test]
 fn promises_hold_whatever_fails() {
-    let (mut sums, mut failures_count, mut runs_count) = (Counts::new(), 0, 0);
-    for seed in seeds(SEEDS) {
-        for scenario in Scenario::ALL.into_iter().filter(|scenario| is_chosen("SERIATIM_SCENARIO", scenario)) {
-            runs_count += 1;
-            match run(scenario, seed, None) {
-                Ok((counts, _)) => {
-                    counts.into_iter().for_each(|(event, count)| *sums.entry(event).or_default() += count)
-                }
-                Err(broken) => {
-                    println!("{broken}");
-                    failures_count += 1;
-                }
-            }
-        }
-    }
-    println!("{runs_count} runs: {sums:#?}");
-    assert_eq!(failures_count, 0, "runs have failed");
-    if runs_count >= SEEDS * Scenario::ALL.len() as u64 && std::env::var_os("SERIATIM_SCENARIO").is_none() {
-        assert_eq!(EXPECTED.into_iter().find(|event| !sums.contains_key(*event)), None, "it has never happened");
-    }
+    search(seeds(SEEDS));
+}
+
+#[test]
+#[ignore = "slow: it runs hundreds of seeds"]
+fn the_runs_reach_their_rare_events() {
+    let sums = search(0..SEEDS_FOR_ALL_EVENTS);
+    assert_eq!(EXPECTED.iter().find(|event| !sums.contains_key(**event)), None, "it has never happened");
 }
 
 #[test]
 fn the_same_seed_gives_the_same_history() {
+    let report =
+        |world: &World| (world.counts.lock().clone(), format!("{:?}", (executor::now(), &world.history, &world.model)));
     for seed in seeds(1) {
-        let [first, second] = [(); 2].map(|()| run(Scenario::Everything, seed, None).unwrap());
-        assert!(first == second, "seed {seed}: {:?}, and then {:?}", first.0, second.0);
+        let [first, second] =
+            [(); 2].map(|()| run(seed, Workload::Everything, Scenario::Everything, None, report).unwrap());
+        assert!(first == second, "SERIATIM_SEED={seed}: {:?}, and then {:?}", first.0, second.0);
     }
+}
+
+/// The first failure of a process that has the bug.
+fn find_named(bug: &str, workload: Workload, scenario: Scenario) -> Option<String> {
+    let output = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", "tests::promises_hold_whatever_fails"])
+        .envs([("SERIATIM_BUG", bug), ("SERIATIM_FAILURES", "1")])
+        .env("SERIATIM_WORKLOAD", format!("{workload:?}"))
+        .env("SERIATIM_SCENARIO", format!("{scenario:?}"))
+        .env("SERIATIM_ROUNDS", seeds(SEEDS_PER_BUG_MAX).count().to_string())
+        .output();
+    String::from_utf8_lossy(&output.unwrap().stdout)
+        .lines()
+        .find(|line| line.contains("SERIATIM_SEED="))
+        .map(str::to_owned)
 }
 
 #[test]
 #[ignore = "slow: it runs the simulation again for each injected bug"]
 fn every_injected_bug_is_found() {
-    let mut missed = Vec::new();
+    let mut outcomes = Vec::new();
     for (scenario, bugs) in BUGS {
-        for bug in bugs.iter().copied().filter(|bug| is_chosen("SERIATIM_BUG", bug)) {
-            match seeds(SEEDS_PER_BUG_MAX).find_map(|seed| run(scenario, seed, Some(bug)).err()) {
-                Some(broken) => println!("{bug:?}: {broken:.200}"),
-                None => missed.push(bug),
-            }
+        for bug in bugs.iter().copied().filter(|bug| is_chosen("SERIATIM_BUGS", bug)) {
+            let failure = |seed| run(seed, Workload::Appends, scenario, Some(bug), |_| ()).err();
+            outcomes.push((format!("{bug:?}"), seeds(SEEDS_PER_BUG_MAX).find_map(failure)));
         }
     }
-    assert!(missed.is_empty(), "not found: {missed:?}");
+    for &(bug, workload, scenario) in NAMED_BUGS.iter().filter(|(bug, ..)| is_chosen("SERIATIM_BUGS", bug)) {
+        outcomes.push((bug.to_owned(), find_named(bug, workload, scenario)));
+    }
+    assert!(!outcomes.is_empty(), "SERIATIM_BUGS names no bug");
+    outcomes.iter().for_each(|(bug, found)| println!("{bug}: {}", found.as_deref().unwrap_or("not found")));
+    assert!(outcomes.iter().all(|(_, found)| found.is_some()), "a bug was not found");
 }

@@ -6,6 +6,7 @@
 use super::node_of_member;
 use crate::{CatalogChange, CatalogState};
 use definitions::{Hypertable, TableDef};
+use proto::failpoint::has_bug;
 use proto::{NodeName, Result, TableId};
 
 impl CatalogState {
@@ -75,7 +76,10 @@ impl CatalogState {
                 && self.default_replication_factor() > 1
                 && self.is_on_one_server(own)
         };
-        if !own.distributed || !own.had_all_nodes.unwrap_or_else(has_missed_first_join) {
+        if !own.distributed
+            || !own.had_all_nodes.unwrap_or_else(has_missed_first_join)
+            || has_bug("late-table-misses-servers")
+        {
             return Vec::new();
         }
         let mut missed = Vec::new();

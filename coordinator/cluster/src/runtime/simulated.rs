@@ -1,7 +1,7 @@
 //! Timers and tasks that a simulation can take over. On any other thread they are tokio's.
 
 use futures::future::{BoxFuture, Either, FutureExt};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -43,6 +43,18 @@ pub fn spawn<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) 
     tokio::spawn(task(work))
 }
 
+pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    if SCHEDULER.get().is_some() { spawn(async move { work() }) } else { tokio::task::spawn_blocking(work) }
+}
+
+/// Waits in synchronous code, while all other tasks go on.
+pub fn block_on<T>(work: impl Future<Output = T>) -> T {
+    let Some(scheduler) = SCHEDULER.get() else { return super::block_thread(work) };
+    let mut output = None;
+    (scheduler.block_on)(pin!(async { output = Some(work.await) }));
+    output.expect("the work has ended")
+}
+
 /// Wraps work that is about to be spawned in another way, such as in a `JoinSet`.
 pub fn task<T: Send + 'static>(
     work: impl Future<Output = T> + Send + 'static,
@@ -58,6 +70,7 @@ pub fn task<T: Send + 'static>(
 pub struct Scheduler {
     pub sleep: fn(Duration) -> BoxFuture<'static, ()>,
     pub spawn: fn(BoxFuture<'static, ()>),
+    pub block_on: fn(Pin<&mut dyn Future<Output = ()>>),
 }
 
 thread_local! {

@@ -7,6 +7,7 @@
 
 use super::{Mirror, Sequencer};
 use parking_lot::Mutex;
+use proto::failpoint::has_bug;
 use proto::peer::ClockReading;
 use proto::{Clock, Error, Result, SqlState};
 use std::collections::{BTreeMap, BTreeSet};
@@ -181,7 +182,7 @@ impl Mirror {
     /// # Errors
     /// 55000 if the other servers do not bear that time out.
     pub fn check_clock(&self, now_us: i64) -> Result<()> {
-        if self.clocks.get().is_none_or(|clocks| clocks.vouches_for(now_us)) {
+        if self.clocks.get().is_none_or(|clocks| clocks.vouches_for(now_us)) || has_bug("any-clock-drops-rows") {
             return Ok(());
         }
         Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "this server's clock cannot be trusted")
@@ -195,7 +196,8 @@ impl Mirror {
 impl Sequencer {
     /// See `Clocks::agreed_now_us`.
     pub(crate) fn agreed_now_us(&self) -> Option<i64> {
-        self.clocks.get().map_or_else(|| Some(self.clock.now_us()), |clocks| clocks.agreed_now_us())
+        let clocks = self.clocks.get().filter(|_| !has_bug("history-by-own-clock"));
+        clocks.map_or_else(|| Some(self.clock.now_us()), |clocks| clocks.agreed_now_us())
     }
 
     /// Whether jobs may act on this coordinator's wall clock.

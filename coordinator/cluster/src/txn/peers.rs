@@ -3,7 +3,8 @@
 //! for a message, and ends when it is idle.
 
 use super::coordinator::Coordinator;
-use crate::runtime::sleep;
+use super::servers::PeerConnector;
+use crate::runtime::{sleep, task};
 use bytes::Bytes;
 use consensus::Outbox;
 use futures::future::BoxFuture;
@@ -11,8 +12,6 @@ use futures::{FutureExt, StreamExt, stream};
 use parking_lot::Mutex;
 use proto::health::{MemberHealth, StopTarget};
 use proto::peer::ClockReading;
-use proto::tls::Encryption;
-use proto::wire::share;
 use proto::{Clock, Error, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,7 +34,7 @@ const IDLE_REVIEWS_MAX: u32 = 50;
 /// The ends into which the log speaks.
 pub struct Peers {
     queues: Mutex<BTreeMap<u64, Queue>>,
-    encryption: Encryption,
+    connector: Arc<dyn PeerConnector>,
 }
 
 /// A message with the room it takes.
@@ -64,8 +63,8 @@ impl Default for Queue {
 }
 
 impl Peers {
-    pub fn new(encryption: Encryption) -> Peers {
-        Peers { queues: Mutex::default(), encryption }
+    pub fn new(connector: impl PeerConnector) -> Peers {
+        Peers { queues: Mutex::default(), connector: Arc::new(connector) }
     }
 
     /// Carries messages until `stop`. Once.
@@ -85,7 +84,8 @@ impl Peers {
         needed.into_iter().for_each(|member| queues.entry(member).or_default().idle_reviews = 0);
         queues.retain(|member, queue| {
             if let Some(line) = queue.line.take() {
-                queue.task = Some(tasks.spawn(speak(*member, line, self.encryption.clone(), Arc::clone(coordinator))));
+                let speaking = speak(*member, line, Arc::clone(&self.connector), Arc::clone(coordinator));
+                queue.task = Some(tasks.spawn(task(speaking)));
             }
             queue.idle_reviews += 1;
             let is_idle = queue.idle_reviews > IDLE_REVIEWS_MAX;
@@ -115,7 +115,12 @@ impl Outbox for Peers {
     }
 }
 
-async fn speak(member: u64, mut line: mpsc::Receiver<Waiting>, encryption: Encryption, coordinator: Arc<Coordinator>) {
+async fn speak(
+    member: u64,
+    mut line: mpsc::Receiver<Waiting>,
+    connector: Arc<dyn PeerConnector>,
+    coordinator: Arc<Coordinator>,
+) {
     let mut messages = stream::poll_fn(move |context| line.poll_recv(context)).map(|(message, _)| message);
     let mut told: Option<Error> = None;
     loop {
@@ -123,7 +128,7 @@ async fn speak(member: u64, mut line: mpsc::Receiver<Waiting>, encryption: Encry
         while let Some(Some(_)) = messages.next().now_or_never() {}
         let address = coordinator.address_of(member);
         let error = match &address {
-            Some(address) => share(address, member, &encryption, coordinator.as_ref(), &mut messages).await,
+            Some(address) => connector.share(address, member, coordinator.as_ref(), &mut messages).await,
             None => Error::new(SqlState::CANNOT_CONNECT, "its address is not known yet"),
         };
         coordinator.roster().note_contact(member, Some(&error));
@@ -191,7 +196,7 @@ mod tests {
 
     #[test]
     fn what_waits_for_a_connection_is_bounded_by_its_bytes() {
-        let peers = Peers::new(Encryption::default());
+        let peers = Peers::new(proto::tls::Encryption::default());
         let mut line = peers.queues.lock().entry(2).or_default().line.take().unwrap();
         let waiting = |line: &mut mpsc::Receiver<Waiting>| {
             std::iter::from_fn(|| line.try_recv().ok()).map(|(m, _)| m.len()).sum::<usize>()

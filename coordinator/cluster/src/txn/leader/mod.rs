@@ -38,6 +38,6 @@ pub fn wait<T>(work: impl Future<Output = T>) -> T {
     let mut work = std::pin::pin!(tokio::task::unconstrained(work));
     match work.as_mut().now_or_never() {
         Some(done) => done,
-        None => tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(work)),
+        None => crate::runtime::block_on(work),
     }
 }

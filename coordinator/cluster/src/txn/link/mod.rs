@@ -18,8 +18,8 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::{Mutex, RwLock};
 use proto::{
-    CommitMode, CommitSeq, DataNode, Error, NodeName, NodeStatus, NodeUsage, Reaction, ReplicaId, Result, SqlState,
-    SubTxn, TxnId,
+    CommitMode, CommitSeq, DataNode, Error, NodeControl, NodeName, NodeStatus, NodeUsage, Reaction, ReplicaId, Result,
+    SqlState, SubTxn, TxnId,
 };
 use std::collections::BTreeSet;
 use std::future::Future;

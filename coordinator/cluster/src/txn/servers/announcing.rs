@@ -1,8 +1,8 @@
 //! The calling side of announcements: asking to join, and afterwards staying in touch with the leader.
 
 use super::identity::Stored;
-use super::{Announcement, Reply, Server, ServerIdentity, Verdict, decode, encode};
-use crate::runtime::{sleep, timeout};
+use super::{Announcement, PeerConnection, PeerConnector, Reply, Server, ServerIdentity, Verdict, decode, encode};
+use crate::runtime::{sleep, spawn_blocking, timeout};
 use crate::txn::Coordinator;
 use futures::StreamExt;
 use futures::future::join;
@@ -10,8 +10,6 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use proto::health::MemberHealth;
 use proto::peer::ClockReading;
-use proto::tls::Encryption;
-use proto::wire::PeerClient;
 use proto::{Error, PeerIdentity, Result, SqlState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -35,15 +33,15 @@ pub struct JoinRequest<'a> {
 
 /// Keeps the connections that worked.
 pub(super) struct Caller<'a> {
-    encryption: &'a Encryption,
-    clients: Mutex<BTreeMap<String, PeerClient>>,
+    connector: &'a dyn PeerConnector,
+    clients: Mutex<BTreeMap<String, Box<dyn PeerConnection>>>,
     /// The failure that was last logged for each address.
     logged: Mutex<BTreeMap<String, String>>,
 }
 
 impl<'a> Caller<'a> {
-    pub(super) fn new(encryption: &'a Encryption) -> Caller<'a> {
-        Caller { encryption, clients: Mutex::default(), logged: Mutex::default() }
+    pub(super) fn new(connector: &'a dyn PeerConnector) -> Caller<'a> {
+        Caller { connector, clients: Mutex::default(), logged: Mutex::default() }
     }
 
     pub(super) async fn call(&self, address: &str, me: &PeerIdentity, announcement: &Announcement) -> Result<Reply> {
@@ -51,7 +49,7 @@ impl<'a> Caller<'a> {
         let call = async {
             let mut client = match kept {
                 Some(client) => client,
-                None => PeerClient::connect(address, self.encryption).await?,
+                None => self.connector.connect(address).await?,
             };
             let reply = client.announce(me.clone(), encode(announcement).into()).await?;
             self.clients.lock().insert(address.to_owned(), client);
@@ -62,6 +60,7 @@ impl<'a> Caller<'a> {
             if !announcement.is_inquiry
                 && self.logged.lock().insert(address.to_owned(), error.message.clone()).as_ref() != Some(&error.message)
             {
+                proto::mark!("retry: a server cannot announce itself");
                 tracing::warn!(address, %error, "this server cannot announce itself to another");
             }
         })
@@ -73,7 +72,7 @@ impl ServerIdentity {
     ///
     /// # Errors
     /// The cluster's refusal, or why no leader has answered.
-    pub async fn join(&mut self, request: JoinRequest<'_>, encryption: &Encryption) -> Result<()> {
+    pub async fn join(&mut self, request: JoinRequest<'_>, connector: &dyn PeerConnector) -> Result<()> {
         let JoinRequest { seeds, address, has_data, .. } = request;
         if !self.stored.has_joined {
             self.stored = Stored { incarnation: request.incarnation, has_joined: true, ..Stored::default() };
@@ -82,7 +81,7 @@ impl ServerIdentity {
         let (protocol, incarnation) = (proto::version::protocol(), self.stored.incarnation);
         let me = PeerIdentity { protocol, incarnation, ..PeerIdentity::default() };
         let announcement = Announcement { address: address.to_owned(), has_data, ..Announcement::default() };
-        let (caller, mut known) = (Caller::new(encryption), seeds.iter().cloned().collect::<BTreeSet<_>>());
+        let (caller, mut known) = (Caller::new(connector), seeds.iter().cloned().collect::<BTreeSet<_>>());
         let mut failure = Error::new(SqlState::CANNOT_CONNECT_NOW, "no server of that cluster leads");
         let attempts = async {
             loop {
@@ -122,9 +121,9 @@ impl ServerIdentity {
 
 impl Coordinator {
     /// Keeps this server in touch with the leader, and returns when it has been removed. A separate coordinator never is.
-    pub async fn announce_until_removed(&self, encryption: &Encryption) {
+    pub async fn announce_until_removed(&self, connector: &dyn PeerConnector) {
         let Some(server) = &self.server else { return std::future::pending().await };
-        let (caller, me) = (Caller::new(encryption), self.driver.member());
+        let (caller, me) = (Caller::new(connector), self.driver.member());
         let (mut round, mut written) = (0_usize, Stored::default());
         loop {
             let leader = self.leader();
@@ -135,12 +134,12 @@ impl Coordinator {
                     Some(address) if leader == server.leader() => BTreeSet::from([address]),
                     _ => self.addresses_to_search(server, round),
                 };
-                join(self.announce(server, &caller, addresses), self.yield_to_copy(server, encryption)).await;
+                join(self.announce(server, &caller, addresses), self.yield_to_copy(server, connector)).await;
             }
             let is_removed = self.look_at_servers(|servers| servers.was_removed(me)) == Some(true);
             let identity = server.state.lock().identity.clone();
             if identity.stored.admission.is_some() && identity.stored != written {
-                match tokio::task::spawn_blocking(move || identity.write().map(|()| identity.stored)).await {
+                match spawn_blocking(move || identity.write().map(|()| identity.stored)).await {
                     Ok(Ok(stored)) => written = stored,
                     failed => tracing::debug!(?failed, "the list of servers was not stored; it is tried again"),
                 }

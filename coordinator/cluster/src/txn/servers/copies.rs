@@ -2,12 +2,11 @@
 //! share one vote, one lease and one data node. So a server asks who answers at the address that the cluster has for it.
 
 use super::announcing::Caller;
-use super::{Announcement, Reply, Server, ServerIdentity, refused};
+use super::{Announcement, PeerConnector, Reply, Server, ServerIdentity, refused};
 use crate::txn::Coordinator;
 use futures::StreamExt;
 use futures::future::try_join;
 use futures::stream::FuturesUnordered;
-use proto::tls::Encryption;
 use proto::{PeerIdentity, Result};
 
 impl ServerIdentity {
@@ -15,7 +14,7 @@ impl ServerIdentity {
     ///
     /// # Errors
     /// 55000 if the same server is running already.
-    pub async fn check_not_running(&self, encryption: &Encryption) -> Result<()> {
+    pub async fn check_not_running(&self, connector: &dyn PeerConnector) -> Result<()> {
         let Some(listing) = &self.stored.listing else { return Ok(()) };
         let (protocol, member, incarnation) = (proto::version::protocol(), self.stored.member, self.stored.incarnation);
         let Some(own) = listing.servers.get(member) else { return Ok(()) };
@@ -25,7 +24,7 @@ impl ServerIdentity {
             let mut replies = FuturesUnordered::new();
             for other in listing.servers.all() {
                 if other.is_voter && other.number != member {
-                    replies.push(inquire(&other.address, &me, encryption));
+                    replies.push(inquire(&other.address, &me, connector));
                 }
             }
             while let Some(reply) = replies.next().await {
@@ -33,32 +32,37 @@ impl ServerIdentity {
                 if theirs.cluster == listing.cluster
                     && let Some(listed) = theirs.servers.get(member)
                 {
-                    return check_address(&listed.address, &me, None, encryption).await;
+                    return check_address(&listed.address, &me, None, connector).await;
                 }
             }
             Ok(())
         };
-        try_join(check_address(&own.address, &me, None, encryption), elsewhere).await.map(drop)
+        try_join(check_address(&own.address, &me, None, connector), elsewhere).await.map(drop)
     }
 }
 
 impl Coordinator {
     /// Of two that have started unaware of each other, the leader admits one, and the other ends here.
-    pub(super) async fn yield_to_copy(&self, server: &Server, encryption: &Encryption) {
+    pub(super) async fn yield_to_copy(&self, server: &Server, connector: &dyn PeerConnector) {
         let me = self.introduce();
         let listed = self.look_at_servers(|servers| Some(servers.get(me.member)?.address.clone())).flatten();
         let Some(listed) = listed.filter(|listed| *listed != server.address && server.leader().is_none()) else {
             return;
         };
-        if let Err(error) = check_address(&listed, &me, Some(server.address.as_str()), encryption).await {
+        if let Err(error) = check_address(&listed, &me, Some(server.address.as_str()), connector).await {
             self.retire(error);
         }
     }
 }
 
 /// A caller that listens gives its `own` address, because `address` may be another name for it.
-async fn check_address(address: &str, me: &PeerIdentity, own: Option<&str>, encryption: &Encryption) -> Result<()> {
-    let Some(reply) = inquire(address, me, encryption).await else { return Ok(()) };
+async fn check_address(
+    address: &str,
+    me: &PeerIdentity,
+    own: Option<&str>,
+    connector: &dyn PeerConnector,
+) -> Result<()> {
+    let Some(reply) = inquire(address, me, connector).await else { return Ok(()) };
     if (reply.member, reply.incarnation) != (me.member, me.incarnation) || own == Some(reply.address.as_str()) {
         return Ok(());
     }
@@ -69,7 +73,7 @@ async fn check_address(address: &str, me: &PeerIdentity, own: Option<&str>, encr
     .hint("To add a server, start it with --join and an empty data directory. To move one, stop it first."))
 }
 
-async fn inquire(address: &str, me: &PeerIdentity, encryption: &Encryption) -> Option<Reply> {
+async fn inquire(address: &str, me: &PeerIdentity, connector: &dyn PeerConnector) -> Option<Reply> {
     let inquiry = Announcement { is_inquiry: true, ..Announcement::default() };
-    Caller::new(encryption).call(address, me, &inquiry).await.ok()
+    Caller::new(connector).call(address, me, &inquiry).await.ok()
 }

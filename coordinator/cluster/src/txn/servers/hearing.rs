@@ -5,6 +5,7 @@ use crate::txn::admission::recovered_without;
 use crate::txn::{Coordinator, Sequencer, clocks};
 use bytes::Bytes;
 use catalog::{CatalogChange, ServerChange, ServerDef, node_of_member};
+use proto::failpoint::has_bug;
 use proto::{Error, PeerIdentity, Result, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
@@ -107,7 +108,9 @@ impl Coordinator {
     ) -> Result<u64> {
         let (catalog, members) = self.driver.look(|machine| (Arc::clone(&machine.catalog), machine.members.clone()));
         let Announcement { address, has_data, .. } = announcement;
-        if let Some(same) = catalog.servers().all().find(|other| members.get(&other.number) == Some(&incarnation)) {
+        if let Some(same) = catalog.servers().all().find(|other| members.get(&other.number) == Some(&incarnation))
+            && !has_bug("server-joins-twice")
+        {
             return Ok(same.number);
         }
         let runs = |number: u64| number == self.driver.member() || self.contact_with(number).is_some();

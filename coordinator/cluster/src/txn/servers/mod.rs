@@ -12,6 +12,7 @@
 //! - All work that is left follows from the catalog and the configuration, so the next leader carries on with it.
 
 mod announcing;
+mod connector;
 mod copies;
 mod hearing;
 mod identity;
@@ -19,6 +20,7 @@ mod upkeep;
 mod voters;
 
 pub use announcing::JoinRequest;
+pub use connector::{PeerConnection, PeerConnector, PeerMessages};
 pub use identity::ServerIdentity;
 
 use super::coordinator::Coordinator;

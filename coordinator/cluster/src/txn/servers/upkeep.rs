@@ -7,6 +7,7 @@ use crate::txn::{Coordinator, NewNode, ReplicaGoal, Sequencer};
 use catalog::{CatalogChange, ServerChange, ServerDef, errors, node_of_member};
 use consensus::Standing;
 use futures::future::{join, join_all};
+use proto::failpoint::has_bug;
 use proto::{NodeName, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -132,7 +133,9 @@ impl Coordinator {
             if !server.is_leaving {
                 let seconds = nodes().filter(|node| *node != node_of_member(server.number) && may_go(node));
                 changes.extend(seconds.map(CatalogChange::DropNode));
-            } else if !self.driver.configuration().contains(server.number) && nodes().all(|node| may_go(&node)) {
+            } else if (!self.driver.configuration().contains(server.number) || has_bug("server-leaves-with-its-vote"))
+                && nodes().all(|node| may_go(&node))
+            {
                 tracing::info!(server = server.number, "a server is removed");
                 changes.extend(nodes().map(CatalogChange::DropNode));
                 changes.push(CatalogChange::Server(ServerChange::Drop(server.number)));
@@ -169,6 +172,7 @@ impl Coordinator {
         sequencer.check()?;
         match next_step(&configuration, self.driver.member(), &candidates, servers.chosen().len().max(3)) {
             Some(Step::Change(change)) => leadership.configure(change),
+            Some(Step::HandOver) if has_bug("leader-keeps-its-vote") => {}
             Some(Step::HandOver) => self.hand_over().await,
             None => {}
         }
@@ -212,6 +216,7 @@ async fn follow(sequencer: &Arc<Sequencer>, heard: Heard) -> Result<()> {
     let Some(listed) = catalog.servers().get(number) else { return Ok(()) };
     let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host).to_owned();
     if listed.address != address {
+        proto::mark!("recovery: a server has a new address");
         tracing::info!(server = number, address, "a server has a new address");
         change(sequencer, ServerChange::SetAddress { number, address }).await?;
     }
@@ -240,6 +245,7 @@ fn warn_once(told: &mut Result<()>, outcome: Result<()>) {
     if let Err(error) = &outcome
         && outcome != *told
     {
+        proto::mark!("retry: a server cannot join, move or leave yet");
         tracing::warn!(%error, "a server cannot join, move or leave yet");
     }
     *told = outcome;

@@ -1,0 +1,45 @@
+//! How a server reaches the other members: over gRPC, or through the network of a simulation.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::Stream;
+use proto::tls::Encryption;
+use proto::wire::PeerClient;
+use proto::{Error, Peer, PeerIdentity, Result};
+
+/// What the log has to say to one member.
+pub type PeerMessages = dyn Stream<Item = Bytes> + Send + Unpin;
+
+#[async_trait]
+pub trait PeerConnector: Send + Sync + 'static {
+    /// As [`proto::wire::share`].
+    async fn share(&self, address: &str, member: u64, own: &dyn Peer, messages: &mut PeerMessages) -> Error;
+
+    /// As [`PeerClient::connect`].
+    async fn connect(&self, address: &str) -> Result<Box<dyn PeerConnection>>;
+}
+
+#[async_trait]
+pub trait PeerConnection: Send {
+    /// As [`PeerClient::announce`].
+    async fn announce(&mut self, own: PeerIdentity, body: Bytes) -> Result<Bytes>;
+}
+
+/// Over gRPC, with this encryption.
+#[async_trait]
+impl PeerConnector for Encryption {
+    async fn share(&self, address: &str, member: u64, own: &dyn Peer, mut messages: &mut PeerMessages) -> Error {
+        proto::wire::share(address, member, self, own, &mut messages).await
+    }
+
+    async fn connect(&self, address: &str) -> Result<Box<dyn PeerConnection>> {
+        Ok(Box::new(PeerClient::connect(address, self).await?))
+    }
+}
+
+#[async_trait]
+impl PeerConnection for PeerClient {
+    async fn announce(&mut self, own: PeerIdentity, body: Bytes) -> Result<Bytes> {
+        PeerClient::announce(self, own, body).await
+    }
+}

@@ -1,0 +1,115 @@
+//! One run: the cluster starts, clients work while faults strike, and then it must recover and have the right rows.
+
+use crate::appends::{self, Write};
+use crate::executor::{Host, now, percent, sleep, sleep_ms, spawn};
+use crate::faults::{self, Scenario};
+use crate::session::{EXTRA_SESSION, Session};
+use crate::world::{MACHINES_MAX, Stage, World};
+use crate::{recovery, server, tables};
+use catalog::node_of_member;
+use cluster::runtime::timeout;
+use cluster::txn::{Cluster, InjectedBug, NewNode};
+use std::sync::Arc;
+use std::time::Duration;
+
+const FAULTS_LENGTH: Duration = Duration::from_secs(7);
+const RECOVERY_MAX: Duration = Duration::from_secs(15);
+
+pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<InjectedBug>) {
+    InjectedBug::set(std::iter::empty());
+    found_cluster(world).await;
+
+    // Not earlier, so that a bug is found by a rule and not by a failed start.
+    InjectedBug::set(bug.into_iter().chain(percent(50).then_some(InjectedBug::ShortMemory)));
+    *world.stage.lock() = Stage::Faults;
+    let end = now() + FAULTS_LENGTH;
+    let end_if = |happens| if happens { end } else { now() };
+    tokio::join!(
+        strike_until(world, scenario, end),
+        strike_until(world, scenario, end_if(scenario.overlaps())),
+        add_machines_until(world, end_if(world.workload.has_joins())),
+        faults::upset_clock_until(world, end_if(world.workload.has_wrong_clock())),
+    );
+
+    *world.stage.lock() = Stage::Settling;
+    eventually(|| recovery::check_all(world)).await;
+    for index in world.machines() {
+        let session = Session::new(world, index, EXTRA_SESSION);
+        let write = |cluster: Arc<Cluster>| async move {
+            appends::write(&session, &cluster, Write::UnderTransactionLock).await.expect("a commit after the recovery");
+        };
+        on_server(world, index, write).await;
+    }
+    let mut txn = eventually(|| recovery::check_leases(world)).await.begin();
+    txn.go_back(None).unwrap();
+    let (catalog, snapshot) = (Arc::clone(txn.catalog()), txn.snapshot().seq());
+    let last = world.note_contents(&catalog, snapshot, recovery::read_stores(world, &catalog, snapshot));
+    drop(txn);
+    let lost_count = world.history.lock().check_all(&last);
+    (0..lost_count).for_each(|_| world.count("asynchronous commit lost"));
+    world.model.lock().check(&world.history.lock().sequences);
+    eventually(|| recovery::check_cleanup(world, snapshot)).await;
+}
+
+async fn found_cluster(world: &Arc<World>) {
+    (0..world.workload.founders_count()).for_each(|index| add_machine(world, index));
+    eventually(|| recovery::check_leases(world)).await;
+    for index in if world.has_separate_nodes { world.machines() } else { Vec::new() } {
+        let (name, database, owner) = (node_of_member(index as u64 + 1), "postgres".to_owned(), "postgres".to_owned());
+        let new = NewNode { name, host: index.to_string(), port: None, database, owner };
+        on_server(world, 0, |cluster| async move { drop(cluster.add_node(new).await.unwrap()) }).await;
+    }
+    eventually(|| recovery::check_nodes(world)).await;
+    on_server(world, 0, |cluster| async move { tables::create(&cluster).await.unwrap() }).await;
+    sleep(Duration::from_millis(200)).await;
+}
+
+fn add_machine(world: &Arc<World>, index: usize) {
+    world.machines.lock().push(index);
+    Host::of_machine(index).into_iter().for_each(|host| server::start(world, host));
+}
+
+/// Each waits for the one before, so that it gets the number that goes with its index.
+async fn add_machines_until(world: &Arc<World>, end: Duration) {
+    let mut next = world.workload.founders_count();
+    let count = MACHINES_MAX.min(next + 3);
+    while now() < end && next < count {
+        sleep_ms(0..2500).await;
+        if world.server(next - 1).is_some() || !world.machines().contains(&(next - 1)) {
+            add_machine(world, next);
+            next += 1;
+        }
+    }
+}
+
+async fn strike_until(world: &Arc<World>, scenario: Scenario, end: Duration) {
+    while now() < end {
+        scenario.strike(world).await;
+        sleep_ms(100..700).await;
+        world.history.lock().check_commits();
+    }
+}
+
+async fn on_server<F: Future<Output = ()> + Send + 'static>(
+    world: &World,
+    index: usize,
+    work: impl FnOnce(Arc<Cluster>) -> F,
+) {
+    let (work, (done, is_done)) = (work(world.cluster(index).expect("a lease")), tokio::sync::oneshot::channel());
+    spawn(Host::Server(index), async move {
+        work.await;
+        let _ = done.send(());
+    });
+    timeout(RECOVERY_MAX, is_done).await.expect("a statement hangs without a fault").unwrap();
+}
+
+async fn eventually<T>(check: impl Fn() -> Result<T, String>) -> T {
+    let end = now() + RECOVERY_MAX;
+    loop {
+        match check() {
+            Ok(found) => return found,
+            Err(problem) => assert!(now() < end, "{problem}"),
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+}

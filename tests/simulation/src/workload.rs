@@ -1,0 +1,66 @@
+//! What the clients and operators of a run do.
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Workload {
+    Appends,
+    Asynchronous,
+    Updates,
+    Definitions,
+    Moves,
+    /// Servers join three founders, leave, and are chosen as voters.
+    Membership,
+    /// Servers join a single one.
+    Growth,
+    /// The wall clock of one machine jumps.
+    Clocks,
+    Backups,
+    Everything,
+}
+
+/// What one session does again and again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Activity {
+    Append,
+    AppendAsynchronously,
+    Update,
+    Define,
+    Move,
+    ChangeServers,
+    UseClock,
+    BackUp,
+}
+
+impl Workload {
+    pub const ALL: [Workload; 10] = {
+        use Workload::*;
+        [Appends, Asynchronous, Updates, Definitions, Moves, Membership, Growth, Clocks, Backups, Everything]
+    };
+
+    /// Each server has one session for each of these.
+    pub fn activities(self) -> &'static [Activity] {
+        use Activity::*;
+        match self {
+            Self::Appends => &[Append, Append],
+            Self::Asynchronous => &[AppendAsynchronously, BackUp],
+            Self::Updates => &[Update, Update],
+            Self::Definitions | Self::Growth => &[Update, Define],
+            Self::Moves => &[Append, Update, Move],
+            Self::Membership => &[Update, ChangeServers],
+            Self::Clocks => &[Update, UseClock],
+            Self::Backups => &[Update, BackUp],
+            Self::Everything => &[Append, AppendAsynchronously, Update, Define, Move, ChangeServers, UseClock, BackUp],
+        }
+    }
+
+    pub fn founders_count(self) -> usize {
+        if self == Self::Growth { 1 } else { 3 }
+    }
+
+    pub fn has_joins(self) -> bool {
+        self == Self::Growth || self.activities().contains(&Activity::ChangeServers)
+    }
+
+    pub fn has_wrong_clock(self) -> bool {
+        self.activities().contains(&Activity::UseClock)
+    }
+}
