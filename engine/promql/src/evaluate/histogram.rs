@@ -7,6 +7,7 @@ use crate::fold::quantile_out_of_range;
 use crate::labels::NAME;
 use crate::leaf::{STALE, is_present};
 use proto::Result;
+use std::collections::BTreeSet;
 
 const BOUND: &str = "le";
 /// Counts that differ by less than this share of their sum differ only by rounding.
@@ -23,24 +24,27 @@ const ORIGIN: Bucket = Bucket { bound: 0.0, count: 0.0 };
 
 pub(super) fn quantile(vector: Vector, ranks: &[f64], context: &mut Context) -> Result<Vector> {
     context.warn_of_ranks(ranks);
-    let mut was_repaired = false;
-    let results = per_histogram(vector, ranks.len(), context, |step, buckets| {
+    let mut repaired = BTreeSet::new();
+    let results = per_histogram(vector, ranks.len(), context, |metric, step, buckets| {
         quantile_out_of_range(ranks[step]).unwrap_or_else(|| {
-            was_repaired |= make_monotonic(buckets);
+            if make_monotonic(buckets) {
+                repaired.insert(metric.to_owned());
+            }
             total(buckets).map_or(f64::NAN, |total| bound_of(ranks[step] * total, buckets))
         })
     })?;
-    if was_repaired {
-        context.inform(
+    for metric in repaired {
+        context.inform(&format!(
             "input to histogram_quantile needed to be fixed for monotonicity \
-             (see https://prometheus.io/docs/prometheus/latest/querying/functions/#histogram_quantile)",
-        );
+             (see https://prometheus.io/docs/prometheus/latest/querying/functions/#histogram_quantile){}",
+            for_metric(&metric)
+        ));
     }
     Ok(results)
 }
 
 pub(super) fn fraction(vector: Vector, bounds: &[(f64, f64)], context: &mut Context) -> Result<Vector> {
-    per_histogram(vector, bounds.len(), context, |step, buckets| match (total(buckets), bounds[step]) {
+    per_histogram(vector, bounds.len(), context, |_, step, buckets| match (total(buckets), bounds[step]) {
         (Some(_), (lower, upper)) if lower >= upper => 0.0,
         (Some(total), (lower, upper)) if lower < upper => {
             let counts = [lower, upper].map(|bound| count_up_to(bound, buckets));
@@ -51,12 +55,12 @@ pub(super) fn fraction(vector: Vector, bounds: &[(f64, f64)], context: &mut Cont
     })
 }
 
-/// `compute` gets a step and at least one bucket. The bounds ascend strictly.
+/// `compute` gets the metric's name, a step and at least one bucket. The bounds ascend strictly.
 fn per_histogram(
     vector: Vector,
     steps_count: usize,
     context: &mut Context,
-    mut compute: impl FnMut(usize, &mut [Bucket]) -> f64,
+    mut compute: impl FnMut(&str, usize, &mut [Bucket]) -> f64,
 ) -> Result<Vector> {
     let (mut buckets, mut results) = (Vec::<Bucket>::new(), Vector::new());
     for (labels, members) in groups(vector, context, |name| name != BOUND)? {
@@ -64,6 +68,7 @@ fn per_histogram(
         let bounded = members.iter().filter_map(|member| Some((parse_bound(member, context)?, member)));
         let mut bounded = bounded.collect::<Vec<_>>();
         bounded.sort_by(|a, b| a.0.total_cmp(&b.0));
+        let metric = members[0].labels.get(NAME);
         let values = (0..steps_count).map(|step| {
             buckets.clear();
             for &(bound, member) in bounded.iter().filter(|(_, member)| is_present(member.values[step])) {
@@ -73,7 +78,7 @@ fn per_histogram(
                     _ => buckets.push(Bucket { bound, count: member.values[step] }),
                 }
             }
-            if buckets.is_empty() { STALE } else { compute(step, &mut buckets) }
+            if buckets.is_empty() { STALE } else { compute(metric, step, &mut buckets) }
         });
         results.push(Series { labels, values: values.collect(), loses_name: true });
     }
@@ -84,13 +89,15 @@ fn parse_bound(series: &Series, context: &mut Context) -> Option<f64> {
     let text = series.labels.get(BOUND);
     let bound = text.parse::<f64>().ok();
     if bound.is_none() {
-        let metric = match series.labels.get(NAME) {
-            "" => String::new(),
-            name => format!(" for metric name {name:?}"),
-        };
+        let metric = for_metric(series.labels.get(NAME));
         context.warn(&format!("bucket label \"le\" is missing or has a malformed value of {text:?}{metric}"));
     }
     bound
+}
+
+/// The end of an annotation about a series.
+fn for_metric(name: &str) -> String {
+    if name.is_empty() { String::new() } else { format!(" for metric name {name:?}") }
 }
 
 /// The number of all observations, if it is known and there are any.
