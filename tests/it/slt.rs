@@ -1,6 +1,6 @@
 //! The scripts of `tests/slt`, each on a fresh cluster: on three processes, and in one process with replicas. Those with
 //! groups also run without push-down, and those with joins with shuffles between the nodes, through a coordinator that does not lead.
-//! A statement must answer the same in all. Expected values come from
+//! All also run without any shortcut. A statement must answer the same in each mode. Expected values come from
 //! PostgreSQL 15 or from TimescaleDB, as the head of each script says; `ts_*.slt` are about what PostgreSQL does not
 //! have and never run there.
 //!
@@ -17,14 +17,11 @@ use tokio_postgres::{Config, SimpleQueryMessage};
 /// One script waits for the disk or for an election much of the time.
 const SCRIPTS_AT_ONCE: usize = 3;
 
-/// Push-down at the nodes, as the tutorial's setting switches it.
-#[derive(Debug, Clone, Copy)]
-enum PushDown {
-    On,
-    Off,
-    /// On, and nodes send each other the rows of every join that can be done so.
-    Shuffled,
-}
+/// The setting of each mode. A connection starts with it, so that RESET keeps it.
+const PUSH_DOWN: &str = "enable_partitionwise_aggregate=on";
+const NO_PUSH_DOWN: &str = "enable_partitionwise_aggregate=off";
+const SHUFFLES: &str = "seriatim.shuffle=on";
+const NO_SHORTCUTS: &str = "seriatim.disable_shortcuts=all";
 
 /// Every type and every kind of write goes to two replicas, which must have the same rows in the end.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -38,7 +35,7 @@ async fn scripts_embedded_with_push_down() {
         if let Some(session) = &replicating {
             session.run("SELECT seriatim.set_default_replication_factor(2)").await;
         }
-        let database = Database { config: cluster.config("postgres"), push_down: Some(PushDown::On) };
+        let database = Database { config: cluster.config("postgres"), setting: Some(PUSH_DOWN) };
         failures.extend(run(&script, database).await);
         if let Some(session) = &replicating {
             crate::replicas::verify_all(session).await;
@@ -49,20 +46,26 @@ async fn scripts_embedded_with_push_down() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_on_three_processes_with_push_down() {
-    report_against_known(run_each(scripts(), Shape::Processes, PushDown::On).await);
+    report_against_known(run_each(scripts(), Shape::Processes, PUSH_DOWN).await);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it runs the SQL scripts once more"]
 async fn scripts_on_three_processes_without_push_down() {
-    report_unless_known(run_each(scripts_with(&["group by"]), Shape::Processes, PushDown::Off).await);
+    report_unless_known(run_each(scripts_with(&["group by"]), Shape::Processes, NO_PUSH_DOWN).await);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it runs the SQL scripts once more"]
 async fn scripts_on_a_follower_with_shuffles() {
     let scripts = scripts_with(&["join", "exists (", " in (select"]);
-    report_unless_known(run_each(scripts, Shape::Group, PushDown::Shuffled).await);
+    report_unless_known(run_each(scripts, Shape::Group, SHUFFLES).await);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it runs the SQL scripts once more"]
+async fn scripts_embedded_without_shortcuts() {
+    report_unless_known(run_each(scripts(), Shape::Embedded, NO_SHORTCUTS).await);
 }
 
 /// Nodes in one process plan a shuffle as others do, and only hand over its rows differently.
@@ -70,7 +73,7 @@ async fn scripts_on_a_follower_with_shuffles() {
 async fn scripts_about_joins_embedded_with_shuffles() {
     let about_joins = |script: &PathBuf| ["join", "subqueries", "as_of"].iter().any(|word| stem(script).contains(word));
     let scripts = scripts().into_iter().filter(about_joins);
-    report_unless_known(run_each(scripts.collect(), Shape::Embedded, PushDown::Shuffled).await);
+    report_unless_known(run_each(scripts.collect(), Shape::Embedded, SHUFFLES).await);
 }
 
 /// That the expected values are PostgreSQL's own, whenever a server is at hand.
@@ -81,7 +84,7 @@ async fn scripts_on_postgres() {
     let mut failures = Vec::new();
     for script in scripts().into_iter().filter(|script| !is_timescale(script)) {
         let scratch = crate::cluster::scratch_database(&config).await;
-        let database = Database { config: scratch, push_down: None };
+        let database = Database { config: scratch, setting: None };
         if std::env::var("SERIATIM_RECORD").is_ok_and(|v| v == "1") {
             record(&script, database).await;
         } else {
@@ -100,11 +103,11 @@ fn scripts_with(phrases: &[&str]) -> Vec<PathBuf> {
     scripts().into_iter().filter(has_one).collect()
 }
 
-async fn run_each(scripts: Vec<PathBuf>, shape: Shape, push_down: PushDown) -> Vec<Differing> {
+async fn run_each(scripts: Vec<PathBuf>, shape: Shape, setting: &'static str) -> Vec<Differing> {
     let runs = futures::stream::iter(scripts).map(|script| async move {
         let cluster = Cluster::start(shape).await;
         let coordinator = if cluster.is_group() { (cluster.leader().await + 1) % 3 } else { 0 };
-        run(&script, Database { config: cluster.config_of(coordinator), push_down: Some(push_down) }).await
+        run(&script, Database { config: cluster.config_of(coordinator), setting: Some(setting) }).await
     });
     runs.buffer_unordered(SCRIPTS_AT_ONCE).concat().await
 }
@@ -114,7 +117,7 @@ pub(crate) async fn run_named(names: &[&str], server: &Config) {
     let is_chosen = std::env::var_os("SERIATIM_SLT").is_some();
     for script in scripts().into_iter().filter(|script| is_chosen || names.contains(&stem(script).as_str())) {
         let config = crate::cluster::scratch_database(server).await;
-        report_unless_known(run(&script, Database { config, push_down: Some(PushDown::On) }).await);
+        report_unless_known(run(&script, Database { config, setting: Some(PUSH_DOWN) }).await);
     }
 }
 
@@ -166,11 +169,11 @@ fn is_timescale(script: &Path) -> bool {
     stem(script).starts_with("ts_")
 }
 
-/// Where a script runs. `push_down` is `None` on PostgreSQL.
+/// Where a script runs. `setting` is `None` on PostgreSQL.
 #[derive(Clone)]
 struct Database {
     config: Config,
-    push_down: Option<PushDown>,
+    setting: Option<&'static str>,
 }
 
 impl Database {
@@ -232,19 +235,23 @@ pub(crate) fn normalize(value: &String) -> String {
 struct Connection {
     session: Session,
     on_postgres: bool,
+    /// Whether there are caches that a repeated query would use.
+    repeats: bool,
 }
 
 impl Connection {
     async fn open(database: Database) -> Result<Connection, Failure> {
-        let session = connect(&database.config).await.map_err(|e| Failure::new(&e, false))?;
+        let Database { mut config, setting } = database;
+        if let Some(setting) = setting {
+            config.options(format!("-c {setting}"));
+        }
+        let session = connect(&config).await.map_err(|e| Failure::new(&e, false))?;
         session.run("SET TIME ZONE 'UTC'").await;
-        match database.push_down {
-            Some(PushDown::On) => session.run("SET enable_partitionwise_aggregate = on").await,
-            Some(PushDown::Off) => session.run("SET enable_partitionwise_aggregate = off").await,
-            Some(PushDown::Shuffled) => session.run("SET seriatim.shuffle = on").await,
-            None => 0,
-        };
-        Ok(Connection { session, on_postgres: database.push_down.is_none() })
+        Ok(Connection {
+            session,
+            on_postgres: setting.is_none(),
+            repeats: setting.is_some_and(|it| it != NO_SHORTCUTS),
+        })
     }
 }
 
@@ -256,7 +263,7 @@ impl AsyncDB for Connection {
     /// A query that changes nothing runs again and again: its plan is kept and used in another way each time.
     async fn run(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, Failure> {
         let first = self.answer(sql).await?;
-        if !self.on_postgres && is_repeatable(sql) {
+        if self.repeats && is_repeatable(sql) {
             for round in 1..=4 {
                 let again = self.answer(sql).await?;
                 if let (DBOutput::Rows { rows: a, .. }, DBOutput::Rows { rows: b, .. }) = (&first, &again) {

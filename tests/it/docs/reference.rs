@@ -6,6 +6,7 @@ use super::parts::{Part, Parts, check, code};
 use crate::cluster::{Cluster, Session, Shape, free_addrs};
 use ddl::timescale::functions;
 use pgcatalog::ListedFunction;
+use proto::Shortcut;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -34,6 +35,13 @@ async fn the_functions_are_those_of_the_server() {
     }
     let parts = signatures.into_iter().map(|(name, lines)| (name, Part::Code(lines)));
     check("docs/reference/functions.md", parts.collect());
+}
+
+#[test]
+fn the_shortcuts_are_those_of_the_code() {
+    let rows = Shortcut::ALL.iter().map(|shortcut| vec![code(shortcut.name()), shortcut.description().to_owned()]);
+    let table = Part::Table { header: &["Name", "What it does"], rows: rows.collect() };
+    check("docs/reference/shortcuts.md", Parts::from([("shortcuts".to_owned(), table)]));
 }
 
 #[test]

@@ -6,7 +6,7 @@ mod lines;
 mod metrics;
 mod neighbours;
 mod overwrites;
-mod prometheus;
+pub mod prometheus;
 mod promql;
 mod strangers;
 
@@ -15,7 +15,7 @@ use crate::cluster::{Cluster, Machines, Session, Shape, free_addrs, scratch_dir}
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 
-struct Answer {
+pub struct Answer {
     status: u16,
     head: String,
     body: Vec<u8>,
@@ -31,7 +31,7 @@ impl Answer {
     }
 
     #[track_caller]
-    fn is(self, status: u16, text: &str) -> Answer {
+    pub fn is(self, status: u16, text: &str) -> Answer {
         let body = String::from_utf8_lossy(&self.body);
         assert!(self.status == status && body.contains(text), "{}{body}", self.head);
         self
@@ -43,7 +43,7 @@ impl Answer {
 }
 
 #[derive(Clone, Copy)]
-struct Port(SocketAddr);
+pub struct Port(pub SocketAddr);
 
 impl Port {
     fn begin(self, path: &str, headers: &[&str], length: usize, body: &[u8]) -> TcpStream {

@@ -24,7 +24,7 @@ pub(super) fn sample(time_ms: i64, value: f64) -> Vec<u8> {
 }
 
 /// Of the metric `up`, at the milliseconds 1, 2, …
-pub(super) fn series(job: &str, values: &[f64]) -> Vec<u8> {
+pub fn series(job: &str, values: &[f64]) -> Vec<u8> {
     let labels =
         [("__name__", "up"), ("job", job)].map(|(name, value)| field(1, [field(1, name), field(2, value)].concat()));
     field(
@@ -37,7 +37,7 @@ pub(super) fn series(job: &str, values: &[f64]) -> Vec<u8> {
     )
 }
 
-pub(super) fn send(port: Port, path: &str, message: &str, body: &[u8]) -> Answer {
+pub fn send(port: Port, path: &str, message: &str, body: &[u8]) -> Answer {
     let headers = ["Content-Encoding: snappy", &format!("Content-Type: application/x-protobuf{message}")];
     port.post(path, &headers, snap::raw::Encoder::new().compress_vec(body).unwrap())
 }

@@ -1,0 +1,54 @@
+-- Statements that between them take every shortcut of SQL. They are separated by empty lines, and those after the tables run five times.
+CREATE TABLE sites (site integer PRIMARY KEY, region text);
+CREATE TABLE devices (id text PRIMARY KEY, site integer REFERENCES sites, uses integer CHECK (uses >= 0));
+CREATE TABLE counters (id integer PRIMARY KEY, n integer);
+CREATE TABLE notes (note text);
+CREATE TABLE readings (time timestamptz NOT NULL, device text, value integer);
+CREATE FUNCTION twice(n integer) RETURNS integer IMMUTABLE LANGUAGE sql AS 'SELECT n * 2';
+CREATE FUNCTION loud() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.note := upper(NEW.note); RETURN NEW; END';
+CREATE TRIGGER loud BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION loud();
+SELECT create_distributed_hypertable('readings', 'time', 'device', chunk_time_interval => interval '1 day');
+INSERT INTO sites SELECT n, 'r' || n % 4 FROM generate_series(0, 19) n;
+INSERT INTO devices SELECT 'd' || n, n % 20, 0 FROM generate_series(0, 99) n;
+INSERT INTO readings SELECT timestamptz '2024-01-01 00:00+00' + n * interval '10 seconds', 'd' || n % 100, n FROM generate_series(0, 11999) n;
+CREATE MATERIALIZED VIEW hourly WITH (timescaledb.continuous) AS
+    SELECT time_bucket('1 hour', time), avg(value) FROM readings GROUP BY 1 WITH NO DATA
+
+CALL refresh_continuous_aggregate('hourly', NULL, NULL)
+
+ANALYZE
+
+SELECT time_bucket('1 day', time), avg(value) FROM readings GROUP BY 1 ORDER BY 1
+
+SELECT twice(value) FROM readings WHERE device = 'd7' AND time >= '2024-01-02 00:00+00' AND value % 3 = 0 ORDER BY value
+
+SELECT max(value) FROM readings
+
+SELECT DISTINCT ON (device) device, value FROM readings WHERE time > '2024-01-02 09:00+00' ORDER BY device, time DESC
+
+SELECT value FROM readings WHERE time < '2024-01-01 01:00+00' ORDER BY time DESC LIMIT 3
+
+SELECT * FROM (SELECT id, row_number() OVER (PARTITION BY site ORDER BY id) AS place FROM devices) ranked WHERE place <= 2 ORDER BY id
+
+SELECT region, sum(value) FROM readings JOIN devices ON device = id JOIN sites USING (site) GROUP BY 1 ORDER BY 1
+
+SELECT value FROM readings JOIN devices ON device = id JOIN sites USING (site) WHERE region = 'r1' AND value + site < 12 ORDER BY 1
+
+SET LOCAL seriatim.shuffle = on; SELECT count(*) FROM readings a JOIN readings b ON a.value = b.value + 1 WHERE b.value < 50
+
+SELECT (SELECT region FROM sites WHERE site = d.site), (SELECT max(site) FROM (SELECT site FROM sites WHERE site < d.site ORDER BY 1 LIMIT d.site) s)
+FROM devices d WHERE id IN ('d3', 'd23') ORDER BY id
+
+INSERT INTO notes VALUES ('constant')
+
+INSERT INTO notes VALUES (repeat('x', 2))
+
+INSERT INTO counters SELECT n, n FROM generate_series(1, 3) n ON CONFLICT (id) DO UPDATE SET n = excluded.n
+
+UPDATE counters SET n = n + 1 WHERE id = 2
+
+INSERT INTO devices SELECT 'e' || count(*), 3, 0 FROM devices
+
+DO 'BEGIN FOR i IN 1..2 LOOP UPDATE devices SET uses = uses + i WHERE site = 3; END LOOP; END'
+
+SELECT (SELECT string_agg(note, '' ORDER BY note) FROM notes), (SELECT sum(n) FROM counters), (SELECT sum(uses) FROM devices)
