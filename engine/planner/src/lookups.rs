@@ -3,7 +3,7 @@
 use crate::context::Relation;
 use crate::prepare::Planner;
 use binder::{Catalog, RelationColumn, Writable};
-use proto::{Result, Shortcut};
+use proto::Result;
 use resources::interrupt;
 use std::sync::Arc;
 use tree::{RelationName, StoredRelation};
@@ -120,9 +120,6 @@ impl Catalog for Planner<'_> {
     }
 
     fn routine_body(&self, oid: u32, environment: &binder::Environment) -> Result<binder::RoutineBody> {
-        if self.may_keep_calls.get() && !self.scope.shortcuts().takes_always(Shortcut::FunctionInlining) {
-            return Ok(binder::RoutineBody::Statements);
-        }
         self.session().routine_body(oid, environment)
     }
 

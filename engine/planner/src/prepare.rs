@@ -17,7 +17,7 @@ use definitions::DateParsingContext;
 use definitions::view::ViewQuery;
 use functions::error::{from_datafusion, to_datafusion};
 use lowering::lower::{self, for_client, lower};
-use proto::{Error, Result, SqlState, TableId};
+use proto::{Error, Result, Shortcut, SqlState, TableId};
 use resources::interrupt;
 use semantics::security::{HiddenColumns, check_columns};
 use std::cell::{Cell, RefCell};
@@ -51,8 +51,6 @@ pub(crate) struct Planner<'a> {
     /// Whether the query that is being lowered is that of a continuous aggregate.
     defines_aggregate: Cell<bool>,
     is_for_client: Cell<bool>,
-    /// Whether the session could run the routines that are being inlined. It cannot for a stored key or a continuous aggregate.
-    pub(super) may_keep_calls: Cell<bool>,
 }
 
 /// A relation that the statement reads.
@@ -97,7 +95,6 @@ impl<'a> Planner<'a> {
             aggregate,
             defines_aggregate,
             is_for_client,
-            may_keep_calls,
         ) = Default::default();
         Ok(Planner {
             state,
@@ -112,7 +109,6 @@ impl<'a> Planner<'a> {
             aggregate,
             defines_aggregate,
             is_for_client,
-            may_keep_calls,
         })
     }
 
@@ -172,10 +168,10 @@ impl<'a> Planner<'a> {
     }
 
     fn lowered(&self, bound: &BoundQuery) -> Result<LogicalPlan> {
-        let outer = self.may_keep_calls.replace(!self.is_of_aggregate(&bound.query));
-        let inlined = binder::inline(bound, &self.environment());
-        self.may_keep_calls.set(outer);
-        let bound = inlined?;
+        // What a continuous aggregate stores must not depend on a setting.
+        let inlines =
+            self.scope.shortcuts().takes_always(Shortcut::FunctionInlining) || self.is_of_aggregate(&bound.query);
+        let bound = binder::inline(bound, &self.environment(), !inlines)?;
         self.check_sources(&bound.query)?;
         let bound = binder::with_lock_calls(&bound, &self.environment())?;
         check_columns(&bound.query, &self.hidden.borrow())?;

@@ -29,18 +29,18 @@ const BODY_PARTS_MAX: usize = 2000;
 /// The parts of an argument that is computed wherever the body reads it.
 const REPEATED_PARTS_MAX: usize = 24;
 
-/// The query as it is to be lowered.
+/// The query as it is to be lowered. With `keeps_calls`, every call that the session can run stays as it is.
 ///
 /// # Errors
 /// `42501` without the right to execute one of its routines; those of binding their bodies; `0A000` if a volatile one
 /// reads [`BoundQuery::written`].
-pub fn inline<'a>(bound: &'a BoundQuery, environment: &Environment) -> Result<Cow<'a, BoundQuery>> {
+pub fn inline<'a>(bound: &'a BoundQuery, environment: &Environment, keeps_calls: bool) -> Result<Cow<'a, BoundQuery>> {
     if !Facts::of_query(&bound.query).calls_routine {
         return Ok(Cow::Borrowed(bound));
     }
     let attempt = |queries| {
         let (mut inliner, mut inlined) = (Inliner::new(environment, Ids::after(&bound.query), queries), bound.clone());
-        inliner.written = bound.written;
+        (inliner.written, inliner.keeps_calls) = (bound.written, keeps_calls);
         inliner.query(&mut inlined.query)?;
         inlined.reads_clock |= inliner.reads_clock;
         Ok::<_, Error>(inlined)
@@ -70,6 +70,7 @@ struct Inliner<'a> {
     environment: &'a Environment<'a>,
     ids: Ids,
     queries: Queries,
+    keeps_calls: bool,
     written: Option<TableId>,
     /// The routines whose bodies are being inlined, the innermost last.
     open: Vec<u32>,
@@ -92,7 +93,16 @@ enum Form {
 
 impl<'a> Inliner<'a> {
     fn new(environment: &'a Environment<'a>, ids: Ids, queries: Queries) -> Inliner<'a> {
-        Inliner { environment, ids, queries, written: None, open: Vec::new(), known: Vec::new(), reads_clock: false }
+        Inliner {
+            environment,
+            ids,
+            queries,
+            keeps_calls: false,
+            written: None,
+            open: Vec::new(),
+            known: Vec::new(),
+            reads_clock: false,
+        }
     }
 
     fn query(&mut self, query: &mut Query) -> Result<()> {
@@ -234,7 +244,7 @@ impl<'a> Inliner<'a> {
                 own.ty = with_dimensions(&own.ty, arg.ty.innermost().1);
             }
         }
-        if is_as_declared && (self.open.contains(&oid) || self.open.len() >= DEPTH_MAX) {
+        if is_as_declared && (self.keeps_calls || self.open.contains(&oid) || self.open.len() >= DEPTH_MAX) {
             return Ok(Rc::new(Template { routine, form: Form::Session, parts_count: 0 }));
         }
         let refusal =
