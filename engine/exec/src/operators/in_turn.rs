@@ -11,6 +11,7 @@ use arrow::datatypes::{DataType, Schema};
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::logical_expr::ColumnarValue;
+use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{PhysicalExpr, conjunction, split_conjunction};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
@@ -95,6 +96,9 @@ fn of_join(filter: Option<&JoinFilter>) -> Result<Option<JoinFilter>> {
 /// `condition` with its parts in turn. Nobody rewrites it from here on.
 pub(super) fn in_turn(condition: &Expr) -> Expr {
     let mut parts = split_conjunction(condition);
+    // DataFusion has moved comparisons with a sub-query's value or with an outer row to the end, behind what they were to guard.
+    let reads_subquery = |part: &Expr| part.exists(|it| Ok(it.is::<ScalarSubqueryExpr>())).unwrap_or(false);
+    parts.sort_by_cached_key(|part| !reads_subquery(part) || needs_guard(part));
     let is_needed = parts.len() > 1 && (is_volatile(parts[0]) || parts[1..].iter().copied().any(needs_guard));
     if !is_needed || parts.iter().any(|part| part.is::<InTurn>()) {
         return Arc::clone(condition);
