@@ -2,6 +2,7 @@
 //!
 //! - Every read, whichever replica serves it, shows each entry whole, and a client's own as it was last told.
 //! - One key has one owner.
+//! - Each client counts in its own column of one shared row, by key and with upserts, and no increment is lost or doubled.
 //! - In the end all replicas have the same rows, also after a disk was lost.
 
 use super::client::{Client, Fate, Rows};
@@ -16,21 +17,28 @@ const SLICE_STEPS: u64 = 400;
 /// For so many steps clients want the same key.
 const TURN_STEPS: u64 = 15;
 
-const TABLES: [&str; 6] = [
+const TABLES: [&str; 8] = [
     "CREATE TABLE keyed (time timestamptz NOT NULL, account integer, entry bigint, amount bigint, UNIQUE (account, time, entry))",
     "CREATE TABLE keyless (time timestamptz NOT NULL, account integer, entry bigint, amount bigint)",
     "SELECT create_distributed_hypertable('keyed', 'time', 'account', 2, replication_factor => 2)",
     "SELECT create_distributed_hypertable('keyless', 'time', 'account', 2, replication_factor => 2)",
     "SELECT seriatim.set_default_replication_factor(2)",
     "CREATE TABLE claims (turn bigint PRIMARY KEY, client bigint)",
+    "CREATE TABLE counters (id integer PRIMARY KEY, c0 bigint, c1 bigint, c2 bigint, c3 bigint, c4 bigint)",
+    "INSERT INTO counters VALUES (1, 0, 0, 0, 0, 0)",
 ];
 
 /// What one client was told.
+#[derive(Default)]
 struct Book {
     client: u64,
     /// The amounts that an entry may have, two after an unknown outcome; 0: it is not there.
     entries: BTreeMap<u64, Vec<u64>>,
+    /// The time and the account of both rows of each entry.
+    keys: BTreeMap<u64, [(String, u64); 2]>,
     turns_won: Vec<u64>,
+    increments: u64,
+    increments_in_doubt: u64,
 }
 
 fn table_of(entry: u64) -> &'static str {
@@ -65,6 +73,19 @@ impl Book {
         }
     }
 
+    /// Both rows of an entry, for `VALUES`.
+    fn rows(&self, entry: u64, amount: u64) -> [String; 2] {
+        let [(time, first), (_, second)] = &self.keys[&entry];
+        [format!("({time}, {first}, {entry}, {amount})"), format!("({time}, {second}, {entry}, -{amount})")]
+    }
+
+    fn check_counter(&self, counters: &Rows) {
+        let possible = self.increments..=self.increments + self.increments_in_doubt;
+        let is_right =
+            matches!(&counters[..], [row] if possible.contains(&row[1 + self.client as usize].parse().unwrap()));
+        assert!(is_right, "client {} has counted to {possible:?}, but the counters are {counters:?}", self.client);
+    }
+
     fn check_claims(&self, claims: &Rows) {
         assert!(claims.windows(2).all(|pair| pair[0][0] != pair[1][0]), "a key is there twice: {claims:?}");
         let lost =
@@ -77,8 +98,11 @@ async fn book(client: &mut Client, book: &mut Book) {
     let (entry, amount) = (book.entries.len() as u64 * CLIENTS + book.client, client.dice.among(1..1000));
     let week = client.world.steps.load(Ordering::SeqCst) / SLICE_STEPS;
     let (first, table) = (client.dice.among(0..6), table_of(entry));
-    let rows = [(first, ""), (first + client.dice.among(1..4), "-")]
-        .map(|(account, sign)| format!("('{}-01-01', {account}, {entry}, {sign}{amount})", 2020 + week));
+    book.keys.insert(
+        entry,
+        [first, first + client.dice.among(1..4)].map(|account| (format!("'{}-01-01'", 2020 + week), account)),
+    );
+    let rows = book.rows(entry, amount);
     let outcome = match client.dice.percent(60) {
         true => client.ask(&format!("INSERT INTO {table} VALUES {}", rows.join(", "))).await,
         // Replicas come and go under it.
@@ -107,21 +131,61 @@ async fn change(client: &mut Client, book: &mut Book) {
         0 => format!("DELETE FROM {table}"),
         _ => format!("UPDATE {table} SET amount = amount / {before} * {amount}"),
     };
-    let outcome = client.ask(&format!("{statement} WHERE entry = {entry} RETURNING entry")).await;
+    let upsert = format!(
+        "INSERT INTO keyed VALUES {} ON CONFLICT (account, time, entry) DO UPDATE",
+        book.rows(entry, amount).join(", ")
+    );
+    let by_key = |(time, account): &(String, u64)| {
+        format!("{statement} WHERE account = {account} AND time = {time} AND entry = {entry} RETURNING entry")
+    };
+    let (way, sql) = match (table, client.dice.among(0..4)) {
+        ("keyed", 0) => ("changed by key", book.keys[&entry].each_ref().map(by_key).join("; ")),
+        // Without RETURNING, the nodes overwrite the rows by themselves.
+        ("keyed", 1) if amount > 0 => (
+            "upserted",
+            format!("{upsert} SET amount = excluded.amount; SELECT entry FROM keyed WHERE entry = {entry}"),
+        ),
+        ("keyed", 2) if amount > 0 => {
+            ("upserted", format!("{upsert} SET amount = keyed.amount / {before} * {amount} RETURNING entry"))
+        }
+        _ => ("changed", format!("{statement} WHERE entry = {entry} RETURNING entry")),
+    };
+    let outcome = client.ask(&sql).await;
     if let Ok(rows) = &outcome {
         assert_eq!(rows.len(), 2, "entry {entry} was acknowledged with two rows");
-        client.world.count("changed");
+        client.world.count(way);
     }
     book.told(entry, amount, &outcome);
 }
 
+async fn increment(client: &mut Client, book: &mut Book) {
+    let statement = if client.dice.percent(50) {
+        "UPDATE counters"
+    } else {
+        "INSERT INTO counters (id) VALUES (1) ON CONFLICT (id) DO UPDATE"
+    };
+    let sql = format!("{statement} SET c{0} = counters.c{0} + 1 WHERE counters.id = 1 RETURNING *", book.client);
+    match client.ask(&sql).await {
+        Ok(counters) => {
+            book.increments += 1;
+            book.check_counter(&counters);
+            client.world.count("counted");
+        }
+        Err(Fate::Unknown) => book.increments_in_doubt += 1,
+        Err(Fate::Refused(_)) => {}
+    }
+}
+
 async fn step(client: &mut Client, own: &mut Book) {
     match client.dice.among(0..100) {
-        0..45 => book(client, own).await,
-        45..65 => change(client, own).await,
+        0..10 => increment(client, own).await,
+        10..42 => book(client, own).await,
+        42..65 => change(client, own).await,
         65..80 => {
             let turn = client.world.steps.load(Ordering::SeqCst) / TURN_STEPS;
-            if client.ask(&format!("INSERT INTO claims VALUES ({turn}, {})", own.client)).await.is_ok() {
+            let on_conflict = if client.dice.percent(50) { "ON CONFLICT DO NOTHING" } else { "" };
+            let sql = format!("INSERT INTO claims VALUES ({turn}, {}) {on_conflict} RETURNING turn", own.client);
+            if client.ask(&sql).await.is_ok_and(|rows| !rows.is_empty()) {
                 own.turns_won.push(turn);
             }
         }
@@ -141,7 +205,7 @@ const CLAIMS: &str = "SELECT turn, client FROM claims ORDER BY turn";
 pub async fn life(seed: u64) {
     let (world, mut clients) = (World::new(seed, &TABLES).await, JoinSet::new());
     for client in 0..CLIENTS {
-        clients.spawn(world.client().work(Book { client, entries: BTreeMap::new(), turns_won: Vec::new() }, step));
+        clients.spawn(world.client().work(Book { client, ..Book::default() }, step));
     }
     let (books, mut client) = (world.live(clients).await, world.client());
     for table in ["keyed", "keyless"] {
@@ -150,10 +214,12 @@ pub async fn life(seed: u64) {
     }
     let claims = client.must(CLAIMS).await;
     books.iter().for_each(|book| book.check_claims(&claims));
-    for table in ["keyed", "keyless", "claims"] {
+    let counters = client.must("SELECT * FROM counters").await;
+    books.iter().for_each(|book| book.check_counter(&counters));
+    for table in ["keyed", "keyless", "claims", "counters"] {
         let problems =
             client.must(&format!("SELECT * FROM seriatim.verify_replicas('{table}') WHERE problem IS NOT NULL")).await;
         assert_eq!(problems, Rows::new(), "replicas of {table} differ");
     }
-    world.end(&["booked", "changed", "read"]).await;
+    world.end(&["booked", "changed", "changed by key", "upserted", "counted", "read"]).await;
 }
