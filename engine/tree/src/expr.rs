@@ -133,7 +133,7 @@ pub struct Case {
     pub otherwise: Option<Expr>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Subquery {
     pub kind: SubqueryKind,
     pub query: Query,

@@ -1,6 +1,11 @@
 //! The queries within a tree, and what each of them has by itself: its sources, its calls and the columns that it introduces.
 
-use crate::{Body, Column, ColumnRef, Distinct, Expr, ExprKind, FromItem, Query, Rows, SetCall, Source};
+use crate::signatures::Volatility;
+use crate::{
+    Body, Column, ColumnRef, CteRef, Distinct, Expr, ExprKind, FromItem, Query, Rows, SetCall, Source, Subquery,
+};
+use std::collections::HashMap;
+use std::convert::Infallible;
 
 /// Writes each walk once, for shared and for mutable references.
 macro_rules! walks {
@@ -122,5 +127,59 @@ impl Query {
         {
             outputs.iter_mut().for_each(|output| *output = renumbered(*output));
         }
+    }
+
+    /// The ids that it and the queries within it give out, in an order that depends only on its shape.
+    fn own_ids(&self) -> (Vec<ColumnRef>, Vec<CteRef>) {
+        let (mut columns, mut ctes) = (Vec::new(), Vec::new());
+        self.visit_queries(&mut |query| {
+            columns.extend(query.introduced().iter().map(|column| column.id));
+            columns.extend(query.sources().iter().filter_map(|source| source.presence));
+            ctes.extend(query.with.iter().map(|cte| cte.id));
+        });
+        (columns, ctes)
+    }
+
+    fn with_ids(mut self, columns: &HashMap<ColumnRef, ColumnRef>, ctes: &HashMap<CteRef, CteRef>) -> Query {
+        let mut column = |id| columns.get(&id).copied().unwrap_or(id);
+        let cte = |id| ctes.get(&id).copied().unwrap_or(id);
+        self.visit_queries_mut(&mut |query| {
+            query.renumber_introduced(&mut column);
+            query.with.iter_mut().for_each(|own| own.id = cte(own.id));
+            for source in query.sources_mut() {
+                if let Rows::Cte(id) = &mut source.rows {
+                    *id = cte(*id);
+                }
+            }
+        });
+        for expr in self.expressions_mut() {
+            let Ok(()) = expr.rewrite::<Infallible>(&mut |part| {
+                if let ExprKind::Column(id) = &mut part.kind {
+                    *id = column(*id);
+                }
+                Ok(true)
+            });
+        }
+        self
+    }
+}
+
+/// A subquery that is written twice gets other ids each time. Unless it is volatile, it is still the same expression, as a key of
+/// GROUP BY or DISTINCT must be.
+impl PartialEq for Subquery {
+    fn eq(&self, other: &Subquery) -> bool {
+        if self.kind != other.kind {
+            return false;
+        }
+        let (own, others) = (self.query.own_ids(), other.query.own_ids());
+        if own == others {
+            return self.query == other.query;
+        }
+        let is_volatile = |expr: &&Expr| expr.volatility() == Volatility::Volatile;
+        if own.0.len() != others.0.len() || self.query.expressions().iter().any(is_volatile) {
+            return false;
+        }
+        let (columns, ctes) = (others.0.into_iter().zip(own.0).collect(), others.1.into_iter().zip(own.1).collect());
+        self.query == other.query.clone().with_ids(&columns, &ctes)
     }
 }
