@@ -112,8 +112,10 @@ pub fn incoming(array: &ArrayRef, ty: &PgType, context: &TimeContext) -> Result<
     if *array.data_type() == wanted {
         return Ok(Arc::clone(array));
     }
-    if let (DataType::List(field), PgType::Array(element)) = (&wanted, ty) {
-        let list = exact(array, &DataType::List(Arc::new(Field::new("item", item_type(array)?, true))))?;
+    if let (DataType::List(field), PgType::Array(element)) = (&wanted, ty)
+        && let DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) = array.data_type()
+    {
+        let list = exact(array, &DataType::List(Arc::new(Field::new("item", item.data_type().clone(), true))))?;
         let list = list.as_list::<i32>();
         let values = incoming(list.values(), element, context)?;
         let list =
@@ -152,15 +154,6 @@ pub fn column_type(ty: &DataType) -> Result<PgType> {
             ty.ok_or_else(|| mismatch(&format!("Arrow's {other}"), "the type of a column"))?
         }
     })
-}
-
-fn item_type(array: &ArrayRef) -> Result<DataType> {
-    match array.data_type() {
-        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
-            Ok(item.data_type().clone())
-        }
-        other => Err(mismatch(&format!("Arrow's {other}"), "an array")),
-    }
 }
 
 fn mismatch(given: &str, wanted: &str) -> Error {
@@ -269,6 +262,13 @@ mod tests {
         for (given, wanted) in cases {
             assert_eq!(given.unwrap(), wanted);
         }
+    }
+
+    #[test]
+    fn text_is_read_as_an_array() {
+        let integers = PgType::Array(Box::new(PgType::Int4));
+        assert_eq!(given(StringArray::from(vec!["{1, NULL}"]), integers.clone()).unwrap(), ["{1,NULL}"]);
+        assert_eq!(given(Int64Array::from(vec![1]), integers).unwrap_err().code, SqlState::DATATYPE_MISMATCH);
     }
 
     #[test]
