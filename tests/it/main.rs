@@ -4,12 +4,13 @@
 //! It is not the place for a crate's own cases; those stand beside the code.
 //!
 //! Knobs (environment)
-//! - `SERIATIM_SEED`: replays the random choices a failing test printed. `SERIATIM_ROUNDS=n`: `generated`, `differential` and
+//! - `SERIATIM_SEED`: replays the random choices a failing test printed. `SERIATIM_ROUNDS=n`: `histories`, `differential` and
 //!   `continuous::laws` make n runs.
 //! - `SERIATIM_REFERENCE`: the connection string of a PostgreSQL 15 server. The tests of plain PostgreSQL behaviour then
 //!   run there instead, which is how the tests themselves are checked. `SERIATIM_RECORD=1` besides writes what that
 //!   server answered into `tests/slt` and `tests/interleavings`.
 //! - `SERIATIM_SLT`: only the scripts whose name contains it.
+//! - `SERIATIM_ISOLATION_SPECS`: the folder `src/test/isolation/specs` of PostgreSQL's source.
 //! - `SERIATIM_COMPAT`: the commit whose data directories `compat::record` writes.
 //! - `SERIATIM_BINARY`: the server to start instead of the one that is built with the tests, such as a release build.
 //! - `SERIATIM_LOAD_SECONDS`, `SERIATIM_LOAD_RATE`: how long and how hard `mixed_load` runs.
@@ -52,14 +53,15 @@ mod flight;
 mod foreign_keys;
 mod former_definitions;
 mod full_disk;
-mod generated;
 mod group;
 mod guards;
+mod histories;
 mod history;
 mod http;
 mod import;
 mod import_database;
 mod indexes;
+mod injected;
 mod interleavings;
 mod jobs;
 mod join_order;
@@ -89,6 +91,7 @@ mod replicas;
 mod security;
 mod serializable;
 mod shell;
+mod shortcuts;
 mod shuffle;
 mod simulation;
 mod slt;

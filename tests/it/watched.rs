@@ -17,6 +17,8 @@ pub mod runtime {
     const KILLPOINTS_MAX: Duration = Duration::from_secs(1500);
     /// As long as it is told to.
     const LONG_RUN_MAX: Duration = Duration::from_hours(6);
+    /// These variables tell a generator how long to run.
+    const BUDGETS: [&str; 2] = ["SERIATIM_SECONDS", "SERIATIM_STATEMENTS"];
     /// A differential test with more rounds than this is a long run.
     const ROUNDS_MAX: u64 = 8;
     /// One that blocks its thread cannot be left: after so much more the process ends.
@@ -53,11 +55,12 @@ pub mod runtime {
             let name = std::thread::current().name().unwrap_or("a test").to_owned();
             let rounds = std::env::var("SERIATIM_ROUNDS").ok().and_then(|text| text.parse::<u64>().ok());
             let test_max = match name.split("::").next() {
+                _ if BUDGETS.iter().any(|variable| std::env::var_os(variable).is_some()) => LONG_RUN_MAX,
                 Some("killpoints") => KILLPOINTS_MAX,
                 Some("slt" | "interleavings" | "compat") => SCRIPTS_MAX,
                 Some("flight") if name.contains("scripts_") => SCRIPTS_MAX,
                 Some("mixed_load" | "applications") => LONG_RUN_MAX,
-                Some("differential") if rounds.is_some_and(|rounds| rounds > ROUNDS_MAX) => LONG_RUN_MAX,
+                Some("differential" | "histories") if rounds.is_some_and(|rounds| rounds > ROUNDS_MAX) => LONG_RUN_MAX,
                 Some("replicas") if std::env::var_os("SERIATIM_FAULTS").is_some() => LONG_RUN_MAX,
                 _ => TEST_MAX,
             };

@@ -17,7 +17,7 @@ pub use host::{Host, Network};
 pub use machines::Machines;
 pub use process::Process;
 pub use raw::{Message, RawClient};
-pub use server::{Server, postgres, reference, scratch_database};
+pub use server::{Server, postgres, postgres_server, scratch_database};
 pub use session::{Session, connect, error_of};
 
 use std::net::SocketAddr;

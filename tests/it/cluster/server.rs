@@ -2,8 +2,10 @@
 //! database of its own on the PostgreSQL server that `SERIATIM_REFERENCE` names.
 
 use super::{Cluster, Session, Shape, connect};
+use std::net::ToSocketAddrs;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio_postgres::Config;
+use tokio_postgres::config::Host;
 
 pub struct Server {
     config: Config,
@@ -11,7 +13,7 @@ pub struct Server {
 }
 
 /// The server named by `SERIATIM_REFERENCE`.
-pub fn reference() -> Option<Config> {
+fn reference() -> Option<Config> {
     let text = std::env::var("SERIATIM_REFERENCE").ok()?;
     Some(text.parse().expect("SERIATIM_REFERENCE is a connection string"))
 }
@@ -63,4 +65,13 @@ pub async fn scratch_database(config: &Config) -> Config {
     let mut scratch = config.clone();
     scratch.dbname(name);
     scratch
+}
+
+/// The reference server, as the generators name it.
+pub fn postgres_server() -> generators::connection::Server {
+    let config = postgres();
+    let Some(Host::Tcp(host)) = config.get_hosts().first() else { panic!("the generators connect over TCP only") };
+    let port = config.get_ports().first().copied().unwrap_or(5432);
+    let address = (host.as_str(), port).to_socket_addrs().unwrap().next().unwrap();
+    generators::connection::Server { address, user: config.get_user().unwrap_or("postgres").to_owned() }
 }

@@ -4,6 +4,7 @@
 //! `{name}` refers to a rule. A rule whose name has a blank is a topic, and its first word says how the text is run.
 //! The caller fills in `#name`, which is a column, and a text between backticks, which is the value of a parameter.
 
+use generators::dice::Dice;
 use std::collections::BTreeMap;
 
 /// From this depth on, `{name}` means `{name_leaf}` if there is such a rule. Every recursive rule needs one.
@@ -33,11 +34,11 @@ impl Grammar {
         self.rules.keys().copied().filter(|name| name.contains(' ')).collect()
     }
 
-    pub fn draw(&self, rule: &str, dice: &mut Dice) -> String {
+    pub fn draw(&self, rule: &str, dice: &Dice) -> String {
         self.expand(rule, 0, dice)
     }
 
-    fn expand(&self, rule: &str, depth: usize, dice: &mut Dice) -> String {
+    fn expand(&self, rule: &str, depth: usize, dice: &Dice) -> String {
         let leaves = self.rules.get(format!("{rule}_leaf").as_str()).filter(|_| depth >= DEPTH_MAX);
         let alternatives = leaves.or(self.rules.get(rule)).unwrap_or_else(|| panic!("no rule is called {rule}"));
         if alternatives.is_empty() {
@@ -93,29 +94,4 @@ pub fn with_parameters(text: &str) -> (String, Vec<String>) {
 
 fn leading_name(text: &str) -> (&str, &str) {
     text.split_at(text.find(|c: char| !c.is_ascii_lowercase() && c != '_').unwrap_or(text.len()))
-}
-
-/// SplitMix64. `not_yet.txt` depends on the exact numbers, and `StdRng` may change its own with any release.
-pub struct Dice(u64);
-
-impl Dice {
-    /// Each case has its own sequence, so that a new topic does not change the others.
-    pub fn new(seed: u64, case: &str) -> Dice {
-        let mut dice = Dice(seed);
-        for byte in case.bytes() {
-            dice = Dice(dice.roll() ^ u64::from(byte));
-        }
-        dice
-    }
-
-    pub fn below(&mut self, end: usize) -> usize {
-        (self.roll() % end as u64) as usize
-    }
-
-    fn roll(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
 }

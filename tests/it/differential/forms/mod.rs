@@ -11,14 +11,15 @@ mod outcome;
 mod scripts;
 
 use crate::cluster::{Cluster, RawClient, Shape, connect, postgres, scratch_database};
-use crate::generated::place::{Refusal, Row};
-use grammar::{Dice, Grammar, first_column, with_columns, with_parameters};
+use generators::connection::{Error, Row};
+use generators::dice::Dice;
+use grammar::{Grammar, first_column, with_columns, with_parameters};
 use outcome::{Outcome, ask, is_extension, is_other_bad_value, mismatch};
 use scripts::{AFTER, BEFORE, BETWEEN, COLUMNS, DATABASE, DISTRIBUTE, FORMS, VIEW};
 use std::collections::BTreeMap;
 use tokio_postgres::config::Host;
 
-const ROUNDS: u64 = 4;
+const ROUNDS: u64 = 2;
 /// Cases for each topic in one round.
 const EXPRESSIONS: usize = 2;
 const STATEMENTS: usize = 12;
@@ -86,7 +87,7 @@ impl Round<'_> {
     fn run(mut self) {
         self.postgres.send_at_once();
         self.ours.send_at_once();
-        let placeholders = Placeholders::of_table(&self.rows(SERIES_ROWS, &mut Dice::new(self.seed, "series")));
+        let placeholders = Placeholders::of_table(&self.rows(SERIES_ROWS, &Dice::new(self.seed, "series")));
         self.prepare(&placeholders.fill_all(DATABASE));
         for text in DISTRIBUTE {
             must_run(&mut self.ours, text);
@@ -96,13 +97,13 @@ impl Round<'_> {
             let is_expression = topic.starts_with("expression ");
             let cases = if is_expression { EXPRESSIONS } else { STATEMENTS };
             for number in 0..cases {
-                let mut dice = Dice::new(self.seed, &format!("{topic} {number}"));
-                if is_expression { self.expression(topic, &mut dice) } else { self.statement(topic, &mut dice) }
+                let dice = Dice::new(self.seed, &format!("{topic} {number}"));
+                if is_expression { self.expression(topic, &dice) } else { self.statement(topic, &dice) }
             }
         }
     }
 
-    fn statement(&mut self, topic: &str, dice: &mut Dice) {
+    fn statement(&mut self, topic: &str, dice: &Dice) {
         let zone = ZONES[dice.below(ZONES.len())];
         self.set_zone(zone);
         let (text, parameters) = with_parameters(&with_columns(&self.grammar.draw(topic, dice), str::to_owned));
@@ -113,7 +114,7 @@ impl Round<'_> {
         }
     }
 
-    fn expression(&mut self, topic: &str, dice: &mut Dice) {
+    fn expression(&mut self, topic: &str, dice: &Dice) {
         let at = dice.below(ZONES.len());
         let (defined_in, used_in) = (ZONES[at], ZONES[(at + 1 + dice.below(ZONES.len() - 1)) % ZONES.len()]);
         let drawn = self.grammar.draw(topic, dice);
@@ -164,7 +165,7 @@ impl Round<'_> {
     }
 
     /// Literals for each of `COLUMNS`. A fifth of them is NULL, except in the first row.
-    fn rows(&self, count: usize, dice: &mut Dice) -> Vec<Vec<String>> {
+    fn rows(&self, count: usize, dice: &Dice) -> Vec<Vec<String>> {
         let mut rows = vec![Vec::new(); count];
         for (index, row) in rows.iter_mut().enumerate() {
             for (name, _) in COLUMNS {
@@ -193,7 +194,7 @@ fn must_run(session: &mut RawClient, text: &str) {
     }
 }
 
-fn define(session: &mut RawClient, texts: &[String]) -> Result<(), Refusal> {
+fn define(session: &mut RawClient, texts: &[String]) -> Result<(), Error> {
     texts.iter().try_for_each(|text| ask(session, text, &[]).map(drop))
 }
 

@@ -1,8 +1,8 @@
 //! What a server made of a statement, and how that differs from what PostgreSQL made of it.
 
 use crate::cluster::{Message, RawClient};
-use crate::generated::laws::{difference, sorted};
-use crate::generated::place::{Refusal, Row, answer};
+use generators::connection::{Error, Row};
+use generators::rows::difference;
 
 /// Names of Rust's, Arrow's and DataFusion's that mean nothing to a user.
 const INTERNAL_WORDS: &[&str] = &[
@@ -43,7 +43,7 @@ pub struct Answer {
     pub rows: Vec<Row>,
 }
 
-pub type Outcome = Result<Answer, Refusal>;
+pub type Outcome = Result<Answer, Error>;
 
 /// Uses the extended protocol if there are parameters, and leaves their types to the server.
 pub fn ask(session: &mut RawClient, text: &str, parameters: &[String]) -> Outcome {
@@ -58,13 +58,31 @@ pub fn ask(session: &mut RawClient, text: &str, parameters: &[String]) -> Outcom
         session.sync();
     }
     let messages = session.read_until('Z');
-    let rows = sorted(answer(&messages)?);
+    let rows = sorted_rows(&messages)?;
     let find = |tag: char| messages.iter().find(|message| message.tag == tag);
     Ok(Answer {
         parameter_types: find('t').map(Message::parameter_types).unwrap_or_default(),
         column_types: find('T').map(Message::column_types).unwrap_or_default(),
         rows,
     })
+}
+
+fn sorted_rows(messages: &[Message]) -> Result<Vec<Row>, Error> {
+    if let Some(error) = messages.iter().find(|message| message.tag == 'E') {
+        let [code, message] = ['C', 'M'].map(|field| error.field(field).unwrap_or_default());
+        return Err(Error { code, message });
+    }
+    let text = |value: Vec<u8>| without_trailing_zeros(String::from_utf8(value).unwrap());
+    let rows = messages.iter().filter(|message| message.tag == 'D');
+    let mut rows: Vec<Row> = rows.map(|row| row.values().into_iter().map(|value| value.map(text)).collect()).collect();
+    rows.sort();
+    Ok(rows)
+}
+
+/// Of equal numerics such as 1.0 and 1.00, an aggregate may return either.
+fn without_trailing_zeros(text: String) -> String {
+    let is_decimal = text.contains('.') && text.bytes().all(|b| b.is_ascii_digit() || b == b'.' || b == b'-');
+    if is_decimal { text.trim_end_matches('0').trim_end_matches('.').to_owned() } else { text }
 }
 
 pub struct Mismatch {
@@ -75,16 +93,17 @@ pub struct Mismatch {
 
 pub fn mismatch(expected: &Outcome, found: &Outcome) -> Option<Mismatch> {
     let (symptom, details) = match (expected, found) {
-        (_, Err(ours)) if ours.code == "XX000" => ("internal error".to_owned(), ours.text.clone()),
-        (_, Err(ours)) if INTERNAL_WORDS.iter().any(|word| ours.text.contains(*word)) => {
-            ("internal words".to_owned(), ours.text.clone())
+        (_, Err(ours)) if ours.code == "XX000" => ("internal error".to_owned(), ours.message.clone()),
+        (_, Err(ours)) if INTERNAL_WORDS.iter().any(|word| ours.message.contains(*word)) => {
+            ("internal words".to_owned(), ours.message.clone())
         }
         (Err(theirs), Err(ours)) if theirs.code == ours.code => return None,
-        (Err(theirs), Err(ours)) => {
-            (format!("{} instead of {}", ours.code, theirs.code), format!("{}, instead of {}", ours.text, theirs.text))
-        }
-        (Err(theirs), Ok(_)) => (format!("rows instead of {}", theirs.code), theirs.text.clone()),
-        (Ok(_), Err(ours)) => (format!("{} instead of rows", ours.code), ours.text.clone()),
+        (Err(theirs), Err(ours)) => (
+            format!("{} instead of {}", ours.code, theirs.code),
+            format!("{}, instead of {}", ours.message, theirs.message),
+        ),
+        (Err(theirs), Ok(_)) => (format!("rows instead of {}", theirs.code), theirs.message.clone()),
+        (Ok(_), Err(ours)) => (format!("{} instead of rows", ours.code), ours.message.clone()),
         (Ok(theirs), Ok(ours)) => return unequal(theirs, ours),
     };
     Some(Mismatch { symptom, details })
@@ -94,7 +113,7 @@ pub fn mismatch(expected: &Outcome, found: &Outcome) -> Option<Mismatch> {
 /// that has two bad values.
 pub fn is_other_bad_value(expected: &Outcome, found: &Outcome) -> bool {
     let (Err(theirs), Err(ours)) = (expected, found) else { return false };
-    let is_of_value = |refusal: &Refusal| refusal.code.starts_with("22") || refusal.code == "23514";
+    let is_of_value = |error: &Error| error.code.starts_with("22") || error.code == "23514";
     theirs.code != ours.code && is_of_value(theirs) && is_of_value(ours)
 }
 
@@ -114,8 +133,7 @@ fn unequal(theirs: &Answer, ours: &Answer) -> Option<Mismatch> {
 /// Whether Seriatim answers for types that PostgreSQL has no operator, function or cast for. It may, as an extension,
 /// and may then find that a value does not fit the type that it is read as.
 pub fn is_extension(expected: &Outcome, found: &Outcome) -> bool {
-    let is_about_types =
-        |refusal: &Refusal| ["42883", "42725", "42804", "42846", "42704"].contains(&refusal.code.as_str());
-    let is_unreadable = |refusal: &Refusal| ["22003", "22007", "22P02"].contains(&refusal.code.as_str());
+    let is_about_types = |error: &Error| ["42883", "42725", "42804", "42846", "42704"].contains(&error.code.as_str());
+    let is_unreadable = |error: &Error| ["22003", "22007", "22P02"].contains(&error.code.as_str());
     found.as_ref().err().is_none_or(is_unreadable) && expected.as_ref().is_err_and(is_about_types)
 }

@@ -1,0 +1,387 @@
+//! Turns a seed into the steps of a history, without asking any server.
+
+mod define;
+mod expression;
+mod query;
+mod schema;
+mod template;
+mod types;
+mod write;
+
+use super::markup::{ours, theirs};
+use super::step::{Format, Kind, Protocol, ROLE, SAVEPOINT, Step};
+use crate::dice::Dice;
+use expression::{Allowed, Draw, Scope, listed};
+use query::outputs;
+use schema::{Column, Feature, Layout, Origin, Relation, Schema, Table};
+use types::named;
+use write::{RECENT_ROWS, Values, for_columns, names};
+
+/// The seeds take these numbers of steps in turn. The tests of every commit run the first seeds, which are short.
+const LENGTHS: [usize; 4] = [600, 300, 300, 800];
+/// After about so many new or deleted rows, a table is brought back to its size.
+const CHANGES_MAX: usize = 12;
+
+pub fn history(seed: u64) -> Vec<Step> {
+    let dice = &Dice::new(seed, "history");
+    let (schema, steps) = (Schema::default(), define::PRELUDE.map(Step::command).to_vec());
+    let mut history = History { dice, schema, steps, shapes: Vec::new(), pending: Vec::new(), agents: Vec::new() };
+    history.change_setting();
+    for index in 0..3 + dice.below(2) {
+        let (table, statements) = history.draw().create_table();
+        history.commands(statements);
+        history.schema.tables.push(table);
+        // A table without rules takes the most shortcuts.
+        (0..dice.pick(&[0, 0, 1, 2, 4])).for_each(|_| history.add_rule(index));
+        history.refill(index);
+    }
+    while history.steps.len() < LENGTHS[seed as usize % LENGTHS.len()] {
+        history.episode();
+    }
+    let contents = history.schema.tables.iter().map(|table| format!("SELECT * FROM {}", table.name));
+    history.steps.extend(contents.map(|sql| Step::simple(Kind::Contents, sql)));
+    history.steps
+}
+
+struct History<'a> {
+    dice: &'a Dice,
+    schema: Schema,
+    steps: Vec<Step>,
+    /// The shapes of earlier statements, which come again after their tables have changed.
+    shapes: Vec<u64>,
+    /// Statements for later, which drop a rule or refresh a view.
+    pending: Vec<String>,
+    /// The tables that agents have created.
+    agents: Vec<Table>,
+}
+
+/// What the session is in the middle of. Flight and HTTP have sessions of their own, which would not be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Within {
+    Nothing,
+    Transaction,
+    Role,
+}
+
+impl History<'_> {
+    fn draw(&self) -> Draw<'_> {
+        Draw::new(&self.schema, self.dice.roll(), self.dice)
+    }
+
+    fn commands(&mut self, statements: impl IntoIterator<Item = impl Into<String>>) {
+        self.steps.extend(statements.into_iter().map(Step::command));
+    }
+
+    fn new_name(&self, prefix: &str) -> String {
+        format!("{prefix}{}", self.steps.len())
+    }
+
+    fn episode(&mut self) {
+        let index = self.dice.below(self.schema.tables.len());
+        match self.dice.below(100) {
+            0..7 => self.transaction(index),
+            7..13 if self.schema.tables.iter().any(|table| table.has(Feature::Policy)) => {
+                self.commands([format!("SET ROLE {ROLE}")]);
+                (0..4).for_each(|_| self.statements(Within::Role));
+                self.commands(["RESET ROLE"]);
+            }
+            13..22 => self.change_table(index),
+            22..32 => self.maintain(),
+            32..35 => self.change_setting(),
+            35..37 => self.create_view(),
+            37..40 => self.create_aggregate(),
+            40..43 => self.send_points(),
+            43..46 => self.insert_serials(index),
+            46 => self.copy_table(index),
+            _ => self.statements(Within::Nothing),
+        }
+        for index in 0..self.schema.tables.len() {
+            let table = &self.schema.tables[index];
+            if table.changes.get() > CHANGES_MAX + table.base_rows / 50 {
+                let end = table.next_row.get().saturating_sub(RECENT_ROWS);
+                let sql = format!("DELETE FROM {} WHERE id >= {} AND id < {end}", table.name, table.base_rows);
+                self.steps.push(Step::simple(Kind::Write, sql));
+                self.refill(index);
+            }
+        }
+    }
+
+    /// One statement, perhaps several times with other constants. Plans are kept from the second or third time on.
+    fn statements(&mut self, within: Within) {
+        let known = self.dice.choose(self.shapes.iter().rev().take(20).copied()).filter(|_| self.dice.percent(25));
+        let shape = known.unwrap_or(self.dice.roll());
+        let next = || statement(&Draw::new(&self.schema, shape, self.dice), within);
+        let (first, written) = next();
+        // Nested queries cost ten times as much as others.
+        let is_nested = first.sql.contains(" AS o1");
+        let count = self.dice.pick(if is_nested { &[1, 1, 1, 1, 1, 1, 1, 4] } else { &[1, 1, 1, 2, 4, 5, 7, 10] });
+        let mut steps = [first].into_iter().chain((1..count).map(|_| next().0)).collect::<Vec<_>>();
+        if count > 2 {
+            self.shapes.push(shape);
+        }
+        if steps[0].protocol == Protocol::Pipelined {
+            let sql = steps.iter().map(|step| step.sql.as_str()).collect::<Vec<_>>().join("\n");
+            steps = vec![Step { sql, ..steps[0] }];
+        }
+        self.steps.extend(steps);
+        // A read sends a transaction's buffered rows to the nodes, which would hide the paths that keep them.
+        if let Some(index) = written.filter(|_| within != Within::Transaction || self.dice.percent(30)) {
+            self.read_back(index);
+        }
+    }
+
+    fn read_back(&mut self, index: usize) {
+        let table = &self.schema.tables[index];
+        let Table { name, base_rows, .. } = table;
+        let sql = match table.is_large() {
+            true => format!("SELECT * FROM {name} WHERE id >= {base_rows} OR id % 97 = 0"),
+            false => format!("SELECT * FROM {name}"),
+        };
+        self.steps.push(Step::simple(Kind::Contents, sql));
+        if table.has(Feature::Trigger) {
+            self.steps.push(Step::simple(Kind::Write, "DELETE FROM log RETURNING *"));
+        }
+        if table.has(Feature::Aggregate) && self.dice.percent(40) {
+            self.steps.push(Step::simple(Kind::Query, format!("SELECT * FROM {name}_buckets")));
+        }
+    }
+
+    fn refill(&mut self, index: usize) {
+        let table = &self.schema.tables[index];
+        table.changes.set(0);
+        self.steps.push(Step::simple(Kind::Write, self.draw().refill(table)));
+    }
+
+    fn transaction(&mut self, index: usize) {
+        let level = self.dice.pick(&["READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]);
+        self.commands([format!("BEGIN ISOLATION LEVEL {level}")]);
+        let (before, has_savepoint) = (self.schema.clone(), self.dice.percent(60));
+        if has_savepoint {
+            // The change comes before the savepoint, so that no error undoes it.
+            if self.dice.percent(40) {
+                self.alter_column(index);
+            }
+            self.commands([format!("SAVEPOINT {SAVEPOINT}")]);
+        }
+        for _ in 0..2 + self.dice.below(4) {
+            self.statements(Within::Transaction);
+            match self.dice.below(12) {
+                0..2 if has_savepoint => self.commands([format!("ROLLBACK TO {SAVEPOINT}")]),
+                2..5 if has_savepoint => self.commands([format!("SAVEPOINT {SAVEPOINT}")]),
+                5 if self.dice.percent(30) => self.truncate(index),
+                _ => (),
+            }
+        }
+        let end = self.dice.pick(&["COMMIT", "COMMIT", "COMMIT", "ROLLBACK"]);
+        self.commands([end]);
+        if end == "ROLLBACK" {
+            self.schema.tables[index].columns.clone_from(&before.tables[index].columns);
+        }
+        (0..self.schema.tables.len()).for_each(|index| self.read_back(index));
+    }
+
+    fn change_table(&mut self, index: usize) {
+        match self.dice.below(10) {
+            0..3 => self.add_rule(index),
+            3..5 if !self.pending.is_empty() => {
+                let statement = self.pending.swap_remove(self.dice.below(self.pending.len()));
+                self.commands([statement]);
+            }
+            5 => self.truncate(index),
+            6 => self.reattach_partition(),
+            _ => self.alter_column(index),
+        }
+    }
+
+    fn add_rule(&mut self, index: usize) {
+        let mut table = self.schema.tables[index].clone();
+        let (statements, drop) = self.draw().rule(&mut table, &self.new_name("rule"));
+        self.schema.tables[index] = table;
+        self.commands(statements);
+        self.pending.extend(drop);
+    }
+
+    fn alter_column(&mut self, index: usize) {
+        let mut table = self.schema.tables[index].clone();
+        self.commands([self.draw().alter_column(&mut table, self.new_name("added"))]);
+        self.schema.tables[index] = table;
+    }
+
+    fn truncate(&mut self, index: usize) {
+        let table = &self.schema.tables[index.max(1)];
+        table.changes.set(CHANGES_MAX + table.base_rows / 50);
+        self.commands([format!("TRUNCATE {}", table.name)]);
+    }
+
+    fn reattach_partition(&mut self) {
+        let creations = self.steps.iter().filter_map(|step| step.sql.strip_prefix("CREATE TABLE "));
+        let partitions = creations.filter_map(|rest| rest.split_once(" PARTITION OF "));
+        let Some((partition, rest)) = self.dice.choose(partitions) else { return };
+        let (table, bound) = rest.split_once(' ').expect("a partition has a bound");
+        self.steps.extend([
+            Step::command(format!("ALTER TABLE {table} DETACH PARTITION {partition}")),
+            Step::simple(Kind::Contents, format!("SELECT * FROM {table}")),
+            Step::command(format!("ALTER TABLE {table} ATTACH PARTITION {partition} {bound}")),
+        ]);
+    }
+
+    fn maintain(&mut self) {
+        let table = self.dice.choose(self.schema.tables.iter().filter(|table| table.is_hypertable()));
+        self.commands(table.map(|table| self.draw().maintain(table)));
+    }
+
+    fn change_setting(&mut self) {
+        let pick = |values: &[&'static str]| self.dice.pick(values);
+        self.commands([match self.dice.below(8) {
+            0..3 => format!("SET TIME ZONE '{}'", pick(&["UTC", "Europe/Warsaw", "America/New_York", "Asia/Kolkata"])),
+            3..6 => ours(format!("SET seriatim.shuffle = {}", pick(&["on", "on", "auto"]))),
+            6 => ours(format!("SET enable_partitionwise_aggregate = {}", pick(&["on", "on", "off"]))),
+            _ => format!("SET synchronous_commit = {}", pick(&["on", "off"])),
+        }]);
+    }
+
+    fn create_view(&mut self) {
+        let lasting = Schema { tables: self.schema.tables.iter().map(Table::lasting).collect(), views: Vec::new() };
+        let (draw, name) = (Draw::new(&lasting, self.dice.roll(), self.dice), self.new_name("v"));
+        let (types, kind) =
+            (draw.output_types(&Scope::default()), self.dice.pick(&["VIEW", "VIEW", "MATERIALIZED VIEW", "TABLE"]));
+        self.commands([format!("CREATE {kind} {name} AS {}", draw.query(&types, &Scope::default()))]);
+        self.pending.extend((kind == "MATERIALIZED VIEW").then(|| format!("REFRESH {kind} {name}")));
+        self.publish(outputs(&name, &types));
+    }
+
+    fn publish(&mut self, relation: Relation) {
+        self.commands([format!("GRANT SELECT ON {} TO {ROLE}", relation.name)]);
+        self.schema.views.push(relation);
+    }
+
+    /// A continuous aggregate is always up to date, so PostgreSQL gets a view.
+    fn create_aggregate(&mut self) {
+        let is_fit =
+            |table: &Table| table.is_hypertable() && !table.has(Feature::Aggregate) && !table.has(Feature::Policy);
+        let Some(index) = self.schema.tables.iter().position(is_fit) else { return };
+        let (table, draw) = (self.schema.tables[index].lasting(), self.draw());
+        let (name, scope) = (format!("{}_buckets", table.name), Scope::of(&table, "a.", Allowed::Immutable));
+        let series = named(if table.series == "k" { "int" } else { "text" });
+        let types = [named("timestamptz"), series, draw.type_of("element", &scope), named("bigint")];
+        let calls = listed(types[2..].iter().filter_map(|ty| draw.aggregate(ty, &scope)));
+        let filter = draw.maybe(25, || draw.filter(&scope));
+        let (materialized, continuous) = (ours("MATERIALIZED "), ours(" WITH (timescaledb.continuous)"));
+        self.commands([format!(
+            "CREATE {materialized}VIEW {name} (o1, o2, o3, o4, o5, o6, o7){continuous} AS \
+             SELECT {}, a.{}, {calls}, count(*), sum(a.id), max(a.id) FROM {} a{filter} GROUP BY 1, 2",
+            draw.bucket(),
+            table.series,
+            table.name
+        )]);
+        self.schema.tables[index].features.push(Feature::Aggregate);
+        self.publish(outputs(&name, &types));
+    }
+
+    fn copy_table(&mut self, index: usize) {
+        let original = &self.schema.tables[index];
+        if original.is_large() {
+            return;
+        }
+        let (name, columns) = (self.new_name("copy"), names(&original.writable().collect::<Vec<_>>()));
+        let features = Vec::new();
+        let copy = Table { name: name.clone(), layout: Layout::Plain, features, ..original.clone() };
+        self.commands([
+            format!("CREATE TABLE {name} (LIKE {} INCLUDING ALL)", original.name),
+            format!("INSERT INTO {name} ({columns}) SELECT {columns} FROM {}", original.name),
+            format!("GRANT ALL ON {name} TO {ROLE}"),
+        ]);
+        self.schema.tables.push(copy);
+    }
+
+    /// Leaves a serial column to its sequence, which is set first because failed statements use up different numbers.
+    fn insert_serials(&mut self, index: usize) {
+        let table = &self.schema.tables[index];
+        let (serials, columns): (Vec<_>, Vec<_>) = table.writable().partition(|column| column.origin == Origin::Serial);
+        let (Some(serial), name) = (serials.first().filter(|_| !table.name.starts_with("copy")), &table.name) else {
+            return;
+        };
+        let sql = format!(
+            "INSERT INTO {name} ({}) {}",
+            names(&columns),
+            self.draw().rows(table, &columns, 0, Values::Constants)
+        );
+        let protocol = self.dice.pick(&[
+            Protocol::Simple,
+            Protocol::Prepared,
+            Protocol::Copy(Format::Csv),
+            Protocol::FlightIngest,
+        ]);
+        self.commands([format!("SELECT setval('{name}_{}_seq', {})", serial.name, self.steps.len())]);
+        self.steps.push(Step { kind: Kind::Write, protocol, sql });
+        self.read_back(index);
+    }
+
+    /// Agents create their own tables, and overwrite a point that comes again. PostgreSQL gets an upsert.
+    fn send_points(&mut self) {
+        let protocol = self.dice.pick(&[Protocol::Lines, Protocol::Lines, Protocol::RemoteWrite, Protocol::Otlp]);
+        let (name, fields, tag): (_, &[_], _) = match protocol {
+            Protocol::Lines => ("points", &[("value", "float"), ("n", "bigint"), ("note", "text")], String::new()),
+            _ => ("prometheus", &[("value", "float")], ours("labels ->> 'tag' AS ")),
+        };
+        let known = self.agents.iter().position(|table| table.name == name);
+        if known.is_none() {
+            let mut table = Table::new(name.to_owned(), Layout::Plain, Vec::new(), "tag", 0);
+            table.columns.drain(..2);
+            table.columns.extend(fields.iter().map(|(name, ty)| Column::new(*name, named(ty), Origin::Fixed)));
+            let columns = listed(table.columns.iter().map(|column| format!("{} {}", column.name, column.ty.sql)));
+            self.commands([theirs(format!("CREATE TABLE {name} ({columns}, PRIMARY KEY (tag, time))"))]);
+            self.agents.push(table);
+        }
+        let table = &self.agents[known.unwrap_or(self.agents.len() - 1)];
+        let all = table.columns.iter().collect::<Vec<_>>();
+        for columns in [&all[..3], &all, &all[..3 + self.dice.below(fields.len())]] {
+            let rows = self.draw().rows(table, columns, 60, Values::Finite);
+            let set = for_columns(&columns[2..], |column| format!("{0} = excluded.{0}", column.name));
+            let sql =
+                format!("INSERT INTO {name} ({}) {rows} ON CONFLICT (tag, time) DO UPDATE SET {set}", names(columns));
+            self.steps.push(Step { kind: Kind::Write, protocol, sql });
+        }
+        self.steps.push(Step::simple(Kind::Contents, format!("SELECT {tag}{} FROM {name}", names(&all))));
+        self.commands(
+            self.dice.percent(50).then(|| ours(format!("SELECT reorder_chunk(c) FROM show_chunks('{name}') c"))),
+        );
+    }
+}
+
+/// A query, or a write and the position of its table.
+fn statement(draw: &Draw, within: Within) -> (Step, Option<usize>) {
+    let in_sql = draw.shape.pick(&[Protocol::Simple, Protocol::Simple, Protocol::Prepared, Protocol::Unnamed]);
+    let index = draw.shape.below(draw.schema.tables.len());
+    let table = &draw.schema.tables[index];
+    let load = |columns: &[&Column], values| {
+        format!("INSERT INTO {} ({}) {}", table.name, names(columns), draw.rows(table, columns, 2, values))
+    };
+    let mut columns = draw.inserted_columns(table);
+    // PostgreSQL has no COPY under a policy, and Seriatim checks the foreign keys of a COPY at commit.
+    let can_copy = match within {
+        Within::Nothing => true,
+        Within::Transaction => !table.has(Feature::ForeignKey),
+        Within::Role => !table.has(Feature::Policy),
+    };
+    let (protocol, sql) = match draw.shape.below(100) {
+        choice @ 0..48 => {
+            let (kind, sql) = if choice < 33 { draw.nested_query() } else { draw.report() };
+            return (Step { kind, protocol: in_sql, sql }, None);
+        }
+        48..54 if can_copy => {
+            let format = draw.shape.pick(&[Format::Text, Format::Csv, Format::Binary, Format::Parquet]);
+            (Protocol::Copy(format), load(&columns, Values::Constants))
+        }
+        54..57 if within == Within::Nothing => (Protocol::FlightIngest, load(&columns, Values::Constants)),
+        57..59 if within == Within::Nothing => (Protocol::FlightStatement, draw.write(table, Allowed::Immutable)),
+        59..62 if within == Within::Nothing => {
+            columns.retain(|column| column.origin == Origin::Fixed || column.ty.is("field"));
+            (Protocol::Lines, load(&columns, Values::Finite))
+        }
+        62..65 => (Protocol::Pipelined, load(&columns, Values::Constants)),
+        65..70 => (Protocol::Pipelined, draw.write(table, Allowed::Subqueries)),
+        _ => (in_sql, draw.write(table, Allowed::Subqueries)),
+    };
+    (Step { kind: Kind::Write, protocol, sql }, Some(index))
+}

@@ -1,0 +1,267 @@
+//! Random statements that write. What they leave does not depend on the order in which a server finds rows.
+
+use super::expression::{Allowed, Draw, Scope, listed};
+use super::schema::{Column, FIXED_VALUES, Feature, Origin, Table, fixed_value};
+use super::types::named;
+use crate::histories::markup::{belonging, optional};
+
+/// A table keeps about so many rows besides its base rows.
+pub const RECENT_ROWS: usize = 5;
+
+/// What the values of new rows can be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Values {
+    Constants,
+    /// Constants with casts.
+    Typed,
+    /// Constants that agents can send: neither NULL nor infinite.
+    Finite,
+    /// Also expressions and `DEFAULT`.
+    Computed(Allowed),
+}
+
+/// A list with an item for each column, from which shrinking can drop a column.
+pub fn for_columns(columns: &[&Column], mut item: impl FnMut(&Column) -> String) -> String {
+    let items = columns.iter().enumerate().map(|(index, column)| match (index, column.origin) {
+        (0, _) => item(column),
+        (_, Origin::Fixed) => format!(", {}", item(column)),
+        _ => belonging(&column.name, format!(", {}", item(column))),
+    });
+    items.collect()
+}
+
+pub fn names(columns: &[&Column]) -> String {
+    for_columns(columns, |column| column.name.clone())
+}
+
+impl Draw<'_> {
+    pub fn write(&self, table: &Table, allowed: Allowed) -> String {
+        let is_through_view = table.has(Feature::View) && self.shape.percent(30);
+        let target = format!("{}{} AS a", table.name, if is_through_view { "_view" } else { "" });
+        let visible = if is_through_view { table.lasting() } else { table.clone() };
+        let scope = Scope::of(&visible, "a.", if table.is_large() { allowed.min(Allowed::Stable) } else { allowed });
+        let (columns, can_nest) = (self.inserted_columns(&visible), scope.allowed == Allowed::Subqueries);
+        let values = self.shape.pick(&[Values::Constants, Values::Constants, Values::Computed(allowed)]);
+        let sql = match self.shape.below(40) {
+            0..9 if !table.key.is_empty() => {
+                let rows = self.rows(table, &columns, 60, values);
+                format!("INSERT INTO {target} ({}) {rows} ON CONFLICT {}", names(&columns), self.on_conflict(&visible))
+            }
+            9..17 => {
+                let scope = scope.without_subqueries();
+                let set = self.assignments(&visible, &scope, 15);
+                format!("UPDATE {target} SET {set} WHERE {}{}", self.by_key(table), self.and(&scope))
+            }
+            17..20 => format!(
+                "UPDATE {target} SET {}{}",
+                self.assignments(&visible, &scope, 3),
+                self.some_rows(table, &scope)
+            ),
+            20..23 => self.delete(table, &format!("{target} WHERE {}", self.by_key(table))),
+            23..25 => self.delete(table, &format!("{target}{}", self.some_rows(table, &scope))),
+            25..27 if can_nest => {
+                let types = self.output_types(&scope);
+                let (source, fields) =
+                    self.derived(&format!("({})", self.distinct_on_first(&types, &Scope::default())), &types);
+                let join = format!("{source} WHERE a.{} = {}", self.shape.pick(&["id", "k"]), fields[0].sql);
+                match self.shape.percent(70) {
+                    true => format!(
+                        "UPDATE {target} SET {} FROM {join}",
+                        self.assignments(&visible, &scope.with(&fields), 0)
+                    ),
+                    false => self.delete(table, &format!("{target} USING {join}")),
+                }
+            }
+            27..29 if can_nest => {
+                format!("INSERT INTO {target} ({}) {}", names(&columns), self.selected_rows(table, &columns))
+            }
+            29..32 if !is_through_view && !table.has(Feature::Policy) => {
+                return self.merge(table, &columns, &scope.without_subqueries());
+            }
+            _ => {
+                let (rows, conflict) =
+                    (self.rows(table, &columns, 2, values), self.maybe(10, || " ON CONFLICT DO NOTHING".into()));
+                // The alias would keep the statement from the quickest path.
+                return format!(
+                    "INSERT INTO {} ({}) {rows}{conflict}",
+                    target.trim_end_matches(" AS a"),
+                    names(&columns)
+                );
+            }
+        };
+        let returned = self.value(named("shown"), &scope.without_subqueries(), 1);
+        match self.shape.below(20) {
+            0 => format!(
+                "WITH w AS ({sql} RETURNING a.id) SELECT w.id, b.tag FROM w LEFT JOIN {} b USING (id)",
+                table.name
+            ),
+            1..6 => sql + &optional(format!(" RETURNING a.id, {returned}")),
+            _ => sql,
+        }
+    }
+
+    /// A serial column is always among them, because a failed statement uses up more numbers in Seriatim than in PostgreSQL.
+    pub fn inserted_columns<'t>(&self, table: &'t Table) -> Vec<&'t Column> {
+        let is_needed = |column: &Column| column.is_required || column.origin == Origin::Fixed;
+        table.writable().filter(|column| is_needed(column) || self.shape.percent(80)).collect()
+    }
+
+    /// `VALUES` with different rows, of which about `old_percent` have been written before.
+    pub fn rows(&self, table: &Table, columns: &[&Column], old_percent: usize, values: Values) -> String {
+        let mut numbers = Vec::new();
+        for _ in 0..self.shape.pick(&[1, 1, 1, 2, 3, 5]) {
+            let old =
+                Some(self.old_row(table)).filter(|row| self.values.percent(old_percent) && !numbers.contains(row));
+            numbers.push(old.filter(|row| *row < table.next_row.get()).unwrap_or_else(|| table.new_rows(1)));
+        }
+        let row =
+            |number| optional(format!(", ({})", for_columns(columns, |column| self.cell(column, number, values))));
+        format!("VALUES {}", numbers.into_iter().map(row).collect::<String>())
+    }
+
+    /// Inserts the base rows that are missing.
+    pub fn refill(&self, table: &Table) -> String {
+        let columns = table.writable().collect::<Vec<_>>();
+        let values = columns.iter().filter(|column| column.origin != Origin::Fixed).map(|column| {
+            // Runs of equal values and of NULLs lead to other encodings.
+            let run = if table.is_large() { self.shape.pick(&[1, 1, 7, 400]) } else { 1 };
+            let count = 2 + self.shape.below(6);
+            let cases = (0..count).map(|case| {
+                let is_null = !column.is_required && self.values.percent(15);
+                let value = Some(self.values.pick(&column.ty.values)).filter(|_| !is_null);
+                format!(" WHEN {case} THEN {}", self.given(column.ty, value, true))
+            });
+            belonging(&column.name, format!(", CASE n / {run} % {count}{} END", cases.collect::<String>()))
+        });
+        let (name, values) = (&table.name, values.collect::<String>());
+        let missing = optional(format!(" WHERE n NOT IN (SELECT id FROM {name})"));
+        let conflict = if table.key.len() > 1 { optional(" ON CONFLICT DO NOTHING") } else { String::new() };
+        let numbers = format!("generate_series(0, {} - 1) n", table.base_rows);
+        format!(
+            "INSERT INTO {name} ({}) SELECT {FIXED_VALUES}{values} FROM {numbers}{missing}{conflict}",
+            names(&columns)
+        )
+    }
+
+    pub fn by_key(&self, table: &Table) -> String {
+        self.equalities(table, if table.key.is_empty() { &["id"] } else { &table.key })
+    }
+
+    /// Compares these fixed columns with their values in one row.
+    pub fn equalities(&self, table: &Table, names: &[&str]) -> String {
+        let row = self.old_row(table);
+        let columns = table.columns.iter().filter(|column| names.contains(&column.name.as_str()));
+        let equalities =
+            columns.map(|column| format!("a.{} = {}", column.name, self.cell(column, row, Values::Finite)));
+        equalities.collect::<Vec<_>>().join(" AND ")
+    }
+
+    fn old_row(&self, table: &Table) -> usize {
+        match self.values.percent(50) {
+            true => self.values.below(table.base_rows.max(1)),
+            false => table.next_row.get().saturating_sub(1 + self.values.below(RECENT_ROWS)),
+        }
+    }
+
+    fn cell(&self, column: &Column, row: usize, values: Values) -> String {
+        let fixed = fixed_value(&column.name, row);
+        if let Values::Computed(allowed) = values
+            && fixed.is_none()
+            && !column.is_required
+        {
+            let scope = Scope { allowed, ..Scope::default() };
+            return if self.shape.percent(25) { "DEFAULT".to_owned() } else { self.value(column.ty, &scope, 1) };
+        }
+        let is_possible = |value: &&&str| values != Values::Finite || value.parse().ok().is_none_or(f64::is_finite);
+        let value =
+            fixed.as_deref().or_else(|| self.values.choose(column.ty.values.iter().filter(is_possible)).copied());
+        let nulls_per_mille = match (values, column.is_required) {
+            (Values::Finite, _) => 0,
+            (_, true) => 1,
+            (_, false) => 120,
+        };
+        self.given(column.ty, value.filter(|_| self.values.below(1000) >= nulls_per_mille), values == Values::Typed)
+    }
+
+    fn selected_rows(&self, table: &Table, columns: &[&Column]) -> String {
+        let types = self.output_types(&Scope::of(table, "", Allowed::Subqueries));
+        let (source, fields) = self.derived(&format!("({})", self.query(&types, &Scope::default())), &types);
+        let (first, order) = (table.new_rows(3), listed(fields.iter().map(|field| &field.sql)));
+        let values = columns.iter().filter(|column| column.origin != Origin::Fixed).map(|column| {
+            let position = types.iter().rposition(|ty| *ty == column.ty).filter(|_| !column.is_required);
+            let value = position.map_or_else(|| self.cell(column, 0, Values::Typed), |index| format!("o{}", index + 1));
+            belonging(&column.name, format!(", {value}"))
+        });
+        let numbered = format!("SELECT *, {first} - 1 + row_number() OVER (ORDER BY {order}) n FROM {source}");
+        format!("SELECT {FIXED_VALUES}{} FROM ({numbered}) s WHERE n < {first} + 3", values.collect::<String>())
+    }
+
+    fn some_rows(&self, table: &Table, scope: &Scope) -> String {
+        let part = if table.is_large() { format!("a.id % 16 = {} AND ", self.values.below(16)) } else { String::new() };
+        format!(" WHERE {part}{}", self.condition(scope))
+    }
+
+    fn delete(&self, table: &Table, rest: &str) -> String {
+        // The other tables need the rows that their foreign keys refer to.
+        let is_referred_to = table.name == self.schema.tables[0].name;
+        table.changes.update(|changes| changes + if is_referred_to { 100 } else { 4 });
+        format!("DELETE FROM {rest}")
+    }
+
+    /// With a chance of `key_percent`, it sets a column that decides where the row is stored, or which row it is.
+    fn assignments(&self, table: &Table, scope: &Scope, key_percent: usize) -> String {
+        if self.shape.percent(key_percent) {
+            let column = self.shape.choose(table.writable().filter(|column| column.is_unique)).expect("`id` is one");
+            return format!("{} = {}", column.name, self.cell(column, table.new_rows(1), Values::Constants));
+        }
+        self.set_list(table, |column| match self.shape.below(10) {
+            // Through a view, PostgreSQL would store NULL.
+            0 if !column.is_required && !table.has(Feature::View) => "DEFAULT".to_owned(),
+            0..4 => self.cell(column, 0, Values::Constants),
+            _ if column.is_required => format!("coalesce({}, a.{})", self.value(column.ty, scope, 2), column.name),
+            _ => self.value(column.ty, scope, 2),
+        })
+    }
+
+    fn set_list(&self, table: &Table, value: impl Fn(&Column) -> String) -> String {
+        let mut free = table.writable().filter(|column| !column.is_unique).collect::<Vec<_>>();
+        let first = free.swap_remove(self.shape.below(free.len()));
+        let others = free.iter().map(|column| self.maybe(30, || format!(", {} = {}", column.name, value(column))));
+        format!("{} = {}{}", first.name, value(first), others.collect::<String>())
+    }
+
+    fn on_conflict(&self, table: &Table) -> String {
+        let key = table.key.join(", ");
+        let scope =
+            Scope::of(table, "a.", Allowed::Immutable).with(&Scope::of(table, "excluded.", Allowed::Immutable).own);
+        let set = match self.shape.below(10) {
+            0 => return "DO NOTHING".to_owned(),
+            1 => return format!("({key}) DO NOTHING"),
+            2..5 => self.set_list(table, |column| format!("excluded.{}", column.name)),
+            5 => self.set_list(table, |column| format!("coalesce(excluded.{0}, a.{0})", column.name)),
+            _ => self.assignments(table, &scope, 0),
+        };
+        // Seriatim checks policies before this condition, and PostgreSQL after it.
+        let condition = self
+            .maybe(if table.has(Feature::Policy) { 0 } else { 20 }, || format!(" WHERE {}", self.condition(&scope)));
+        format!("({key}) DO UPDATE SET {set}{condition}")
+    }
+
+    fn merge(&self, table: &Table, columns: &[&Column], target: &Scope) -> String {
+        let source = Table { columns: columns.iter().copied().cloned().collect(), ..table.clone() };
+        let mut source = Scope::of(&source, "s.", target.allowed);
+        source.own.iter_mut().for_each(|field| field.is_stored = false);
+        let (both, names) = (target.with(&source.own), names(columns));
+        // A key that one row frees and another takes would make the order of the rows matter.
+        let has_other_keys = table.columns.iter().any(|column| column.is_unique && column.origin != Origin::Fixed);
+        let removal = if has_other_keys { "DO NOTHING" } else { "DELETE" };
+        let delete = self.maybe(40, || format!(" WHEN MATCHED AND {} THEN {removal}", self.condition(&both)));
+        let update = format!(" WHEN MATCHED{} THEN UPDATE SET {}", self.and(&both), self.assignments(table, &both, 0));
+        let insert = self.maybe(80, || {
+            let values = for_columns(columns, |column| format!("s.{}", column.name));
+            format!(" WHEN NOT MATCHED{} THEN INSERT ({names}) VALUES ({values})", self.and(&source))
+        });
+        let (rows, update) = (self.rows(table, columns, 60, Values::Typed), optional(update));
+        format!("MERGE INTO {} a USING ({rows}) s ({names}) ON a.id = s.id{delete}{update}{insert}", table.name)
+    }
+}
