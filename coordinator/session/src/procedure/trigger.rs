@@ -18,7 +18,7 @@ use lowering::Surroundings;
 use lowering::routine::{Computation, Expression, Frame, Routine, held_as, null};
 use plpgsql::body::{Body, Output};
 use plpgsql::compile;
-use proto::{Error, Result, Shortcut};
+use proto::{Error, Result};
 use std::sync::Arc;
 use tree::program::field;
 use tree::signatures::Place;
@@ -71,7 +71,6 @@ impl TriggerBody {
         let condition = trigger.condition.as_ref().filter(|_| !trigger.each_statement);
         let mut condition = condition.map(|stored| stored.over(&column)).transpose()?;
         let may_batch = !trigger.each_statement && !trigger.after && !def.has_environment();
-        let may_batch = session.shortcuts().takes(Shortcut::BatchTriggers, may_batch);
         let (scope, epoch) = (Scope::of(session).await?, Epoch::of(session).await);
         let program = session.server.engine.bind(&scope.context, |environment| {
             condition.iter_mut().try_for_each(|condition| binder::inline_expression(condition, environment))?;

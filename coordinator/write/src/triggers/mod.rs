@@ -23,7 +23,7 @@ use arrow::compute::take;
 use catalog::FunctionDef;
 use definitions::TableDef;
 use function::{RowFunction, as_rows};
-use proto::{Error, Result, TableId};
+use proto::{Error, Result, Shortcut, TableId};
 use std::sync::Arc;
 
 /// The triggers that an event fires.
@@ -116,9 +116,14 @@ impl Triggers {
     /// Of the functions; `0A000` for one that needs a session if there is none.
     pub async fn before(&self, mut session: Option<&mut Session>, mut rows: Changes) -> Result<Changes> {
         for function in &self.before {
+            let can_batch = !function.body.needs_session();
+            // A bulk load has no session to run the function row by row.
+            let batches = session
+                .as_deref()
+                .map_or(can_batch, |session| session.shortcuts().takes(Shortcut::BatchTriggers, can_batch));
             let mut records = match (&self.scope, session.as_deref_mut()) {
                 _ if rows.count() == 0 => break,
-                (Some(scope), _) if !function.body.needs_session() => function.on_batch(scope, &rows)?,
+                (Some(scope), _) if batches => function.on_batch(scope, &rows)?,
                 (_, Some(session)) => function.on_each(session, &rows).await?,
                 (_, None) => return Err(needs_session(&function.table)),
             };
