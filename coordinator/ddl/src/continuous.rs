@@ -97,6 +97,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateView, options: &Op
         _ => None,
     };
     let view = view::define(session, create).await?;
+    // The view has locked the hypertable, whose previous holder may have replaced its chunks.
+    session.look_anew().await?;
     make(session, view, options, former).await?;
     if with_data {
         let hint = "Use WITH NO DATA if you do not want to refresh the continuous aggregate on creation.";
