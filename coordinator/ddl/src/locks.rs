@@ -12,6 +12,7 @@ use crate::{Context, foreign_keys, index, trigger};
 use catalog::{Access, CatalogChange, CatalogState, Privilege, Subject};
 use cluster::txn::locks::Mode;
 use pgcatalog::chunk_oid;
+use proto::failpoint::has_bug;
 use proto::{Result, TableId};
 use sqlparser::ast::{
     AlterTableOperation, ColumnDef, CreateIndex, CreateTable, ForeignKeyConstraint, ObjectName, ObjectType, Statement,
@@ -141,6 +142,7 @@ fn of_statement(statement: &Statement) -> Option<Vec<(Target, Mode)>> {
             }
             locks
         }
+        Statement::Truncate(_) if has_bug("truncate-shares-chunks") => Vec::new(),
         Statement::Truncate(truncate) => {
             let names = truncate.table_names.iter().map(|target| object_name(&target.name));
             names.map(|name| (Target::Granted(name, Privilege::Truncate), AccessExclusive)).collect()
@@ -152,6 +154,7 @@ fn of_statement(statement: &Statement) -> Option<Vec<(Target, Mode)>> {
         Statement::AlterPolicy(alter) => relation(&alter.table_name, AccessExclusive),
         Statement::DropPolicy(drop) => relation(&drop.table_name, AccessExclusive),
         Statement::CreateView(create) if create.or_replace => relation(&create.name, AccessExclusive),
+        Statement::AlterType(_) if has_bug("definitions-unchecked") => Vec::new(),
         Statement::AlterType(alter) => vec![(Target::Type(object_name(&alter.name)), AccessExclusive)],
         Statement::DropDomain(drop) => vec![(Target::Type(object_name(&drop.name)), AccessExclusive)],
         Statement::Drop { object_type: ObjectType::Index, names, purge: syntax::marks::CONCURRENTLY, .. } => {

@@ -51,6 +51,7 @@ pub(super) async fn run(
         if transaction.id() != id {
             return Err(error);
         }
+        proto::mark!("retry: DDL lost a race");
         transaction.rollback_to(start).await?;
         transaction.refresh()?;
         session.block.restart_statement(&block, &mut session.variables);
