@@ -77,10 +77,8 @@ fn main() -> ExitCode {
 /// Colours are for people: a file or another program gets none.
 fn start_log(args: &Args) -> anyhow::Result<()> {
     let mut filter = EnvFilter::try_new(log_filter::with_parts(&args.log)).unwrap_or_default();
-    // The parser and the planner tell of every statement with its constants, which may be passwords.
-    for silent in ["sqlparser=info", "datafusion=warn"] {
-        filter = filter.add_directive(silent.parse().context("a filter of our own")?);
-    }
+    // DataFusion tells of every statement with its constants, which may be passwords.
+    filter = filter.add_directive("datafusion=warn".parse().context("a filter of our own")?);
     if matches!(args.command, Command::Import(_)) {
         filter = filter.add_directive("seriatim::zones=error".parse().context("a filter of our own")?);
         // The notices of statements that the user never saw.

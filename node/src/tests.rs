@@ -201,7 +201,7 @@ fn context(world: &Arc<World>, push_down: bool, snapshot: CommitSeq) -> QueryCon
 
 async fn query(world: &Arc<World>, sql: &str, push_down: bool, snapshot: CommitSeq) -> Result<Vec<String>> {
     let engine = Engine::new(&EngineOptions::default(), Arc::new(SystemClock::new()));
-    let statement = syntax::statements(sql).unwrap().remove(0);
+    let statement = syntax::parse(sql).unwrap().remove(0).statement;
     let context = context(world, push_down, snapshot);
     let prepared = engine.prepare(&statement, &[], &context)?;
     let batches = engine.run(&prepared, &[], &context).await?.stream.try_collect::<Vec<_>>().await?;
@@ -270,7 +270,7 @@ async fn a_snapshot_before_the_commit_sees_nothing_and_the_writer_sees_its_own()
     };
     world.nodes[&chunk.preferred().node].stage(txn(2), SubTxn::FIRST, false, vec![write]).await.unwrap();
     let engine = Engine::new(&EngineOptions::default(), Arc::new(SystemClock::new()));
-    let statement = syntax::statements(count).unwrap().remove(0);
+    let statement = syntax::parse(count).unwrap().remove(0).statement;
     for (reader, expected) in [(None, 1000), (Some(txn(2).into()), 1000 + rows.num_rows())] {
         let context = QueryContext { txn: reader, ..context(&world, true, CommitSeq(1)) };
         let prepared = engine.prepare(&statement, &[], &context).unwrap();

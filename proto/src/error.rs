@@ -170,10 +170,10 @@ pub struct Error {
     pub context: Option<Box<str>>,
     /// Character position in the statement, from 1.
     pub position: Option<u32>,
-    /// Line and column, from 1, in the text that a syntax tree was read from. Whoever has that text turns it into `position`.
+    /// The byte offset in the text that a syntax tree was read from. Whoever has that text turns it into `position`.
     /// It is not sent to other processes.
     #[serde(skip)]
-    pub location: Option<(u32, u32)>,
+    pub location: Option<u32>,
     pub reaction: Reaction,
     pub obstacle: Option<Box<Obstacle>>,
     /// For clients that take errors apart. It stays in the process that found it out.
@@ -249,9 +249,8 @@ impl Error {
         self
     }
 
-    /// Line 0 is no location: the parser gives it to nodes that were not read from a text.
-    pub fn location(mut self, line: u64, column: u64) -> Error {
-        self.location = u32::try_from(line).ok().filter(|line| *line > 0).zip(u32::try_from(column).ok());
+    pub fn location(mut self, byte_offset: usize) -> Error {
+        self.location = u32::try_from(byte_offset).ok();
         self
     }
 

@@ -104,11 +104,11 @@ pub const CRATES: &[Crate] = &[
         edges: &["proto", "vfs", "wal", "replication", "types", "syntax", "definitions", "consensus", "catalog"],
     },
     Crate { name: "lease", folder: "coordinator/lease", edges: &["proto", "cluster"] },
-    Crate { name: "service", folder: "coordinator/service", edges: &["proto", "types", "resources", "exec"] },
+    Crate { name: "service", folder: "coordinator/service", edges: &["proto", "types", "syntax", "resources", "exec"] },
     Crate {
         name: "frontend",
         folder: "coordinator/frontend",
-        edges: &["proto", "types", "promql", "functions", "samples", "exec", "service"],
+        edges: &["proto", "types", "syntax", "promql", "functions", "samples", "exec", "service"],
     },
     Crate { name: "settings", folder: "coordinator/settings", edges: &["proto", "types", "definitions", "service"] },
     Crate { name: "gateway", folder: "coordinator/gateway", edges: &["proto", "syntax", "cluster", "service"] },
@@ -214,7 +214,7 @@ pub const CRATES: &[Crate] = &[
     Crate {
         name: "tools",
         folder: "coordinator/tools",
-        edges: &["proto", "storage", "types", "definitions", "catalog", "cluster"],
+        edges: &["proto", "storage", "types", "syntax", "definitions", "catalog", "cluster"],
     },
     Crate {
         name: "simulation",
@@ -263,8 +263,8 @@ const CONFINED: &[(&str, &[&str])] = &[
         ],
     ),
     ("datafusion-proto", &["exec"]),
-    // Others that route statements get the types of the tree from `syntax::ast`, and no parser.
-    ("sqlparser", &["syntax", "binder", "planner", "ddl"]),
+    // DataFusion brings it along, but all SQL is read by `syntax`.
+    ("sqlparser", &[]),
     ("promql-parser", &["promql"]),
     ("fearless_simd", &["kernels"]),
     ("raft", &["consensus"]),

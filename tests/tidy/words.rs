@@ -23,22 +23,16 @@ const HOMES: &[Home] = &[
         ],
     },
     Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/src/wire/"] },
-    Home { words: &["PostgreSqlDialect", "Tokenizer::new", "Parser::parse_sql"], homes: &["engine/syntax/src/"] },
+    Home { words: &["sqlparser"], homes: &["nowhere"] },
     // The binder alone gives SQL its meaning, and what it has bound is never text again.
     Home {
         words: &["SqlToRel", "statement_to_plan", "create_logical_plan", "create_logical_expr"],
         homes: &["nowhere"],
     },
-    Home { words: &["VisitorMut", "visit_mut"], homes: &["engine/syntax/src/"] },
-    // Only `syntax` drives a parser.
-    Home { words: &["sqlparser::parser", "syntax::parser", "tokenizer::Token"], homes: &["engine/syntax/src/"] },
-    // Only these ask it for statements without `syntax::parse`: recorded answers, and views that earlier releases stored as text.
-    Home {
-        words: &["syntax::statements"],
-        homes: &["engine/planner/src/tests/answers.rs", "coordinator/ddl/src/former_views.rs"],
-    },
+    // It skips the limits of `syntax::parse`, so it is only for the views that earlier releases stored as text.
+    Home { words: &["stored_statement"], homes: &["engine/syntax/src/", "coordinator/ddl/src/former_views.rs"] },
     // A syntax tree becomes text again only to be shown.
-    Home { words: &["syntax::print"], homes: &["coordinator/ddl/src/index.rs", "coordinator/session/src/dispatch.rs"] },
+    Home { words: &["syntax::print"], homes: &["coordinator/session/src/dispatch.rs"] },
     // Sessions run on every server, and reach the leader only through `trait Leader`.
     Home {
         words: &["Sequencer", "sequencer()"],

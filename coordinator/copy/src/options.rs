@@ -1,8 +1,7 @@
 //! The options of a COPY statement, checked together as PostgreSQL checks them.
 
 use proto::{Error, Result, SqlState};
-use syntax::ast::{CopyLegacyCsvOption, CopyLegacyOption, Ident};
-use syntax::parse::{CopySetting, SettingValue};
+use syntax::ast::{CopyValue, DefElem};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyFormat {
@@ -98,25 +97,20 @@ impl CopyOptions {
 }
 
 impl CopyForm {
-    /// Both spellings: `WITH (FORMAT csv, …)` and the one before PostgreSQL 9.0.
-    ///
     /// # Errors
-    /// What PostgreSQL gives; 0A000 for other databases' options.
-    pub fn parse(direction: CopyDirection, settings: &[CopySetting], legacy: &[CopyLegacyOption]) -> Result<CopyForm> {
-        let is_parquet = |CopySetting { name, value }: &CopySetting| {
-            name == "format" && matches!(value, SettingValue::Text(word) if word.eq_ignore_ascii_case("parquet"))
+    /// What PostgreSQL gives.
+    pub fn parse(direction: CopyDirection, settings: &[DefElem<CopyValue>]) -> Result<CopyForm> {
+        let is_parquet = |DefElem { name, value, .. }: &DefElem<CopyValue>| {
+            name == "format" && matches!(value, CopyValue::Text(word) if word.eq_ignore_ascii_case("parquet"))
         };
         match settings.iter().any(is_parquet) {
-            true if settings.len() == 1 && legacy.is_empty() => return Ok(CopyForm::Parquet),
+            true if settings.len() == 1 => return Ok(CopyForm::Parquet),
             true => return Err(Error::new(SqlState::SYNTAX_ERROR, "cannot specify other options with FORMAT parquet")),
             false => {}
         }
         let mut written = Written::default();
         for setting in settings {
             written.take(setting)?;
-        }
-        for option in legacy {
-            written.take_legacy(option)?;
         }
         match written.binary {
             true => written.check_binary().map(|()| CopyForm::Binary),
@@ -132,20 +126,12 @@ fn set<T>(field: &mut Option<T>, value: T) -> Result<()> {
     }
 }
 
-fn names(columns: &[Ident]) -> Vec<String> {
-    let folded = |ident: &Ident| match ident.quote_style {
-        Some(_) => ident.value.clone(),
-        None => ident.value.to_ascii_lowercase(),
-    };
-    columns.iter().map(folded).collect()
-}
-
 fn header(present: bool) -> HeaderLine {
     if present { HeaderLine::Present } else { HeaderLine::Absent }
 }
 
 impl Written {
-    fn take(&mut self, CopySetting { name, value }: &CopySetting) -> Result<()> {
+    fn take(&mut self, DefElem { name, value, .. }: &DefElem<CopyValue>) -> Result<()> {
         match name.as_str() {
             "format" => {
                 let format = text(name, value)?;
@@ -161,42 +147,19 @@ impl Written {
             "null" => set(&mut self.null, text(name, value)?.to_owned()),
             "header" => {
                 let line = match value {
-                    SettingValue::Text(word) if word.eq_ignore_ascii_case("match") => HeaderLine::Match,
+                    CopyValue::Text(word) if word.eq_ignore_ascii_case("match") => HeaderLine::Match,
                     value => header(boolean(value).ok_or_else(|| not_boolean(name, " or \"match\""))?),
                 };
                 set(&mut self.header, line)
             }
             "quote" => set(&mut self.quote, character(name, value)?),
             "escape" => set(&mut self.escape, character(name, value)?),
-            "force_quote" if *value == SettingValue::All => set(&mut self.force_quote, Forced::All),
+            "force_quote" if *value == CopyValue::All => set(&mut self.force_quote, Forced::All),
             "force_quote" => set(&mut self.force_quote, Forced::Named(columns(name, value)?)),
             "force_not_null" => set(&mut self.force_not_null, columns(name, value)?),
             "force_null" => set(&mut self.force_null, columns(name, value)?),
             "encoding" => set(&mut self.encoding, text(name, value)?.to_owned()),
             _ => Err(Error::new(SqlState::SYNTAX_ERROR, format!("option \"{name}\" not recognized"))),
-        }
-    }
-
-    fn take_legacy(&mut self, option: &CopyLegacyOption) -> Result<()> {
-        match option {
-            CopyLegacyOption::Binary => self.set_binary(),
-            CopyLegacyOption::Delimiter(delimiter) => set(&mut self.delimiter, *delimiter),
-            CopyLegacyOption::Null(null) => set(&mut self.null, null.clone()),
-            CopyLegacyOption::Header => set(&mut self.header, HeaderLine::Present),
-            CopyLegacyOption::Csv(csv_options) => {
-                set(&mut self.format, CopyFormat::Csv)?;
-                csv_options.iter().try_for_each(|option| match option {
-                    CopyLegacyCsvOption::Header => set(&mut self.header, HeaderLine::Present),
-                    CopyLegacyCsvOption::Quote(quote) => set(&mut self.quote, *quote),
-                    CopyLegacyCsvOption::Escape(escape) => set(&mut self.escape, *escape),
-                    CopyLegacyCsvOption::ForceQuote(columns) => {
-                        set(&mut self.force_quote, Forced::Named(names(columns)))
-                    }
-                    CopyLegacyCsvOption::ForceNotNull(columns) => set(&mut self.force_not_null, names(columns)),
-                })
-            }
-            other => Err(Error::unsupported(format_args!("COPY option {other}"))
-                .hint("Use PostgreSQL's options, as in WITH (FORMAT csv, HEADER).")),
         }
     }
 
@@ -312,22 +275,22 @@ impl Written {
     }
 }
 
-fn text<'a>(name: &str, value: &'a SettingValue) -> Result<&'a str> {
+fn text<'a>(name: &str, value: &'a CopyValue) -> Result<&'a str> {
     match value {
-        SettingValue::Text(text) => Ok(text),
+        CopyValue::Text(text) => Ok(text),
         _ => Err(Error::new(SqlState::SYNTAX_ERROR, format!("{name} requires a parameter"))),
     }
 }
 
-fn boolean(value: &SettingValue) -> Option<bool> {
+fn boolean(value: &CopyValue) -> Option<bool> {
     match value {
-        SettingValue::None => Some(true),
-        SettingValue::Text(text) => match text.to_ascii_lowercase().as_str() {
+        CopyValue::None => Some(true),
+        CopyValue::Text(text) => match text.to_ascii_lowercase().as_str() {
             "true" | "on" | "1" => Some(true),
             "false" | "off" | "0" => Some(false),
             _ => None,
         },
-        SettingValue::All | SettingValue::Columns(_) => None,
+        CopyValue::All | CopyValue::Columns(_) => None,
     }
 }
 
@@ -335,7 +298,7 @@ fn not_boolean(name: &str, or: &str) -> Error {
     Error::new(SqlState::SYNTAX_ERROR, format!("{name} requires a Boolean value{or}"))
 }
 
-fn character(name: &str, value: &SettingValue) -> Result<char> {
+fn character(name: &str, value: &CopyValue) -> Result<char> {
     let mut characters = text(name, value)?.chars();
     match (characters.next(), characters.next()) {
         (Some(character), None) => Ok(character),
@@ -345,9 +308,9 @@ fn character(name: &str, value: &SettingValue) -> Result<char> {
     }
 }
 
-fn columns(name: &str, value: &SettingValue) -> Result<Vec<String>> {
+fn columns(name: &str, value: &CopyValue) -> Result<Vec<String>> {
     match value {
-        SettingValue::Columns(columns) => Ok(names(columns)),
+        CopyValue::Columns(columns) => Ok(columns.iter().map(|column| column.value.clone()).collect()),
         _ => Err(invalid(format!("argument to option \"{name}\" must be a list of column names"))),
     }
 }

@@ -6,11 +6,10 @@ use syntax::ast::Statement;
 use types::{Formatter, PgType, TimeContext};
 
 fn options(sql: &str) -> Result<CopyOptions> {
-    let command = syntax::parse::parse(&format!("COPY t {sql}")).unwrap().remove(0).command;
-    let syntax::parse::Command::Copy { statement, settings, .. } = command else { panic!("{sql} is no COPY") };
-    let Statement::Copy { to, legacy_options, .. } = statement else { panic!("{statement} is no COPY") };
-    let direction = if to { CopyDirection::To } else { CopyDirection::From };
-    match CopyForm::parse(direction, &settings, &legacy_options)? {
+    let statement = syntax::parse(&format!("COPY t {sql}")).unwrap().remove(0).statement;
+    let Statement::Copy(copy) = statement else { panic!("{sql} is no COPY") };
+    let direction = if copy.is_from { CopyDirection::From } else { CopyDirection::To };
+    match CopyForm::parse(direction, &copy.options)? {
         CopyForm::Delimited(options) => Ok(options),
         CopyForm::Binary | CopyForm::Parquet => panic!("not a delimited form: {sql}"),
     }

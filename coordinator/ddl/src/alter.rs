@@ -1,39 +1,38 @@
 //! ALTER TABLE, but for its columns (`alter_column`): constraints, names and owners.
 
-use super::alter_column::{add_column, change_column, drop_columns, rename_column};
+use super::alter_column::{add_column, change_column, drop_column, rename_column};
 use super::column_type::{TypeChange, change_types};
 use super::columns::{checked_name, unserved};
 use super::relation::renamed_part;
 use super::table::{column_of, owned};
-use super::{checks, foreign_keys, keys, skip_or, validation};
+use super::{check_exist, checks, foreign_keys, index, keys, skip_or, table_options, tablespace, trigger, validation};
 use crate::Context;
 use catalog::{CatalogChange, Relation, errors};
-use definitions::{Constraint, KeyKind, TableDef};
-use proto::{Error, Result, SqlState};
-use sqlparser::ast::{
-    AlterColumnOperation, AlterTable, AlterTableOperation, DataType, DropBehavior, Expr, Ident, Owner,
-    RenameTableNameKind, TableConstraint,
+use definitions::{Constraint, ForeignKeyDef, KeyKind, TableDef};
+use proto::{Error, Result, SqlState, TableId};
+use syntax::ast::{
+    self, AlterTableCmd, AlterTableStmt, ColumnChange, ConstrType, ConstraintAttributes, Expr, Ident, ObjectChange,
+    TypeName,
 };
-use syntax::parse::{fold, object_name};
 
-pub async fn alter(session: &mut dyn Context, alter: &AlterTable) -> Result<&'static str> {
+pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<&'static str> {
     session.check_writable("ALTER TABLE")?;
-    let name = object_name(&alter.name);
-    let ordered = in_passes(&alter.operations);
+    let name = alter.name.schema_and_name();
+    let ordered = in_passes(&alter.commands);
     for step in ordered.chunk_by(|a, b| type_change(a).is_some() && type_change(b).is_some()) {
         if alter_other(session, &name, step[0]).await? {
             continue;
         }
-        // Looked up each time: the operation before may have changed it.
+        // Looked up each time: the command before may have changed it.
         let Some(table) = owned(session, &name, alter.if_exists).await? else { return Ok("ALTER TABLE") };
         check_stored(&table, step[0])?;
-        if let [operation] = step {
-            alter_one(session, &table, operation).await?;
+        if let [command] = step {
+            alter_one(session, &table, command).await?;
             continue;
         }
         let mut changes = Vec::new();
-        for (column, ty, using) in step.iter().filter_map(|operation| type_change(operation)).collect::<Vec<_>>() {
-            changes.push(TypeChange::new(session, &table, column_of(&table, &fold(column))?, ty, using).await?);
+        for (column, ty, using) in step.iter().filter_map(|command| type_change(command)).collect::<Vec<_>>() {
+            changes.push(TypeChange::new(session, &table, column_of(&table, &column.folded())?, ty, using).await?);
         }
         change_types(session, &table, changes).await?;
     }
@@ -41,27 +40,26 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterTable) -> Result<&'st
 }
 
 /// The column, its new type and the USING of an `ALTER COLUMN … TYPE`.
-fn type_change(operation: &AlterTableOperation) -> Option<(&Ident, &DataType, Option<&Expr>)> {
-    match operation {
-        AlterTableOperation::AlterColumn {
-            column_name,
-            op: AlterColumnOperation::SetDataType { data_type, using, .. },
-        } => Some((column_name, data_type, using.as_ref())),
+fn type_change(command: &AlterTableCmd) -> Option<(&Ident, &TypeName, Option<&Expr>)> {
+    match command {
+        AlterTableCmd::AlterColumn { name, change: ColumnChange::SetType { type_name, using } } => {
+            Some((name, type_name, using.as_ref()))
+        }
         _ => None,
     }
 }
 
 /// Brings all changes of types together, as PostgreSQL does: after the drops between them, and before the other actions.
-fn in_passes(operations: &[AlterTableOperation]) -> Vec<&AlterTableOperation> {
-    use AlterColumnOperation::{DropDefault, DropNotNull};
-    let mut ordered = operations.iter().collect::<Vec<_>>();
-    let first = operations.iter().position(|operation| type_change(operation).is_some());
-    let last = operations.iter().rposition(|operation| type_change(operation).is_some());
+fn in_passes(commands: &[AlterTableCmd]) -> Vec<&AlterTableCmd> {
+    use ColumnChange::{DropDefault, DropNotNull};
+    let mut ordered = commands.iter().collect::<Vec<_>>();
+    let first = commands.iter().position(|command| type_change(command).is_some());
+    let last = commands.iter().rposition(|command| type_change(command).is_some());
     if let (Some(first), Some(last)) = (first, last) {
-        ordered[first..=last].sort_by_key(|operation| match operation {
-            AlterTableOperation::AlterColumn { op: DropDefault | DropNotNull, .. }
-            | AlterTableOperation::DropConstraint { .. } => 0,
-            _ if type_change(operation).is_some() => 1,
+        ordered[first..=last].sort_by_key(|command| match command {
+            AlterTableCmd::AlterColumn { change: DropDefault | DropNotNull, .. }
+            | AlterTableCmd::DropConstraint { .. } => 0,
+            _ if type_change(command).is_some() => 1,
             _ => 2,
         });
     }
@@ -69,10 +67,13 @@ fn in_passes(operations: &[AlterTableOperation]) -> Vec<&AlterTableOperation> {
 }
 
 /// The columns of a materialized view are those of its query.
-fn check_stored(table: &TableDef, operation: &AlterTableOperation) -> Result<()> {
-    use AlterTableOperation as Operation;
-    let is_outside = matches!(operation, Operation::RenameTable { .. } | Operation::OwnerTo { .. });
-    if table.query.is_none() || is_outside || matches!(operation, Operation::RenameColumn { .. }) {
+fn check_stored(table: &TableDef, command: &AlterTableCmd) -> Result<()> {
+    use AlterTableCmd::{AlterColumn, Object, RelOptions, RenameColumn, SetTablespace, Storage};
+    let is_of_storage = matches!(
+        command,
+        RelOptions { .. } | SetTablespace(_) | Storage { .. } | AlterColumn { change: ColumnChange::Storage, .. }
+    );
+    if table.query.is_none() || is_of_storage || matches!(command, Object(_) | RenameColumn { .. }) {
         return Ok(());
     }
     let text = format!("this ALTER action cannot be performed on relation \"{}\"", table.name);
@@ -84,13 +85,11 @@ fn check_stored(table: &TableDef, operation: &AlterTableOperation) -> Result<()>
 async fn alter_other(
     session: &mut dyn Context,
     name: &(Option<String>, String),
-    operation: &AlterTableOperation,
+    command: &AlterTableCmd,
 ) -> Result<bool> {
     let catalog = session.catalog().await;
     let found = session.find(&catalog, name).filter(|found| !matches!(found, Relation::Table(_)));
-    if let (Some(Relation::View(view)), AlterTableOperation::RenameColumn { old_column_name, new_column_name }) =
-        (found, operation)
-    {
+    if let (Some(Relation::View(view)), AlterTableCmd::RenameColumn { old, new }) = (found, command) {
         session.check_owner_of("view", &view.name, &view.owner).await?;
         // ADD COLUMN of a continuous aggregate also replaces the view, and must not be undone.
         let now = match catalog.aggregates().contains_key(&view.id) {
@@ -99,82 +98,58 @@ async fn alter_other(
         };
         let Some(Relation::View(view)) = now.relation_by_id(view.id) else { return Ok(false) };
         let mut view = catalog::ViewDef::clone(view);
-        super::view::rename_column(&mut view, &fold(old_column_name), &fold(new_column_name))?;
+        super::view::rename_column(&mut view, &old.folded(), &new.folded())?;
         session.change(CatalogChange::ReplaceView(view)).await?;
         return Ok(true);
     }
-    let Some((found, change)) = found.and_then(|found| Some((found, of_any_relation(session, &found, operation)?)))
-    else {
+    let (Some(found), AlterTableCmd::Object(change)) = (found, command) else {
         return Ok(false);
     };
     session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
-    session.change_relation(change?).await?;
+    change_object(session, found.id(), change).await?;
     Ok(true)
 }
 
 /// `CURRENT_USER` and its like are who asks.
-pub fn owner_name(session: &dyn Context, owner: &Owner) -> String {
-    match owner {
-        Owner::Ident(ident) => fold(ident),
-        _ => session.current_user().to_owned(),
+pub fn owner_name(session: &dyn Context, owner: &Ident) -> String {
+    match owner.value.as_str() {
+        "current_user" | "current_role" | "session_user" if !owner.is_quoted => session.current_user().to_owned(),
+        _ => owner.folded(),
     }
 }
 
-/// What can be done to a relation of any kind.
-fn of_any_relation(
-    session: &dyn Context,
-    found: &Relation<'_>,
-    operation: &AlterTableOperation,
-) -> Option<Result<CatalogChange>> {
-    let relation = found.id();
-    match operation {
-        AlterTableOperation::RenameTable { table_name } => {
-            let (RenameTableNameKind::To(name) | RenameTableNameKind::As(name)) = table_name;
-            let name = checked_name(object_name(name).1);
-            Some(name.map(|name| CatalogChange::RenameRelation { relation, name }))
-        }
-        AlterTableOperation::OwnerTo { new_owner } => {
-            Some(Ok(CatalogChange::SetOwner { relation, owner: owner_name(session, new_owner) }))
-        }
-        _ => None,
-    }
+/// Gives a relation of any kind another name, schema or owner.
+pub async fn change_object(session: &mut dyn Context, relation: TableId, wanted: &ObjectChange) -> Result<()> {
+    let change = match wanted {
+        ObjectChange::Rename(name) => CatalogChange::RenameRelation { relation, name: checked_name(name.folded())? },
+        ObjectChange::SetSchema(schema) => CatalogChange::SetSchema { relation, schema: schema.folded() },
+        ObjectChange::SetOwner(owner) => CatalogChange::SetOwner { relation, owner: owner_name(session, owner) },
+    };
+    session.change_relation(change).await
 }
 
-async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &AlterTableOperation) -> Result<()> {
-    let catalog = session.catalog().await;
-    let relation = catalog.relation_by_id(table.id).ok_or_else(|| Error::internal("the table was found"))?;
-    if let Some(change) = of_any_relation(session, &relation, operation) {
-        return session.change_relation(change?).await;
-    }
-    if let Some((name, firing)) = super::trigger::switched(operation) {
-        return super::trigger::switch(session, table, name, firing).await;
-    }
-    if let Some(change) = super::policy::switch(table, operation) {
-        return session.change(change).await;
-    }
-    match operation {
-        AlterTableOperation::AddColumn { column_def, if_not_exists, .. } => {
-            add_column(session, table, column_def, *if_not_exists).await
+async fn alter_one(session: &mut dyn Context, table: &TableDef, command: &AlterTableCmd) -> Result<()> {
+    let row_security = |is_enabled, is_forced| CatalogChange::SetRowSecurity { table: table.id, is_enabled, is_forced };
+    match command {
+        AlterTableCmd::Object(change) => change_object(session, table.id, change).await,
+        AlterTableCmd::AddColumn { column, if_not_exists } => add_column(session, table, column, *if_not_exists).await,
+        AlterTableCmd::DropColumn { name, if_exists, cascade } => {
+            drop_column(session, table, &name.folded(), *if_exists, *cascade).await
         }
-        AlterTableOperation::DropColumn { column_names, if_exists, drop_behavior, .. } => {
-            let cascade = *drop_behavior == Some(DropBehavior::Cascade);
-            drop_columns(session, table, column_names, *if_exists, cascade).await
+        AlterTableCmd::RenameColumn { old, new } => rename_column(session, table, &old.folded(), new.folded()).await,
+        AlterTableCmd::AlterColumn { name, change } => change_column(session, table, &name.folded(), change).await,
+        AlterTableCmd::AddConstraint(constraint) => {
+            add_constraint(session, table, constraint, constraint.attributes.not_valid).await
         }
-        AlterTableOperation::RenameColumn { old_column_name, new_column_name } => {
-            rename_column(session, table, &fold(old_column_name), fold(new_column_name)).await
+        AlterTableCmd::AlterConstraint { name, attributes } => {
+            set_timing(session, table, &name.folded(), *attributes).await
         }
-        AlterTableOperation::AlterColumn { column_name, op } => {
-            change_column(session, table, &fold(column_name), op).await
-        }
-        AlterTableOperation::AddConstraint { constraint, not_valid } => {
-            add_constraint(session, table, constraint, *not_valid).await
-        }
-        AlterTableOperation::ValidateConstraint { name } => match table.constraint(&fold(name)) {
+        AlterTableCmd::ValidateConstraint(name) => match table.constraint(&name.folded()) {
             Some(constraint) if !constraint.has_index() => validate_constraint(session, table, constraint).await,
-            _ => Err(no_constraint(table, &fold(name))),
+            _ => Err(no_constraint(table, &name.folded())),
         },
-        AlterTableOperation::RenameConstraint { old_name, new_name } => {
-            let (old, new) = (fold(old_name), fold(new_name));
+        AlterTableCmd::RenameConstraint { old, new } => {
+            let (old, new) = (old.folded(), new.folded());
             let is_index = table.indexes.iter().any(|index| index.name == old && index.constraint().is_none());
             let changes = renamed_part(table, &old, &new)?.filter(|_| !is_index);
             let missing = || {
@@ -186,16 +161,53 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &Alte
             }
             Ok(())
         }
-        AlterTableOperation::DropConstraint { if_exists, name, drop_behavior } => {
-            let (name, cascade) = (fold(name), *drop_behavior == Some(DropBehavior::Cascade));
+        AlterTableCmd::DropConstraint { if_exists, name, cascade } => {
+            let name = name.folded();
             match table.constraint(&name) {
-                Some(constraint) => drop_constraint(session, table, constraint, cascade).await,
+                Some(constraint) => drop_constraint(session, table, constraint, *cascade).await,
                 None => skip_or(session, *if_exists, no_constraint(table, &name)),
             }
         }
-        other => Err(unserved(&format!("ALTER TABLE … {other}"))
-            .hint("Create a new table with the definition that you need, and copy the rows.")),
+        AlterTableCmd::EnableTrigger { name, firing } => trigger::switch(session, table, name, *firing).await,
+        AlterTableCmd::EnableRowSecurity(on) => session.change(row_security(Some(*on), None)).await,
+        AlterTableCmd::ForceRowSecurity(on) => session.change(row_security(None, Some(*on))).await,
+        AlterTableCmd::RelOptions { options, resets } => table_options::set(session, table, options, *resets).await,
+        AlterTableCmd::SetTablespace(name) => tablespace::check_exists(&name.folded()),
+        AlterTableCmd::Storage { index: None } => Ok(()),
+        AlterTableCmd::Storage { index: Some(index) } => check_has_index(session, table, index.folded()).await,
+        AlterTableCmd::Inherit(parent) => {
+            check_exist(session, &[parent.schema_and_name()]).await?;
+            Err(unserved("INHERIT").hint("Use a hypertable or a partitioned table."))
+        }
     }
+}
+
+async fn check_has_index(session: &mut dyn Context, table: &TableDef, index: String) -> Result<()> {
+    let (catalog, name) = (session.catalog().await, (Some(table.schema.clone()), index));
+    if index::table_with(session, &catalog, &name).is_some_and(|found| found.id == table.id) {
+        return Ok(());
+    }
+    let text = format!("index \"{}\" for table \"{}\" does not exist", name.1, table.name);
+    Err(Error::new(SqlState::UNDEFINED_OBJECT, text))
+}
+
+async fn set_timing(
+    session: &mut dyn Context,
+    table: &TableDef,
+    name: &str,
+    wanted: ConstraintAttributes,
+) -> Result<()> {
+    let Some(key) = table.foreign_keys.iter().find(|key| key.name == name) else {
+        let text = format!("foreign key \"{name}\" of relation \"{}\" does not exist", table.name);
+        return Err(Error::new(SqlState::UNDEFINED_OBJECT, text));
+    };
+    // Its oid stays, so that its pending checks still run.
+    let key =
+        ForeignKeyDef { deferrable: wanted.may_be_deferred(), deferred: wanted.initially_deferred, ..key.clone() };
+    session.change(CatalogChange::DropForeignKey { table: table.id, key: key.name.clone() }).await?;
+    session.change(CatalogChange::AddForeignKey { table: table.id, key }).await?;
+    // Even with ONLY, the timing is the same in all partitions.
+    Box::pin(super::partition::spread(session, table)).await
 }
 
 /// Checks the rows that the table has.
@@ -249,7 +261,7 @@ fn no_constraint(table: &TableDef, name: &str) -> Error {
 pub async fn add_constraint(
     session: &mut dyn Context,
     table: &TableDef,
-    constraint: &TableConstraint,
+    constraint: &ast::Constraint,
     not_valid: bool,
 ) -> Result<()> {
     if let Some(wanted) = checks::of_constraint(constraint) {
@@ -267,14 +279,14 @@ pub async fn add_constraint(
         }
         return session.change(CatalogChange::AddForeignKey { table: table.id, key }).await;
     }
-    if let TableConstraint::Exclude(written) = constraint {
+    if let ConstrType::Exclusion(written) = &constraint.kind {
         if not_valid {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "EXCLUDE constraints cannot be marked NOT VALID")
                 .hint("Remove the conflicting rows, and add the constraint without NOT VALID."));
         }
-        return super::exclusion::add(session, table.id, written).await;
+        return super::exclusion::add(session, table.id, constraint, written).await;
     }
-    let wanted = keys::of_constraint(constraint)?;
+    let wanted = keys::of_constraint(constraint)?.ok_or_else(|| Error::internal("a column's constraint on a table"))?;
     if wanted.kind == KeyKind::Primary && table.primary_key().is_some() {
         return Err(errors::several_primary_keys(&table.name));
     }

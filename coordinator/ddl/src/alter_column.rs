@@ -3,23 +3,22 @@
 use super::column_type::{TypeChange, change_types};
 use super::columns::{bind_default, bind_values, checked_name, column, numbered};
 use super::definition::of_table;
-use super::sequence::{self, Numbered, settings};
+use super::sequence::{self, Numbered};
 use super::table::{column_of, no_column};
-use super::{checks, column_domain, dependents, foreign_keys, keys, skip_or, validation};
+use super::{checks, column_domain, dependents, foreign_keys, identity, keys, skip_or, validation};
 use crate::Context;
 use catalog::{CatalogChange, ColumnAlteration};
 use cluster::txn::locks::Mode;
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
-use sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Ident};
-use syntax::parse::fold;
+use syntax::ast::{self, ColumnChange};
 use tree::Volatility;
 
 pub async fn add_column(
     session: &mut dyn Context,
     table: &TableDef,
-    ast: &ColumnAst,
+    ast: &ast::ColumnDef,
     if_not_exists: bool,
 ) -> Result<()> {
     let (id, catalog) = (table.next_column, session.catalog().await);
@@ -32,7 +31,7 @@ pub async fn add_column(
     let mut with_column = table.clone();
     with_column.columns.push(column);
     bind_values(session, &mut with_column, std::slice::from_ref(ast)).await?;
-    let sequences = sequence::of_table(session, &catalog, &mut with_column, numbered(ast, id)?.into_iter().collect())?;
+    let sequences = sequence::of_table(session, &catalog, &mut with_column, numbered(ast, id).into_iter().collect())?;
     let place = with_column.columns.len() - 1;
     let added = &with_column.columns[place];
     let needs_values = added.default.is_some() || !added.nullable || added.source != ColumnSource::default();
@@ -67,17 +66,17 @@ pub async fn add_column(
             session.change(CatalogChange::AlterColumn { table: table.id, column: id, alteration }).await?;
         }
     }
-    for wanted in keys::of_column(ast)? {
+    for wanted in keys::among(&ast.constraints)? {
         let key = keys::resolved(session, &catalog, &with_column, wanted)?;
         keys::check_rows(session, &with_column, &key).await?;
         session.change(CatalogChange::AddKey { table: table.id, key }).await?;
     }
-    for wanted in foreign_keys::of_column(ast) {
-        let key = foreign_keys::resolved(session, &with_column, &wanted).await?;
+    for wanted in foreign_keys::among(&ast.constraints) {
+        let key = foreign_keys::resolved(session, &with_column, wanted).await?;
         foreign_keys::check_rows(session, &with_column, &key).await?;
         session.change(CatalogChange::AddForeignKey { table: table.id, key }).await?;
     }
-    for wanted in checks::of_column(session, &catalog, ast, id)? {
+    for wanted in checks::of_column(session, &catalog, &ast.type_name, &ast.constraints, id)? {
         let check = checks::add(session, &mut with_column, wanted).await?;
         if has_rows {
             validation::check(session, &with_column, &check).await?;
@@ -110,20 +109,17 @@ async fn filling(session: &mut dyn Context, column: &ColumnDef) -> Result<Fillin
     Ok(validation::value_of(session, default).await?.map_or(Filling::None, Filling::Same))
 }
 
-pub async fn drop_columns(
+pub async fn drop_column(
     session: &mut dyn Context,
     table: &TableDef,
-    names: &[Ident],
+    name: &str,
     if_exists: bool,
     cascade: bool,
 ) -> Result<()> {
-    for name in names.iter().map(fold) {
-        match table.column(&name) {
-            Some(column) => dependents::drop_column(session, table, column, cascade).await?,
-            None => skip_or(session, if_exists, no_column(table, &name))?,
-        }
+    match table.column(name) {
+        Some(column) => dependents::drop_column(session, table, column, cascade).await,
+        None => skip_or(session, if_exists, no_column(table, name)),
     }
-    Ok(())
 }
 
 pub async fn rename_column(session: &mut dyn Context, table: &TableDef, old: &str, new: String) -> Result<()> {
@@ -138,23 +134,23 @@ pub async fn change_column(
     session: &mut dyn Context,
     table: &TableDef,
     name: &str,
-    operation: &AlterColumnOperation,
+    operation: &ColumnChange,
 ) -> Result<()> {
     let (column, catalog) = (column_of(table, name)?, session.catalog().await);
     let alteration = match operation {
-        AlterColumnOperation::SetDefault { value } => {
+        ColumnChange::SetDefault(value) => {
             check_default(table, column)?;
             let default = bind_default(session, of_table(table), name, &column.ty, value).await?;
             ColumnAlteration { default: Some(default), ..ColumnAlteration::default() }
         }
-        AlterColumnOperation::DropDefault => {
+        ColumnChange::DropDefault => {
             check_default(table, column)?;
             ColumnAlteration {
                 default: Some(column_domain::default(&catalog, table, column)),
                 ..ColumnAlteration::default()
             }
         }
-        AlterColumnOperation::DropNotNull => {
+        ColumnChange::DropNotNull => {
             if matches!(column.source, ColumnSource::Identity { .. }) {
                 let text = format!("column \"{name}\" of relation \"{}\" is an identity column", table.name);
                 return Err(Error::new(SqlState::SYNTAX_ERROR, text));
@@ -170,26 +166,25 @@ pub async fn change_column(
             }
             column_domain::requiring(&catalog, table, column, false)
         }
-        AlterColumnOperation::SetNotNull => {
+        ColumnChange::SetNotNull => {
             if column.nullable {
                 validation::not_null(session, table, column).await?;
             }
             column_domain::requiring(&catalog, table, column, true)
         }
-        AlterColumnOperation::SetDataType { data_type, using, .. } => {
-            let change = TypeChange::new(session, table, column, data_type, using.as_ref()).await?;
+        ColumnChange::SetType { type_name, using } => {
+            let change = TypeChange::new(session, table, column, type_name, using.as_ref()).await?;
             return change_types(session, table, vec![change]).await;
         }
-        AlterColumnOperation::AddGenerated { generated_as, sequence_options } => {
-            let options = settings(sequence_options.as_deref().unwrap_or_default())?;
-            return add_identity(
-                session,
-                table,
-                column,
-                Numbered { column: column.id, identity: *generated_as, options },
-            )
-            .await;
+        ColumnChange::AddIdentity { always, options } => {
+            let numbered = Numbered { column: column.id, always: *always, options: options.clone() };
+            return add_identity(session, table, column, numbered).await;
         }
+        ColumnChange::SetIdentity { always, options } => {
+            return identity::alter(session, table, column, *always, options).await;
+        }
+        ColumnChange::DropIdentity { if_exists } => return identity::drop(session, table, column, *if_exists).await,
+        ColumnChange::Storage => return Ok(()),
     };
     session.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await
 }

@@ -8,8 +8,7 @@ use binder::Definition;
 use catalog::CatalogState;
 use definitions::{CheckDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
-use sqlparser::ast::{CheckConstraint, ColumnDef as ColumnAst, ColumnOption, TableConstraint};
-use syntax::parse::fold;
+use syntax::ast::{ConstrType, Constraint, Expr, Ident, TypeName};
 use tree::Stored;
 
 /// A constraint as a statement asks for it.
@@ -19,7 +18,10 @@ pub struct Wanted<'a> {
 }
 
 enum Condition<'a> {
-    Written(&'a CheckConstraint),
+    Written {
+        expr: &'a Expr,
+        no_inherit: bool,
+    },
     OfDomain(Stored),
     /// The column is an array of the domain.
     OfElements(tree::DomainRef, ColumnId),
@@ -30,7 +32,7 @@ impl Wanted<'_> {
     /// Those of binding it.
     pub async fn bound(&self, session: &mut dyn Context, table: binder::DefinedTable<'_>) -> Result<Stored> {
         match &self.condition {
-            Condition::Written(check) => bind(session, table, &check.expr, Definition::Check).await,
+            Condition::Written { expr, .. } => bind(session, table, expr, Definition::Check).await,
             Condition::OfDomain(condition) => Ok(condition.clone()),
             Condition::OfElements(domain, column) => {
                 binding(session, |environment| binder::bind_element_check(*domain, *column, environment)).await
@@ -46,17 +48,12 @@ impl Wanted<'_> {
 pub fn of_column<'a>(
     session: &dyn Context,
     catalog: &CatalogState,
-    ast: &'a ColumnAst,
+    type_name: &TypeName,
+    constraints: &'a [Constraint],
     id: ColumnId,
 ) -> Result<Vec<Wanted<'a>>> {
-    let own = ast.options.iter().filter_map(|option| match &option.option {
-        ColumnOption::Check(check) => {
-            let name = option.name.as_ref().or(check.name.as_ref()).map(fold);
-            Some(Wanted { name, condition: Condition::Written(check) })
-        }
-        _ => None,
-    });
-    Ok(own.chain(of_domain(catalog, declared_domain(session, catalog, &ast.data_type), id)?).collect())
+    let own = constraints.iter().filter_map(of_constraint);
+    Ok(own.chain(of_domain(catalog, declared_domain(session, catalog, type_name), id)?).collect())
 }
 
 /// # Errors
@@ -72,9 +69,10 @@ pub fn of_domain<'a>(catalog: &CatalogState, domain: Option<tree::DomainRef>, id
 }
 
 /// `None`: another kind of constraint.
-pub fn of_constraint(constraint: &TableConstraint) -> Option<Wanted<'_>> {
-    let TableConstraint::Check(check) = constraint else { return None };
-    Some(Wanted { name: check.name.as_ref().map(fold), condition: Condition::Written(check) })
+pub fn of_constraint(constraint: &Constraint) -> Option<Wanted<'_>> {
+    let ConstrType::Check(expr) = &constraint.kind else { return None };
+    let condition = Condition::Written { expr, no_inherit: constraint.attributes.no_inherit };
+    Some(Wanted { name: constraint.name.as_ref().map(Ident::folded), condition })
 }
 
 /// Binds the constraint, and puts it among the table's.
@@ -82,7 +80,7 @@ pub fn of_constraint(constraint: &TableConstraint) -> Option<Wanted<'_>> {
 /// # Errors
 /// `42710` for a name that is taken, `42804` for what is no condition, `0A000` for a sub-query.
 pub async fn add(session: &mut dyn Context, table: &mut TableDef, wanted: Wanted<'_>) -> Result<CheckDef> {
-    if table.is_partitioned() && matches!(wanted.condition, Condition::Written(check) if check.no_inherit) {
+    if table.is_partitioned() && matches!(wanted.condition, Condition::Written { no_inherit: true, .. }) {
         let text = format!("cannot add NO INHERIT constraint to partitioned table \"{}\"", table.name);
         return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, text));
     }

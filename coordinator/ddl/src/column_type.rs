@@ -2,7 +2,7 @@
 
 use super::column_domain::{self, Values};
 use super::columns::{base_type, declared_domain};
-use super::definition::{bind, of_table, parsed};
+use super::definition::{bind, of_table};
 use super::{computed_key, foreign_keys, keys, partition, validation};
 use crate::Context;
 use binder::{Definition, Violation};
@@ -11,8 +11,7 @@ use cluster::txn::locks::Mode;
 use definitions::{ColumnDef, ColumnSource, Constraint, KeyDef, TableDef};
 use pgcatalog::deparse::text_to_rebind;
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, DataType};
-use syntax::parse::{IdentityChange, SequenceSetting};
+use syntax::ast::{self, SeqOptElem, TypeName};
 use tree::signatures::cast_context;
 use tree::{Coercion, DomainRef, Expr, ExprKind, Stored, StoredColumn};
 use types::PgType;
@@ -33,7 +32,7 @@ impl<'a> TypeChange<'a> {
         session: &mut dyn Context,
         table: &TableDef,
         column: &'a ColumnDef,
-        wanted: &DataType,
+        wanted: &TypeName,
         using: Option<&ast::Expr>,
     ) -> Result<TypeChange<'a>> {
         let catalog = session.catalog().await;
@@ -118,8 +117,7 @@ async fn change_base_types(
     }
     change_rows(session, table, &changes).await?;
     for change in changes.iter().filter(|change| matches!(change.column.source, ColumnSource::Identity { .. })) {
-        let settings = IdentityChange::Sequence(vec![SequenceSetting::As(change.ty.clone())]);
-        super::identity::apply(session, table, change.column, &settings).await?;
+        super::identity::alter(session, table, change.column, None, &[SeqOptElem::As(change.ty.clone())]).await?;
     }
     for table in &tree {
         follow_types(session, table, &changes).await?;
@@ -222,7 +220,7 @@ async fn rebound(
     stored.expr()?;
     let (catalog, path) = (session.catalog().await, session.search_path());
     let text = text_to_rebind(&catalog, &path, stored, table, matches!(definition, Definition::TriggerCondition));
-    let bound = bind(session, of_table(table), &parsed(&text)?, definition).await;
+    let bound = bind(session, of_table(table), &syntax::stored_expression(&text)?, definition).await;
     bound.map_err(|error| Error { location: None, ..error })
 }
 

@@ -2,16 +2,15 @@
 
 use super::column_domain;
 use super::definition::{bind, is_mutable, of_table};
-use super::sequence::{Numbered, serial_type, settings};
+use super::sequence::{Numbered, serial_type};
 use crate::Context;
 use binder::{DefinedTable, Definition};
 use catalog::search_path::find_type;
 use catalog::{CatalogState, DomainDef};
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
-use sqlparser::ast::{ArrayElemTypeDef, ColumnDef as ColumnAst, ColumnOption, DataType, Expr};
 use std::sync::Arc;
-use syntax::parse::{SequenceSetting, fold, object_name};
+use syntax::ast::{self, ConstrType, Expr, QualifiedName, SeqOptElem, TypeName};
 use tree::{Constant, DomainRef, ExprKind, Stored};
 use types::PgType;
 
@@ -22,13 +21,13 @@ const NAME_BYTES_MAX: usize = 63;
 ///
 /// # Errors
 /// A type nobody knows, a constraint that is not served, a name out of bounds.
-pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ColumnAst, id: ColumnId) -> Result<ColumnDef> {
-    let domain = domain_of(session, catalog, &ast.data_type);
-    let ty = serial_type(&ast.data_type).or_else(|| domain.map(|domain| domain.ty.clone()));
+pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ast::ColumnDef, id: ColumnId) -> Result<ColumnDef> {
+    let domain = domain_of(session, catalog, &ast.type_name);
+    let ty = serial_type(&ast.type_name).or_else(|| domain.map(|domain| domain.ty.clone()));
     let mut column = ColumnDef {
         id,
-        name: checked_name(fold(&ast.name))?,
-        ty: ty.map_or_else(|| base_type(session, catalog, &ast.data_type), Ok)?,
+        name: checked_name(ast.name.folded())?,
+        ty: ty.map_or_else(|| base_type(session, catalog, &ast.type_name), Ok)?,
         nullable: true,
         default: domain.and_then(|domain| domain.default.clone()),
         missing: None,
@@ -36,22 +35,17 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ColumnAst, id
         source: ColumnSource::Given,
         domain: Default::default(),
     };
-    for option in &ast.options {
-        match &option.option {
-            ColumnOption::Null => column.nullable = true,
-            ColumnOption::NotNull => column.nullable = false,
-            ColumnOption::Default(_) | ColumnOption::Generated { .. } => column.default = None,
-            ColumnOption::Collation(_) => {}
-            // `keys`, `checks` and `foreign_keys` read them.
-            ColumnOption::PrimaryKey(_)
-            | ColumnOption::Unique(_)
-            | ColumnOption::Check(_)
-            | ColumnOption::ForeignKey(_) => {}
-            other => return Err(unserved(&format!("column option {other}")).hint("A column can have NOT NULL, DEFAULT, GENERATED, CHECK, UNIQUE, PRIMARY KEY and REFERENCES. Use a trigger for other rules.")),
+    for constraint in &ast.constraints {
+        match &constraint.kind {
+            ConstrType::Null => column.nullable = true,
+            ConstrType::NotNull => column.nullable = false,
+            ConstrType::Default(_) | ConstrType::Generated(_) | ConstrType::Identity { .. } => column.default = None,
+            // `keys`, `checks` and `foreign_keys` read these.
+            ConstrType::Key { .. } | ConstrType::Check(_) | ConstrType::Foreign(_) | ConstrType::Exclusion(_) => {}
         }
     }
     column.domain =
-        column_domain::recorded(catalog, declared_domain(session, catalog, &ast.data_type), !column.nullable);
+        column_domain::recorded(catalog, declared_domain(session, catalog, &ast.type_name), !column.nullable);
     column.nullable &= domain.is_none_or(|domain| domain.nullable);
     Ok(column)
 }
@@ -60,17 +54,17 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ColumnAst, id
 ///
 /// # Errors
 /// Those of binding; `42P17` for a generating expression that is not a function of the row's ordinary columns.
-pub async fn bind_values(session: &mut dyn Context, table: &mut TableDef, written: &[ColumnAst]) -> Result<()> {
+pub async fn bind_values(session: &mut dyn Context, table: &mut TableDef, written: &[ast::ColumnDef]) -> Result<()> {
     for ast in written {
-        let name = fold(&ast.name);
+        let name = ast.name.folded();
         let place = table.columns.iter().rposition(|column| column.name == name).expect("the table has the column");
-        for option in &ast.options {
+        for constraint in &ast.constraints {
             let ColumnDef { name, ty, .. } = &table.columns[place];
-            match &option.option {
-                ColumnOption::Default(value) => {
+            match &constraint.kind {
+                ConstrType::Default(value) => {
                     table.columns[place].default = bind_default(session, of_table(table), name, ty, value).await?;
                 }
-                ColumnOption::Generated { generation_expr: Some(value), .. } => {
+                ConstrType::Generated(value) => {
                     let value =
                         bind(session, of_table(table), value, Definition::Generated { column: name, ty }).await?;
                     table.columns[place].source = ColumnSource::Computed(value);
@@ -79,7 +73,7 @@ pub async fn bind_values(session: &mut dyn Context, table: &mut TableDef, writte
             }
         }
     }
-    let mut declared = written.iter().filter_map(|ast| table.column(&fold(&ast.name)));
+    let mut declared = written.iter().filter_map(|ast| table.column(&ast.name.folded()));
     declared.try_for_each(|column| check_generated(table, column))
 }
 
@@ -126,62 +120,55 @@ fn check_generated(table: &TableDef, column: &ColumnDef) -> Result<()> {
 }
 
 /// The domain that a column is declared with, if the role may use its schema.
-pub fn domain_of<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &DataType) -> Option<&'a Arc<DomainDef>> {
+pub fn domain_of<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &TypeName) -> Option<&'a Arc<DomainDef>> {
+    element_domain(session, catalog, ty).filter(|_| ty.dimensions == 0)
+}
+
+/// As [`domain_of`], but also for an array of the domain.
+fn element_domain<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &TypeName) -> Option<&'a Arc<DomainDef>> {
     let domain = session.caller().find_domain(catalog, &plain_name(ty)?);
     domain.filter(|domain| catalog.check_usage(session.current_user(), &domain.database, &domain.schema).is_ok())
 }
 
 /// The domain that the type is, or is an array of.
-pub fn declared_domain(session: &dyn Context, catalog: &CatalogState, ty: &DataType) -> Option<DomainRef> {
-    let (element, dimensions) = binder::element_type(ty);
-    Some(DomainRef { oid: domain_of(session, catalog, element)?.oid, dimensions })
+pub fn declared_domain(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Option<DomainRef> {
+    Some(DomainRef { oid: element_domain(session, catalog, ty)?.oid, dimensions: ty.dimensions })
 }
 
 /// The domain that the type is, or is an array of, if that has constraints.
-pub fn constraining(session: &dyn Context, catalog: &CatalogState, ty: &DataType) -> Option<DomainRef> {
-    let (element, dimensions) = binder::element_type(ty);
-    let domain = domain_of(session, catalog, element).filter(|domain| domain.is_constrained())?;
-    Some(DomainRef { oid: domain.oid, dimensions })
+pub fn constraining(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Option<DomainRef> {
+    let domain = element_domain(session, catalog, ty).filter(|domain| domain.is_constrained())?;
+    Some(DomainRef { oid: domain.oid, dimensions: ty.dimensions })
 }
 
 /// As [`column_type`], for a caller that sees to the constraints of a domain.
-pub fn base_type(session: &dyn Context, catalog: &CatalogState, ty: &DataType) -> Result<PgType> {
-    let (element, dimensions) = binder::element_type(ty);
-    match domain_of(session, catalog, element) {
-        Some(domain) => Ok(DomainRef { oid: domain.oid, dimensions }.over(&domain.ty)),
+pub fn base_type(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Result<PgType> {
+    match element_domain(session, catalog, ty) {
+        Some(domain) => Ok(DomainRef { oid: domain.oid, dimensions: ty.dimensions }.over(&domain.ty)),
         None => column_type(session, catalog, ty),
     }
 }
 
-/// The name of a type that may be user-defined, and so has no modifiers.
-fn plain_name(ty: &DataType) -> Option<(Option<String>, String)> {
-    match ty {
-        DataType::Custom(_, modifiers) if !modifiers.is_empty() => None,
-        _ => binder::user_type_name(ty).map(|name| object_name(&name)),
-    }
+/// The name of a type or of its elements, if that may be user-defined and so has no modifiers.
+fn plain_name(ty: &TypeName) -> Option<(Option<String>, String)> {
+    binder::user_type_name(ty).filter(|_| ty.modifiers.is_empty()).map(QualifiedName::schema_and_name)
+}
+
+/// The name of a type that is one word without quotes, modifiers or brackets.
+pub fn bare_name(ty: &TypeName) -> Option<&str> {
+    ty.keyword().filter(|_| ty.dimensions == 0 && ty.modifiers.is_empty())
 }
 
 /// The sequence that the column is to have, if any.
-///
-/// # Errors
-/// Of the sequence's options.
-pub fn numbered(ast: &ColumnAst, id: ColumnId) -> Result<Option<Numbered>> {
-    let identity = ast.options.iter().find_map(|option| match &option.option {
-        ColumnOption::Generated { generated_as, sequence_options, generation_expr: None, .. } => {
-            Some((*generated_as, sequence_options))
+pub fn numbered(ast: &ast::ColumnDef, column: ColumnId) -> Option<Numbered> {
+    let identity = ast.constraints.iter().find_map(|constraint| match &constraint.kind {
+        ConstrType::Identity { always, options } => {
+            Some(Numbered { column, always: Some(*always), options: options.clone() })
         }
         _ => None,
     });
-    Ok(match (identity, serial_type(&ast.data_type)) {
-        (Some((identity, options)), _) => {
-            let options = settings(options.as_deref().unwrap_or_default())?;
-            Some(Numbered { column: id, identity: Some(identity), options })
-        }
-        (None, Some(ty)) => {
-            let options = vec![SequenceSetting::As(ty)];
-            Some(Numbered { column: id, identity: None, options })
-        }
-        (None, None) => None,
+    identity.or_else(|| {
+        Some(Numbered { column, always: None, options: vec![SeqOptElem::As(serial_type(&ast.type_name)?)] })
     })
 }
 
@@ -204,30 +191,24 @@ pub fn checked_name(name: String) -> Result<String> {
 
 /// # Errors
 /// `42704 type "x" does not exist`.
-pub fn column_type(session: &dyn Context, catalog: &CatalogState, ast: &DataType) -> Result<PgType> {
+pub fn column_type(session: &dyn Context, catalog: &CatalogState, ast: &TypeName) -> Result<PgType> {
     let (asking, path) = ((session.current_user(), session.database()), session.caller().usable_path(catalog));
     type_of(ast, &|schema, name| find_type(catalog, asking, &path, schema, name))
 }
 
-fn type_of(ast: &DataType, user_type: &impl Fn(Option<&str>, &str) -> Result<Option<PgType>>) -> Result<PgType> {
+fn type_of(ast: &TypeName, user_type: &impl Fn(Option<&str>, &str) -> Result<Option<PgType>>) -> Result<PgType> {
+    if let Some(dimensions) = ast.dimensions.checked_sub(1) {
+        return Ok(PgType::Array(Box::new(type_of(&TypeName { dimensions, ..ast.clone() }, user_type)?)));
+    }
     if let Some((schema, name)) = plain_name(ast)
         && let Some(own) = user_type(schema.as_deref(), &name)?
     {
         return Ok(own);
     }
-    let ty = match ast {
-        DataType::Array(
-            ArrayElemTypeDef::SquareBracket(element, _)
-            | ArrayElemTypeDef::AngleBracket(element)
-            | ArrayElemTypeDef::Qualified(element, _),
-        ) => {
-            return type_of(element, user_type).map(|element| PgType::Array(Box::new(element)));
-        }
+    let ty = match ast.keyword() {
         // Their precision and scale are checked there.
-        DataType::Numeric(_) | DataType::Decimal(_) | DataType::Dec(_) | DataType::Time(..) => {
-            return binder::builtin_type(ast);
-        }
-        other => spelled(&other.to_string()),
+        Some("numeric" | "decimal" | "dec" | "time" | "timetz") => return binder::builtin_type(ast),
+        _ => spelled(&ast.to_string()),
     };
     let ty = ty.ok_or_else(|| binder::no_type(&ast.to_string().to_lowercase()))?;
     match ty {
@@ -252,8 +233,7 @@ mod tests {
     use super::*;
 
     fn parsed(text: &str) -> Result<PgType> {
-        let mut parser = syntax::parser(text).unwrap();
-        type_of(&parser.parse_data_type().unwrap(), &|_, _| Ok(None))
+        type_of(&syntax::type_name(text).unwrap(), &|_, _| Ok(None))
     }
 
     /// What `\d` shows for a column declared so, on PostgreSQL 15.

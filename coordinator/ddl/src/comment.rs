@@ -5,36 +5,39 @@ use super::table::{column_of, owned};
 use super::{function, index, no_relation, skip_or};
 use crate::Context;
 use catalog::{CatalogChange, CommentTarget, Relation};
-use definitions::Constraint;
+use definitions::{Constraint, TableDef};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{CommentObject, ObjectName};
-use syntax::parse::{Commented, object_name};
+use syntax::ast::{CommentStmt, ObjectType};
 
 /// As `pg_description` names it.
 fn object(class: &str, oid: u32, part: u32) -> CommentTarget {
     CommentTarget::Object { class: class.to_owned(), oid, part }
 }
 
-pub async fn comment(
-    session: &mut dyn Context,
-    kind: &CommentObject,
-    name: &ObjectName,
-    text: Option<String>,
-    if_exists: bool,
-) -> Result<&'static str> {
+pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Result<&'static str> {
     session.check_writable("COMMENT")?;
-    let parts = name.0.iter().map(ToString::to_string).collect::<Vec<_>>();
+    let (kind, name, if_exists, text) =
+        (statement.kind, &statement.object.name, statement.if_exists, statement.text.clone());
     let target = match kind {
-        CommentObject::Table => match owned(session, &object_name(name), if_exists).await? {
+        _ if kind.is_routine() => {
+            let (catalog, wanted) = (session.catalog().await, &statement.object);
+            let found = function::found(session, &catalog, wanted)?.ok_or_else(|| function::missing(wanted))?;
+            session.check_owner_of("function", &found.name, &found.owner).await?;
+            object("pg_proc", found.oid, 0)
+        }
+        ObjectType::Trigger | ObjectType::Constraint if let Some(table) = &statement.table => {
+            let Some(table) = owned(session, &table.schema_and_name(), if_exists).await? else { return Ok("COMMENT") };
+            part(&table, kind == ObjectType::Trigger, &name.last().folded())?
+        }
+        ObjectType::Table => match owned(session, &name.schema_and_name(), if_exists).await? {
             Some(table) => CommentTarget::Relation(table.id),
             None => return Ok("COMMENT"),
         },
-        CommentObject::Column if parts.len() >= 2 => {
-            let table = ObjectName(name.0[..name.0.len() - 1].to_vec());
+        ObjectType::Column if let Some(table) = &statement.table => {
             let catalog = session.catalog().await;
-            if let Some(Relation::View(view)) = session.find(&catalog, &object_name(&table)) {
+            if let Some(Relation::View(view)) = session.find(&catalog, &table.schema_and_name()) {
                 session.check_owner_of("view", &view.name, &view.owner).await?;
-                let wanted = object_name(name).1;
+                let wanted = name.last().folded();
                 let place = view.columns.iter().position(|column| column.name == wanted).ok_or_else(|| {
                     let text = format!("column \"{wanted}\" of relation \"{}\" does not exist", view.name);
                     Error::new(SqlState::UNDEFINED_COLUMN, text)
@@ -43,12 +46,12 @@ pub async fn comment(
                 session.change(CatalogChange::SetComment { target, text }).await?;
                 return Ok("COMMENT");
             }
-            let Some(table) = owned(session, &object_name(&table), if_exists).await? else { return Ok("COMMENT") };
-            let column = column_of(&table, &object_name(name).1)?.id;
+            let Some(table) = owned(session, &table.schema_and_name(), if_exists).await? else { return Ok("COMMENT") };
+            let column = column_of(&table, &name.last().folded())?.id;
             CommentTarget::Column { table: table.id, column }
         }
-        CommentObject::Schema => {
-            let (catalog, name) = (session.catalog().await, object_name(name).1);
+        ObjectType::Schema => {
+            let (catalog, name) = (session.catalog().await, name.last().folded());
             let database = session.database().to_owned();
             let exists = catalog.database(&database)?.schemas.contains_key(&name);
             if exists && !catalog.owns_schema(session.current_user(), &database, &name) {
@@ -56,20 +59,20 @@ pub async fn comment(
             }
             CommentTarget::Schema { database, name }
         }
-        CommentObject::Database => {
-            let (catalog, name) = (session.catalog().await, object_name(name).1);
+        ObjectType::Database => {
+            let (catalog, name) = (session.catalog().await, name.last().folded());
             session.check_owner_of("database", &name, &catalog.database(&name)?.owner).await?;
             CommentTarget::Database(name)
         }
-        CommentObject::Role | CommentObject::User => {
-            let name = object_name(name).1;
+        ObjectType::Role => {
+            let name = name.last().folded();
             super::role::check_comment(session, &name).await?;
             CommentTarget::Role(name)
         }
         // Dumps repeat what an extension says of itself.
-        CommentObject::Extension => {
+        ObjectType::Extension => {
             let catalog = session.catalog().await;
-            let name = object_name(name).1;
+            let name = name.last().folded();
             if !catalog.has_extension(session.database(), &name) {
                 let message = format!("extension \"{name}\" does not exist");
                 return skip_or(session, if_exists, Error::new(SqlState::UNDEFINED_OBJECT, message))
@@ -82,8 +85,8 @@ pub async fn comment(
             }
             return Ok("COMMENT");
         }
-        CommentObject::View | CommentObject::MaterializedView | CommentObject::Sequence => {
-            let (catalog, name) = (session.catalog().await, object_name(name));
+        ObjectType::View | ObjectType::MaterializedView | ObjectType::Sequence => {
+            let (catalog, name) = (session.catalog().await, name.schema_and_name());
             let wanted = kind.to_string().to_lowercase();
             match session.find(&catalog, &name) {
                 Some(found) if found.kind() == wanted => {
@@ -96,8 +99,8 @@ pub async fn comment(
                 None => return skip_or(session, if_exists, no_relation(&name)).map(|()| "COMMENT"),
             }
         }
-        CommentObject::Index => {
-            let name = object_name(name);
+        ObjectType::Index => {
+            let name = name.schema_and_name();
             index::store_defaults_beside(session, &name).await?;
             let catalog = session.catalog().await;
             let Some(table) = index::table_with(session, &catalog, &name) else {
@@ -108,8 +111,8 @@ pub async fn comment(
             let oid = key.or_else(|| table.indexes.iter().find(|index| index.name == name.1).map(|index| index.oid));
             object("pg_class", oid.ok_or_else(|| no_relation(&name))?, 0)
         }
-        CommentObject::Type | CommentObject::Domain => {
-            let (catalog, name) = (session.catalog().await, object_name(name));
+        ObjectType::Type | ObjectType::Domain => {
+            let (catalog, name) = (session.catalog().await, name.schema_and_name());
             let of_type = session.caller().find_user_type(&catalog, &name).map(|own| (own.ty.oid, own.owner.clone()));
             let found = of_type
                 .or_else(|| session.caller().find_domain(&catalog, &name).map(|own| (own.oid, own.owner.clone())));
@@ -130,35 +133,13 @@ pub async fn comment(
     Ok("COMMENT")
 }
 
-/// # Errors
-/// `42883` and `42704` for what is not there, `42501` for somebody else's.
-pub async fn comment_on(
-    session: &mut dyn Context,
-    commented: &Commented,
-    text: Option<String>,
-) -> Result<&'static str> {
-    session.check_writable("COMMENT")?;
-    let catalog = session.catalog().await;
-    let target = match commented {
-        Commented::Function(wanted) => {
-            let found = function::found(session, &catalog, wanted)?.ok_or_else(|| function::missing(wanted))?;
-            session.check_owner_of("function", &found.name, &found.owner).await?;
-            object("pg_proc", found.oid, 0)
-        }
-        Commented::Part { is_trigger, name, table } => {
-            let Some(table) = owned(session, table, false).await? else { return Ok("COMMENT") };
-            let (kind, class) = if *is_trigger { ("trigger", "pg_trigger") } else { ("constraint", "pg_constraint") };
-            let oid = match is_trigger {
-                true => table.triggers.iter().find(|trigger| trigger.name == *name).map(|trigger| trigger.oid),
-                false => table.constraint(name).or(table.key(name).map(Constraint::Key)).map(pgcatalog::constraint_oid),
-            };
-            let missing = || {
-                let text = format!("{kind} \"{name}\" for table \"{}\" does not exist", table.name);
-                Error::new(SqlState::UNDEFINED_OBJECT, text)
-            };
-            object(class, oid.ok_or_else(missing)?, 0)
-        }
+/// A trigger or a constraint of the table.
+fn part(table: &TableDef, is_trigger: bool, name: &str) -> Result<CommentTarget> {
+    let (kind, class) = if is_trigger { ("trigger", "pg_trigger") } else { ("constraint", "pg_constraint") };
+    let oid = match is_trigger {
+        true => table.triggers.iter().find(|trigger| trigger.name == name).map(|trigger| trigger.oid),
+        false => table.constraint(name).or(table.key(name).map(Constraint::Key)).map(pgcatalog::constraint_oid),
     };
-    session.change(CatalogChange::SetComment { target, text }).await?;
-    Ok("COMMENT")
+    let text = format!("{kind} \"{name}\" for table \"{}\" does not exist", table.name);
+    oid.map(|oid| object(class, oid, 0)).ok_or_else(|| Error::new(SqlState::UNDEFINED_OBJECT, text))
 }

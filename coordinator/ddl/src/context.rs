@@ -9,8 +9,8 @@ use futures::future::BoxFuture;
 use planner::{Bindable, Engine, QueryContext};
 use proto::{ColumnId, Error, Result, Rng, SqlState, TableId, TimeRanges};
 use service::{Notice, OutputColumn, RowStream};
-use sqlparser::ast::{OnCommit, Statement};
 use std::sync::Arc;
+use syntax::ast::{OnCommit, Statement};
 use tokio::sync::Mutex;
 use types::TimeContext;
 

@@ -14,9 +14,8 @@ use futures::TryStreamExt;
 use planner::{Layout, Maintenance};
 use proto::{ColumnId, CommitSeq, Error, Result, SqlState, TableId, TimeRanges, TimeSlicing};
 use service::Notice;
-use sqlparser::ast::CreateView;
 use std::sync::Arc;
-use syntax::parse::{TableOption, object_name};
+use syntax::ast::{DefElem, ViewStmt};
 use types::PgType;
 
 /// Partials are few: their time slices are so many times as wide as the hypertable's.
@@ -50,7 +49,7 @@ pub struct Options {
 impl Options {
     /// # Errors
     /// `22023` for an unknown option or value.
-    pub fn parse(options: &[TableOption]) -> Result<Options> {
+    pub fn parse(options: &[DefElem]) -> Result<Options> {
         let given = TimescaleOptions::parse(options, ALLOWED)?;
         for without_effect in [OptionKey::GroupIndexes, OptionKey::Finalized] {
             given.flag(without_effect)?;
@@ -77,9 +76,9 @@ impl Options {
 
 /// # Errors
 /// Those of a view; TimescaleDB's for a query that cannot be a continuous aggregate.
-pub async fn create(session: &mut dyn Context, create: &CreateView, options: &Options, with_data: bool) -> Result<()> {
+pub async fn create(session: &mut dyn Context, create: &ViewStmt, options: &Options) -> Result<()> {
     session.check_writable("CREATE MATERIALIZED VIEW")?;
-    let (commits, (schema, name)) = (session.commits().await, object_name(&create.name));
+    let (commits, (schema, name)) = (session.commits().await, create.name.schema_and_name());
     let (schema, catalog) = (session.target_schema(schema.as_deref()).await?, session.catalog().await);
     let former = match catalog.relation(session.database(), &schema, &name) {
         Some(_) if create.if_not_exists => {
@@ -100,7 +99,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateView, options: &Op
     // The view has locked the hypertable, whose previous holder may have replaced its chunks.
     session.look_anew().await?;
     make(session, view, options, former).await?;
-    if with_data {
+    if create.with_data {
         let hint = "Use WITH NO DATA if you do not want to refresh the continuous aggregate on creation.";
         let catalog = session.catalog().await;
         if !catalog.extent(catalog.aggregate(view)?).is_empty() {
@@ -390,7 +389,7 @@ pub async fn alter(
     session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
-    options: &[TableOption],
+    options: &[DefElem],
 ) -> Result<()> {
     session.check_writable("ALTER MATERIALIZED VIEW")?;
     let (options, catalog) = (Options::parse(options)?, session.catalog().await);

@@ -11,12 +11,11 @@ use pgcatalog::extensions::{AVAILABLE, served_part};
 use pgcatalog::is_system_schema;
 use proto::{Error, Result, SqlState};
 use service::Notice;
-use settings::{check_settable, needs_superuser};
-use sqlparser::ast::{AlterSchema, AlterSchemaOperation, CreateExtension, DropExtension, Owner, SchemaName};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use syntax::parse::SettingChange;
-use syntax::parse::{DatabaseOption, fold, object_name};
+use syntax::ast::{
+    AlterObjectStmt, CreateExtensionStmt, CreateSchemaStmt, DefElem, Ident, ObjectChange, SettingChange,
+};
 
 /// A session ends a moment after its client has disconnected, so DROP DATABASE waits for up to a second.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -26,7 +25,7 @@ pub async fn create(
     session: &mut dyn Context,
     name: String,
     if_not_exists: bool,
-    options: &[DatabaseOption],
+    options: &[DefElem],
 ) -> Result<&'static str> {
     session.caller().check_no_block("CREATE DATABASE")?;
     session.check_writable("CREATE DATABASE")?;
@@ -77,21 +76,19 @@ fn from_template(
     Ok(BTreeMap::new())
 }
 
-pub async fn set_owner(session: &mut dyn Context, name: &str, owner: &Owner) -> Result<&'static str> {
-    session.check_writable("ALTER DATABASE")?;
+pub async fn set_owner(session: &mut dyn Context, name: &str, owner: &Ident) -> Result<()> {
     let catalog = session.catalog().await;
     let (database, owner) = (catalog.database(name)?, owner_name(session, owner));
     session.check_owner_of("database", name, &database.owner).await?;
     if owner == database.owner {
-        return Ok("ALTER DATABASE");
+        return Ok(());
     }
     session.check_member_of(&owner).await?;
     let role = catalog.role(session.current_user())?;
     if !role.superuser && !role.create_db {
         return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied to change owner of database"));
     }
-    session.change(CatalogChange::SetDatabaseOwner { name: name.to_owned(), owner }).await?;
-    Ok("ALTER DATABASE")
+    session.change(CatalogChange::SetDatabaseOwner { name: name.to_owned(), owner }).await
 }
 
 /// The settings that new sessions in the database begin with.
@@ -101,28 +98,10 @@ pub async fn set_owner(session: &mut dyn Context, name: &str, owner: &Owner) -> 
 pub async fn change_setting(session: &mut dyn Context, name: &str, change: &SettingChange) -> Result<&'static str> {
     session.check_writable("ALTER DATABASE")?;
     let catalog = session.catalog().await;
-    let (database, is_superuser) = (catalog.database(name)?, session.is_superuser().await);
+    let database = catalog.database(name)?;
     session.check_owner_of("database", name, &database.owner).await?;
-    let changes = match change {
-        SettingChange::Set { name, value } => vec![(name, Some(value.clone()))],
-        SettingChange::FromCurrent(name) => vec![(name, Some(session.caller().variables.show(name)?))],
-        SettingChange::Reset(name) => vec![(name, None)],
-        // What only a superuser can set stays, unless a superuser resets it.
-        SettingChange::ResetAll => database
-            .settings
-            .keys()
-            .filter(|name| is_superuser || !needs_superuser(name))
-            .map(|name| (name, None))
-            .collect(),
-    };
-    for (setting, value) in changes {
-        check_settable(setting, is_superuser)?;
-        if let Some(value) = &value {
-            super::role::check_default(session, setting, value)?;
-        }
-        let scope = SettingScope::Database(name.to_owned());
-        session.change(CatalogChange::SetSetting { scope, name: setting.clone(), value }).await?;
-    }
+    let scope = SettingScope::Database(name.to_owned());
+    super::role::store_setting(session, scope, database.settings.keys().collect(), change).await?;
     Ok("ALTER DATABASE")
 }
 
@@ -169,18 +148,14 @@ fn checked_schema_name(name: String) -> Result<String> {
     Ok(name)
 }
 
-pub async fn create_schema(session: &mut dyn Context, name: &SchemaName, if_not_exists: bool) -> Result<&'static str> {
+pub async fn create_schema(session: &mut dyn Context, create: &CreateSchemaStmt) -> Result<&'static str> {
     session.check_writable("CREATE SCHEMA")?;
-    let (name, owner) = match name {
-        SchemaName::Simple(name) => (object_name(name).1, session.current_user().to_owned()),
-        SchemaName::UnnamedAuthorization(owner) => (fold(owner), fold(owner)),
-        SchemaName::NamedAuthorization(name, owner) => (object_name(name).1, fold(owner)),
-    };
-    let name = checked_schema_name(name)?;
+    let owner = create.owner.as_ref().map_or_else(|| session.current_user().to_owned(), Ident::folded);
+    let name = checked_schema_name(create.name.folded())?;
     let catalog = session.catalog().await;
     catalog.role(&owner)?;
     let database = session.database().to_owned();
-    if if_not_exists && catalog.database(&database)?.schemas.contains_key(&name) {
+    if create.if_not_exists && catalog.database(&database)?.schemas.contains_key(&name) {
         session.notice(Notice::notice(format!("schema \"{name}\" already exists, skipping")));
         return Ok("CREATE SCHEMA");
     }
@@ -195,39 +170,26 @@ pub async fn create_schema(session: &mut dyn Context, name: &SchemaName, if_not_
     Ok("CREATE SCHEMA")
 }
 
-pub async fn alter_schema(session: &mut dyn Context, alter: &AlterSchema) -> Result<&'static str> {
-    session.check_writable("ALTER SCHEMA")?;
-    let (database, name) = (session.database().to_owned(), object_name(&alter.name).1);
+pub async fn alter_schema(session: &mut dyn Context, alter: &AlterObjectStmt) -> Result<()> {
+    let (database, name) = (session.database().to_owned(), alter.object.name.last().folded());
     let catalog = session.catalog().await;
     let Some(schema) = catalog.database(&database)?.schemas.get(&name) else {
         let missing = Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
-        return skip_or(session, alter.if_exists, missing).map(|()| "ALTER SCHEMA");
+        return skip_or(session, alter.if_exists, missing);
     };
     session.check_owner_of("schema", &name, &schema.owner).await?;
-    for operation in &alter.operations {
-        if let AlterSchemaOperation::OwnerTo { owner } = operation {
+    let change = match &alter.change {
+        ObjectChange::Rename(to) => {
+            CatalogChange::RenameSchema { database, name, to: checked_schema_name(to.folded())? }
+        }
+        ObjectChange::SetOwner(owner) => {
             let owner = owner_name(session, owner);
             session.check_member_of(&owner).await?;
+            CatalogChange::SetSchemaOwner { database, name, owner }
         }
-        session
-            .change(match operation {
-                AlterSchemaOperation::Rename { name: to } => {
-                    let to = checked_schema_name(object_name(to).1)?;
-                    CatalogChange::RenameSchema { database: database.clone(), name: name.clone(), to }
-                }
-                AlterSchemaOperation::OwnerTo { owner } => CatalogChange::SetSchemaOwner {
-                    database: database.clone(),
-                    name: name.clone(),
-                    owner: owner_name(session, owner),
-                },
-                _ => {
-                    return Err(unserved("ALTER SCHEMA other than RENAME TO and OWNER TO")
-                        .hint("Use GRANT for the privileges of a schema, and COMMENT for its description."));
-                }
-            })
-            .await?;
-    }
-    Ok("ALTER SCHEMA")
+        ObjectChange::SetSchema(_) => return Err(Error::internal("a schema is in no schema")),
+    };
+    session.change(change).await
 }
 
 pub async fn drop_schema(session: &mut dyn Context, name: &str, if_exists: bool, cascade: bool) -> Result<()> {
@@ -278,9 +240,9 @@ pub async fn drop_schema(session: &mut dyn Context, name: &str, if_exists: bool,
     session.change(CatalogChange::DropSchema { database, name: name.to_owned() }).await
 }
 
-pub async fn create_extension(session: &mut dyn Context, create: &CreateExtension) -> Result<&'static str> {
+pub async fn create_extension(session: &mut dyn Context, create: &CreateExtensionStmt) -> Result<&'static str> {
     session.check_writable("CREATE EXTENSION")?;
-    let name = fold(&create.name);
+    let name = create.name.folded();
     let Some((_, version, _)) = AVAILABLE.iter().find(|(available, ..)| *available == name) else {
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
             .hint("The view pg_available_extensions lists those that are; others cannot be loaded."));
@@ -295,7 +257,7 @@ pub async fn create_extension(session: &mut dyn Context, create: &CreateExtensio
         session.notice(Notice::notice(format!("{message}, skipping")));
         return Ok("CREATE EXTENSION");
     }
-    let schema = create.schema.as_ref().map_or_else(|| "public".to_owned(), fold);
+    let schema = create.schema.as_ref().map_or_else(|| "public".to_owned(), Ident::folded);
     if !is_system_schema(&schema)
         && create.schema.is_some()
         && !catalog.database(&database)?.schemas.contains_key(&schema)
@@ -313,21 +275,18 @@ pub async fn create_extension(session: &mut dyn Context, create: &CreateExtensio
     Ok("CREATE EXTENSION")
 }
 
-pub async fn drop_extension(session: &mut dyn Context, drop: &DropExtension) -> Result<&'static str> {
+pub async fn drop_extension(session: &mut dyn Context, name: String, if_exists: bool) -> Result<()> {
     session.check_writable("DROP EXTENSION")?;
-    for name in drop.names.iter().map(fold) {
-        let catalog = session.catalog().await;
-        let database = session.database().to_owned();
-        if !catalog.has_extension(&database, &name) {
-            let missing = Error::new(SqlState::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist"));
-            skip_or(session, drop.if_exists, missing)?;
-            continue;
-        }
-        let hypertables = catalog.tables().filter(|table| table.database == database && table.hypertable.is_some());
-        if name == "timescaledb" && hypertables.count() > 0 {
-            return Err(unserved("DROP EXTENSION while there are hypertables").hint("Drop the hypertables first."));
-        }
-        session.change(CatalogChange::DropExtension { database, name }).await?;
+
+    let catalog = session.catalog().await;
+    let database = session.database().to_owned();
+    if !catalog.has_extension(&database, &name) {
+        let missing = Error::new(SqlState::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist"));
+        return skip_or(session, if_exists, missing);
     }
-    Ok("DROP EXTENSION")
+    let hypertables = catalog.tables().filter(|table| table.database == database && table.hypertable.is_some());
+    if name == "timescaledb" && hypertables.count() > 0 {
+        return Err(unserved("DROP EXTENSION while there are hypertables").hint("Drop the hypertables first."));
+    }
+    session.change(CatalogChange::DropExtension { database, name }).await
 }

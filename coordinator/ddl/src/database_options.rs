@@ -3,7 +3,7 @@
 
 use proto::{Error, Result, SqlState};
 use service::Notice;
-use syntax::parse::DatabaseOption;
+use syntax::ast::DefElem;
 
 const KNOWN: [&str; 16] = [
     "allow_connections",
@@ -34,9 +34,9 @@ pub struct Wanted {
 
 /// # Errors
 /// `42601` for an option that is unknown or repeated, `0A000` for a value that cannot be honoured.
-pub fn read(options: &[DatabaseOption]) -> Result<Wanted> {
+pub fn read(options: &[DefElem]) -> Result<Wanted> {
     let mut wanted = Wanted::default();
-    for (at, DatabaseOption { name, value }) in options.iter().enumerate() {
+    for (at, DefElem { name, value, .. }) in options.iter().enumerate() {
         if !KNOWN.contains(&name.as_str()) {
             return Err(Error::new(SqlState::SYNTAX_ERROR, format!("option \"{name}\" not recognized")));
         }

@@ -6,7 +6,7 @@ use catalog::temporary;
 
 use definitions::TableDef;
 use proto::{Error, Result};
-use sqlparser::ast;
+use syntax::ast;
 use tree::signatures::Place;
 use tree::{Expr, ExprKind, Stored, StoredColumn, Volatility};
 use types::PgType;
@@ -46,13 +46,6 @@ pub async fn bind(
 pub async fn binding<T>(session: &mut dyn Context, bind: impl FnOnce(&Environment) -> Result<T>) -> Result<T> {
     let context = session.query_context().await?;
     session.server().engine.bind(&context, bind)
-}
-
-/// # Errors
-/// `42601` for a text that is no expression.
-pub fn parsed(text: &str) -> Result<ast::Expr> {
-    let parsed = syntax::expression(text);
-    parsed.map_err(|error| Error::new(proto::SqlState::SYNTAX_ERROR, error.to_string()))
 }
 
 /// Whether it may have another value for the same row in another statement, even under the same settings.

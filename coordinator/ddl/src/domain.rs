@@ -9,36 +9,32 @@ use binder::DefinedTable;
 use catalog::{CatalogChange, DomainDef};
 use definitions::CheckDef;
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{ColumnOption, CreateTable, DropBehavior, DropDomain};
 use std::sync::Arc;
-use syntax::parse::{RelationChange, object_name};
+use syntax::ast::{ConstrType, CreateDomainStmt, ObjectChange};
 use tree::StoredColumn;
 
 /// # Errors
 /// `42804` for a constraint that is no condition, `42710` for a name that is taken.
-pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreateDomainStmt) -> Result<&'static str> {
     session.check_writable("CREATE DOMAIN")?;
-    let (schema, name) = object_name(&create.name);
+    let (schema, name) = create.name.schema_and_name();
     let name = checked_name(name)?;
-    let [column] = &create.columns[..] else {
-        return Err(Error::new(SqlState::SYNTAX_ERROR, "a domain has one type"));
-    };
     let schema = session.target_schema(schema.as_deref()).await?;
     let catalog = session.catalog().await;
     // It may be made of another domain.
-    let base = columns::domain_of(session, &catalog, &column.data_type);
-    let ty = columns::base_type(session, &catalog, &column.data_type)?;
+    let base = columns::domain_of(session, &catalog, &create.type_name);
+    let ty = columns::base_type(session, &catalog, &create.type_name)?;
     let (mut nullable, mut default) = (true, base.and_then(|base| base.default.clone()));
-    for option in &column.options {
-        match &option.option {
-            ColumnOption::Null => nullable = true,
-            ColumnOption::NotNull => nullable = false,
-            ColumnOption::Default(value) => {
+    for constraint in &create.constraints {
+        match &constraint.kind {
+            ConstrType::Null => nullable = true,
+            ConstrType::NotNull => nullable = false,
+            ConstrType::Default(value) => {
                 default = bind_default(session, DefinedTable::default(), &name, &ty, value).await?
             }
-            ColumnOption::Collation(_) | ColumnOption::Check(_) => {}
-            other => {
-                let text = format!("{other} is not possible for domains");
+            ConstrType::Check(_) => {}
+            _ => {
+                let text = "keys and generated values are not possible for domains";
                 return Err(Error::new(SqlState::SYNTAX_ERROR, text));
             }
         }
@@ -54,7 +50,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<&
         default,
         checks: Vec::new(),
     };
-    for wanted in checks::of_column(session, &catalog, column, StoredColumn::VALUE.id)? {
+    for wanted in checks::of_column(session, &catalog, &create.type_name, &create.constraints, StoredColumn::VALUE.id)?
+    {
         let condition = wanted.bound(session, of_domain(&def.ty)).await?;
         let taken = |name: &str| def.checks.iter().any(|check| check.name == name);
         let name = match wanted.name {
@@ -85,12 +82,12 @@ async fn found(session: &mut dyn Context, name: &(Option<String>, String)) -> Re
 ///
 /// # Errors
 /// `42622` for a name that is too long; the catalog's own.
-pub async fn alter(session: &mut dyn Context, name: &(Option<String>, String), wanted: &RelationChange) -> Result<()> {
+pub async fn alter(session: &mut dyn Context, name: &(Option<String>, String), wanted: &ObjectChange) -> Result<()> {
     let mut altered = DomainDef::clone(&*found(session, name).await?);
     match wanted {
-        RelationChange::Rename(name) => altered.name = checked_name(name.clone())?,
-        RelationChange::SetOwner(owner) => altered.owner.clone_from(owner),
-        RelationChange::SetSchema(schema) => altered.schema.clone_from(schema),
+        ObjectChange::Rename(name) => altered.name = checked_name(name.folded())?,
+        ObjectChange::SetOwner(owner) => altered.owner = owner.folded(),
+        ObjectChange::SetSchema(schema) => altered.schema = schema.folded(),
     }
     session.change(CatalogChange::PutDomain(altered)).await
 }
@@ -99,16 +96,21 @@ pub async fn alter(session: &mut dyn Context, name: &(Option<String>, String), w
 ///
 /// # Errors
 /// `0A000` for CASCADE, which would take these columns.
-pub async fn drop(session: &mut dyn Context, drop: &DropDomain) -> Result<&'static str> {
+pub async fn drop(
+    session: &mut dyn Context,
+    name: &(Option<String>, String),
+    if_exists: bool,
+    cascade: bool,
+) -> Result<()> {
     session.check_writable("DROP DOMAIN")?;
-    match found(session, &object_name(&drop.name)).await {
-        Ok(_) if matches!(drop.drop_behavior, Some(DropBehavior::Cascade)) => {
+    match found(session, name).await {
+        Ok(_) if cascade => {
             return Err(unserved("DROP DOMAIN … CASCADE")
                 .hint("Drop the columns yourself, and then the domain without CASCADE."));
         }
         Ok(def) => session.change(CatalogChange::DropDomain(def.oid)).await?,
-        Err(error) if error.code == SqlState::UNDEFINED_OBJECT => skip_or(session, drop.if_exists, error)?,
+        Err(error) if error.code == SqlState::UNDEFINED_OBJECT => skip_or(session, if_exists, error)?,
         Err(error) => return Err(error),
     }
-    Ok("DROP DOMAIN")
+    Ok(())
 }

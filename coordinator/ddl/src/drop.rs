@@ -7,8 +7,7 @@ use cluster::txn::locks::Mode;
 use definitions::TableDef;
 use proto::{Error, Result, SqlState, TableId};
 use service::Notice;
-use sqlparser::ast::ObjectName;
-use syntax::parse::object_name;
+use syntax::ast::ObjectWithArgs;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -108,9 +107,9 @@ async fn drop_tree(session: &mut dyn Context, table: &TableDef, cascade: bool) -
 }
 
 /// Tables that refer to each other go together.
-pub async fn references_among(session: &mut dyn Context, names: &[ObjectName]) -> Result<()> {
+pub async fn references_among(session: &mut dyn Context, names: &[ObjectWithArgs]) -> Result<()> {
     let catalog = session.catalog().await;
-    let tables = names.iter().filter_map(|name| match session.find(&catalog, &object_name(name)) {
+    let tables = names.iter().filter_map(|table| match session.find(&catalog, &table.name.schema_and_name()) {
         Some(Relation::Table(table)) => Some(table.id),
         _ => None,
     });

@@ -13,8 +13,7 @@ use catalog::CatalogChange;
 use cluster::txn::locks::Mode;
 use definitions::{Constraint, ExclusionOperator, IndexDef, IndexItem, TableDef};
 use proto::{Error, Result, SqlState, TableId};
-use sqlparser::ast::{DeferrableInitial, ExcludeConstraint, ExcludeConstraintOperator, Expr};
-use syntax::parse::fold;
+use syntax::ast::{self, Exclusion, ExprKind, Ident};
 use tree::Stored;
 use tree::signatures::resolve_operator;
 use types::PgType;
@@ -23,9 +22,14 @@ use types::PgType;
 ///
 /// # Errors
 /// As [`validate`]; for names that do not exist or are taken.
-pub async fn add(session: &mut dyn Context, table: TableId, written: &ExcludeConstraint) -> Result<()> {
-    let method = written.index_method.as_ref().map_or_else(|| "btree".to_owned(), fold);
-    check_clauses(written, &method)?;
+pub async fn add(
+    session: &mut dyn Context,
+    table: TableId,
+    constraint: &ast::Constraint,
+    written: &Exclusion,
+) -> Result<()> {
+    let method = written.method.as_ref().map_or_else(|| "btree".to_owned(), Ident::folded);
+    check_clauses(written, &method, constraint.attributes.may_be_deferred())?;
     let before = current(session, table).await?;
     session.exclude_writers(&before, Mode::ShareRowExclusive).await?;
     let table = current(session, table).await?;
@@ -37,23 +41,24 @@ pub async fn add(session: &mut dyn Context, table: TableId, written: &ExcludeCon
         .hint("Add the constraint to each partition."));
     }
     let (mut items, mut exclusion) = (Vec::new(), Vec::new());
-    for element in &written.elements {
-        let given = &element.column.column;
-        if let Expr::Identifier(name) = &given.expr
-            && table.column(&fold(name)).is_none()
+    for (given, symbol) in &written.elements {
+        if let ExprKind::ColumnRef(name) = &given.expr.kind
+            && let [name] = &name.0[..]
+            && !given.expr.is_parenthesized
+            && table.column(&name.folded()).is_none()
         {
-            let message = format!("column \"{}\" named in key does not exist", fold(name));
+            let message = format!("column \"{}\" named in key does not exist", name.folded());
             return Err(Error::new(SqlState::UNDEFINED_COLUMN, message));
         }
         items.push(item(bind(session, of_table(&table), &given.expr, Definition::IndexExpression).await?, given));
-        exclusion.push(operator(&element.operator)?);
+        exclusion.push(operator(symbol)?);
     }
-    let condition = match &written.where_clause {
+    let condition = match &written.predicate {
         Some(condition) => Some(bind(session, of_table(&table), condition, Definition::IndexPredicate).await?),
         None => None,
     };
-    let name = match &written.name {
-        Some(name) => checked_name(fold(name))?,
+    let name = match &constraint.name {
+        Some(name) => checked_name(name.folded())?,
         None => name_with(&*session.catalog().await, &table, &items, "excl"),
     };
     if table.checks.iter().any(|check| check.name == name) || table.foreign_keys.iter().any(|key| key.name == name) {
@@ -92,9 +97,7 @@ pub async fn validate(session: &mut dyn Context, table: &TableDef, index: &Index
     session.validate(table, Constraint::Exclusion(index)).await
 }
 
-fn check_clauses(written: &ExcludeConstraint, method: &str) -> Result<()> {
-    let is_deferrable = (written.characteristics.as_ref())
-        .is_some_and(|given| given.deferrable == Some(true) || given.initially == Some(DeferrableInitial::Deferred));
+fn check_clauses(written: &Exclusion, method: &str, is_deferrable: bool) -> Result<()> {
     match method {
         _ if is_deferrable => Err(unserved("a DEFERRABLE exclusion constraint")
             .hint("Leave DEFERRABLE out, and change the rows in one statement. The constraint is checked at its end.")),
@@ -110,11 +113,7 @@ fn check_clauses(written: &ExcludeConstraint, method: &str) -> Result<()> {
     }
 }
 
-fn operator(written: &ExcludeConstraintOperator) -> Result<ExclusionOperator> {
-    let symbol = match written {
-        ExcludeConstraintOperator::Token(symbol) => symbol.as_str(),
-        ExcludeConstraintOperator::PGOperator(parts) => parts.last().map_or("", String::as_str),
-    };
+fn operator(symbol: &str) -> Result<ExclusionOperator> {
     let known = [ExclusionOperator::Equals, ExclusionOperator::Overlaps].into_iter().find(|it| it.symbol() == symbol);
     known.ok_or_else(|| {
         unserved(&format!("the operator {symbol} in an exclusion constraint"))

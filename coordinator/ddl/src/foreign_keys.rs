@@ -10,30 +10,18 @@ use cluster::txn::locks::Mode;
 use definitions::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::Notice;
-use sqlparser::ast::{
-    ColumnDef as ColumnAst, ColumnOption, ConstraintReferenceMatchKind, DeferrableInitial, ForeignKeyConstraint,
-    ReferentialAction, TableConstraint,
-};
-use syntax::parse::{fold, object_name};
+use syntax::ast::{ConstrType, Constraint, ForeignKey, Ident, KeyAction, KeyMatch};
 
-/// Those among a column's own constraints.
-pub fn of_column(ast: &ColumnAst) -> Vec<ForeignKeyConstraint> {
-    let keys = ast.options.iter().filter_map(|option| match &option.option {
-        ColumnOption::ForeignKey(key) => {
-            let name = option.name.clone().or_else(|| key.name.clone());
-            Some(ForeignKeyConstraint { name, columns: vec![ast.name.clone()], ..key.clone() })
-        }
-        _ => None,
-    });
-    keys.collect()
+/// A foreign key as a statement asks for it.
+pub type Wanted<'a> = (&'a Constraint, &'a ForeignKey);
+
+pub fn among(constraints: &[Constraint]) -> Vec<Wanted<'_>> {
+    constraints.iter().filter_map(of_constraint).collect()
 }
 
 /// `None`: another kind of constraint.
-pub fn of_constraint(constraint: &TableConstraint) -> Option<&ForeignKeyConstraint> {
-    match constraint {
-        TableConstraint::ForeignKey(key) => Some(key),
-        _ => None,
-    }
+pub fn of_constraint(constraint: &Constraint) -> Option<Wanted<'_>> {
+    if let ConstrType::Foreign(key) = &constraint.kind { Some((constraint, key)) } else { None }
 }
 
 /// # Errors
@@ -41,20 +29,20 @@ pub fn of_constraint(constraint: &TableConstraint) -> Option<&ForeignKeyConstrai
 pub async fn resolved(
     session: &mut dyn Context,
     table: &TableDef,
-    wanted: &ForeignKeyConstraint,
+    (constraint, wanted): Wanted<'_>,
 ) -> Result<ForeignKeyDef> {
     match wanted.match_kind {
-        Some(ConstraintReferenceMatchKind::Partial) => {
+        Some(KeyMatch::Partial) => {
             return Err(unserved("MATCH PARTIAL").hint("Use MATCH SIMPLE, which is the default."));
         }
         // Of one column it says nothing.
-        Some(ConstraintReferenceMatchKind::Full) if wanted.columns.len() > 1 => {
+        Some(KeyMatch::Full) if wanted.columns.len() > 1 => {
             return Err(unserved("MATCH FULL of several columns")
                 .hint("Leave it out, and add a CHECK that all or none of the columns are NULL."));
         }
         _ => {}
     }
-    let name = object_name(&wanted.foreign_table);
+    let name = wanted.table.schema_and_name();
     let catalog = session.catalog().await;
     let referenced = match session.find(&catalog, &name) {
         // The table itself, which nobody has added yet.
@@ -72,8 +60,11 @@ pub async fn resolved(
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
             .hint("Keep the referenced keys in a plain table, or check them in a trigger."));
     }
-    let named =
-        wanted.referred_columns.iter().filter_map(|name| Some(referenced.column(&fold(name))?.id)).collect::<Vec<_>>();
+    let named = wanted
+        .referred_columns
+        .iter()
+        .filter_map(|name| Some(referenced.column(&name.folded())?.id))
+        .collect::<Vec<_>>();
     let used = referenced.primary_key().filter(|_| named.is_empty()).map_or(&named, |key| &key.columns);
     if referenced.id != table.id
         && !catalog.may_with_columns(session.current_user(), referenced.id, Privilege::References, used)
@@ -94,9 +85,9 @@ pub async fn resolved(
         let id = |name: &String| of.column(name).map(|column| column.id).ok_or_else(|| missing(name));
         names.iter().map(id).collect::<Result<Vec<ColumnId>>>()
     };
-    let names = wanted.columns.iter().map(fold).collect::<Vec<_>>();
+    let names = wanted.columns.iter().map(Ident::folded).collect::<Vec<_>>();
     let columns = ids(table, &names)?;
-    let others = wanted.referred_columns.iter().map(fold).collect::<Vec<_>>();
+    let others = wanted.referred_columns.iter().map(Ident::folded).collect::<Vec<_>>();
     let referred = match (others.is_empty(), referenced.primary_key()) {
         (true, None) => {
             return Err(invalid(format!("there is no primary key for referenced table \"{}\"", referenced.name)));
@@ -123,7 +114,7 @@ pub async fn resolved(
             || table.key(name).is_some()
             || table.checks.iter().any(|check| check.name == name)
     };
-    let name = match wanted.name.as_ref().map(fold) {
+    let name = match constraint.name.as_ref().map(Ident::folded) {
         Some(name) if taken(&name) => {
             let text = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
             return Err(Error::new(SqlState::DUPLICATE_OBJECT, text));
@@ -131,7 +122,6 @@ pub async fn resolved(
         Some(name) => checked_name(name)?,
         None => free_name(&table.name, &names, "fkey", taken),
     };
-    let initially = wanted.characteristics.as_ref().and_then(|characteristics| characteristics.initially);
     let key = ForeignKeyDef {
         oid: session.new_oid(),
         name,
@@ -140,8 +130,8 @@ pub async fn resolved(
         referenced: referred,
         on_delete: action(wanted.on_delete),
         on_update: action(wanted.on_update),
-        deferrable: wanted.characteristics.as_ref().is_some_and(|said| said.deferrable == Some(true)),
-        deferred: initially == Some(DeferrableInitial::Deferred),
+        deferrable: constraint.attributes.deferrable,
+        deferred: constraint.attributes.initially_deferred,
     };
     for (own, other) in pairs.iter().filter(|(own, other)| own.ty != other.ty) {
         check_types(&key.name, own, other)?;
@@ -161,13 +151,13 @@ fn check_types(key: &str, own: &ColumnDef, other: &ColumnDef) -> Result<()> {
     Err(Error::new(SqlState::DATATYPE_MISMATCH, text).detail(detail))
 }
 
-fn action(wanted: Option<ReferentialAction>) -> ReferenceAction {
+fn action(wanted: Option<KeyAction>) -> ReferenceAction {
     match wanted {
-        None | Some(ReferentialAction::NoAction) => ReferenceAction::NoAction,
-        Some(ReferentialAction::Restrict) => ReferenceAction::Restrict,
-        Some(ReferentialAction::Cascade) => ReferenceAction::Cascade,
-        Some(ReferentialAction::SetNull) => ReferenceAction::SetNull,
-        Some(ReferentialAction::SetDefault) => ReferenceAction::SetDefault,
+        None | Some(KeyAction::NoAction) => ReferenceAction::NoAction,
+        Some(KeyAction::Restrict) => ReferenceAction::Restrict,
+        Some(KeyAction::Cascade) => ReferenceAction::Cascade,
+        Some(KeyAction::SetNull) => ReferenceAction::SetNull,
+        Some(KeyAction::SetDefault) => ReferenceAction::SetDefault,
     }
 }
 

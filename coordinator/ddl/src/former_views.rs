@@ -7,8 +7,8 @@ use catalog::{CatalogChange, CatalogState, ColumnNames, Relation, ViewDef};
 use definitions::view::{UnboundQuery, ViewQuery};
 use definitions::{ColumnDef, DateParsingContext};
 use proto::{Error, Result, TableId};
-use sqlparser::ast::Statement;
 use std::collections::BTreeMap;
+use syntax::ast::Statement;
 use tree::{Reader, RelationName, StoredQuery, StoredRelation};
 use types::{PgType, UserType};
 
@@ -59,8 +59,7 @@ fn bind_former(
     reading: Option<&DateParsingContext>,
     environment: &Environment,
 ) -> Result<StoredQuery> {
-    let statements = syntax::statements(&text.bound).map_err(|error| syntax::syntax_error(error, &text.bound))?;
-    let [Statement::Query(query)] = &statements[..] else {
+    let Statement::Select(query) = &syntax::stored_statement(&text.bound)? else {
         return Err(Error::internal("the text of a view is not one query"));
     };
     let time = reading.map_or(Ok(environment.time), |reading| reading.context(environment.time.now_us))?;

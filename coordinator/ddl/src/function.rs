@@ -1,34 +1,31 @@
 //! CREATE, ALTER and DROP of functions and procedures.
 
 use super::alter::owner_name;
-use super::columns::{checked_name, constraining};
+use super::columns::{bare_name, checked_name, constraining};
 use super::function_signature::{Parameters, Returned, parameters, result_types, returned, type_of};
 use super::{definition, skip_or};
-use syntax::parse::{fold, list_value, object_name, setting_text};
-
 use crate::{Context, routines};
-use catalog::{CatalogChange, CatalogState, FunctionDef, Relation, temporary};
-use settings::{needs_superuser, spelled};
-use syntax::parse::procedure::parse_block;
-
 use binder::{DefinedTable, Definition};
+use catalog::{CatalogChange, CatalogState, FunctionDef, Relation, temporary};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{
-    AlterFunction, AlterFunctionAction, AlterFunctionOperation, ArgMode, CreateFunction, CreateFunctionBody, DataType,
-    DropBehavior, Expr, FunctionBehavior, FunctionCalledOnNull, FunctionDefinitionSetParam, FunctionDesc,
-    FunctionReturnType, FunctionSecurity, FunctionSetValue, ResetConfig, Value,
-};
+use settings::{needs_superuser, spelled};
 use std::sync::Arc;
+use syntax::ast::{
+    CreateFunctionStmt, DropStmt, FunctionOption, FunctionReturn, Ident, ObjectChange, ObjectType, ObjectWithArgs,
+    ParameterMode, SettingChange,
+};
+use syntax::plpgsql::parse_block;
 use types::{PgType, Polymorphic};
 
 pub(crate) fn invalid(text: String) -> Error {
     Error::new(SqlState::new("42P13"), text)
 }
 
-pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_procedure: bool) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> Result<&'static str> {
+    let is_procedure = create.is_procedure;
     let tag = if is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" };
     session.check_writable(tag)?;
-    let (schema, name) = object_name(&create.name);
+    let (schema, name) = create.name.schema_and_name();
     let is_temporary = temporary::is_named(schema.as_deref());
     let schema = match is_temporary {
         true => session.temporary_schema().await?,
@@ -36,15 +33,12 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
     };
     let name = checked_name(name)?;
     let language = language(create)?;
-    if create.temporary {
-        return Err(Error::unsupported("CREATE TEMPORARY FUNCTION").hint("Create the function in the schema pg_temp."));
-    }
     let catalog = session.catalog().await;
-    let written = create.args.as_deref().unwrap_or_default();
+    let written = &create.parameters;
     let Parameters { mut arguments, out, is_variadic } = parameters(session, &catalog, written, is_procedure)?;
-    let inputs = written.iter().filter(|arg| is_procedure || arg.mode != Some(ArgMode::Out)).collect::<Vec<_>>();
+    let inputs = written.iter().filter(|arg| is_procedure || arg.mode != ParameterMode::Out).collect::<Vec<_>>();
     for (argument, written) in arguments.iter_mut().zip(inputs) {
-        if let Some(value) = &written.default_expr {
+        if let Some(value) = &written.default {
             if argument.ty.is_polymorphic() {
                 return Err(Error::unsupported("a default for a polymorphic argument")
                     .hint("Create a second function without that argument, which calls this one."));
@@ -55,27 +49,17 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
         }
     }
     let has_out = !out.is_empty();
-    let returns_set = matches!(
-        create.return_type,
-        Some(FunctionReturnType::SetOf(_) | FunctionReturnType::DataType(DataType::Table(Some(_))))
-    );
+    let returns_set = matches!(create.returns, Some(FunctionReturn::SetOf(_) | FunctionReturn::Table(_)));
     let Returned { columns, names_columns, row_of } = match is_procedure || has_out {
         true => Returned { columns: out, ..Returned::default() },
-        false => returned(session, &catalog, create.return_type.as_ref(), &name, &language)?,
+        false => returned(session, &catalog, create.returns.as_ref(), &name, &language)?,
     };
     // Nothing follows the table of such a column when that is changed.
     if !is_temporary && columns.iter().any(|(_, ty)| matches!(ty, PgType::Composite(_))) {
         return Err(Error::unsupported("rows of tables as OUT arguments but in pg_temp")
             .hint("Return the row as the function's result, or declare an OUT argument for each column."));
     }
-    let body = body(create.function_body.as_ref())?;
-    let volatility = create.behavior.as_ref().map_or('v', volatility);
-    let mut settings = Vec::new();
-    for param in &create.set_params {
-        set(session, &mut settings, param).await?;
-    }
-    let called = create.called_on_null.as_ref();
-    let strict = called.is_some_and(|called| !matches!(called, FunctionCalledOnNull::CalledOnNullInput));
+    let body = create.body.clone().ok_or_else(|| invalid("no function body specified".to_owned()))?;
     let replaced = catalog
         .functions_named(session.database(), &schema, &name)
         .map(|other| catalog.current_function(other))
@@ -88,7 +72,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
         None => (session.new_oid(), session.current_user().to_owned()),
     };
     let database = session.database().to_owned();
-    let def = FunctionDef {
+    let mut def = FunctionDef {
         grants: catalog.function_defaults(&database, &schema, &owner)?,
         oid,
         database,
@@ -101,18 +85,19 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
         returns_set,
         names_columns,
         has_out,
-        volatility,
-        strict,
+        volatility: 'v',
+        strict: false,
         language,
         is_procedure,
-        is_trigger: matches!(&create.return_type, Some(FunctionReturnType::DataType(ty)) if ty.to_string().eq_ignore_ascii_case("trigger")),
+        is_trigger: matches!(&create.returns, Some(FunctionReturn::Value(ty)) if bare_name(ty) == Some("trigger")),
         is_variadic,
         row_of,
         has_columns_of_call: false,
-        is_definer: matches!(create.security, Some(FunctionSecurity::Definer)),
-        settings,
+        is_definer: false,
+        settings: Vec::new(),
         body,
     };
+    set_options(session, &mut def, &create.options).await?;
     check_determined(&def)?;
     replaced.iter().try_for_each(|replaced| check_replaceable(&catalog, replaced, &def))?;
     let change = if replaced.is_some() { CatalogChange::AlterFunction } else { CatalogChange::CreateFunction };
@@ -203,65 +188,50 @@ async fn check(session: &mut dyn Context, def: &FunctionDef) -> Result<()> {
     bound.await.map(|_| ()).map_err(Error::without_location)
 }
 
-fn volatility(behavior: &FunctionBehavior) -> char {
-    match behavior {
-        FunctionBehavior::Immutable => 'i',
-        FunctionBehavior::Stable => 's',
-        FunctionBehavior::Volatile => 'v',
-    }
-}
-
 /// `SET name = value` of a function.
-async fn set(
-    session: &mut dyn Context,
-    settings: &mut Vec<(String, String)>,
-    param: &FunctionDefinitionSetParam,
-) -> Result<()> {
-    let name = param.name.to_string().replace('"', "").to_lowercase();
-    if matches!(name.as_str(), "role" | "session_authorization") || name.starts_with("transaction_") {
+async fn set(session: &mut dyn Context, settings: &mut Vec<(String, String)>, name: &str, value: String) -> Result<()> {
+    if matches!(name, "role" | "session_authorization") || name.starts_with("transaction_") {
         return Err(Error::unsupported(format!("a function that sets {name}"))
             .hint("Use SECURITY DEFINER to run as another role, and BEGIN to set the properties of a transaction."));
     }
-    if needs_superuser(&name) && !session.is_superuser().await {
+    if needs_superuser(name) && !session.is_superuser().await {
         return Err(Error::new(
             SqlState::INSUFFICIENT_PRIVILEGE,
             format!("permission denied to set parameter \"{name}\""),
         ));
     }
-    let name = spelled(&name).to_owned();
+    let name = spelled(name).to_owned();
     settings.retain(|(other, _)| *other != name);
-    let value = match &param.value {
-        FunctionSetValue::Default => return Ok(()),
-        FunctionSetValue::FromCurrent => session.caller().variables.show(&name)?,
-        FunctionSetValue::Values(values) => list_value(&name, values.iter().map(setting_text)),
-    };
     session.caller().variables.clone().set(&name, &value)?;
     settings.push((name, value));
     Ok(())
 }
 
-async fn act(session: &mut dyn Context, def: &mut FunctionDef, action: &AlterFunctionAction) -> Result<()> {
-    match action {
-        AlterFunctionAction::CalledOnNull(called) => def.strict = *called != FunctionCalledOnNull::CalledOnNullInput,
-        AlterFunctionAction::Behavior(behavior) => def.volatility = volatility(behavior),
-        AlterFunctionAction::Security { security, .. } => def.is_definer = *security == FunctionSecurity::Definer,
-        AlterFunctionAction::Set(param) => set(session, &mut def.settings, param).await?,
-        AlterFunctionAction::Reset(ResetConfig::ALL) => def.settings.clear(),
-        AlterFunctionAction::Reset(ResetConfig::ConfigName(name)) => {
-            def.settings.retain(|(other, _)| !other.eq_ignore_ascii_case(&name.to_string().replace('"', "")));
-        }
-        // They tell a planner that is not ours.
-        AlterFunctionAction::Parallel(_) | AlterFunctionAction::Cost(_) | AlterFunctionAction::Rows(_) => {}
-        AlterFunctionAction::Leakproof(_) | AlterFunctionAction::Support(_) => {
-            return Err(Error::unsupported(format!("ALTER FUNCTION … {action}"))
-                .hint("Leave it out. It changes only the plan of a query."));
+async fn set_options(session: &mut dyn Context, def: &mut FunctionDef, options: &[FunctionOption]) -> Result<()> {
+    for option in options {
+        match option {
+            FunctionOption::Strict(strict) => def.strict = *strict,
+            FunctionOption::Volatility(volatility) => def.volatility = *volatility,
+            FunctionOption::SecurityDefiner(is_definer) => def.is_definer = *is_definer,
+            FunctionOption::Set(SettingChange::Set { name, value }) => {
+                set(session, &mut def.settings, name, value.clone()).await?;
+            }
+            FunctionOption::Set(SettingChange::FromCurrent(name)) => {
+                let value = session.caller().variables.show(name)?;
+                set(session, &mut def.settings, name, value).await?;
+            }
+            FunctionOption::Set(SettingChange::Reset(name)) => {
+                def.settings.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
+            }
+            FunctionOption::Set(SettingChange::ResetAll) => def.settings.clear(),
+            FunctionOption::ForPlanner => {}
         }
     }
     Ok(())
 }
 
-fn language(create: &CreateFunction) -> Result<String> {
-    match create.language.as_ref().map(fold) {
+fn language(create: &CreateFunctionStmt) -> Result<String> {
+    match create.language.as_ref().map(Ident::folded) {
         Some(language) if ["sql", "plpgsql"].contains(&language.as_str()) => Ok(language),
         Some(other) => {
             Err(Error::unsupported(format!("functions in {other}")).hint("Write the function in sql or plpgsql."))
@@ -270,89 +240,64 @@ fn language(create: &CreateFunction) -> Result<String> {
     }
 }
 
-fn body(body: Option<&CreateFunctionBody>) -> Result<String> {
-    match body {
-        Some(CreateFunctionBody::AsBeforeOptions { body: Expr::Value(value), link_symbol: None }) => match &value.value
-        {
-            Value::SingleQuotedString(text) => Ok(text.clone()),
-            _ => Err(invalid("no function body specified".to_owned())),
-        },
-        _ => Err(invalid("no function body specified".to_owned())),
-    }
-}
-
-pub async fn alter(session: &mut dyn Context, alter: &AlterFunction) -> Result<&'static str> {
+pub async fn alter(
+    session: &mut dyn Context,
+    routine: &ObjectWithArgs,
+    change: Option<&ObjectChange>,
+    options: &[FunctionOption],
+) -> Result<()> {
     session.check_writable("ALTER FUNCTION")?;
     let catalog = session.catalog().await;
-    let def = found(session, &catalog, &alter.function)?.ok_or_else(|| missing(&alter.function))?;
+    let def = found(session, &catalog, routine)?.ok_or_else(|| missing(routine))?;
     session.check_owner_of("function", &def.name, &def.owner).await?;
     let (old, mut def) = (Arc::clone(&def), FunctionDef::clone(&def));
-    match &alter.operation {
-        AlterFunctionOperation::RenameTo { new_name } => def.name = checked_name(fold(new_name))?,
-        AlterFunctionOperation::OwnerTo(owner) => {
+    match change {
+        Some(ObjectChange::Rename(name)) => def.name = checked_name(name.folded())?,
+        Some(ObjectChange::SetOwner(owner)) => {
             def.owner = owner_name(session, owner);
             session.check_member_of(&def.owner).await?;
         }
-        AlterFunctionOperation::Actions { actions, .. } => {
-            for action in actions {
-                act(session, &mut def, action).await?;
-            }
-        }
-        AlterFunctionOperation::SetSchema { schema_name } => {
-            def.schema = session.target_schema(Some(&object_name(schema_name).1)).await?;
-        }
-        _ => {
-            return Err(Error::unsupported("ALTER FUNCTION … DEPENDS ON EXTENSION")
-                .hint("Drop the function yourself when you drop the extension."));
-        }
+        Some(ObjectChange::SetSchema(schema)) => def.schema = session.target_schema(Some(&schema.folded())).await?,
+        None => set_options(session, &mut def, options).await?,
     }
     check_not_aggregated(&catalog, &old, &def)?;
-    session.change(CatalogChange::AlterFunction(def)).await?;
-    Ok("ALTER FUNCTION")
+    session.change(CatalogChange::AlterFunction(def)).await
 }
 
-pub fn missing(wanted: &FunctionDesc) -> Error {
-    Error::new(SqlState::UNDEFINED_FUNCTION, format!("function {wanted} does not exist"))
+pub fn missing(wanted: &ObjectWithArgs) -> Error {
+    let types = wanted.args.iter().flatten().map(|arg| arg.type_name.to_string()).collect::<Vec<_>>();
+    let list = if wanted.args.is_some() { format!("({})", types.join(", ")) } else { String::new() };
+    Error::new(SqlState::UNDEFINED_FUNCTION, format!("function {}{list} does not exist", wanted.name))
 }
 
-/// `procedures` says which kind of routine is meant; `None` means both.
-pub async fn drop(
-    session: &mut dyn Context,
-    all: &[FunctionDesc],
-    if_exists: bool,
-    behavior: Option<DropBehavior>,
-    procedures: Option<bool>,
-) -> Result<()> {
-    session.check_writable(match procedures {
-        Some(true) => "DROP PROCEDURE",
-        Some(false) => "DROP FUNCTION",
-        None => "DROP ROUTINE",
-    })?;
-    for wanted in all {
-        let catalog = session.catalog().await;
-        match found(session, &catalog, wanted)?.filter(|def| procedures.is_none_or(|it| def.is_procedure == it)) {
-            Some(def) => {
-                session.check_owner_of("function", &def.name, &def.owner).await?;
-                if behavior == Some(DropBehavior::Cascade) {
-                    super::dependents::drop_dependents(session, catalog::Object::Routine(def.oid)).await?;
-                }
-                session.change(CatalogChange::DropFunction(def.oid)).await?;
-            }
-            None => {
-                skip_or(session, if_exists, missing(wanted))?;
-            }
-        }
+/// Drops one of the statement's routines.
+pub async fn drop(session: &mut dyn Context, wanted: &ObjectWithArgs, statement: &DropStmt) -> Result<()> {
+    let DropStmt { kind, if_exists, cascade, .. } = *statement;
+    session.check_writable(&format!("DROP {kind}"))?;
+    let catalog = session.catalog().await;
+    let is_meant =
+        |def: &Arc<FunctionDef>| kind == ObjectType::Routine || def.is_procedure == (kind == ObjectType::Procedure);
+    let Some(def) = found(session, &catalog, wanted)?.filter(is_meant) else {
+        return skip_or(session, if_exists, missing(wanted));
+    };
+    session.check_owner_of("function", &def.name, &def.owner).await?;
+    if cascade {
+        super::dependents::drop_dependents(session, catalog::Object::Routine(def.oid)).await?;
     }
-    Ok(())
+    session.change(CatalogChange::DropFunction(def.oid)).await
 }
 
-pub fn found(session: &dyn Context, catalog: &CatalogState, wanted: &FunctionDesc) -> Result<Option<Arc<FunctionDef>>> {
-    let (schema, name) = object_name(&wanted.name);
+pub fn found(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    wanted: &ObjectWithArgs,
+) -> Result<Option<Arc<FunctionDef>>> {
+    let (schema, name) = wanted.name.schema_and_name();
     let written = wanted.args.as_deref().unwrap_or_default();
-    let all = written.iter().map(|arg| type_of(session, catalog, &arg.data_type)).collect::<Result<Vec<_>>>()?;
+    let all = written.iter().map(|arg| type_of(session, catalog, &arg.type_name)).collect::<Result<Vec<_>>>()?;
     let inputs =
-        all.iter().zip(written).filter(|(_, arg)| arg.mode != Some(ArgMode::Out)).map(|(ty, _)| ty).collect::<Vec<_>>();
-    let domains = written.iter().filter_map(|arg| constraining(session, catalog, &arg.data_type)).collect::<Vec<_>>();
+        all.iter().zip(written).filter(|(_, arg)| arg.mode != ParameterMode::Out).map(|(ty, _)| ty).collect::<Vec<_>>();
+    let domains = written.iter().filter_map(|arg| constraining(session, catalog, &arg.type_name)).collect::<Vec<_>>();
     // A procedure is named with or without its OUT arguments.
     let fits = |def: &FunctionDef| {
         let own = def.arguments.iter().filter(|own| !own.is_out).collect::<Vec<_>>();

@@ -1,12 +1,11 @@
 //! The arguments and the result that a function or procedure declares.
 
-use super::columns::{base_type, checked_name, constraining};
+use super::columns::{bare_name, base_type, checked_name, constraining};
 use super::function::invalid;
 use crate::Context;
 use catalog::{ArgumentDef, CatalogState, Relation, row_fields};
 use proto::{Error, Result, SqlState, TableId};
-use sqlparser::ast::{ArgMode, CreateFunction, DataType, FunctionReturnType, OperateFunctionArg};
-use syntax::parse::{fold, object_name};
+use syntax::ast::{CreateFunctionStmt, FunctionParameter, FunctionReturn, ParameterMode, TypeName};
 use types::{PgType, Polymorphic};
 
 /// PostgreSQL's limit, too.
@@ -23,7 +22,7 @@ pub(crate) struct Parameters {
 pub(crate) fn parameters(
     session: &dyn Context,
     catalog: &CatalogState,
-    written: &[OperateFunctionArg],
+    written: &[FunctionParameter],
     is_procedure: bool,
 ) -> Result<Parameters> {
     if written.len() > ARGUMENTS_MAX {
@@ -32,9 +31,9 @@ pub(crate) fn parameters(
     }
     let mut all = Parameters::default();
     for arg in written {
-        let name = arg.name.as_ref().map_or(Ok(String::new()), |name| checked_name(fold(name)))?;
-        let ty = type_of(session, catalog, &arg.data_type)?;
-        if matches!(arg.mode, Some(ArgMode::Out | ArgMode::InOut)) {
+        let name = arg.name.as_ref().map_or(Ok(String::new()), |name| checked_name(name.folded()))?;
+        let ty = type_of(session, catalog, &arg.type_name)?;
+        if matches!(arg.mode, ParameterMode::Out | ParameterMode::InOut) {
             if is_procedure && name.is_empty() {
                 return Err(Error::unsupported("an OUT or INOUT argument of a procedure without a name")
                     .hint("Give the argument a name."));
@@ -42,14 +41,14 @@ pub(crate) fn parameters(
             let column = if name.is_empty() { format!("column{}", all.out.len() + 1) } else { name.clone() };
             all.out.push((column, ty.clone()));
         }
-        let is_out = arg.mode == Some(ArgMode::Out);
+        let is_out = arg.mode == ParameterMode::Out;
         if is_out && !is_procedure {
             continue;
         }
         if all.is_variadic {
             return Err(invalid("VARIADIC parameter must be the last input parameter".to_owned()));
         }
-        all.is_variadic = arg.mode == Some(ArgMode::Variadic);
+        all.is_variadic = arg.mode == ParameterMode::Variadic;
         if all.is_variadic
             && !matches!(ty, PgType::Array(_) | PgType::Polymorphic(Polymorphic::Array | Polymorphic::CompatibleArray))
         {
@@ -58,8 +57,8 @@ pub(crate) fn parameters(
         if !name.is_empty() && all.arguments.iter().any(|other| other.name == name) {
             return Err(invalid(format!("parameter name \"{name}\" used more than once")));
         }
-        let row_of = table_of(session, catalog, &arg.data_type).map(|table| table.id());
-        let domain = constraining(session, catalog, &arg.data_type);
+        let row_of = table_of(session, catalog, &arg.type_name).map(|table| table.id());
+        let domain = constraining(session, catalog, &arg.type_name);
         all.arguments.push(ArgumentDef { name, ty, domain, default: None, is_out, row_of });
     }
     Ok(all)
@@ -75,21 +74,20 @@ pub(crate) struct Returned {
 pub(crate) fn returned(
     session: &dyn Context,
     catalog: &CatalogState,
-    written: Option<&FunctionReturnType>,
+    written: Option<&FunctionReturn>,
     name: &str,
     language: &str,
 ) -> Result<Returned> {
     let ty = match written {
         None => return Err(invalid("function result type must be specified".to_owned())),
-        Some(FunctionReturnType::DataType(DataType::Table(Some(columns)))) => {
-            let columns = columns
-                .iter()
-                .map(|column| Ok((checked_name(fold(&column.name))?, type_of(session, catalog, &column.data_type)?)));
+        Some(FunctionReturn::Table(columns)) => {
+            let columns =
+                columns.iter().map(|(name, ty)| Ok((checked_name(name.folded())?, type_of(session, catalog, ty)?)));
             return Ok(Returned { columns: columns.collect::<Result<_>>()?, names_columns: true, row_of: None });
         }
-        Some(FunctionReturnType::DataType(ty) | FunctionReturnType::SetOf(ty)) => ty,
+        Some(FunctionReturn::Value(ty) | FunctionReturn::SetOf(ty)) => ty,
     };
-    match ty.to_string().to_lowercase().as_str() {
+    match bare_name(ty).unwrap_or_default() {
         "void" => return Ok(Returned::default()),
         "trigger" if language == "plpgsql" => return Ok(Returned::default()),
         "record" => return Ok(Returned { columns: vec![(name.to_owned(), PgType::Record)], ..Returned::default() }),
@@ -105,22 +103,20 @@ pub(crate) fn returned(
 }
 
 /// The types of its columns, as they are written.
-pub(crate) fn result_types(create: &CreateFunction) -> Vec<&DataType> {
-    let out = create.args.iter().flatten().filter(|arg| matches!(arg.mode, Some(ArgMode::Out | ArgMode::InOut)));
-    let out = out.map(|arg| &arg.data_type).collect::<Vec<_>>();
-    match create.return_type.as_ref().filter(|_| out.is_empty()) {
-        Some(FunctionReturnType::DataType(DataType::Table(Some(columns)))) => {
-            columns.iter().map(|it| &it.data_type).collect()
-        }
-        Some(FunctionReturnType::DataType(ty) | FunctionReturnType::SetOf(ty)) => vec![ty],
+pub(crate) fn result_types(create: &CreateFunctionStmt) -> Vec<&TypeName> {
+    let out = create.parameters.iter().filter(|arg| matches!(arg.mode, ParameterMode::Out | ParameterMode::InOut));
+    let out = out.map(|arg| &arg.type_name).collect::<Vec<_>>();
+    match create.returns.as_ref().filter(|_| out.is_empty()) {
+        Some(FunctionReturn::Table(columns)) => columns.iter().map(|(_, ty)| ty).collect(),
+        Some(FunctionReturn::Value(ty) | FunctionReturn::SetOf(ty)) => vec![ty],
         None => out,
     }
 }
 
 /// A type, or the row type of a table. As in PostgreSQL, what a function takes and gives has no length, precision or scale.
-pub(crate) fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &DataType) -> Result<PgType> {
-    if let DataType::Custom(name, _) = declared
-        && let (schema, name) = object_name(name)
+pub(crate) fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &TypeName) -> Result<PgType> {
+    if declared.dimensions == 0
+        && let (schema, name) = declared.name.schema_and_name()
         && schema.is_none_or(|schema| schema == "pg_catalog")
     {
         if let Some(ty) = PgType::parse(&name).filter(PgType::is_polymorphic) {
@@ -141,8 +137,8 @@ pub(crate) fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &
 pub(crate) fn table_of<'a>(
     session: &dyn Context,
     catalog: &'a CatalogState,
-    declared: &DataType,
+    declared: &TypeName,
 ) -> Option<Relation<'a>> {
-    let DataType::Custom(name, _) = declared else { return None };
-    session.find(catalog, &object_name(name)).filter(|_| base_type(session, catalog, declared).is_err())
+    let name = binder::user_type_name(declared).filter(|_| declared.dimensions == 0)?;
+    session.find(catalog, &name.schema_and_name()).filter(|_| base_type(session, catalog, declared).is_err())
 }

@@ -6,12 +6,12 @@ use crate::{Context, done};
 use catalog::{CatalogChange, CatalogState, DATABASE_OWNER, Grant, Grantee, Privilege, Relation, Securable};
 use proto::{ColumnId, Error, NodeName, Result, SqlState};
 use service::{Notice, Outcome};
-use syntax::parse::{Granted, Granting, Objects};
+use syntax::ast::{AccessPriv, GrantStmt, Granted, PrivTarget};
 
 /// As the statement lists them.
-pub(super) type Privileges = [(String, Vec<String>)];
+pub(super) type Privileges = [AccessPriv];
 
-pub async fn run(session: &mut dyn Context, granting: &Granting) -> Result<Outcome> {
+pub async fn run(session: &mut dyn Context, granting: &GrantStmt) -> Result<Outcome> {
     let tag = if granting.grant { "GRANT" } else { "REVOKE" };
     session.check_writable(tag)?;
     let mut grantees = Vec::new();
@@ -35,7 +35,7 @@ pub async fn run(session: &mut dyn Context, granting: &Granting) -> Result<Outco
         return Err(invalid("grant options can only be granted to roles".to_owned()));
     }
     match objects {
-        Objects::Named(kind @ ("schema" | "database" | "foreign server"), names) => {
+        PrivTarget::Named(kind @ ("schema" | "database" | "foreign server"), names) => {
             if granting.option {
                 warn_without_effect(
                     session,
@@ -46,7 +46,8 @@ pub async fn run(session: &mut dyn Context, granting: &Granting) -> Result<Outco
                     return done(tag);
                 }
             }
-            for (_, name) in names {
+            for written in names {
+                let name = &written.last().folded();
                 match *kind {
                     "schema" => rights::on_schema(session, granting.grant, privileges, name, &grantees).await?,
                     "database" => rights::on_database(session, granting.grant, privileges, name, &grantees).await?,
@@ -54,7 +55,7 @@ pub async fn run(session: &mut dyn Context, granting: &Granting) -> Result<Outco
                 }
             }
         }
-        Objects::Named(kind @ ("language" | "type" | "domain" | "tablespace"), _) => {
+        PrivTarget::Named(kind @ ("language" | "type" | "domain" | "tablespace"), _) => {
             chosen(privileges, kind, &[(if *kind == "tablespace" { "create" } else { "usage" }, ())])?;
             warn_without_effect(session, &format!("privileges on {kind}s"), "Every role may use them.");
         }
@@ -182,7 +183,7 @@ pub(super) fn check_takes_members(role: &str) -> Result<()> {
 
 async fn memberships(
     session: &mut dyn Context,
-    granting: &Granting,
+    granting: &GrantStmt,
     roles: &[String],
     members: &[Grantee],
 ) -> Result<()> {
@@ -208,33 +209,34 @@ async fn memberships(
     Ok(())
 }
 
-async fn securables(session: &mut dyn Context, objects: &Objects) -> Result<Vec<Securable>> {
+async fn securables(session: &mut dyn Context, objects: &PrivTarget) -> Result<Vec<Securable>> {
     let (catalog, mut found) = (session.catalog().await, Vec::new());
     let is_of = |kind: &str, is_procedure: bool| kind == "routine" || is_procedure == (kind == "procedure");
     let is_not =
         |name: &str, kind: &str| Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a {kind}"));
     match objects {
-        Objects::Named(kind, names) => {
-            for name in names {
+        PrivTarget::Named(kind, names) => {
+            for written in names {
+                let name = &written.schema_and_name();
                 match session.find(&catalog, name).ok_or_else(|| no_relation(name))? {
                     Relation::Table(_) | Relation::View(_) if *kind == "sequence" => return Err(is_not(&name.1, kind)),
                     relation => found.push(Securable::Relation(relation.id())),
                 }
             }
         }
-        Objects::Routines(kind, all) => {
+        PrivTarget::Routines(kind, all) => {
             for wanted in all {
                 match function::found(session, &catalog, wanted)? {
                     Some(own) if is_of(kind, own.is_procedure) => found.push(Securable::Function(own.oid)),
                     Some(own) => return Err(is_not(&own.signature(), kind)),
-                    None if !tree::signatures::functions(&syntax::parse::object_name(&wanted.name).1).is_empty() => {
+                    None if !tree::signatures::functions(&wanted.name.last().folded()).is_empty() => {
                         warn_without_effect(session, "privileges on built-in functions", "Every role may call them.");
                     }
                     None => return Err(function::missing(wanted)),
                 }
             }
         }
-        Objects::InSchemas(kind, schemas) => {
+        PrivTarget::InSchemas(kind, schemas) => {
             for name in schemas {
                 let schema = catalog.database(session.database())?.schemas.get(name);
                 let missing = || Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
@@ -289,7 +291,7 @@ fn wanted(
 
 async fn on_object(
     session: &mut dyn Context,
-    granting: &Granting,
+    granting: &GrantStmt,
     privileges: &Privileges,
     object: Securable,
     grantees: &[Grantee],

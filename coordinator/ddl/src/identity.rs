@@ -2,61 +2,54 @@
 
 use super::sequence;
 use super::skip_or;
-use super::table::{column_of, owned};
 use crate::Context;
 use catalog::{CatalogChange, ColumnAlteration};
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
-use syntax::parse::{IdentityChange, SequenceChange, SequenceCommand};
+use syntax::ast::{SeqOptElem, SeqOptions};
 
 /// # Errors
 /// `55000` for a column that is none.
 pub async fn alter(
     session: &mut dyn Context,
-    name: &(Option<String>, String),
-    if_exists: bool,
-    column: &str,
-    changes: &[IdentityChange],
-) -> Result<&'static str> {
-    session.check_writable("ALTER TABLE")?;
-    let Some(table) = owned(session, name, if_exists).await? else { return Ok("ALTER TABLE") };
-    for change in changes {
-        apply(session, &table, column_of(&table, column)?, change).await?;
-    }
-    Ok("ALTER TABLE")
-}
-
-pub(super) async fn apply(
-    session: &mut dyn Context,
     table: &TableDef,
     column: &ColumnDef,
-    change: &IdentityChange,
+    always: Option<bool>,
+    settings: &[SeqOptElem],
 ) -> Result<()> {
-    if !matches!(column.source, ColumnSource::Identity { .. }) {
-        let text = format!("column \"{}\" of relation \"{}\" is not an identity column", column.name, table.name);
-        let error = Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text);
-        return skip_or(session, *change == IdentityChange::Drop { if_exists: true }, error);
+    check_is_identity(table, column)?;
+    if let Some(always) = always {
+        let source = ColumnSource::Identity { always };
+        session.change(CatalogChange::SetColumnSource { table: table.id, column: column.id, source }).await?;
     }
-    let source = |source| CatalogChange::SetColumnSource { table: table.id, column: column.id, source };
-    let catalog = session.catalog().await;
-    let sequences = catalog.owned_sequences(table.id, Some(column.id));
-    match change {
-        IdentityChange::Sequence(settings) => {
-            for sequence in sequences {
-                let change = SequenceChange::Set(settings.clone(), None);
-                let command = SequenceCommand::Alter { if_exists: false, change };
-                sequence::run(session, &(Some(sequence.schema.clone()), sequence.name.clone()), &command).await?;
-            }
-        }
-        IdentityChange::Always(always) => session.change(source(ColumnSource::Identity { always: *always })).await?,
-        IdentityChange::Drop { .. } => {
-            session.change(source(ColumnSource::Given)).await?;
-            let alteration = ColumnAlteration { default: Some(None), ..ColumnAlteration::default() };
-            session.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await?;
-            for sequence in sequences {
-                session.change(CatalogChange::DropSequence(sequence.id)).await?;
-            }
+    if !settings.is_empty() {
+        let options = SeqOptions { settings: settings.to_vec(), owned_by: None };
+        for sequence in session.catalog().await.owned_sequences(table.id, Some(column.id)) {
+            sequence::alter(session, &(Some(sequence.schema.clone()), sequence.name.clone()), false, &options).await?;
         }
     }
     Ok(())
+}
+
+pub async fn drop(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, if_exists: bool) -> Result<()> {
+    if let Err(error) = check_is_identity(table, column) {
+        return skip_or(session, if_exists, error);
+    }
+    let (table, column) = (table.id, column.id);
+    let sequences = session.catalog().await.owned_sequences(table, Some(column));
+    session.change(CatalogChange::SetColumnSource { table, column, source: ColumnSource::Given }).await?;
+    let alteration = ColumnAlteration { default: Some(None), ..ColumnAlteration::default() };
+    session.change(CatalogChange::AlterColumn { table, column, alteration }).await?;
+    for sequence in sequences {
+        session.change(CatalogChange::DropSequence(sequence.id)).await?;
+    }
+    Ok(())
+}
+
+fn check_is_identity(table: &TableDef, column: &ColumnDef) -> Result<()> {
+    if matches!(column.source, ColumnSource::Identity { .. }) {
+        return Ok(());
+    }
+    let text = format!("column \"{}\" of relation \"{}\" is not an identity column", column.name, table.name);
+    Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text))
 }

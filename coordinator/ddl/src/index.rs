@@ -13,31 +13,30 @@ use catalog::{CatalogChange, CatalogState};
 use definitions::{IndexDef, IndexItem, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
-use sqlparser::ast::{CreateIndex, Expr, OrderByExpr, OrderBySort};
 use std::sync::Arc;
-use syntax::parse::object_name;
+use syntax::ast::{Expr, IndexStmt, SortBy, SortByDir};
 use tree::signatures::Kind;
 use tree::{ExprKind, Stored};
 
-pub async fn create(session: &mut dyn Context, create: &CreateIndex) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'static str> {
     session.check_writable("CREATE INDEX")?;
     let catalog = session.catalog().await;
-    let on = session.find(&catalog, &object_name(&create.table_name));
+    let on = session.find(&catalog, &create.table.schema_and_name());
     if let Some(view) = on.filter(|found| catalog.aggregates().contains_key(&found.id()) && !create.unique) {
         session.check_owner_of("continuous aggregate", view.name(), view.owner()).await?;
         session.notice(Notice::notice(format!("continuous aggregate \"{}\" needs no index, skipping", view.name())));
         return Ok("CREATE INDEX");
     }
-    let Some(table) = owned(session, &object_name(&create.table_name), false).await? else {
+    let Some(table) = owned(session, &create.table.schema_and_name(), false).await? else {
         return Ok("CREATE INDEX");
     };
     if create.unique {
         check_unique(create)?;
     }
     let mut items = Vec::new();
-    for column in &create.columns {
-        let value = bound(session, &table, create, &column.column.expr, Definition::IndexExpression).await?;
-        items.push(item(value, &column.column));
+    for element in &create.elements {
+        let value = bound(session, &table, create, &element.expr, Definition::IndexExpression).await?;
+        items.push(item(value, element));
     }
     let condition = match &create.predicate {
         Some(condition) => Some(bound(session, &table, create, condition, Definition::IndexPredicate).await?),
@@ -45,14 +44,14 @@ pub async fn create(session: &mut dyn Context, create: &CreateIndex) -> Result<&
     };
     let catalog = session.catalog().await;
     let name = match &create.name {
-        Some(name) => object_name(name).1,
+        Some(name) => name.folded(),
         None => default_name(&catalog, &table, &items),
     };
     if create.if_not_exists && is_taken(&catalog, &table, &name) {
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
         return Ok("CREATE INDEX");
     }
-    let method = create.using.as_ref().map_or_else(|| "btree".to_owned(), |using| using.to_string().to_lowercase());
+    let method = create.method.as_ref().map_or_else(|| "btree".to_owned(), |using| using.value.to_lowercase());
     let index = IndexDef { method, condition, ..IndexDef::new(session.new_oid(), checked_name(name)?, items) };
     if !create.unique {
         let notice = (!table.serves(&index)).then(|| format!("queries will not use index \"{}\"", index.name));
@@ -73,7 +72,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateIndex) -> Result<&
     Ok("CREATE INDEX")
 }
 
-fn check_unique(create: &CreateIndex) -> Result<()> {
+fn check_unique(create: &IndexStmt) -> Result<()> {
     let unserved_parts = [
         (
             !create.include.is_empty(),
@@ -81,12 +80,12 @@ fn check_unique(create: &CreateIndex) -> Result<()> {
             "Leave INCLUDE out. It does not change what is unique.",
         ),
         (
-            create.nulls_distinct == Some(false),
+            !create.nulls_distinct,
             "NULLS NOT DISTINCT",
             "Index coalesce(column, value), with a value that does not occur.",
         ),
         (
-            create.using.as_ref().is_some_and(|using| !using.to_string().eq_ignore_ascii_case("btree")),
+            create.method.as_ref().is_some_and(|using| !using.value.eq_ignore_ascii_case("btree")),
             "a UNIQUE index with a method other than btree",
             "Leave USING out.",
         ),
@@ -99,7 +98,7 @@ fn check_unique(create: &CreateIndex) -> Result<()> {
 async fn bound(
     session: &mut dyn Context,
     table: &TableDef,
-    create: &CreateIndex,
+    create: &IndexStmt,
     written: &Expr,
     definition: Definition<'_>,
 ) -> Result<Stored> {
@@ -107,19 +106,19 @@ async fn bound(
         Err(error)
             if !create.unique && [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_OBJECT].contains(&error.code) =>
         {
-            Ok(Stored::text(syntax::print(written)))
+            Ok(Stored::text(written.to_string()))
         }
         bound => bound,
     }
 }
 
-pub fn item(value: Stored, given: &OrderByExpr) -> IndexItem {
-    let descending = given.options.sort == Some(OrderBySort::Desc);
+pub fn item(value: Stored, given: &SortBy) -> IndexItem {
+    let descending = given.direction == Some(SortByDir::Desc);
     match value.expr().map(|expr| &expr.kind) {
         Ok(ExprKind::Parameter(at)) => IndexItem::Column {
             column: value.columns()[*at].id,
             descending,
-            nulls_first: given.options.nulls_first.unwrap_or(descending),
+            nulls_first: given.nulls_first.unwrap_or(descending),
         },
         _ => IndexItem::Expression(value),
     }

@@ -9,8 +9,7 @@ use binder::Violation;
 use catalog::{CatalogChange, CatalogState, errors};
 use definitions::{KeyDef, KeyKind, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
-use sqlparser::ast::{ColumnDef as ColumnAst, ColumnOption, Expr, IndexColumn, NullsDistinctOption, TableConstraint};
-use syntax::parse::fold;
+use syntax::ast::{ConstrType, Constraint, Ident};
 use tree::{Coercion, ExprKind, Stored, StoredColumn};
 use types::PgType;
 use types::range::RangeType;
@@ -25,22 +24,10 @@ pub struct Wanted {
     pub columns: Vec<String>,
 }
 
-/// The keys among a column's own constraints.
-pub fn of_column(ast: &ColumnAst) -> Result<Vec<Wanted>> {
-    let mut wanted = Vec::new();
-    for option in &ast.options {
-        let (kind, characteristics) = match &option.option {
-            ColumnOption::PrimaryKey(key) => (KeyKind::Primary, &key.characteristics),
-            ColumnOption::Unique(key) => {
-                refuse_nulls(&key.nulls_distinct)?;
-                (KeyKind::Unique, &key.characteristics)
-            }
-            _ => continue,
-        };
-        refuse_deferrable(characteristics.is_some())?;
-        wanted.push(Wanted { name: option.name.as_ref().map(fold), kind, columns: vec![fold(&ast.name)] });
-    }
-    Ok(wanted)
+/// # Errors
+/// As [`of_constraint`].
+pub fn among(constraints: &[Constraint]) -> Result<Vec<Wanted>> {
+    constraints.iter().filter_map(|constraint| of_constraint(constraint).transpose()).collect()
 }
 
 /// Those of another table that are over columns, without their names.
@@ -51,50 +38,25 @@ pub fn of_other(table: &TableDef) -> Vec<Wanted> {
     table.keys.iter().filter(|key| key.computed.is_none()).map(wanted).collect()
 }
 
+/// `None`: another kind of constraint.
+///
 /// # Errors
-/// 0A000 for every other constraint.
-pub fn of_constraint(constraint: &TableConstraint) -> Result<Wanted> {
-    let (name, kind, columns, characteristics) = match constraint {
-        TableConstraint::PrimaryKey(key) => (&key.name, KeyKind::Primary, &key.columns, &key.characteristics),
-        TableConstraint::Unique(key) => {
-            refuse_nulls(&key.nulls_distinct)?;
-            (&key.name, KeyKind::Unique, &key.columns, &key.characteristics)
-        }
-        _ => {
-            return Err(
-                unserved("a constraint USING INDEX").hint("Drop the index, and list the columns in the constraint.")
-            );
-        }
-    };
-    refuse_deferrable(characteristics.is_some())?;
-    Ok(Wanted { name: name.as_ref().map(fold), kind, columns: column_names(columns)? })
-}
-
-fn refuse_nulls(nulls: &NullsDistinctOption) -> Result<()> {
-    match nulls {
-        NullsDistinctOption::NotDistinct => Err(unserved("UNIQUE NULLS NOT DISTINCT")
-            .hint("Create a unique index on coalesce(column, value), with a value that does not occur.")),
-        NullsDistinctOption::Distinct | NullsDistinctOption::None => Ok(()),
+/// `0A000` for DEFERRABLE and NULLS NOT DISTINCT.
+pub fn of_constraint(constraint: &Constraint) -> Result<Option<Wanted>> {
+    let ConstrType::Key { is_primary, columns, nulls_distinct } = &constraint.kind else { return Ok(None) };
+    if !nulls_distinct {
+        return Err(unserved("UNIQUE NULLS NOT DISTINCT")
+            .hint("Create a unique index on coalesce(column, value), with a value that does not occur."));
     }
-}
-
-fn refuse_deferrable(given: bool) -> Result<()> {
-    if given {
-        Err(unserved("a DEFERRABLE key")
-            .hint("Leave the clause out. An UPDATE checks its keys after it has removed all old rows."))
-    } else {
-        Ok(())
+    if constraint.attributes.may_be_deferred() {
+        return Err(unserved("a DEFERRABLE key")
+            .hint("Leave the clause out. An UPDATE checks its keys after it has removed all old rows."));
     }
-}
-
-/// # Errors
-/// 0A000 for an expression.
-fn column_names(columns: &[IndexColumn]) -> Result<Vec<String>> {
-    let name = |column: &IndexColumn| match &column.column.expr {
-        Expr::Identifier(ident) => Ok(fold(ident)),
-        _ => Err(unserved("a unique key over an expression").hint("Use CREATE UNIQUE INDEX, which takes expressions.")),
-    };
-    columns.iter().map(name).collect()
+    Ok(Some(Wanted {
+        name: constraint.name.as_ref().map(Ident::folded),
+        kind: if *is_primary { KeyKind::Primary } else { KeyKind::Unique },
+        columns: columns.iter().map(Ident::folded).collect(),
+    }))
 }
 
 /// The keys of a new table; columns of its primary key become NOT NULL.

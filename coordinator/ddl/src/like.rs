@@ -7,12 +7,12 @@ use crate::Context;
 use catalog::{CatalogState, Privilege, Relation};
 use definitions::{CheckDef, ColumnDef, ColumnSource, Constraint, IndexDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
-use syntax::parse::{Copied, LikeTable};
+use syntax::ast::{TableLikeClause, TableLikeOption};
 use tree::DomainRef;
 
 pub struct Like {
     source: TableDef,
-    copied: Vec<Copied>,
+    copied: Vec<TableLikeOption>,
     /// The position of the first copied column in the new table.
     first: usize,
 }
@@ -20,8 +20,9 @@ pub struct Like {
 impl Like {
     /// # Errors
     /// Unless the source is a table or a view that the role may read.
-    pub fn new(session: &dyn Context, catalog: &CatalogState, written: LikeTable, first: usize) -> Result<Like> {
-        let found = session.find(catalog, &written.source).ok_or_else(|| no_relation(&written.source))?;
+    pub fn new(session: &dyn Context, catalog: &CatalogState, written: &TableLikeClause, first: usize) -> Result<Like> {
+        let name = written.source.schema_and_name();
+        let found = session.find(catalog, &name).ok_or_else(|| no_relation(&name))?;
         if !catalog.may(session.current_user(), found.id(), Privilege::Select) {
             let text = format!("permission denied for {} {}", found.kind(), found.name());
             return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
@@ -38,7 +39,7 @@ impl Like {
                 return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text));
             }
         };
-        Ok(Like { source, copied: written.copied, first })
+        Ok(Like { source, copied: written.including.clone(), first })
     }
 
     /// The copies of the columns. The sequences that they need are added to `numbers`.
@@ -47,21 +48,21 @@ impl Like {
         for (position, column) in (self.first..).zip(&self.source.columns) {
             let mut copy = ColumnDef { id: id_at(position), missing: None, ..column.clone() };
             copy.source = match &column.source {
-                ColumnSource::Computed(value) if self.copies(Copied::Generated) => {
+                ColumnSource::Computed(value) if self.copies(TableLikeOption::Generated) => {
                     ColumnSource::Computed(value.moved(|id| self.copy_of(id))?)
                 }
                 _ => ColumnSource::Given,
             };
             let is_identity = matches!(column.source, ColumnSource::Identity { .. });
-            if is_identity && self.copies(Copied::Identity) {
+            if is_identity && self.copies(TableLikeOption::Identity) {
                 numbers.extend(sequence::copied(catalog, &self.source, column, copy.id));
             }
-            copy.default = copy.default.filter(|_| !is_identity && self.copies(Copied::Defaults));
+            copy.default = copy.default.filter(|_| !is_identity && self.copies(TableLikeOption::Defaults));
             let is_given = copy.source == ColumnSource::Given && !is_identity;
-            if is_given && (!self.copies(Copied::Defaults) || column.source != ColumnSource::Given) {
+            if is_given && (!self.copies(TableLikeOption::Defaults) || column.source != ColumnSource::Given) {
                 copy.default = column_domain::default(catalog, &self.source, column);
             }
-            copy.comment = copy.comment.filter(|_| self.copies(Copied::Comments));
+            copy.comment = copy.comment.filter(|_| self.copies(TableLikeOption::Comments));
             columns.push(copy);
         }
         Ok(columns)
@@ -78,7 +79,7 @@ impl Like {
 
     /// The keys over plain columns.
     pub fn keys(&self) -> Vec<keys::Wanted> {
-        if self.copies(Copied::Indexes) { keys::of_other(&self.source) } else { Vec::new() }
+        if self.copies(TableLikeOption::Indexes) { keys::of_other(&self.source) } else { Vec::new() }
     }
 
     /// Adds the checks, the other keys and the indexes, once the table has all its columns.
@@ -89,7 +90,7 @@ impl Like {
         table: &mut TableDef,
     ) -> Result<()> {
         let copy_of = |id: ColumnId| self.copy_of(id);
-        if self.copies(Copied::Constraints) {
+        if self.copies(TableLikeOption::Constraints) {
             for CheckDef { name, condition, .. } in &self.source.checks {
                 if table.checks.iter().any(|other| other.name == *name) {
                     let text = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
@@ -107,7 +108,7 @@ impl Like {
                 }
             }
         }
-        if self.copies(Copied::Indexes) {
+        if self.copies(TableLikeOption::Indexes) {
             computed_key::copy(session, catalog, &self.source, table, &copy_of).await?;
             // An index over functions that do not exist here is only text, and cannot be moved.
             for moved in self.source.indexes.iter().filter_map(|index| index.moved(&copy_of).ok()) {
@@ -119,7 +120,7 @@ impl Like {
         Ok(())
     }
 
-    fn copies(&self, option: Copied) -> bool {
+    fn copies(&self, option: TableLikeOption) -> bool {
         self.copied.contains(&option)
     }
 

@@ -8,18 +8,15 @@
 //! Queries take no locks, because they read snapshots.
 
 use crate::timescale::Arguments;
-use crate::{Context, foreign_keys, index, trigger};
+use crate::{Context, foreign_keys, index};
 use catalog::{Access, CatalogChange, CatalogState, Privilege, Subject};
 use cluster::txn::locks::Mode;
 use pgcatalog::chunk_oid;
 use proto::failpoint::has_bug;
 use proto::{Result, TableId};
-use sqlparser::ast::{
-    AlterTableOperation, ColumnDef, CreateIndex, CreateTable, ForeignKeyConstraint, ObjectName, ObjectType, Statement,
-    TableConstraint,
-};
-use syntax::parse::{
-    Command, PartitionCommand, RelationKind, SequenceChange, SequenceCommand, TableAction, object_name,
+use syntax::ast::{
+    AlterObjectStmt, AlterTableCmd, ColumnChange, ConstrType, Constraint, CreateStmt, CreateTrigStmt, DdlStmt,
+    DropStmt, IndexStmt, ObjectType, ObjectWithArgs, PartitionCmd, QualifiedName, ViewStmt,
 };
 
 type Name = (Option<String>, String);
@@ -40,57 +37,9 @@ enum Target {
 pub struct Locks(Vec<(Target, Mode)>);
 
 impl Locks {
-    /// `None` for a command that is not DDL, or that only runs other commands.
-    pub fn of(command: &Command) -> Option<Locks> {
-        use Mode::{AccessExclusive, ShareRowExclusive, ShareUpdateExclusive};
-        let relation = |name: &Name, mode| vec![(Target::Relation(name.clone()), mode)];
-        Some(Locks(match command {
-            Command::Sql(statement) => of_statement(statement)?,
-            Command::MaterializedColumns(statement) => of_statement(statement)?,
-            Command::MaterializedView { create, .. } => of_statement(create)?,
-            Command::Partition(PartitionCommand::Attach { parent, partition, .. }) => {
-                // The rows of the whole tree are checked, so its writers wait.
-                let partition = (Target::Relation(partition.clone()), AccessExclusive);
-                vec![(Target::Relation(parent.clone()), ShareRowExclusive), partition]
-            }
-            Command::Partition(PartitionCommand::Detach { parent, .. }) => relation(parent, AccessExclusive),
-            Command::Partition(PartitionCommand::AttachIndex { parent, .. }) => {
-                vec![(Target::Index(parent.clone()), ShareRowExclusive)]
-            }
-            Command::Partition(PartitionCommand::IndexOnly(create)) => of_index(create),
-            Command::TableOptions { table, .. }
-            | Command::ColumnStorage { table, .. }
-            | Command::TableAction { table, action: TableAction::OfFiles { .. }, .. } => {
-                relation(table, ShareUpdateExclusive)
-            }
-            Command::TableAction { table: name, .. }
-            | Command::Identity { table: name, .. }
-            | Command::Label { table: name, .. }
-            | Command::Refresh { view: name, .. }
-            | Command::AggregateOptions { view: name, .. }
-            | Command::AlterView { name, .. } => relation(name, AccessExclusive),
-            Command::AlterRelation { kind, name, .. } => match kind {
-                RelationKind::Index => vec![(Target::Index(name.clone()), ShareUpdateExclusive)],
-                RelationKind::Type | RelationKind::Domain => vec![(Target::Type(name.clone()), AccessExclusive)],
-                RelationKind::Table | RelationKind::View | RelationKind::MaterializedView => {
-                    relation(name, AccessExclusive)
-                }
-            },
-            Command::Sequence { name, command } => match command {
-                SequenceCommand::Create { .. } => Vec::new(),
-                SequenceCommand::Alter { change: SequenceChange::Set(..), .. } => relation(name, ShareRowExclusive),
-                SequenceCommand::Alter { .. } => relation(name, AccessExclusive),
-            },
-            Command::Grant(_)
-            | Command::Members(_)
-            | Command::DefaultPrivileges(_)
-            | Command::Owned { .. }
-            | Command::Comment { .. }
-            | Command::Domain(_)
-            | Command::Procedure(_)
-            | Command::DropRoutine(_) => Vec::new(),
-            _ => return None,
-        }))
+    /// `None` for a statement about the whole cluster.
+    pub fn of(statement: &DdlStmt) -> Option<Locks> {
+        of_statement(statement).map(Locks)
     }
 
     /// Takes them. A name may stand for another object after a wait, and that one is then locked too.
@@ -124,102 +73,100 @@ impl Locks {
     }
 }
 
-fn of_statement(statement: &Statement) -> Option<Vec<(Target, Mode)>> {
-    use Mode::{AccessExclusive, ShareRowExclusive};
-    let relation = |name: &ObjectName, mode| vec![(Target::Relation(object_name(name)), mode)];
+fn of_statement(statement: &DdlStmt) -> Option<Vec<(Target, Mode)>> {
+    use Mode::{AccessExclusive, ShareRowExclusive, ShareUpdateExclusive};
+    let relation = |name: &QualifiedName, mode| (Target::Relation(name.schema_and_name()), mode);
     Some(match statement {
-        Statement::CreateTable(create) => of_new_table(create),
-        Statement::AlterTable(alter) => {
-            let mut locks = relation(&alter.name, alter.operations.iter().map(of_operation).max()?);
-            for operation in &alter.operations {
-                match operation {
-                    AlterTableOperation::AddColumn { column_def, .. } => locks.extend(of_column(column_def)),
-                    AlterTableOperation::AddConstraint { constraint, .. } => {
-                        locks.extend(foreign_keys::of_constraint(constraint).map(of_foreign_key));
-                    }
-                    _ => {}
-                }
-            }
-            locks
+        DdlStmt::Createdb { .. }
+        | DdlStmt::AlterDatabaseSet { .. }
+        | DdlStmt::CreateExtension(_)
+        | DdlStmt::CreateRole(_)
+        | DdlStmt::AlterRole { .. }
+        | DdlStmt::AlterRoleSet { .. }
+        | DdlStmt::AlterObject(AlterObjectStmt { kind: ObjectType::Database, .. })
+        | DdlStmt::Drop(DropStmt {
+            kind: ObjectType::Database | ObjectType::Extension | ObjectType::Tablespace, ..
+        }) => return None,
+        DdlStmt::CreateTable(create) => of_new_table(create),
+        DdlStmt::AlterTable(alter) if alter.kind != ObjectType::Table => vec![relation(&alter.name, AccessExclusive)],
+        DdlStmt::AlterTable(alter) => {
+            let added = alter.commands.iter().flat_map(|command| match command {
+                AlterTableCmd::AddColumn { column, .. } => &column.constraints[..],
+                AlterTableCmd::AddConstraint(constraint) => std::slice::from_ref(constraint),
+                _ => &[],
+            });
+            let own = relation(&alter.name, alter.commands.iter().map(of_command).max()?);
+            [own].into_iter().chain(added.filter_map(of_constraint)).collect()
         }
-        Statement::Truncate(_) if has_bug("truncate-shares-chunks") => Vec::new(),
-        Statement::Truncate(truncate) => {
-            let names = truncate.table_names.iter().map(|target| object_name(&target.name));
+        DdlStmt::Partition { parent, partition, command, .. } => match command {
+            // The rows of the whole tree are checked, so its writers wait.
+            PartitionCmd::Attach(_) => vec![relation(parent, ShareRowExclusive), relation(partition, AccessExclusive)],
+            PartitionCmd::AttachIndex => vec![(Target::Index(parent.schema_and_name()), ShareRowExclusive)],
+            PartitionCmd::Detach(_) => vec![relation(parent, AccessExclusive)],
+        },
+        DdlStmt::Truncate(_) if has_bug("truncate-shares-chunks") => Vec::new(),
+        DdlStmt::Truncate(truncate) => {
+            let names = truncate.relations.iter().map(|target| target.name.schema_and_name());
             names.map(|name| (Target::Granted(name, Privilege::Truncate), AccessExclusive)).collect()
         }
-        Statement::CreateIndex(create) => of_index(create),
-        Statement::CreateTrigger(create) => relation(&create.table_name, ShareRowExclusive),
-        Statement::DropTrigger(drop) => relation(drop.table_name.as_ref()?, AccessExclusive),
-        Statement::CreatePolicy(create) => relation(&create.table_name, AccessExclusive),
-        Statement::AlterPolicy(alter) => relation(&alter.table_name, AccessExclusive),
-        Statement::DropPolicy(drop) => relation(&drop.table_name, AccessExclusive),
-        Statement::CreateView(create) if create.or_replace => relation(&create.name, AccessExclusive),
-        Statement::AlterType(_) if has_bug("definitions-unchecked") => Vec::new(),
-        Statement::AlterType(alter) => vec![(Target::Type(object_name(&alter.name)), AccessExclusive)],
-        Statement::DropDomain(drop) => vec![(Target::Type(object_name(&drop.name)), AccessExclusive)],
-        Statement::Drop { object_type: ObjectType::Index, names, purge: syntax::marks::CONCURRENTLY, .. } => {
-            names.iter().map(|name| (Target::Index(object_name(name)), Mode::ShareUpdateExclusive)).collect()
+        DdlStmt::Index(create) => of_index(create),
+        DdlStmt::CreateTrig(CreateTrigStmt { table: name, .. }) | DdlStmt::AlterSeq { name, .. } => {
+            vec![relation(name, ShareRowExclusive)]
         }
-        Statement::Drop { object_type, names, .. } => {
-            let target: fn(Name) -> Target = match object_type {
-                ObjectType::Table | ObjectType::View | ObjectType::MaterializedView | ObjectType::Sequence => {
-                    Target::Relation
-                }
-                ObjectType::Index => Target::Index,
-                ObjectType::Type => Target::Type,
-                ObjectType::Schema => |name: Name| Target::Schema(name.1),
-                ObjectType::Role | ObjectType::User => return Some(Vec::new()),
-                _ => return None,
-            };
-            names.iter().map(|name| (target(object_name(name)), AccessExclusive)).collect()
+        DdlStmt::CreatePolicy { policy, .. } | DdlStmt::AlterPolicy { policy, .. } => {
+            vec![relation(&policy.table, AccessExclusive)]
         }
-        Statement::CreateView(_)
-        | Statement::CreateSchema { .. }
-        | Statement::AlterSchema(_)
-        | Statement::CreateType { .. }
-        | Statement::CreateFunction(_)
-        | Statement::AlterFunction(_)
-        | Statement::DropFunction(_)
-        | Statement::DropProcedure { .. }
-        | Statement::Comment { .. } => Vec::new(),
-        _ => return None,
+        DdlStmt::View(ViewStmt { name, or_replace: true, .. })
+        | DdlStmt::RefreshMatView { name, .. }
+        | DdlStmt::SecLabel { relation: name, .. }
+        | DdlStmt::Drop(DropStmt { table: Some(name), .. }) => vec![relation(name, AccessExclusive)],
+        DdlStmt::AlterEnum { .. } if has_bug("definitions-unchecked") => Vec::new(),
+        DdlStmt::AlterEnum { name, .. } => vec![(Target::Type(name.schema_and_name()), AccessExclusive)],
+        DdlStmt::AlterObject(AlterObjectStmt { kind, object, .. }) if *kind != ObjectType::Schema => {
+            let mode = if *kind == ObjectType::Index { ShareUpdateExclusive } else { AccessExclusive };
+            Target::of(*kind, object).map(|target| (target, mode)).into_iter().collect()
+        }
+        DdlStmt::Drop(drop) => {
+            let mode = if drop.concurrently { ShareUpdateExclusive } else { AccessExclusive };
+            drop.objects.iter().filter_map(|object| Some((Target::of(drop.kind, object)?, mode))).collect()
+        }
+        _ => Vec::new(),
     })
 }
 
-fn of_operation(operation: &AlterTableOperation) -> Mode {
-    match operation {
+fn of_command(command: &AlterTableCmd) -> Mode {
+    match command {
+        AlterTableCmd::RelOptions { .. }
+        | AlterTableCmd::Storage { .. }
+        | AlterTableCmd::AlterColumn { change: ColumnChange::Storage, .. } => Mode::ShareUpdateExclusive,
         // PostgreSQL lets writers go on during VALIDATE CONSTRAINT, but here the check of the rows keeps them out.
-        AlterTableOperation::ValidateConstraint { .. }
-        | AlterTableOperation::AddConstraint { constraint: TableConstraint::ForeignKey(_), .. } => {
-            Mode::ShareRowExclusive
-        }
-        _ if trigger::switched(operation).is_some() => Mode::ShareRowExclusive,
+        AlterTableCmd::ValidateConstraint(_)
+        | AlterTableCmd::AddConstraint(Constraint { kind: ConstrType::Foreign(_), .. })
+        | AlterTableCmd::EnableTrigger { .. } => Mode::ShareRowExclusive,
         _ => Mode::AccessExclusive,
     }
 }
 
-fn of_index(create: &CreateIndex) -> Vec<(Target, Mode)> {
+fn of_index(create: &IndexStmt) -> Vec<(Target, Mode)> {
     let mode = match (create.unique, create.concurrently) {
         (true, _) => Mode::ShareRowExclusive,
         (false, true) => Mode::ShareUpdateExclusive,
         (false, false) => Mode::Share,
     };
-    vec![(Target::Relation(object_name(&create.table_name)), mode)]
+    vec![(Target::Relation(create.table.schema_and_name()), mode)]
 }
 
-fn of_new_table(create: &CreateTable) -> Vec<(Target, Mode)> {
-    let parent = create.partition_of.iter().map(|name| (Target::Relation(object_name(name)), Mode::AccessExclusive));
-    let keys = create.constraints.iter().filter_map(foreign_keys::of_constraint).map(of_foreign_key);
+fn of_new_table(create: &CreateStmt) -> Vec<(Target, Mode)> {
+    let parent =
+        create.partition_of.iter().map(|(name, _)| (Target::Relation(name.schema_and_name()), Mode::AccessExclusive));
+    let constraints = create.columns().into_iter().flat_map(|(_, own)| own).chain(&create.constraints);
     // IF NOT EXISTS may find that there is nothing to do.
-    parent.chain(create.columns.iter().flat_map(of_column)).chain(keys).filter(|_| !create.if_not_exists).collect()
+    parent.chain(constraints.filter_map(of_constraint)).filter(|_| !create.if_not_exists).collect()
 }
 
-fn of_column(column: &ColumnDef) -> Vec<(Target, Mode)> {
-    foreign_keys::of_column(column).iter().map(of_foreign_key).collect()
-}
-
-fn of_foreign_key(key: &ForeignKeyConstraint) -> (Target, Mode) {
-    (Target::Granted(object_name(&key.foreign_table), Privilege::References), Mode::ShareRowExclusive)
+fn of_constraint(constraint: &Constraint) -> Option<(Target, Mode)> {
+    let (_, key) = foreign_keys::of_constraint(constraint)?;
+    Some((Target::Granted(key.table.schema_and_name(), Privilege::References), Mode::ShareRowExclusive))
 }
 
 /// The lock that one of TimescaleDB's functions takes on its table.
@@ -294,6 +241,19 @@ pub(crate) async fn take_for(session: &mut dyn Context, change: &CatalogChange) 
 }
 
 impl Target {
+    fn of(kind: ObjectType, object: &ObjectWithArgs) -> Option<Target> {
+        let name = object.name.schema_and_name();
+        Some(match kind {
+            ObjectType::Table | ObjectType::View | ObjectType::MaterializedView | ObjectType::Sequence => {
+                Target::Relation(name)
+            }
+            ObjectType::Index => Target::Index(name),
+            ObjectType::Type | ObjectType::Domain => Target::Type(name),
+            ObjectType::Schema => Target::Schema(name.1),
+            _ => return None,
+        })
+    }
+
     /// `None` if there is no such object, or the role may not change it.
     fn find(&self, session: &dyn Context, catalog: &CatalogState) -> Option<Subject> {
         let (caller, role) = (session.caller(), session.current_user());

@@ -11,9 +11,8 @@ use definitions::view::{Materialized, ViewQuery};
 use planner::Bindable;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, Outcome};
-use sqlparser::ast::CreateView;
 use std::sync::Arc;
-use syntax::parse::object_name;
+use syntax::ast::ViewStmt;
 use tree::Reader;
 
 /// The query of a view or a materialized view, as a statement that reads with the rights of its owner.
@@ -30,9 +29,9 @@ impl Bindable for Definition {
 
 /// # Errors
 /// Of its query; `0A000` when that reads temporary relations.
-pub async fn create(session: &mut dyn Context, create: &CreateView, with_data: bool) -> Result<Outcome> {
+pub async fn create(session: &mut dyn Context, create: &ViewStmt) -> Result<Outcome> {
     session.check_writable("CREATE MATERIALIZED VIEW")?;
-    let (schema, name) = object_name(&create.name);
+    let (schema, name) = create.name.schema_and_name();
     let schema = session.target_schema(schema.as_deref()).await?;
     let name = checked_name(name)?;
     let catalog = session.catalog().await;
@@ -50,7 +49,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateView, with_data: b
     let next_column = ColumnId(columns.len() as u32 + 1);
     let view = TableDef { columns, next_column, query, ..table::new_table(session, schema, name) };
     session.change(CatalogChange::CreateTable(view.clone())).await?;
-    let tag = match with_data {
+    let tag = match create.with_data {
         true => format!("SELECT {}", fill(session, &view).await?),
         false => "CREATE MATERIALIZED VIEW".to_owned(),
     };

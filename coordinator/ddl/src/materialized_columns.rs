@@ -7,18 +7,14 @@ use crate::{Context, Refresh, Upkeep};
 use catalog::{CatalogChange, Relation, ViewDef, errors};
 use definitions::view::ViewQuery;
 use proto::{CommitSeq, Error, Result, SqlState, TimeRanges};
-use sqlparser::ast::{AlterTableOperation, ColumnDef, ColumnOption, ColumnOptionDef, Statement};
-use syntax::parse::{fold, object_name};
+use syntax::ast::{AlterTableCmd, AlterTableStmt, ColumnDef, ConstrType, Constraint};
 use tree::Reader;
 
 /// # Errors
 /// `42809` for another kind of relation; those of the new columns' expressions.
-pub async fn alter(session: &mut dyn Context, statement: &Statement) -> Result<()> {
+pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<()> {
     session.check_writable("ALTER MATERIALIZED VIEW")?;
-    let Statement::AlterTable(alter) = statement else {
-        return Err(Error::internal("ALTER MATERIALIZED VIEW is read as ALTER TABLE"));
-    };
-    let (name, catalog) = (object_name(&alter.name), session.catalog().await);
+    let (name, catalog) = (alter.name.schema_and_name(), session.catalog().await);
     let Some(found) = session.find(&catalog, &name) else {
         return skip_or(session, alter.if_exists, no_relation(&name));
     };
@@ -26,7 +22,7 @@ pub async fn alter(session: &mut dyn Context, statement: &Statement) -> Result<(
     if !is_continuous && found.kind() != "materialized view" {
         return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a materialized view", name.1)));
     }
-    if !is_continuous || matches!(alter.operations[..], [AlterTableOperation::RenameColumn { .. }]) {
+    if !is_continuous || matches!(alter.commands[..], [AlterTableCmd::RenameColumn { .. }]) {
         return super::alter::alter(session, alter).await.map(drop);
     }
     let commits = session.commits().await;
@@ -34,12 +30,12 @@ pub async fn alter(session: &mut dyn Context, statement: &Statement) -> Result<(
     let locked = session.catalog().await;
     let Some(Relation::View(before)) = locked.relation_by_id(found.id()) else { return Err(no_relation(&name)) };
     let mut view = ViewDef::clone(before);
-    for operation in &alter.operations {
-        let AlterTableOperation::AddColumn { column_def, if_not_exists, .. } = operation else {
+    for command in &alter.commands {
+        let AlterTableCmd::AddColumn { column, if_not_exists } = command else {
             return Err(Error::unsupported("changing or dropping a column of a continuous aggregate")
                 .hint("Give it a new query with CREATE OR REPLACE MATERIALIZED VIEW."));
         };
-        add_column(session, &mut view, column_def, *if_not_exists).await?;
+        add_column(session, &mut view, column, *if_not_exists).await?;
     }
     if view.columns.len() == before.columns.len() {
         return Ok(());
@@ -61,21 +57,19 @@ async fn add_column(
     column: &ColumnDef,
     if_not_exists: bool,
 ) -> Result<()> {
-    let [ColumnOptionDef { option: ColumnOption::Generated { generation_expr: Some(written), .. }, .. }] =
-        &column.options[..]
-    else {
+    let [Constraint { kind: ConstrType::Generated(written), .. }] = &column.constraints[..] else {
         let text = "ADD COLUMN on a continuous aggregate must use GENERATED ALWAYS AS (<aggregate>) STORED";
         return Err(
             Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint("Declare the column without other constraints.")
         );
     };
-    let name = checked_name(fold(&column.name))?;
+    let name = checked_name(column.name.folded())?;
     if view.columns.iter().any(|other| other.name == name) {
         return skip_or(session, if_not_exists, errors::column_exists(&name, &view.name));
     }
     let (stored, reader) = (view.query.bound()?, Reader::OwnerOf(view.id));
     let extended = definition::binding(session, |environment| {
-        binder::add_grouped_column(stored, reader, (&name, &column.data_type), written, environment)
+        binder::add_grouped_column(stored, reader, (&name, &column.type_name), written, environment)
     })
     .await?;
     view.columns.extend(view::columns_of(&extended).pop());

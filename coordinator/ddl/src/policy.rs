@@ -1,4 +1,4 @@
-//! CREATE, ALTER and DROP POLICY, and row security on and off.
+//! CREATE, ALTER and DROP POLICY.
 
 use super::columns::checked_name;
 use super::definition::{bind, of_table};
@@ -11,15 +11,11 @@ use catalog::{CatalogChange, Grantee};
 use definitions::TableDef;
 use definitions::policy::{PolicyCommand, PolicyDef};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{
-    AlterPolicy, AlterPolicyOperation, AlterTableOperation, CreatePolicy, CreatePolicyCommand, CreatePolicyType,
-    DropPolicy, Expr, Ident, ObjectName, Owner,
-};
 use std::sync::Arc;
-use syntax::parse::{fold, object_name};
+use syntax::ast::{self, Ident, PolicyStmt, QualifiedName};
 
-async fn table_of(session: &mut dyn Context, name: &ObjectName, if_exists: bool) -> Result<Option<Arc<TableDef>>> {
-    let table = owned(session, &object_name(name), if_exists).await?;
+async fn table_of(session: &mut dyn Context, name: &QualifiedName, if_exists: bool) -> Result<Option<Arc<TableDef>>> {
+    let table = owned(session, &name.schema_and_name(), if_exists).await?;
     match table.as_ref().filter(|table| table.query.is_some()) {
         Some(view) => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", view.name))),
         None => Ok(table),
@@ -27,82 +23,65 @@ async fn table_of(session: &mut dyn Context, name: &ObjectName, if_exists: bool)
 }
 
 fn find<'a>(table: &'a TableDef, name: &Ident) -> Result<&'a PolicyDef> {
-    let name = fold(name);
+    let name = name.folded();
     table.security.policies.iter().find(|policy| policy.name == name).ok_or_else(|| {
         Error::new(SqlState::UNDEFINED_OBJECT, format!("policy \"{name}\" for table \"{}\" does not exist", table.name))
     })
 }
 
-pub async fn create(session: &mut dyn Context, create: &CreatePolicy) -> Result<&'static str> {
+pub async fn create(
+    session: &mut dyn Context,
+    create: &PolicyStmt,
+    command: ast::PolicyCommand,
+    is_permissive: bool,
+) -> Result<&'static str> {
     session.check_writable("CREATE POLICY")?;
-    let Some(table) = table_of(session, &create.table_name, false).await? else { return Ok("CREATE POLICY") };
-    let command = match create.command {
-        None | Some(CreatePolicyCommand::All) => PolicyCommand::All,
-        Some(CreatePolicyCommand::Select) => PolicyCommand::Select,
-        Some(CreatePolicyCommand::Insert) => PolicyCommand::Insert,
-        Some(CreatePolicyCommand::Update) => PolicyCommand::Update,
-        Some(CreatePolicyCommand::Delete) => PolicyCommand::Delete,
+    let Some(table) = table_of(session, &create.table, false).await? else { return Ok("CREATE POLICY") };
+    let command = match command {
+        ast::PolicyCommand::All => PolicyCommand::All,
+        ast::PolicyCommand::Select => PolicyCommand::Select,
+        ast::PolicyCommand::Insert => PolicyCommand::Insert,
+        ast::PolicyCommand::Update => PolicyCommand::Update,
+        ast::PolicyCommand::Delete => PolicyCommand::Delete,
     };
     let policy = PolicyDef {
         oid: session.new_oid(),
-        name: checked_name(fold(&create.name))?,
+        name: checked_name(create.name.folded())?,
         command,
-        is_permissive: !matches!(create.policy_type, Some(CreatePolicyType::Restrictive)),
+        is_permissive,
         roles: Vec::new(),
         using: None,
         check: None,
     };
-    put(session, &table, policy, create.to.as_deref(), [&create.using, &create.with_check]).await?;
+    put(session, &table, policy, create).await?;
     Ok("CREATE POLICY")
 }
 
-pub async fn alter(session: &mut dyn Context, alter: &AlterPolicy) -> Result<&'static str> {
+pub async fn alter(session: &mut dyn Context, alter: &PolicyStmt, new_name: Option<&Ident>) -> Result<&'static str> {
     session.check_writable("ALTER POLICY")?;
-    let Some(table) = table_of(session, &alter.table_name, false).await? else { return Ok("ALTER POLICY") };
-    let policy = find(&table, &alter.name)?.clone();
-    match &alter.operation {
-        AlterPolicyOperation::Rename { new_name } => {
-            let policy = PolicyDef { name: checked_name(fold(new_name))?, ..policy };
-            put(session, &table, policy, None, [&None; 2]).await?;
-        }
-        AlterPolicyOperation::Apply { to, using, with_check } => {
-            put(session, &table, policy, to.as_deref(), [using, with_check]).await?;
-        }
+    let Some(table) = table_of(session, &alter.table, false).await? else { return Ok("ALTER POLICY") };
+    let mut policy = find(&table, &alter.name)?.clone();
+    if let Some(name) = new_name {
+        policy.name = checked_name(name.folded())?;
     }
+    put(session, &table, policy, alter).await?;
     Ok("ALTER POLICY")
 }
 
-pub async fn drop(session: &mut dyn Context, drop: &DropPolicy) -> Result<&'static str> {
+pub async fn drop(session: &mut dyn Context, name: &Ident, table: &QualifiedName, if_exists: bool) -> Result<()> {
     session.check_writable("DROP POLICY")?;
-    if let Some(table) = table_of(session, &drop.table_name, drop.if_exists).await? {
-        match find(&table, &drop.name) {
+    if let Some(table) = table_of(session, table, if_exists).await? {
+        match find(&table, name) {
             Ok(policy) => session.change(CatalogChange::DropPolicy { table: table.id, policy: policy.oid }).await?,
-            Err(missing) => skip_or(session, drop.if_exists, missing)?,
+            Err(missing) => skip_or(session, if_exists, missing)?,
         }
     }
-    Ok("DROP POLICY")
-}
-
-/// `ENABLE ROW LEVEL SECURITY` and its like.
-pub fn switch(table: &TableDef, operation: &AlterTableOperation) -> Option<CatalogChange> {
-    let (is_enabled, is_forced) = match operation {
-        AlterTableOperation::EnableRowLevelSecurity => (Some(true), None),
-        AlterTableOperation::DisableRowLevelSecurity => (Some(false), None),
-        AlterTableOperation::ForceRowLevelSecurity => (None, Some(true)),
-        AlterTableOperation::NoForceRowLevelSecurity => (None, Some(false)),
-        _ => return None,
-    };
-    Some(CatalogChange::SetRowSecurity { table: table.id, is_enabled, is_forced })
+    Ok(())
 }
 
 /// With the parts that are given.
-async fn put(
-    session: &mut dyn Context,
-    table: &TableDef,
-    mut policy: PolicyDef,
-    roles: Option<&[Owner]>,
-    [using, check]: [&Option<Expr>; 2],
-) -> Result<()> {
+async fn put(session: &mut dyn Context, table: &TableDef, mut policy: PolicyDef, written: &PolicyStmt) -> Result<()> {
+    let PolicyStmt { roles, using, with_check: check, .. } = written;
     let refusal = match policy.command {
         PolicyCommand::Select | PolicyCommand::Delete if check.is_some() => {
             "WITH CHECK cannot be applied to SELECT or DELETE"
@@ -113,10 +92,10 @@ async fn put(
     if !refusal.is_empty() {
         return Err(Error::new(SqlState::SYNTAX_ERROR, refusal));
     }
-    if let Some(roles) = roles {
+    if !roles.is_empty() {
         let mut names = Vec::new();
         for role in roles {
-            let name = if let Owner::Ident(name) = role { fold(name) } else { role.to_string().to_lowercase() };
+            let name = role.folded();
             names.push(if let Grantee::Role(name) = checked_grantee(session, &name).await? {
                 Some(name)
             } else {

@@ -8,8 +8,8 @@ use crate::Context;
 use catalog::{CatalogState, Relation};
 use definitions::ColumnDomain;
 use proto::{ColumnId, Result};
-use sqlparser::ast;
 use std::collections::{HashMap, HashSet};
+use syntax::ast;
 use tree::{
     Body, Column, ColumnRef, DomainRef, Expr, ExprKind, Function, Query, RelationName, Rows, Source, StoredRelation,
     SubqueryKind,
@@ -24,7 +24,7 @@ type Domains = Vec<Option<DomainRef>>;
 ///
 /// # Errors
 /// Those of binding the query.
-pub async fn of_query(session: &mut dyn Context, query: &ast::Query) -> Result<Domains> {
+pub async fn of_query(session: &mut dyn Context, query: &ast::SelectStmt) -> Result<Domains> {
     let catalog = session.catalog().await;
     if catalog.domains(session.database()).next().is_none() {
         return Ok(Vec::new());

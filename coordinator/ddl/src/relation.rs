@@ -1,53 +1,52 @@
-//! ALTER VIEW, ALTER INDEX and what ALTER TABLE shares with them: another name, schema or owner.
+//! Gives an object of any kind another name, schema or owner.
 
+use super::alter::change_object;
 use super::columns::{checked_name, unserved};
-use super::{domain, index, no_relation, skip_or, user_type};
+use super::{database, domain, function, index, no_relation, sequence, skip_or, user_type};
 use crate::Context;
 use catalog::{CatalogChange, Relation};
 use definitions::{CheckDef, ForeignKeyDef, IndexDef, KeyDef, TableDef};
 use proto::{Error, Result, SqlState};
-use syntax::parse::{RelationChange, RelationKind};
+use syntax::ast::{AlterObjectStmt, ObjectChange, ObjectType};
 
-pub async fn alter(
-    session: &mut dyn Context,
-    kind: RelationKind,
-    name: &(Option<String>, String),
-    if_exists: bool,
-    wanted: &RelationChange,
-) -> Result<&'static str> {
-    let tag = match kind {
-        RelationKind::Index => "ALTER INDEX",
-        RelationKind::Table => "ALTER TABLE",
-        RelationKind::View => "ALTER VIEW",
-        RelationKind::Type => "ALTER TYPE",
-        RelationKind::Domain => "ALTER DOMAIN",
-        RelationKind::MaterializedView => "ALTER MATERIALIZED VIEW",
-    };
-    session.check_writable(tag)?;
-    if kind == RelationKind::Type {
-        return user_type::move_to(session, name, wanted).await;
-    }
-    if kind == RelationKind::Domain {
-        domain::alter(session, name, wanted).await?;
-        return Ok(tag);
-    }
-    if kind == RelationKind::Index {
-        let RelationChange::Rename(new) = wanted else {
+pub async fn alter(session: &mut dyn Context, alter: &AlterObjectStmt) -> Result<String> {
+    let (name, if_exists, wanted) = (&alter.object.name.schema_and_name(), alter.if_exists, &alter.change);
+    let kind = if alter.kind.is_routine() { ObjectType::Function } else { alter.kind };
+    let tag = format!("ALTER {kind}");
+    session.check_writable(&tag)?;
+    match (kind, wanted) {
+        (ObjectType::Function, _) => function::alter(session, &alter.object, Some(wanted), &[]).await?,
+        (ObjectType::Database, ObjectChange::SetOwner(owner)) => database::set_owner(session, &name.1, owner).await?,
+        (ObjectType::Schema, _) => database::alter_schema(session, alter).await?,
+        (ObjectType::Type, _) => user_type::move_to(session, name, wanted).await?,
+        (ObjectType::Domain, _) => domain::alter(session, name, wanted).await?,
+        (ObjectType::Index, ObjectChange::Rename(new)) => {
+            index::rename(session, name, if_exists, &new.folded()).await?
+        }
+        (ObjectType::Index, _) => {
             return Err(unserved("changing the owner or schema of an index")
                 .hint("An index has the owner and the schema of its table, so use ALTER TABLE."));
-        };
-        index::rename(session, name, if_exists, new).await?;
-        return Ok(tag);
+        }
+        (ObjectType::Sequence, _) => {
+            if let Some(sequence) = sequence::owned_sequence(session, name, if_exists).await? {
+                change_object(session, sequence.id, wanted).await?;
+            }
+        }
+        _ => alter_relation(session, alter).await?,
     }
+    Ok(tag)
+}
+
+async fn alter_relation(session: &mut dyn Context, alter: &AlterObjectStmt) -> Result<()> {
+    let (kind, name, wanted) = (alter.kind, &alter.object.name.schema_and_name(), &alter.change);
     let catalog = session.catalog().await;
     let Some(found) = session.find(&catalog, name) else {
-        skip_or(session, if_exists, no_relation(name))?;
-        return Ok(tag);
+        return skip_or(session, alter.if_exists, no_relation(name));
     };
-    if kind == RelationKind::View && !matches!(found, Relation::View(_)) {
+    if kind == ObjectType::View && !matches!(found, Relation::View(_)) {
         return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a view", name.1)));
     }
-    if kind == RelationKind::MaterializedView
+    if kind == ObjectType::MaterializedView
         && found.kind() != "materialized view"
         && !catalog.aggregates().contains_key(&found.id())
     {
@@ -55,21 +54,10 @@ pub async fn alter(
         return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text));
     }
     session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
-    if !matches!(wanted, RelationChange::SetSchema(schema) if schema == found.place().1) {
-        session.change_relation(change(&found, wanted)?).await?;
+    if !matches!(wanted, ObjectChange::SetSchema(schema) if schema.folded() == found.place().1) {
+        change_object(session, found.id(), wanted).await?;
     }
-    Ok(tag)
-}
-
-/// # Errors
-/// `42622` for a name that is too long.
-pub fn change(found: &Relation<'_>, wanted: &RelationChange) -> Result<CatalogChange> {
-    let relation = found.id();
-    Ok(match wanted {
-        RelationChange::Rename(name) => CatalogChange::RenameRelation { relation, name: checked_name(name.clone())? },
-        RelationChange::SetSchema(schema) => CatalogChange::SetSchema { relation, schema: schema.clone() },
-        RelationChange::SetOwner(owner) => CatalogChange::SetOwner { relation, owner: owner.clone() },
-    })
+    Ok(())
 }
 
 /// Gives a constraint or index of the table another name. `None`: there is none with the old one.

@@ -10,7 +10,7 @@ use catalog::{
 use definitions::policy::PolicyDef;
 use proto::{Error, Result, SqlState};
 use service::Outcome;
-use syntax::parse::DefaultPrivileges;
+use syntax::ast::AlterDefaultPrivilegesStmt;
 
 pub(super) async fn on_schema(
     session: &mut dyn Context,
@@ -72,7 +72,7 @@ async fn change(
     Ok(())
 }
 
-pub async fn default_privileges(session: &mut dyn Context, alter: &DefaultPrivileges) -> Result<Outcome> {
+pub async fn default_privileges(session: &mut dyn Context, alter: &AlterDefaultPrivilegesStmt) -> Result<Outcome> {
     session.check_writable("ALTER DEFAULT PRIVILEGES")?;
     let catalog = session.catalog().await;
     let user = session.current_user().to_owned();

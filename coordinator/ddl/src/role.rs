@@ -10,34 +10,19 @@ use functions::scalar_value::parse_scalar;
 use proto::{Error, Result, SqlState};
 use service::scram::Verifier;
 use settings::{IDEMPOTENCY_KEY, check_settable, needs_superuser};
-use sqlparser::ast::{
-    AlterRoleOperation, CreateRole, Expr, Ident, ObjectName, Password, ResetConfig, RoleOption, SetConfigValue,
-    Value as Literal,
-};
-use syntax::parse::{fold, object_name};
+use syntax::ast::{CreateRoleStmt, Ident, RoleOptions, SettingChange};
 use types::PgType;
 
-pub async fn create(session: &mut dyn Context, create: &CreateRole) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreateRoleStmt) -> Result<&'static str> {
     session.check_writable("CREATE ROLE")?;
-    let options = Options {
-        password: create.password.as_ref(),
-        login: create.login,
-        superuser: create.superuser,
-        create_db: create.create_db,
-        create_role: create.create_role,
-        inherit: create.inherit,
-        bypass_rls: create.bypassrls,
-        replication: create.replication,
-        connection_limit: create.connection_limit.as_ref(),
-        valid_until: create.valid_until.as_ref(),
-    };
+    let options = &create.options;
     for name in &create.names {
-        let name = checked_name(object_name(name).1)?;
+        let name = checked_name(name.folded())?;
         if name.starts_with("pg_") || name == "public" || name == "none" {
             return Err(Error::new(SqlState::new("42939"), format!("role name \"{name}\" is reserved")));
         }
-        check_create(session, &options).await?;
-        let alteration = options.resolve(session)?;
+        check_create(session, options).await?;
+        let alteration = alteration(session, options)?;
         let mut role = Role::new(session.new_oid(), &name);
         role.verifier = alteration.verifier.clone().flatten();
         role.login = alteration.login.unwrap_or(role.login);
@@ -50,73 +35,46 @@ pub async fn create(session: &mut dyn Context, create: &CreateRole) -> Result<&'
         role.connection_limit = alteration.connection_limit.unwrap_or(role.connection_limit);
         role.valid_until_us = alteration.valid_until_us.flatten();
         session.change(CatalogChange::CreateRole(role)).await?;
-        for above in create.in_role.iter().chain(&create.in_group) {
+        for above in &create.member_of {
             let catalog = session.catalog().await;
-            check_administers(&catalog, session.current_user(), &fold(above))?;
-            check_takes_members(&fold(above))?;
-            session.change(CatalogChange::GrantRole { role: fold(above), member: name.clone() }).await?;
+            check_administers(&catalog, session.current_user(), &above.folded())?;
+            check_takes_members(&above.folded())?;
+            session.change(CatalogChange::GrantRole { role: above.folded(), member: name.clone() }).await?;
         }
-        for below in create.role.iter().chain(&create.user).chain(&create.admin) {
-            session.change(CatalogChange::GrantRole { role: name.clone(), member: fold(below) }).await?;
+        for below in create.members.iter().chain(&create.admins) {
+            session.change(CatalogChange::GrantRole { role: name.clone(), member: below.folded() }).await?;
         }
-        for admin in &create.admin {
+        for admin in &create.admins {
             session
-                .change(CatalogChange::SetAdminOption { role: name.clone(), member: fold(admin), held: true })
+                .change(CatalogChange::SetAdminOption { role: name.clone(), member: admin.folded(), held: true })
                 .await?;
         }
     }
     Ok("CREATE ROLE")
 }
 
-/// What CREATE ROLE and ALTER ROLE have in common.
-#[derive(Default)]
-struct Options<'a> {
-    password: Option<&'a Password>,
-    login: Option<bool>,
-    superuser: Option<bool>,
-    create_db: Option<bool>,
-    create_role: Option<bool>,
-    inherit: Option<bool>,
-    bypass_rls: Option<bool>,
-    replication: Option<bool>,
-    connection_limit: Option<&'a Expr>,
-    valid_until: Option<&'a Expr>,
-}
-
-impl Options<'_> {
-    fn resolve(&self, session: &dyn Context) -> Result<RoleAlteration> {
-        let connection_limit = self.connection_limit.map(|expr| {
-            let text = expr.to_string();
-            let invalid = |code| Error::new(code, format!("invalid connection limit: {text}"));
-            match text.parse::<i32>() {
-                Ok(limit) if limit >= -1 => Ok(limit),
-                Ok(_) => Err(invalid(SqlState::INVALID_PARAMETER_VALUE)),
-                Err(_) => Err(invalid(SqlState::SYNTAX_ERROR)),
-            }
-        });
-        let valid_until_us = self.valid_until.map(|expr| valid_until(session, expr)).transpose()?;
-        Ok(RoleAlteration {
-            verifier: self.password.map(|password| verifier(session, password)).transpose()?,
-            configured_verifier: None,
-            login: self.login,
-            superuser: self.superuser,
-            create_db: self.create_db,
-            create_role: self.create_role,
-            inherit: self.inherit,
-            bypass_rls: self.bypass_rls,
-            replication: self.replication,
-            connection_limit: connection_limit.transpose()?,
-            valid_until_us,
-        })
+fn alteration(session: &dyn Context, options: &RoleOptions) -> Result<RoleAlteration> {
+    if let Some(limit @ ..-1) = options.connection_limit {
+        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid connection limit: {limit}")));
     }
+    Ok(RoleAlteration {
+        valid_until_us: options.valid_until.as_ref().map(|text| valid_until(session, text)).transpose()?,
+        verifier: options.password.as_ref().map(|text| verifier(session, text)).transpose()?,
+        configured_verifier: None,
+        login: options.login,
+        superuser: options.superuser,
+        create_db: options.create_db,
+        create_role: options.create_role,
+        inherit: options.inherit,
+        bypass_rls: options.bypass_rls,
+        replication: options.replication,
+        connection_limit: options.connection_limit,
+    })
 }
 
 /// A ready verifier is taken as it is, as `\password` sends one.
-fn verifier(session: &dyn Context, password: &Password) -> Result<Option<String>> {
-    let Password::Password(expr) = password else { return Ok(None) };
-    let text =
-        literal(expr).ok_or_else(|| Error::new(SqlState::SYNTAX_ERROR, "a password must be a string literal"))?;
-    if let Some(verifier) = Verifier::parse(&text) {
+fn verifier(session: &dyn Context, text: &str) -> Result<Option<String>> {
+    if let Some(verifier) = Verifier::parse(text) {
         return Ok(Some(verifier.to_string()));
     }
     if text.starts_with("md5") && text.len() == 35 {
@@ -125,24 +83,13 @@ fn verifier(session: &dyn Context, password: &Password) -> Result<Option<String>
     if text.is_empty() {
         return Ok(None);
     }
-    Ok(Some(Verifier::from_password(&text, session.server().rng).to_string()))
-}
-
-fn literal(expr: &Expr) -> Option<String> {
-    match expr {
-        Expr::Value(value) => match &value.value {
-            Literal::SingleQuotedString(text) => Some(text.clone()),
-            _ => None,
-        },
-        _ => None,
-    }
+    Ok(Some(Verifier::from_password(text, session.server().rng).to_string()))
 }
 
 /// `infinity` is no end.
-fn valid_until(session: &dyn Context, expr: &Expr) -> Result<Option<i64>> {
-    let text = literal(expr).unwrap_or_else(|| expr.to_string());
+fn valid_until(session: &dyn Context, text: &str) -> Result<Option<i64>> {
     let context = session.times()?;
-    match parse_scalar(&PgType::Timestamptz, &text, &context)? {
+    match parse_scalar(&PgType::Timestamptz, text, &context)? {
         ScalarValue::TimestampMicrosecond(Some(us), _) => Ok((us != i64::MAX).then_some(us)),
         _ => Ok(None),
     }
@@ -161,18 +108,18 @@ async fn check_manager(session: &mut dyn Context, reserved: Option<&str>, refusa
     Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message))
 }
 
-async fn check_create(session: &mut dyn Context, options: &Options<'_>) -> Result<()> {
+async fn check_create(session: &mut dyn Context, options: &RoleOptions) -> Result<()> {
     let reserved = match options {
-        Options { superuser: Some(true), .. } => Some("create superusers"),
-        Options { replication: Some(true), .. } => Some("create replication users"),
-        Options { bypass_rls: Some(true), .. } => Some("create bypassrls users"),
+        RoleOptions { superuser: Some(true), .. } => Some("create superusers"),
+        RoleOptions { replication: Some(true), .. } => Some("create replication users"),
+        RoleOptions { bypass_rls: Some(true), .. } => Some("create bypassrls users"),
         _ => None,
     };
     check_manager(session, reserved, "permission denied to create role").await
 }
 
 /// Taking a superuser's attribute away is reserved to superusers, as granting it is.
-async fn check_alter(session: &mut dyn Context, role: &Role, options: &Options<'_>) -> Result<()> {
+async fn check_alter(session: &mut dyn Context, role: &Role, options: &RoleOptions) -> Result<()> {
     let reserved = if role.superuser || options.superuser.is_some() {
         Some("alter superuser roles or change superuser attribute")
     } else if role.replication || options.replication.is_some() {
@@ -198,95 +145,81 @@ pub(super) async fn check_comment(session: &mut dyn Context, name: &str) -> Resu
     check_manager(session, reserved, "must have CREATEROLE privilege").await
 }
 
-pub async fn alter(session: &mut dyn Context, name: &Ident, operation: &AlterRoleOperation) -> Result<&'static str> {
-    session.check_writable("ALTER ROLE")?;
-    let name = match fold(name).as_str() {
+fn role_name(session: &dyn Context, written: &Ident) -> String {
+    match written.value.as_str() {
         "current_user" | "current_role" => session.current_user().to_owned(),
         "session_user" => session.session_user().to_owned(),
-        _ => fold(name),
-    };
-    let catalog = session.catalog().await;
-    let role = catalog.role(&name)?;
-    match operation {
-        AlterRoleOperation::WithOptions { options } => {
-            let options = collected(options);
-            let only_password = matches!(
-                options,
-                Options {
-                    login: None,
-                    superuser: None,
-                    create_db: None,
-                    create_role: None,
-                    inherit: None,
-                    bypass_rls: None,
-                    replication: None,
-                    connection_limit: None,
-                    valid_until: None,
-                    ..
-                }
-            );
-            if !(only_password && name == session.current_user()) {
-                check_alter(session, role, &options).await?;
-            }
-            let alteration = options.resolve(session)?;
-            session.change(CatalogChange::AlterRole { name, alteration }).await?;
-        }
-        AlterRoleOperation::Set { config_name, config_value, in_database } => {
-            check_alter_settings(session, role).await?;
-            let setting = setting_name(config_name);
-            check_settable(&setting, catalog.is_superuser(session.current_user()))?;
-            let value = match config_value {
-                SetConfigValue::Value(expr) => Some(literal(expr).unwrap_or_else(|| expr.to_string())),
-                SetConfigValue::Default => None,
-                SetConfigValue::FromCurrent => Some(session.caller().variables.show(&setting)?),
-            };
-            if let Some(value) = &value {
-                check_default(session, &setting, value)?;
-            }
-            let scope = scope(&name, in_database.as_ref().map(|database| object_name(database).1));
-            session.change(CatalogChange::SetSetting { scope, name: setting, value }).await?;
-        }
-        AlterRoleOperation::Reset { config_name, in_database } => {
-            check_alter_settings(session, role).await?;
-            let is_superuser = catalog.is_superuser(session.current_user());
-            let database = in_database.as_ref().map(|database| object_name(database).1);
-            let names = match config_name {
-                // What only a superuser can set stays, unless a superuser resets it.
-                ResetConfig::ALL => {
-                    let stored =
-                        database.as_ref().map_or(Some(&role.settings), |name| role.database_settings.get(name));
-                    let mut names = stored.map_or_else(Vec::new, |settings| settings.keys().cloned().collect());
-                    names.retain(|setting: &String| is_superuser || !needs_superuser(setting));
-                    names
-                }
-                ResetConfig::ConfigName(one) => {
-                    let setting = setting_name(one);
-                    check_settable(&setting, is_superuser)?;
-                    vec![setting]
-                }
-            };
-            for setting in names {
-                let scope = scope(&name, database.clone());
-                session.change(CatalogChange::SetSetting { scope, name: setting, value: None }).await?;
-            }
-        }
-        AlterRoleOperation::RenameRole { .. } => {
-            return Err(unserved("ALTER ROLE … RENAME")
-                .hint("Create a new role, and move the objects to it with REASSIGN OWNED."));
-        }
-        other => {
-            return Err(unserved(&format!("ALTER ROLE … {other}"))
-                .hint("Use GRANT and REVOKE to change the members of a role."));
-        }
+        _ => written.folded(),
     }
+}
+
+pub async fn alter(session: &mut dyn Context, name: &Ident, options: &RoleOptions) -> Result<&'static str> {
+    session.check_writable("ALTER ROLE")?;
+    let (name, catalog) = (role_name(session, name), session.catalog().await);
+    let role = catalog.role(&name)?;
+    let only_password = RoleOptions { password: None, ..options.clone() } == RoleOptions::default();
+    if !(only_password && name == session.current_user()) {
+        check_alter(session, role, options).await?;
+    }
+    let alteration = alteration(session, options)?;
+    session.change(CatalogChange::AlterRole { name, alteration }).await?;
     Ok("ALTER ROLE")
+}
+
+/// The settings that the role's new sessions begin with, in one database or in all.
+pub async fn change_setting(
+    session: &mut dyn Context,
+    name: &Ident,
+    database: Option<String>,
+    change: &SettingChange,
+) -> Result<&'static str> {
+    session.check_writable("ALTER ROLE")?;
+    let (name, catalog) = (role_name(session, name), session.catalog().await);
+    let role = catalog.role(&name)?;
+    check_alter_settings(session, role).await?;
+    let stored = database.as_ref().map_or(Some(&role.settings), |name| role.database_settings.get(name));
+    let stored = stored.map_or_else(Vec::new, |settings| settings.keys().collect());
+    store_setting(session, scope(&name, database), stored, change).await?;
+    Ok("ALTER ROLE")
+}
+
+/// `stored` are the settings that the role or database has so far.
+///
+/// # Errors
+/// `42501` unless the current role may change the setting; those of the value.
+pub(super) async fn store_setting(
+    session: &mut dyn Context,
+    scope: SettingScope,
+    stored: Vec<&String>,
+    change: &SettingChange,
+) -> Result<()> {
+    let is_superuser = session.is_superuser().await;
+    let (names, value) = match change {
+        SettingChange::Set { name, value } => (vec![name], Some(value.clone())),
+        SettingChange::FromCurrent(name) => (vec![name], Some(session.caller().variables.show(name)?)),
+        SettingChange::Reset(name) => (vec![name], None),
+        // What only a superuser can set stays, unless a superuser resets it.
+        SettingChange::ResetAll => {
+            (stored.into_iter().filter(|name| is_superuser || !needs_superuser(name)).collect(), None)
+        }
+    };
+    for name in names {
+        check_settable(name, is_superuser)?;
+        if let Some(value) = &value {
+            check_default(session, name, value)?;
+        }
+        session
+            .change(CatalogChange::SetSetting { scope: scope.clone(), name: name.clone(), value: value.clone() })
+            .await?;
+    }
+    Ok(())
 }
 
 /// Whether sessions can begin with this value.
 ///
 /// # Errors
 /// Those of the value. `22023` for an idempotency key, with which all sessions but one would lose their first write.
-pub(super) fn check_default(session: &dyn Context, name: &str, value: &str) -> Result<()> {
+fn check_default(session: &dyn Context, name: &str, value: &str) -> Result<()> {
     if name.eq_ignore_ascii_case(IDEMPOTENCY_KEY) {
         let text = format!("parameter \"{name}\" names one transaction, and cannot have a default");
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
@@ -299,29 +232,6 @@ fn scope(role: &str, database: Option<String>) -> SettingScope {
         Some(database) => SettingScope::RoleInDatabase { role: role.to_owned(), database },
         None => SettingScope::Role(role.to_owned()),
     }
-}
-
-fn setting_name(name: &ObjectName) -> String {
-    name.to_string().replace('"', "").to_lowercase()
-}
-
-fn collected(options: &[RoleOption]) -> Options<'_> {
-    let mut all = Options::default();
-    for option in options {
-        match option {
-            RoleOption::Password(password) => all.password = Some(password),
-            RoleOption::Login(on) => all.login = Some(*on),
-            RoleOption::SuperUser(on) => all.superuser = Some(*on),
-            RoleOption::CreateDB(on) => all.create_db = Some(*on),
-            RoleOption::CreateRole(on) => all.create_role = Some(*on),
-            RoleOption::Inherit(on) => all.inherit = Some(*on),
-            RoleOption::ConnectionLimit(limit) => all.connection_limit = Some(limit),
-            RoleOption::ValidUntil(until) => all.valid_until = Some(until),
-            RoleOption::BypassRLS(on) => all.bypass_rls = Some(*on),
-            RoleOption::Replication(on) => all.replication = Some(*on),
-        }
-    }
-    all
 }
 
 pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Result<()> {

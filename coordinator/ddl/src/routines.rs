@@ -3,10 +3,10 @@
 use binder::{Routine, RoutineKind, RoutineParameter};
 use catalog::{CatalogState, FunctionDef, Privilege, Securable, temporary};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{Query, Statement};
 use std::sync::Arc;
-use syntax::parse::procedure::parse_block;
-use syntax::parse::{Command, Parsed, parse};
+use syntax::ast::{SelectStmt, Statement};
+use syntax::plpgsql::parse_block;
+use syntax::{Parsed, parse};
 use tree::Volatility;
 use types::{PgType, Polymorphic};
 
@@ -99,28 +99,26 @@ pub fn result_dimensions(def: &FunctionDef) -> Vec<Option<usize>> {
 ///
 /// # Errors
 /// Of its syntax.
-pub fn query_of(def: &FunctionDef) -> Result<Option<Box<Query>>> {
+pub fn query_of(def: &FunctionDef) -> Result<Option<Box<SelectStmt>>> {
     Ok(plain_query(parse(&def.body).map_err(Error::without_location)?)
         .filter(|_| !def.columns.is_empty() && !def.returns_record()))
 }
 
 /// The query, if the statements are one query that only reads.
-pub fn plain_query(statements: Vec<Parsed>) -> Option<Box<Query>> {
-    let Ok([Parsed { command: Command::Sql(statement), .. }]) = <[Parsed; 1]>::try_from(statements) else {
+pub fn plain_query(statements: Vec<Parsed>) -> Option<Box<SelectStmt>> {
+    let Ok([Parsed { statement, .. }]) = <[Parsed; 1]>::try_from(statements) else {
         return None;
     };
     let is_plain = only_reads(&statement);
     match statement {
-        Statement::Query(query) if is_plain => Some(query),
+        Statement::Select(query) if is_plain => Some(query),
         _ => None,
     }
 }
 
 /// Whether it is a query that neither writes nor locks rows.
 pub fn only_reads(statement: &Statement) -> bool {
-    matches!(statement, Statement::Query(query) if query.locks.is_empty())
-        && binder::writing_part(statement).is_none()
-        && !binder::writes_in_with(statement)
+    matches!(statement, Statement::Select(query) if query.locks.is_empty()) && !binder::writes_in_with(statement)
 }
 
 /// # Errors

@@ -1,23 +1,21 @@
 //! CREATE, ALTER and DROP SEQUENCE, and the sequences that `serial` and identity columns bring with them.
 
-use super::columns::checked_name;
+use super::columns::{bare_name, checked_name};
 use super::names::free_name;
-use super::relation;
-use super::table::{column_of, owned};
+use super::table::{column_of, owned, temporary_schema};
 use super::{dependents, no_relation, skip_or};
 use crate::Context;
 use catalog::{CatalogChange, CatalogState, Object, Relation, SequenceDef, SequencePosition, temporary};
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::Notice;
-use sqlparser::ast::{DataType, Expr, GeneratedAs, SequenceOptions, UnaryOperator, Value as Literal};
 use std::sync::Arc;
-use syntax::parse::{SequenceChange, SequenceCommand, SequenceSetting, qualified_name};
+use syntax::ast::{QualifiedName, SeqOptElem, SeqOptions, TypeName};
 use types::PgType;
 
 /// What `serial` in the place of a type stands for.
-pub fn serial_type(ast: &DataType) -> Option<PgType> {
-    Some(match ast.to_string().to_lowercase().as_str() {
+pub fn serial_type(ast: &TypeName) -> Option<PgType> {
+    Some(match bare_name(ast)? {
         "serial" | "serial4" => PgType::Int4,
         "bigserial" | "serial8" => PgType::Int8,
         "smallserial" | "serial2" => PgType::Int2,
@@ -28,9 +26,9 @@ pub fn serial_type(ast: &DataType) -> Option<PgType> {
 /// A column that takes its numbers from a sequence of its own, which is still to be made.
 pub struct Numbered {
     pub column: ColumnId,
-    /// `None` for `serial`.
-    pub identity: Option<GeneratedAs>,
-    pub options: Vec<SequenceSetting>,
+    /// Whether an identity is generated ALWAYS; `None` for `serial`.
+    pub always: Option<bool>,
+    pub options: Vec<SeqOptElem>,
 }
 
 /// Gives the table's numbered columns their defaults; the sequences are to be made behind the table.
@@ -41,7 +39,7 @@ pub fn of_table(
     numbered: Vec<Numbered>,
 ) -> Result<Vec<SequenceDef>> {
     let mut made: Vec<SequenceDef> = Vec::new();
-    for Numbered { column, identity, options } in numbered {
+    for Numbered { column, always, options } in numbered {
         let place = table.columns.iter().position(|other| other.id == column);
         let place = place.ok_or_else(|| Error::internal("a numbered column is one of its table"))?;
         if !matches!(table.columns[place].ty, PgType::Int2 | PgType::Int4 | PgType::Int8) {
@@ -62,7 +60,7 @@ pub fn of_table(
             name,
             owner: table.owner.clone(),
             owned_by: Some((table.id, column)),
-            is_identity: identity.is_some(),
+            is_identity: always.is_some(),
             ..plain(table.columns[place].ty.clone())
         };
         set(&mut sequence, &options, true)?;
@@ -76,8 +74,8 @@ pub fn of_table(
         }
         of_table.default = Some(sequence.default(&of_table.ty)?);
         of_table.nullable = false;
-        if let Some(identity) = identity {
-            of_table.source = ColumnSource::Identity { always: identity == GeneratedAs::Always };
+        if let Some(always) = always {
+            of_table.source = ColumnSource::Identity { always };
         }
         made.push(sequence);
     }
@@ -88,15 +86,14 @@ pub fn of_table(
 pub fn copied(catalog: &CatalogState, source: &TableDef, column: &ColumnDef, id: ColumnId) -> Option<Numbered> {
     let ColumnSource::Identity { always } = column.source else { return None };
     let sequence = catalog.owned_sequences(source.id, Some(column.id)).pop()?;
-    let identity = Some(if always { GeneratedAs::Always } else { GeneratedAs::ByDefault });
     let options = vec![
-        SequenceSetting::Increment(sequence.increment),
-        SequenceSetting::Min(Some(sequence.min)),
-        SequenceSetting::Max(Some(sequence.max)),
-        SequenceSetting::Start(sequence.start),
-        SequenceSetting::Cycle(sequence.cycle),
+        SeqOptElem::Increment(sequence.increment),
+        SeqOptElem::Min(Some(sequence.min)),
+        SeqOptElem::Max(Some(sequence.max)),
+        SeqOptElem::Start(sequence.start),
+        SeqOptElem::Cycle(sequence.cycle),
     ];
-    Some(Numbered { column: id, identity, options })
+    Some(Numbered { column: id, always: Some(always), options })
 }
 
 /// Without a name, an owner and a place.
@@ -129,50 +126,13 @@ fn bounds(ty: &PgType) -> (i64, i64) {
     }
 }
 
-/// Options as sqlparser gives them.
-///
-/// # Errors
-/// `42601` for what is no whole number.
-pub fn settings(options: &[SequenceOptions]) -> Result<Vec<SequenceSetting>> {
-    let number = |expr: &Expr| whole(expr).ok_or_else(|| Error::new(SqlState::SYNTAX_ERROR, "invalid sequence option"));
-    let setting = |option: &SequenceOptions| {
-        Ok(match option {
-            SequenceOptions::IncrementBy(by, _) => SequenceSetting::Increment(number(by)?),
-            SequenceOptions::MinValue(min) => SequenceSetting::Min(min.as_ref().map(number).transpose()?),
-            SequenceOptions::MaxValue(max) => SequenceSetting::Max(max.as_ref().map(number).transpose()?),
-            SequenceOptions::StartWith(start, _) => SequenceSetting::Start(number(start)?),
-            SequenceOptions::Cache(cache) => SequenceSetting::Cache(number(cache)?),
-            SequenceOptions::Cycle(cycles) => SequenceSetting::Cycle(!cycles),
-        })
-    };
-    options.iter().map(setting).collect()
-}
-
-fn whole(expr: &Expr) -> Option<i64> {
-    match expr {
-        Expr::Value(value) => match &value.value {
-            Literal::Number(digits, _) => digits.parse().ok(),
-            _ => None,
-        },
-        Expr::UnaryOp { op: UnaryOperator::Minus, expr } => match &**expr {
-            Expr::Value(value) => match &value.value {
-                Literal::Number(digits, _) => format!("-{digits}").parse().ok(),
-                _ => None,
-            },
-            _ => None,
-        },
-        Expr::UnaryOp { op: UnaryOperator::Plus, expr } | Expr::Nested(expr) => whole(expr),
-        _ => None,
-    }
-}
-
 fn invalid(text: impl Into<String>) -> Error {
     Error::new(SqlState::INVALID_PARAMETER_VALUE, text)
 }
 
 /// Applies options in PostgreSQL's order, whatever theirs is. Where the sequence goes on when RESTART says so.
-fn set(sequence: &mut SequenceDef, options: &[SequenceSetting], is_new: bool) -> Result<Option<i64>> {
-    use SequenceSetting as S;
+fn set(sequence: &mut SequenceDef, options: &[SeqOptElem], is_new: bool) -> Result<Option<i64>> {
+    use SeqOptElem as S;
     let last = |of: &dyn Fn(&S) -> Option<Option<i64>>| options.iter().rev().find_map(of);
     if let Some(ty) = options.iter().rev().find_map(|option| if let S::As(ty) = option { Some(ty) } else { None }) {
         if !matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8) {
@@ -256,33 +216,16 @@ fn check_within(sequence: &SequenceDef, name: &str, value: i64) -> Result<()> {
     }
 }
 
-/// CREATE and ALTER SEQUENCE.
-///
-/// # Errors
-/// As PostgreSQL.
-pub async fn run(
-    session: &mut dyn Context,
-    name: &(Option<String>, String),
-    command: &SequenceCommand,
-) -> Result<&'static str> {
-    match command {
-        SequenceCommand::Create { if_not_exists, settings, owner } => {
-            create(session, name, *if_not_exists, settings, owner.as_deref()).await
-        }
-        SequenceCommand::Alter { if_exists, change } => alter(session, name, *if_exists, change).await,
-    }
-}
-
-async fn create(
+pub async fn create(
     session: &mut dyn Context,
     (schema, name): &(Option<String>, String),
+    is_temporary: bool,
     if_not_exists: bool,
-    options: &[SequenceSetting],
-    owner: Option<&str>,
+    options: &SeqOptions,
 ) -> Result<&'static str> {
     session.check_writable("CREATE SEQUENCE")?;
-    let schema = match temporary::is_named(schema.as_deref()) {
-        true => session.temporary_schema().await?,
+    let schema = match is_temporary || temporary::is_named(schema.as_deref()) {
+        true => temporary_schema(session, schema.as_deref()).await?,
         false => session.target_schema(schema.as_deref()).await?,
     };
     let name = checked_name(name.clone())?;
@@ -299,8 +242,8 @@ async fn create(
         owner: session.current_user().to_owned(),
         ..plain(PgType::Int8)
     };
-    set(&mut sequence, options, true)?;
-    if let Some(owner) = owner {
+    set(&mut sequence, &options.settings, true)?;
+    if let Some(owner) = &options.owned_by {
         sequence.owned_by = owning_column(session, owner).await?;
     }
     session.change(CatalogChange::CreateSequence(sequence)).await?;
@@ -308,22 +251,21 @@ async fn create(
 }
 
 /// `t.c` or `s.t.c`; NONE is no column.
-async fn owning_column(session: &mut dyn Context, text: &str) -> Result<Option<(TableId, ColumnId)>> {
-    if text.eq_ignore_ascii_case("none") {
+async fn owning_column(session: &mut dyn Context, written: &QualifiedName) -> Result<Option<(TableId, ColumnId)>> {
+    if written.unqualified() == Some("none") {
         return Ok(None);
     }
-    let Some((table, column)) = text.rsplit_once('.') else {
+    let Some((column, table @ [_, ..])) = written.0.split_last() else {
         return Err(Error::new(SqlState::SYNTAX_ERROR, "invalid OWNED BY option")
             .hint("Specify OWNED BY table.column or OWNED BY NONE."));
     };
-    let (_, column) = qualified_name(column)?;
-    let name = qualified_name(table)?;
+    let (name, column) = (QualifiedName(table.to_vec()).schema_and_name(), column.folded());
     let table = owned(session, &name, false).await?.ok_or_else(|| no_relation(&name))?;
     Ok(Some((table.id, column_of(&table, &column)?.id)))
 }
 
 /// The sequence, which the session's role owns. `None` when it is missing and may be.
-async fn owned_sequence(
+pub async fn owned_sequence(
     session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
@@ -340,34 +282,27 @@ async fn owned_sequence(
     }
 }
 
-async fn alter(
+pub async fn alter(
     session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
-    change: &SequenceChange,
+    options: &SeqOptions,
 ) -> Result<&'static str> {
     session.check_writable("ALTER SEQUENCE")?;
     let Some(sequence) = owned_sequence(session, name, if_exists).await? else { return Ok("ALTER SEQUENCE") };
-    let change = match change {
-        SequenceChange::Relation(change) => relation::change(&Relation::Sequence(&sequence), change)?,
-        SequenceChange::Set(options, owner) => {
-            let (sequence, position) = locked(session, &sequence).await?;
-            let mut altered = SequenceDef::clone(&sequence);
-            let restart = set(&mut altered, options, false)?;
-            if let Some(owner) = owner {
-                altered.owned_by = owning_column(session, owner).await?;
-            }
-            session.change(CatalogChange::AlterSequence(altered.clone())).await?;
-            if let Some(last) = restart {
-                restart_at(session, &altered, last).await?;
-            } else if !options.is_empty() {
-                check_within(&altered, "RESTART", position.last)?;
-                session.transaction().lock().await.continue_sequence(altered.id, position)?;
-            }
-            return Ok("ALTER SEQUENCE");
-        }
-    };
-    session.change_relation(change).await?;
+    let (sequence, position) = locked(session, &sequence).await?;
+    let mut altered = SequenceDef::clone(&sequence);
+    let restart = set(&mut altered, &options.settings, false)?;
+    if let Some(owner) = &options.owned_by {
+        altered.owned_by = owning_column(session, owner).await?;
+    }
+    session.change(CatalogChange::AlterSequence(altered.clone())).await?;
+    if let Some(last) = restart {
+        restart_at(session, &altered, last).await?;
+    } else if !options.settings.is_empty() {
+        check_within(&altered, "RESTART", position.last)?;
+        session.transaction().lock().await.continue_sequence(altered.id, position)?;
+    }
     Ok("ALTER SEQUENCE")
 }
 

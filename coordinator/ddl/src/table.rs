@@ -10,26 +10,23 @@ use catalog::{CatalogChange, CatalogState, Privilege, Relation, SequenceDef, tem
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, Outcome};
-use sqlparser::ast::{
-    CascadeOption, CreateTable, DataType, OnCommit, Statement, TableConstraint, Truncate, TruncateIdentityOption,
-};
 use std::sync::Arc;
-use syntax::parse::{LikeTable, TableOption, fold, object_name};
+use syntax::ast::{CreateStmt, OnCommit, QualifiedName, Statement, TableElement, TruncateStmt};
 use tree::DomainRef;
 use types::PgType;
 
 /// PostgreSQL's own limit.
 const COLUMNS_COUNT_MAX: usize = 1600;
 
-pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<Outcome> {
+pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Outcome> {
     session.check_writable("CREATE TABLE")?;
     refuse_unserved(session, create).await?;
-    let hypertable = NewHypertable::parse(&TableOption::of_new_table(&create.table_options))?;
+    let hypertable = NewHypertable::parse(&create.options)?;
     if hypertable.is_some() && create.query.is_some() {
         return Err(unserved("CREATE TABLE AS with timescaledb.hypertable")
             .hint("Create the hypertable first, and fill it with INSERT … SELECT."));
     }
-    let (schema, name) = object_name(&create.name);
+    let (schema, name) = create.name.schema_and_name();
     let is_temporary = create.temporary || temporary::is_named(schema.as_deref());
     let schema = match is_temporary {
         true => temporary_schema(session, schema.as_deref()).await?,
@@ -45,14 +42,14 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
         return done(tag);
     }
-    if create.partition_of.is_some() {
+    if let Some(partition_of) = &create.partition_of {
         if hypertable.is_some() {
             return Err(unserved("a hypertable as a partition")
                 .hint("Use a plain table as the partition, or one hypertable instead of the partitioned table."));
         }
         let table = new_table(session, schema, name);
         let id = table.id;
-        Box::pin(partition::create(session, table, create)).await?;
+        Box::pin(partition::create(session, table, create, partition_of)).await?;
         if let Some(on_commit @ (OnCommit::Drop | OnCommit::DeleteRows)) = create.on_commit {
             session.on_commit(id, on_commit);
         }
@@ -63,34 +60,36 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     // Those of the columns that come from a query or a view.
     let mut domains = Vec::new();
     if let Some(query) = &create.query {
-        let traced = Box::pin(query_domains::of_query(session, query)).await;
-        let query = Statement::Query(query.clone());
-        let (output, rows) = session.select(&query, create.with_data.as_ref().is_none_or(|with| with.data)).await?;
+        let traced = match query {
+            Statement::Select(query) => Box::pin(query_domains::of_query(session, query)).await.ok(),
+            _ => None,
+        };
+        let (output, rows) = session.select(query, create.with_data).await?;
         check_declared(session, &catalog, create, &output)?;
         (columns, filling) = (columns_of_query(create, &output)?, rows);
         for column in &mut columns {
             column.domain = column_domain::recorded(&catalog, None, false);
         }
         // Only the session can bind a query that writes, or that reads the variables of a routine.
-        let traced = traced.unwrap_or_else(|_| output.iter().map(|column| stored_domain(&catalog, column)).collect());
+        let traced = traced.unwrap_or_else(|| output.iter().map(|column| stored_domain(&catalog, column)).collect());
         domains.extend(columns.iter().zip(traced).filter_map(|(column, domain)| Some((column.id, domain?))));
     } else {
-        for ast in &create.columns {
+        for element in &create.elements {
             check_columns_count(columns.len())?;
-            if let Some(like) = LikeTable::of(ast) {
+            if let TableElement::Like(like) = element {
                 let like = Like::new(session, &catalog, like, columns.len())?;
                 columns.extend(like.columns(&catalog, &mut numbers)?);
                 wanted.extend(like.keys());
                 domains.extend(like.domains_of_view(session, &catalog));
                 likes.push(like);
-                continue;
             }
+            let TableElement::Column(ast) = element else { continue };
             let id = id_at(columns.len());
             columns.push(column(session, &catalog, ast, id)?);
-            wanted.extend(keys::of_column(ast)?);
-            numbers.extend(numbered(ast, id)?);
-            conditions.extend(checks::of_column(session, &catalog, ast, id)?);
-            references.extend(foreign_keys::of_column(ast));
+            wanted.extend(keys::among(&ast.constraints)?);
+            numbers.extend(numbered(ast, id));
+            conditions.extend(checks::of_column(session, &catalog, &ast.type_name, &ast.constraints, id)?);
+            references.extend(foreign_keys::among(&ast.constraints));
             declared.push(ast.clone());
         }
     }
@@ -99,10 +98,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     for constraint in &create.constraints {
         match (checks::of_constraint(constraint), foreign_keys::of_constraint(constraint)) {
             (Some(check), _) => conditions.push(check),
-            (_, Some(key)) => references.push(key.clone()),
-            _ if matches!(constraint, TableConstraint::PrimaryKey(_) | TableConstraint::Unique(_)) => {
-                wanted.push(keys::of_constraint(constraint)?);
-            }
+            (_, Some(key)) => references.push(key),
+            _ if let Some(key) = keys::of_constraint(constraint)? => wanted.push(key),
             (None, None) => others.push(constraint),
         }
     }
@@ -122,7 +119,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     }
 
     let mut known = table.clone();
-    for wanted in &references {
+    for wanted in references {
         let key = foreign_keys::resolved(session, &known, wanted).await?;
         known.foreign_keys.push(key);
     }
@@ -157,11 +154,12 @@ fn stored_domain(catalog: &CatalogState, output: &service::OutputColumn) -> Opti
 }
 
 /// The columns of CREATE TABLE AS. The first ones may be given other names.
-fn columns_of_query(create: &CreateTable, output: &[service::OutputColumn]) -> Result<Vec<ColumnDef>> {
-    if create.columns.len() > output.len() {
+fn columns_of_query(create: &CreateStmt, output: &[service::OutputColumn]) -> Result<Vec<ColumnDef>> {
+    let names = create.columns();
+    if names.len() > output.len() {
         return Err(Error::new(SqlState::SYNTAX_ERROR, "too many column names were specified"));
     }
-    let name = |n: usize| create.columns.get(n).map_or_else(|| output[n].name.clone(), |given| fold(&given.name));
+    let name = |n: usize| names.get(n).map_or_else(|| output[n].name.clone(), |(given, _)| given.folded());
     Ok(output.iter().enumerate().map(|(n, column)| new_column(id_at(n), &name(n), &column.ty)).collect())
 }
 
@@ -169,12 +167,12 @@ fn columns_of_query(create: &CreateTable, output: &[service::OutputColumn]) -> R
 fn check_declared(
     session: &dyn Context,
     catalog: &CatalogState,
-    create: &CreateTable,
+    create: &CreateStmt,
     output: &[service::OutputColumn],
 ) -> Result<()> {
-    for (written, given) in create.columns.iter().zip(output).filter(|(own, _)| own.data_type != DataType::Unspecified)
-    {
-        if fold(&written.name) != given.name || column_type(session, catalog, &written.data_type)? != given.ty {
+    for (element, given) in create.elements.iter().zip(output) {
+        let TableElement::Column(written) = element else { continue };
+        if written.name.folded() != given.name || column_type(session, catalog, &written.type_name)? != given.ty {
             let error = Error::unsupported("CREATE TABLE AS with column definitions that differ from the query's")
                 .hint("Cast the columns in the query, or create the table first and fill it with INSERT … SELECT.");
             return Err(error.hint("List only the names, and cast the values in the query."));
@@ -246,9 +244,9 @@ pub fn new_column(id: ColumnId, name: &str, ty: &PgType) -> ColumnDef {
     }
 }
 
-async fn refuse_unserved(session: &mut dyn Context, create: &CreateTable) -> Result<()> {
-    check_exist(session, &create.inherits.iter().flatten().map(object_name).collect::<Vec<_>>()).await?;
-    if create.inherits.is_some() {
+async fn refuse_unserved(session: &mut dyn Context, create: &CreateStmt) -> Result<()> {
+    check_exist(session, &create.inherits.iter().map(QualifiedName::schema_and_name).collect::<Vec<_>>()).await?;
+    if !create.inherits.is_empty() {
         return Err(
             unserved("INHERITS").hint("Copy the columns with LIKE, or use a hypertable or a partitioned table.")
         );
@@ -256,12 +254,7 @@ async fn refuse_unserved(session: &mut dyn Context, create: &CreateTable) -> Res
     if create.partition_by.is_some() && create.query.is_some() {
         return Err(unserved("CREATE TABLE AS with PARTITION BY").hint("Fill the table with INSERT … SELECT."));
     }
-    if create.external || create.like.is_some() {
-        Err(unserved("CREATE TABLE with EXTERNAL, or with LIKE outside of parentheses,")
-            .hint("Write CREATE TABLE name (LIKE other), and load files with COPY."))
-    } else {
-        Ok(())
-    }
+    Ok(())
 }
 
 fn check_columns_count(count: usize) -> Result<()> {
@@ -312,11 +305,11 @@ pub fn no_column(table: &TableDef, name: &str) -> Error {
     Error::new(SqlState::UNDEFINED_COLUMN, message)
 }
 
-pub async fn truncate(session: &mut dyn Context, truncate: &Truncate) -> Result<&'static str> {
+pub async fn truncate(session: &mut dyn Context, truncate: &TruncateStmt) -> Result<&'static str> {
     session.check_writable("TRUNCATE TABLE")?;
     let mut tables = Vec::new();
-    for target in &truncate.table_names {
-        let (catalog, name) = (session.catalog().await, object_name(&target.name));
+    for target in &truncate.relations {
+        let (catalog, name) = (session.catalog().await, target.name.schema_and_name());
         let table = match session.find(&catalog, &name) {
             Some(Relation::Table(table)) if catalog.may(session.current_user(), table.id, Privilege::Truncate) => {
                 Some(Arc::clone(table))
@@ -341,11 +334,11 @@ pub async fn truncate(session: &mut dyn Context, truncate: &Truncate) -> Result<
         }
         tables.extend(session.catalog().await.tree(table.id).iter().map(|table| table.id));
     }
-    foreign_keys::truncated_with(session, &mut tables, truncate.cascade == Some(CascadeOption::Cascade)).await?;
+    foreign_keys::truncated_with(session, &mut tables, truncate.cascade).await?;
     session.fire_truncate(&tables, false).await?;
     for &table in &tables {
         session.change(CatalogChange::Truncate(table)).await?;
-        if truncate.identity == Some(TruncateIdentityOption::Restart) {
+        if truncate.restarts_identity {
             sequence::restart_of(session, table).await?;
         }
     }

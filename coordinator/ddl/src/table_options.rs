@@ -1,13 +1,12 @@
 //! `ALTER TABLE … SET (…)` and `RESET (…)`: TimescaleDB's options. PostgreSQL's storage parameters are accepted without effect.
 
-use crate::table::owned;
+use crate::Context;
 use crate::timescale::{CompressionOptions, OptionKey, TimescaleOptions};
-use crate::{Context, done};
 use catalog::CatalogChange;
 use definitions::TableDef;
 use proto::{Error, Result, SqlState};
-use service::{Notice, Outcome};
-use syntax::parse::TableOption;
+use service::Notice;
+use syntax::ast::DefElem;
 
 /// TimescaleDB's options in `ALTER TABLE … SET (…)`.
 const ALTERABLE: &[OptionKey] = &[
@@ -21,28 +20,20 @@ const ALTERABLE: &[OptionKey] = &[
 
 /// # Errors
 /// `22023` for an unknown option or value, `TS001` for an option of TimescaleDB on a plain table.
-pub async fn set(
-    session: &mut dyn Context,
-    name: &(Option<String>, String),
-    if_exists: bool,
-    options: &[TableOption],
-    resets: bool,
-) -> Result<Outcome> {
-    session.check_writable("ALTER TABLE")?;
-    let Some(table) = owned(session, name, if_exists).await? else { return done("ALTER TABLE") };
+pub async fn set(session: &mut dyn Context, table: &TableDef, options: &[DefElem], resets: bool) -> Result<()> {
     // PostgreSQL resets any name without complaint.
     let counts =
-        |option: &&TableOption| TimescaleOptions::is_one(option) || !(resets || is_storage_parameter(&option.name));
+        |option: &&DefElem| TimescaleOptions::is_one(option) || !(resets || is_storage_parameter(&option.name));
     let own = options.iter().filter(counts).collect::<Vec<_>>();
     if !own.is_empty() {
         let options = TimescaleOptions::parse(own, ALTERABLE)?;
         let options = if resets { options.into_defaults()? } else { options };
         // Any setting would switch compression on.
         if !resets || table.hypertable.as_ref().is_none_or(|hypertable| hypertable.compression.is_some()) {
-            apply(session, &table, &options).await?;
+            apply(session, table, &options).await?;
         }
     }
-    done("ALTER TABLE")
+    Ok(())
 }
 
 async fn apply(session: &mut dyn Context, table: &TableDef, options: &TimescaleOptions) -> Result<()> {

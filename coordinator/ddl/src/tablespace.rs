@@ -1,8 +1,7 @@
 //! Statements that name a tablespace. Only the default one exists.
 
-use crate::{Context, done, skip_or};
+use crate::{Context, skip_or};
 use proto::{Error, Result, SqlState};
-use service::Outcome;
 
 pub(crate) fn check_exists(name: &str) -> Result<()> {
     match name {
@@ -14,10 +13,9 @@ pub(crate) fn check_exists(name: &str) -> Result<()> {
 
 /// # Errors
 /// `42501` for the default tablespace, and `42704` for any other unless it may be missing.
-pub fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Result<Outcome> {
+pub fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Result<()> {
     let Err(missing) = check_exists(name) else {
         return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied for tablespace {name}")));
     };
-    skip_or(session, if_exists, missing)?;
-    done("DROP TABLESPACE")
+    skip_or(session, if_exists, missing)
 }

@@ -11,48 +11,35 @@ use catalog::CatalogChange;
 use definitions::{Firing, TableDef, TriggerDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
-use sqlparser::ast::{
-    AlterTableOperation, CreateTrigger, DataType, DropTrigger, Expr, FunctionDesc, Ident, OperateFunctionArg,
-    TriggerEvent, TriggerObject, TriggerObjectKind, TriggerPeriod, TriggerReferencing, TriggerReferencingType,
+use syntax::ast::{
+    CreateTrigStmt, Ident, ObjectWithArgs, QualifiedName, TriggerEvent, TriggerFiring, TriggerTiming, TriggerTransition,
 };
-use syntax::parse::{fold, object_name};
 
-pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreateTrigStmt) -> Result<&'static str> {
+    // Dumps of TimescaleDB have it, but hypertables need none.
+    if create.name.value == "ts_insert_blocker" && !create.name.is_quoted && !create.or_replace {
+        return Ok("CREATE TRIGGER");
+    }
     session.check_writable("CREATE TRIGGER")?;
-    let after = match create.period {
-        Some(TriggerPeriod::Before) => false,
-        Some(TriggerPeriod::After) => true,
-        _ => {
+    let after = match create.timing {
+        TriggerTiming::Before => false,
+        TriggerTiming::After => true,
+        TriggerTiming::InsteadOf => {
             return Err(Error::unsupported("triggers INSTEAD OF something")
                 .hint("Write to the view's tables, or use a view that is simple enough to be updatable."));
         }
     };
-    if create.is_constraint {
-        return Err(Error::unsupported("constraint triggers").hint("Use an ordinary AFTER trigger."));
-    }
-    let each_statement = !matches!(
-        create.trigger_object,
-        Some(TriggerObjectKind::For(TriggerObject::Row) | TriggerObjectKind::ForEach(TriggerObject::Row))
-    );
-    let name = checked_name(object_name(&create.name).1)?;
-    let table = owned(session, &object_name(&create.table_name), false).await?;
+    let each_statement = !create.each_row;
+    let name = checked_name(create.name.folded())?;
+    let table = owned(session, &create.table.schema_and_name(), false).await?;
     let table = table.ok_or_else(|| Error::internal("a table that must exist was skipped"))?;
     let replaced = table.triggers.iter().find(|trigger| trigger.name == name);
     if replaced.is_some() && !create.or_replace {
         let text = format!("trigger \"{name}\" for relation \"{}\" already exists", table.name);
         return Err(Error::new(SqlState::DUPLICATE_OBJECT, text));
     }
-    let body = create.exec_body.as_ref().ok_or_else(|| {
-        Error::unsupported("a trigger without a function")
-            .hint("Put the statements into a function that returns trigger, and write EXECUTE FUNCTION.")
-    })?;
     let catalog = session.catalog().await;
-    let constant = |argument: &OperateFunctionArg| match &argument.data_type {
-        DataType::Custom(name, _) => Ok(object_name(name).1),
-        _ => Err(Error::new(SqlState::SYNTAX_ERROR, "the arguments of a trigger's function are constants")),
-    };
-    let arguments = body.func_desc.args.iter().flatten().map(constant).collect::<Result<_>>()?;
-    let called = FunctionDesc { name: body.func_desc.name.clone(), args: Some(Vec::new()) };
+    let called = ObjectWithArgs { name: create.function.clone(), args: Some(Vec::new()) };
     let function = found(session, &catalog, &called)?.ok_or_else(|| missing(&called))?;
     crate::routines::check_callable(&catalog, session.current_user(), &function)?;
     if !function.is_trigger {
@@ -61,10 +48,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
     }
     let condition = match &create.condition {
         None => None,
-        Some(Expr::Nested(condition)) => {
-            Some(bind(session, of_table(&table), condition, Definition::TriggerCondition).await?)
-        }
-        Some(_) => return Err(Error::new(SqlState::SYNTAX_ERROR, "the condition of a trigger stands in parentheses")),
+        Some(condition) => Some(bind(session, of_table(&table), condition, Definition::TriggerCondition).await?),
     };
     let mut trigger = TriggerDef {
         oid: replaced.map_or_else(|| session.new_oid(), |replaced| replaced.oid),
@@ -80,7 +64,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
         after,
         each_statement,
         columns: Vec::new(),
-        arguments,
+        arguments: create.arguments.clone(),
         condition,
     };
     for event in &create.events {
@@ -89,7 +73,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
             TriggerEvent::Delete => trigger.on_delete = true,
             TriggerEvent::Update(columns) => {
                 trigger.on_update = true;
-                for name in columns.iter().map(fold) {
+                for name in columns.iter().map(Ident::folded) {
                     let id = column_of(&table, &name)?.id;
                     if trigger.columns.contains(&id) {
                         let text = format!("column \"{name}\" specified more than once");
@@ -106,7 +90,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
             }
         }
     }
-    for table in &create.referencing {
+    for table in &create.transitions {
         name_transition_table(&mut trigger, table, create.events.len())?;
     }
     if each_statement && trigger.condition.is_some() {
@@ -129,16 +113,16 @@ fn not_allowed(message: &str) -> Error {
     Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
 }
 
-fn name_transition_table(trigger: &mut TriggerDef, table: &TriggerReferencing, events_count: usize) -> Result<()> {
+fn name_transition_table(
+    trigger: &mut TriggerDef,
+    (transition, name): &(TriggerTransition, Ident),
+    events_count: usize,
+) -> Result<()> {
     let invalid = |message: &str| Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message));
-    let name = checked_name(object_name(&table.transition_relation_name).1)?;
-    let (own, other, has_rows, event) = match table.refer_type {
-        TriggerReferencingType::OldTable => {
-            (&mut trigger.old_table, &trigger.new_table, !trigger.on_insert, "a DELETE")
-        }
-        TriggerReferencingType::NewTable => {
-            (&mut trigger.new_table, &trigger.old_table, !trigger.on_delete, "an INSERT")
-        }
+    let name = checked_name(name.folded())?;
+    let (own, other, has_rows, event) = match transition {
+        TriggerTransition::Old => (&mut trigger.old_table, &trigger.new_table, !trigger.on_insert, "a DELETE"),
+        TriggerTransition::New => (&mut trigger.new_table, &trigger.old_table, !trigger.on_delete, "an INSERT"),
     };
     match () {
         () if !trigger.after => invalid("transition table name can only be specified for an AFTER trigger"),
@@ -152,10 +136,8 @@ fn name_transition_table(trigger: &mut TriggerDef, table: &TriggerReferencing, e
             Err(not_allowed("transition tables cannot be specified for triggers with column lists")
                 .hint("Leave the column list out, and compare the old and new rows in the function."))
         }
-        () if !has_rows => {
-            invalid(&format!("{} can only be specified for {event} or UPDATE trigger", table.refer_type))
-        }
-        () if own.is_some() => invalid(&format!("{} cannot be specified multiple times", table.refer_type)),
+        () if !has_rows => invalid(&format!("{transition} can only be specified for {event} or UPDATE trigger")),
+        () if own.is_some() => invalid(&format!("{transition} cannot be specified multiple times")),
         () if other.as_ref() == Some(&name) => invalid("OLD TABLE name and NEW TABLE name cannot be the same"),
         () => {
             *own = Some(name);
@@ -164,21 +146,16 @@ fn name_transition_table(trigger: &mut TriggerDef, table: &TriggerReferencing, e
     }
 }
 
-/// The trigger that the operation enables or disables, if it does that.
-pub fn switched(operation: &AlterTableOperation) -> Option<(&Ident, Firing)> {
-    match operation {
-        AlterTableOperation::EnableTrigger { name } => Some((name, Firing::Origin)),
-        AlterTableOperation::EnableReplicaTrigger { name } => Some((name, Firing::Replica)),
-        AlterTableOperation::EnableAlwaysTrigger { name } => Some((name, Firing::Always)),
-        AlterTableOperation::DisableTrigger { name } => Some((name, Firing::Disabled)),
-        _ => None,
-    }
-}
-
 /// `written` may be ALL or USER.
-pub async fn switch(session: &mut dyn Context, table: &TableDef, written: &Ident, firing: Firing) -> Result<()> {
-    let name = fold(written);
-    let is_all = written.quote_style.is_none() && matches!(name.as_str(), "all" | "user");
+pub async fn switch(session: &mut dyn Context, table: &TableDef, written: &Ident, firing: TriggerFiring) -> Result<()> {
+    let firing = match firing {
+        TriggerFiring::Origin => Firing::Origin,
+        TriggerFiring::Replica => Firing::Replica,
+        TriggerFiring::Always => Firing::Always,
+        TriggerFiring::Disabled => Firing::Disabled,
+    };
+    let name = written.folded();
+    let is_all = !written.is_quoted && matches!(name.as_str(), "all" | "user");
     let triggers = table.triggers.iter().filter(|trigger| is_all || trigger.name == name).collect::<Vec<_>>();
     if triggers.is_empty() && !is_all {
         let text = format!("trigger \"{name}\" for table \"{}\" does not exist", table.name);
@@ -197,19 +174,15 @@ pub async fn switch(session: &mut dyn Context, table: &TableDef, written: &Ident
     Ok(())
 }
 
-pub async fn drop(session: &mut dyn Context, drop: &DropTrigger) -> Result<&'static str> {
+pub async fn drop(session: &mut dyn Context, name: String, of: &QualifiedName, if_exists: bool) -> Result<()> {
     session.check_writable("DROP TRIGGER")?;
-    let name = object_name(&drop.trigger_name).1;
-    let Some(of) = &drop.table_name else {
-        return Err(Error::new(SqlState::SYNTAX_ERROR, "DROP TRIGGER names a table"));
-    };
-    let Some(table) = owned(session, &object_name(of), drop.if_exists).await? else { return Ok("DROP TRIGGER") };
+    let Some(table) = owned(session, &of.schema_and_name(), if_exists).await? else { return Ok(()) };
     match table.triggers.iter().any(|trigger| trigger.name == name) {
         true => session.change(CatalogChange::DropTrigger { table: table.id, trigger: name }).await?,
         false => {
             let text = format!("trigger \"{name}\" for table \"{}\" does not exist", table.name);
-            skip_or(session, drop.if_exists, Error::new(SqlState::UNDEFINED_OBJECT, text))?;
+            skip_or(session, if_exists, Error::new(SqlState::UNDEFINED_OBJECT, text))?;
         }
     }
-    Ok("DROP TRIGGER")
+    Ok(())
 }

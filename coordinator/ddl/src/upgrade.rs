@@ -3,7 +3,7 @@
 //!
 //! A text that does not bind stays, with a warning in the log: it fails when it is used, and can be dropped.
 
-use super::definition::{binding, of_domain, of_table, parsed};
+use super::definition::{binding, of_domain, of_table};
 use super::former_views::{self, FormerCatalog};
 use crate::Context;
 use binder::{DefinedTable, Definition, Environment, bind_definition};
@@ -125,7 +125,7 @@ async fn bind_text(
     definition: Definition<'_>,
     reading: Option<&DateParsingContext>,
 ) -> Result<Stored> {
-    let written = parsed(text)?;
+    let written = syntax::stored_expression(text)?;
     let bind = |environment: &Environment| {
         let catalog = FormerCatalog { inner: environment.catalog, reads: &BTreeMap::new() };
         let time = reading.map_or(Ok(environment.time), |reading| reading.context(environment.time.now_us))?;

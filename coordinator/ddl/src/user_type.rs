@@ -6,12 +6,8 @@ use crate::Context;
 use catalog::{CatalogChange, CatalogState, Object, TypeDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
-use sqlparser::ast::{
-    AlterType, AlterTypeAddValue, AlterTypeAddValuePosition, AlterTypeOperation, AlterTypeRenameValue, ObjectName,
-    UserDefinedTypeRangeOption as RangeOption, UserDefinedTypeRepresentation as Representation,
-};
 use std::sync::Arc;
-use syntax::parse::{RelationChange, fold, object_name};
+use syntax::ast::{DefElem, EnumChange, ObjectChange, QualifiedName, TypeDefinition, TypeName};
 use types::UserType;
 use types::range::RangeType;
 
@@ -22,26 +18,22 @@ const LABELS_MAX: usize = 10_000;
 
 pub async fn create(
     session: &mut dyn Context,
-    name: &ObjectName,
-    representation: Option<&Representation>,
+    name: &QualifiedName,
+    definition: &TypeDefinition,
 ) -> Result<&'static str> {
     session.check_writable("CREATE TYPE")?;
-    let (schema, name) = object_name(name);
+    let (schema, name) = name.schema_and_name();
     let schema = session.target_schema(schema.as_deref()).await?;
     let mut own = UserType { name: checked_name(name)?, ..UserType::default() };
-    match representation {
-        Some(Representation::Enum { labels }) => {
+    match definition {
+        TypeDefinition::Enum(labels) => {
             for (place, label) in labels.iter().enumerate() {
-                insert(&mut own, place, &label.value)?;
+                insert(&mut own, place, label)?;
             }
         }
-        Some(Representation::Range { options }) => {
+        TypeDefinition::Range(options) => {
             let catalog = session.catalog().await;
             own.range = Some(range_type(session, &catalog, options)?);
-        }
-        _ => {
-            return Err(unserved("CREATE TYPE of anything but an enum or a range")
-                .hint("Use separate columns, a jsonb column, or a domain over a built-in type."));
         }
     }
     (own.oid, own.array_oid) = (session.new_oid(), session.new_oid());
@@ -50,22 +42,21 @@ pub async fn create(
     Ok("CREATE TYPE")
 }
 
-fn range_type(session: &dyn Context, catalog: &CatalogState, options: &[RangeOption]) -> Result<RangeType> {
+fn range_type(session: &dyn Context, catalog: &CatalogState, options: &[DefElem<TypeName>]) -> Result<RangeType> {
     let refused = |option: &str| {
         unserved(&format!("a range type with {option}"))
             .hint("Define the range only by a SUBTYPE that a built-in range has, or store the bounds in two columns.")
     };
     let mut subtypes = Vec::new();
     for option in options {
-        match option {
-            RangeOption::Subtype(written) => subtypes.push(column_type(session, catalog, written)?),
+        match option.name.as_str() {
+            "subtype" => subtypes.push(column_type(session, catalog, &option.value)?),
             // `pg_dump` writes it for every range type.
-            RangeOption::MultirangeTypeName(_) => {}
-            RangeOption::SubtypeOpClass(_) => return Err(refused("SUBTYPE_OPCLASS")),
-            RangeOption::Collation(_) => return Err(refused("COLLATION")),
-            RangeOption::Canonical(_) => return Err(refused("CANONICAL")),
-            RangeOption::SubtypeDiff(_) => {
-                return Err(refused("SUBTYPE_DIFF").hint("Leave it out. It changes no result."));
+            "multirange_type_name" => {}
+            "subtype_opclass" | "collation" | "canonical" => return Err(refused(&option.name.to_uppercase())),
+            "subtype_diff" => return Err(refused("SUBTYPE_DIFF").hint("Leave it out. It changes no result.")),
+            other => {
+                return Err(Error::new(SqlState::SYNTAX_ERROR, format!("type attribute \"{other}\" not recognized")));
             }
         }
     }
@@ -110,28 +101,22 @@ async fn found(session: &mut dyn Context, name: &(Option<String>, String)) -> Re
 ///
 /// # Errors
 /// `42622` for a name that is too long; the catalog's own.
-pub async fn move_to(
-    session: &mut dyn Context,
-    name: &(Option<String>, String),
-    wanted: &RelationChange,
-) -> Result<&'static str> {
-    session.check_writable("ALTER TYPE")?;
+pub async fn move_to(session: &mut dyn Context, name: &(Option<String>, String), wanted: &ObjectChange) -> Result<()> {
     let mut altered = TypeDef::clone(&*found(session, name).await?);
     match wanted {
-        RelationChange::Rename(name) => altered.ty.name = checked_name(name.clone())?,
-        RelationChange::SetOwner(owner) => altered.owner.clone_from(owner),
-        RelationChange::SetSchema(_) => {
+        ObjectChange::Rename(name) => altered.ty.name = checked_name(name.folded())?,
+        ObjectChange::SetOwner(owner) => altered.owner = owner.folded(),
+        ObjectChange::SetSchema(_) => {
             return Err(unserved("ALTER TYPE … SET SCHEMA")
                 .hint("Create the type in the other schema, and convert the columns with ALTER COLUMN … TYPE."));
         }
     }
-    session.change(CatalogChange::AlterEnum(altered)).await?;
-    Ok("ALTER TYPE")
+    session.change(CatalogChange::AlterEnum(altered)).await
 }
 
-pub async fn alter(session: &mut dyn Context, alter: &AlterType) -> Result<&'static str> {
+pub async fn alter(session: &mut dyn Context, name: &QualifiedName, change: &EnumChange) -> Result<&'static str> {
     session.check_writable("ALTER TYPE")?;
-    let def = found(session, &object_name(&alter.name)).await?;
+    let def = found(session, &name.schema_and_name()).await?;
     let mut altered = TypeDef::clone(&def);
     let own = &mut altered.ty;
     let place = |own: &UserType, label: &str| {
@@ -139,27 +124,25 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterType) -> Result<&'sta
         let text = format!("\"{label}\" is not an existing enum label");
         found.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, text))
     };
-    match &alter.operation {
-        AlterTypeOperation::Rename(rename) => own.name = checked_name(fold(&rename.new_name))?,
+    match change {
         _ if own.range.is_some() => {
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("{} is not an enum", own.name)));
         }
-        AlterTypeOperation::AddValue(AlterTypeAddValue { if_not_exists, value, position }) => {
-            if *if_not_exists && own.labels.contains(&value.value) {
-                session.notice(Notice::notice(format!("enum label \"{}\" already exists, skipping", value.value)));
+        EnumChange::Add { label, if_not_exists, neighbor } => {
+            if *if_not_exists && own.labels.contains(label) {
+                session.notice(Notice::notice(format!("enum label \"{label}\" already exists, skipping")));
                 return Ok("ALTER TYPE");
             }
-            let at = match position {
+            let at = match neighbor {
                 None => own.labels.len(),
-                Some(AlterTypeAddValuePosition::Before(label)) => place(own, &label.value)?,
-                Some(AlterTypeAddValuePosition::After(label)) => place(own, &label.value)? + 1,
+                Some((neighbor, is_after)) => place(own, neighbor)? + usize::from(*is_after),
             };
-            insert(own, at, &value.value)?;
+            insert(own, at, label)?;
         }
-        AlterTypeOperation::RenameValue(AlterTypeRenameValue { from, to }) => {
-            let at = place(own, &from.value)?;
+        EnumChange::Rename { old, new } => {
+            let at = place(own, old)?;
             own.labels.remove(at);
-            insert(own, at, &to.value)?;
+            insert(own, at, new)?;
             // Rows, keys and partials store the label itself.
             let (catalog, object) = (session.catalog().await, Object::Type(own.oid));
             if !catalog.tables_with_type(own.oid).is_empty() {

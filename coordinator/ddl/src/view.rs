@@ -9,22 +9,21 @@ use definitions::view::ViewQuery;
 use definitions::{ColumnDef, ColumnSource};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::Notice;
-use sqlparser::ast::{CreateTableOptions, CreateView, SqlOption};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use syntax::parse::{ViewChange, fold, is_on, object_name};
+use syntax::ast::{AlterTableCmd, AlterTableStmt, DefElem, ViewStmt};
 use tree::{CheckOption, StoredQuery};
 use types::PgType;
 
-pub async fn create(session: &mut dyn Context, create: &CreateView) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &ViewStmt) -> Result<&'static str> {
     session.check_writable("CREATE VIEW")?;
     define(session, create).await?;
     Ok("CREATE VIEW")
 }
 
 /// A view, or that of a continuous aggregate.
-pub async fn define(session: &mut dyn Context, create: &CreateView) -> Result<TableId> {
-    let (schema, name) = object_name(&create.name);
+pub async fn define(session: &mut dyn Context, create: &ViewStmt) -> Result<TableId> {
+    let (schema, name) = create.name.schema_and_name();
     let name = checked_name(name)?;
     let (query, columns) = bound(session, create).await?;
     let asked = create.temporary || temporary::is_named(schema.as_deref());
@@ -70,10 +69,8 @@ pub async fn define(session: &mut dyn Context, create: &CreateView) -> Result<Ta
         check_option: None,
         comment: None,
     };
-    set_options(&mut view, &written_options(&create.options))?;
-    if view.is_invoker && create.materialized {
-        return Err(Error::unsupported("security_invoker for a continuous aggregate")
-            .hint("Create an ordinary view with security_invoker on top of the aggregate."));
+    if !create.materialized {
+        set_options(&mut view, &create.options, false)?;
     }
     session.change(if replaces { CatalogChange::ReplaceView(view) } else { CatalogChange::CreateView(view) }).await?;
     Ok(id)
@@ -84,24 +81,12 @@ pub fn reads_temporary(catalog: &CatalogState, query: &ViewQuery) -> bool {
     read.any(|found| temporary::is_temporary(found.place().1))
 }
 
-fn written_options(options: &CreateTableOptions) -> Vec<(String, Option<String>)> {
-    let CreateTableOptions::With(options) = options else { return Vec::new() };
-    let read = |option: &SqlOption| match option {
-        SqlOption::KeyValue { key, value } => (fold(key), Some(value.to_string())),
-        SqlOption::Ident(name) => (fold(name), Some("true".to_owned())),
-        other => (other.to_string(), None),
-    };
-    options.iter().map(read).collect()
-}
-
-/// An option without a value is reset.
-///
 /// # Errors
 /// `22023` for an unknown option or an invalid value.
-fn set_options(view: &mut ViewDef, options: &[(String, Option<String>)]) -> Result<()> {
+fn set_options(view: &mut ViewDef, options: &[DefElem], resets: bool) -> Result<()> {
     let invalid = |text: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, text);
-    for (name, value) in options {
-        let value = value.as_deref().map(|value| value.trim_matches('\'').to_lowercase());
+    for DefElem { name, value, .. } in options {
+        let value = value.as_deref().or((!resets).then_some("true")).map(str::to_lowercase);
         let switch = || match value.as_deref() {
             Some("true" | "t" | "yes" | "y" | "on" | "1") => Ok(true),
             Some("false" | "f" | "no" | "n" | "off" | "0") | None => Ok(false),
@@ -112,7 +97,7 @@ fn set_options(view: &mut ViewDef, options: &[(String, Option<String>)]) -> Resu
             ("security_invoker", _) => view.is_invoker = switch()?,
             ("check_option", Some("local")) => view.check_option = Some(CheckOption::Local),
             ("check_option", Some("cascaded")) => view.check_option = Some(CheckOption::Cascaded),
-            ("check_option", Some(other)) if is_on(other) => {
+            ("check_option", Some(other)) if !matches!(other, "false" | "off" | "0" | "no") => {
                 return Err(invalid(format!("invalid value for enum option \"{name}\": {other}")));
             }
             ("check_option", _) => view.check_option = None,
@@ -133,12 +118,8 @@ fn set_options(view: &mut ViewDef, options: &[(String, Option<String>)]) -> Resu
     Ok(())
 }
 
-pub async fn alter(
-    session: &mut dyn Context,
-    name: &(Option<String>, String),
-    if_exists: bool,
-    change: &ViewChange,
-) -> Result<&'static str> {
+pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<&'static str> {
+    let (name, if_exists) = (&alter.name.schema_and_name(), alter.if_exists);
     session.check_writable("ALTER VIEW")?;
     let catalog = session.catalog().await;
     let mut view = match session.find(&catalog, name) {
@@ -147,9 +128,10 @@ pub async fn alter(
         None => return skip_or(session, if_exists, no_relation(name)).map(|()| "ALTER VIEW"),
     };
     session.check_owner_of("view", &view.name, &view.owner).await?;
-    match change {
-        ViewChange::Options(options) => set_options(&mut view, options)?,
-        ViewChange::RenameColumn(old, new) => rename_column(&mut view, old, new)?,
+    match &alter.commands[..] {
+        [AlterTableCmd::RelOptions { options, resets }] => set_options(&mut view, options, *resets)?,
+        [AlterTableCmd::RenameColumn { old, new }] => rename_column(&mut view, &old.folded(), &new.folded())?,
+        _ => return Err(Error::unsupported("this change of a view").hint("Create the view again.")),
     }
     session.change(CatalogChange::ReplaceView(view)).await?;
     Ok("ALTER VIEW")
@@ -175,7 +157,7 @@ pub fn rename_column(view: &mut ViewDef, old: &str, new: &str) -> Result<()> {
 ///
 /// # Errors
 /// Of the query, and of more names than it has columns.
-pub async fn bound(session: &mut dyn Context, create: &CreateView) -> Result<(ViewQuery, Vec<ColumnDef>)> {
+pub async fn bound(session: &mut dyn Context, create: &ViewStmt) -> Result<(ViewQuery, Vec<ColumnDef>)> {
     let context = session.query_context().await?;
     let (bound, mut stored) = session.server().engine.bind(&context, |environment| {
         let bound = binder::bind_query(&create.query, &[], environment)?;
@@ -191,7 +173,7 @@ pub async fn bound(session: &mut dyn Context, create: &CreateView) -> Result<(Vi
     // What cannot be planned, or may not be read, is refused now.
     session.check_query(Arc::new(bound), false).await?;
     for (at, given) in create.columns.iter().enumerate() {
-        stored.rename_column(at, &checked_name(fold(&given.name))?);
+        stored.rename_column(at, &checked_name(given.folded())?);
     }
     let (catalog, mut columns) = (session.catalog().await, columns_of(&stored));
     for (column, domain) in columns.iter_mut().zip(super::query_domains::of_query(session, &create.query).await?) {

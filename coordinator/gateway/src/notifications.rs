@@ -14,7 +14,7 @@ use proto::{Error, Result, SqlState};
 use service::{Inbox, Notification};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
-use syntax::parse::ChannelCommand;
+use syntax::ast::ChannelStmt;
 
 /// Of one client that does not end its transaction, and of what one transaction sends.
 const UNREAD_BYTES_MAX: usize = 32 << 20;
@@ -170,7 +170,7 @@ impl Subscription {
         if channel.is_empty() {
             return invalid("channel name cannot be empty");
         }
-        if channel.len() >= ChannelCommand::NAME_BYTES_MAX {
+        if channel.len() >= ChannelStmt::NAME_BYTES_MAX {
             return invalid("channel name too long");
         }
         if payload.len() >= PAYLOAD_BYTES_MAX {

@@ -2,7 +2,7 @@
 
 use crate::site::Site;
 use binder::{Conflict, DeclaredType, Variable, Variables};
-use syntax::parse::{Direction, procedure};
+use syntax::ast::FetchDirection;
 use tree::RelationName;
 use tree::program::{Raise, Step};
 use types::PgType;
@@ -90,7 +90,7 @@ pub enum Operation {
     /// MOVE has no `row`. The value in the slot `count` takes the place of the number in `direction`.
     Fetch {
         cursor: usize,
-        direction: Direction,
+        direction: FetchDirection,
         count: Option<usize>,
         row: Option<usize>,
     },
@@ -150,7 +150,7 @@ pub struct Guard {
 
 pub enum Sql {
     /// It is parsed when it is first reached. The written statements of a body are numbered from zero.
-    Written { sql: procedure::Sql, visible: Visible, number: usize },
+    Written { sql: syntax::plpgsql::Sql, visible: Visible, number: usize },
     /// Of EXECUTE: the slots of its text and of its parameters.
     Computed { text: usize, using: Vec<usize> },
 }

@@ -7,9 +7,7 @@ use binder::{Conflict, DeclaredType};
 use catalog::FunctionDef;
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
-use syntax::parse::procedure::{
-    Block, Declaration, Expression, Preferred, Query, Step as Written, TypeName, parse_block,
-};
+use syntax::plpgsql::{Block, Declaration, Expression, Preferred, Query, Step as Written, VariableType, parse_block};
 use tree::Expr;
 use tree::program::{Raise, Step, Target};
 use types::PgType;
@@ -152,16 +150,16 @@ impl Compiler {
     }
 
     /// Its initial NULL is not checked, because OPEN gives it its value.
-    fn cursor_argument(&mut self, name: &str, ty: &TypeName) -> usize {
+    fn cursor_argument(&mut self, name: &str, ty: &VariableType) -> usize {
         let slot = self.declare(name, ty, None, false);
         self.body.sites.last_mut().expect("a declaration assigns a value").declared = None;
         slot
     }
 
-    fn declared_type(&self, ty: &TypeName) -> Option<DeclaredType> {
+    fn declared_type(&self, ty: &VariableType) -> Option<DeclaredType> {
         match ty {
-            TypeName::Named(Ok(written)) => Some(DeclaredType::Written(Box::new((**written).clone()))),
-            TypeName::Like(name) => {
+            VariableType::Named(Ok(written)) => Some(DeclaredType::Written(Box::new((**written).clone()))),
+            VariableType::Like(name) => {
                 let slot = self.body.find(self.visible, name.iter().nth_back(1), name.last()?)?;
                 self.body.slots[slot].declared.clone()
             }
@@ -169,13 +167,13 @@ impl Compiler {
         }
     }
 
-    pub fn declare(&mut self, name: &str, ty: &TypeName, value: Option<&Expression>, not_null: bool) -> usize {
-        let is_record = matches!(ty, TypeName::Record);
+    pub fn declare(&mut self, name: &str, ty: &VariableType, value: Option<&Expression>, not_null: bool) -> usize {
+        let is_record = matches!(ty, VariableType::Record);
         let slot = self.slot(PgType::Record);
         self.body.slots[slot] =
             Slot { is_record, not_null, declared: self.declared_type(ty), ..self.named(name, PgType::Record) };
         let (source, wanted) = match value {
-            Some(value) if is_record || matches!(ty, TypeName::Inferred) => {
+            Some(value) if is_record || matches!(ty, VariableType::Inferred) => {
                 (Source::Written(value.clone()), Wanted::Own)
             }
             None if is_record => (Source::Constant(Expr::null(PgType::Record)), Wanted::Own),

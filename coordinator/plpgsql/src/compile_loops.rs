@@ -4,7 +4,7 @@ use crate::body::{Opening, Operation, Over};
 use crate::compiler::{Around, BoundCursor, Compiler, LATER};
 use crate::site::{Source, Wanted};
 use proto::{Error, Result, SqlState};
-use syntax::parse::procedure::{CursorCall, Expression, Head, Step as Written, TypeName};
+use syntax::plpgsql::{CursorCall, Expression, Head, Step as Written, VariableType};
 use tree::program::{Range, Step, Target};
 use types::PgType;
 
@@ -45,7 +45,7 @@ impl Compiler {
                 self.iterate(Over::Query(sql), targets)
             }
             Head::Cursor { record, call } => {
-                let (opening, record) = (self.opening(call)?, self.declare(record, &TypeName::Record, None, false));
+                let (opening, record) = (self.opening(call)?, self.declare(record, &VariableType::Record, None, false));
                 self.iterate(Over::Cursor(opening), vec![Target::slot(record)])
             }
             Head::Elements { into, slice, array } => {

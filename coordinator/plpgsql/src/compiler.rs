@@ -4,7 +4,7 @@ use crate::body::{Body, Operation, Slot, Sql, Visible};
 use crate::site::{Site, Source, Wanted};
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
-use syntax::parse::procedure::{self, Expression, Name};
+use syntax::plpgsql::{Expression, Name};
 use tree::Expr;
 use tree::program::{Step, Target};
 use types::PgType;
@@ -33,7 +33,7 @@ pub struct BoundCursor {
     pub arguments: Vec<usize>,
     pub visible: Visible,
     pub scrollable: Option<bool>,
-    pub query: procedure::Sql,
+    pub query: syntax::plpgsql::Sql,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -195,7 +195,7 @@ impl Compiler {
         self.body.sites.len() - 1
     }
 
-    pub fn written(&mut self, sql: procedure::Sql, visible: Visible) -> Sql {
+    pub fn written(&mut self, sql: syntax::plpgsql::Sql, visible: Visible) -> Sql {
         self.body.statements_count += 1;
         Sql::Written { sql, visible, number: self.body.statements_count - 1 }
     }

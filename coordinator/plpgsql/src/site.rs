@@ -4,8 +4,7 @@ use crate::body::{Body, Visible};
 use binder::{BoundQuery, DeclaredType, Environment, Variables, bind_expression, bind_type, constrain};
 use proto::{Error, Result, SqlState};
 use syntax::ast;
-use syntax::parse::object_name;
-use syntax::parse::procedure::{Expression, TypeName};
+use syntax::plpgsql::{Expression, VariableType};
 use tree::program::{assigned, field, output_text};
 use tree::{Expr, ExprKind, RelationName};
 use types::PgType;
@@ -41,7 +40,7 @@ pub enum Wanted {
     /// The text that its type's output function gives.
     Text,
     /// As a declaration writes it. The target gets this type.
-    Declared(TypeName),
+    Declared(VariableType),
     /// The target gets the value's type.
     Own,
 }
@@ -143,7 +142,7 @@ impl Site {
 
     fn declared_type(
         &self,
-        written: &TypeName,
+        written: &VariableType,
         body: &Body,
         types: &[PgType],
         environment: &Environment,
@@ -155,23 +154,23 @@ impl Site {
             body.find(self.visible, parts.iter().nth_back(1), parts.last()?).map(|slot| types[slot].clone())
         };
         match written {
-            TypeName::Named(Err(error)) => Err(error.clone()),
-            TypeName::Named(Ok(ty)) => match (bind_type(ty, environment).map_err(Error::without_location), &**ty) {
-                (Err(error), ast::DataType::Custom(name, _)) if error.code == SqlState::UNDEFINED_OBJECT => {
-                    let (schema, name) = object_name(name);
+            VariableType::Named(Err(error)) => Err(error.clone()),
+            VariableType::Named(Ok(ty)) => match (bind_type(ty, environment).map_err(Error::without_location), &**ty) {
+                (Err(error), ast::TypeName { name, dimensions: 0, .. }) if error.code == SqlState::UNDEFINED_OBJECT => {
+                    let (schema, name) = name.schema_and_name();
                     row_type(schema.as_deref(), &name, environment).or(Err(error))
                 }
                 (found, _) => found,
             },
-            TypeName::RowOf(name) => table(name),
-            TypeName::Like(name) => match (variable(name), name.split_last()) {
+            VariableType::RowOf(name) => table(name),
+            VariableType::Like(name) => match (variable(name), name.split_last()) {
                 (Some(ty), _) => Ok(ty),
                 (None, Some((field, owner))) if !owner.is_empty() => {
                     field_type(&owner.join("."), &variable(owner).map_or_else(|| table(owner), Ok)?, field)
                 }
                 _ => Err(Error::new(SqlState::SYNTAX_ERROR, format!("invalid type name \"{}%TYPE\"", name.join(".")))),
             },
-            TypeName::Record | TypeName::Inferred => Ok(PgType::Record),
+            VariableType::Record | VariableType::Inferred => Ok(PgType::Record),
         }
     }
 }

@@ -30,7 +30,6 @@ pub mod scram;
 mod sql_session;
 mod statement;
 pub mod statistics;
-pub mod tokens;
 
 pub use cancel::Cancels;
 pub use configuration::{Configuration, ConfigurationFiles, Configured};

@@ -2,11 +2,8 @@
 
 use super::Session;
 use service::audit;
-use syntax::ast::{
-    AlterFunctionAction, AlterFunctionOperation, AlterSchemaOperation, AlterTableOperation, FunctionSecurity,
-    ObjectType, SchemaName, Statement,
-};
-use syntax::parse::{BackupCommand, Command, Parsed, RelationChange, without_passwords};
+use syntax::ast::{AlterTableCmd, BackupStmt, DdlStmt, FunctionOption, ObjectChange, ObjectType, Statement};
+use syntax::{Parsed, without_passwords};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -17,83 +14,67 @@ enum Kind {
     Other,
 }
 
-fn kind(command: &Command) -> Kind {
-    let statement = match command {
-        Command::Sql(statement) => statement,
-        Command::Grant(_)
-        | Command::Members(_)
-        | Command::DefaultPrivileges(_)
-        | Command::Backup(
-            BackupCommand::AsOf { .. } | BackupCommand::Catalog | BackupCommand::BeginRestore | BackupCommand::Part,
-        )
-        | Command::DatabaseOwner { .. }
-        | Command::DatabaseSetting { .. }
-        | Command::AlterRelation { change: RelationChange::SetOwner(_), .. }
-        | Command::Owned { .. } => return Kind::Rights,
-        Command::CreateDatabase { options, .. } if options.iter().any(|option| option.name == "owner") => {
-            return Kind::Rights;
-        }
-        Command::Compound(parts) if parts.iter().any(|part| matches!(kind(&part.command), Kind::Rights)) => {
-            return Kind::Rights;
-        }
-        Command::Procedure(create) if create.security == Some(FunctionSecurity::Definer) => return Kind::Rights,
-        Command::Copy { statement: Statement::Copy { to: false, .. }, .. } => return Kind::Change,
-        Command::Copy { .. } | Command::Fetch { .. } | Command::Channel(_) | Command::Do { .. } => return Kind::Other,
-        _ => return Kind::Definition,
-    };
+fn kind(statement: &Statement) -> Kind {
     match statement {
-        Statement::Query(_)
-        | Statement::Explain { .. }
-        | Statement::ShowVariable { .. }
-        | Statement::Set(_)
-        | Statement::Reset(_)
-        | Statement::Discard { .. }
-        | Statement::StartTransaction { .. }
-        | Statement::Commit { .. }
-        | Statement::Rollback { .. }
-        | Statement::Savepoint { .. }
-        | Statement::ReleaseSavepoint { .. }
-        | Statement::Prepare { .. }
-        | Statement::Execute { .. }
-        | Statement::Deallocate { .. }
-        | Statement::Declare { .. }
-        | Statement::Close { .. }
+        Statement::Ddl(ddl) if changes_rights(ddl) => Kind::Rights,
+        Statement::Prepare(prepare) if kind(&prepare.statement) == Kind::Rights => Kind::Rights,
+        Statement::Backup(
+            BackupStmt::AsOf { .. } | BackupStmt::Catalog | BackupStmt::BeginRestore | BackupStmt::Part,
+        ) => Kind::Rights,
+        Statement::Ddl(ddl) if matches!(**ddl, DdlStmt::Truncate(_)) => Kind::Change,
+        Statement::Copy(copy) if copy.is_from => Kind::Change,
+        Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => Kind::Change,
+        Statement::Ddl(_) | Statement::Backup(_) | Statement::Maintenance(_) | Statement::ConstraintsSet { .. } => {
+            Kind::Definition
+        }
+        Statement::Select(_)
+        | Statement::Copy(_)
+        | Statement::Call(_)
+        | Statement::Do(_)
+        | Statement::Explain(_)
+        | Statement::Transaction(_)
         | Statement::Lock(_)
-        | Statement::Call(_) => Kind::Other,
-        Statement::Insert(_)
-        | Statement::Update(_)
-        | Statement::Delete(_)
-        | Statement::Merge(_)
-        | Statement::Truncate(_) => Kind::Change,
-        Statement::CreatePolicy(_)
-        | Statement::AlterPolicy(_)
-        | Statement::DropPolicy(_)
-        | Statement::CreateRole(_)
-        | Statement::AlterRole { .. } => Kind::Rights,
-        Statement::Drop { object_type: ObjectType::Role | ObjectType::User, .. } => Kind::Rights,
-        definition if changes_rights(definition) => Kind::Rights,
-        _ => Kind::Definition,
+        | Statement::VariableSet { .. }
+        | Statement::VariableReset(_)
+        | Statement::VariableShow(_)
+        | Statement::Discard(_)
+        | Statement::Prepare(_)
+        | Statement::Execute(_)
+        | Statement::Deallocate(_)
+        | Statement::DeclareCursor(_)
+        | Statement::Fetch { .. }
+        | Statement::ClosePortal(_)
+        | Statement::Channel(_) => Kind::Other,
     }
 }
 
-/// Whether a definition names an owner, makes a function run as its owner or not, or switches row security.
-fn changes_rights(statement: &Statement) -> bool {
-    match statement {
-        Statement::AlterTable(alter) => alter.operations.iter().any(|one| {
-            matches!(one, AlterTableOperation::OwnerTo { .. }) || one.to_string().ends_with("ROW LEVEL SECURITY")
-        }),
-        Statement::AlterSchema(alter) => {
-            alter.operations.iter().any(|one| matches!(one, AlterSchemaOperation::OwnerTo { .. }))
+/// Whether a definition is about roles, privileges or row security, names an owner, or says as whom a function runs.
+fn changes_rights(ddl: &DdlStmt) -> bool {
+    use AlterTableCmd::{EnableRowSecurity, ForceRowSecurity, Object};
+    match ddl {
+        DdlStmt::CreateRole(_)
+        | DdlStmt::AlterRole { .. }
+        | DdlStmt::AlterRoleSet { .. }
+        | DdlStmt::AlterGroup(_)
+        | DdlStmt::Grant(_)
+        | DdlStmt::AlterDefaultPrivileges(_)
+        | DdlStmt::ReassignOwned { .. }
+        | DdlStmt::DropOwned { .. }
+        | DdlStmt::CreatePolicy { .. }
+        | DdlStmt::AlterPolicy { .. }
+        | DdlStmt::AlterDatabaseSet { .. } => true,
+        DdlStmt::Drop(drop) => matches!(drop.kind, ObjectType::Role | ObjectType::Policy),
+        DdlStmt::AlterObject(alter) => matches!(alter.change, ObjectChange::SetOwner(_)),
+        DdlStmt::AlterTable(alter) => alter
+            .commands
+            .iter()
+            .any(|it| matches!(it, Object(ObjectChange::SetOwner(_)) | EnableRowSecurity(_) | ForceRowSecurity(_))),
+        DdlStmt::CreateFunction(create) => create.options.contains(&FunctionOption::SecurityDefiner(true)),
+        DdlStmt::AlterFunction { options, .. } => {
+            options.iter().any(|option| matches!(option, FunctionOption::SecurityDefiner(_)))
         }
-        Statement::AlterFunction(alter) => match &alter.operation {
-            AlterFunctionOperation::OwnerTo(_) => true,
-            AlterFunctionOperation::Actions { actions, .. } => {
-                actions.iter().any(|action| matches!(action, AlterFunctionAction::Security { .. }))
-            }
-            _ => false,
-        },
-        Statement::CreateFunction(create) => create.security == Some(FunctionSecurity::Definer),
-        Statement::CreateSchema { schema_name, .. } => !matches!(schema_name, SchemaName::Simple(_)),
+        DdlStmt::CreateSchema(create) => create.owner.is_some() || create.elements.iter().any(changes_rights),
+        DdlStmt::Createdb { options, .. } => options.iter().any(|option| option.name == "owner"),
         _ => false,
     }
 }
@@ -102,18 +83,18 @@ impl Session {
     /// Tells the audit of a statement in a DO block, function, trigger or job, if it is about roles or rights. As in
     /// PostgreSQL, `log_statement` covers no other nested statement.
     pub(super) fn audit_nested(&self, parsed: &Parsed) {
-        if kind(&parsed.command) == Kind::Rights {
-            self.audit(&parsed.command, &without_passwords(&parsed.text));
+        if kind(&parsed.statement) == Kind::Rights {
+            self.audit(&parsed.statement, &without_passwords(&parsed.text));
         }
     }
 
     /// Tells the audit of a statement that is about to run. `text` has no passwords.
-    pub(super) fn audit(&self, command: &Command, text: &str) {
+    pub(super) fn audit(&self, statement: &Statement, text: &str) {
         let wanted = self.variables.raw("log_statement");
-        if wanted == "none" && matches!(command, Command::Sql(Statement::Query(_) | Statement::Insert(_))) {
+        if wanted == "none" && matches!(statement, Statement::Select(_) | Statement::Insert(_)) {
             return;
         }
-        let kind = kind(command);
+        let kind = kind(statement);
         let loud = match wanted {
             "none" => false,
             "ddl" => matches!(kind, Kind::Rights | Kind::Definition),

@@ -16,12 +16,12 @@ use futures::{StreamExt, TryStreamExt, stream};
 use proto::{BATCH_BYTES_MAX, Error, FrameStream, Result, SqlState, TableId};
 use service::{CopyBlock, CopyFormat, CopySink, Outcome};
 use std::sync::Arc;
-use syntax::parse::BackupCommand;
+use syntax::ast::BackupStmt;
 use types::{PgType, TimeContext};
 
 const DAY_US: i64 = 86_400_000_000;
 
-pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Result<Outcome> {
+pub(super) async fn run(session: &mut Session, command: &BackupStmt) -> Result<Outcome> {
     let cluster = Arc::clone(session.cluster());
     if !cluster.catalog().role(session.current_user()).is_ok_and(|role| role.superuser) {
         return Err(Error::new(
@@ -33,37 +33,37 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
     session.failover.is_repeatable = false;
     let sink =
         |target| Ok(Outcome::CopyIn(Box::new(Sink { cluster: Arc::clone(&cluster), target, bytes: BytesMut::new() })));
-    if matches!(command, BackupCommand::BeginRestore | BackupCommand::Rows(_) | BackupCommand::EndRestore) {
+    if matches!(command, BackupStmt::BeginRestore | BackupStmt::Rows(_) | BackupStmt::EndRestore) {
         session.check_not_read_only("RESTORE")?;
     }
     match command {
-        BackupCommand::AsOf { begins, time } => go_back(session, *begins, time).await,
-        BackupCommand::Catalog => Ok(message(transaction.lock().await.catalog_backup()?.encode())),
-        BackupCommand::Unchanged(after) => transaction.lock().await.unchanged_chunks(*after).await.map(message),
-        BackupCommand::Complete => cluster.complete_backup().await.and_then(|()| done("BACKUP")),
-        BackupCommand::Chunk { chunk, table, after } => {
+        BackupStmt::AsOf { begins, time } => go_back(session, *begins, time).await,
+        BackupStmt::Catalog => Ok(message(transaction.lock().await.catalog_backup()?.encode())),
+        BackupStmt::Unchanged(after) => transaction.lock().await.unchanged_chunks(*after).await.map(message),
+        BackupStmt::Complete => cluster.complete_backup().await.and_then(|()| done("BACKUP")),
+        BackupStmt::Chunk { chunk, table, after } => {
             transaction.lock().await.chunk_backup(*table, *chunk, *after).await.map(copy_out)
         }
-        BackupCommand::EndBackup(id) => {
+        BackupStmt::EndBackup(id) => {
             cluster.change(vec![CatalogChange::NoteBackup(catalog::BackupId(*id))]).await?;
             done("BACKUP")
         }
-        BackupCommand::BeginRestore => sink(Target::Catalog(Arc::clone(&session.server), restorer)),
-        BackupCommand::Part => {
+        BackupStmt::BeginRestore => sink(Target::Catalog(Arc::clone(&session.server), restorer)),
+        BackupStmt::Part => {
             session.check_writable("RESTORE")?;
             sink(Target::Part(Arc::clone(&session.server), transaction, session.database.clone()))
         }
-        BackupCommand::Notes => {
+        BackupStmt::Notes => {
             let notes = transaction.lock().await.restored().map(|restored| restored.notes.join("\n"));
             Ok(message(notes.unwrap_or_default().into_bytes()))
         }
-        BackupCommand::Rows(table) => {
+        BackupStmt::Rows(table) => {
             if transaction.lock().await.restored().is_none() {
                 session.change(CatalogChange::ContinueRestore(restorer)).await?;
             }
             sink(Target::Rows(transaction, *table))
         }
-        BackupCommand::EndRestore => {
+        BackupStmt::EndRestore => {
             cluster.catalog().check_restorer(restorer)?;
             temporary::sweep(&cluster, |_| true).await?;
             cluster.change(vec![CatalogChange::ContinueRestore(restorer), CatalogChange::EndRestore]).await?;

@@ -1,13 +1,28 @@
 //! BEGIN, COMMIT, ROLLBACK, and what a transaction is like: its isolation level, whether it may write.
 
-use super::Session;
 use super::block::Block;
 use super::block::{Ending, Isolation, State};
 use super::dispatch::done;
+use super::{Session, savepoint, snapshots};
 use proto::{Result, SqlState};
 use service::{Notice, Outcome};
 use settings::Variables;
-use syntax::ast::{Set, Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode};
+use syntax::ast::{IsolationLevel, TransactionMode, TransactionStmt};
+
+pub(super) async fn run(session: &mut Session, statement: &TransactionStmt) -> Result<Outcome> {
+    match statement {
+        TransactionStmt::Begin(modes) => begin(session, modes, "BEGIN"),
+        TransactionStmt::Start(modes) => begin(session, modes, "START TRANSACTION"),
+        TransactionStmt::Commit { chain } => commit(session, *chain).await,
+        TransactionStmt::Rollback { chain } => rollback(session, *chain).await,
+        TransactionStmt::Savepoint(name) => savepoint::open(session, name).await,
+        TransactionStmt::Release(name) => savepoint::release(session, name).await,
+        TransactionStmt::RollbackTo(name) => savepoint::rollback_to(session, name).await,
+        TransactionStmt::SetModes(modes) => set_transaction(session, modes).and(done("SET")),
+        TransactionStmt::SetDefaults(modes) => set_defaults(&mut session.variables, modes).and(done("SET")),
+        TransactionStmt::SetSnapshot(identifier) => snapshots::import(session, identifier).await.and(done("SET")),
+    }
+}
 
 pub(super) fn begin(session: &mut Session, modes: &[TransactionMode], tag: &'static str) -> Result<Outcome> {
     let now_us = session.server.clock.now_us();
@@ -20,7 +35,7 @@ pub(super) fn begin(session: &mut Session, modes: &[TransactionMode], tag: &'sta
 }
 
 /// SET TRANSACTION.
-pub(super) fn set_transaction(session: &mut Session, modes: &[TransactionMode]) -> Result<()> {
+fn set_transaction(session: &mut Session, modes: &[TransactionMode]) -> Result<()> {
     if matches!(session.block.state, State::Idle | State::Implicit) {
         let message = "SET TRANSACTION can only be used in transaction blocks";
         session.notice(Notice::warning(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
@@ -29,47 +44,29 @@ pub(super) fn set_transaction(session: &mut Session, modes: &[TransactionMode]) 
 }
 
 fn set_modes(block: &mut Block, modes: &[TransactionMode]) -> Result<()> {
-    modes.iter().try_for_each(|mode| match mode {
-        TransactionMode::AccessMode(mode) => block.set_read_only(*mode == TransactionAccessMode::ReadOnly),
-        TransactionMode::IsolationLevel(level) => block.set_isolation(isolation(*level)?),
+    modes.iter().try_for_each(|mode| match *mode {
+        TransactionMode::ReadOnly(on) => block.set_read_only(on),
+        TransactionMode::Isolation(level) => block.set_isolation(match level {
+            IsolationLevel::ReadUncommitted | IsolationLevel::ReadCommitted => Isolation::ReadCommitted,
+            IsolationLevel::RepeatableRead => Isolation::RepeatableRead,
+            IsolationLevel::Serializable => Isolation::Serializable,
+        }),
+        // It is only shown, because no transaction that only reads fails for the sake of others.
+        TransactionMode::Deferrable(on) => {
+            block.characteristics.deferrable = on;
+            Ok(())
+        }
     })
 }
 
-fn isolation(level: TransactionIsolationLevel) -> Result<Isolation> {
-    match level {
-        TransactionIsolationLevel::ReadUncommitted | TransactionIsolationLevel::ReadCommitted => {
-            Ok(Isolation::ReadCommitted)
-        }
-        TransactionIsolationLevel::RepeatableRead | TransactionIsolationLevel::Snapshot => {
-            Ok(Isolation::RepeatableRead)
-        }
-        TransactionIsolationLevel::Serializable => Ok(Isolation::Serializable),
-    }
-}
-
-/// It is shown and changes nothing: no transaction that only reads fails for the sake of others.
-pub(super) fn set_deferrable(session: &mut Session, statement: &Statement, on: bool) -> Result<()> {
-    if matches!(statement, Statement::Set(Set::SetTransaction { session: true, .. })) {
-        return session.variables.set("default_transaction_deferrable", if on { "on" } else { "off" });
-    }
-    session.block.characteristics.deferrable = on;
-    Ok(())
-}
-
 /// SET SESSION CHARACTERISTICS.
-pub(super) fn set_defaults(variables: &mut Variables, modes: &[TransactionMode]) -> Result<()> {
-    for mode in modes {
-        match mode {
-            TransactionMode::AccessMode(access) => {
-                let on = if *access == TransactionAccessMode::ReadOnly { "on" } else { "off" };
-                variables.set("default_transaction_read_only", on)?;
-            }
-            TransactionMode::IsolationLevel(level) => {
-                variables.set("default_transaction_isolation", &level.to_string())?;
-            }
-        }
-    }
-    Ok(())
+fn set_defaults(variables: &mut Variables, modes: &[TransactionMode]) -> Result<()> {
+    let switch = |on| if on { "on" } else { "off" };
+    modes.iter().try_for_each(|mode| match *mode {
+        TransactionMode::ReadOnly(on) => variables.set("default_transaction_read_only", switch(on)),
+        TransactionMode::Isolation(level) => variables.set("default_transaction_isolation", &level.to_string()),
+        TransactionMode::Deferrable(on) => variables.set("default_transaction_deferrable", switch(on)),
+    })
 }
 
 /// # Errors

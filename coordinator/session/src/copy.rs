@@ -21,34 +21,28 @@ use planner::{Bindable, ForClient};
 use proto::{Error, Result, SqlState};
 use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, PointTarget, RowStream};
 use std::sync::Arc;
-use syntax::ast::{CopySource, Expr, Statement};
-use syntax::parse::{CopySetting, fold};
+use syntax::ast::{CopySource, CopyStmt, Expr, Ident};
 use tree::{Builder, Coercion, Column, ExprKind, FromItem, RelationName};
 use types::{PgType, TimeContext};
 use write::{Changes, Progress, RowCoercion, RowExpressions, Writer, fitted, for_binder, target_columns};
 
-pub(super) async fn run(
-    session: &mut Session,
-    statement: &Statement,
-    settings: &[CopySetting],
-    condition: Option<&Expr>,
-) -> Result<Outcome> {
-    let Statement::Copy { source, to, target, legacy_options, .. } = statement else {
-        return Err(Error::internal("not a COPY"));
-    };
+pub(super) async fn run(session: &mut Session, statement: &CopyStmt) -> Result<Outcome> {
+    let CopyStmt { source, is_from, target, options, condition } = statement;
     let file = CopyFile::of(session, target).await?;
-    let direction = if *to { CopyDirection::To } else { CopyDirection::From };
-    let form = CopyForm::parse(direction, settings, legacy_options)?;
-    let begun = match (to, source) {
-        (true, _) if condition.is_some() => {
+    let direction = if *is_from { CopyDirection::From } else { CopyDirection::To };
+    let form = CopyForm::parse(direction, options)?;
+    let begun = match (direction, source) {
+        (CopyDirection::To, _) if condition.is_some() => {
             Err(Error::new(SqlState::SYNTAX_ERROR, "WHERE clause not allowed with COPY TO"))
         }
-        (true, source) => copy_out(session, source, form).await,
-        (false, CopySource::Table { table_name, columns }) => {
-            let names = columns.iter().map(fold).collect();
-            copy_in(session, &syntax::parse::object_name(table_name), names, form, condition).await
+        (CopyDirection::To, source) => copy_out(session, source, form).await,
+        (CopyDirection::From, CopySource::Table { name, columns }) => {
+            let names = columns.iter().map(Ident::folded).collect();
+            copy_in(session, &name.schema_and_name(), names, form, condition.as_ref()).await
         }
-        (false, CopySource::Query(_)) => Err(Error::new(SqlState::SYNTAX_ERROR, "COPY from a query is not possible")),
+        (CopyDirection::From, CopySource::Query(_)) => {
+            Err(Error::new(SqlState::SYNTAX_ERROR, "COPY from a query is not possible"))
+        }
     }?;
     match file {
         Some(file) => file.finish(begun).await,
@@ -58,10 +52,10 @@ pub(super) async fn run(
 
 async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) -> Result<Outcome> {
     let (columns, stream) = match source {
-        CopySource::Query(query) => rows_of_any(session, &Statement::Query(query.clone())).await?,
-        CopySource::Table { table_name, columns } => {
-            let name = syntax::parse::object_name(table_name);
-            let mut columns = columns.iter().map(fold).collect::<Vec<_>>();
+        CopySource::Query(query) => rows_of_any(session, query).await?,
+        CopySource::Table { name, columns } => {
+            let name = name.schema_and_name();
+            let mut columns = columns.iter().map(Ident::folded).collect::<Vec<_>>();
             if columns.is_empty() {
                 columns = given_columns(session, &name).await;
             }

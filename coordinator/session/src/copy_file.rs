@@ -20,11 +20,11 @@ impl<'a> CopyFile<'a> {
     /// `42501` for a program, for who is no superuser, and on a server without files for COPY.
     pub(super) async fn of(session: &mut Session, target: &'a CopyTarget) -> Result<Option<CopyFile<'a>>> {
         let detail = match (target, session.server.options.copy_files.clone()) {
-            (CopyTarget::Stdin | CopyTarget::Stdout, _) => return Ok(None),
-            (CopyTarget::Program { .. }, _) => "The server runs no programs for its clients.",
+            (CopyTarget::Client, _) => return Ok(None),
+            (CopyTarget::Program(_), _) => "The server runs no programs for its clients.",
             _ if !session.is_superuser().await => "Only superusers may use files of the server.",
             (_, None) => "The server was started without --copy-dir.",
-            (CopyTarget::File { filename }, Some(files)) => return Ok(Some(CopyFile { files, name: filename })),
+            (CopyTarget::File(filename), Some(files)) => return Ok(Some(CopyFile { files, name: filename })),
         };
         Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied to COPY to or from a file or a program")
             .detail(detail)

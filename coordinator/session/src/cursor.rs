@@ -16,7 +16,7 @@ use proto::{Error, Result, SqlState, TableId};
 use service::{Outcome, OutputColumn, RowStream, Tag};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use syntax::parse::Direction;
+use syntax::ast::FetchDirection;
 
 /// Open cursors of one session.
 const CURSORS_COUNT_MAX: usize = 1000;
@@ -157,7 +157,7 @@ impl Cursors {
     ///
     /// # Errors
     /// `34000` for an unknown cursor, `55000` for one that has failed and for the way back; the query's own.
-    pub async fn fetch(&mut self, name: &str, direction: Direction) -> Result<Outcome> {
+    pub async fn fetch(&mut self, name: &str, direction: FetchDirection) -> Result<Outcome> {
         let cursor = self.usable(name)?;
         let columns = cursor.declared.columns.clone();
         let needs_text = |column: &&OutputColumn| column.ty.has_fields() || column.ty.innermost().0.is_object();
@@ -166,7 +166,9 @@ impl Cursors {
             return Err(Error::unsupported(what).hint("Cast the column to text in the cursor's query."));
         }
         let stream = match direction {
-            Direction::Forward(u64::MAX) if cursor.scroll.is_none() && !cursor.sources.is_affected() => cursor.all(),
+            FetchDirection::Forward(u64::MAX) if cursor.scroll.is_none() && !cursor.sources.is_affected() => {
+                cursor.all()
+            }
             direction => futures::stream::iter(cursor.reach(direction).await?.into_iter().map(Ok)).boxed(),
         };
         let shown = (0..columns.len()).collect::<Vec<_>>();
@@ -181,7 +183,7 @@ impl Cursors {
     pub async fn row(
         &mut self,
         name: &str,
-        direction: Direction,
+        direction: FetchDirection,
     ) -> Result<(Arc<[OutputColumn]>, Option<RecordBatch>)> {
         let cursor = self.usable(name)?;
         let row = cursor.reach(direction).await?.into_iter().find(|batch| batch.num_rows() > 0);
@@ -192,10 +194,10 @@ impl Cursors {
     ///
     /// # Errors
     /// As [`Cursors::fetch`].
-    pub async fn pass(&mut self, name: &str, direction: Direction) -> Result<u64> {
+    pub async fn pass(&mut self, name: &str, direction: FetchDirection) -> Result<u64> {
         let cursor = self.usable(name)?;
         match direction {
-            Direction::Forward(count @ 1..) if cursor.scroll.is_none() => cursor.skip(count).await,
+            FetchDirection::Forward(count @ 1..) if cursor.scroll.is_none() => cursor.skip(count).await,
             direction => Ok(cursor.reach(direction).await?.iter().map(|batch| batch.num_rows() as u64).sum()),
         }
     }
@@ -323,27 +325,29 @@ impl Cursor {
         self.scroll.as_ref().map_or_else(|| Some((self.position, self.current.clone()?)), Scroll::current)
     }
 
-    async fn reach(&mut self, direction: Direction) -> Result<Vec<RecordBatch>> {
+    async fn reach(&mut self, direction: FetchDirection) -> Result<Vec<RecordBatch>> {
         if let Some(scroll) = &mut self.scroll {
             let rows = scroll.go(direction).await.inspect_err(|_| self.failed = true)?;
             return self.sources.check_unchanged(&rows).await.map(|()| rows).inspect_err(|_| self.failed = true);
         }
         match direction {
-            Direction::Forward(0) | Direction::Relative(0) => Ok(self.current.iter().cloned().collect()),
-            Direction::Forward(count) => self.take(count).await,
-            Direction::Relative(count @ 1..) => {
+            FetchDirection::Forward(0) | FetchDirection::Relative(0) => Ok(self.current.iter().cloned().collect()),
+            FetchDirection::Forward(count) => self.take(count).await,
+            FetchDirection::Relative(count @ 1..) => {
                 self.skip(count.unsigned_abs() - 1).await?;
                 self.take(1).await
             }
-            Direction::Absolute(place @ 1..) if place.unsigned_abs() > self.position => {
+            FetchDirection::Absolute(place @ 1..) if place.unsigned_abs() > self.position => {
                 self.skip(place.unsigned_abs() - 1 - self.position).await?;
                 self.take(1).await
             }
-            Direction::Absolute(place @ 1..) if place.unsigned_abs() == self.position && self.current.is_some() => {
+            FetchDirection::Absolute(place @ 1..)
+                if place.unsigned_abs() == self.position && self.current.is_some() =>
+            {
                 Ok(self.current.iter().cloned().collect())
             }
-            Direction::Absolute(0) if self.position == 0 => Ok(Vec::new()),
-            Direction::Backward(_) | Direction::Relative(_) | Direction::Absolute(_) => {
+            FetchDirection::Absolute(0) if self.position == 0 => Ok(Vec::new()),
+            FetchDirection::Backward(_) | FetchDirection::Relative(_) | FetchDirection::Absolute(_) => {
                 let Some((passed, memory)) =
                     self.trail.take().and_then(|(trail, memory)| Some((trail.take()?, memory)))
                 else {
@@ -354,7 +358,7 @@ impl Cursor {
                 self.rest = None;
                 let stream = futures::stream::iter(passed).map(Ok).chain(self.all()).boxed();
                 let scroll = self.scroll.insert(Scroll::new(stream, memory));
-                scroll.go(Direction::Forward(place)).await?;
+                scroll.go(FetchDirection::Forward(place)).await?;
                 Box::pin(self.reach(direction)).await
             }
         }

@@ -18,7 +18,7 @@ use resources::Spool;
 use service::{Notice, OutputColumn, RowStream};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use syntax::ast::{GroupByExpr, Query, SetExpr, TableFactor};
+use syntax::ast::{SelectClause, SelectStmt, TableRef};
 use write::identity_columns;
 
 /// The values of an identity; `None` for a row that is gone.
@@ -83,7 +83,12 @@ impl Scan {
 }
 
 impl Sources {
-    pub async fn of_locked(session: &mut Session, query: &Query, scans: Vec<Scan>, locked: &Spool) -> Result<Sources> {
+    pub async fn of_locked(
+        session: &mut Session,
+        query: &SelectStmt,
+        scans: Vec<Scan>,
+        locked: &Spool,
+    ) -> Result<Sources> {
         let memory = session.engine().memory("rows of a cursor");
         // The watch has each in a map, and may have it in its list of changes.
         memory.grow(3 * size_of::<Watched>() * scans.len() * locked.rows_count())?;
@@ -94,12 +99,12 @@ impl Sources {
             });
         }
         let locked = Some(session.transaction().lock().await.watch(addresses));
-        let is_limited = query.limit_clause.is_some() || query.fetch.is_some();
+        let is_limited = query.limit.is_some() || query.offset.is_some();
         Ok(Sources { scans, locked, is_limited, memory: Some(memory), ..Sources::default() })
     }
 
     /// Of a query that locks nothing, and has these columns.
-    pub fn of_unlocked(catalog: &CatalogState, query: &Query, columns: &[OutputColumn]) -> Sources {
+    pub fn of_unlocked(catalog: &CatalogState, query: &SelectStmt, columns: &[OutputColumn]) -> Sources {
         let table = columns.iter().find_map(|column| catalog.table_by_id(TableId(column.table_oid)));
         let scan = table.filter(|_| is_simple_scan(query)).map(|table| {
             let own = columns.iter().enumerate().filter(|(_, column)| column.table_oid == table.id.0);
@@ -256,10 +261,10 @@ fn cannot_skip(reason: &str) -> Error {
         .hint("Fetch the row before you change it, or declare the cursor without FOR UPDATE.")
 }
 
-fn is_simple_scan(query: &Query) -> bool {
-    let SetExpr::Select(select) = &*query.body else { return false };
+fn is_simple_scan(query: &SelectStmt) -> bool {
+    let SelectClause::Select(select) = &query.body else { return false };
     query.with.is_none()
         && select.distinct.is_none()
-        && matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty())
-        && matches!(&select.from[..], [only] if only.joins.is_empty() && matches!(only.relation, TableFactor::Table { .. }))
+        && select.group_by.is_none()
+        && matches!(&select.from[..], [TableRef::RangeVar(_) | TableRef::RangeTableSample { .. }])
 }

@@ -10,8 +10,7 @@ use datafusion::scalar::ScalarValue;
 use proto::{Error, Result, SqlState};
 use service::Outcome;
 use std::sync::Arc;
-use syntax::ast::{CloseCursor, Declare, DeclareType, Query, Statement};
-use syntax::parse::{Direction, fold};
+use syntax::ast::{DeclareCursorStmt, FetchDirection, Ident, SelectStmt, Statement};
 use types::PgType;
 
 /// The plan of the query that a cursor is declared for.
@@ -20,37 +19,25 @@ use types::PgType;
 /// `0A000` for a binary cursor; the query's own.
 pub(super) async fn prepare(
     session: &mut Session,
-    declarations: &[Declare],
+    declare: &DeclareCursorStmt,
     declared: &[Option<PgType>],
 ) -> Result<QueryPlan> {
-    let [declare] = declarations else {
-        return Err(Error::unsupported("several cursors in one DECLARE").hint("Use one DECLARE for each cursor."));
-    };
-    let (Some(DeclareType::Cursor), Some(query)) = (&declare.declare_type, &declare.for_query) else {
-        return Err(Error::unsupported("DECLARE of anything but a cursor").hint("Declare variables within a DO block."));
-    };
-    if declare.binary == Some(true) {
+    if declare.binary {
         return Err(Error::unsupported("a BINARY cursor").hint("Ask for binary results when you bind the FETCH."));
     }
-    query::prepare(session, &Statement::Query(query.clone()), declared).await
+    query::prepare(session, &Statement::Select(declare.query.clone()), declared).await
 }
 
 /// # Errors
 /// `25P01` outside of a block; of starting the query.
 pub(super) async fn declare(
     session: &mut Session,
-    declarations: &[Declare],
+    declare: &DeclareCursorStmt,
     plan: &QueryPlan,
     params: &[ScalarValue],
     text: &Arc<str>,
 ) -> Result<Outcome> {
-    let [Declare { names, hold, scroll, for_query: Some(query), .. }] = declarations else {
-        return Err(Error::internal("not one DECLARE"));
-    };
-    let [name] = &names[..] else {
-        return Err(Error::unsupported("several names in one DECLARE").hint("Use one DECLARE for each cursor."));
-    };
-    let holdable = *hold == Some(true);
+    let (name, query, holdable) = (&declare.name, &declare.query, declare.hold);
     if session.block.state != State::Open && !holdable {
         let message = "DECLARE CURSOR can only be used in transaction blocks";
         return Err(Error::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
@@ -60,9 +47,9 @@ pub(super) async fn declare(
     let (volatile_reads, mut opened) = (session.functions.end_opening(), opened?);
     opened.sources.watch_volatile_reads(session, volatile_reads).await;
     let made_us = session.server.clock.now_us();
-    let (generation, scrollable) = (session.block.savepoint_generation(), *scroll);
+    let (generation, scrollable) = (session.block.savepoint_generation(), declare.scroll);
     let declared = Declared {
-        name: fold(name),
+        name: name.folded(),
         text: text.clone(),
         made_us,
         columns: Arc::clone(&opened.columns),
@@ -76,7 +63,7 @@ pub(super) async fn declare(
     done("DECLARE CURSOR")
 }
 
-async fn start(session: &mut Session, query: &Query, plan: &QueryPlan, params: &[ScalarValue]) -> Result<Opened> {
+async fn start(session: &mut Session, query: &SelectStmt, plan: &QueryPlan, params: &[ScalarValue]) -> Result<Opened> {
     if let Some(locked) = Box::pin(super::locking::open(session, query, plan.params(), &Arc::default(), params)).await?
     {
         return Ok(locked);
@@ -87,7 +74,12 @@ async fn start(session: &mut Session, query: &Query, plan: &QueryPlan, params: &
 }
 
 /// FETCH, and MOVE, which only says how many rows it passed.
-pub(super) async fn fetch(session: &mut Session, name: &str, direction: Direction, moves: bool) -> Result<Outcome> {
+pub(super) async fn fetch(
+    session: &mut Session,
+    name: &str,
+    direction: FetchDirection,
+    moves: bool,
+) -> Result<Outcome> {
     let cursors = session.cursors_to_read(name);
     match moves {
         false => cursors.fetch(name, direction).await,
@@ -95,10 +87,10 @@ pub(super) async fn fetch(session: &mut Session, name: &str, direction: Directio
     }
 }
 
-pub(super) fn close(cursors: &mut Cursors, cursor: &CloseCursor) -> Result<Outcome> {
+pub(super) fn close(cursors: &mut Cursors, cursor: Option<&Ident>) -> Result<Outcome> {
     match cursor {
-        CloseCursor::All => cursors.close_all(),
-        CloseCursor::Specific { name } => cursors.close(&fold(name))?,
+        None => cursors.close_all(),
+        Some(name) => cursors.close(&name.folded())?,
     }
-    done(if *cursor == CloseCursor::All { "CLOSE CURSOR ALL" } else { "CLOSE CURSOR" })
+    done(if cursor.is_none() { "CLOSE CURSOR ALL" } else { "CLOSE CURSOR" })
 }

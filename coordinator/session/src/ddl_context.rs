@@ -141,8 +141,8 @@ impl Context for Session {
     ) -> BoxFuture<'a, Result<(Arc<[OutputColumn]>, Option<RowStream>)>> {
         Box::pin(async move {
             let passed = self.functions.passed.take();
-            let writes = binder::writes_in_with(query) || binder::writing_part(query).is_some();
-            if let (Some((variables, values)), Statement::Query(query), false) = (passed, query, writes) {
+            let writes = binder::writes_in_with(query);
+            if let (Some((variables, values)), Statement::Select(query), false) = (passed, query, writes) {
                 let query = Arc::new(InRoutine { query: (**query).clone(), variables });
                 let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
                 // Row values are stored as the texts that only a query for a client makes of them.

@@ -1,29 +1,21 @@
 //! Runs DDL under its locks. A statement that finds a definition changed by the holder of a lock runs again, as a whole.
 
-use super::{Session, dispatch};
-use binder::Variables;
+use super::Session;
 use cluster::txn::Savepoint;
 use ddl::locks::Locks;
-use planner::TextForm;
 use proto::{Result, SqlState};
-use service::{Outcome, Prepared};
-use syntax::ast::Statement;
-use syntax::parse::{Command, Parsed};
+use service::Outcome;
+use syntax::ast::DdlStmt;
 
 /// A run keeps its locks for the next one, so each object can be the cause only once.
 const RUNS_MAX: usize = 100;
 
 /// # Errors
 /// Those of the statement and of its locks; `40001` if it would have to run again and cannot.
-pub(super) async fn run(
-    session: &mut Session,
-    locks: Locks,
-    parsed: &Parsed,
-    variables: &Variables,
-    prepared: &Prepared,
-) -> Result<Outcome> {
+pub(super) async fn run(session: &mut Session, statement: &DdlStmt) -> Result<Outcome> {
+    let Some(locks) = Locks::of(statement) else { return ddl::run(session, statement).await };
     // The query of CREATE TABLE AS may have effects that a savepoint does not undo.
-    let has_query = matches!(&parsed.command, Command::Sql(Statement::CreateTable(create)) if create.query.is_some());
+    let has_query = matches!(statement, DdlStmt::CreateTable(create) if create.query.is_some());
     let (notices_count, mut runs_count) = (session.notices.len(), 0);
     let block = session.block.statement_start(&session.variables);
     let (id, start) = {
@@ -35,8 +27,7 @@ pub(super) async fn run(
     loop {
         let seen = session.transaction().lock().await.catalog().seq();
         locks.take(session).await?;
-        let routed = dispatch::route(session, parsed, variables, None, prepared, Vec::new(), TextForm::Plain);
-        let error = match Box::pin(routed).await {
+        let error = match ddl::run(session, statement).await {
             Err(error) if error.code == SqlState::SERIALIZATION_FAILURE => error,
             outcome => return outcome,
         };

@@ -9,7 +9,7 @@ use planner::ExplainOptions;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn};
 use std::sync::Arc;
-use syntax::ast::{Statement, UtilityOption};
+use syntax::ast::{DefElem, ExplainStmt, Statement};
 use types::PgType;
 
 const COLUMN: &str = "QUERY PLAN";
@@ -51,21 +51,13 @@ impl ExplainPlan {
 /// Of its options; `0A000` for a statement that neither reads nor writes rows; what its query is refused for.
 pub(super) async fn prepare(
     session: &mut Session,
-    statement: &Statement,
+    explain: &ExplainStmt,
     declared: &[Option<PgType>],
 ) -> Result<ExplainPlan> {
-    let Statement::Explain { analyze, verbose, statement, format, options, .. } = statement else {
-        return Err(Error::internal("not an EXPLAIN"));
-    };
-    if format.is_some() {
-        return Err(Error::new(SqlState::SYNTAX_ERROR, "a format is given in parentheses: EXPLAIN (FORMAT …)"));
-    }
-    let (options, format) = read_options(*analyze, *verbose, options.as_deref().unwrap_or_default())?;
-    let query = match &**statement {
-        inner @ Statement::Query(_) if !dml::writes(inner) => {
-            Some(Arc::new(query::prepare(session, inner, declared).await?))
-        }
-        inner if dml::writes(inner) => None,
+    let (options, format) = read_options(&explain.options)?;
+    let query = match &*explain.statement {
+        inner @ Statement::Select(_) => Some(Arc::new(query::prepare(session, inner, declared).await?)),
+        inner if inner.is_write() => None,
         _ => {
             return Err(
                 Error::unsupported("EXPLAIN of a statement that is not a query").hint("Explain its query alone.")
@@ -79,14 +71,13 @@ pub(super) async fn prepare(
 /// Of planning; with ANALYZE those of execution.
 pub(super) async fn run(
     session: &mut Session,
-    statement: &Statement,
+    explain: &ExplainStmt,
     plan: &ExplainPlan,
     params: &[ScalarValue],
 ) -> Result<Outcome> {
-    let explained = match (&plan.query, statement) {
-        (Some(query), _) => query::explain(session, query, params, &LocalRelations::default(), &plan.options).await?,
-        (None, Statement::Explain { statement, .. }) => dml::explain(session, statement, &plan.options).await?,
-        _ => return Err(Error::internal("not an EXPLAIN")),
+    let explained = match &plan.query {
+        Some(query) => query::explain(session, query, params, &LocalRelations::default(), &plan.options).await?,
+        None => dml::explain(session, &explain.statement, &plan.options).await?,
     };
     let lines = match plan.format {
         Format::Text => explained.lines(&plan.options),
@@ -96,13 +87,11 @@ pub(super) async fn run(
 }
 
 /// The last of several options of one name counts.
-fn read_options(analyze: bool, verbose: bool, options: &[UtilityOption]) -> Result<(ExplainOptions, Format)> {
-    let (mut wanted, mut format) = (ExplainOptions::new(analyze, verbose), Format::Text);
+fn read_options(options: &[DefElem]) -> Result<(ExplainOptions, Format)> {
+    let (mut wanted, mut format) = (ExplainOptions::new(false, false), Format::Text);
     let (mut timing, mut buffers, mut summary, mut wal) = (None, None, None, false);
-    for option in options {
-        let name = option.name.value.to_lowercase();
-        let value = option.arg.as_ref().map(|arg| arg.to_string().trim_matches('\'').to_owned());
-        let on = || is_on(&name, value.as_deref());
+    for DefElem { name, value, .. } in options {
+        let on = || is_on(name, value.as_deref());
         match name.as_str() {
             "analyze" => wanted.analyze = on()?,
             "verbose" => wanted.verbose = on()?,
@@ -159,9 +148,9 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<(ExplainOptions, Format)> {
-        let statement = syntax::statements(&format!("EXPLAIN {text} SELECT 1")).unwrap().remove(0);
-        let Statement::Explain { analyze, verbose, options, .. } = statement else { panic!("{text}") };
-        read_options(analyze, verbose, options.as_deref().unwrap_or_default())
+        let statement = syntax::parse(&format!("EXPLAIN {text} SELECT 1")).unwrap().remove(0).statement;
+        let Statement::Explain(explain) = statement else { panic!("{text}") };
+        read_options(&explain.options)
     }
 
     #[test]

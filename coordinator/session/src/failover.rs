@@ -20,8 +20,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
-use syntax::ast;
-use syntax::parse::Command;
+use syntax::ast::{self, TransactionStmt};
 
 /// A statement may itself be what brings leaders down.
 const RERUNS_MAX: u32 = 2;
@@ -63,9 +62,11 @@ impl Session {
     }
 
     /// As `catch_up`, but BEGIN and the end of a block read nothing and need not ask. Returns whether it has.
-    pub(super) async fn catch_up_for(&mut self, command: &Command) -> Result<bool> {
+    pub(super) async fn catch_up_for(&mut self, command: &ast::Statement) -> Result<bool> {
         let asks = match command {
-            Command::Sql(ast::Statement::StartTransaction { .. }) => self.cluster.has_ended(),
+            ast::Statement::Transaction(TransactionStmt::Begin(_) | TransactionStmt::Start(_)) => {
+                self.cluster.has_ended()
+            }
             _ if leaves_failed_block(command) => self.cluster.has_ended() && self.block.state == State::Idle,
             _ => true,
         };
@@ -185,7 +186,7 @@ impl Session {
         let (is_first, mut reruns) = (self.block.state == State::Idle, 0..RERUNS_MAX);
         let Some(parsed) = super::sql_session::parsed_of(statement) else { return Ok(Prepared::empty()) };
         loop {
-            let has_asked = self.catch_up_for(&parsed.command).await?;
+            let has_asked = self.catch_up_for(&parsed.statement).await?;
             let error = match self.prepare_once(statement, &parsed, param_types).await {
                 Ok(prepared) => {
                     self.failover.freshness = if has_asked { Freshness::Prepared } else { Freshness::Stale };
@@ -237,7 +238,7 @@ impl Session {
         if let Some(Plan::Write(plan)) = prepared.body.as_ref().and_then(|body| body.downcast_ref::<Plan>()) {
             self.catch_up_to_write(plan.table().id).await?;
         } else {
-            self.catch_up_for(&parsed.command).await?;
+            self.catch_up_for(&parsed.statement).await?;
         }
         let is_first = self.block.state == State::Idle;
         self.enter();

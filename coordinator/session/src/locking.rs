@@ -26,7 +26,7 @@ use service::{Outcome, OutputColumn, Tag};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
-use syntax::ast::Query;
+use syntax::ast::{LockClauseStrength, SelectStmt};
 use tree::LockStrength;
 use types::PgType;
 use write::{Basis, Target, identity_columns, is_unchanged};
@@ -71,7 +71,7 @@ impl LockingPlan {
 /// `0A000` for what has no rows of a table to lock; `42501` without the right to change them.
 pub(super) async fn prepare(
     session: &mut Session,
-    query: &Query,
+    query: &SelectStmt,
     declared: &[Option<PgType>],
     variables: &Arc<Variables>,
 ) -> Result<Option<LockingPlan>> {
@@ -80,7 +80,7 @@ pub(super) async fn prepare(
 
 async fn prepare_for(
     session: &mut Session,
-    query: &Query,
+    query: &SelectStmt,
     declared: &[Option<PgType>],
     variables: &Arc<Variables>,
     is_cursor: bool,
@@ -117,9 +117,8 @@ async fn prepare_for(
         identities.collect()
     });
     let mut keys = LockedKeys::default();
-    for (target, _) in
-        targets.iter().filter(|(_, kind)| *kind == WriteKind::Lock && !syntax::marks::spares_keys(&query.locks))
-    {
+    let spares_keys = query.locks.iter().any(|lock| lock.strength == LockClauseStrength::NoKeyUpdate);
+    for (target, _) in targets.iter().filter(|(_, kind)| *kind == WriteKind::Lock && !spares_keys) {
         keys.add(&catalog, target, &mut bound);
     }
     let bound: Arc<dyn Bindable> = if variables.is_empty() { Arc::new(ForClient(bound)) } else { Arc::new(bound) };
@@ -155,7 +154,7 @@ fn count_of(count: RowsCount, params: &[ScalarValue], clause: &str, code: &'stat
 /// `55P03` for NOWAIT; `40001`, `40P01`, and those of the query.
 pub(super) async fn run(
     session: &mut Session,
-    query: &Query,
+    query: &SelectStmt,
     plan: &LockingPlan,
     params: &[ScalarValue],
 ) -> Result<Outcome> {
@@ -176,7 +175,7 @@ pub(super) async fn run(
 /// As [`prepare`] and [`run`].
 pub(super) async fn open(
     session: &mut Session,
-    query: &Query,
+    query: &SelectStmt,
     types: Vec<PgType>,
     variables: &Arc<Variables>,
     params: &[ScalarValue],
@@ -204,7 +203,7 @@ pub(super) async fn open(
 
 async fn locked_rows(
     session: &mut Session,
-    query: &Query,
+    query: &SelectStmt,
     plan: &LockingPlan,
     params: &[ScalarValue],
 ) -> Result<Spool> {
@@ -257,7 +256,7 @@ async fn relations(session: &mut Session, targets: &[(Target, WriteKind)]) -> Re
 }
 
 /// The query planned anew, if one of its relations has changed.
-async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Result<Option<LockingPlan>> {
+async fn renewed(session: &mut Session, query: &SelectStmt, plan: &LockingPlan) -> Result<Option<LockingPlan>> {
     let catalog = session.catalog().await;
     if plan.targets.iter().all(|(target, _)| is_unchanged(&catalog, &target.table)) && plan.basis.holds(session).await?
     {

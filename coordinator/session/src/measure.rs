@@ -1,8 +1,8 @@
 //! What a statement took and gave, for monitoring.
 
+use super::Session;
 use super::block::State;
 use super::server::Shared;
-use super::{Session, prepared};
 use futures::{Stream, StreamExt};
 use pgcatalog::SlowQuery;
 use proto::Result;
@@ -15,7 +15,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use syntax::ast::Statement;
-use syntax::parse::Command;
 
 /// Of statements that take so long, the latest so many are kept, with so much of their texts.
 const SLOW_FROM: Duration = Duration::from_millis(100);
@@ -24,11 +23,11 @@ const TEXT_BYTES_MAX: usize = 16 << 10;
 
 impl Session {
     /// For `pg_stat_statements`. As in PostgreSQL, an EXECUTE counts for its PREPARE.
-    pub(super) fn start_command(&self, command: &Command, text: &Arc<str>) -> Option<Execution> {
-        match command {
-            Command::Sql(Statement::Prepare { .. } | Statement::Deallocate { .. }) => None,
-            Command::Sql(execute @ Statement::Execute { .. }) => {
-                self.start_execution(&prepared::executed(&self.statements, execute).ok()?.statement.text)
+    pub(super) fn start_command(&self, statement: &Statement, text: &Arc<str>) -> Option<Execution> {
+        match statement {
+            Statement::Prepare(_) | Statement::Deallocate(_) => None,
+            Statement::Execute(execute) => {
+                self.start_execution(&self.statements.get(&execute.name.folded()).ok()?.statement.text)
             }
             _ => self.start_execution(text),
         }

@@ -4,16 +4,14 @@ use super::Session;
 use super::dispatch::done;
 use proto::Result;
 use service::Outcome;
-use syntax::parse::ChannelCommand;
+use syntax::ast::ChannelStmt;
 
-pub(super) fn run(session: &mut Session, command: &ChannelCommand) -> Result<Outcome> {
+pub(super) fn run(session: &mut Session, command: &ChannelStmt) -> Result<Outcome> {
     let (subscription, pending) = (&session.subscription, &mut session.block.effects.channels);
     match command {
-        ChannelCommand::Listen(channel) => subscription.listen(pending, channel).and(done("LISTEN")),
-        ChannelCommand::Unlisten(channel) => subscription.unlisten(pending, channel.clone()).and(done("UNLISTEN")),
-        ChannelCommand::Notify { channel, payload } => {
-            subscription.notify(pending, channel, payload).and(done("NOTIFY"))
-        }
+        ChannelStmt::Listen(channel) => subscription.listen(pending, channel).and(done("LISTEN")),
+        ChannelStmt::Unlisten(channel) => subscription.unlisten(pending, channel.clone()).and(done("UNLISTEN")),
+        ChannelStmt::Notify { channel, payload } => subscription.notify(pending, channel, payload).and(done("NOTIFY")),
     }
 }
 

@@ -1,8 +1,8 @@
 //! PREPARE, EXECUTE, DEALLOCATE and their arguments.
 
+use super::Session;
 use super::dispatch::{self, Plan, done};
 use super::sql_session::parsed_of;
-use super::{Session, dml};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::Schema;
 use binder::{Environment, bind_expression};
@@ -10,27 +10,30 @@ use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use planner::TextForm;
 use proto::{Error, Result, SqlState};
-use service::{Outcome, OutputColumn, Prepared, SqlSession, Statement as WireStatement, Statements};
+use service::{Outcome, OutputColumn, SqlSession, Statement as WireStatement, Statements};
 use std::sync::Arc;
-use syntax::ast::{CreateTable, Expr, Ident, Statement};
-use syntax::parse::{Command, Parsed, fold};
+use syntax::Parsed;
+use syntax::ast::{CreateStmt, DdlStmt, ExecuteStmt, Expr, Ident, PrepareStmt, Statement};
 use types::PgType;
 use write::RowExpressions;
 
 /// The statement inside is shown by the text of the whole PREPARE.
-pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<str>) -> Result<Outcome> {
-    let Command::Sql(Statement::Prepare { name, data_types, statement }) = &around.command else {
-        return Err(Error::internal("not a PREPARE"));
-    };
-    let name = fold(name);
+pub(super) async fn prepare(
+    session: &mut Session,
+    prepare: &PrepareStmt,
+    around: &Parsed,
+    text: &Arc<str>,
+) -> Result<Outcome> {
+    let PrepareStmt { name, types, statement } = prepare;
+    let name = name.folded();
     session.statements.check_free(&name)?;
     let catalog = session.catalog().await;
-    let types = data_types.iter().map(|ty| ddl::column_type(session, &catalog, ty).map(|ty| ty.oid()));
+    let types = types.iter().map(|ty| ddl::column_type(session, &catalog, ty).map(|ty| ty.oid()));
     let types = types.collect::<Result<Vec<_>>>()?;
-    let parsed = Parsed { command: Command::Sql((**statement).clone()), ..around.clone() };
+    let parsed = Parsed { statement: (**statement).clone(), ..around.clone() };
     let wire = WireStatement {
         text: text.clone(),
-        interruptible: dispatch::is_interruptible(&parsed.command),
+        interruptible: dispatch::is_interruptible(&parsed.statement),
         body: Some(Arc::new(parsed)),
     };
     let prepared = Box::pin(session.prepare(&wire, &types)).await?;
@@ -65,23 +68,14 @@ pub(super) fn renewed_type(session: &Session, ty: &PgType) -> Option<PgType> {
     Some(renewed)
 }
 
-pub(super) fn executed<'a>(statements: &'a Statements, statement: &Statement) -> Result<&'a Prepared> {
-    let Statement::Execute { name: Some(name), .. } = statement else {
-        return Err(Error::unsupported("EXECUTE without a name")
-            .hint("Name a prepared statement, or use EXECUTE within a DO block."));
-    };
-    statements.get(&syntax::parse::object_name(name).1)
+pub(super) fn execute_columns(statements: &Statements, execute: &ExecuteStmt) -> Option<Vec<OutputColumn>> {
+    statements.get(&execute.name.folded()).ok()?.columns.as_ref().map(|columns| columns.to_vec())
 }
 
-pub(super) fn execute_columns(statements: &Statements, statement: &Statement) -> Option<Vec<OutputColumn>> {
-    executed(statements, statement).ok()?.columns.as_ref().map(|columns| columns.to_vec())
-}
-
-pub(super) async fn execute(session: &mut Session, statement: &Statement) -> Result<Outcome> {
-    let prepared = executed(&session.statements, statement)?.clone();
-    let Statement::Execute { parameters, name, .. } = statement else { return Err(Error::internal("not an EXECUTE")) };
-    let name = name.as_ref().map(ToString::to_string).unwrap_or_default();
-    let values = constants(session, &name, parameters, &prepared.params).await?;
+pub(super) async fn execute(session: &mut Session, execute: &ExecuteStmt) -> Result<Outcome> {
+    let name = execute.name.folded();
+    let prepared = session.statements.get(&name)?.clone();
+    let values = constants(session, &name, &execute.arguments, &prepared.params).await?;
     let Some(parsed) = parsed_of(&prepared.statement) else {
         return Err(Error::internal("a prepared statement keeps its text"));
     };
@@ -91,28 +85,24 @@ pub(super) async fn execute(session: &mut Session, statement: &Statement) -> Res
 }
 
 /// CREATE TABLE AS EXECUTE. The arguments reach the query as the variables of a routine do.
-pub(super) async fn create_table(
-    session: &mut Session,
-    create: &CreateTable,
-    name: &str,
-    arguments: &[Expr],
-) -> Result<Outcome> {
+pub(super) async fn create_table(session: &mut Session, create: &CreateStmt, execute: &ExecuteStmt) -> Result<Outcome> {
+    let (name, arguments) = (&execute.name.folded(), &execute.arguments);
     let prepared = session.statements.get(name)?.clone();
     let parsed = parsed_of(&prepared.statement);
-    let query = match parsed.as_ref().map(|parsed| &parsed.command) {
-        Some(Command::Sql(statement)) if binder::writes_in_with(statement) && !arguments.is_empty() => {
+    let query = match parsed.as_ref().map(|parsed| &parsed.statement) {
+        Some(statement) if binder::writes_in_with(statement) && !arguments.is_empty() => {
             return Err(Error::unsupported("CREATE TABLE AS EXECUTE of a query that writes and has parameters")
                 .hint("Write the query itself after AS, with the values in it."));
         }
-        Some(Command::Sql(statement @ Statement::Query(query))) if !dml::writes(statement) => query.clone(),
+        Some(query @ Statement::Select(_)) => query.clone(),
         _ => return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "prepared statement is not a SELECT")),
     };
     let values = constants(session, name, arguments, &prepared.params).await?;
-    let statement = Statement::CreateTable(CreateTable { query: Some(query), ..create.clone() });
+    let statement = DdlStmt::CreateTable(CreateStmt { query: Some(query), ..create.clone() });
     session.functions.passed = Some((Arc::new(super::procedure::nameless(prepared.params.to_vec())), values));
     let outcome = ddl::run(session, &statement).await;
     session.functions.passed = None;
-    outcome?.ok_or_else(|| Error::internal("CREATE TABLE is a definition"))
+    outcome
 }
 
 /// What constant expressions evaluate to, each as a value of its parameter's type.
@@ -144,12 +134,11 @@ async fn constants(session: &mut Session, name: &str, exprs: &[Expr], types: &[P
     values.iter().map(|value| ScalarValue::try_from_array(value, 0).map_err(to_error)).collect()
 }
 
-pub(super) fn deallocate(statements: &mut Statements, name: &Ident) -> Result<Outcome> {
-    let folded = fold(name);
-    if name.quote_style.is_none() && folded == "all" {
+pub(super) fn deallocate(statements: &mut Statements, name: Option<&Ident>) -> Result<Outcome> {
+    let Some(folded) = name.map(Ident::folded) else {
         statements.clear();
         return done("DEALLOCATE ALL");
-    }
+    };
     statements.get(&folded)?;
     statements.remove(&folded);
     done("DEALLOCATE")

@@ -9,11 +9,10 @@ use cluster::txn::Savepoint;
 use proto::Result;
 use service::Outcome;
 use syntax::ast::Ident;
-use syntax::parse::fold;
 
 pub(super) async fn open(session: &mut Session, name: &Ident) -> Result<Outcome> {
     session.block.check_open("SAVEPOINT")?;
-    set(session, fold(name)).await?;
+    set(session, name.folded()).await?;
     done("SAVEPOINT")
 }
 
@@ -37,7 +36,7 @@ pub(super) async fn open_unnamed(session: &mut Session) -> Result<usize> {
 /// A node was lost, or lost the transaction; the block is then a failed one.
 pub(super) async fn rollback_to(session: &mut Session, name: &Ident) -> Result<Outcome> {
     session.block.check_open("ROLLBACK TO SAVEPOINT")?;
-    let at = session.block.find_savepoint(&fold(name))?;
+    let at = session.block.find_savepoint(&name.folded())?;
     go_back(session, at).await?;
     done("ROLLBACK")
 }
@@ -54,7 +53,7 @@ pub(super) async fn go_back(session: &mut Session, at: usize) -> Result<()> {
 
 pub(super) async fn release(session: &mut Session, name: &Ident) -> Result<Outcome> {
     session.block.check_open("RELEASE SAVEPOINT")?;
-    let at = session.block.find_savepoint(&fold(name))?;
+    let at = session.block.find_savepoint(&name.folded())?;
     flush_and_release(session, at).await?;
     done("RELEASE")
 }

@@ -10,7 +10,7 @@ use planner::Memory;
 use proto::{Error, Result};
 use service::RowStream;
 use std::sync::Arc;
-use syntax::parse::Direction;
+use syntax::ast::FetchDirection;
 
 /// Of the rows that a cursor keeps in case it is asked to go back.
 const TRAIL_BYTES_MAX: usize = 256 << 10;
@@ -81,26 +81,26 @@ impl Scroll {
     ///
     /// # Errors
     /// As [`Scroll::read_to`].
-    pub async fn go(&mut self, direction: Direction) -> Result<Vec<RecordBatch>> {
+    pub async fn go(&mut self, direction: FetchDirection) -> Result<Vec<RecordBatch>> {
         match direction {
-            Direction::Forward(0) | Direction::Backward(0) | Direction::Relative(0) => {
+            FetchDirection::Forward(0) | FetchDirection::Backward(0) | FetchDirection::Relative(0) => {
                 self.rows(self.place, self.place)
             }
-            Direction::Forward(count) => {
+            FetchDirection::Forward(count) => {
                 let (first, last) = (self.place + 1, self.place.saturating_add(count));
                 self.read_to(last).await?;
                 self.place = last.min(self.count + 1);
                 self.rows(first, last)
             }
-            Direction::Backward(count) => {
+            FetchDirection::Backward(count) => {
                 let (first, last) = (self.place.saturating_sub(count), self.place.saturating_sub(1));
                 self.place = first;
                 let rows = self.rows(first.max(1), last)?;
                 rows.iter().rev().map(backwards).collect()
             }
-            Direction::Relative(distance) => self.to(self.place.saturating_add_signed(distance)).await,
-            Direction::Absolute(place @ 0..) => self.to(place.unsigned_abs()).await,
-            Direction::Absolute(from_end) => {
+            FetchDirection::Relative(distance) => self.to(self.place.saturating_add_signed(distance)).await,
+            FetchDirection::Absolute(place @ 0..) => self.to(place.unsigned_abs()).await,
+            FetchDirection::Absolute(from_end) => {
                 self.read_to(u64::MAX).await?;
                 self.to((self.count + 1).saturating_add_signed(from_end)).await
             }

@@ -13,7 +13,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
-use syntax::parse::qualified_name;
+use syntax::qualified_name;
 
 /// How often a statement that waits for a sequence looks whether it is still wanted.
 const INTERRUPT_INTERVAL: Duration = Duration::from_millis(50);

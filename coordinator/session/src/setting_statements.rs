@@ -2,7 +2,6 @@
 
 use super::Session;
 use super::block::{Isolation, State};
-use super::control::{set_defaults, set_transaction};
 use super::dispatch::done;
 use super::temporary;
 use super::text_rows::text_rows;
@@ -16,79 +15,27 @@ use settings::Variables;
 use settings::{all_definitions, check_settable, is_on, needs_superuser, role_of, stored_role};
 use std::borrow::Cow;
 use std::sync::Arc;
-use syntax::ast::{
-    ContextModifier, DiscardObject, Expr, Ident, Reset, ResetStatement, Set, SetSessionAuthorizationParamKind,
-};
-use syntax::parse::{fold, list_value, setting_text};
+use syntax::ast::{DiscardMode, SettingChange};
 use types::PgType;
 
-pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
-    let is_local = matches!(
-        set,
-        Set::SingleAssignment { scope: Some(ContextModifier::Local), .. }
-            | Set::SetTimeZone { local: true, .. }
-            | Set::SetRole { context_modifier: Some(ContextModifier::Local), .. }
-    );
+pub(super) async fn set(session: &mut Session, change: &SettingChange, is_local: bool) -> Result<()> {
     // In a function, and through `set_config`, it has the rest of the statement to act on.
     if is_local && session.procedures_depth == 0 && matches!(session.block.state, State::Idle | State::Implicit) {
         let message = "SET LOCAL can only be used in transaction blocks";
         session.notice(Notice::warning(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
     }
-    match set {
-        Set::SingleAssignment { scope, variable, values, .. } => {
-            let name = variable.to_string().to_lowercase().replace('"', "");
-            let value = match &values[..] {
-                [only] if is_word(only, "default") => None,
-                values => Some(list_value(&name, values.iter().map(setting_text))),
-            };
-            assign(session, &name, value, *scope == Some(ContextModifier::Local)).await?;
+    match change {
+        SettingChange::Set { name, value } => assign(session, name, Some(value.clone()), is_local).await,
+        SettingChange::FromCurrent(name) => {
+            let value = session.variables_now().show(name)?;
+            assign(session, name, Some(value), is_local).await
         }
-        Set::SetTimeZone { local, value } => {
-            let value = match value {
-                value if is_word(value, "default") || is_word(value, "local") => None,
-                Expr::Interval(interval) => Some(format!("INTERVAL '{}'", interval_text(interval))),
-                value => Some(setting_text(value)),
-            };
-            assign(session, "timezone", value, *local).await?;
+        SettingChange::Reset(name) => assign(session, name, None, is_local).await,
+        SettingChange::ResetAll => {
+            session.variables.reset_all();
+            session.block.forget_all_local();
+            Ok(())
         }
-        Set::SetRole { context_modifier, role_name } => {
-            let role = role_name.as_ref().map_or("none".to_owned(), fold);
-            assign(session, "role", Some(role), *context_modifier == Some(ContextModifier::Local)).await?;
-        }
-        Set::SetNames { charset_name, .. } => {
-            assign(session, "client_encoding", Some(charset_name.value.clone()), false).await?;
-        }
-        Set::SetTransaction { snapshot: Some(identifier), .. } => {
-            super::snapshots::import(session, &setting_text(&Expr::Value(identifier.clone()))).await?;
-        }
-        Set::SetTransaction { modes, session: true, .. } => set_defaults(&mut session.variables, modes)?,
-        Set::SetTransaction { modes, .. } => set_transaction(session, modes)?,
-        Set::SetSessionAuthorization(param) => {
-            let user = match &param.kind {
-                SetSessionAuthorizationParamKind::Default => None,
-                SetSessionAuthorizationParamKind::User(user) => Some(fold(user)),
-            };
-            assign(session, "session_authorization", user, false).await?;
-        }
-        _ => {
-            return Err(
-                Error::unsupported(format!("\"SET {set}\"")).hint("Set each setting by itself with SET name = value.")
-            );
-        }
-    }
-    done("SET")
-}
-
-fn is_word(value: &Expr, word: &str) -> bool {
-    matches!(value, Expr::Identifier(ident) if ident.quote_style.is_none() && ident.value.eq_ignore_ascii_case(word))
-}
-
-/// The value and its unit: `INTERVAL '5' HOUR` is five hours, `'+05:30' HOUR TO MINUTE` says it itself.
-fn interval_text(interval: &syntax::ast::Interval) -> String {
-    let value = setting_text(&interval.value);
-    match &interval.leading_field {
-        Some(unit) if value.trim().parse::<f64>().is_ok() => format!("{value} {}", unit.to_string().to_lowercase()),
-        _ => value,
     }
 }
 
@@ -208,36 +155,24 @@ pub(super) fn check_role(catalog: &CatalogState, user: &str, role: &str) -> Resu
     }
 }
 
-/// `SHOW TIME ZONE`, `SHOW transaction isolation level` and plain names.
-fn shown_name(variable: &[Ident]) -> String {
-    let words = variable.iter().map(|ident| ident.value.to_lowercase()).collect::<Vec<_>>();
-    match words.join(" ").as_str() {
-        "time zone" => "TimeZone".to_owned(),
-        "transaction isolation level" => "transaction_isolation".to_owned(),
-        "session authorization" => "session_authorization".to_owned(),
-        _ => words.join("."),
-    }
-}
-
 /// The column is named as the setting is spelled in its definition.
 fn shown_column(name: &str) -> String {
     let known = all_definitions().iter().find(|definition| definition.name.eq_ignore_ascii_case(name));
     known.map_or_else(|| name.to_owned(), |definition| definition.name.to_owned())
 }
 
-pub(super) fn show_columns(variable: &[Ident]) -> Vec<OutputColumn> {
-    let names = match shown_name(variable).as_str() {
+pub(super) fn show_columns(name: &str) -> Vec<OutputColumn> {
+    let names = match name {
         "all" => vec!["name".to_owned(), "setting".to_owned(), "description".to_owned()],
         name => vec![shown_column(name)],
     };
     names.into_iter().map(|name| OutputColumn::computed(name, PgType::Text)).collect()
 }
 
-pub(super) fn show(variables: &Variables, variable: &[Ident]) -> Result<Outcome> {
-    let name = shown_name(variable);
+pub(super) fn show(variables: &Variables, name: &str) -> Result<Outcome> {
     if name != "all" {
-        let value = variables.show(&name)?;
-        return text_rows(&shown_column(&name), vec![value], "SHOW");
+        let value = variables.show(name)?;
+        return text_rows(&shown_column(name), vec![value], "SHOW");
     }
     let all = variables.all();
     let texts: [Vec<String>; 3] = [
@@ -245,7 +180,7 @@ pub(super) fn show(variables: &Variables, variable: &[Ident]) -> Result<Outcome>
         all.iter().map(|shown| shown.text.clone()).collect(),
         all.iter().map(|shown| shown.description.to_owned()).collect(),
     ];
-    let columns = show_columns(variable);
+    let columns = show_columns(name);
     let fields = columns.iter().map(|column| PgType::Text.field(&column.name, true)).collect::<Vec<_>>();
     let arrays = texts.into_iter().map(|text| Arc::new(StringArray::from(text)) as ArrayRef).collect();
     let batch = RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays);
@@ -254,22 +189,8 @@ pub(super) fn show(variables: &Variables, variable: &[Ident]) -> Result<Outcome>
     Ok(Outcome::Rows { columns: columns.into(), stream, tag: Tag::Bare("SHOW".into()) })
 }
 
-pub(super) async fn reset(session: &mut Session, reset: &ResetStatement) -> Result<Outcome> {
-    match &reset.reset {
-        Reset::ALL => {
-            session.variables.reset_all();
-            session.block.forget_all_local();
-        }
-        Reset::SessionAuthorization => assign(session, "session_authorization", None, false).await?,
-        Reset::ConfigurationParameter(name) => {
-            assign(session, &name.to_string().replace('"', ""), None, false).await?;
-        }
-    }
-    done("RESET")
-}
-
-pub(super) async fn discard(session: &mut Session, object: &DiscardObject) -> Result<Outcome> {
-    if *object == DiscardObject::ALL {
+pub(super) async fn discard(session: &mut Session, object: DiscardMode) -> Result<Outcome> {
+    if object == DiscardMode::All {
         session.caller().check_no_block("DISCARD ALL")?;
         session.cursors.close_all();
         session.statements.clear();
@@ -278,10 +199,10 @@ pub(super) async fn discard(session: &mut Session, object: &DiscardObject) -> Re
         assign(session, "session_authorization", None, false).await?;
         session.variables.reset_all();
     }
-    if matches!(object, DiscardObject::ALL | DiscardObject::SEQUENCES) {
+    if matches!(object, DiscardMode::All | DiscardMode::Sequences) {
         session.forget_numbers();
     }
-    if matches!(object, DiscardObject::ALL | DiscardObject::TEMP) {
+    if matches!(object, DiscardMode::All | DiscardMode::Temp) {
         temporary::discard(session).await?;
     }
     done(format!("DISCARD {object}"))

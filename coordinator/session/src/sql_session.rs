@@ -23,8 +23,8 @@ use service::{
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use syntax::parse;
-use syntax::parse::Parsed;
+use syntax::Parsed;
+use syntax::ast::FetchDirection;
 use tokio_util::sync::CancellationToken;
 use types::{PgType, TimeContext};
 
@@ -43,12 +43,12 @@ impl SqlSession for Session {
         for message in parsed.iter().flat_map(|parsed| &parsed.truncations) {
             self.notice(Notice { code: SqlState::new("42622"), ..Notice::notice(message) });
         }
-        if !matches!(&parsed[..], [only] if  matches!(only.command, parse::Command::Sql(_))) {
+        if parsed.len() != 1 {
             cache_key = None;
         }
         let statements = parsed.into_iter().map(|parsed| Statement {
-            text: parse::without_passwords(&parsed.text).into(),
-            interruptible: dispatch::is_interruptible(&parsed.command),
+            text: syntax::without_passwords(&parsed.text).into(),
+            interruptible: dispatch::is_interruptible(&parsed.statement),
             body: Some(match cache_key.take() {
                 Some(cache_key) => Arc::new(Cacheable { parsed: Arc::new(parsed), cache_key }),
                 None => Arc::new(parsed),
@@ -211,7 +211,7 @@ impl SqlSession for Session {
                 return Ok(None);
             }
             self.block.check_usable()?;
-            let direction = parse::Direction::Forward(rows_max.unwrap_or(u64::MAX));
+            let direction = FetchDirection::Forward(rows_max.unwrap_or(u64::MAX));
             self.cursors_to_read(name).fetch(name, direction).await.map(Some)
         })
     }
@@ -337,7 +337,7 @@ fn parsed_anew(statement: &Statement, parsed: &Arc<Parsed>) -> Result<Arc<Parsed
     match cache_key_of(statement) {
         None => Ok(parsed.clone()),
         Some(_) => {
-            let parsed = parse::parse(&statement.text)?.pop();
+            let parsed = syntax::parse(&statement.text)?.pop();
             parsed.map(Arc::new).ok_or_else(|| Error::internal("a statement that was read once is none any more"))
         }
     }
@@ -386,19 +386,19 @@ impl Session {
         parsed: Arc<Parsed>,
         params: Vec<ScalarValue>,
     ) -> Result<Outcome> {
-        if !dispatch::leaves_failed_block(&parsed.command) {
+        if !dispatch::leaves_failed_block(&parsed.statement) {
             self.check_held_roles().await;
             // The rows of a COPY are still unchecked.
             self.check_staged().await?;
         }
-        if !dispatch::leaves_failed_block(&parsed.command) && !self.writes.fired.lock().is_empty() {
+        if !dispatch::leaves_failed_block(&parsed.statement) && !self.writes.fired.lock().is_empty() {
             // Of a COPY, which the session had no part in.
             Box::pin(write::run_deferred_checks(self, false)).await?;
         }
         self.source = None;
-        self.block.queried |= dispatch::reads(&parsed.command);
+        self.block.queried |= dispatch::reads(&parsed.statement);
         self.note_activity(&prepared.statement.text);
-        self.audit(&parsed.command, &prepared.statement.text);
+        self.audit(&parsed.statement, &prepared.statement.text);
         assert!(self.group.is_none(), "what was gathered is written before anything else");
         let mut plan = prepared.body.as_ref().and_then(|body| body.downcast_ref::<Plan>());
         let (mut own, mut own_plan) = (parsed, None);
@@ -421,7 +421,7 @@ impl Session {
             // It was planned by itself, for its shape was not valid any more: then its values are its own, too.
             own = parsed_anew(&prepared.statement, &own)?;
         }
-        let execution = self.start_command(&own.command, &prepared.statement.text);
+        let execution = self.start_command(&own.statement, &prepared.statement.text);
         let measure = Measure::start(&self.server, self.presence.pid(), &prepared.statement.text);
         let texts = self.client_texts;
         let outcome = dispatch::execute(self, &own, binder::Variables::NONE, plan, prepared, params, texts).await;

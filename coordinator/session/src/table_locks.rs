@@ -13,8 +13,7 @@ use proto::{Error, Result, SqlState, TableId};
 use service::Outcome;
 use std::sync::Arc;
 use std::time::Duration;
-use syntax::ast::{Lock, LockTableMode};
-use syntax::parse::object_name;
+use syntax::ast::{LockMode, LockStmt};
 
 impl Session {
     /// Takes a lock on a table till the transaction ends. That of a partition is the lock of its root.
@@ -144,22 +143,22 @@ fn takes_rows_of(newest: &TableDef, known: &TableDef) -> bool {
 ///
 /// # Errors
 /// `25P01` outside of a block or routine, `42P01` for a relation that does not exist, `42501`, `55P03`, `40P01`.
-pub(super) async fn run(session: &mut Session, lock: &Lock) -> Result<Outcome> {
+pub(super) async fn run(session: &mut Session, lock: &LockStmt) -> Result<Outcome> {
     if session.procedures_depth == 0 {
         session.block.check_open("LOCK TABLE")?;
     }
-    let mode = match lock.lock_mode {
-        Some(LockTableMode::AccessShare) => Mode::AccessShare,
-        Some(LockTableMode::RowShare) => Mode::RowShare,
-        Some(LockTableMode::RowExclusive) => Mode::RowExclusive,
-        Some(LockTableMode::ShareUpdateExclusive) => Mode::ShareUpdateExclusive,
-        Some(LockTableMode::Share) => Mode::Share,
-        Some(LockTableMode::ShareRowExclusive) => Mode::ShareRowExclusive,
-        Some(LockTableMode::Exclusive) => Mode::Exclusive,
-        Some(LockTableMode::AccessExclusive) | None => Mode::AccessExclusive,
+    let mode = match lock.mode {
+        LockMode::AccessShare => Mode::AccessShare,
+        LockMode::RowShare => Mode::RowShare,
+        LockMode::RowExclusive => Mode::RowExclusive,
+        LockMode::ShareUpdateExclusive => Mode::ShareUpdateExclusive,
+        LockMode::Share => Mode::Share,
+        LockMode::ShareRowExclusive => Mode::ShareRowExclusive,
+        LockMode::Exclusive => Mode::Exclusive,
+        LockMode::AccessExclusive => Mode::AccessExclusive,
     };
-    for target in &lock.tables {
-        let (name, mut locked) = (object_name(&target.name), None);
+    for target in &lock.relations {
+        let (name, mut locked) = (target.schema_and_name(), None);
         // After a wait, the name may stand for another table, or for none.
         loop {
             let table = lockable(session, &name, mode).await?;

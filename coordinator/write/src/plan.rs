@@ -22,7 +22,7 @@ use definitions::{Demand, TableDef};
 use proto::{Error, Result, Shortcut, SqlState};
 use service::{Notice, Outcome, OutputColumn, Tag};
 use std::sync::Arc;
-use syntax::ast::{Insert, Statement};
+use syntax::ast::{InsertStmt, Statement};
 use types::PgType;
 
 /// Each time somebody else has changed the table, or put another in its place.
@@ -120,8 +120,14 @@ fn defines_calls(table: &TableDef) -> bool {
     catalog::expressions(table).iter().any(|(_, stored)| stored.expr().is_ok_and(calls_routine))
 }
 
-pub fn inserted(statement: &Statement) -> Option<&Insert> {
-    if let Statement::Insert(insert) = statement { Some(insert) } else { None }
+pub fn inserted(statement: &Statement) -> Option<&InsertStmt> {
+    if let Statement::Insert(insert) = statement
+        && insert.with.is_none()
+    {
+        Some(insert)
+    } else {
+        None
+    }
 }
 
 impl Action {

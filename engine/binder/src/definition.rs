@@ -4,8 +4,8 @@ use crate::errors::{self, type_name};
 use crate::scope::{Clause, Level, NamedColumn, NamedRelation, Namespace, Role};
 use crate::{Binder, Environment, Variables};
 use proto::{ColumnId, Error, Result, SqlState};
-use sqlparser::ast;
 use std::rc::Rc;
+use syntax::ast;
 use tree::{Expr, ExprKind, Stored, StoredColumn};
 use types::PgType;
 

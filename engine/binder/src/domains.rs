@@ -3,11 +3,10 @@
 //! `domain_value` has a condition over copies of the value. `domain_check` is for a value that must be computed once, and for the
 //! elements of an array: in its condition, `domain_subject` stands for each value that is tested.
 
-use crate::names::parts;
 use crate::type_names::user_type_name;
 use crate::{Binder, Domain, Environment};
 use proto::{ColumnId, Error, Result, SqlState};
-use sqlparser::ast::{ArrayElemTypeDef, DataType};
+use syntax::ast::{SelectStmt, TypeName};
 use tree::{ColumnRef, Comparison, DomainRef, Expr, ExprKind, Query, Stored, StoredColumn, Test, Volatility};
 use types::PgType;
 
@@ -17,7 +16,7 @@ const COPIED_PARTS_MAX: usize = 2000;
 /// The type of a variable, an argument or a result, as far as it may have constraints.
 #[derive(Debug, Clone)]
 pub enum DeclaredType {
-    Written(Box<DataType>),
+    Written(Box<TypeName>),
     Domain(DomainRef),
 }
 
@@ -54,26 +53,15 @@ pub fn bind_element_check(domain: DomainRef, column: ColumnId, environment: &Env
 }
 
 /// The columns of select lists that were written as casts, with their types.
-pub(crate) type OutputCasts = Vec<(ColumnRef, DataType)>;
+pub(crate) type OutputCasts = Vec<(ColumnRef, TypeName)>;
 
 /// A cast between a domain and its base type may leave no trace in the tree, so the casts are returned beside it.
 ///
 /// # Errors
 /// As [`crate::bind_query`].
-pub fn bind_with_casts(query: &sqlparser::ast::Query, environment: &Environment) -> Result<(Query, OutputCasts)> {
+pub fn bind_with_casts(query: &SelectStmt, environment: &Environment) -> Result<(Query, OutputCasts)> {
     let mut binder = Binder::new(environment, &[]);
     Ok((binder.query(query)?, binder.output_casts))
-}
-
-/// The type within all pairs of brackets, and their number.
-pub fn element_type(mut written: &DataType) -> (&DataType, usize) {
-    let mut dimensions = 0;
-    while let DataType::Array(ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::Qualified(element, _)) =
-        written
-    {
-        (written, dimensions) = (&**element, dimensions + 1);
-    }
-    (written, dimensions)
 }
 
 /// The value that was given to [`constrain`].
@@ -92,16 +80,15 @@ impl DomainType {
     }
 }
 
-fn array_of(element: &PgType, dimensions: usize) -> PgType {
+pub(crate) fn array_of(element: &PgType, dimensions: usize) -> PgType {
     (0..dimensions).fold(element.clone(), |ty, _| PgType::Array(Box::new(ty)))
 }
 
 impl Binder<'_> {
     /// `None` for any other type.
-    pub(crate) fn domain(&self, written: &DataType) -> Result<Option<DomainType>> {
-        let (element, dimensions) = element_type(written);
-        let Some(name) = user_type_name(element) else { return Ok(None) };
-        let (schema, name) = self.qualified(parts(&name))?;
+    pub(crate) fn domain(&self, written: &TypeName) -> Result<Option<DomainType>> {
+        let (Some(name), dimensions) = (user_type_name(written), written.dimensions) else { return Ok(None) };
+        let (schema, name) = self.qualified(name.parts())?;
         Ok(self.environment.catalog.domain(schema.as_deref(), &name)?.map(|domain| DomainType { domain, dimensions }))
     }
 

@@ -2,9 +2,8 @@
 
 use crate::Binder;
 use proto::{Error, SqlState};
-use sqlparser::ast::{self, Spanned};
-use sqlparser::tokenizer::Location;
-use std::ops::ControlFlow;
+use syntax::ast::{self, Location, Node};
+
 use tree::signatures::Unresolved;
 use types::PgType;
 
@@ -62,14 +61,14 @@ fn unresolved(kind: &str, missing: String, ambiguous: String, why: Unresolved) -
 
 /// Points to `location`, unless the error points somewhere already.
 pub(crate) fn at(error: Error, location: Location) -> Error {
-    match error.location.is_none() && location.line > 0 {
-        true => error.location(location.line, location.column),
-        false => error,
+    match (error.location, location.offset()) {
+        (None, Some(offset)) => error.location(offset),
+        _ => error,
     }
 }
 
-pub(crate) fn at_name(error: Error, name: &ast::ObjectName) -> Error {
-    at(error, name.span().start)
+pub(crate) fn at_name(error: Error, name: &ast::QualifiedName) -> Error {
+    at(error, name.location())
 }
 
 impl Binder<'_> {
@@ -79,31 +78,10 @@ impl Binder<'_> {
         if error.location.is_some() {
             return error;
         }
-        let found = syntax::walk::visit_expressions(expr, |part| match part {
-            ast::Expr::Value(value) | ast::Expr::TypedString(ast::TypedString { value, .. })
-                if literal.is_some() && value.value.clone().into_string() == literal =>
-            {
-                ControlFlow::Break(value.span.start)
-            }
-            _ => ControlFlow::Continue(()),
+        let found = Node::Expr(expr).find_map(|node| match node {
+            Node::Expr(part) if literal.is_some() && part.as_string() == literal.as_deref() => Some(part.location),
+            _ => None,
         });
-        at(error, found.break_value().unwrap_or_else(|| location_of(expr)))
-    }
-}
-
-/// The parser keeps no position of an operator, so that is given as the end of its left operand.
-fn location_of(expr: &ast::Expr) -> Location {
-    match expr {
-        ast::Expr::BinaryOp { left, .. }
-        | ast::Expr::Cast { kind: ast::CastKind::DoubleColon, expr: left, .. }
-        | ast::Expr::Like { expr: left, .. }
-        | ast::Expr::ILike { expr: left, .. }
-        | ast::Expr::InList { expr: left, .. }
-        | ast::Expr::Between { expr: left, .. }
-            if matches!(**left, ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_) | ast::Expr::Value(_)) =>
-        {
-            left.span().end
-        }
-        other => other.span().start,
+        at(error, found.unwrap_or(expr.location))
     }
 }

@@ -55,7 +55,9 @@ impl Binder<'_> {
 
     /// Adapts the third argument of a call to the other two.
     pub(crate) fn third_argument(&mut self, function: &str, mut given: Vec<Given>) -> Result<Vec<Given>> {
-        let [first, second, Given { name: None, value: third }, rest @ ..] = &mut given[..] else { return Ok(given) };
+        let [first, second, Given { name: None, value: third, is_variadic: false }, rest @ ..] = &mut given[..] else {
+            return Ok(given);
+        };
         // TimescaleDB takes an untyped parameter after the time for a zone.
         let is_parameter = second.value.ty.same_as(&PgType::Timestamptz)
             && matches!(third.kind, ExprKind::Parameter(at) if at >= self.environment.variables.all.len());
@@ -66,7 +68,7 @@ impl Binder<'_> {
             {
                 *third = self.cast(third.clone(), &first.value.ty.without_modifiers())?;
             }
-            ("time_bucket_gapfill", 1) if is_parameter && third.ty == PgType::Unknown && rest[0].name.is_none() => {
+            ("time_bucket_gapfill", 1) if is_parameter && third.ty == PgType::Unknown && rest[0].is_plain() => {
                 *third = self.convert(third.clone(), &PgType::Timestamptz)?;
             }
             ("time_bucket", 0) if is_parameter && matches!(third.ty, PgType::Unknown | PgType::Text) => {

@@ -43,14 +43,14 @@ mod write;
 
 use proto::{Error, Result};
 use scope::{ColumnFacts, Level};
-use sqlparser::ast;
 use std::collections::{HashMap, HashSet};
+use syntax::ast;
 use tree::{ColumnRef, Expr, Query, RelationName};
 use types::{PgType, TimeContext};
 
 pub use catalog::{Catalog, Domain, Relation, RelationColumn};
 pub use definition::{DefinedTable, Definition, bind_definition};
-pub use domains::{DeclaredType, bind_element_check, bind_with_casts, constrain, element_type, unconstrained};
+pub use domains::{DeclaredType, bind_element_check, bind_with_casts, constrain, unconstrained};
 pub use locking::{with_addresses, with_lock_calls};
 pub use policies::bind_policies;
 pub use query::add_grouped_column;
@@ -59,7 +59,7 @@ pub use routines::{
     inline, inline_expression,
 };
 pub use stored::{bind_stored, store_query};
-pub use type_names::{builtin_type, interval_type, user_type_name};
+pub use type_names::{builtin_type, user_type_name};
 pub use unsupported::no_type;
 pub use validation::{Violation, are_comparable, as_key, bind_value, bind_violation};
 pub use variables::{Conflict, Variable, Variables};
@@ -104,7 +104,11 @@ pub struct Origin {
 ///
 /// # Errors
 /// What PostgreSQL reports when it analyzes a query.
-pub fn bind_query(query: &ast::Query, parameters: &[Option<PgType>], environment: &Environment) -> Result<BoundQuery> {
+pub fn bind_query(
+    query: &ast::SelectStmt,
+    parameters: &[Option<PgType>],
+    environment: &Environment,
+) -> Result<BoundQuery> {
     let mut binder = Binder::new(environment, parameters);
     let query = binder.query(query)?;
     binder.finish(query, parameters.len())
@@ -128,7 +132,7 @@ pub fn bind_expression(expr: &ast::Expr, target: Option<&PgType>, environment: &
 ///
 /// # Errors
 /// `42704` if there is none.
-pub fn bind_type(written: &ast::DataType, environment: &Environment) -> Result<PgType> {
+pub fn bind_type(written: &ast::TypeName, environment: &Environment) -> Result<PgType> {
     let binder = Binder::new(environment, &[]);
     binder.domain(written)?.map_or_else(|| binder.data_type(written), |domain| Ok(domain.base_type()))
 }

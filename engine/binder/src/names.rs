@@ -1,30 +1,8 @@
-//! Identifiers as PostgreSQL reads them, and the names that it gives to result columns.
+//! Qualified names, and the names that PostgreSQL gives to result columns.
 
-use crate::{Binder, builtin_type, errors};
+use crate::{Binder, errors};
 use proto::Result;
-use sqlparser::ast::{
-    AccessExpr, BinaryOperator, DataType, Expr, Ident, ObjectName, SelectItem, SetExpr, TrimWhereField,
-};
-
-/// Lower case, unless it is quoted.
-pub(crate) fn folded(ident: &Ident) -> String {
-    match ident.quote_style {
-        Some(_) => ident.value.clone(),
-        None => ident.value.to_ascii_lowercase(),
-    }
-}
-
-pub(crate) fn parts(name: &ObjectName) -> Vec<String> {
-    name.0.iter().filter_map(|part| part.as_ident()).map(folded).collect()
-}
-
-/// Without the parentheses around it.
-pub(crate) fn bare(mut expr: &Expr) -> &Expr {
-    while let Expr::Nested(inner) = expr {
-        expr = inner;
-    }
-    expr
-}
+use syntax::ast::{Expr, ExprKind, SelectClause, Selector, SubLinkKind, TypeName};
 
 struct Name {
     text: String,
@@ -57,64 +35,39 @@ impl Binder<'_> {
         let strong = |text: &str| Some(Name { text: text.to_owned(), is_weak: false });
         let weak = |text: &str| Some(Name { text: text.to_owned(), is_weak: true });
         let strong_of = |expr: &Expr| self.name_of(expr).filter(|name| !name.is_weak);
-        match expr {
-            Expr::Identifier(ident) => strong(&folded(ident)),
-            Expr::CompoundIdentifier(parts) => strong(&folded(parts.last()?)),
-            Expr::CompoundFieldAccess { root, access_chain } => {
-                let field = access_chain.iter().rev().find_map(|access| match access {
-                    AccessExpr::Dot(field) => Some(field),
-                    AccessExpr::Subscript(_) => None,
-                });
-                self.name_of(field.unwrap_or(root))
-            }
-            Expr::Nested(inner) | Expr::Collate { expr: inner, .. } => self.name_of(inner),
-            Expr::Function(function) => strong(parts(&function.name).last()?),
-            Expr::QualifiedWildcard(name, _) => strong(parts(name).last()?),
-            Expr::Cast { expr, data_type, .. } => strong_of(expr).or_else(|| weak(&self.name_of_type(data_type))),
-            Expr::TypedString(typed) => weak(&self.name_of_type(&typed.data_type)),
-            Expr::Interval(_) => weak("interval"),
-            Expr::Case { else_result, .. } => else_result.as_deref().and_then(strong_of).or_else(|| weak("case")),
-            Expr::Extract { .. } => strong("extract"),
-            Expr::AtTimeZone { .. } => strong("timezone"),
-            Expr::Position { .. } => strong("position"),
-            Expr::Substring { shorthand, .. } => strong(if *shorthand { "substr" } else { "substring" }),
-            Expr::Overlay { .. } => strong("overlay"),
-            Expr::Trim { trim_where, .. } => strong(trim_function(trim_where.as_ref())),
-            Expr::BinaryOp { op: BinaryOperator::Overlaps, .. } => strong("overlaps"),
-            Expr::Exists { negated: false, .. } => strong("exists"),
-            Expr::Array(_) => strong("array"),
-            Expr::Tuple(_) => strong("row"),
-            Expr::Subquery(query) => match query.body.as_ref() {
-                SetExpr::Select(select) => match select.projection.first()? {
-                    SelectItem::UnnamedExpr(expr) => strong(&self.column_name(expr)),
-                    SelectItem::ExprWithAlias { alias, .. } => strong(&folded(alias)),
-                    _ => None,
-                },
-                _ => None,
+        match &expr.kind {
+            ExprKind::ColumnRef(name) | ExprKind::Star(Some(name)) => strong(&name.last().value),
+            ExprKind::Indirection { arg, path } => match path.iter().rfind(|step| matches!(step, Selector::Field(_))) {
+                Some(Selector::Field(name)) => strong(&name.value),
+                _ => self.name_of(arg),
             },
+            ExprKind::CollateClause { arg, .. } => self.name_of(arg),
+            ExprKind::FuncCall(call) => strong(&call.name.last().value),
+            ExprKind::SqlValueFunction(name) => strong(name),
+            ExprKind::TypeCast { arg, type_name, .. } => strong_of(arg).or_else(|| weak(&self.name_of_type(type_name))),
+            ExprKind::CaseExpr { otherwise, .. } => otherwise.as_deref().and_then(strong_of).or_else(|| weak("case")),
+            ExprKind::Overlaps { .. } => strong("overlaps"),
+            ExprKind::SetToDefault => strong("default"),
+            ExprKind::RowExpr { .. } => strong("row"),
+            ExprKind::ArrayExpr(_) | ExprKind::SubLink { kind: SubLinkKind::Array, .. } => strong("array"),
+            ExprKind::SubLink { kind: SubLinkKind::Exists, .. } => strong("exists"),
+            ExprKind::SubLink { kind: SubLinkKind::Scalar, query } => {
+                let SelectClause::Select(select) = &query.body else { return None };
+                let first = select.targets.first().filter(|first| !matches!(first.value.kind, ExprKind::Star(_)))?;
+                strong(&first.name.as_ref().map_or_else(|| self.column_name(&first.value), |name| name.value.clone()))
+            }
             _ => None,
         }
     }
 
     /// `int4` for `integer`, and the element's name for an array.
-    fn name_of_type(&self, written: &DataType) -> String {
+    fn name_of_type(&self, written: &TypeName) -> String {
         if let Ok(Some(found)) = self.domain(written) {
             return found.domain.name;
         }
-        match (written, builtin_type(written), self.data_type(written)) {
-            (DataType::Custom(name, _), Ok(_), _) if name.to_string().eq_ignore_ascii_case("jsonpath") => {
-                "jsonpath".to_owned()
-            }
-            (_, _, Ok(ty)) => ty.innermost().0.internal_name(),
-            (_, _, Err(_)) => written.to_string().to_ascii_lowercase(),
+        match self.data_type(written) {
+            Ok(ty) if written.keyword() != Some("jsonpath") => ty.innermost().0.internal_name(),
+            _ => written.name.last().value.clone(),
         }
-    }
-}
-
-pub(crate) fn trim_function(side: Option<&TrimWhereField>) -> &'static str {
-    match side {
-        Some(TrimWhereField::Leading) => "ltrim",
-        Some(TrimWhereField::Trailing) => "rtrim",
-        Some(TrimWhereField::Both) | None => "btrim",
     }
 }

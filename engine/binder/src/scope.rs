@@ -3,9 +3,9 @@
 
 use crate::{Binder, Origin, errors};
 use proto::Result;
-use sqlparser::ast;
 use std::cell::Cell;
 use std::rc::Rc;
+use syntax::ast;
 use tree::{Aggregate, Column, ColumnRef, Computed, Expr, ExprKind, SetCall, WindowCall};
 use types::PgType;
 
@@ -17,7 +17,7 @@ pub(crate) struct Level {
     /// Calls of GROUPING, with their arguments.
     pub masks: Vec<Computed<Vec<Expr>>>,
     pub windows: Vec<Computed<WindowCall>>,
-    pub named_windows: Vec<(String, ast::WindowSpec)>,
+    pub named_windows: Vec<(String, ast::WindowDef)>,
     pub sets: Vec<Vec<SetCall>>,
     /// The select list, once it is bound. As an extension, its names mean something where no column has them.
     pub aliases: Vec<Computed<Expr>>,

@@ -36,7 +36,9 @@ impl Catalog for Tables {
 }
 
 fn bind_at(sql: &str, time: TimeContext) -> Result<BoundQuery> {
-    let syntax::ast::Statement::Query(query) = syntax::statements(sql).unwrap().remove(0) else { panic!("{sql}") };
+    let syntax::ast::Statement::Select(query) = syntax::parse(sql).unwrap().remove(0).statement else {
+        panic!("{sql}")
+    };
     bind_query(&query, &[], &Environment { catalog: &Tables, time, database: "db", variables: crate::Variables::NONE })
 }
 
@@ -52,8 +54,7 @@ fn described(sql: &str, with_position: bool) -> String {
             columns.collect::<Vec<_>>().join(", ") + &parameters.collect::<String>()
         }
         Err(error) => {
-            let after_blanks = |at: usize| at + sql[at - 1..].chars().take_while(|c| *c == ' ').count();
-            let position = error.location.filter(|_| with_position).map(|(_, column)| after_blanks(column as usize));
+            let position = error.location.filter(|_| with_position).map(|offset| offset + 1);
             format!("! {} {}{}", error.code, error.message, position.map(|at| format!(" at {at}")).unwrap_or_default())
         }
     }

@@ -4,8 +4,8 @@ use crate::expansion::expressions_count;
 use binder::{BoundQuery, Environment, bind_query};
 use datafusion::logical_expr::LogicalPlan;
 use proto::{Error, Result};
-use sqlparser::ast::Statement;
 use std::sync::Arc;
+use syntax::ast::Statement;
 use types::PgType;
 
 /// A prepared query keeps it, and binds it again when something that it depends on has changed.
@@ -71,7 +71,7 @@ pub(super) struct Written {
 impl Bindable for Written {
     fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
         match &*self.statement {
-            Statement::Query(query) => bind_query(query, &self.parameters, environment),
+            Statement::Select(query) => bind_query(query, &self.parameters, environment),
             _ => Err(Error::internal("only queries are planned here")),
         }
     }

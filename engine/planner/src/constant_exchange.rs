@@ -5,12 +5,8 @@
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use functions::scalar_value::parse_scalar;
-use std::ops::ControlFlow;
-use syntax::ast::{
-    BinaryOperator, Expr, Ident, Insert, Select, SetExpr, Statement, UnaryOperator, Value, ValueWithSpan, Visitor,
-};
-use syntax::parse::{Constant, fold};
-use syntax::walk;
+use syntax::Constant;
+use syntax::ast::{Const, Expr, ExprKind, InsertStmt, Node, SelectClause, SetClause, Statement};
 use types::{PgType, TimeContext};
 
 /// More rows of VALUES rarely come in the same number again.
@@ -41,18 +37,19 @@ enum Purpose {
 pub fn exchange(statement: &Statement, constants: &[Constant]) -> Vec<Exchanged> {
     let mut exchange = Exchange { constants, exchanged: Vec::new() };
     match statement {
+        _ if matches!(statement, Statement::Select(_)) || statement.with().is_some() => exchange.queries(statement),
         Statement::Update(update) => {
-            update
-                .assignments
-                .iter()
-                .for_each(|assignment| exchange.assigned(&assignment.value, update.from.is_some()));
-            update.selection.iter().for_each(|condition| exchange.condition(condition));
+            for clause in &update.set {
+                if let SetClause::Single(column, value) = clause
+                    && column.subscripts.is_empty()
+                {
+                    exchange.assigned(value, !update.from.is_empty());
+                }
+            }
+            update.condition.iter().for_each(|condition| exchange.condition(condition));
         }
-        Statement::Delete(delete) => delete.selection.iter().for_each(|condition| exchange.condition(condition)),
+        Statement::Delete(delete) => delete.condition.iter().for_each(|condition| exchange.condition(condition)),
         Statement::Insert(insert) => exchange.rows(insert),
-        Statement::Query(_) => {
-            let _: ControlFlow<()> = walk::visit(statement, &mut exchange);
-        }
         _ => {}
     }
     exchange.exchanged
@@ -130,57 +127,47 @@ struct Exchange<'a> {
     exchanged: Vec<Exchanged>,
 }
 
-impl Visitor for Exchange<'_> {
-    type Break = ();
-
-    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
-        if let Some(condition) = &select.selection {
-            self.condition(condition);
-        }
-        ControlFlow::Continue(())
-    }
-}
-
 impl Exchange<'_> {
-    fn rows(&mut self, insert: &Insert) {
-        if let Some(SetExpr::Values(values)) = insert.source.as_ref().map(|query| &*query.body)
-            && values.rows.len() <= ROWS_MAX
+    fn queries(&mut self, statement: &Statement) {
+        Node::Statement(statement).visit(&mut |node| {
+            if let Node::SelectClause(SelectClause::Select(select)) = node {
+                select.condition.iter().for_each(|condition| self.condition(condition));
+            }
+        });
+    }
+
+    fn rows(&mut self, insert: &InsertStmt) {
+        if let Some(SelectClause::Values(rows)) = insert.source.as_ref().map(|query| &query.body)
+            && rows.len() <= ROWS_MAX
         {
-            let cells = values.rows.iter().flat_map(|row| &row.content);
-            cells.for_each(|cell| self.constant(cell, Purpose::Assigned));
+            rows.iter().flatten().for_each(|cell| self.constant(cell, Purpose::Assigned));
         }
     }
 
     fn assigned(&mut self, value: &Expr, is_joined: bool) {
-        use BinaryOperator::{Minus, Multiply, Plus};
-        match value {
-            Expr::BinaryOp { left, op: Plus | Minus | Multiply, right } if is_column(left) => {
-                self.constant(right, Purpose::Computed(column_name(left).filter(|_| !is_joined).map(fold)));
+        match &value.kind {
+            ExprKind::Op { left, op, right } if matches!(op.as_str(), "+" | "-" | "*") && is_column(left) => {
+                self.constant(right, Purpose::Computed(column_name(left).filter(|_| !is_joined).cloned()));
             }
-            value => self.constant(value, Purpose::Assigned),
+            _ => self.constant(value, Purpose::Assigned),
         }
     }
 
     fn condition(&mut self, expr: &Expr) {
-        use BinaryOperator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or};
-        match expr {
-            Expr::Nested(inner) => self.condition(inner),
-            Expr::BinaryOp { left, op: And | Or, right } => {
-                self.condition(left);
-                self.condition(right);
-            }
-            Expr::BinaryOp { left, op: Eq | NotEq | Lt | LtEq | Gt | GtEq, right } => {
+        match &expr.kind {
+            ExprKind::BoolExpr { args, .. } => args.iter().for_each(|arg| self.condition(arg)),
+            ExprKind::Op { left, op, right } if matches!(op.as_str(), "=" | "<>" | "<" | "<=" | ">" | ">=") => {
                 if is_column(left) {
                     self.constant(right, Purpose::Compared);
                 } else if is_column(right) {
                     self.constant(left, Purpose::Compared);
                 }
             }
-            Expr::Between { expr, low, high, .. } if is_column(expr) => {
+            ExprKind::Between { arg, low, high, .. } if is_column(arg) => {
                 self.constant(low, Purpose::Compared);
                 self.constant(high, Purpose::Compared);
             }
-            Expr::InList { expr, list, .. } if is_column(expr) => {
+            ExprKind::In { arg, list, .. } if is_column(arg) => {
                 list.iter().for_each(|value| self.constant(value, Purpose::Compared))
             }
             _ => {}
@@ -188,20 +175,14 @@ impl Exchange<'_> {
     }
 
     fn constant(&mut self, expr: &Expr, purpose: Purpose) {
-        let (value, negative) = match expr {
-            Expr::Value(value) => (value, false),
-            Expr::UnaryOp { op: UnaryOperator::Minus, expr } => match &**expr {
-                Expr::Value(value @ ValueWithSpan { value: Value::Number(..), .. }) => (value, true),
-                _ => return,
-            },
+        let (text, negative) = match &expr.kind {
+            ExprKind::Const(Const::String(text)) => (text.as_str(), false),
+            ExprKind::Const(Const::Number(digits)) => (digits.trim_start_matches('-'), digits.starts_with('-')),
             _ => return,
         };
-        let (Value::SingleQuotedString(text) | Value::Number(text, _)) = &value.value else { return };
-        // The parser may have joined several tokens into this one, or have copied it.
-        let is_it = |constant: &Constant| constant.at == value.span.start && constant.text == *text;
-        if let Some(place) = self.constants.iter().position(is_it)
-            && self.exchanged.iter().all(|other| other.place != place)
-        {
+        // The location of a negative number is that of its sign.
+        let place = self.constants.partition_point(|constant| Some(constant.at) < expr.location.offset());
+        if self.constants.get(place).is_some_and(|constant| constant.text == text) {
             self.exchanged.push(Exchanged { place, negative, purpose });
         }
     }
@@ -211,10 +192,6 @@ fn is_column(expr: &Expr) -> bool {
     column_name(expr).is_some()
 }
 
-fn column_name(expr: &Expr) -> Option<&Ident> {
-    match expr {
-        Expr::Identifier(name) => Some(name),
-        Expr::CompoundIdentifier(parts) => parts.last(),
-        _ => None,
-    }
+fn column_name(expr: &Expr) -> Option<&String> {
+    if let ExprKind::ColumnRef(name) = &expr.kind { Some(&name.last().value) } else { None }
 }

@@ -1,12 +1,17 @@
-//! How deep a statement may be. Parser, planner and optimizer recurse over expressions; the limit keeps the deepest
-//! statement well inside the stack of a query thread.
+//! How long and how deep a statement may be. The binder, the planner and the optimizer recurse over expressions, and some of their
+//! work grows faster than the depth. [`check_depth`] applies the limits of the manual to a client's tokens. The parser itself
+//! enforces two wider bounds, which hold for every tree.
 
+use crate::lexer::{Kind, Token};
 use proto::{Error, SqlState};
-use sqlparser::tokenizer::Token;
 
 /// Levels of an expression tree: brackets, and operators chained without brackets.
 pub const DEPTH_MAX: usize = 400;
-/// One statement's text.
+/// Levels of the parser's recursion: operands within operands, and queries within queries.
+pub const NESTING_MAX: usize = 256;
+/// Levels of any tree, including those that the parser builds in a loop.
+pub const HEIGHT_MAX: usize = DEPTH_MAX + LINKS_MAX + NESTING_MAX;
+/// The text of one query message.
 pub const SQL_BYTES_MAX: usize = 16 << 20;
 
 pub fn too_deep() -> Error {
@@ -14,24 +19,21 @@ pub fn too_deep() -> Error {
         .hint(format!("An expression may be {DEPTH_MAX} levels deep; split it, or use IN (…) for many alternatives."))
 }
 
-/// Refuses text whose expressions could be deeper than [`DEPTH_MAX`]; call it before parsing.
-///
-/// # Errors
-/// 54001; 54000 for text beyond 16 MiB. Text that cannot be cut into tokens passes: the parser reports it.
-pub fn check_depth(sql: &str) -> Result<(), Error> {
+pub fn check_length(sql: &str) -> Result<(), Error> {
     if sql.len() > SQL_BYTES_MAX {
         let message = format!("a statement may have {SQL_BYTES_MAX} bytes, this one has {}", sql.len());
         return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
     }
-    // Cheap exit: fewer operator and bracket characters than levels.
-    if sql.len() <= DEPTH_MAX {
+    Ok(())
+}
+
+/// Refuses a statement whose expressions could be deeper than [`DEPTH_MAX`].
+pub fn check_depth(tokens: &[Token]) -> Result<(), Error> {
+    if tokens.len() <= 2 * SETS_MAX {
         return Ok(());
     }
-    let Ok(tokens) = crate::bare_tokens(sql) else {
-        return Ok(());
-    };
-    let mut depth = Depth { open: Vec::new(), chain: 0, below: 0, sets: 0, links: 0, outer_links: Vec::new() };
-    for token in &tokens {
+    let mut depth = Depth::default();
+    for token in tokens {
         depth.token(token);
         if depth.below + depth.chain > DEPTH_MAX || depth.links > LINKS_MAX {
             return Err(too_deep());
@@ -51,6 +53,7 @@ const LINKS: &[&str] = &["IN", "XOR", "DISTINCT", "SIMILAR", "OPERATOR"];
 const LINKS_MAX: usize = 2000;
 
 /// Upper bound of the depth at the current token.
+#[derive(Default)]
 struct Depth {
     /// Chain length of each open bracket's surroundings.
     open: Vec<usize>,
@@ -67,30 +70,26 @@ struct Depth {
 
 impl Depth {
     fn token(&mut self, token: &Token) {
-        match token {
-            Token::LParen | Token::LBracket | Token::LBrace => {
+        match token.text.as_bytes() {
+            b"(" | b"[" | b"{" => {
                 self.outer_links.push(self.links);
                 self.open.push(self.chain + 1);
                 self.below += self.chain + 1;
                 self.chain = 0;
             }
-            Token::RParen | Token::RBracket | Token::RBrace => {
+            b")" | b"]" | b"}" => {
                 self.links = self.outer_links.pop().unwrap_or(0);
                 let surroundings = self.open.pop().unwrap_or(0);
                 self.below -= surroundings;
                 self.chain = surroundings.saturating_sub(1);
             }
-            Token::Comma => (self.chain, self.links) = (0, self.outer_links.last().copied().unwrap_or(0)),
-            Token::SemiColon => (self.chain, self.sets, self.links) = (0, 0, 0),
-            Token::Word(word) if word.quote_style.is_none() => self.word(&word.value),
-            Token::Word(_) | Token::Number(..) | Token::Whitespace(_) | Token::Period | Token::Placeholder(_) => {}
-            Token::SingleQuotedString(_) => {}
-            // Every other token is an operator.
-            _ => self.chain += 1,
+            b"," => (self.chain, self.links) = (0, self.outer_links.last().copied().unwrap_or(0)),
+            _ if token.kind == Kind::Word => self.word(token),
+            text => self.chain += usize::from(token.kind == Kind::Operator || text == b"::"),
         }
     }
 
-    fn word(&mut self, word: &str) {
+    fn word(&mut self, word: &Token) {
         const CLAUSES: &[&str] =
             &["SELECT", "FROM", "WHERE", "GROUP", "ORDER", "HAVING", "LIMIT", "VALUES", "ON", "SET"];
         const OPERATORS: &[&str] = &[
@@ -113,38 +112,12 @@ impl Depth {
             "AT",
         ];
         const SETS: &[&str] = &["UNION", "EXCEPT", "INTERSECT"];
-        self.sets += usize::from(SETS.iter().any(|set| word.eq_ignore_ascii_case(set)));
-        self.links += usize::from(LINKS.iter().any(|link| word.eq_ignore_ascii_case(link)));
-        if CLAUSES.iter().any(|clause| word.eq_ignore_ascii_case(clause)) {
+        self.sets += usize::from(word.is_any(SETS));
+        self.links += usize::from(word.is_any(LINKS));
+        if word.is_any(CLAUSES) {
             self.chain = 0;
-        } else if OPERATORS.iter().any(|operator| word.eq_ignore_ascii_case(operator)) {
+        } else if word.is_any(OPERATORS) {
             self.chain += 1;
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn deep_statements_are_refused_and_wide_ones_are_not() {
-        let chain = |n: usize| format!("SELECT {}1", "1+".repeat(n));
-        let brackets = |n: usize| format!("SELECT {}1{}", "(".repeat(n), ")".repeat(n));
-        let unions = |n: usize| format!("SELECT 1{}", " UNION ALL SELECT 1".repeat(n));
-        let list = format!("SELECT 1 WHERE 1 IN ({}1)", "1,".repeat(50_000));
-        let rows = format!("VALUES {}(1)", "(1+1),".repeat(50_000));
-        for deep in
-            [chain(5000), brackets(5000), chain(450), unions(5000), format!("SELECT {}true", "NOT ".repeat(5000))]
-        {
-            assert_eq!(check_depth(&deep).unwrap_err().code, SqlState::STATEMENT_TOO_COMPLEX);
-        }
-        for link in [" IN (true, false)", " XOR 1", " OR a IS DISTINCT FROM b"] {
-            assert!(check_depth(&format!("SELECT a{}", link.repeat(1600))).is_ok());
-            assert!(check_depth(&format!("SELECT a{}", link.repeat(5000))).is_err());
-        }
-        for fine in [chain(300), brackets(300), list, rows, unions(50), (unions(1) + ";").repeat(200)] {
-            assert!(check_depth(&fine).is_ok());
         }
     }
 }

@@ -1,35 +1,37 @@
-//! SQL text to syntax trees, and back. [`parse`] turns what a client sends into statements, and reads PL/pgSQL. Below it,
-//! `reader` cuts text into tokens for sqlparser, whose `dialect` hooks lead to `read`, our own reader of queries, writes, tables
-//! and views. [`marks`] and `traversal` keep the clauses for which sqlparser's tree has no place. Before parsing, `depth` refuses
-//! statements that are too deep. `error` puts sqlparser's errors in PostgreSQL's words, [`walk`] visits its trees, and `printer`
-//! shows them. When a statement cannot be read, `grammar` tells whether PostgreSQL would accept it.
+//! SQL text to syntax trees, and back. It gives nothing a meaning: names and types are the binder's.
 //!
-//! It gives nothing a meaning: names and types are the binder's.
+//! The life of a statement in [`parse`]:
+//! 1. The [`lexer`] cuts the text into tokens, `script` groups them into statements, and `depth` refuses those that are too deep.
+//! 2. The `parser` builds the tree of [`ast`], which a [`Parsed`] keeps beside its text.
+//! 3. If the parser stops, `diagnosis` asks the `grammar` of all of PostgreSQL whether the statement is wrong or only unsupported.
+//!
+//! `plpgsql` reads the bodies of routines with the same lexer and parser. `printer` shows queries, writes and expressions as SQL.
+//! `secret` takes passwords out of texts that others may see, and `placeholders` replaces constants for the statement cache.
 //!
 //! Invariants
 //! - All text is read here, so that it means the same wherever it is read.
-//! - A tree is never changed after it has left this crate.
-//! - A tree is printed by [`print()`]. sqlparser's own `Display` loses quotes.
+//! - The height of every tree is bounded, so whoever walks one may recurse.
+//! - A statement in PostgreSQL's grammar reads back as an equal tree when it has been printed.
 
+pub mod ast;
 mod depth;
-mod dialect;
-mod error;
+mod diagnosis;
 mod grammar;
-pub mod marks;
-pub mod parse;
+pub mod lexer;
+pub mod lists;
+mod parsed;
+mod parser;
+mod placeholders;
+pub mod plpgsql;
 mod printer;
-mod read;
-mod reader;
-mod traversal;
-pub mod walk;
+mod script;
+mod secret;
+#[cfg(test)]
+mod tests;
 
-pub use depth::{DEPTH_MAX, SQL_BYTES_MAX, check_depth};
-pub use error::{parser_error, syntax_error};
-pub use marks::call;
+pub use depth::SQL_BYTES_MAX;
+pub use parsed::{Parsed, locate};
+pub use placeholders::{Constant, normalize, with_placeholders};
 pub use printer::{literal, print};
-pub use reader::{expression, parser, statements};
-pub use sqlparser::ast;
-pub use sqlparser::tokenizer::Location;
-pub use traversal::Traversal;
-
-use reader::{bare_tokens, parser_of, tokens};
+pub use script::{parse, qualified_name, stored_expression, stored_statement, type_name};
+pub use secret::without_passwords;

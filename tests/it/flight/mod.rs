@@ -334,6 +334,15 @@ impl AsyncDB for Scripted {
     type ColumnType = DefaultColumnType;
 
     async fn run(&mut self, sql: &str) -> std::result::Result<DBOutput<DefaultColumnType>, slt::Failure> {
+        // Flight takes one statement at a time.
+        if let Ok([earlier @ .., last]) = syntax::parse(sql).as_deref()
+            && !earlier.is_empty()
+        {
+            for statement in earlier {
+                self.run(&statement.text).await?;
+            }
+            return self.run(&last.text).await;
+        }
         let command = CommandStatementQuery { query: sql.to_owned(), transaction_id: None };
         let info = self.0.info(command).await.map_err(|status| failure(&status))?;
         if info.endpoint.is_empty() {

@@ -1,4 +1,4 @@
-//! Settings either have their effect or are refused.
+//! Settings and clauses have their effect, are refused, or give a warning.
 
 use crate::cluster::{Cluster, Shape};
 
@@ -48,4 +48,18 @@ async fn keepalive_settings_reach_the_socket() {
     session.run("SET tcp_keepalives_count = 1000").await;
     let notices = session.take_notices();
     assert!(notices.len() == 1 && notices[0].message().contains("the system refuses"), "{notices:?}");
+}
+
+/// The runs are enough for the statement cache to take over.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_ignored_clause_warns_whenever_it_runs() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let warnings = || session.take_notices().iter().map(|notice| notice.message().to_owned()).collect::<Vec<_>>();
+    session.run("CREATE OR REPLACE TABLE t (a integer) ORDER BY (a)").await;
+    assert_eq!(warnings(), ["OR REPLACE is ignored", "ORDER BY is ignored"]);
+    for sql in ["INSERT OR IGNORE INTO t VALUES (1)", "DO 'BEGIN INSERT OR IGNORE INTO t VALUES (1); END'"].repeat(5) {
+        session.run(sql).await;
+        assert_eq!(warnings(), ["OR IGNORE is ignored"], "{sql}");
+    }
 }

@@ -16,31 +16,33 @@ use definitions::partition::Bound;
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use futures::TryStreamExt;
 use proto::{Error, Result, SqlState, TableId};
-use sqlparser::ast::{ColumnDef as ColumnAst, ColumnOption, CreateTable, ForValues};
 use std::sync::Arc;
-use syntax::parse::{DetachMode, fold, object_name};
+use syntax::ast::{ConstrType, Constraint, CreateStmt, DetachMode, PartitionBoundSpec, QualifiedName};
 use tree::{Builder, Column, FromItem, RelationName};
 
 type Name = (Option<String>, String);
 
 /// `table` is the new partition, still without columns.
-pub async fn create(session: &mut dyn Context, mut table: TableDef, create: &CreateTable) -> Result<()> {
-    let (Some(parent), Some(written), None) = (&create.partition_of, &create.for_values, &create.query) else {
-        return Err(Error::new(SqlState::SYNTAX_ERROR, "PARTITION OF takes a bound, and no query"));
-    };
-    let parent = owned_table(session, &object_name(parent)).await?;
+pub async fn create(
+    session: &mut dyn Context,
+    mut table: TableDef,
+    create: &CreateStmt,
+    (parent, written): &(QualifiedName, PartitionBoundSpec),
+) -> Result<()> {
+    let parent = owned_table(session, &parent.schema_and_name()).await?;
     check_persistence(&parent, &table, "create")?;
     let bound = bound(session, &parent, &table.name, written).await?;
     (table.columns, table.next_column) = (parent.columns.iter().map(inherited_column).collect(), parent.next_column);
     if let Some(key) = &create.partition_by {
         divide(session, &mut table, key).await?;
     }
-    for (at, column) in create.columns.iter().enumerate() {
-        let name = fold(&column.name);
-        if create.columns[..at].iter().any(|earlier| fold(&earlier.name) == name) {
+    let columns = create.columns();
+    for (at, (name, constraints)) in columns.iter().enumerate() {
+        let name = name.folded();
+        if columns[..at].iter().any(|(earlier, _)| earlier.folded() == name) {
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
         }
-        set_options(session, &mut table, column).await?;
+        set_options(session, &mut table, &name, constraints).await?;
     }
     // Checks come before the inherited ones, with which they are merged if they are the same.
     for constraint in &create.constraints {
@@ -52,8 +54,8 @@ pub async fn create(session: &mut dyn Context, mut table: TableDef, create: &Cre
     let id = table.id;
     session.change(CatalogChange::CreateTable(table)).await?;
     join(session, &parent, id, bound).await?;
-    for column in &create.columns {
-        add_keys(session, id, column).await?;
+    for (_, constraints) in columns {
+        add_keys(session, id, constraints).await?;
     }
     for constraint in &create.constraints {
         if checks::of_constraint(constraint).is_none() {
@@ -64,42 +66,44 @@ pub async fn create(session: &mut dyn Context, mut table: TableDef, create: &Cre
     Ok(())
 }
 
-async fn set_options(session: &mut dyn Context, table: &mut TableDef, written: &ColumnAst) -> Result<()> {
-    let name = fold(&written.name);
+async fn set_options(
+    session: &mut dyn Context,
+    table: &mut TableDef,
+    name: &str,
+    constraints: &[Constraint],
+) -> Result<()> {
     let Some(at) = table.columns.iter().position(|column| column.name == name) else {
         return Err(Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist")));
     };
-    for option in &written.options {
-        match &option.option {
-            ColumnOption::NotNull => table.columns[at].nullable = false,
-            ColumnOption::Default(value) if table.columns[at].source == ColumnSource::Given => {
-                let default = bind_default(session, of_table(table), &name, &table.columns[at].ty, value).await?;
+    for constraint in constraints {
+        match &constraint.kind {
+            ConstrType::NotNull => table.columns[at].nullable = false,
+            ConstrType::Default(value) if table.columns[at].source == ColumnSource::Given => {
+                let default = bind_default(session, of_table(table), name, &table.columns[at].ty, value).await?;
                 table.columns[at].default = default;
             }
-            ColumnOption::Null | ColumnOption::Collation(_) | ColumnOption::Check(_) => {}
-            ColumnOption::PrimaryKey(_) | ColumnOption::Unique(_) | ColumnOption::ForeignKey(_) => {}
-            other => {
-                return Err(Error::unsupported(format!("{other} for a column of a partition"))
+            ConstrType::Null | ConstrType::Check(_) | ConstrType::Key { .. } | ConstrType::Foreign(_) => {}
+            _ => {
+                return Err(Error::unsupported("changing how a column is generated in a partition")
                     .hint("Declare it for the column of the partitioned table."));
             }
         }
     }
-    let catalog = session.catalog().await;
-    for wanted in checks::of_column(session, &catalog, written, table.columns[at].id)? {
+    for wanted in constraints.iter().filter_map(checks::of_constraint) {
         checks::add(session, table, wanted).await?;
     }
     Ok(())
 }
 
-async fn add_keys(session: &mut dyn Context, table: TableId, written: &ColumnAst) -> Result<()> {
-    for wanted in keys::of_column(written)? {
+async fn add_keys(session: &mut dyn Context, table: TableId, written: &[Constraint]) -> Result<()> {
+    for wanted in keys::among(written)? {
         let (def, catalog) = (current(session, table).await?, session.catalog().await);
         let key = keys::resolved(session, &catalog, &def, wanted)?;
         session.change(CatalogChange::AddKey { table, key }).await?;
     }
-    for wanted in foreign_keys::of_column(written) {
+    for wanted in foreign_keys::among(written) {
         let def = current(session, table).await?;
-        let key = foreign_keys::resolved(session, &def, &wanted).await?;
+        let key = foreign_keys::resolved(session, &def, wanted).await?;
         session.change(CatalogChange::AddForeignKey { table, key }).await?;
     }
     Ok(())
@@ -109,7 +113,7 @@ pub(super) async fn attach(
     session: &mut dyn Context,
     parent: &TableDef,
     name: &Name,
-    written: &ForValues,
+    written: &PartitionBoundSpec,
 ) -> Result<()> {
     let bound = bound(session, parent, &name.1, written).await?;
     let parent = locked(session, parent).await?;

@@ -8,26 +8,21 @@ use catalog::SIMPLE_CASE_VERSION;
 use definitions::partition::{Bound, KeyItem, Literal, Scheme, Strategy, Value};
 use definitions::{ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{Expr, ForValues, FunctionArg, FunctionArgExpr, FunctionArguments, PartitionBoundValue};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use syntax::parse::{fold, object_name};
+use syntax::ast::{self, Expr, PartitionBoundSpec, PartitionRangeDatum, PartitionSpec};
 use tree::ExprKind;
 use types::PgType;
 
-/// Makes a new table a partitioned one. The parser reads `RANGE (a, b)` as a call.
-pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &Expr) -> Result<()> {
-    let malformed = || Error::new(SqlState::SYNTAX_ERROR, "PARTITION BY takes a strategy and a list of columns");
-    let Expr::Function(call) = written else { return Err(malformed()) };
-    let FunctionArguments::List(list) = &call.args else { return Err(malformed()) };
-    let name = object_name(&call.name).1;
+/// Makes a new table a partitioned one.
+pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &PartitionSpec) -> Result<()> {
+    let name = written.strategy.folded();
     let Some(strategy) = [Strategy::Range, Strategy::List, Strategy::Hash].into_iter().find(|it| it.name() == name)
     else {
         let text = format!("unrecognized partitioning strategy \"{name}\"");
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
     };
-    match list.args.len() {
-        0 => return Err(malformed()),
+    match written.keys.len() {
         count if count > COLUMNS_MAX => {
             let text = format!("cannot partition using more than {COLUMNS_MAX} columns");
             return Err(Error::new(SqlState::new("54011"), text));
@@ -38,8 +33,7 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &E
         _ => {}
     }
     let mut key = Vec::new();
-    for argument in &list.args {
-        let FunctionArg::Unnamed(FunctionArgExpr::Expr(written)) = argument else { return Err(malformed()) };
+    for written in &written.keys {
         let item = key_item(session, table, written).await?;
         let ty = item.ty(table);
         if ty == PgType::Json {
@@ -61,8 +55,11 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &E
 }
 
 async fn key_item(session: &mut dyn Context, table: &TableDef, written: &Expr) -> Result<KeyItem> {
-    if let Expr::Identifier(name) = written {
-        let name = fold(name);
+    if let ast::ExprKind::ColumnRef(name) = &written.kind
+        && let [name] = &name.0[..]
+        && !written.is_parenthesized
+    {
+        let name = name.folded();
         return match table.column(&name) {
             Some(column) => Ok(KeyItem::Column(column.id)),
             None if ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"].contains(&name.as_str()) => {
@@ -105,13 +102,15 @@ pub(super) async fn bound(
     session: &mut dyn Context,
     parent: &TableDef,
     name: &str,
-    written: &ForValues,
+    written: &PartitionBoundSpec,
 ) -> Result<Bound> {
     let scheme = scheme_of(parent)?;
     let text = match (written, scheme.strategy) {
-        (ForValues::Default, Strategy::Hash) => "a hash-partitioned table may not have a default partition".to_owned(),
-        (ForValues::Default, _) => return Ok(Bound::Default),
-        (ForValues::In(values), Strategy::List) => {
+        (PartitionBoundSpec::Default, Strategy::Hash) => {
+            "a hash-partitioned table may not have a default partition".to_owned()
+        }
+        (PartitionBoundSpec::Default, _) => return Ok(Bound::Default),
+        (PartitionBoundSpec::List(values), Strategy::List) => {
             let (mut list, mut seen) = (Vec::new(), BTreeSet::new());
             for value in values {
                 let literal = literal(session, parent, &scheme.key[0], value).await?;
@@ -121,7 +120,7 @@ pub(super) async fn bound(
             }
             return Ok(Bound::List(list));
         }
-        (ForValues::From { from, to }, Strategy::Range) => {
+        (PartitionBoundSpec::Range { from, to }, Strategy::Range) => {
             let (from, to) =
                 (range_end(session, parent, "FROM", from).await?, range_end(session, parent, "TO", to).await?);
             return match from < to {
@@ -129,7 +128,7 @@ pub(super) async fn bound(
                 false => Err(invalid(&format!("empty range bound specified for partition \"{name}\""))),
             };
         }
-        (&ForValues::With { modulus, remainder }, Strategy::Hash) => match i32::try_from(modulus) {
+        (&PartitionBoundSpec::Hash { modulus, remainder }, Strategy::Hash) => match i32::try_from(modulus) {
             Ok(0) | Err(_) => "modulus for hash partition must be an integer value greater than zero".to_owned(),
             Ok(_) if remainder >= modulus => "remainder for hash partition must be less than modulus".to_owned(),
             Ok(_) => return Ok(Bound::Hash { modulus: modulus as u32, remainder: remainder as u32 }),
@@ -143,7 +142,7 @@ async fn range_end(
     session: &mut dyn Context,
     parent: &TableDef,
     word: &str,
-    written: &[PartitionBoundValue],
+    written: &[PartitionRangeDatum],
 ) -> Result<Vec<Literal>> {
     let key = &scheme_of(parent)?.key;
     if written.len() != key.len() {
@@ -153,9 +152,9 @@ async fn range_end(
     let mut end = Vec::<Literal>::new();
     for (item, written) in key.iter().zip(written) {
         let next = match written {
-            PartitionBoundValue::MinValue => Literal { value: Value::Min, text: String::new() },
-            PartitionBoundValue::MaxValue => Literal { value: Value::Max, text: String::new() },
-            PartitionBoundValue::Expr(written) => literal(session, parent, item, written).await?,
+            PartitionRangeDatum::MinValue => Literal { value: Value::Min, text: String::new() },
+            PartitionRangeDatum::MaxValue => Literal { value: Value::Max, text: String::new() },
+            PartitionRangeDatum::Value(written) => literal(session, parent, item, written).await?,
         };
         if next.value == Value::Null {
             return Err(invalid("cannot specify NULL in range bound"));

@@ -15,44 +15,41 @@ pub(crate) use attach::create;
 pub(crate) use bounds::divide;
 pub(crate) use spread::{Altered, spread};
 
+use crate::Context;
 use crate::table::owned;
-use crate::{Context, done, index};
 use catalog::{CatalogChange, PartitionChange, errors};
 use cluster::txn::locks::Mode;
 use definitions::TableDef;
 use proto::{Result, TableId};
-use service::Outcome;
 use std::sync::Arc;
-use syntax::parse::{PartitionCommand, object_name};
+use syntax::ast::{PartitionCmd, QualifiedName};
 
 /// # Errors
 /// As PostgreSQL.
-pub async fn run(session: &mut dyn Context, command: &PartitionCommand) -> Result<Outcome> {
-    let tag = match command {
-        PartitionCommand::Attach { .. } | PartitionCommand::Detach { .. } => "ALTER TABLE",
-        PartitionCommand::AttachIndex { .. } => "ALTER INDEX",
-        PartitionCommand::IndexOnly(_) => "CREATE INDEX",
-    };
+pub async fn run(
+    session: &mut dyn Context,
+    parent: &QualifiedName,
+    if_exists: bool,
+    partition: &QualifiedName,
+    command: &PartitionCmd,
+) -> Result<&'static str> {
+    let tag = if *command == PartitionCmd::AttachIndex { "ALTER INDEX" } else { "ALTER TABLE" };
     session.check_writable(tag)?;
+    let (parent, partition) = (&parent.schema_and_name(), &partition.schema_and_name());
     match command {
-        PartitionCommand::Attach { parent, if_exists, partition, bound } => {
-            if let Some(parent) = owned(session, parent, *if_exists).await? {
+        PartitionCmd::Attach(bound) => {
+            if let Some(parent) = owned(session, parent, if_exists).await? {
                 attach::attach(session, &parent, partition, bound).await?;
             }
         }
-        PartitionCommand::Detach { parent, if_exists, partition, mode } => {
-            if let Some(parent) = owned(session, parent, *if_exists).await? {
+        PartitionCmd::Detach(mode) => {
+            if let Some(parent) = owned(session, parent, if_exists).await? {
                 attach::detach(session, &parent, partition, *mode).await?;
             }
         }
-        PartitionCommand::AttachIndex { parent, index } => spread::attach_index(session, parent, index).await?,
-        PartitionCommand::IndexOnly(create) => {
-            let altered = Altered::table(session, &object_name(&create.table_name), true).await?;
-            index::create(session, create).await?;
-            altered.spread(session).await?;
-        }
+        PartitionCmd::AttachIndex => spread::attach_index(session, parent, partition).await?,
     }
-    done(tag)
+    Ok(tag)
 }
 
 /// Keeps the writers of the table's tree out, and returns the table as it is then.

@@ -7,9 +7,8 @@ use crate::{Context, index, no_relation};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, PartitionChange, Relation, inherited_column};
 use definitions::{ColumnDef, KeyDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState, TableId};
-use sqlparser::ast::{ObjectType, Statement};
 use std::sync::Arc;
-use syntax::parse::object_name;
+use syntax::ast::{AlterTableCmd, DdlStmt, DropStmt, ObjectType, ObjectWithArgs};
 
 type Name = (Option<String>, String);
 
@@ -22,16 +21,16 @@ pub struct Altered {
 }
 
 impl Altered {
-    pub async fn by(session: &mut dyn Context, statement: &Statement) -> Result<Altered> {
+    pub async fn by(session: &mut dyn Context, statement: &DdlStmt) -> Result<Altered> {
         let (name, is_only) = match statement {
-            Statement::AlterTable(alter) => (&alter.name, alter.only),
-            Statement::CreateIndex(create) => (&create.table_name, false),
-            Statement::CreateTrigger(create) => (&create.table_name, false),
-            Statement::DropTrigger(drop) if let Some(name) = &drop.table_name => (name, false),
-            Statement::Drop { object_type: ObjectType::Index, names, .. } => {
+            DdlStmt::AlterTable(alter) => (&alter.name, alter.only),
+            DdlStmt::Index(create) => (&create.table, create.only),
+            DdlStmt::CreateTrig(create) => (&create.table, false),
+            DdlStmt::Drop(DropStmt { kind: ObjectType::Trigger, table: Some(name), .. }) => (name, false),
+            DdlStmt::Drop(DropStmt { kind: ObjectType::Index, objects, .. }) => {
                 let (catalog, mut altered) = (session.catalog().await, Altered::default());
-                for name in names {
-                    if let Some(table) = index::table_with(session, &catalog, &object_name(name)) {
+                for ObjectWithArgs { name, .. } in objects {
+                    if let Some(table) = index::table_with(session, &catalog, &name.schema_and_name()) {
                         altered.add(session, table).await?;
                     }
                 }
@@ -39,12 +38,8 @@ impl Altered {
             }
             _ => return Ok(Altered::default()),
         };
-        Altered::table(session, &object_name(name), is_only).await
-    }
-
-    pub async fn table(session: &mut dyn Context, name: &Name, is_only: bool) -> Result<Altered> {
         let (catalog, mut altered) = (session.catalog().await, Altered { is_only, ..Altered::default() });
-        if let Some(Relation::Table(table)) = session.find(&catalog, name) {
+        if let Some(Relation::Table(table)) = session.find(&catalog, &name.schema_and_name()) {
             altered.add(session, table).await?;
         }
         Ok(altered)
@@ -126,7 +121,11 @@ fn check_only(catalog: &CatalogState, before: &TableDef, now: &TableDef) -> Resu
     if old.iter().any(|piece| new.iter().all(|other| other.oid() != piece.oid())) {
         return not_removed();
     }
-    match new.iter().find(|piece| matches!(piece, Piece::Check(_) | Piece::ForeignKey(_)) && !old.contains(piece)) {
+    let is_known = |piece: &Piece| match piece {
+        Piece::ForeignKey(key) => old.iter().any(|own| own.oid() == key.oid && own.name() == key.name),
+        _ => old.contains(piece),
+    };
+    match new.iter().find(|piece| matches!(piece, Piece::Check(_) | Piece::ForeignKey(_)) && !is_known(piece)) {
         Some(Piece::ForeignKey(_)) => {
             let text = format!("cannot use ONLY for foreign key on partitioned table \"{}\"", now.name);
             Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text))

@@ -3,8 +3,8 @@
 use super::options::{OptionKey, PREFIX, TimescaleOptions};
 use definitions::{ColumnDef, Compression, Ordering, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
-use sqlparser::ast::{Expr, Ident, OrderByExpr, OrderBySort};
-use syntax::parse::{fold, lists};
+use syntax::ast::{ExprKind, Ident, SortBy, SortByDir};
+use syntax::lists;
 use types::PgType;
 
 /// What a statement said; `None`: nothing.
@@ -114,10 +114,11 @@ fn order_by(table: &TableDef, text: &str) -> Result<Vec<Ordering>> {
         )
     };
     let items = lists::orderings(text).map_err(|_| unreadable())?;
-    let ordering = |item: &OrderByExpr| {
-        let Expr::Identifier(name) = &item.expr else { return Err(unreadable()) };
-        let descending = item.options.sort == Some(OrderBySort::Desc);
-        let nulls_first = item.options.nulls_first.unwrap_or(descending);
+    let ordering = |item: &SortBy| {
+        let ExprKind::ColumnRef(name) = &item.expr.kind else { return Err(unreadable()) };
+        let [name] = &name.0[..] else { return Err(unreadable()) };
+        let descending = item.direction == Some(SortByDir::Desc);
+        let nulls_first = item.nulls_first.unwrap_or(descending);
         Ok(Ordering { column: column(table, name, "compress_orderby")?.id, descending, nulls_first })
     };
     items.iter().map(ordering).collect()
@@ -139,7 +140,7 @@ fn check_sparse_index(table: &TableDef, text: &str) -> Result<()> {
 }
 
 fn column<'a>(table: &'a TableDef, name: &Ident, option: &str) -> Result<&'a ColumnDef> {
-    let name = fold(name);
+    let name = name.folded();
     table.column(&name).ok_or_else(|| {
         Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"))
             .hint(format!("The {PREFIX}{option} option must reference a valid column."))
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
     use definitions::ColumnSource;
     use proto::TableId;
-    use syntax::parse::TableOption;
+    use syntax::ast::DefElem;
     use types::PgType;
 
     fn table() -> TableDef {
@@ -190,9 +191,10 @@ mod tests {
     }
 
     fn parse(options: &[(&str, Option<&str>)]) -> Result<Option<CompressionOptions>> {
-        let option = |(name, value): &(&str, Option<&str>)| TableOption {
+        let option = |(name, value): &(&str, Option<&str>)| DefElem {
             name: (*name).to_owned(),
             value: value.map(str::to_owned),
+            location: Default::default(),
         };
         let options = options.iter().map(option).filter(TimescaleOptions::is_one).collect::<Vec<_>>();
         let allowed = [OptionKey::Columnstore, OptionKey::SegmentBy, OptionKey::OrderBy, OptionKey::SparseIndex];

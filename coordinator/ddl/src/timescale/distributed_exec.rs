@@ -8,8 +8,7 @@ use futures::TryStreamExt;
 use pgcatalog::Row;
 use proto::{Error, NodeName, Result, SqlState};
 use service::Notice;
-use sqlparser::ast::Statement;
-use syntax::parse::statement_kinds;
+use syntax::ast::{DdlStmt, Statement};
 
 tokio::task_local! {
     /// It is set while a query runs, so that the query cannot start another one, and that one a third.
@@ -29,15 +28,20 @@ pub fn call(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         Error::unsupported(format!("{what} by distributed_exec()"))
             .hint("Data nodes hold chunks only: run the statement here and it reaches all of them.")
     };
-    for kind in statement_kinds(text)? {
-        match kind.query {
-            Some(query) if binder::writes_in_with(&query) || binder::writing_part(&query).is_some() => {
+    for parsed in syntax::parse(text)? {
+        match parsed.statement {
+            query @ Statement::Select(_) if binder::writes_in_with(&query) => {
                 return Err(refused("a query that writes"));
             }
-            Some(query) if is_for_all => host.afterwards.queries.push(query),
-            Some(_) => return Err(refused("a query on only some data nodes")),
-            None if kind.touches_rows => return Err(refused(&kind.words)),
-            None => has_definitions = true,
+            query @ Statement::Select(_) if is_for_all => host.afterwards.queries.push(query),
+            Statement::Select(_) => return Err(refused("a query on only some data nodes")),
+            write if write.with().is_some() => return Err(refused("a query that writes")),
+            Statement::Insert(_) => return Err(refused("INSERT")),
+            Statement::Update(_) => return Err(refused("UPDATE")),
+            Statement::Delete(_) => return Err(refused("DELETE")),
+            Statement::Copy(_) => return Err(refused("COPY")),
+            Statement::Ddl(ddl) if matches!(*ddl, DdlStmt::Truncate(_)) => return Err(refused("TRUNCATE")),
+            _ => has_definitions = true,
         }
     }
     if has_definitions {

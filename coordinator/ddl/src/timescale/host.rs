@@ -41,7 +41,7 @@ pub struct Afterwards {
     pub(super) upkeep: Vec<Upkeep>,
     pub(super) rechunkings: Vec<rechunk::Rechunking>,
     /// Those of `distributed_exec`.
-    pub(super) queries: Vec<sqlparser::ast::Statement>,
+    pub(super) queries: Vec<syntax::ast::Statement>,
     pub(super) goals: Vec<ReplicaGoal>,
 }
 

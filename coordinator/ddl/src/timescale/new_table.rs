@@ -12,7 +12,7 @@ use definitions::{ColumnDef, TableDef};
 use pgcatalog::Value;
 use proto::{Error, Result, SqlState};
 use service::Notice;
-use syntax::parse::TableOption;
+use syntax::ast::DefElem;
 use types::PgType;
 
 const ALLOWED: &[OptionKey] = &[
@@ -38,8 +38,8 @@ impl NewHypertable {
     ///
     /// # Errors
     /// `22023` for an unknown namespace, option or value; `42703` for TimescaleDB's options without `hypertable`.
-    pub(crate) fn parse(options: &[TableOption]) -> Result<Option<NewHypertable>> {
-        let (own, others): (Vec<&TableOption>, Vec<&TableOption>) =
+    pub(crate) fn parse(options: &[DefElem]) -> Result<Option<NewHypertable>> {
+        let (own, others): (Vec<&DefElem>, Vec<&DefElem>) =
             options.iter().partition(|option| TimescaleOptions::is_one(option));
         let mut namespaces = others.iter().filter_map(|option| option.name.split_once('.'));
         if let Some((namespace, _)) = namespaces.find(|(namespace, _)| *namespace != "toast") {

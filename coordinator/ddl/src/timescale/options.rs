@@ -6,7 +6,7 @@ use super::value::width;
 use pgcatalog::{Interval, Value};
 use proto::{Error, Result, SqlState, TimeSlicing};
 use std::sync::Arc;
-use syntax::parse::TableOption;
+use syntax::ast::DefElem;
 use types::{PgType, parse_interval};
 
 pub(super) const PREFIX: &str = "timescaledb.";
@@ -55,21 +55,21 @@ impl OptionKey {
 
 /// The options of one statement. Of an option that is given twice, the last counts.
 #[derive(Default)]
-pub(crate) struct TimescaleOptions(Vec<(OptionKey, TableOption)>);
+pub(crate) struct TimescaleOptions(Vec<(OptionKey, DefElem)>);
 
 impl TimescaleOptions {
     /// Whether the option is in TimescaleDB's namespace.
-    pub(crate) fn is_one(option: &TableOption) -> bool {
+    pub(crate) fn is_one(option: &DefElem) -> bool {
         option.name.starts_with(PREFIX)
     }
 
     /// # Errors
     /// `22023` for an option that is not among the `allowed`.
     pub(crate) fn parse<'a>(
-        options: impl IntoIterator<Item = &'a TableOption>,
+        options: impl IntoIterator<Item = &'a DefElem>,
         allowed: &[OptionKey],
     ) -> Result<TimescaleOptions> {
-        let read = |option: &TableOption| match OptionKey::named(&option.name).filter(|key| allowed.contains(key)) {
+        let read = |option: &DefElem| match OptionKey::named(&option.name).filter(|key| allowed.contains(key)) {
             Some(key) => Ok((key, option.clone())),
             None => Err(invalid(format!("unrecognized parameter \"{}\"", option.name))),
         };
@@ -92,7 +92,7 @@ impl TimescaleOptions {
         Ok(self)
     }
 
-    fn find(&self, key: OptionKey) -> Option<&TableOption> {
+    fn find(&self, key: OptionKey) -> Option<&DefElem> {
         self.0.iter().rev().find(|(own, _)| *own == key).map(|(_, option)| option)
     }
 
@@ -101,7 +101,7 @@ impl TimescaleOptions {
     /// # Errors
     /// `22023` for a value that is no boolean.
     pub(crate) fn flag(&self, key: OptionKey) -> Result<Option<bool>> {
-        let Some(TableOption { name, value }) = self.find(key) else { return Ok(None) };
+        let Some(DefElem { name, value, .. }) = self.find(key) else { return Ok(None) };
         let value = value.as_deref().unwrap_or("true");
         match value.to_ascii_lowercase().as_str() {
             "true" | "t" | "on" | "yes" | "y" | "1" => Ok(Some(true)),
@@ -115,7 +115,7 @@ impl TimescaleOptions {
     /// # Errors
     /// `22023` when it has no value.
     pub(crate) fn text(&self, key: OptionKey) -> Result<Option<&str>> {
-        let Some(TableOption { name, value }) = self.find(key) else { return Ok(None) };
+        let Some(DefElem { name, value, .. }) = self.find(key) else { return Ok(None) };
         value.as_deref().map(Some).ok_or_else(|| invalid(format!("parameter \"{name}\" must have a value")))
     }
 

@@ -1,49 +1,49 @@
 //! `?` as Flight SQL's clients write parameters: each becomes `$1`, `$2`, and so on. PostgreSQL has an operator of that name,
 //! which stands between two operands; a parameter never does.
 
-use service::tokens::{Before, token};
+use syntax::lexer::{Kind, Lexer, Token};
+
+/// The keywords after which an operand begins.
+#[rustfmt::skip]
+const BEFORE_OPERAND: &[&str] = &[
+    "all", "and", "any", "as", "asc", "between", "by", "case", "date", "desc", "distinct", "else", "escape", "except",
+    "fetch", "from", "having", "ilike", "in", "intersect", "interval", "is", "like", "limit", "not", "offset", "on",
+    "or", "returning", "select", "set", "similar", "then", "timestamp", "timestamptz", "union", "values", "when",
+    "where",
+];
 
 /// The statement with its parameters numbered. One that has numbers already stays as it is.
 pub(super) fn numbered(sql: &str) -> String {
-    if !sql.contains('?') {
+    if !sql.contains('?') || Lexer::new(sql).any(|token| token.kind == Kind::Parameter) {
         return sql.to_owned();
     }
-    let (mut out, mut rest, mut before, mut count) = (String::with_capacity(sql.len() + 8), sql, Before::Other, 0);
-    let mut previous = "";
-    while let Some(first) = rest.chars().next() {
-        let (length, now) = token(rest, first);
-        if first == '?' {
-            let is_long = rest[1..].starts_with(['?', '|', '&']);
-            let is_operator = before == Before::Operand && (is_long || begins_operand(&rest[1..]));
-            if !is_operator {
+    let (mut out, mut rest, mut count) = (String::with_capacity(sql.len() + 8), sql, 0);
+    let (mut previous, mut is_after_operand) = ("", false);
+    while let Some(token) = Lexer::new(rest).next() {
+        // The lexer takes `=?` for one operator, so such a token is read in parts.
+        let ends_operator = |length: usize| is_after_operand && begins_operand(&rest[token.start + length..]);
+        let length = match token.text.as_bytes() {
+            _ if token.kind != Kind::Operator => token.text.len(),
+            [b'?', b'?' | b'|' | b'&', ..] if is_after_operand => 2,
+            [b'@', b'?', ..] if ends_operator(2) => 2,
+            [b'?', ..] if !ends_operator(1) => {
                 count += 1;
-                out.push_str(&format!("${count}"));
-                (rest, before) = (&rest[1..], Before::Operand);
+                out.push_str(&format!("{}${count}", &rest[..token.start]));
+                (rest, is_after_operand) = (&rest[token.start + 1..], true);
                 continue;
             }
-            let length = 1 + usize::from(is_long);
-            out.push_str(&rest[..length]);
-            (rest, before) = (&rest[length..], Before::Other);
-            continue;
-        }
-        // `@?` is an operator too; `<@?` is `<@` and a parameter.
-        if rest.starts_with("@?") && before == Before::Operand && begins_operand(&rest[2..]) {
-            out.push_str(&rest[..2]);
-            (rest, before) = (&rest[2..], Before::Other);
-            continue;
-        }
-        if first == '$' && rest[1..].starts_with(|c: char| c.is_ascii_digit()) {
-            return sql.to_owned();
-        }
-        let text = &rest[..length];
-        out.push_str(text);
-        rest = &rest[length..];
-        if let Some(now) = now {
-            before = if is_before_operand(previous, text) { Before::Other } else { now };
-            previous = text;
-        }
+            _ => 1,
+        };
+        out.push_str(&rest[..token.start + length]);
+        is_after_operand =
+            (is_operand(&token) || token.is_any(&[")", "]"])) && !is_before_operand(previous, token.text);
+        (rest, previous) = (&rest[token.start + length..], token.text);
     }
-    out
+    out + rest
+}
+
+fn is_operand(token: &Token) -> bool {
+    !matches!(token.kind, Kind::Operator | Kind::Punctuation) && !token.is_any(BEFORE_OPERAND)
 }
 
 /// Whether two words are a phrase that an operand follows. By itself the second could be a column.
@@ -53,18 +53,11 @@ fn is_before_operand(first: &str, second: &str) -> bool {
 }
 
 /// Whether an operand follows, so that what stands before it is an operator.
-fn begins_operand(mut rest: &str) -> bool {
-    while let Some(first) = rest.chars().next() {
-        match token(rest, first) {
-            (length, None) => rest = &rest[length..],
-            // `ROWS ? PRECEDING`
-            (length, _) if rest[..length].eq_ignore_ascii_case("preceding") => return false,
-            (_, Some(before)) => {
-                return before == Before::Operand && !matches!(first, ')' | ']') || matches!(first, '(' | '?');
-            }
-        }
-    }
-    false
+fn begins_operand(rest: &str) -> bool {
+    // In `ROWS ? PRECEDING`, none does.
+    Lexer::new(rest)
+        .next()
+        .is_some_and(|next| is_operand(&next) && !next.is("preceding") || next.text.starts_with(['(', '?']))
 }
 
 #[cfg(test)]

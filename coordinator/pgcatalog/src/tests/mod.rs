@@ -93,7 +93,7 @@ fn try_run_with(catalog: &Tutorial, sql: &str, params: &[ScalarValue]) -> Result
         query: QueryId(1),
     };
     let engine = Engine::new(&EngineOptions::default(), Arc::new(proto::SystemClock::new()));
-    let statement = syntax::statements(sql).unwrap_or_else(|error| panic!("{error}: {sql}")).pop().unwrap();
+    let statement = syntax::parse(sql).unwrap_or_else(|error| panic!("{error}: {sql}")).remove(0).statement;
     let prepared = engine.prepare(&statement, &[], &context)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let batches: Vec<RecordBatch> =

@@ -1,12 +1,13 @@
 //! Statements without their constants. Two statements count as the same if they differ only in constants, white space,
 //! comments and the case of unquoted words.
 //!
-//! Every execution passes here, so this is one scan of the bytes that allocates nothing. The result is only shown to
+//! Every execution passes here, so this is one pass of the lexer that allocates nothing. The result is only shown to
 //! people, and never parsed. Unlike PostgreSQL, it cannot tell which table a name means.
 
-use crate::tokens::comment;
 use std::fmt::Write;
+use std::iter::Peekable;
 use std::ops::Range;
+use syntax::lexer::{self, Lexer, Token};
 
 /// Statements that agree in so many tokens count as the same. This bounds the cost of a long VALUES list.
 const TOKENS_MAX: usize = 4096;
@@ -29,7 +30,9 @@ pub fn query_id(sql: &str) -> i64 {
         match kind {
             Kind::Constant => hash,
             Kind::Word => bytes.iter().map(u8::to_ascii_lowercase).fold(hash, add),
-            Kind::Parameter | Kind::Name | Kind::Symbol => bytes.iter().copied().fold(hash, add),
+            // Each character of a symbol counts by itself, so that the ids are those of earlier releases.
+            Kind::Symbol => bytes.iter().flat_map(|byte| [kind as u8, *byte]).skip(1).fold(hash, add),
+            Kind::Parameter | Kind::Name => bytes.iter().copied().fold(hash, add),
         }
     });
     hash.max(1).cast_signed()
@@ -64,12 +67,12 @@ enum Kind {
 
 fn tokens(sql: &str) -> impl Iterator<Item = (Kind, Range<usize>)> {
     let last = (Kind::Symbol, "");
-    Scanner { sql, at: 0, first: "", last, depth: 0, positions_depth: None, in_modifiers: false }.take(TOKENS_MAX)
+    Scanner { lexer: Lexer::new(sql).peekable(), first: "", last, depth: 0, positions_depth: None, in_modifiers: false }
+        .take(TOKENS_MAX)
 }
 
 struct Scanner<'a> {
-    sql: &'a str,
-    at: usize,
+    lexer: Peekable<Lexer<'a>>,
     /// The statement's first word.
     first: &'a str,
     last: (Kind, &'a str),
@@ -84,11 +87,13 @@ impl Iterator for Scanner<'_> {
     type Item = (Kind, Range<usize>);
 
     fn next(&mut self) -> Option<Self::Item> {
-        let sql = self.sql;
-        let start = self.at + blanks(&sql[self.at..]);
-        let (kind, length) = self.token(&sql[start..])?;
-        self.at = start + length;
-        let text = &sql[start..self.at];
+        let mut token = self.lexer.next().filter(|token| !token.is(";") || self.lexer.peek().is_some())?;
+        let start = token.start;
+        if token.is("-") && self.expects_operand() {
+            token =
+                self.lexer.next_if(|next| next.kind == lexer::Kind::Number && next.start == start + 1).unwrap_or(token);
+        }
+        let (kind, text) = (if token.start > start { Kind::Constant } else { self.kind_of(&token) }, token.text);
         match text {
             "(" | "[" => {
                 self.depth += 1;
@@ -108,40 +113,26 @@ impl Iterator for Scanner<'_> {
             _ => {}
         }
         self.last = (kind, text);
-        Some((kind, start..self.at))
+        Some((kind, start..token.end()))
     }
 }
 
 impl Scanner<'_> {
-    /// The kind and the length of the token that `rest` begins with.
-    fn token(&self, rest: &str) -> Option<(Kind, usize)> {
-        let bytes = rest.as_bytes();
-        Some(match bytes {
-            [] | [b';'] => return None,
-            [b'\'', ..] => (Kind::Constant, string(rest, 1, false)),
-            [b'e' | b'E', b'\'', ..] => (Kind::Constant, string(rest, 2, true)),
-            [b'b' | b'B' | b'x' | b'X' | b'n' | b'N', b'\'', ..] => (Kind::Constant, string(rest, 2, false)),
-            [b'u' | b'U', b'&', b'\'', ..] => (Kind::Constant, string(rest, 3, false)),
-            [b'"', ..] => (Kind::Name, rest[1..].find('"').map_or(rest.len(), |end| end + 2)),
-            [b'$', b'0'..=b'9', ..] => (Kind::Parameter, run(bytes, 1, |byte| byte.is_ascii_digit())),
-            [b'$', ..] => dollar_string(rest).map_or((Kind::Symbol, 1), |length| (Kind::Constant, length)),
-            [b'-', b'0'..=b'9' | b'.', ..] if self.expects_operand() => (Kind::Constant, number(bytes, 1)),
-            [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => {
-                let length = number(bytes, 0);
-                (
-                    if self.in_modifiers || self.is_position(&rest[length..]) { Kind::Name } else { Kind::Constant },
-                    length,
-                )
-            }
-            [first, ..] if is_in_word(*first) => {
-                let length = run(bytes, 1, |byte| is_in_word(byte) || byte == b'$');
-                let is_value = is_one_of(&rest[..length], &["null", "true", "false"])
+    fn kind_of(&mut self, token: &Token) -> Kind {
+        use lexer::Kind::*;
+        match token.kind {
+            Number if self.in_modifiers || self.is_position() => Kind::Name,
+            Number | String | NationalString | BitString | Unterminated => Kind::Constant,
+            Word => {
+                let is_value = token.is_any(&["null", "true", "false"])
                     && is_one_of(self.first, WITH_VALUES)
                     && !is_one_of(self.last.1, &["is", "not", "as", "."]);
-                (if is_value { Kind::Constant } else { Kind::Word }, length)
+                if is_value { Kind::Constant } else { Kind::Word }
             }
-            _ => (Kind::Symbol, 1),
-        })
+            QuotedName => Kind::Name,
+            Parameter => Kind::Parameter,
+            Operator | Punctuation | End => Kind::Symbol,
+        }
     }
 
     fn expects_operand(&self) -> bool {
@@ -151,69 +142,16 @@ impl Scanner<'_> {
         }
     }
 
-    /// Whether the number before `after` is a whole item of GROUP BY or ORDER BY.
-    fn is_position(&self, after: &str) -> bool {
+    /// Whether the number that was just read is a whole item of GROUP BY or ORDER BY.
+    fn is_position(&mut self) -> bool {
         self.positions_depth == Some(self.depth)
             && is_one_of(self.last.1, &["by", ","])
-            && after.trim_start().bytes().next().is_none_or(|next| is_in_word(next) || b",);".contains(&next))
+            && self.lexer.peek().is_none_or(|next| next.kind == lexer::Kind::Word || next.is_any(&[",", ")", ";"]))
     }
 }
 
 fn is_one_of(word: &str, words: &[&str]) -> bool {
     words.iter().any(|other| word.eq_ignore_ascii_case(other))
-}
-
-fn is_in_word(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
-}
-
-/// Where the bytes that `belongs` accepts end, from `start` on.
-fn run(bytes: &[u8], start: usize, belongs: impl Fn(u8) -> bool) -> usize {
-    start + bytes[start..].iter().take_while(|byte| belongs(**byte)).count()
-}
-
-/// The length of the white space and comments at the beginning.
-fn blanks(text: &str) -> usize {
-    let (bytes, mut at) = (text.as_bytes(), 0);
-    loop {
-        at = match &bytes[at..] {
-            [first, ..] if first.is_ascii_whitespace() => at + 1,
-            [b'-', b'-', ..] => run(bytes, at, |byte| !matches!(byte, b'\n' | b'\r')),
-            [b'/', b'*', ..] => at + comment(&text[at..]),
-            _ => return at,
-        };
-    }
-}
-
-fn number(bytes: &[u8], start: usize) -> usize {
-    let end = run(bytes, start, |byte| byte.is_ascii_digit() || byte == b'.');
-    match &bytes[end..] {
-        [b'e' | b'E', b'0'..=b'9' | b'+' | b'-', ..] => run(bytes, end + 2, |byte| byte.is_ascii_digit()),
-        _ => end,
-    }
-}
-
-/// Where the string ends whose content begins at `at`. A doubled quote and a quote on a later line continue it.
-fn string(text: &str, mut at: usize, has_escapes: bool) -> usize {
-    let bytes = text.as_bytes();
-    while let Some(found) = bytes.get(at..).and_then(|rest| memchr::memchr2(b'\'', b'\\', rest)) {
-        at += found + 1;
-        if bytes[at - 1] == b'\\' {
-            at += usize::from(has_escapes);
-            continue;
-        }
-        let next = at + blanks(&text[at..]);
-        if bytes.get(next) != Some(&b'\'') {
-            return at;
-        }
-        at = next + 1;
-    }
-    text.len()
-}
-
-fn dollar_string(text: &str) -> Option<usize> {
-    let tag = text.get(..=run(text.as_bytes(), 1, is_in_word)).filter(|tag| tag.ends_with('$'))?;
-    Some(text[tag.len()..].find(tag).map_or(text.len(), |end| end + 2 * tag.len()))
 }
 
 #[cfg(test)]

@@ -16,7 +16,6 @@ use proto::{Result, Shortcut};
 use service::statistics::Execution;
 use service::{Gathered, Prepared};
 use std::sync::Arc;
-use syntax::parse::Command;
 use types::TimeContext;
 use write::{RowCoercion, Rows, WritePlan, check_pending, inserted, is_current};
 
@@ -43,7 +42,11 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
     let Some(Plan::Write(plan)) = body.downcast_ref::<Plan>() else { return Ok(None) };
     let Some(constants) = plan.constants() else { return Ok(None) };
     let parsed = parsed_of(&prepared.statement);
-    let Some(Command::Sql(statement)) = parsed.as_ref().map(|parsed| &parsed.command) else { return Ok(None) };
+    // The plain way sends the warnings about ignored clauses.
+    let Some(statement) = parsed.as_ref().filter(|parsed| parsed.warnings.is_empty()).map(|parsed| &parsed.statement)
+    else {
+        return Ok(None);
+    };
     let Some(insert) = inserted(statement) else { return Ok(None) };
     if !session.variables.shortcuts().takes(Shortcut::PipelinedInserts, plan.can_be_batched()) {
         return Ok(None);

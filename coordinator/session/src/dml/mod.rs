@@ -20,7 +20,6 @@ pub(super) use rerun::Start;
 pub(super) use with::{WithParts, WithPlan, prepare as prepare_with, run as run_with};
 
 use super::{Session, query};
-use binder::writing_part;
 use datafusion::scalar::ScalarValue;
 use planner::{ExplainOptions, Explained};
 use proto::{Error, Result};
@@ -28,11 +27,6 @@ use service::Outcome;
 use std::sync::Arc;
 use syntax::ast::Statement;
 use write::{Action, Way, WritePlan, Writer, renew};
-
-/// Whether it is an INSERT, UPDATE, DELETE or MERGE, with or without a WITH in front of it.
-pub(super) fn writes(statement: &Statement) -> bool {
-    writing_part(statement).is_some()
-}
 
 /// Without the `statement`, the caller has locked the table and found the plan to be current.
 ///

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use syntax::ast::Statement;
-use syntax::parse::{Command, parse};
+use syntax::parse;
 use types::PgType;
 use write::{Action, Way};
 
@@ -88,8 +88,7 @@ async fn run(session: &mut Session, sql: &str) {
 }
 
 fn parsed(sql: &str) -> Statement {
-    let Some(Command::Sql(statement)) = parse(sql).unwrap().pop().map(|parsed| parsed.command) else { panic!("{sql}") };
-    statement
+    parse(sql).unwrap().pop().unwrap().statement
 }
 
 /// What became of a statement: the types of its parameters, its rows.

@@ -7,7 +7,7 @@ use crate::cursor::{Declared, Opener};
 use datafusion::scalar::ScalarValue;
 use plpgsql::body::Opening;
 use proto::{Error, Result, SqlState};
-use syntax::parse::Direction;
+use syntax::ast::FetchDirection;
 use types::PgType;
 
 impl Run<'_> {
@@ -57,7 +57,7 @@ impl Run<'_> {
         &mut self,
         session: &mut Session,
         cursor: usize,
-        direction: Direction,
+        direction: FetchDirection,
         count: Option<usize>,
         row: Option<usize>,
     ) -> Result<()> {
@@ -95,11 +95,13 @@ impl Run<'_> {
     }
 }
 
-fn with_count(direction: Direction, count: i64) -> Direction {
+fn with_count(direction: FetchDirection, count: i64) -> FetchDirection {
     match (direction, count) {
-        (Direction::Absolute(_), _) => Direction::Absolute(count),
-        (Direction::Relative(_), _) => Direction::Relative(count),
-        (Direction::Forward(_), ..0) | (Direction::Backward(_), 1..) => Direction::Backward(count.unsigned_abs()),
-        _ => Direction::Forward(count.unsigned_abs()),
+        (FetchDirection::Absolute(_), _) => FetchDirection::Absolute(count),
+        (FetchDirection::Relative(_), _) => FetchDirection::Relative(count),
+        (FetchDirection::Forward(_), ..0) | (FetchDirection::Backward(_), 1..) => {
+            FetchDirection::Backward(count.unsigned_abs())
+        }
+        _ => FetchDirection::Forward(count.unsigned_abs()),
     }
 }

@@ -13,7 +13,7 @@ use planner::Memory;
 use plpgsql::body::Over;
 use proto::{Error, Result, SqlState};
 use std::collections::VecDeque;
-use syntax::parse::Direction;
+use syntax::ast::FetchDirection;
 use types::PgType;
 
 pub(super) enum Loop {
@@ -85,7 +85,7 @@ impl Run<'_> {
                 Ok(true)
             }
             Loop::Cursor { name, .. } => {
-                let (columns, row) = session.cursors_to_read(name).row(name, Direction::Forward(1)).await?;
+                let (columns, row) = session.cursors_to_read(name).row(name, FetchDirection::Forward(1)).await?;
                 self.store_first(slot, &columns, row.as_ref()).map(|()| row.is_some())
             }
         }

@@ -41,7 +41,7 @@ use run::Run;
 use service::Outcome;
 use std::collections::HashMap;
 use std::sync::Arc;
-use syntax::parse::procedure::parse_block;
+use syntax::plpgsql::parse_block;
 use tree::stack::with_large_stack_async;
 
 /// A session that has called more functions than this compiles them all anew.

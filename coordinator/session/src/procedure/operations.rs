@@ -19,8 +19,8 @@ use plpgsql::site::parameter_type;
 use proto::{Error, Result, SqlState};
 use service::{Notice, OutputColumn, Severity};
 use std::sync::Arc;
+use syntax::Parsed;
 use syntax::ast;
-use syntax::parse::{Command, Parsed};
 use types::PgType;
 
 /// The statements of an [`Sql`], with their parameters. Only EXECUTE can have more or fewer than one.
@@ -106,13 +106,13 @@ impl Run<'_> {
     }
 
     async fn run_into(&mut self, session: &mut Session, sql: &Sql, row: Option<usize>, strict: bool) -> Result<()> {
-        use ast::Statement::{Delete, Insert, Merge, Query, Update};
         let (answer, statements) = self.answer(session, sql, usize::from(row.is_some())).await?;
         let command = statements.last().filter(|_| matches!(sql, Sql::Written { .. })).map(Statement::command);
         if command.is_some() && !answer.outputs.is_empty() {
             self.store_outputs(session, &answer).await?;
         }
-        let writes = matches!(command, Some(Command::Sql(Insert(_) | Update(_) | Delete(_) | Merge(_))));
+        // Unlike in PostgreSQL, a write after WITH may return several rows.
+        let writes = command.is_some_and(|it| it.is_write() && it.with().is_none());
         if strict && answer.rows_count == 0 {
             return Err(Error::new(SqlState::new("P0002"), "query returned no rows"));
         }
@@ -122,7 +122,7 @@ impl Run<'_> {
         // SELECT INTO stops at its first row; EXECUTE reads all rows of its query.
         let rows_count = if row.is_some() && command.is_some() { answer.touched.min(1) } else { answer.touched };
         self.frame.set(self.body.row_count, (rows_count as i64).into());
-        if writes || matches!(command, Some(Command::Sql(Query(_)))) {
+        if command.is_some_and(|it| it.is_write() || matches!(it, ast::Statement::Select(_))) {
             self.frame.set(self.body.found, (answer.touched > 0).into());
         }
         if let Some(row) = row {

@@ -8,11 +8,9 @@ use plpgsql::body::{Body, Operation, Output, Sql, Visible};
 use plpgsql::site::{Meaning, Site, Source, Wanted, parameter_type};
 use plpgsql::{compile, failure};
 use proto::SqlState;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use syntax::ast;
-use syntax::parse::procedure::TypeName;
-use syntax::walk::visit_expressions;
+use syntax::plpgsql::VariableType;
 use tree::program::{Step, Target};
 use tree::{Column, Expr, ExprKind, Program, Query, Subquery, SubqueryKind};
 use types::PgType;
@@ -106,7 +104,7 @@ pub(super) fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -
 }
 
 /// A SELECT INTO by its step: the query, the variables that it sees, and the slot of its row.
-type Lookup = (usize, (Box<ast::Query>, Visible, usize));
+type Lookup = (usize, (Box<ast::SelectStmt>, Visible, usize));
 
 /// `None` if the body needs a session. Otherwise its SELECT INTOs, if it has these or sub-queries. Binding a query counts as a
 /// read of its tables by the calling statement, so all must come before the first branch.
@@ -144,17 +142,14 @@ fn first_row(query: Query) -> Option<(Expr, Expr)> {
 }
 
 fn has_subquery(site: &Site) -> bool {
-    let is_query = |part: &ast::Expr| match part {
-        ast::Expr::Subquery(_) | ast::Expr::Exists { .. } | ast::Expr::InSubquery { .. } => ControlFlow::Break(()),
-        _ => ControlFlow::Continue(()),
-    };
-    matches!(&site.source, Source::Written(Ok(expr)) if visit_expressions(&**expr, is_query).is_break())
+    let is_query = |node| matches!(node, ast::Node::SelectStmt(_));
+    matches!(&site.source, Source::Written(Ok(expr)) if ast::Node::Expr(expr).any(is_query))
 }
 
 /// Binding such a declaration would count as a read of the table by the calling statement.
 fn names_table(site: &Site, environment: &Environment) -> bool {
     match &site.wanted {
-        Wanted::Declared(TypeName::Named(Ok(ty))) => bind_type(ty, environment).is_err(),
+        Wanted::Declared(VariableType::Named(Ok(ty))) => bind_type(ty, environment).is_err(),
         wanted => matches!(wanted, Wanted::Declared(_)),
     }
 }

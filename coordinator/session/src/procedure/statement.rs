@@ -1,11 +1,11 @@
 //! An SQL statement within a routine: it is prepared once with the variables as its parameters, and its rows are read to their end.
 
 use super::values::Epoch;
+use crate::Session;
 use crate::cursor_sources::{Opened, Sources};
 use crate::dispatch::{self, Plan, Typed};
 use crate::parse_memory::reserve;
 use crate::routines::{self, Reading};
-use crate::{Session, dml};
 use arrow::array::{ArrayRef, RecordBatch, new_empty_array};
 use arrow::compute::concat;
 use binder::{BoundQuery, Conflict, Environment, Variables, bind_query};
@@ -22,7 +22,7 @@ use proto::{Error, Result};
 use service::{Outcome, OutputColumn, Prepared, Statement as Text};
 use std::sync::Arc;
 use syntax::ast;
-use syntax::parse::{Command, Parsed, without_passwords};
+use syntax::{Parsed, without_passwords};
 use tree::program::assigned;
 use tree::{Expr, ExprKind};
 use types::PgType;
@@ -40,7 +40,7 @@ struct Known {
 
 /// A query of a routine, for the engine. Its rows keep their types.
 pub struct InRoutine {
-    pub query: ast::Query,
+    pub query: ast::SelectStmt,
     pub variables: Arc<Variables>,
 }
 
@@ -70,8 +70,8 @@ impl Statement {
         Statement { parsed, known: Mutex::default() }
     }
 
-    pub(super) fn command(&self) -> &Command {
-        &self.parsed.command
+    pub(super) fn command(&self) -> &ast::Statement {
+        &self.parsed.statement
     }
 
     /// `values` are those of the variables.
@@ -105,7 +105,7 @@ impl Statement {
     }
 
     pub(super) fn writes(&self) -> bool {
-        matches!(self.command(), Command::Sql(statement) if dml::writes(statement) || binder::writes_in_with(statement))
+        self.command().is_write() || binder::writes_in_with(self.command())
     }
 
     /// Starts it for a cursor. `None` if it returns no rows.
@@ -115,7 +115,7 @@ impl Statement {
         variables: &Arc<Variables>,
         values: Vec<ScalarValue>,
     ) -> Result<Option<Opened>> {
-        let query = if let Command::Sql(ast::Statement::Query(query)) = self.command() { Some(&**query) } else { None };
+        let query = if let ast::Statement::Select(query) = self.command() { Some(&**query) } else { None };
         if let Some(query) = query.filter(|query| !query.locks.is_empty()) {
             begin(session, &self.parsed, true).await?;
             let types = variables.all.iter().map(|variable| variable.ty.clone()).collect();
@@ -184,17 +184,17 @@ pub fn nameless(types: Vec<PgType>) -> Variables {
 }
 
 async fn begin(session: &mut Session, parsed: &Parsed, may_read: bool) -> Result<()> {
-    use ast::Statement::{Commit, ReleaseSavepoint, Rollback, Savepoint, StartTransaction};
-    if let Command::Copy { .. }
-    | Command::Sql(
-        StartTransaction { .. } | Commit { .. } | Rollback { .. } | Savepoint { .. } | ReleaseSavepoint { .. },
-    ) = &parsed.command
+    use ast::TransactionStmt::{Begin, Commit, Release, Rollback, RollbackTo, Savepoint, Start};
+    if let ast::Statement::Copy(_)
+    | ast::Statement::Transaction(
+        Begin(_) | Start(_) | Commit { .. } | Rollback { .. } | Savepoint(_) | Release(_) | RollbackTo(_),
+    ) = &parsed.statement
     {
         return Err(refused());
     }
     session.audit_nested(parsed);
     // PostgreSQL lets only volatile functions write. Here any other that does is volatile from then on.
-    if !matches!(&parsed.command, Command::Sql(statement) if routines::only_reads(statement)) {
+    if !routines::only_reads(&parsed.statement) {
         session.functions.reading = Reading::Latest;
         session.functions.writes_count += 1;
     }
@@ -214,7 +214,7 @@ async fn executed(
         made_us: session.server.clock.now_us(),
         body: None,
     };
-    if matches!(parsed.command, Command::Sql(ast::Statement::CreateTable(_))) && !variables.is_empty() {
+    if matches!(parsed.statement.as_ddl(), Some(ast::DdlStmt::CreateTable(_))) && !variables.is_empty() {
         // As an extension, a name that PostgreSQL finds ambiguous here means the column.
         let conflict = if variables.conflict == Conflict::Error { Conflict::UseColumn } else { variables.conflict };
         session.functions.passed =

@@ -18,7 +18,7 @@ use proto::{Error, Result};
 use service::Outcome;
 use service::Tag;
 use std::sync::Arc;
-use syntax::ast::Function;
+use syntax::ast::FuncCall;
 use tree::stack::with_large_stack_async;
 use tree::{Body, Builder, Coercion, Expr, ExprKind, StoredQuery};
 use types::PgType;
@@ -27,7 +27,7 @@ use types::PgType;
 /// When there is no such procedure, and those of the arguments.
 pub async fn prepare(
     session: &mut Session,
-    call: &Function,
+    call: &FuncCall,
     variables: &Variables,
     declared: &[Option<PgType>],
 ) -> Result<Typed> {
@@ -58,7 +58,7 @@ pub async fn prepare(
 /// As [`prepare`], and those of the procedure.
 pub async fn call(
     session: &mut Session,
-    call: &Function,
+    call: &FuncCall,
     variables: &Variables,
     types: &[PgType],
     values: &[ScalarValue],

@@ -10,7 +10,7 @@ use planner::Memory;
 use proto::{Error, Result, SqlState};
 use semantics::host::{self, HostCall};
 use std::collections::HashMap;
-use syntax::parse::{Command, Parsed, parse};
+use syntax::{Parsed, parse};
 use types::{ColumnBuilder, PgType, TimeContext};
 
 /// What a value of the result is assumed to take beyond its text.
@@ -58,7 +58,7 @@ async fn rows_of(session: &mut Session, text: &str) -> Result<Answer> {
             .hint("Store the rows in a temporary table first, and pass a SELECT from that table.")
     };
     let [parsed] = <[Parsed; 1]>::try_from(parse(text).map_err(Error::without_location)?).map_err(|_| refusal())?;
-    if !matches!(&parsed.command, Command::Sql(statement) if only_reads(statement)) {
+    if !only_reads(&parsed.statement) {
         return Err(refusal());
     }
     if session.functions.depth >= RUNNING_MAX {

@@ -12,7 +12,7 @@ use lowering::Surroundings;
 use lowering::routine::held_as;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
-use syntax::parse::parse;
+use syntax::parse;
 use tree::signatures::instantiate;
 use types::PgType;
 

@@ -10,7 +10,6 @@
 
 use super::Session;
 use super::query::{self, QueryPlan};
-use crate::dml;
 use catalog::CatalogState;
 use datafusion::scalar::ScalarValue;
 use definitions::cache::{Cache, Key};
@@ -23,7 +22,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::sync::{Arc, Weak};
 use syntax::ast::Statement;
-use syntax::parse::{Command, Constant, Parsed, normalize, with_placeholders, without_passwords};
+use syntax::{Constant, Parsed, normalize, with_placeholders, without_passwords};
 use types::{PgType, TimeContext};
 use write::WritePlan;
 
@@ -190,9 +189,7 @@ impl CacheKey {
 
     /// As [`Parsed::locate`].
     pub fn locate(&self, text: &str, error: Error) -> Error {
-        let command = Command::Refused { what: "" };
-        let parsed = Parsed::new(command, text.to_owned(), self.offset);
-        parsed.locate(error)
+        syntax::locate(text, self.offset, error)
     }
 
     pub fn is_parameterised(&self) -> bool {
@@ -236,11 +233,11 @@ impl CacheKey {
         parsed: &Parsed,
         declared: &[Option<PgType>],
     ) -> Result<Option<Shape>> {
-        let Command::Sql(statement) = &parsed.command else { return Ok(None) };
+        let statement = &parsed.statement;
         let exchanged = if self.parameterised { Vec::new() } else { exchange(statement, &self.constants) };
         let replaced = exchanged.iter().map(|it| (self.constants[it.place].at, it.negative)).collect::<Vec<_>>();
-        let general = if replaced.is_empty() { Some(parsed.clone()) } else { with_placeholders(sql, &replaced) };
-        let Some(Parsed { command: Command::Sql(statement), .. }) = general else { return Ok(None) };
+        let general = if replaced.is_empty() { Some(statement.clone()) } else { with_placeholders(sql, &replaced) };
+        let Some(statement) = general else { return Ok(None) };
         let catalog = session.catalog().await;
         let Some(plan) = shared_plan(session, &statement, declared).await? else { return Ok(None) };
         let types = plan.params();
@@ -256,7 +253,7 @@ impl CacheKey {
         let fixed = (0..self.constants.len()).filter(is_fixed);
         let fixed = fixed.map(|place| (place, self.constants[place].text.clone())).collect();
         let columns = plan.columns().map(Into::into);
-        let parsed = Parsed { command: Command::Sql(statement), ..parsed.clone() };
+        let parsed = Parsed { statement, ..parsed.clone() };
         Ok(Some(Shape {
             parsed: Arc::new(parsed),
             plan,
@@ -276,12 +273,11 @@ async fn shared_plan(
     statement: &Statement,
     declared: &[Option<PgType>],
 ) -> Result<Option<SharedPlan>> {
-    // WITH … DELETE reads like a query.
-    if dml::writes(statement) {
+    if statement.is_write() {
         let plan = write::prepare(session, statement, declared, &Arc::default(), write::Way::Shortest).await?.shared();
         return Ok(plan.map(|plan| SharedPlan::Write(Arc::new(plan))));
     }
-    let Statement::Query(query) = statement else { return Ok(None) };
+    let Statement::Select(query) = statement else { return Ok(None) };
     if !query.locks.is_empty() {
         return Ok(None);
     }

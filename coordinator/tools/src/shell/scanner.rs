@@ -1,5 +1,7 @@
 //! Where statements end. A semicolon does not count within quotes, comments, parentheses or `BEGIN ATOMIC … END`.
 
+use syntax::lexer::{Boundary, Kind, Lexer};
+
 #[derive(Debug, PartialEq)]
 pub enum Item {
     /// Without its semicolon.
@@ -8,27 +10,13 @@ pub enum Item {
     Command(String),
 }
 
-#[derive(Default, Clone, PartialEq)]
-enum Within {
-    #[default]
-    Code,
-    /// Up to this delimiter.
-    Quote(String),
-    /// `E'…'`.
-    EscapeString,
-    /// So many block comments.
-    Comments(usize),
-}
-
 /// Takes lines, and reads each only once.
 #[derive(Default)]
 pub struct Scanner {
     statement: String,
-    within: Within,
-    parentheses: usize,
-    /// `BEGIN ATOMIC`, and each `CASE` within it.
-    blocks: usize,
-    is_after_begin: bool,
+    /// Reopens the quote or the comments that the last line has left open.
+    opening: String,
+    boundary: Boundary,
 }
 
 impl Scanner {
@@ -38,23 +26,36 @@ impl Scanner {
         if self.is_empty() && ["help", "exit", "quit"].iter().any(|known| known.eq_ignore_ascii_case(word)) {
             return vec![Item::Command(word.to_ascii_lowercase())];
         }
-        let (mut items, mut rest) = (Vec::new(), line);
-        while !rest.is_empty() {
-            if let Some(command) = rest.strip_prefix('\\').filter(|_| self.is_in_code()) {
-                items.push(Item::Command(command.trim().to_owned()));
-                self.statement.extend((!self.statement.is_empty()).then_some('\n'));
-                break;
+        let text = std::mem::take(&mut self.opening) + line;
+        let (mut items, mut copied) = (Vec::new(), text.len() - line.len());
+        for token in Lexer::new(&text) {
+            self.continue_with(&text[copied..token.start.max(copied)]);
+            let written = &text[token.start.max(copied)..token.end()];
+            copied = token.end();
+            if token.kind == Kind::Unterminated {
+                self.opening = token.opening();
             }
-            let is_end = rest.starts_with(';') && self.is_outermost();
-            let (length, is_blank) = self.step(rest);
-            if is_end {
+            if token.is("\\") {
+                items.push(Item::Command(text[copied..].trim().to_owned()));
+                self.continue_with("\n");
+                return items;
+            } else if self.boundary.is_at(&token) {
                 items.extend(std::mem::take(self).finish());
-            } else if !is_blank || !self.statement.is_empty() {
-                self.statement.push_str(&rest[..length]);
+            } else if token.text.starts_with("/*") {
+                self.continue_with(written);
+            } else {
+                self.statement.push_str(written);
             }
-            rest = &rest[length..];
         }
+        self.continue_with(&text[copied..]);
         items
+    }
+
+    /// White space and comments before a statement are dropped.
+    fn continue_with(&mut self, blanks: &str) {
+        if !self.statement.is_empty() {
+            self.statement.push_str(blanks);
+        }
     }
 
     /// What is left without a semicolon.
@@ -65,74 +66,17 @@ impl Scanner {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.statement.is_empty() && self.is_in_code()
+        self.statement.is_empty() && self.opening.is_empty()
     }
 
     /// For the prompt: what is still open.
     pub fn mark(&self) -> &str {
-        match &self.within {
-            Within::Code if self.statement.is_empty() => "=",
-            Within::Code if self.parentheses > 0 => "(",
-            Within::Code => "-",
-            Within::Quote(delimiter) => &delimiter[..1],
-            Within::EscapeString => "'",
-            Within::Comments(_) => "/",
+        match self.opening.matches(['\'', '"', '$', '/']).next() {
+            Some(open) => open,
+            None if self.statement.is_empty() => "=",
+            None if self.boundary.is_in_parentheses() => "(",
+            None => "-",
         }
-    }
-
-    fn is_in_code(&self) -> bool {
-        self.within == Within::Code
-    }
-
-    fn is_outermost(&self) -> bool {
-        self.is_in_code() && self.parentheses == 0 && self.blocks == 0
-    }
-
-    /// Passes over the first piece of `text`. Returns its length, and whether it is white space or a comment.
-    fn step(&mut self, text: &str) -> (usize, bool) {
-        let first = |text: &str| text.chars().next().map_or(0, char::len_utf8);
-        let is_blank = matches!(self.within, Within::Comments(_));
-        let (length, within) = match std::mem::take(&mut self.within) {
-            Within::Code => return self.step_in_code(text),
-            Within::Quote(delimiter) => match text.find(&delimiter) {
-                Some(at) => (at + delimiter.len(), Within::Code),
-                None => (text.len(), Within::Quote(delimiter)),
-            },
-            Within::EscapeString if text.starts_with('\\') || text.starts_with("''") => {
-                (1 + first(&text[1..]), Within::EscapeString)
-            }
-            Within::EscapeString if text.starts_with('\'') => (1, Within::Code),
-            Within::Comments(depth) if text.starts_with("/*") => (2, Within::Comments(depth + 1)),
-            Within::Comments(1) if text.starts_with("*/") => (2, Within::Code),
-            Within::Comments(depth) if text.starts_with("*/") => (2, Within::Comments(depth - 1)),
-            same => (first(text), same),
-        };
-        self.within = within;
-        (length, is_blank)
-    }
-
-    fn step_in_code(&mut self, text: &str) -> (usize, bool) {
-        let is_letter = |c: char| c.is_ascii_alphanumeric() || c == '_' || !c.is_ascii();
-        let (length, within) = match text.as_bytes() {
-            [b'-', b'-', ..] => return (text.find(['\n', '\r']).unwrap_or(text.len()), true),
-            [blank, ..] if blank.is_ascii_whitespace() => return (1, true),
-            [b'/', b'*', ..] => (2, Within::Comments(1)),
-            [b'e' | b'E', b'\'', ..] => (2, Within::EscapeString),
-            [b'\'' | b'"', ..] => (1, Within::Quote(text[..1].to_owned())),
-            [b'$', next, ..] if !next.is_ascii_digit() => {
-                match text[1..].trim_start_matches(is_letter).strip_prefix('$') {
-                    Some(rest) => (text.len() - rest.len(), Within::Quote(text[..text.len() - rest.len()].to_owned())),
-                    None => (1, Within::Code),
-                }
-            }
-            _ => (text.find(|c: char| !is_letter(c) && c != '$').unwrap_or(text.len()).max(1), Within::Code),
-        };
-        let is = |word: &str| text[..length].eq_ignore_ascii_case(word);
-        self.parentheses = (self.parentheses + usize::from(is("("))).saturating_sub(usize::from(is(")")));
-        let opens = is("atomic") && self.is_after_begin || is("case") && self.blocks > 0;
-        self.blocks = (self.blocks + usize::from(opens)).saturating_sub(usize::from(is("end")));
-        (self.is_after_begin, self.within) = (is("begin"), within);
-        (length, is("/*"))
     }
 }
 
@@ -146,15 +90,11 @@ pub fn only_statement(text: &str) -> Option<String> {
 
 /// Splits the text at the first of these words that is in no quotes or parentheses.
 pub fn split_at_word<'a>(text: &'a str, words: &[&'static str]) -> Option<(&'a str, &'static str, &'a str)> {
-    let (mut scanner, mut start) = (Scanner::default(), 0);
-    while start < text.len() {
-        let (is_outermost, end) = (scanner.is_outermost(), start + scanner.step(&text[start..]).0);
-        if let Some(word) = words.iter().find(|word| is_outermost && word.eq_ignore_ascii_case(&text[start..end])) {
-            return Some((&text[..start], *word, &text[end..]));
-        }
-        start = end;
-    }
-    None
+    let mut boundary = Boundary::default();
+    let mut outermost = Lexer::new(text).filter(|token| !boundary.is_at(token) && !boundary.is_in_parentheses());
+    outermost.find_map(|token| {
+        Some((&text[..token.start], *words.iter().find(|word| token.is(word))?, &text[token.end()..]))
+    })
 }
 
 #[cfg(test)]

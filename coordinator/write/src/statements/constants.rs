@@ -10,7 +10,7 @@
 use crate::target::Target;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
-use binder::{bare_values, builtin_type, column_positions, is_default};
+use binder::{builtin_type, column_positions};
 use catalog::{CatalogState, Relation};
 use datafusion::scalar::ScalarValue;
 use ddl::Caller;
@@ -20,12 +20,7 @@ use functions::scalar_value::{append_scalar, parse_scalar};
 use proto::{Error, Result};
 use semantics::rules::assigned;
 use std::sync::Arc;
-use syntax::ast::{
-    CastKind, DataType, Expr, Function, FunctionArguments, Insert, ObjectNamePart, TableObject, UnaryOperator,
-    Value as Literal,
-};
-use syntax::marks::Overriding;
-use syntax::parse::object_name;
+use syntax::ast::{self, CastForm, Const, Expr, InsertStmt, OverridingKind, QualifiedName, TypeName};
 use tree::{Coercion, Constant, ExprKind};
 use types::numeric::Numeric;
 use types::{ColumnBuilder, DecimalLimits, PgType, TimeContext, parse_decimal, parse_float4, parse_float8};
@@ -66,23 +61,22 @@ impl Constants {
     pub fn of(
         caller: Caller<'_>,
         catalog: &CatalogState,
-        insert: &Insert,
+        insert: &InsertStmt,
         declared: &[Option<PgType>],
     ) -> Option<(Target, Constants)> {
-        let is_plain = insert.on.is_none()
-            && insert.returning.is_none()
-            && insert.settings.is_none()
-            && insert.columns.iter().all(|name| name.0.len() == 1)
-            && !(insert.overwrite || insert.replace_into || insert.ignore);
-        let (TableObject::TableName(name), true) = (&insert.table, is_plain) else { return None };
-        let name = Some(name).filter(|name| name.0.len() <= 2).map(object_name)?;
+        let is_plain = insert.on_conflict.is_none()
+            && insert.returning.is_empty()
+            && insert.columns.iter().all(|column| column.name.0.len() == 1 && column.subscripts.is_empty());
+        let name = Some(&insert.relation.name)
+            .filter(|name| is_plain && name.0.len() <= 2)
+            .map(QualifiedName::schema_and_name)?;
         let Some(Relation::Table(table)) = caller.find(catalog, &name) else { return None };
         let all = table.columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>();
-        let named = insert.columns.iter().map(|name| object_name(name).1).collect::<Vec<_>>();
+        let named = insert.columns.iter().map(|column| column.name.last().folded()).collect::<Vec<_>>();
         let mut given = column_positions(&table.name, &all, &named).ok()?;
         let width = rows(insert)?.next()?.len();
         let fits = (named.len()..=given.len()).contains(&width) && rows(insert)?.all(|row| row.len() == width);
-        if !fits || table.query.is_some() || Overriding::of(insert) == Some(Overriding::User) {
+        if !fits || table.query.is_some() || insert.overriding == Some(OverridingKind::User) {
             return None;
         }
         given.truncate(width);
@@ -103,7 +97,7 @@ impl Constants {
     ///
     /// # Errors
     /// Of the first value that does not fit its column. Rows before the one at fault are then there, and can be taken.
-    pub fn append(&self, insert: &Insert, table: &TableDef, params: &[ScalarValue], into: &mut Rows) -> Result<()> {
+    pub fn append(&self, insert: &InsertStmt, table: &TableDef, params: &[ScalarValue], into: &mut Rows) -> Result<()> {
         let rows = rows(insert).ok_or_else(|| Error::internal("an INSERT of constants has other rows than before"))?;
         for row in rows {
             for &place in &self.order {
@@ -120,26 +114,26 @@ impl Constants {
 }
 
 /// How many rows the statement has, before they are looked at.
-pub fn rows_count(insert: &Insert) -> usize {
+pub fn rows_count(insert: &InsertStmt) -> usize {
     rows(insert).map_or(0, |rows| rows.len())
 }
 
 /// The rows of VALUES; `DEFAULT VALUES` is one without cells. `None` when the source is anything else.
-fn rows(insert: &Insert) -> Option<impl ExactSizeIterator<Item = &[Expr]>> {
+fn rows(insert: &InsertStmt) -> Option<impl ExactSizeIterator<Item = &[Expr]>> {
     const NO_CELLS: &[Expr] = &[];
     let values = match insert.source.as_deref() {
         None => None,
-        Some(query) => Some(&bare_values(query)?.rows),
+        Some(query) => Some(query.bare_values()?),
     };
-    let count = values.map_or(1, Vec::len);
-    Some((0..count).map(move |n| values.map_or(NO_CELLS, |rows| &rows[n].content)))
+    let count = values.map_or(1, <[_]>::len);
+    Some((0..count).map(move |n| values.map_or(NO_CELLS, |rows| &rows[n])))
 }
 
 /// A parameter without a type gets that of the column.
 fn source(
     column: &ColumnDef,
     position: Option<usize>,
-    insert: &Insert,
+    insert: &InsertStmt,
     params: &mut Vec<Option<PgType>>,
 ) -> Option<Source> {
     if !is_taken(&column.ty) {
@@ -147,7 +141,7 @@ fn source(
     }
     let takes_values = match column.source {
         ColumnSource::Given | ColumnSource::Identity { always: false } => true,
-        ColumnSource::Identity { always: true } => Overriding::of(insert).is_some(),
+        ColumnSource::Identity { always: true } => insert.overriding.is_some(),
         ColumnSource::Computed(_) => false,
     };
     let mut uses_default = position.is_none();
@@ -225,80 +219,40 @@ fn takes_param(column: &PgType, param: &PgType) -> bool {
 
 /// What stands in a place of a column of this type; `None` when only a query can tell.
 fn cell<'a>(expr: &'a Expr, ty: &PgType) -> Option<Cell<'a>> {
-    match expr {
-        Expr::Value(value) => match &value.value {
-            Literal::Null => Some(Cell::Null),
-            Literal::Boolean(value) if *ty == PgType::Bool => Some(Cell::Value(ScalarValue::from(*value))),
-            Literal::Number(digits, false) => number(digits, false, ty),
-            Literal::Placeholder(id) => param(id),
-            literal => text(literal),
-        },
-        Expr::UnaryOp { op: UnaryOperator::Minus, expr } => match &**expr {
-            Expr::Value(value) => match &value.value {
-                Literal::Number(digits, false) => number(digits, true, ty),
-                _ => None,
-            },
-            _ => None,
-        },
-        Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, expr, data_type, format: None } => {
-            match (&**expr, is_own_type(data_type, ty)) {
-                (Expr::Value(_), true) => cell(expr, ty),
-                _ => None,
-            }
+    match &expr.kind {
+        ast::ExprKind::Const(Const::Null) => Some(Cell::Null),
+        ast::ExprKind::Const(Const::Boolean(value)) if *ty == PgType::Bool => Some(Cell::Value((*value).into())),
+        ast::ExprKind::Const(Const::Number(digits)) => number(digits, ty),
+        ast::ExprKind::Const(Const::String(text)) => Some(Cell::Text(text)),
+        ast::ExprKind::ParamRef(number) => usize::from(u16::try_from(*number).ok()?).checked_sub(1).map(Cell::Param),
+        ast::ExprKind::TypeCast { arg, type_name, form: CastForm::Cast | CastForm::Literal } => {
+            let is_plain = matches!(arg.kind, ast::ExprKind::Const(_) | ast::ExprKind::ParamRef(_));
+            if is_plain && is_own_type(type_name, ty) { cell(arg, ty) } else { None }
         }
-        Expr::TypedString(typed) if !typed.uses_odbc_syntax && is_own_type(&typed.data_type, ty) => {
-            text(&typed.value.value)
-        }
-        Expr::Interval(interval) if *ty == PgType::Interval && interval.leading_field.is_none() => {
-            match &*interval.value {
-                Expr::Value(value) => text(&value.value),
-                _ => None,
-            }
-        }
-        Expr::Function(call) => {
-            (matches!(ty.unlimited(), PgType::Timestamptz | PgType::Timestamp) && is_now(call)).then_some(Cell::Now)
-        }
-        expr => is_default(expr).then_some(Cell::Default),
-    }
-}
-
-fn text(literal: &Literal) -> Option<Cell<'_>> {
-    match literal {
-        Literal::SingleQuotedString(text) => Some(Cell::Text(text)),
-        _ => None,
+        ast::ExprKind::SetToDefault => Some(Cell::Default),
+        _ => (matches!(ty.unlimited(), PgType::Timestamptz | PgType::Timestamp) && is_now(expr)).then_some(Cell::Now),
     }
 }
 
 /// A cast to another type may change the value on its way, and one to `varchar(n)` cuts it.
-fn is_own_type(ast: &DataType, ty: &PgType) -> bool {
-    let has_length = ast.to_string().contains('(') && !matches!(ty, PgType::Numeric(_));
+fn is_own_type(ast: &TypeName, ty: &PgType) -> bool {
+    let has_length = !ast.modifiers.is_empty() && !matches!(ty, PgType::Numeric(_));
     !has_length && !matches!(ty, PgType::Varchar(_) | PgType::Bpchar(_)) && builtin_type(ast).is_ok_and(|of| of == *ty)
 }
 
-fn is_now(call: &Function) -> bool {
-    let [ObjectNamePart::Identifier(name)] = &call.name.0[..] else { return false };
-    let has_no_args = match &call.args {
-        FunctionArguments::None => true,
-        FunctionArguments::List(list) => list.args.is_empty() && list.clauses.is_empty(),
-        FunctionArguments::Subquery(_) => false,
-    };
-    let is_call = matches!(call.args, FunctionArguments::List(_));
-    let is_named = match name.value.to_ascii_lowercase().as_str() {
-        "now" | "transaction_timestamp" => is_call,
-        "current_timestamp" => !is_call,
+fn is_now(expr: &Expr) -> bool {
+    match &expr.kind {
+        ast::ExprKind::SqlValueFunction(name) => name == "current_timestamp",
+        ast::ExprKind::FuncCall(call) if call.args.is_empty() && !call.has_star && !call.has_clauses() => {
+            matches!(call.name.unqualified(), Some("now" | "transaction_timestamp"))
+        }
         _ => false,
-    };
-    let is_plain = call.filter.is_none() && call.over.is_none() && call.within_group.is_empty();
-    is_named && has_no_args && is_plain && name.quote_style.is_none()
-}
-
-fn param(id: &str) -> Option<Cell<'static>> {
-    let number = usize::from(id.strip_prefix('$')?.parse::<u16>().ok()?);
-    number.checked_sub(1).map(Cell::Param)
+    }
 }
 
 /// A number that fits the column as it stands. A fraction for an integer is left to the query, which rounds it.
-fn number<'a>(digits: &'a str, is_negative: bool, ty: &PgType) -> Option<Cell<'a>> {
+fn number<'a>(signed: &'a str, ty: &PgType) -> Option<Cell<'a>> {
+    let (digits, is_negative) = signed.strip_prefix('-').map_or((signed, false), |digits| (digits, true));
     let is_whole = digits.bytes().all(|byte| byte.is_ascii_digit());
     if !digits.bytes().all(|byte| byte.is_ascii_digit() || b".eE+-".contains(&byte)) {
         return None;
@@ -307,7 +261,6 @@ fn number<'a>(digits: &'a str, is_negative: bool, ty: &PgType) -> Option<Cell<'a
         let is_shortest = is_whole && digits.parse::<i64>().is_ok() && (digits == "0" || !digits.starts_with('0'));
         return (is_shortest && !is_negative).then_some(Cell::Text(digits));
     }
-    let signed = if is_negative { &format!("-{digits}") } else { digits };
     let value = match ty {
         PgType::Int2 if is_whole => ScalarValue::from(signed.parse::<i16>().ok()?),
         PgType::Int4 if is_whole => ScalarValue::from(signed.parse::<i32>().ok()?),

@@ -6,7 +6,7 @@ use crate::Binder;
 use crate::errors;
 use crate::scope::{Clause, Role};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, DuplicateTreatment, FunctionArgumentClause, FunctionArguments, NullTreatment};
+use syntax::ast::{self, NullTreatment};
 use tree::signatures::{CallForm, Kind, functions};
 use tree::{Aggregate, Call, Comparison, Computed, Expr, ExprKind, SortKey, Test, Volatility};
 use types::PgType;
@@ -14,51 +14,16 @@ use types::PgType;
 /// PostgreSQL's limit: the result of GROUPING is an `integer`.
 const GROUPING_ARGUMENTS_MAX: usize = 31;
 
-/// Whether it has more than a name and arguments.
-pub(super) fn has_aggregate_syntax(function: &ast::Function) -> bool {
-    let in_list = matches!(&function.args, FunctionArguments::List(list)
-        if list.duplicate_treatment == Some(DuplicateTreatment::Distinct) || !list.clauses.is_empty());
-    in_list
-        || !function.within_group.is_empty()
-        || function.filter.is_some()
-        || function.null_treatment.is_some()
-        || function.over.is_some()
-}
-
 pub(super) fn plain(call: Call) -> Aggregate {
     let (function, args) = (call.function.builtin().expect("aggregates are built in"), call.args);
     Aggregate { function, args, distinct: false, order_by: Vec::new(), filter: None, ignore_nulls: false }
 }
 
-/// What is written within and after the parentheses, besides the arguments.
-struct Clauses<'a> {
-    distinct: bool,
-    order_by: &'a [ast::OrderByExpr],
-    ignore_nulls: bool,
-}
-
-fn clauses(function: &ast::Function) -> Result<Clauses<'_>> {
-    let ignore_nulls = function.null_treatment == Some(NullTreatment::IgnoreNulls);
-    let mut found = Clauses { distinct: false, order_by: &[], ignore_nulls };
-    let FunctionArguments::List(list) = &function.args else { return Ok(found) };
-    found.distinct = list.duplicate_treatment == Some(DuplicateTreatment::Distinct);
-    for clause in &list.clauses {
-        match clause {
-            FunctionArgumentClause::OrderBy(keys) => found.order_by = keys,
-            FunctionArgumentClause::IgnoreOrRespectNulls(how) => {
-                found.ignore_nulls = *how == NullTreatment::IgnoreNulls
-            }
-            other => {
-                return Err(Error::unsupported(format!("{other} in a call")).hint(
-                    "Use FILTER (WHERE …) or a subquery to choose the rows, and pass everything else as arguments.",
-                ));
-            }
-        }
-    }
-    match (function.within_group.is_empty(), found.order_by.is_empty(), found.distinct) {
+fn check_within_group(function: &ast::FuncCall) -> Result<()> {
+    match (function.within_group.is_empty(), function.order_by.is_empty(), function.distinct) {
         (false, false, _) => Err(errors::syntax("cannot use multiple ORDER BY clauses with WITHIN GROUP")),
         (false, _, true) => Err(errors::syntax("cannot use DISTINCT with WITHIN GROUP")),
-        _ => Ok(found),
+        _ => Ok(()),
     }
 }
 
@@ -67,10 +32,10 @@ impl Binder<'_> {
         &mut self,
         name: &str,
         given: Vec<Given>,
-        function: &ast::Function,
+        function: &ast::FuncCall,
     ) -> Result<Expr> {
-        let clauses = clauses(function)?;
-        let filter = function.filter.as_deref().map(|filter| self.condition("FILTER", filter)).transpose()?;
+        check_within_group(function)?;
+        let filter = function.filter.as_ref().map(|filter| self.condition("FILTER", filter)).transpose()?;
         if self.roles_read(&filter, self.depth()).contains(&Role::Aggregate) && function.over.is_none() {
             return Err(errors::grouping("aggregate functions are not allowed in FILTER"));
         }
@@ -82,8 +47,8 @@ impl Binder<'_> {
         }
         let bound = self.resolve(name, given, CallForm { over: function.over.is_some(), ..CallForm::default() })?;
         let kind = bound.call.function.kind;
-        let order_by = self.sort_keys(clauses.order_by)?;
-        let (distinct, ignore_nulls) = (clauses.distinct, clauses.ignore_nulls);
+        let order_by = self.sort_keys(&function.order_by)?;
+        let (distinct, ignore_nulls) = (function.distinct, function.null_treatment == Some(NullTreatment::Ignore));
         let call = Aggregate { distinct, order_by, filter, ignore_nulls, ..plain(bound.call) };
         match (kind, &function.over) {
             (Kind::Aggregate | Kind::Window, Some(over)) => self.window_column(call, bound.ty, over),
@@ -99,7 +64,7 @@ impl Binder<'_> {
         &mut self,
         name: &str,
         mut given: Vec<Given>,
-        function: &ast::Function,
+        function: &ast::FuncCall,
         filter: Option<Expr>,
     ) -> Result<Expr> {
         if function.over.is_some() {
@@ -256,7 +221,7 @@ fn is_cast_of(expr: &Expr, inner: &Expr) -> bool {
     matches!(&expr.kind, ExprKind::Cast(own, tree::Coercion::Implicit) if **own == *inner)
 }
 
-fn not_an_aggregate(name: &str, call: &Aggregate, function: &ast::Function) -> Error {
+fn not_an_aggregate(name: &str, call: &Aggregate, function: &ast::FuncCall) -> Error {
     let clause = match () {
         () if call.distinct => "DISTINCT",
         () if !call.order_by.is_empty() => "ORDER BY",

@@ -2,23 +2,23 @@
 
 use crate::Binder;
 use crate::errors::{self, type_name};
-use crate::names::folded;
 use crate::scope::Role;
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, AccessExpr, Expr as Written, Subscript};
-use syntax::marks::ALL_FIELDS;
+use syntax::ast::{Expr as Written, ExprKind as Form, Indices, Selector};
 use tree::signatures::cast_context;
 use tree::{Coercion, Constant, Expr, ExprKind};
 use types::{DIMENSIONS_MAX, PgType};
 
 impl Binder<'_> {
     /// `element` is the type that a cast around the constructor asks for.
-    pub(super) fn array(&mut self, written: &ast::Array, element: Option<&PgType>) -> Result<Expr> {
-        let mut elements = Vec::with_capacity(written.elem.len());
-        for item in &written.elem {
-            let value = match item {
-                Written::Array(inner) => self.array(inner, element).and_then(|inner| self.typed(inner))?,
-                other => self.expression(other)?,
+    pub(super) fn array(&mut self, written: &[Written], element: Option<&PgType>) -> Result<Expr> {
+        let mut elements = Vec::with_capacity(written.len());
+        for item in written {
+            let value = match &item.kind {
+                Form::ArrayExpr(inner) if !item.is_parenthesized => {
+                    self.array(inner, element).and_then(|inner| self.typed(inner))?
+                }
+                _ => self.expression(item)?,
             };
             elements.push(match (element, &value.ty) {
                 (None, _) => value,
@@ -35,37 +35,23 @@ impl Binder<'_> {
         Ok(Expr::new(array_of(ty)?, ExprKind::Array(elements)))
     }
 
-    /// `root.a[1][2].b`. The names that follow a name, or a relation's name in parentheses, continue it.
-    pub(super) fn access(&mut self, root: &Written, mut chain: &[AccessExpr]) -> Result<Expr> {
-        let mut names = match root {
-            Written::Identifier(name) => vec![folded(name)],
-            Written::Nested(inner) => match (&**inner, chain.first()) {
-                (Written::Identifier(name), Some(AccessExpr::Dot(_)))
-                    if self.column_named(&folded(name))?.is_none() =>
-                {
-                    vec![folded(name)]
-                }
-                _ => Vec::new(),
-            },
-            _ => Vec::new(),
+    /// `root[1][2].b`. If `t` is no column, `(t).a` is `t.a`.
+    pub(super) fn indirection(&mut self, root: &Written, path: &[Selector]) -> Result<Expr> {
+        let (mut value, path) = match (root.as_name(), path) {
+            (Some(name), [Selector::Field(field), rest @ ..]) if self.column_named(name)?.is_none() => {
+                (self.name(vec![name.to_owned(), field.value.clone()])?, rest)
+            }
+            _ => (self.value(root)?, path),
         };
-        let names_max = if matches!(root, Written::Nested(_)) { 2 } else { usize::MAX };
-        while let [AccessExpr::Dot(Written::Identifier(name)), rest @ ..] = chain
-            && (1..names_max).contains(&names.len())
-            && name.value != ALL_FIELDS
-        {
-            names.push(folded(name));
-            chain = rest;
-        }
-        let mut value = if names.is_empty() { self.value(root)? } else { self.name(names)? };
-        for steps in chain.chunk_by(|a, b| matches!((a, b), (AccessExpr::Subscript(_), AccessExpr::Subscript(_)))) {
+        for steps in path.chunk_by(|a, b| matches!((a, b), (Selector::Indices(_), Selector::Indices(_)))) {
             value = match steps {
-                [AccessExpr::Dot(Written::Identifier(name))] => self.field(value, &folded(name))?,
-                [AccessExpr::Dot(other)] => return Err(errors::syntax(format!("syntax error at or near \"{other}\""))),
+                [Selector::Field(name)] => self.field(value, &name.value)?,
+                [Selector::Star] if matches!(value.ty, PgType::Composite(_)) => value,
+                [Selector::Star] => return Err(super::rows::not_composite("*", &value.ty)),
                 _ => {
                     let subscripts = steps.iter().filter_map(|step| match step {
-                        AccessExpr::Subscript(subscript) => Some(subscript),
-                        AccessExpr::Dot(_) => None,
+                        Selector::Indices(indices) => Some(indices),
+                        Selector::Field(_) | Selector::Star => None,
                     });
                     self.subscripted(value, &subscripts.collect::<Vec<_>>())?
                 }
@@ -74,11 +60,11 @@ impl Binder<'_> {
         Ok(value)
     }
 
-    fn subscripted(&mut self, value: Expr, subscripts: &[&Subscript]) -> Result<Expr> {
+    fn subscripted(&mut self, value: Expr, subscripts: &[&Indices]) -> Result<Expr> {
         let value = self.vector_as_array(value)?;
         let indexes = subscripts.iter().map(|subscript| match subscript {
-            Subscript::Index { index } => Some(index),
-            Subscript::Slice { .. } => None,
+            Indices::Index(index) => Some(index),
+            Indices::Slice(..) => None,
         });
         match (&value.ty, indexes.collect::<Option<Vec<_>>>()) {
             (PgType::Array(_), Some(indexes)) => self.element(value, &indexes),
@@ -139,15 +125,12 @@ impl Binder<'_> {
     }
 
     /// Beside a slice, `[n]` is `[1:n]`.
-    fn slice(&mut self, array: Expr, subscripts: &[&Subscript]) -> Result<Expr> {
+    fn slice(&mut self, array: Expr, subscripts: &[&Indices]) -> Result<Expr> {
         let mut bounds = Vec::new();
         for subscript in subscripts {
             bounds.push(match subscript {
-                Subscript::Index { index } => (Some(Expr::integer(PgType::Int4, 1)), Some(self.subscript(index)?)),
-                Subscript::Slice { stride: Some(_), .. } => {
-                    return Err(errors::syntax("syntax error at or near \":\""));
-                }
-                Subscript::Slice { lower_bound, upper_bound, .. } => (
+                Indices::Index(index) => (Some(Expr::integer(PgType::Int4, 1)), Some(self.subscript(index)?)),
+                Indices::Slice(lower_bound, upper_bound) => (
                     lower_bound.as_ref().map(|bound| self.subscript(bound)).transpose()?,
                     upper_bound.as_ref().map(|bound| self.subscript(bound)).transpose()?,
                 ),

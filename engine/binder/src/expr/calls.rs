@@ -2,11 +2,10 @@
 
 use crate::Binder;
 use crate::errors::{self, no_function, type_name};
-use crate::names::{folded, parts};
 use crate::scope::{Clause, Role};
 use crate::unsupported::with_hint;
 use proto::{Error, Result};
-use sqlparser::ast::{self, Expr as Written, FunctionArg, FunctionArgExpr, FunctionArguments};
+use syntax::ast::{self, Const, Expr as Written, ExprKind as Form, FuncArg};
 
 use tree::signatures::{Argument, CallForm, Kind, Passed, Resolved, Unresolved, functions, resolve_function};
 use tree::{Call, Column, Expr, ExprKind, SetCall, Volatility};
@@ -28,6 +27,8 @@ pub(crate) const FUNCTION_SCHEMAS: [&str; 8] = [
 pub(crate) struct Given {
     pub name: Option<String>,
     pub value: Expr,
+    /// It is the array after VARIADIC.
+    pub is_variadic: bool,
 }
 
 pub(crate) struct BoundCall {
@@ -46,19 +47,31 @@ pub(crate) enum Called {
 
 impl Given {
     pub fn unnamed(value: Expr) -> Given {
-        Given { name: None, value }
+        Given { name: None, value, is_variadic: false }
+    }
+
+    /// Whether it has neither a name nor VARIADIC.
+    pub fn is_plain(&self) -> bool {
+        self.name.is_none() && !self.is_variadic
     }
 }
 
-pub(crate) fn written_arguments(written: &FunctionArguments) -> &[FunctionArg] {
-    if let FunctionArguments::List(list) = written { &list.args } else { &[] }
+/// The elements of a VARIADIC array of strings or of whole numbers are the arguments. Any other array would bring its elements to one type.
+fn spread_elements(argument: &FuncArg) -> Option<&[Written]> {
+    fn is_whole(value: &Written) -> bool {
+        match &value.kind {
+            Form::PrefixOp { op, arg } if op == "+" => is_whole(arg),
+            _ => super::whole_number(value).is_some(),
+        }
+    }
+    let (Form::ArrayExpr(all), true) = (&argument.value.kind, argument.is_variadic) else { return None };
+    let is_string = |value: &Written| matches!(value.kind, Form::Const(Const::String(_)));
+    (!argument.value.is_parenthesized && !all.is_empty() && (all.iter().all(is_string) || all.iter().all(is_whole)))
+        .then_some(all)
 }
 
 pub(crate) fn signature_arguments(given: &[Given]) -> Vec<Argument<'_>> {
-    let arguments = given.iter().map(|given| Argument {
-        name: given.name.as_deref().filter(|name| *name != syntax::marks::VARIADIC),
-        ty: &given.value.ty,
-    });
+    let arguments = given.iter().map(|given| Argument { name: given.name.as_deref(), ty: &given.value.ty });
     arguments.collect()
 }
 
@@ -81,25 +94,17 @@ pub(super) fn is_callable(name: &str, given: &[Given]) -> bool {
 /// `name(integer, b => text)`
 pub(crate) fn described(name: &str, given: &[Given]) -> String {
     let types = given.iter().map(|given| match given.name.as_deref() {
-        None | Some(syntax::marks::VARIADIC) => type_name(&given.value.ty),
+        None => type_name(&given.value.ty),
         Some(name) => format!("{name} => {}", type_name(&given.value.ty)),
     });
     format!("{name}({})", types.collect::<Vec<_>>().join(", "))
 }
 
 impl Binder<'_> {
-    pub(super) fn function(&mut self, function: &ast::Function, written: &Written) -> Result<Expr> {
+    pub(super) fn function(&mut self, function: &ast::FuncCall) -> Result<Expr> {
         let name = self.function_name(&function.name)?;
-        match (name.as_str(), &function.args) {
-            ("array", FunctionArguments::Subquery(query)) => return self.array_subquery(query),
-            (_, FunctionArguments::Subquery(_)) => return Err(errors::syntax("syntax error at or near \"SELECT\"")),
-            ("row", _) if function.name.0.len() == 1 => {
-                return self.operand(written).and_then(|row| self.typed_row(row));
-            }
-            _ => {}
-        }
-        let arguments = self.arguments(written_arguments(&function.args))?;
-        if super::aggregates::has_aggregate_syntax(function) {
+        let arguments = self.arguments(&function.args)?;
+        if function.has_clauses() {
             let may_be_routine =
                 (function.within_group.is_empty() && function.over.is_none()) || functions(&name).is_empty();
             if may_be_routine && self.chosen_routine(&function.name, &arguments)?.is_some() {
@@ -113,8 +118,8 @@ impl Binder<'_> {
     }
 
     /// A name in a schema without built-in functions stays whole, so that no signature has it.
-    pub(crate) fn function_name(&self, name: &ast::ObjectName) -> Result<String> {
-        Ok(match self.qualified(parts(name))? {
+    pub(crate) fn function_name(&self, name: &ast::QualifiedName) -> Result<String> {
+        Ok(match self.qualified(name.parts())? {
             (Some(schema), name) if !FUNCTION_SCHEMAS.contains(&schema.as_str()) => format!("{schema}.{name}"),
             // In other schemas these names mean PostgreSQL's function, or a user's.
             (Some(schema), name) if schema.starts_with("_timescaledb_") => match name.as_str() {
@@ -126,31 +131,19 @@ impl Binder<'_> {
         })
     }
 
-    /// The `*` of `count(*)` is no argument.
-    pub(crate) fn arguments(&mut self, written: &[FunctionArg]) -> Result<Vec<Given>> {
+    pub(crate) fn arguments(&mut self, written: &[FuncArg]) -> Result<Vec<Given>> {
         let mut given: Vec<Given> = Vec::with_capacity(written.len());
         for argument in written {
-            let (name, value) = match argument {
-                FunctionArg::Unnamed(value) => (None, value),
-                FunctionArg::Named { name, arg, .. }
-                | FunctionArg::ExprNamed { name: Written::Identifier(name), arg, .. } => (Some(folded(name)), arg),
-                FunctionArg::ExprNamed { operator, .. } => {
-                    return Err(errors::syntax(format!("syntax error at or near \"{operator}\"")));
-                }
-            };
-            if name.is_none() && given.last().is_some_and(|before| before.name.is_some()) {
+            let (name, is_variadic) = (argument.name.as_ref().map(|name| name.value.clone()), argument.is_variadic);
+            if name.is_none() && !is_variadic && given.last().is_some_and(|before| before.name.is_some()) {
                 return Err(errors::syntax("positional argument cannot follow named argument"));
             }
             if let Some(name) = name.as_ref().filter(|_| given.iter().any(|before| before.name == name)) {
                 return Err(errors::syntax(format!("argument name \"{name}\" used more than once")));
             }
-            match value {
-                FunctionArgExpr::Expr(value) => given.push(Given { name, value: self.expression(value)? }),
-                FunctionArgExpr::QualifiedWildcard(relation) => {
-                    given.push(Given { name, value: self.row_of(relation)? })
-                }
-                FunctionArgExpr::Wildcard if written.len() == 1 => {}
-                _ => return Err(errors::syntax("syntax error at or near \"*\"")),
+            match spread_elements(argument).filter(|_| given.iter().all(Given::is_plain)) {
+                Some(elements) => given.extend(self.expressions(elements)?.into_iter().map(Given::unnamed)),
+                None => given.push(Given { name, value: self.expression(&argument.value)?, is_variadic }),
             }
         }
         // JDBC has a parameter of type `void` for the result of a call. PostgreSQL leaves it out of the arguments.
@@ -171,11 +164,6 @@ impl Binder<'_> {
         self.value_of_call(called)
     }
 
-    pub(super) fn call_of<'e>(&mut self, name: &str, written: impl IntoIterator<Item = &'e Written>) -> Result<Expr> {
-        let arguments = self.expressions(written)?;
-        self.call_by_name(name, arguments)
-    }
-
     /// The call of a signature, even where the name is also that of a special form.
     pub(super) fn builtin_call(&mut self, name: &str, arguments: Vec<Expr>) -> Result<BoundCall> {
         self.resolve(name, arguments.into_iter().map(Given::unnamed).collect(), CallForm::default())
@@ -183,7 +171,7 @@ impl Binder<'_> {
 
     pub(super) fn resolve(&mut self, name: &str, given: Vec<Given>, form: CallForm) -> Result<BoundCall> {
         let mut given = self.third_argument(name, given)?;
-        let variadic = given.last().is_some_and(|last| last.name.as_deref() == Some(syntax::marks::VARIADIC));
+        let variadic = given.last().is_some_and(|last| last.is_variadic);
         if variadic && given.last().is_some_and(|last| !matches!(last.value.ty, PgType::Array(_) | PgType::Unknown)) {
             return Err(errors::mismatch("VARIADIC argument must be an array"));
         }

@@ -1,20 +1,18 @@
 //! Comparisons of values and of rows, BETWEEN, IN, and ANY and ALL of arrays.
 
-use super::operators::symbol_of;
 use super::rows::{fields_of, is_constructor};
 use crate::Binder;
 use crate::coerce::{constant, with_dimensions};
 use crate::errors::{self, no_operator, type_name};
-use crate::names::bare;
 use proto::Result;
-use sqlparser::ast::{BinaryOperator, Expr as Written};
+use syntax::ast::{Expr as Written, ExprKind as Form, Quantified, SelectStmt, SubLinkKind};
 use tree::signatures::{common_type, resolve_operator};
 use tree::{ArrayTest, Case, Comparison, Constant, Expr, ExprKind, Subquery, SubqueryKind, Volatility};
 use types::{PgType, split_array};
 
 pub(super) fn comparison_of(symbol: &str) -> Option<Comparison> {
     use Comparison::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
-    [Eq, NotEq, Lt, LtEq, Gt, GtEq].into_iter().find(|op| op.symbol() == symbol || (*op == NotEq && symbol == "!="))
+    [Eq, NotEq, Lt, LtEq, Gt, GtEq].into_iter().find(|op| op.symbol() == symbol)
 }
 
 /// The type in which values of these types are compared. `symbol` names the operator in an error.
@@ -50,11 +48,13 @@ fn is_beyond_timestamps(value: &Expr) -> bool {
 impl Binder<'_> {
     pub(super) fn comparison(&mut self, left: &Written, op: Comparison, right: &Written) -> Result<Expr> {
         let left = self.operand(left)?;
-        let right = match (&left.kind, bare(right)) {
-            (ExprKind::Row { fields, .. }, Written::Subquery(query)) if is_constructor(&left) => {
+        let right = match (&left.kind, &right.kind) {
+            (ExprKind::Row { fields, .. }, Form::SubLink { kind: SubLinkKind::Scalar, query })
+                if is_constructor(&left) =>
+            {
                 self.row_subquery(query, fields.len())?
             }
-            (_, right) => self.operand(right)?,
+            _ => self.operand(right)?,
         };
         let (left, right) = match op {
             Comparison::Distinct | Comparison::NotDistinct => self.text_as_number(left, right)?,
@@ -127,16 +127,18 @@ impl Binder<'_> {
         Ok(Expr::condition(ExprKind::Case(Box::new(Case { operand: Some(rest), branches, otherwise }))))
     }
 
-    pub(super) fn between(&mut self, value: &Written, low: &Written, high: &Written, negated: bool) -> Result<Expr> {
-        let unmarked = match low {
-            Written::UnaryOp { op, expr } if *op == syntax::marks::SYMMETRIC => Some(&**expr),
-            _ => None,
-        };
+    pub(super) fn between(
+        &mut self,
+        value: &Written,
+        [low, high]: [&Written; 2],
+        symmetric: bool,
+        negated: bool,
+    ) -> Result<Expr> {
         let value = self.operand(value)?;
-        let (low, high) = (self.operand(unmarked.unwrap_or(low))?, self.operand(high)?);
+        let (low, high) = (self.operand(low)?, self.operand(high)?);
         let mut operands = self.texts_as_numbers(vec![value, low, high])?;
         let (value, mut orders) = (operands.remove(0), vec![(operands.remove(0), operands.remove(0))]);
-        if unmarked.is_some() {
+        if symmetric {
             orders.push((orders[0].1.clone(), orders[0].0.clone()));
         }
         let mut within = Vec::new();
@@ -181,34 +183,32 @@ impl Binder<'_> {
         Ok(Expr::condition(ExprKind::InList { value: Box::new(self.convert(value, &ty)?), items, negated }))
     }
 
-    pub(super) fn quantified(
-        &mut self,
-        left: &Written,
-        op: &BinaryOperator,
-        right: &Written,
-        all: bool,
-    ) -> Result<Expr> {
-        let symbol = symbol_of(op);
-        let array = match (right, bare(right)) {
-            (Written::Subquery(query), _) if comparison_of(&symbol).is_some() => {
-                return self.quantified_subquery(left, &symbol, query, all);
-            }
-            (Written::Subquery(query), _) => self.array_subquery(query)?,
+    pub(super) fn against_query(&mut self, test: &Quantified, query: &SelectStmt) -> Result<Expr> {
+        match comparison_of(&test.op) {
+            Some(_) => self.quantified_subquery(&test.left, &test.op, query, test.all),
+            None => self.array_subquery(query).and_then(|array| self.quantified(test, array)),
+        }
+    }
+
+    pub(super) fn against_array(&mut self, test: &Quantified, array: &Written) -> Result<Expr> {
+        match &array.kind {
             // As an extension, untyped elements take the type of the value.
-            (_, Written::Array(array))
-                if array.elem.iter().all(|item| self.is_untyped(item)) && !array.elem.is_empty() =>
-            {
-                let (value, items) = (self.expression(left)?, self.expressions(&array.elem)?);
-                return self.against_each(value, &symbol, items, &PgType::Unknown, all);
+            Form::ArrayExpr(items) if items.iter().all(|item| self.is_untyped(item)) && !items.is_empty() => {
+                let (value, items) = (self.expression(&test.left)?, self.expressions(items)?);
+                self.against_each(value, &test.op, items, &PgType::Unknown, test.all)
             }
-            (_, array) => self.expression(array)?,
-        };
-        let (value, array) = (self.expression(left)?, self.vector_as_array(array)?);
+            _ => self.expression(array).and_then(|array| self.quantified(test, array)),
+        }
+    }
+
+    fn quantified(&mut self, written: &Quantified, array: Expr) -> Result<Expr> {
+        let (symbol, all) = (&written.op, written.all);
+        let (value, array) = (self.expression(&written.left)?, self.vector_as_array(array)?);
         let element = match &array.ty {
             PgType::Array(_) | PgType::Unknown => array.ty.innermost().0,
             _ => return Err(errors::wrong_object("op ANY/ALL (array) requires array on right side")),
         };
-        let (test, value_type, element) = element_test(&value.ty, &symbol, element)?;
+        let (test, value_type, element) = element_test(&value.ty, symbol, element)?;
         if let PgType::Array(_) = element {
             let message = format!("could not find array type for data type {}", type_name(&element));
             return Err(proto::Error::new(proto::SqlState::UNDEFINED_OBJECT, message));
@@ -226,7 +226,7 @@ impl Binder<'_> {
         let array_type = with_dimensions(&PgType::Array(Box::new(element)), array.ty.innermost().1);
         let array = if array.ty == PgType::Unknown { self.convert(array, &array_type)? } else { array };
         if let Some(items) = elements_of(&array)? {
-            return self.against_each(value, &symbol, items, array.ty.innermost().0, all);
+            return self.against_each(value, symbol, items, array.ty.innermost().0, all);
         }
         let array_type = with_dimensions(&array_type, array.ty.innermost().1);
         let (value, array) = (Box::new(self.convert(value, &value_type)?), Box::new(self.convert(array, &array_type)?));
@@ -234,7 +234,8 @@ impl Binder<'_> {
     }
 
     fn is_untyped(&mut self, written: &Written) -> bool {
-        matches!(written, Written::Value(value) if self.literal(value).is_ok_and(|value| value.ty == PgType::Unknown))
+        matches!(written.kind, Form::Const(_) | Form::ParamRef(_))
+            && self.expression(written).is_ok_and(|value| value.ty == PgType::Unknown)
     }
 
     /// ANY or ALL over elements that are known one by one, so that a scan can use them.

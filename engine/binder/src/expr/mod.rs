@@ -14,22 +14,21 @@ mod subqueries;
 mod windows;
 
 use crate::Binder;
-use crate::names::{bare, folded, parts};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, BinaryOperator, Expr as Written};
+use syntax::ast::{self, BoolOp, CastForm, Expr as Written, ExprKind as Form, SubLinkKind, Truth};
 use tree::{Case, Comparison, Expr, ExprKind, SortKey, Test};
 use types::PgType;
 
-pub(crate) use calls::{BoundCall, Called, FUNCTION_SCHEMAS, Given, described, signature_arguments, written_arguments};
+pub(crate) use calls::{BoundCall, Called, FUNCTION_SCHEMAS, Given, described, signature_arguments};
 pub(crate) use comparisons::compared_type;
-pub(crate) use literals::whole_number;
+pub(crate) use literals::{signed_number, whole_number};
 pub(crate) use rows::{constructed, fields_of, is_expanded};
 pub(crate) use special::{is_special, type_called};
 
 impl Binder<'_> {
     /// The type of the result is `unknown` for an untyped literal, NULL, or a parameter that has no type yet.
     pub(crate) fn expression(&mut self, written: &Written) -> Result<Expr> {
-        self.dispatch(bare(written)).map_err(|error| self.located(error, written))
+        self.dispatch(written).map_err(|error| self.located(error, written))
     }
 
     /// An expression whose type is its own business: if it has none, it is text.
@@ -48,79 +47,58 @@ impl Binder<'_> {
         written.into_iter().map(|written| self.expression(written)).collect()
     }
 
-    pub(crate) fn sort_keys(&mut self, written: &[ast::OrderByExpr]) -> Result<Vec<SortKey>> {
+    pub(crate) fn sort_keys(&mut self, written: &[ast::SortBy]) -> Result<Vec<SortKey>> {
         written.iter().map(|key| sort_key(self.value(&key.expr)?, key)).collect()
     }
 
     fn dispatch(&mut self, written: &Written) -> Result<Expr> {
-        match written {
-            Written::Identifier(name) => self.identifier(name),
-            Written::CompoundIdentifier(names) => self.name(names.iter().map(folded).collect()),
-            Written::QualifiedWildcard(name, _) => self.row_of(name),
-            Written::CompoundFieldAccess { root, access_chain } => self.access(root, access_chain),
-            Written::Value(value) => self.literal(value),
-            Written::TypedString(typed) => self.typed_literal(typed),
-            Written::Interval(interval) => self.interval(interval),
-            Written::Cast { kind: ast::CastKind::Cast | ast::CastKind::DoubleColon, expr, data_type, format: None } => {
-                self.written_cast(expr, data_type)
+        match &written.kind {
+            Form::Const(constant) => self.literal(constant),
+            Form::ParamRef(number) => self.parameter(*number as usize),
+            Form::ColumnRef(name) => self.name(name.parts()),
+            Form::Star(Some(relation)) => self.row_of(relation),
+            Form::Indirection { arg, path } => self.indirection(arg, path),
+            Form::Op { left, op, right } => self.binary(left, op, right),
+            Form::PrefixOp { op, arg } => self.unary(op, arg, written),
+            Form::OpQuantified { test, array } => self.against_array(test, array),
+            Form::BoolExpr { op, .. } => self.chain(*op, written),
+            Form::Not(arg) => Ok(self.condition("NOT", arg)?.negated()),
+            Form::NullTest { arg, negated } => self.null_test(arg, *negated),
+            Form::BooleanTest { arg, test, negated } => self.truth_test(arg, *test, *negated),
+            Form::Distinct { left, right, negated: false } => self.comparison(left, Comparison::Distinct, right),
+            Form::Distinct { left, right, negated: true } => self.comparison(left, Comparison::NotDistinct, right),
+            Form::Between { arg, low, high, symmetric, negated } => {
+                self.between(arg, [low, high], *symmetric, *negated)
             }
-            Written::Collate { expr, collation } => check_collation(collation).and_then(|()| self.expression(expr)),
-            Written::BinaryOp { op: op @ (BinaryOperator::And | BinaryOperator::Or), .. } => self.chain(op, written),
-            Written::BinaryOp { left, op, right } => self.binary(left, op, right),
-            Written::UnaryOp { op, expr } => self.unary(op, expr, written),
-            Written::IsNull(value) => self.null_test(value, false),
-            Written::IsNotNull(value) => self.null_test(value, true),
-            Written::IsTrue(value) => self.truth_test("IS TRUE", value, Test::True, false),
-            Written::IsNotTrue(value) => self.truth_test("IS NOT TRUE", value, Test::True, true),
-            Written::IsFalse(value) => self.truth_test("IS FALSE", value, Test::False, false),
-            Written::IsNotFalse(value) => self.truth_test("IS NOT FALSE", value, Test::False, true),
-            Written::IsUnknown(value) => self.truth_test("IS UNKNOWN", value, Test::Null, false),
-            Written::IsNotUnknown(value) => self.truth_test("IS NOT UNKNOWN", value, Test::Null, true),
-            Written::IsDistinctFrom(left, right) => self.comparison(left, Comparison::Distinct, right),
-            Written::IsNotDistinctFrom(left, right) => self.comparison(left, Comparison::NotDistinct, right),
-            Written::Between { expr, negated, low, high } => self.between(expr, low, high, *negated),
-            Written::InList { expr, list, negated } => self.in_list(expr, list, *negated),
-            Written::InSubquery { expr, subquery, negated } => self.in_subquery(expr, subquery, *negated),
-            Written::AnyOp { left, compare_op, right, .. } => self.quantified(left, compare_op, right, false),
-            Written::AllOp { left, compare_op, right } => self.quantified(left, compare_op, right, true),
-            Written::Like { negated, any, expr, pattern, escape_char } => {
-                let op = if *negated { BinaryOperator::PGNotLikeMatch } else { BinaryOperator::PGLikeMatch };
-                self.like(expr, &op, pattern, escape_char.as_deref(), *any)
+            Form::In { arg, list, negated } => self.in_list(arg, list, *negated),
+            Form::Like { arg, kind, pattern, escape, negated } => {
+                self.like(arg, *kind, pattern, escape.as_deref(), *negated)
             }
-            Written::ILike { negated, any, expr, pattern, escape_char } => {
-                let op = if *negated { BinaryOperator::PGNotILikeMatch } else { BinaryOperator::PGILikeMatch };
-                self.like(expr, &op, pattern, escape_char.as_deref(), *any)
-            }
-            Written::SimilarTo { negated, expr, pattern, escape_char } => {
-                self.similar(expr, pattern, escape_char.as_deref(), *negated)
-            }
-            Written::Case { operand, conditions, else_result, .. } => {
-                self.case(operand.as_deref(), conditions, else_result.as_deref())
-            }
-            Written::Array(array) => self.array(array, None),
-            Written::Tuple(_) => self.operand(written).and_then(|row| self.typed_row(row)),
-            Written::Function(function) => self.function(function, written),
-            Written::Subquery(query) => self.scalar_subquery(query),
-            Written::Exists { subquery, negated } => self.exists(subquery, *negated),
-            other => self.special_syntax(other),
+            Form::Overlaps { left, right } => self.overlaps(left, right),
+            Form::TypeCast { arg, type_name, form: CastForm::Try } => self.try_cast(arg, type_name),
+            Form::TypeCast { arg, type_name, .. } => self.written_cast(arg, type_name),
+            Form::CollateClause { arg, collation } => check_collation(collation).and_then(|()| self.expression(arg)),
+            Form::CaseExpr { arg, whens, otherwise } => self.case(arg.as_deref(), whens, otherwise.as_deref()),
+            Form::ArrayExpr(elements) => self.array(elements, None),
+            Form::RowExpr { .. } => self.operand(written).and_then(|row| self.typed_row(row)),
+            Form::FuncCall(call) => self.function(call),
+            Form::SqlValueFunction(name) => self.call_by_name(name, Vec::new()),
+            Form::SubLink { kind: SubLinkKind::Scalar, query } => self.scalar_subquery(query),
+            Form::SubLink { kind: SubLinkKind::Exists, query } => self.exists(query),
+            Form::SubLink { kind: SubLinkKind::Array, query } => self.array_subquery(query),
+            Form::SubLink { kind: SubLinkKind::Quantified(test), query } => self.against_query(test, query),
+            // As an extension, it names a column where no value is assigned.
+            Form::SetToDefault => self.name(vec!["default".to_owned()]),
+            Form::Star(None) | Form::CurrentOfExpr(_) => Err(Error::internal(format!("{written} is no value"))),
         }
     }
 
-    fn identifier(&mut self, ident: &ast::Ident) -> Result<Expr> {
-        let name = folded(ident);
-        match name.as_str() {
-            // PostgreSQL reserves these words, and the parser takes them for columns.
-            "current_schema" | "current_role" if ident.quote_style.is_none() => self.call_by_name(&name, Vec::new()),
-            _ => self.name(vec![name]),
-        }
-    }
-
-    fn written_cast(&mut self, value: &Written, ty: &ast::DataType) -> Result<Expr> {
+    fn written_cast(&mut self, value: &Written, ty: &ast::TypeName) -> Result<Expr> {
         let domain = self.domain(ty)?;
         let ty = domain.as_ref().map_or_else(|| self.data_type(ty), |domain| Ok(domain.base_type()))?;
-        let value = match (bare(value), &ty) {
-            (Written::Array(array), PgType::Array(_)) => self.array(array, Some(ty.innermost().0))?,
-            (value, _) => self.expression(value)?,
+        let value = match (&value.kind, &ty) {
+            (Form::ArrayExpr(array), PgType::Array(_)) => self.array(array, Some(ty.innermost().0))?,
+            _ => self.expression(value)?,
         };
         // The literal of an array of a domain is read by the domain's input function, which cuts no text.
         let is_input = domain.is_some()
@@ -130,21 +108,26 @@ impl Binder<'_> {
         self.constrained(value, domain.as_ref())
     }
 
-    /// `a AND b AND c` as one expression, without recursion.
-    fn chain(&mut self, op: &BinaryOperator, written: &Written) -> Result<Expr> {
-        let is_and = *op == BinaryOperator::And;
+    /// `a AND (b AND c)` is one expression.
+    fn chain(&mut self, op: BoolOp, written: &Written) -> Result<Expr> {
+        let is_and = op == BoolOp::And;
         let (mut pending, mut operands) = (vec![written], Vec::new());
         while let Some(next) = pending.pop() {
-            match bare(next) {
-                Written::BinaryOp { left, op: own, right } if own == op => pending.extend([&**right, &**left]),
-                operand => operands.push(self.condition(if is_and { "AND" } else { "OR" }, operand)?),
+            match &next.kind {
+                Form::BoolExpr { op: own, args } if *own == op => pending.extend(args.iter().rev()),
+                _ => operands.push(self.condition(if is_and { "AND" } else { "OR" }, next)?),
             }
         }
         Ok(if is_and { Expr::all(operands) } else { Expr::any(operands) })
     }
 
-    fn truth_test(&mut self, name: &str, value: &Written, test: Test, negated: bool) -> Result<Expr> {
-        Ok(self.condition(name, value)?.is(test, negated))
+    fn truth_test(&mut self, value: &Written, truth: Truth, negated: bool) -> Result<Expr> {
+        let test = match truth {
+            Truth::True => Test::True,
+            Truth::False => Test::False,
+            Truth::Unknown => Test::Null,
+        };
+        Ok(self.condition(&format!("IS {}{truth}", if negated { "NOT " } else { "" }), value)?.is(test, negated))
     }
 
     fn case(
@@ -198,11 +181,11 @@ impl Binder<'_> {
 }
 
 /// `expr` with the direction of a written key.
-pub(crate) fn sort_key(expr: Expr, written: &ast::OrderByExpr) -> Result<SortKey> {
-    let descending = match &written.options.sort {
-        None | Some(ast::OrderBySort::Asc) => false,
-        Some(ast::OrderBySort::Desc) => true,
-        Some(ast::OrderBySort::Using(operator)) => match parts(operator).pop().unwrap_or_default().as_str() {
+pub(crate) fn sort_key(expr: Expr, written: &ast::SortBy) -> Result<SortKey> {
+    let descending = match &written.direction {
+        None | Some(ast::SortByDir::Asc) => false,
+        Some(ast::SortByDir::Desc) => true,
+        Some(ast::SortByDir::Using(operator)) => match operator.as_str() {
             "<" => false,
             ">" => true,
             other => {
@@ -210,12 +193,12 @@ pub(crate) fn sort_key(expr: Expr, written: &ast::OrderByExpr) -> Result<SortKey
             }
         },
     };
-    Ok(SortKey { expr, descending, nulls_first: written.options.nulls_first.unwrap_or(descending) })
+    Ok(SortKey { expr, descending, nulls_first: written.nulls_first.unwrap_or(descending) })
 }
 
 /// Text is always sorted by its bytes.
-fn check_collation(collation: &ast::ObjectName) -> Result<()> {
-    let name = collation.0.last().and_then(|part| part.as_ident()).map_or("", |name| &name.value);
+fn check_collation(collation: &ast::QualifiedName) -> Result<()> {
+    let name = &collation.last().value;
     match name.to_ascii_lowercase().as_str() {
         "c" | "posix" | "ucs_basic" | "default" | "c.utf-8" | "c.utf8" => Ok(()),
         _ => {

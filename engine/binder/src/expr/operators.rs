@@ -6,44 +6,32 @@ use super::literals::signed_number;
 use crate::errors::no_operator;
 use crate::{Binder, errors};
 use proto::Result;
-use sqlparser::ast::{self, BinaryOperator, Expr as Written, UnaryOperator};
+use syntax::ast::{self, Expr as Written, ExprKind as Form, LikeKind};
 use tree::signatures::resolve_operator;
 use tree::{Expr, ExprKind};
 use types::PgType;
 
 impl Binder<'_> {
-    pub(super) fn binary(&mut self, left: &Written, op: &BinaryOperator, right: &Written) -> Result<Expr> {
-        if *op == BinaryOperator::Overlaps {
-            return self.overlaps(left, right);
-        }
-        if *op == BinaryOperator::Spaceship {
-            return self.comparison(left, tree::Comparison::NotDistinct, right);
-        }
-        let symbol = symbol_of(op);
-        if let Some(op) = comparison_of(&symbol) {
+    pub(super) fn binary(&mut self, left: &Written, symbol: &str, right: &Written) -> Result<Expr> {
+        if let Some(op) = comparison_of(symbol) {
             return self.comparison(left, op, right);
         }
         let left = self.expression(left)?;
-        match (op, &left.ty, right) {
-            (BinaryOperator::Arrow, PgType::State(_) | PgType::Bytea, Written::Function(accessor)) => {
-                self.accessor(left, accessor)
-            }
+        match (symbol, &left.ty, &right.kind) {
+            ("->", PgType::State(_) | PgType::Bytea, Form::FuncCall(accessor)) => self.accessor(left, accessor),
             _ => {
                 let right = self.expression(right)?;
-                self.operator(&symbol, vec![left, right])
+                self.operator(symbol, vec![left, right])
             }
         }
     }
 
-    pub(super) fn unary(&mut self, op: &UnaryOperator, operand: &Written, whole: &Written) -> Result<Expr> {
-        if *op == UnaryOperator::Not {
-            return Ok(self.condition("NOT", operand)?.negated());
-        }
+    pub(super) fn unary(&mut self, symbol: &str, operand: &Written, whole: &Written) -> Result<Expr> {
         if let Some(digits) = signed_number(whole) {
             return self.number(&digits);
         }
         let operand = self.expression(operand)?;
-        self.operator(&op.to_string(), vec![operand])
+        self.operator(symbol, vec![operand])
     }
 
     pub(crate) fn operator(&mut self, symbol: &str, operands: Vec<Expr>) -> Result<Expr> {
@@ -56,38 +44,26 @@ impl Binder<'_> {
     pub(super) fn like(
         &mut self,
         value: &Written,
-        op: &BinaryOperator,
+        kind: LikeKind,
         pattern: &Written,
         escape: Option<&Written>,
-        any: bool,
+        negated: bool,
     ) -> Result<Expr> {
-        if any {
-            return self.quantified(value, op, pattern, false);
-        }
         let (value, mut pattern) = (self.expression(value)?, self.expression(pattern)?);
-        if let Some(escape) = escape {
+        if kind == LikeKind::Similar {
+            let arguments = [pattern].into_iter().chain(self.expressions(escape)?).collect();
+            pattern = self.call_by_name("similar_to_escape", arguments)?;
+        } else if let Some(escape) = escape {
             if value.ty == PgType::Bytea {
                 pattern = self.convert(pattern, &PgType::Bytea)?;
             }
             let escape = self.expression(escape)?;
             pattern = self.call_by_name("like_escape", vec![pattern, escape])?;
         }
-        self.operator(&symbol_of(op), vec![value, pattern])
+        self.operator(kind.operator(negated), vec![value, pattern])
     }
 
-    pub(super) fn similar(
-        &mut self,
-        value: &Written,
-        pattern: &Written,
-        escape: Option<&Written>,
-        negated: bool,
-    ) -> Result<Expr> {
-        let value = self.expression(value)?;
-        let pattern = self.call_of("similar_to_escape", [pattern].into_iter().chain(escape))?;
-        self.operator(if negated { "!~" } else { "~" }, vec![value, pattern])
-    }
-
-    fn overlaps(&mut self, left: &Written, right: &Written) -> Result<Expr> {
+    pub(super) fn overlaps(&mut self, left: &Written, right: &Written) -> Result<Expr> {
         let mut ends = Vec::new();
         for (side, period) in [("left", left), ("right", right)] {
             match self.operand(period)?.kind {
@@ -103,23 +79,14 @@ impl Binder<'_> {
     }
 
     /// `state -> accessor(x)` is `accessor(state, x)`, or `accessor(x, state)` for those that take the state last.
-    fn accessor(&mut self, state: Expr, accessor: &ast::Function) -> Result<Expr> {
+    fn accessor(&mut self, state: Expr, accessor: &ast::FuncCall) -> Result<Expr> {
         let name = self.function_name(&accessor.name)?;
-        let mut arguments = self.arguments(super::calls::written_arguments(&accessor.args))?;
+        let mut arguments = self.arguments(&accessor.args)?;
         arguments.insert(0, Given::unnamed(state));
         if arguments.len() > 1 && !super::calls::is_callable(&name, &arguments) {
             arguments.swap(0, 1);
         }
         let called = self.call(&name, arguments)?;
         self.value_of_call(called)
-    }
-}
-
-/// `OPERATOR(pg_catalog.+)` is `+`.
-pub(super) fn symbol_of(op: &BinaryOperator) -> String {
-    match op {
-        BinaryOperator::PGCustomBinaryOperator(parts) => parts.last().cloned().unwrap_or_default(),
-        BinaryOperator::Xor => "#".to_owned(),
-        other => other.to_string(),
     }
 }

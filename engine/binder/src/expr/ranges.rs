@@ -2,9 +2,8 @@
 
 use super::{Called, Given, is_special};
 use crate::Binder;
-use crate::names::parts;
 use proto::Result;
-use sqlparser::ast::{DataType, ObjectName};
+use syntax::ast::{QualifiedName, TypeName};
 use tree::Expr;
 use tree::signatures::{Coercion, cast_context};
 use types::PgType;
@@ -13,15 +12,15 @@ impl Binder<'_> {
     /// A call that no routine takes. A built-in function comes before a constructor of the same name.
     pub(crate) fn builtin_or_constructor(
         &mut self,
-        written: &ObjectName,
+        written: &QualifiedName,
         name: &str,
         given: Vec<Given>,
     ) -> Result<Called> {
         // The name of a domain is a cast to it.
-        if let [Given { name: None, value, .. }] = &given[..]
+        if let [Given { name: None, value, is_variadic: false }] = &given[..]
             && tree::signatures::functions(name).is_empty()
             && !is_special(name, &given)
-            && let Ok(Some(domain)) = self.domain(&DataType::Custom(written.clone(), Vec::new()))
+            && let Ok(Some(domain)) = self.domain(&TypeName::named(written.clone()))
         {
             let value = self.cast(value.clone(), &domain.base_type())?;
             return self.constrained(value, Some(&domain)).map(Called::Value);
@@ -36,14 +35,14 @@ impl Binder<'_> {
     /// The range type that the call constructs, and the types of the parameters.
     fn constructor(
         &self,
-        written: &ObjectName,
+        written: &QualifiedName,
         name: &str,
         given: &[Given],
     ) -> Result<Option<(PgType, [&'static PgType; 3])>> {
         if !matches!(given.len(), 2 | 3) || !tree::signatures::functions(name).is_empty() || is_special(name, given) {
             return Ok(None);
         }
-        let (schema, name) = self.qualified(parts(written))?;
+        let (schema, name) = self.qualified(written.parts())?;
         let found = self.environment.catalog.user_type(schema.as_deref(), &name)?;
         Ok(found.and_then(|ty| {
             // A domain over a range type has no constructor.
@@ -56,5 +55,5 @@ impl Binder<'_> {
 
 fn fits(given: &Given, wanted: &PgType) -> bool {
     let ty = &given.value.ty;
-    given.name.is_none() && (*ty == PgType::Unknown || cast_context(ty, wanted) == Some(Coercion::Implicit))
+    given.is_plain() && (*ty == PgType::Unknown || cast_context(ty, wanted) == Some(Coercion::Implicit))
 }

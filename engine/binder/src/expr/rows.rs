@@ -1,12 +1,9 @@
 //! Rows as values: constructors, whole rows of relations, and their fields.
 
-use super::calls::written_arguments;
 use crate::Binder;
 use crate::errors::{self, type_name};
-use crate::names::{bare, parts};
 use proto::Result;
-use sqlparser::ast::{self, Expr as Written, FunctionArg, FunctionArgExpr};
-use syntax::marks::ALL_FIELDS;
+use syntax::ast::{self, Expr as Written, ExprKind as Form, Selector};
 use tree::{Comparison, Expr, ExprKind, Test, Volatility};
 use types::PgType;
 
@@ -38,38 +35,28 @@ pub(crate) fn fields_of(row: Expr) -> Vec<Expr> {
 
 /// Whether it is `(row).*`, which stands for all fields in a list.
 pub(crate) fn is_expanded(written: &Written) -> bool {
-    let Written::CompoundFieldAccess { access_chain, .. } = written else { return false };
-    matches!(access_chain.last(), Some(ast::AccessExpr::Dot(Written::Identifier(name))) if name.value == ALL_FIELDS)
+    matches!(&written.kind, Form::Indirection { path, .. } if path.last() == Some(&Selector::Star))
+}
+
+pub(super) fn not_composite(field: &str, ty: &PgType) -> proto::Error {
+    let ty = type_name(ty);
+    errors::wrong_object(format!("column notation .{field} applied to type {ty}, which is not a composite type"))
 }
 
 impl Binder<'_> {
     /// An operand of a comparison: the untyped fields of a row constructor stay untyped.
     pub(super) fn operand(&mut self, written: &Written) -> Result<Expr> {
+        let Form::RowExpr { fields: items, .. } = &written.kind else { return self.expression(written) };
         let mut fields = Vec::new();
-        match bare(written) {
-            Written::Tuple(written) => written.iter().try_for_each(|field| self.add_field(field, &mut fields))?,
-            Written::Function(call) if parts(&call.name) == ["row"] => {
-                for argument in written_arguments(&call.args) {
-                    match argument {
-                        FunctionArg::Unnamed(FunctionArgExpr::Expr(field)) => self.add_field(field, &mut fields)?,
-                        FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => {
-                            fields.extend(fields_of(self.row_of(name)?));
-                        }
-                        other => return Err(errors::syntax(format!("syntax error at or near \"{other}\""))),
-                    }
-                }
-            }
-            other => return self.expression(other),
-        }
+        items.iter().try_for_each(|item| self.add_field(item, &mut fields))?;
         Ok(constructed(fields))
     }
 
     /// One item of a row constructor or of VALUES: `t.*` is all columns of `t`.
     pub(crate) fn add_field(&mut self, written: &Written, fields: &mut Vec<Expr>) -> Result<()> {
-        match written {
-            Written::QualifiedWildcard(name, _) => fields.extend(fields_of(self.row_of(name)?)),
-            other if is_expanded(other) => fields.extend(fields_of(self.value(other)?)),
-            other => fields.push(self.operand(other)?),
+        match !written.is_parenthesized && (matches!(written.kind, Form::Star(_)) || is_expanded(written)) {
+            true => fields.extend(fields_of(self.value(written)?)),
+            false => fields.push(self.operand(written)?),
         }
         Ok(())
     }
@@ -85,11 +72,11 @@ impl Binder<'_> {
     }
 
     /// `t.*` as one value.
-    pub(crate) fn row_of(&mut self, name: &ast::ObjectName) -> Result<Expr> {
-        if let Some(record) = self.record_named(&parts(name)) {
+    pub(crate) fn row_of(&mut self, name: &ast::QualifiedName) -> Result<Expr> {
+        if let Some(record) = self.record_named(&name.parts()) {
             return Ok(record);
         }
-        let relation = self.relation_named(parts(name))?.clone();
+        let relation = self.relation_named(name.parts())?.clone();
         Ok(self.whole_row(&relation))
     }
 
@@ -129,15 +116,9 @@ impl Binder<'_> {
 
     /// `(row).name`
     pub(crate) fn field(&mut self, row: Expr, name: &str) -> Result<Expr> {
-        let PgType::Composite(types) = &row.ty else {
-            let ty = type_name(&row.ty);
-            let name = if name == ALL_FIELDS { "*" } else { name };
-            let message = format!("column notation .{name} applied to type {ty}, which is not a composite type");
-            return Err(errors::wrong_object(message));
-        };
+        let PgType::Composite(types) = &row.ty else { return Err(not_composite(name, &row.ty)) };
         match types.iter().position(|(own, _)| own == name) {
             Some(at) => Ok(fields_of(row).swap_remove(at)),
-            None if name == ALL_FIELDS => Ok(row),
             None => Err(errors::undefined_column(format!("could not identify column \"{name}\" in record data type"))),
         }
     }

@@ -1,19 +1,18 @@
-//! The forms of SQL that have a syntax of their own, or look like calls and follow rules of their own.
+//! The forms of SQL that look like calls and follow rules of their own.
 
 use super::calls::Given;
 use super::comparisons::compared_type;
 use crate::Binder;
 use crate::errors;
-use crate::names::trim_function;
-use proto::{Error, Result};
-use sqlparser::ast::{CastKind, Expr as Written};
+use proto::Result;
+use syntax::ast::{Expr as Written, TypeName};
 use tree::signatures::functions;
 use tree::{Case, Comparison, Constant, Expr, ExprKind};
 use types::{PgType, TimeLimits};
 
 /// Whether [`Binder::special_call`] is the one to bind it.
 pub(crate) fn is_special(name: &str, arguments: &[Given]) -> bool {
-    if arguments.iter().any(|argument| argument.name.is_some()) {
+    if !arguments.iter().all(Given::is_plain) {
         return false;
     }
     match (name, arguments) {
@@ -109,7 +108,7 @@ impl Binder<'_> {
     }
 
     /// As an extension, TRY_CAST gives NULL for a text that is not a value of the type.
-    fn try_cast(&mut self, written: &Written, ty: &sqlparser::ast::DataType) -> Result<Expr> {
+    pub(super) fn try_cast(&mut self, written: &Written, ty: &TypeName) -> Result<Expr> {
         let (value, ty) = (self.value(written)?, self.data_type(ty)?);
         let is_text = |ty: &PgType| matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_));
         if !is_text(&value.ty) || is_text(&ty) || ty.innermost().0.is_object() {
@@ -140,49 +139,6 @@ impl Binder<'_> {
             bound.call.args[0] = value;
             Ok(Expr::new(ty, ExprKind::Call(bound.call)))
         })
-    }
-
-    /// The functions that SQL writes with keywords. Anything else is the syntax of another database.
-    pub(super) fn special_syntax(&mut self, written: &Written) -> Result<Expr> {
-        match written {
-            Written::AtTimeZone { timestamp, time_zone } => self.call_of("timezone", [&**time_zone, timestamp]),
-            Written::Extract { field, expr, .. } => {
-                let unit = field.to_string().trim_matches(['\'', '"']).to_ascii_lowercase();
-                let arguments = vec![Expr::constant(PgType::Unknown, unit), self.expression(expr)?];
-                self.call_by_name("extract", arguments)
-            }
-            Written::Position { expr, r#in } => self.call_of("position", [&**r#in, expr]),
-            Written::Overlay { expr, overlay_what, overlay_from, overlay_for } => {
-                self.call_of("overlay", [&**expr, overlay_what, overlay_from].into_iter().chain(overlay_for.as_deref()))
-            }
-            Written::Substring { expr, substring_from, substring_for, shorthand, .. } => {
-                let mut arguments = vec![self.expression(expr)?];
-                if substring_from.is_none() && substring_for.is_some() {
-                    arguments.push(Expr::integer(PgType::Int4, 1));
-                }
-                arguments
-                    .extend(self.expressions(substring_from.as_deref().into_iter().chain(substring_for.as_deref()))?);
-                self.call_by_name(if *shorthand { "substr" } else { "substring" }, arguments)
-            }
-            Written::Trim { expr, trim_where, trim_what, trim_characters } => {
-                let characters = trim_what.as_deref().into_iter().chain(trim_characters.iter().flatten());
-                self.call_of(trim_function(trim_where.as_ref()), [&**expr].into_iter().chain(characters))
-            }
-            Written::Cast { kind: CastKind::TryCast | CastKind::SafeCast, expr, data_type, format: None } => {
-                self.try_cast(expr, data_type)
-            }
-            Written::IsNormalized { .. } => {
-                Err(Error::unsupported("IS NORMALIZED").hint("Normalize text in the client."))
-            }
-            Written::IsJson { .. } => {
-                Err(Error::unsupported("IS JSON").hint("Write TRY_CAST(value AS jsonb) IS NOT NULL."))
-            }
-            other => {
-                let text = other.to_string();
-                let word = text.split(['(', ' ']).find(|word| !word.is_empty()).unwrap_or_default();
-                Err(errors::syntax(format!("syntax error at or near \"{word}\"")))
-            }
-        }
     }
 }
 

@@ -4,7 +4,7 @@ use super::comparisons::{compared_type, comparison_of};
 use super::rows::{constructed, fields_of, is_constructor};
 use crate::{Binder, errors};
 use proto::{Error, Result};
-use sqlparser::ast::{self, Expr as Written};
+use syntax::ast::{self, Expr as Written};
 use tree::{Column, Comparison, Expr, ExprKind, Query, Subquery, SubqueryKind};
 use types::PgType;
 
@@ -21,34 +21,33 @@ fn check_width(query: &Query, wanted: usize) -> Result<()> {
 }
 
 impl Binder<'_> {
-    fn subquery(&mut self, written: &ast::Query) -> Result<Query> {
+    fn subquery(&mut self, written: &ast::SelectStmt) -> Result<Query> {
         self.without_recursion("within a subquery", |binder| binder.query(written))
     }
 
-    fn one_column(&mut self, written: &ast::Query) -> Result<(Query, PgType)> {
+    fn one_column(&mut self, written: &ast::SelectStmt) -> Result<(Query, PgType)> {
         let query = self.subquery(written)?;
         let [only] = &query.columns[..] else { return Err(errors::syntax("subquery must return only one column")) };
         let ty = only.ty.clone();
         Ok((query, ty))
     }
 
-    pub(super) fn scalar_subquery(&mut self, written: &ast::Query) -> Result<Expr> {
+    pub(super) fn scalar_subquery(&mut self, written: &ast::SelectStmt) -> Result<Expr> {
         let (query, ty) = self.one_column(written)?;
         Ok(expression_of(ty, SubqueryKind::Scalar, query))
     }
 
-    pub(super) fn array_subquery(&mut self, written: &ast::Query) -> Result<Expr> {
+    pub(super) fn array_subquery(&mut self, written: &ast::SelectStmt) -> Result<Expr> {
         let (query, ty) = self.one_column(written)?;
         Ok(expression_of(super::arrays::array_of(ty)?, SubqueryKind::Array, query))
     }
 
-    pub(super) fn exists(&mut self, written: &ast::Query, negated: bool) -> Result<Expr> {
-        let exists = expression_of(PgType::Bool, SubqueryKind::Exists, self.subquery(written)?);
-        Ok(if negated { exists.negated() } else { exists })
+    pub(super) fn exists(&mut self, written: &ast::SelectStmt) -> Result<Expr> {
+        Ok(expression_of(PgType::Bool, SubqueryKind::Exists, self.subquery(written)?))
     }
 
     /// The right side of `(a, b) = (SELECT …)`, as a row constructor.
-    pub(super) fn row_subquery(&mut self, written: &ast::Query, width: usize) -> Result<Expr> {
+    pub(super) fn row_subquery(&mut self, written: &ast::SelectStmt, width: usize) -> Result<Expr> {
         let query = self.subquery(written)?;
         check_width(&query, width)?;
         let query = self.over(query, |_, columns| Ok(vec![constructed(columns.iter().map(Column::read).collect())]))?;
@@ -56,15 +55,11 @@ impl Binder<'_> {
         Ok(constructed(fields_of(row)))
     }
 
-    pub(super) fn in_subquery(&mut self, left: &Written, written: &ast::Query, negated: bool) -> Result<Expr> {
-        self.quantified_subquery(left, if negated { "<>" } else { "=" }, written, negated)
-    }
-
     pub(super) fn quantified_subquery(
         &mut self,
         left: &Written,
         symbol: &str,
-        written: &ast::Query,
+        written: &ast::SelectStmt,
         all: bool,
     ) -> Result<Expr> {
         let (left, query) = (self.operand(left)?, self.subquery(written)?);

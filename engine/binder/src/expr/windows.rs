@@ -2,49 +2,37 @@
 
 use crate::Binder;
 use crate::errors::{self, type_name, windowing};
-use crate::names::{bare, folded};
 use crate::scope::{Clause, Role};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, NamedWindowExpr, WindowFrameBound, WindowFrameUnits, WindowSpec, WindowType};
-use syntax::marks::{exclusion_name, exclusion_of};
+use syntax::ast::{self, CastForm, ExprKind as Form, FrameExclusion, Over, WindowDef};
 use tree::signatures::Kind;
 use tree::{Aggregate, Computed, Exclusion, Expr, Frame, FrameBound, FrameUnits, SortKey, Volatility, WindowCall};
 use types::PgType;
 
 impl Binder<'_> {
     /// The WINDOW clause.
-    pub(crate) fn name_windows(&mut self, definitions: &[ast::NamedWindowDefinition]) -> Result<()> {
-        for ast::NamedWindowDefinition(name, definition) in definitions {
-            let name = folded(name);
+    pub(crate) fn name_windows(&mut self, definitions: &[(ast::Ident, WindowDef)]) -> Result<()> {
+        for (name, definition) in definitions {
+            let name = name.value.clone();
             if self.level().named_windows.iter().any(|(other, _)| *other == name) {
                 return Err(windowing(format!("window \"{name}\" is already defined")));
             }
-            let window = match definition {
-                NamedWindowExpr::NamedWindow(base) => self.named_window(&folded(base))?,
-                NamedWindowExpr::WindowSpec(window) => self.completed(window)?,
-            };
+            let window = self.completed(definition)?;
             self.level().named_windows.push((name, window));
         }
         Ok(())
     }
 
-    fn named_window(&mut self, name: &str) -> Result<WindowSpec> {
+    fn named_window(&mut self, name: &str) -> Result<WindowDef> {
         let found = self.level().named_windows.iter().find(|(known, _)| known == name);
         let missing = || Error::new(SqlState::UNDEFINED_OBJECT, format!("window \"{name}\" does not exist"));
         found.map(|(_, window)| window.clone()).ok_or_else(missing)
     }
 
-    /// With the partitions and the order of the window that it is based on. Of its name, only the mark of EXCLUDE is left.
-    fn completed(&mut self, window: &WindowSpec) -> Result<WindowSpec> {
-        let written = window.window_name.as_ref().map(folded).unwrap_or_default();
-        let (name, mark) = match exclusion_of(&written) {
-            Some((name, exclusion)) => (name, Some(ast::Ident::new(exclusion_name("", exclusion)))),
-            None => (written.as_str(), None),
-        };
-        let mut window = WindowSpec { window_name: mark, ..window.clone() };
-        if name.is_empty() {
-            return Ok(window);
-        }
+    /// With the partitions and the order of the window that it is based on.
+    fn completed(&mut self, window: &WindowDef) -> Result<WindowDef> {
+        let mut window = window.clone();
+        let Some(ast::Ident { value: name, .. }) = &window.base.take() else { return Ok(window) };
         let base = self.named_window(name)?;
         if !window.partition_by.is_empty() {
             return Err(windowing(format!("cannot override PARTITION BY clause of window \"{name}\"")));
@@ -52,7 +40,7 @@ impl Binder<'_> {
         if !window.order_by.is_empty() && !base.order_by.is_empty() {
             return Err(windowing(format!("cannot override ORDER BY clause of window \"{name}\"")));
         }
-        if base.window_frame.is_some() {
+        if base.frame.is_some() {
             return Err(windowing(format!("cannot copy window \"{name}\" because it has a frame clause")));
         }
         window.partition_by = base.partition_by;
@@ -61,7 +49,7 @@ impl Binder<'_> {
     }
 
     /// The column that the innermost query computes for the call.
-    pub(super) fn window_column(&mut self, call: Aggregate, ty: PgType, over: &WindowType) -> Result<Expr> {
+    pub(super) fn window_column(&mut self, call: Aggregate, ty: PgType, over: &Over) -> Result<Expr> {
         let clause = self.level().clause;
         if !matches!(clause, Clause::Select | Clause::Qualify) {
             return Err(windowing(format!("window functions are not allowed in {}", clause.name())));
@@ -98,34 +86,31 @@ impl Binder<'_> {
         Ok(value)
     }
 
-    fn window(&mut self, call: Aggregate, over: &WindowType) -> Result<WindowCall> {
+    fn window(&mut self, call: Aggregate, over: &Over) -> Result<WindowCall> {
         let written = match over {
-            WindowType::NamedWindow(name) => self.named_window(&folded(name))?,
-            WindowType::WindowSpec(window) => self.completed(window)?,
+            Over::Name(name) => self.named_window(&name.value)?,
+            Over::Window(window) => self.completed(window)?,
         };
         let partition_by = written.partition_by.iter().map(|key| self.value(key)).collect::<Result<_>>()?;
         let order_by = self.sort_keys(&written.order_by)?;
-        let mark = written.window_name.as_ref().and_then(|name| exclusion_of(&name.value)).map(|(_, mark)| mark);
-        let exclusion =
-            [Exclusion::CurrentRow, Exclusion::Group, Exclusion::Ties].into_iter().find(|it| Some(*it as u8) == mark);
-        let frame = written.window_frame.as_ref().map(|frame| self.frame(frame, &order_by, exclusion)).transpose()?;
+        let frame = written.frame.as_ref().map(|frame| self.frame(frame, &order_by)).transpose()?;
         Ok(WindowCall { call, partition_by, order_by, frame })
     }
 
-    fn frame(&mut self, written: &ast::WindowFrame, keys: &[SortKey], exclusion: Option<Exclusion>) -> Result<Frame> {
-        use WindowFrameBound::{CurrentRow, Following, Preceding};
-        let end = written.end_bound.as_ref().unwrap_or(&CurrentRow);
-        let mistake = match (&written.start_bound, end) {
+    fn frame(&mut self, written: &ast::FrameClause, keys: &[SortKey]) -> Result<Frame> {
+        use ast::FrameBound::{CurrentRow, Following, Preceding};
+        let end = written.end.as_ref().unwrap_or(&CurrentRow);
+        let mistake = match (&written.start, end) {
             (Following(None), _) => Some("frame start cannot be UNBOUNDED FOLLOWING"),
             (_, Preceding(None)) => Some("frame end cannot be UNBOUNDED PRECEDING"),
             (CurrentRow, Preceding(_)) => Some("frame starting from current row cannot have preceding rows"),
-            (Following(_), _) if written.end_bound.is_none() => {
+            (Following(_), _) if written.end.is_none() => {
                 Some("frame starting from following row cannot end with current row")
             }
             (Following(_), Preceding(_) | CurrentRow) => {
                 Some("frame starting from following row cannot have preceding rows")
             }
-            _ if written.units == WindowFrameUnits::Groups && keys.is_empty() => {
+            _ if written.units == ast::FrameUnits::Groups && keys.is_empty() => {
                 Some("GROUPS mode requires an ORDER BY clause")
             }
             _ => None,
@@ -134,37 +119,50 @@ impl Binder<'_> {
             return Err(windowing(mistake));
         }
         let units = match written.units {
-            WindowFrameUnits::Rows => FrameUnits::Rows,
-            WindowFrameUnits::Range => FrameUnits::Range,
-            WindowFrameUnits::Groups => FrameUnits::Groups,
+            ast::FrameUnits::Rows => FrameUnits::Rows,
+            ast::FrameUnits::Range => FrameUnits::Range,
+            ast::FrameUnits::Groups => FrameUnits::Groups,
         };
-        let mut bound = |bound: &WindowFrameBound| match bound {
+        let exclusion = written.exclusion.map(|exclusion| match exclusion {
+            FrameExclusion::CurrentRow => Exclusion::CurrentRow,
+            FrameExclusion::Group => Exclusion::Group,
+            FrameExclusion::Ties => Exclusion::Ties,
+        });
+        let mut bound = |bound: &ast::FrameBound| match bound {
             CurrentRow => Ok(FrameBound::CurrentRow),
             Preceding(None) | Following(None) => Ok(FrameBound::Unbounded),
             Preceding(Some(offset)) => self.frame_offset(offset, written.units, keys).map(FrameBound::Preceding),
             Following(Some(offset)) => self.frame_offset(offset, written.units, keys).map(FrameBound::Following),
         };
-        Ok(Frame { units, start: bound(&written.start_bound)?, end: bound(end)?, exclusion })
+        Ok(Frame { units, start: bound(&written.start)?, end: bound(end)?, exclusion })
     }
 
-    fn frame_offset(&mut self, written: &ast::Expr, units: WindowFrameUnits, keys: &[SortKey]) -> Result<Expr> {
-        // The parser takes a quoted offset for an interval, whatever it is the distance of.
-        let offset = match written {
-            ast::Expr::Interval(ast::Interval { value, leading_field: None, .. }) => self.expression(value)?,
-            other => self.expression(other)?,
+    fn frame_offset(&mut self, written: &ast::Expr, units: ast::FrameUnits, keys: &[SortKey]) -> Result<Expr> {
+        // Earlier releases stored every quoted offset as an interval, whatever it is the distance of.
+        let is_interval = |ty: &ast::TypeName| *ty == ast::TypeName::named(ast::QualifiedName::of(&["interval"]));
+        let offset = match &written.kind {
+            Form::TypeCast { arg, type_name, form: CastForm::Literal } if is_interval(type_name) => {
+                self.expression(arg)?
+            }
+            _ => self.expression(written)?,
         };
         if !self.roles_read([&offset], self.depth()).is_empty() {
             return Err(errors::bad_reference(format!("argument of {units} must not contain variables")));
         }
         match (units, keys) {
-            (WindowFrameUnits::Range, [key]) => self.distance(offset, &key.expr.ty).or_else(|error| match written {
-                // As an extension, a constant is read without a cast that does not suit the key.
-                ast::Expr::Cast { expr, .. } if matches!(bare(expr), ast::Expr::Value(_)) => {
-                    self.expression(expr).and_then(|value| self.distance(value, &key.expr.ty)).map_err(|_| error)
-                }
-                _ => Err(error),
-            }),
-            (WindowFrameUnits::Range, _) => {
+            (ast::FrameUnits::Range, [key]) => {
+                self.distance(offset, &key.expr.ty).or_else(|error| match &written.kind {
+                    // As an extension, a constant is read without a cast that does not suit the key.
+                    Form::TypeCast { arg, type_name, .. }
+                        if matches!(arg.kind, Form::Const(_) | Form::ParamRef(_))
+                            && type_name.interval_fields.is_none() =>
+                    {
+                        self.expression(arg).and_then(|value| self.distance(value, &key.expr.ty)).map_err(|_| error)
+                    }
+                    _ => Err(error),
+                })
+            }
+            (ast::FrameUnits::Range, _) => {
                 Err(windowing("RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column"))
             }
             _ => self.argument_of(&units.to_string(), offset, &PgType::Int8),

@@ -3,8 +3,8 @@
 use crate::scope::{Clause, ColumnFacts, Level, NamedColumn, NamedRelation, Namespace, Role};
 use crate::{Binder, Environment, errors, store_query};
 use proto::{Error, Result};
-use sqlparser::ast;
 use std::rc::Rc;
+use syntax::ast;
 use tree::{Body, Query, Reader, Rows, Source, StoredQuery};
 use types::PgType;
 
@@ -15,7 +15,7 @@ use types::PgType;
 pub fn add_grouped_column(
     stored: &StoredQuery,
     reader: Reader,
-    (name, ty): (&str, &ast::DataType),
+    (name, ty): (&str, &ast::TypeName),
     written: &ast::Expr,
     environment: &Environment,
 ) -> Result<StoredQuery> {

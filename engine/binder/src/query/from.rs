@@ -2,13 +2,12 @@
 
 use super::selection;
 use crate::coerce::common_of;
-use crate::names::{folded, parts};
+use crate::expr::signed_number;
 use crate::scope::{Clause, NamedColumn, NamedRelation, Namespace, Role, find_column};
 use crate::{Binder, Origin, Relation, RelationColumn, errors};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableSampleKind};
 use std::rc::Rc;
-use syntax::marks::{USING_ALIAS, is_rows_from};
+use syntax::ast::{self, Alias, JoinQual, JoinType, TableRef};
 use tree::{
     Column, Comparison, Expr, FromItem, Join, JoinKind, JoinSpelling, MergedColumn, RelationName, Rows, Select, Source,
 };
@@ -22,10 +21,10 @@ pub(crate) struct Item {
 
 impl Binder<'_> {
     /// Leaves the names in the innermost level. While an item is bound, those before it are there for LATERAL.
-    pub(crate) fn sources(&mut self, written: &[ast::TableWithJoins]) -> Result<Option<FromItem>> {
+    pub(crate) fn sources(&mut self, written: &[TableRef]) -> Result<Option<FromItem>> {
         let mut from = None;
         for item in written {
-            let Item { from: right, names } = self.joins(item)?;
+            let Item { from: right, names } = self.table_ref(item)?;
             self.level().namespace.extend(names)?;
             from = Some(match from {
                 Some(left) => FromItem::join(JoinKind::Inner, left, right, None),
@@ -35,50 +34,35 @@ impl Binder<'_> {
         Ok(from)
     }
 
-    pub(crate) fn joins(&mut self, written: &ast::TableWithJoins) -> Result<Item> {
+    fn join_expr(&mut self, written: &ast::JoinExpr) -> Result<Item> {
         let at_start = self.self_references();
-        let mut left = self.factor(&written.relation)?;
-        for join in &written.joins {
-            let (mut visible, between) = (self.level().namespace.clone(), self.self_references());
-            // An alias of this join may yet hide a name that is there twice.
-            visible.relations.extend(left.names.relations.iter().cloned());
-            visible.columns.extend(left.names.columns.iter().cloned());
-            let right = self.in_namespace(&mut visible, |binder| binder.factor(&join.relation))?;
-            left = self.join(left, &join.join_operator, right)?;
-            let at_end = self.self_references();
-            let optional = match &left.from {
-                FromItem::Join(join) => match join.kind {
-                    JoinKind::Left | JoinKind::AsOf(_) => (&between, &at_end),
-                    JoinKind::Right => (&at_start, &between),
-                    JoinKind::Full => (&at_start, &at_end),
-                    JoinKind::Inner => continue,
-                },
-                FromItem::Source(_) => continue,
-            };
-            self.check_no_recursion(optional.0, optional.1, "within an outer join")?;
-        }
-        Ok(left)
-    }
-
-    fn join(&mut self, mut left: Item, operator: &JoinOperator, mut right: Item) -> Result<Item> {
-        let (mut kind, constraint) = match operator {
-            JoinOperator::LeftSemi(on) | JoinOperator::Semi(on) => return self.semi_join(left, on, right, false),
-            JoinOperator::LeftAnti(on) | JoinOperator::Anti(on) => return self.semi_join(left, on, right, true),
-            JoinOperator::RightSemi(on) | JoinOperator::RightAnti(on) => {
-                self.check_not_lateral(&left, &right)?;
-                return self.semi_join(right, on, left, matches!(operator, JoinOperator::RightAnti(_)));
+        let left = self.table_ref(&written.left)?;
+        let (mut visible, between) = (self.level().namespace.clone(), self.self_references());
+        // An alias of this join may yet hide a name that is there twice.
+        visible.relations.extend(left.names.relations.iter().cloned());
+        visible.columns.extend(left.names.columns.iter().cloned());
+        let right = self.in_namespace(&mut visible, |binder| binder.table_ref(&written.right))?;
+        let at_end = self.self_references();
+        let (item, optional) = match written.kind {
+            JoinType::Inner | JoinType::Cross => (self.join(left, JoinKind::Inner, right, written)?, None),
+            JoinType::Left | JoinType::AsOf => {
+                (self.join(left, JoinKind::Left, right, written)?, Some((between, at_end)))
             }
-            JoinOperator::Join(on) | JoinOperator::Inner(on) | JoinOperator::CrossJoin(on) => (JoinKind::Inner, on),
-            JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => (JoinKind::Left, on),
-            JoinOperator::AsOf { constraint, .. } => (JoinKind::Left, constraint),
-            JoinOperator::Right(on) | JoinOperator::RightOuter(on) => (JoinKind::Right, on),
-            JoinOperator::FullOuter(on) => (JoinKind::Full, on),
-            _ => {
-                return Err(
-                    Error::unsupported("this kind of join").hint("Write it with EXISTS, NOT EXISTS or LATERAL.")
-                );
+            JoinType::Right => (self.join(left, JoinKind::Right, right, written)?, Some((at_start, between))),
+            JoinType::Full => (self.join(left, JoinKind::Full, right, written)?, Some((at_start, at_end))),
+            JoinType::LeftSemi | JoinType::LeftAnti => (self.semi_join(left, right, written)?, None),
+            JoinType::RightSemi | JoinType::RightAnti => {
+                self.check_not_lateral(&left, &right)?;
+                (self.semi_join(right, left, written)?, None)
             }
         };
+        if let Some((before, after)) = optional {
+            self.check_no_recursion(&before, &after, "within an outer join")?;
+        }
+        written.alias.iter().try_fold(item, aliased_join)
+    }
+
+    fn join(&mut self, mut left: Item, mut kind: JoinKind, mut right: Item, written: &ast::JoinExpr) -> Result<Item> {
         if matches!(kind, JoinKind::Right | JoinKind::Full) {
             self.check_not_lateral(&left, &right)?;
             left.names.relations.iter_mut().for_each(|relation| relation.is_optional = true);
@@ -86,15 +70,18 @@ impl Binder<'_> {
         if matches!(kind, JoinKind::Left | JoinKind::Full) {
             right.names.relations.iter_mut().for_each(|relation| relation.is_optional = true);
         }
-        let mut keys: Vec<String> = match constraint {
-            JoinConstraint::Using(names) => names.iter().filter_map(|name| parts(name).pop()).collect(),
-            JoinConstraint::Natural => {
+        let keys: Vec<String> = match &written.qual {
+            JoinQual::Using { columns, .. } => columns.iter().map(|name| name.value.clone()).collect(),
+            JoinQual::Natural => {
                 let is_common = |name: &String| right.names.columns.iter().any(|other| other.name == *name);
                 left.names.columns.iter().filter(|it| !it.hidden).map(|it| it.name.clone()).filter(is_common).collect()
             }
-            JoinConstraint::On(_) | JoinConstraint::None => Vec::new(),
+            JoinQual::On(_) | JoinQual::None => Vec::new(),
         };
-        let alias = keys.pop_if(|name| name.starts_with(USING_ALIAS)).map(|name| name[USING_ALIAS.len()..].to_owned());
+        let alias = match &written.qual {
+            JoinQual::Using { alias: Some(name), .. } => Some(name.value.clone()),
+            _ => None,
+        };
         let mut spelling = JoinSpelling { using_alias: alias.clone(), ..JoinSpelling::default() };
         let (merged, equalities) = self.merge(&left.names, &kind, &right.names, &keys, &mut spelling)?;
         let mut names = left.names;
@@ -102,13 +89,13 @@ impl Binder<'_> {
         let mut condition = |binder: &mut Self, clause: &str, written: &ast::Expr| {
             binder.in_namespace(&mut names, |binder| binder.in_clause(Clause::Join, |it| it.condition(clause, written)))
         };
-        if let JoinOperator::AsOf { match_condition, .. } = operator {
+        if let Some(match_condition) = &written.match_condition {
             kind = JoinKind::AsOf(condition(self, "MATCH_CONDITION", match_condition)?);
         }
-        let condition = match (constraint, operator) {
-            (JoinConstraint::On(written), _) => Some(condition(self, "JOIN/ON", written)?),
-            (JoinConstraint::None, JoinOperator::CrossJoin(_) | JoinOperator::AsOf { .. }) => None,
-            (JoinConstraint::None, _) => {
+        let condition = match (&written.qual, written.kind) {
+            (JoinQual::On(written), _) => Some(condition(self, "JOIN/ON", written)?),
+            (JoinQual::None, JoinType::Cross | JoinType::AsOf) => None,
+            (JoinQual::None, _) => {
                 let warning = errors::syntax("a JOIN without ON or USING pairs every row with every other");
                 self.warnings.push(warning.hint("Write CROSS JOIN if that is what you mean."));
                 None
@@ -126,9 +113,10 @@ impl Binder<'_> {
     }
 
     /// As an extension, the rows of `kept` that have a partner in `other`, or those that have none.
-    fn semi_join(&mut self, kept: Item, on: &JoinConstraint, other: Item, is_anti: bool) -> Result<Item> {
+    fn semi_join(&mut self, kept: Item, other: Item, written: &ast::JoinExpr) -> Result<Item> {
+        let is_anti = matches!(written.kind, JoinType::LeftAnti | JoinType::RightAnti);
         let names = kept.names.clone();
-        let FromItem::Join(mut join) = self.join(kept, &JoinOperator::Inner(on.clone()), other)?.from else {
+        let FromItem::Join(mut join) = self.join(kept, JoinKind::Inner, other, written)?.from else {
             unreachable!("it was just joined")
         };
         self.keep_presences_read(&mut join.right);
@@ -198,59 +186,50 @@ impl Binder<'_> {
         }
     }
 
-    pub(crate) fn factor(&mut self, written: &TableFactor) -> Result<Item> {
+    pub(crate) fn table_ref(&mut self, written: &TableRef) -> Result<Item> {
         match written {
-            TableFactor::Table { name, alias, args: None, sample, with_hints, partitions, version, .. }
-                if with_hints.is_empty() =>
-            {
-                let item = match version {
-                    None => self.table(name, alias.as_ref()),
-                    Some(_) if !partitions.is_empty() => {
-                        Err(Error::unsupported("ONLY with FOR SYSTEM_TIME").hint("Leave out ONLY."))
-                    }
-                    Some(version) => self.past_table(name, version, alias.as_ref()),
-                };
-                let item = item.map_err(|error| errors::at_name(error, name))?;
-                // The parser keeps ONLY in `partitions`.
-                if !partitions.is_empty()
-                    && let FromItem::Source(source) = &item.from
-                    && let Rows::Relation(relation) = &source.rows
-                    && !self.environment.catalog.has_own_rows(relation)
-                {
-                    return self.filtered(item, Expr::boolean(false));
-                }
-                match sample {
-                    Some(TableSampleKind::BeforeTableAlias(sample) | TableSampleKind::AfterTableAlias(sample)) => {
-                        self.sampled(item, sample)
-                    }
-                    None => Ok(item),
-                }
-            }
-            TableFactor::Derived { lateral, subquery, alias, sample: None } => {
+            TableRef::RangeVar(relation) => self.range_var(relation, None),
+            TableRef::RangeTableSample { relation, percentage } => self.range_var(relation, Some(percentage)),
+            TableRef::RangeSubselect { lateral, query, alias } => {
                 let query = match lateral {
-                    true => self.query(subquery)?,
-                    false => self.in_namespace(&mut Namespace::default(), |binder| binder.query(subquery))?,
+                    true => self.query(query)?,
+                    false => self.in_namespace(&mut Namespace::default(), |binder| binder.query(query))?,
                 };
                 let columns = query.columns.clone();
                 self.source_of_query("", Rows::Query(query), &columns, alias.as_ref())
             }
-            TableFactor::NestedJoin { table_with_joins, alias } if is_rows_from(table_with_joins) => {
-                self.rows_from(table_with_joins, alias.as_ref())
+            TableRef::RangeFunction(function) => {
+                let ast::RangeFunction { call, ordinality, alias } = &**function;
+                self.function_source(&call.name, &call.args, *ordinality, alias.as_ref())
+                    .map_err(|error| errors::at_name(error, &call.name))
             }
-            TableFactor::NestedJoin { table_with_joins, alias } => {
-                let item = self.joins(table_with_joins)?;
-                alias.iter().try_fold(item, aliased_join)
+            TableRef::RowsFrom { functions, ordinality, alias } => {
+                self.rows_from(functions, *ordinality, alias.as_ref())
             }
-            TableFactor::Function { name, args, alias, with_ordinality, .. } => self
-                .function_source(name, args, *with_ordinality, alias.as_ref())
-                .map_err(|error| errors::at_name(error, name)),
-            other => Err(Error::unsupported(format!("\"{other}\" in FROM"))
-                .hint("Write it as a subquery: FROM (SELECT …) AS name.")),
+            TableRef::JoinExpr(join) => self.join_expr(join),
         }
     }
 
-    fn table(&mut self, written: &ast::ObjectName, alias: Option<&TableAlias>) -> Result<Item> {
-        let (schema, name) = self.qualified(parts(written))?;
+    fn range_var(&mut self, written: &ast::RangeVar, percentage: Option<&ast::Expr>) -> Result<Item> {
+        let ast::RangeVar { name, only, as_of, alias } = written;
+        let item = match as_of {
+            None => self.table(name, alias.as_ref()),
+            Some(_) if *only => Err(Error::unsupported("ONLY with FOR SYSTEM_TIME").hint("Leave out ONLY.")),
+            Some(time) => self.past_table(name, time, alias.as_ref()),
+        };
+        let item = item.map_err(|error| errors::at_name(error, name))?;
+        if *only
+            && let FromItem::Source(source) = &item.from
+            && let Rows::Relation(relation) = &source.rows
+            && !self.environment.catalog.has_own_rows(relation)
+        {
+            return self.filtered(item, Expr::boolean(false));
+        }
+        percentage.into_iter().try_fold(item, |item, percentage| self.sampled(item, percentage))
+    }
+
+    fn table(&mut self, written: &ast::QualifiedName, alias: Option<&Alias>) -> Result<Item> {
+        let (schema, name) = self.qualified(written.parts())?;
         if schema.is_none()
             && let Some(named) = self.read_cte(&name)
         {
@@ -264,21 +243,12 @@ impl Binder<'_> {
     }
 
     /// The time decides which columns the table has, so it must be known now.
-    fn past_table(
-        &mut self,
-        written: &ast::ObjectName,
-        version: &ast::TableVersion,
-        alias: Option<&TableAlias>,
-    ) -> Result<Item> {
-        let time = match version {
-            ast::TableVersion::ForSystemTimeAsOf(ast::Expr::Value(time)) => time.value.clone().into_string(),
-            _ => None,
-        };
-        let time = time.ok_or_else(|| {
+    fn past_table(&mut self, written: &ast::QualifiedName, time: &ast::Expr, alias: Option<&Alias>) -> Result<Item> {
+        let time = time.as_string().map(str::to_owned).ok_or_else(|| {
             Error::unsupported("FOR SYSTEM_TIME AS OF an expression")
                 .hint("Write a timestamp or a negative interval as a string, such as '-10 minutes'.")
         })?;
-        let (schema, name) = self.qualified(parts(written))?;
+        let (schema, name) = self.qualified(written.parts())?;
         let table = Box::new(RelationName::Written { schema, name: name.clone() });
         self.relation_source(RelationName::AsOf { table, time }, &name, alias)
     }
@@ -288,7 +258,7 @@ impl Binder<'_> {
         &mut self,
         name: RelationName,
         own_name: &str,
-        alias: Option<&TableAlias>,
+        alias: Option<&Alias>,
     ) -> Result<Item> {
         let schema = if let RelationName::Written { schema, .. } = &name { schema.clone() } else { None };
         let Some(mut relation) = self.environment.catalog.relation(&name)? else {
@@ -305,7 +275,7 @@ impl Binder<'_> {
         name: &str,
         rows: Rows,
         columns: &[Column],
-        alias: Option<&TableAlias>,
+        alias: Option<&Alias>,
     ) -> Result<Item> {
         let origins = columns.iter().map(|column| self.facts(column.id).origin.clone()?.stored).collect();
         let shown_count = columns.len() - self.hidden_count(&rows);
@@ -330,9 +300,9 @@ impl Binder<'_> {
         rows: Rows,
         relation: Relation,
         origins: Vec<Option<(RelationName, usize)>>,
-        alias: Option<&TableAlias>,
+        alias: Option<&Alias>,
     ) -> Result<Item> {
-        let name = alias.map_or_else(|| own_name.to_owned(), |alias| folded(&alias.name));
+        let name = alias.map_or_else(|| own_name.to_owned(), |alias| alias.name.value.clone());
         let is_stored = matches!(rows, Rows::Relation(_));
         let mut aliases = column_aliases("table", alias, relation.columns.iter().filter(|it| !it.hidden).count())?;
         let presence = self.new_column(format!("{name}.*"), PgType::Bool, Role::Input).id;
@@ -368,9 +338,12 @@ impl Binder<'_> {
     }
 
     /// `TABLESAMPLE BERNOULLI (10)` takes each row with a chance of a tenth. So does SYSTEM, which may choose as it likes.
-    fn sampled(&mut self, mut item: Item, sample: &ast::TableSample) -> Result<Item> {
-        let percentage = sample.quantity.as_ref().and_then(|quantity| quantity.value.to_string().parse::<f64>().ok());
-        let percentage = percentage.ok_or_else(|| {
+    fn sampled(&mut self, mut item: Item, written: &ast::Expr) -> Result<Item> {
+        let percentage = match &written.kind {
+            ast::ExprKind::PrefixOp { op, arg } if op == "+" => signed_number(arg),
+            _ => signed_number(written),
+        };
+        let percentage = percentage.and_then(|digits| digits.parse::<f64>().ok()).ok_or_else(|| {
             Error::unsupported("TABLESAMPLE with a percentage that is not a literal")
                 .hint("Filter with WHERE random() < fraction.")
         })?;
@@ -415,34 +388,34 @@ fn join_key(names: &Namespace, side: &str, key: &str) -> Result<Expr> {
 }
 
 /// `(a JOIN b) AS j` hides the names `a` and `b`.
-fn aliased_join(mut item: Item, alias: &TableAlias) -> Result<Item> {
+fn aliased_join(mut item: Item, alias: &Alias) -> Result<Item> {
     let shown = item.names.columns.iter().filter(|column| !column.hidden).collect::<Vec<_>>();
     let mut aliases = column_aliases("join expression", Some(alias), shown.len())?;
     if let FromItem::Join(join) = &mut item.from {
         let spelling = join.spelling.get_or_insert_default();
-        spelling.alias = Some(folded(&alias.name));
+        spelling.alias = Some(alias.name.value.clone());
         spelling.renamed = shown.iter().map(|own| own.name.clone()).zip(aliases.clone()).collect();
     }
     let renamed = |own: &Rc<NamedColumn>| {
         Rc::new(NamedColumn::new(aliases.next().unwrap_or_else(|| own.name.clone()), own.value.clone()))
     };
     let columns = shown.into_iter().map(renamed).collect();
-    let names = Namespace::of(NamedRelation { name: folded(&alias.name), columns, ..NamedRelation::default() });
+    let names = Namespace::of(NamedRelation { name: alias.name.value.clone(), columns, ..NamedRelation::default() });
     Ok(Item { from: item.from, names })
 }
 
 /// The names that an alias gives to the first columns.
 pub(super) fn column_aliases(
     kind: &str,
-    alias: Option<&TableAlias>,
+    alias: Option<&Alias>,
     available: usize,
 ) -> Result<std::vec::IntoIter<String>> {
     let Some(alias) = alias else { return Ok(Vec::new().into_iter()) };
     if alias.columns.len() > available {
-        let (name, named) = (folded(&alias.name), alias.columns.len());
+        let (name, named) = (alias.name.value.clone(), alias.columns.len());
         return Err(errors::bad_reference(format!(
             "{kind} \"{name}\" has {available} columns available but {named} columns specified"
         )));
     }
-    Ok(alias.columns.iter().map(|column| folded(&column.name)).collect::<Vec<_>>().into_iter())
+    Ok(alias.columns.iter().map(|column| column.name.value.clone()).collect::<Vec<_>>().into_iter())
 }

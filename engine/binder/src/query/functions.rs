@@ -3,31 +3,30 @@
 use super::from::{Item, column_aliases};
 use super::selection;
 use crate::expr::{BoundCall, Called, fields_of};
-use crate::names::{folded, parts};
 use crate::scope::{Clause, NamedColumn, Role};
 use crate::{Binder, errors};
 use proto::{Error, Result};
-use sqlparser::ast::{self, FunctionArg, TableAlias, TableFactor};
 use std::rc::Rc;
+use syntax::ast::{self, Alias, FuncArg};
 use tree::signatures::Kind;
 use tree::{Expr, Rows, Select, SetCall};
 use types::PgType;
 
 /// One of the functions of a FROM item.
 struct WrittenCall<'a> {
-    name: &'a ast::ObjectName,
-    arguments: &'a [FunctionArg],
+    name: &'a ast::QualifiedName,
+    arguments: &'a [FuncArg],
     /// It may define the columns of a `record`.
-    alias: Option<&'a TableAlias>,
+    alias: Option<&'a Alias>,
 }
 
 impl Binder<'_> {
     pub(super) fn function_source(
         &mut self,
-        written: &ast::ObjectName,
-        arguments: &[FunctionArg],
+        written: &ast::QualifiedName,
+        arguments: &[FuncArg],
         ordinality: bool,
-        alias: Option<&TableAlias>,
+        alias: Option<&Alias>,
     ) -> Result<Item> {
         let name = self.function_name(written)?;
         if let Some(item) =
@@ -40,18 +39,25 @@ impl Binder<'_> {
     }
 
     /// `ROWS FROM (f(), g())`
-    pub(super) fn rows_from(&mut self, written: &ast::TableWithJoins, alias: Option<&TableAlias>) -> Result<Item> {
-        let (mut calls, mut ordinality) = (Vec::new(), false);
-        for function in [&written.relation].into_iter().chain(written.joins.iter().map(|join| &join.relation)) {
-            if let TableFactor::Function { name, args, with_ordinality, alias, .. } = function {
-                calls.extend(self.unnested(WrittenCall { name, arguments: args, alias: alias.as_ref() })?);
-                ordinality |= *with_ordinality;
-            }
+    pub(super) fn rows_from(
+        &mut self,
+        written: &[ast::RangeFunction],
+        ordinality: bool,
+        alias: Option<&Alias>,
+    ) -> Result<Item> {
+        let (mut calls, ordinality) =
+            (Vec::new(), ordinality || written[1..].iter().any(|function| function.ordinality));
+        for ast::RangeFunction { call, alias, .. } in written {
+            calls.extend(self.unnested(WrittenCall {
+                name: &call.name,
+                arguments: &call.args,
+                alias: alias.as_ref(),
+            })?);
         }
         if let [WrittenCall { name, arguments, alias: None }] = calls[..] {
             return self.function_source(name, arguments, ordinality, alias);
         }
-        if alias.is_some_and(|alias| alias.columns.iter().any(|column| column.data_type.is_some())) {
+        if alias.is_some_and(|alias| alias.columns.iter().any(|column| column.type_name.is_some())) {
             let error = errors::syntax("ROWS FROM() with multiple functions cannot have a column definition list");
             return Err(error.hint("Put a separate column definition list for each function inside ROWS FROM()."));
         }
@@ -66,13 +72,13 @@ impl Binder<'_> {
         })
     }
 
-    fn side_by_side(&mut self, calls: &[WrittenCall], ordinality: bool, alias: Option<&TableAlias>) -> Result<Item> {
-        let bare_name = |name: &ast::ObjectName| parts(name).pop().unwrap_or_default();
+    fn side_by_side(&mut self, calls: &[WrittenCall], ordinality: bool, alias: Option<&Alias>) -> Result<Item> {
+        let bare_name = |name: &ast::QualifiedName| name.last().value.clone();
         let bare = &bare_name(calls[0].name);
         let (mut sets, mut is_scalar) = (Vec::new(), calls.len() == 1 && !ordinality);
         for &WrittenCall { name: written, arguments, alias: definitions } in calls {
             // The one column of a single function's values is named after the relation.
-            let own = alias.filter(|_| calls.len() == 1).map_or_else(|| bare_name(written), |it| folded(&it.name));
+            let own = alias.filter(|_| calls.len() == 1).map_or_else(|| bare_name(written), |it| it.name.value.clone());
             let name = &self.function_name(written)?;
             let arguments = self.arguments(arguments)?;
             let bound = match self.written_call(written, name, arguments)? {
@@ -99,7 +105,7 @@ impl Binder<'_> {
         };
         let (has_rows, rows) = (sets.iter().any(is_row), Rows::Functions { calls: sets, ordinality });
         if has_rows {
-            let alias_alone = alias.map(|alias| TableAlias { columns: Vec::new(), ..alias.clone() });
+            let alias_alone = alias.map(|alias| Alias { columns: Vec::new(), ..alias.clone() });
             return with_fields(self.source_of_query(bare, rows, &columns, alias_alone.as_ref())?, alias);
         }
         let mut item = self.source_of_query(bare, rows, &columns, alias)?;
@@ -108,9 +114,9 @@ impl Binder<'_> {
     }
 
     /// A function that returns `record` has the columns that the alias defines.
-    fn columns_of_call(&mut self, own: &str, bound: BoundCall, alias: Option<&TableAlias>) -> Result<SetCall> {
+    fn columns_of_call(&mut self, own: &str, bound: BoundCall, alias: Option<&Alias>) -> Result<SetCall> {
         let written = alias.map_or(&[][..], |alias| &alias.columns);
-        let defined = written.iter().filter_map(|column| Some((folded(&column.name), column.data_type.as_ref()?)));
+        let defined = written.iter().filter_map(|column| Some((column.name.value.clone(), column.type_name.as_ref()?)));
         let defined = defined.map(|(name, ty)| Ok((name, self.data_type(ty)?))).collect::<Result<Vec<_>>>()?;
         let columns = match (bound.ty == PgType::Record, defined.is_empty()) {
             (true, false) if defined.len() == written.len() => defined,
@@ -134,7 +140,7 @@ impl Binder<'_> {
     }
 
     /// A form of SQL such as `coalesce(…)`, as a relation of one row.
-    fn value_source(&mut self, name: &str, value: Expr, ordinality: bool, alias: Option<&TableAlias>) -> Result<Item> {
+    fn value_source(&mut self, name: &str, value: Expr, ordinality: bool, alias: Option<&Alias>) -> Result<Item> {
         let mut outputs = vec![self.computed(name, value)];
         outputs.extend(ordinality.then(|| self.computed("ordinality", Expr::integer(PgType::Int8, 1))));
         let query = selection(Select { outputs, ..Select::default() });
@@ -146,7 +152,7 @@ impl Binder<'_> {
 }
 
 /// Shows the fields of the rows that a function returns as columns.
-fn with_fields(mut item: Item, alias: Option<&TableAlias>) -> Result<Item> {
+fn with_fields(mut item: Item, alias: Option<&Alias>) -> Result<Item> {
     let mut columns = Vec::new();
     for column in &item.names.columns {
         match &column.value.ty {

@@ -2,13 +2,11 @@
 
 use super::ordering::output_named;
 use super::select::Outputs;
-use crate::names::{bare, folded};
 use crate::scope::{Clause, Role, find_column};
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, Expr as Written, GroupByExpr};
 use std::collections::HashSet;
-use syntax::marks::DISTINCT_SETS;
+use syntax::ast::{Expr as Written, ExprKind as Form, GroupClause, GroupingSet};
 use tree::{ColumnRef, Computed, Expr, ExprKind, FromItem, Grouping, JoinKind, Rows, Select, Source};
 
 /// PostgreSQL's limits.
@@ -33,13 +31,13 @@ struct Key {
 }
 
 impl Binder<'_> {
-    pub(super) fn group_by(&mut self, outputs: &mut Outputs, written: &GroupByExpr) -> Result<Groups> {
+    pub(super) fn group_by(&mut self, outputs: &mut Outputs, written: Option<&GroupClause>) -> Result<Groups> {
         let mut groups = Groups::default();
-        let items = match written {
-            GroupByExpr::Expressions(items, _) if items.is_empty() => return Ok(groups),
-            GroupByExpr::Expressions(items, _) => items,
+        let (items, distinct) = match written {
+            None => return Ok(groups),
+            Some(GroupClause::Items { items, distinct }) => (items, *distinct),
             // As an extension, GROUP BY ALL groups by the outputs that have no aggregate.
-            GroupByExpr::All(_) => {
+            Some(GroupClause::All) => {
                 let plain = (0..outputs.shown().len()).filter(|at| self.check_key(&outputs.all[*at].value).is_ok());
                 let keys = plain.collect::<Vec<_>>().into_iter().map(|at| self.key_of_output(&mut groups, outputs, at));
                 let keys = keys.collect::<Result<_>>()?;
@@ -56,29 +54,31 @@ impl Binder<'_> {
             set.sort_unstable();
             set.dedup();
         }
-        if matches!(written, GroupByExpr::Expressions(_, modifiers) if modifiers.contains(&DISTINCT_SETS)) {
+        if distinct {
             let mut seen = HashSet::new();
             sets.retain(|set| seen.insert(set.clone()));
         }
         Ok(Groups { sets, ..groups })
     }
 
-    fn sets_of(&mut self, groups: &mut Groups, outputs: &mut Outputs, item: &Written) -> Result<Sets> {
-        if let Written::GroupingSets(elements) = item {
-            let mut sets = Sets::new();
-            for element in elements.iter().flatten() {
-                sets.extend(self.sets_of(groups, outputs, element)?);
-                check_sets_count(sets.len())?;
+    fn sets_of(&mut self, groups: &mut Groups, outputs: &mut Outputs, item: &GroupingSet) -> Result<Sets> {
+        let elements = match item {
+            GroupingSet::Empty => return Ok(vec![Vec::new()]),
+            GroupingSet::Simple(key) => return Ok(vec![self.keys_of(groups, outputs, std::slice::from_ref(key))?]),
+            GroupingSet::Rollup(elements) | GroupingSet::Cube(elements) => elements,
+            GroupingSet::Sets(elements) => {
+                let mut sets = Sets::new();
+                for element in elements {
+                    sets.extend(self.sets_of(groups, outputs, element)?);
+                    check_sets_count(sets.len())?;
+                }
+                return Ok(sets);
             }
-            return Ok(sets);
-        }
-        let (Written::Rollup(elements) | Written::Cube(elements)) = item else {
-            return Ok(vec![self.keys_of(groups, outputs, std::slice::from_ref(item))?]);
         };
         check_sets_count(elements.len())?;
-        let elements = elements.iter().map(|keys| self.keys_of(groups, outputs, keys)).collect::<Result<Sets>>()?;
+        let elements = elements.chunks(1).map(|keys| self.keys_of(groups, outputs, keys)).collect::<Result<Sets>>()?;
         match item {
-            Written::Rollup(_) => Ok((0..=elements.len()).rev().map(|count| elements[..count].concat()).collect()),
+            GroupingSet::Rollup(_) => Ok((0..=elements.len()).rev().map(|count| elements[..count].concat()).collect()),
             _ if elements.len() > CUBE_ELEMENTS_MAX => {
                 Err(Error::new(SqlState::new("54011"), format!("CUBE is limited to {CUBE_ELEMENTS_MAX} elements")))
             }
@@ -96,9 +96,11 @@ impl Binder<'_> {
     fn keys_of(&mut self, groups: &mut Groups, outputs: &mut Outputs, written: &[Written]) -> Result<Vec<usize>> {
         let mut keys = Vec::new();
         for key in written {
-            match bare(key) {
-                Written::Tuple(inner) => keys.extend(self.keys_of(groups, outputs, inner)?),
-                key => keys.push(self.key(groups, outputs, key).map_err(|error| self.located(error, key))?),
+            match &key.kind {
+                Form::RowExpr { fields: inner, has_keyword: false } => {
+                    keys.extend(self.keys_of(groups, outputs, inner)?)
+                }
+                _ => keys.push(self.key(groups, outputs, key).map_err(|error| self.located(error, key))?),
             }
         }
         Ok(keys)
@@ -106,12 +108,12 @@ impl Binder<'_> {
 
     /// A name is an input column's before it is an output's.
     fn key(&mut self, groups: &mut Groups, outputs: &mut Outputs, written: &Written) -> Result<usize> {
-        let is_input = match written {
-            Written::Identifier(name) => find_column(&self.level().namespace.columns, &folded(name))?.is_some(),
-            _ => false,
+        let is_input = match written.as_name() {
+            Some(name) => find_column(&self.level().namespace.columns, name)?.is_some(),
+            None => false,
         };
         let named = if is_input { None } else { output_named("GROUP BY", outputs.shown(), written)? };
-        let same = || outputs.written.iter().position(|own| own.is_some_and(|own: &ast::Expr| bare(own) == written));
+        let same = || outputs.written.iter().position(|own| *own == Some(written));
         if let Some(at) = named.or_else(same) {
             return self.key_of_output(groups, outputs, at);
         }

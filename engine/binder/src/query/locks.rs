@@ -1,15 +1,14 @@
 //! The clauses FOR UPDATE and FOR SHARE: which sources of a query they lock, and how. `crate::locking` makes a plan take the locks.
 
-use crate::names::parts;
 use crate::{Binder, errors};
 use proto::{Error, Result};
-use sqlparser::ast::{LockClause, LockType, NonBlock};
+use syntax::ast::{LockClauseStrength, LockWaitPolicy, LockingClause};
 use tree::{Body, Distinct, LockStrength, LockWait, Query, RelationName, RowLock, Rows};
 
 impl Binder<'_> {
     /// A clause that cannot apply is an error only in the outermost query (`bind_locking`). Elsewhere it gives a warning, because
     /// released versions run such statements.
-    pub(super) fn add_locks(&mut self, query: &mut Query, clauses: &[LockClause]) {
+    pub(super) fn add_locks(&mut self, query: &mut Query, clauses: &[LockingClause]) {
         if clauses.is_empty() {
             return;
         }
@@ -30,22 +29,24 @@ impl Binder<'_> {
 ///
 /// # Errors
 /// `0A000` for a query whose rows are not rows of tables; `42P01` for a name that is not in the FROM.
-pub(crate) fn row_locks(query: &Query, clauses: &[LockClause]) -> Result<Vec<RowLock>> {
+pub(crate) fn row_locks(query: &Query, clauses: &[LockingClause]) -> Result<Vec<RowLock>> {
     let sources = query.sources();
-    let named = |clause: &LockClause| clause.of.as_ref().and_then(|name| parts(name).pop());
-    for (clause, name) in clauses.iter().filter_map(|clause| Some((clause, named(clause)?))) {
-        if sources.iter().all(|source| source.name != name) {
-            let message = format!("relation \"{name}\" in FOR {} clause not found in FROM clause", clause.lock_type);
+    for (clause, name) in
+        clauses.iter().flat_map(|clause| clause.relations.iter().map(move |name| (clause, &name.last().value)))
+    {
+        if sources.iter().all(|source| source.name != *name) {
+            let message = format!("relation \"{name}\" in {} clause not found in FROM clause", clause.strength);
             return Err(errors::undefined_table(message));
         }
     }
     if let (Some(obstacle), [first, ..]) = (unlockable(query), clauses) {
-        return Err(errors::not_allowed(format!("FOR {} is not allowed with {obstacle}", first.lock_type))
+        return Err(errors::not_allowed(format!("{} is not allowed with {obstacle}", first.strength))
             .hint("Lock the rows with a plain SELECT first, and then run this query in the same transaction."));
     }
     let mut locks = Vec::new();
     for (position, source) in sources.into_iter().enumerate() {
-        let applying = clauses.iter().filter(|clause| named(clause).is_none_or(|name| name == source.name));
+        let is_named = |clause: &LockingClause| clause.relations.iter().any(|name| name.last().value == source.name);
+        let applying = clauses.iter().filter(|clause| clause.relations.is_empty() || is_named(clause));
         let (Some(strength), Some(wait)) = (applying.clone().map(strength).max(), applying.map(wait).max()) else {
             continue;
         };
@@ -80,14 +81,17 @@ pub(crate) fn unlockable(query: &Query) -> Option<&'static str> {
     }
 }
 
-fn strength(clause: &LockClause) -> LockStrength {
-    if clause.lock_type == LockType::Share { LockStrength::Share } else { LockStrength::Update }
+fn strength(clause: &LockingClause) -> LockStrength {
+    match clause.strength {
+        LockClauseStrength::Share | LockClauseStrength::KeyShare => LockStrength::Share,
+        LockClauseStrength::Update | LockClauseStrength::NoKeyUpdate => LockStrength::Update,
+    }
 }
 
-fn wait(clause: &LockClause) -> LockWait {
-    match clause.nonblock {
+fn wait(clause: &LockingClause) -> LockWait {
+    match clause.wait {
         None => LockWait::Wait,
-        Some(NonBlock::SkipLocked) => LockWait::Skip,
-        Some(NonBlock::Nowait) => LockWait::Fail,
+        Some(LockWaitPolicy::Skip) => LockWait::Skip,
+        Some(LockWaitPolicy::Error) => LockWait::Fail,
     }
 }

@@ -19,8 +19,8 @@ mod with;
 use crate::scope::{Clause, Level, NamedColumn, Role};
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, LimitClause, OrderByKind, SetExpr};
 use std::rc::Rc;
+use syntax::ast::{self, SelectClause};
 use tree::{Body, Column, Constant, Expr, FromItem, Query, Rows, Select, Source};
 use types::PgType;
 
@@ -31,12 +31,12 @@ pub(crate) use with::{NamedQuery, mentions};
 
 impl Binder<'_> {
     /// A query whose untyped result columns are text.
-    pub(crate) fn query(&mut self, written: &ast::Query) -> Result<Query> {
+    pub(crate) fn query(&mut self, written: &ast::SelectStmt) -> Result<Query> {
         let query = self.open_query(written)?;
         self.closed(query)
     }
 
-    fn closed(&mut self, mut query: Query) -> Result<Query> {
+    pub(crate) fn closed(&mut self, mut query: Query) -> Result<Query> {
         if let Body::Select(select) = &mut query.body {
             for (output, column) in select.outputs.iter_mut().zip(&mut query.columns) {
                 self.settle_output(output)?;
@@ -49,29 +49,30 @@ impl Binder<'_> {
     }
 
     /// A query whose untyped result columns wait for the other side of a set operation.
-    pub(crate) fn open_query(&mut self, written: &ast::Query) -> Result<Query> {
-        self.with_scope(written.with.as_ref(), |binder| {
+    pub(crate) fn open_query(&mut self, written: &ast::SelectStmt) -> Result<Query> {
+        self.query_under(written.with.as_ref(), written)
+    }
+
+    /// As [`Binder::open_query`], with `with` in the place of the query's own.
+    pub(crate) fn query_under(&mut self, with: Option<&ast::WithClause>, written: &ast::SelectStmt) -> Result<Query> {
+        self.with_scope(with, |binder| {
             let mut query = binder.after_with(written)?;
             binder.add_locks(&mut query, &written.locks);
             Ok(query)
         })
     }
 
-    fn after_with(&mut self, written: &ast::Query) -> Result<Query> {
+    fn after_with(&mut self, written: &ast::SelectStmt) -> Result<Query> {
         self.environment.catalog.check_interrupt()?;
-        let keys = match written.order_by.as_ref().map(|order| &order.kind) {
-            None => &[][..],
-            Some(OrderByKind::Expressions(keys)) => keys,
-            Some(OrderByKind::All(_)) => return Err(errors::syntax("syntax error at or near \"ALL\"")),
-        };
-        if let SetExpr::Select(select) = written.body.as_ref() {
+        let keys = &written.order_by;
+        if let SelectClause::Select(select) = &written.body {
             return self.in_level(Level::default(), |binder| {
                 let query = binder.select(select, keys)?;
                 binder.limited(query, written)
             });
         }
         let mut query = self.body(&written.body)?;
-        if keys.is_empty() && written.limit_clause.is_none() && written.fetch.is_none() {
+        if keys.is_empty() && written.limit.is_none() && written.offset.is_none() {
             return Ok(query);
         }
         // The parser keeps the clauses within and after parentheses apart.
@@ -89,32 +90,23 @@ impl Binder<'_> {
         })
     }
 
-    fn body(&mut self, written: &SetExpr) -> Result<Query> {
+    fn body(&mut self, written: &SelectClause) -> Result<Query> {
         match written {
-            SetExpr::Select(select) => self.in_level(Level::default(), |binder| binder.select(select, &[])),
-            SetExpr::Query(query) => self.open_query(query),
-            SetExpr::SetOperation { left, op, set_quantifier, right } => {
-                self.set_operation(left, *op, *set_quantifier, right)
-            }
-            SetExpr::Values(values) => {
+            SelectClause::Select(select) => self.in_level(Level::default(), |binder| binder.select(select, &[])),
+            SelectClause::Parenthesized(query) => self.open_query(query),
+            SelectClause::SetOperation(operation) => self.set_operation(operation),
+            SelectClause::Values(values) => {
                 self.in_level(Level { clause: Clause::Values, ..Level::default() }, |binder| binder.values(values))
-            }
-            SetExpr::Table(_) => {
-                Err(Error::unsupported("TABLE in this place").hint("Write SELECT * FROM instead of TABLE."))
-            }
-            SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_) => {
-                Err(errors::not_allowed("WITH clause containing a data-modifying statement must be at the top level")
-                    .hint("Move the write into the WITH at the start of the statement."))
             }
         }
     }
 
-    fn values(&mut self, written: &ast::Values) -> Result<Query> {
+    fn values(&mut self, written: &[Vec<ast::Expr>]) -> Result<Query> {
         let mut cells = Vec::new();
-        for (at, row) in written.rows.iter().enumerate() {
+        for (at, row) in written.iter().enumerate() {
             self.environment.catalog.check_interrupt()?;
             let mut values = Vec::new();
-            row.content.iter().try_for_each(|cell| self.add_field(cell, &mut values))?;
+            row.iter().try_for_each(|cell| self.add_field(cell, &mut values))?;
             if at == 0 {
                 cells.resize(values.len(), Vec::new());
             }
@@ -123,7 +115,7 @@ impl Binder<'_> {
             }
             cells.iter_mut().zip(values).for_each(|(column, cell)| column.push(cell));
         }
-        let (mut rows, mut columns) = (vec![Vec::new(); written.rows.len()], Vec::new());
+        let (mut rows, mut columns) = (vec![Vec::new(); written.len()], Vec::new());
         for (cells, number) in cells.into_iter().zip(1..) {
             let (cells, ty) = self.unify("VALUES", cells)?;
             rows.iter_mut().zip(cells).for_each(|(row, cell)| row.push(cell));
@@ -132,29 +124,10 @@ impl Binder<'_> {
         Ok(Query::new(Body::Values(rows), columns))
     }
 
-    fn limited(&mut self, mut query: Query, written: &ast::Query) -> Result<Query> {
-        let (limit, offset) = match &written.limit_clause {
-            None => (None, None),
-            Some(LimitClause::LimitOffset { limit, offset, limit_by }) if limit_by.is_empty() => {
-                (limit.as_ref(), offset.as_ref().map(|offset| &offset.value))
-            }
-            Some(LimitClause::LimitOffset { .. }) => return Err(errors::syntax("syntax error at or near \"BY\"")),
-            Some(LimitClause::OffsetCommaLimit { offset, limit }) => (Some(limit), Some(offset)),
-        };
-        query.offset = offset.map(|offset| self.rows_count(Clause::Offset, offset)).transpose()?;
-        query.limit = match (limit, &written.fetch) {
-            (Some(_), Some(_)) => return Err(errors::syntax("multiple LIMIT clauses not allowed")),
-            (None, Some(ast::Fetch { percent: true, .. })) => {
-                return Err(Error::unsupported("FETCH FIRST with PERCENT")
-                    .hint("Compute the number of rows in a subquery: LIMIT (SELECT count(*) / 10 FROM …)."));
-            }
-            (None, Some(ast::Fetch { quantity: None, .. })) => Some(Expr::integer(PgType::Int8, 1)),
-            (Some(limit), None) | (None, Some(ast::Fetch { quantity: Some(limit), .. })) => {
-                Some(self.rows_count(Clause::Limit, limit)?)
-            }
-            (None, None) => None,
-        };
-        query.with_ties = written.fetch.as_ref().is_some_and(|fetch| fetch.with_ties);
+    fn limited(&mut self, mut query: Query, written: &ast::SelectStmt) -> Result<Query> {
+        query.offset = written.offset.as_ref().map(|offset| self.rows_count(Clause::Offset, offset)).transpose()?;
+        query.limit = written.limit.as_ref().map(|limit| self.rows_count(Clause::Limit, limit)).transpose()?;
+        query.with_ties = written.with_ties;
         if query.with_ties && query.order_by.is_empty() {
             return Err(errors::syntax("WITH TIES cannot be specified without ORDER BY clause"));
         }

@@ -4,15 +4,14 @@
 use super::select::Outputs;
 use super::selection;
 use crate::expr::{sort_key, whole_number};
-use crate::names::{bare, folded};
 use crate::scope::Clause;
 use crate::{Binder, errors};
 use proto::Result;
-use sqlparser::ast;
+use syntax::ast;
 use tree::{Column, Computed, Distinct, Expr, FromItem, Query, Select, SortKey};
 
 impl Binder<'_> {
-    pub(super) fn order_by(&mut self, outputs: &mut Outputs, written: &[ast::OrderByExpr]) -> Result<Vec<SortKey>> {
+    pub(super) fn order_by(&mut self, outputs: &mut Outputs, written: &[ast::SortBy]) -> Result<Vec<SortKey>> {
         let mut keys: Vec<SortKey> = Vec::new();
         for key in written {
             let column = self.output_for("ORDER BY", outputs, &key.expr)?.read();
@@ -27,14 +26,14 @@ impl Binder<'_> {
     fn output_for(&mut self, clause: &str, outputs: &mut Outputs, written: &ast::Expr) -> Result<Column> {
         let named = output_named(clause, outputs.shown(), written).map_err(|error| self.located(error, written))?;
         let at = match named
-            .or_else(|| outputs.written.iter().position(|own| own.is_some_and(|own| bare(own) == bare(written))))
-            .or_else(|| outputs.added.iter().find(|(own, _)| own == bare(written)).map(|(_, at)| *at))
+            .or_else(|| outputs.written.iter().position(|own| *own == Some(written)))
+            .or_else(|| outputs.added.iter().find(|(own, _)| own == written).map(|(_, at)| *at))
         {
             Some(at) => at,
             None => {
                 let value = self.value(written)?;
                 outputs.all.iter().position(|output| output.value == value).unwrap_or_else(|| {
-                    outputs.added.push((bare(written).clone(), outputs.all.len()));
+                    outputs.added.push((written.clone(), outputs.all.len()));
                     outputs.all.push(self.computed(self.column_name(written), value));
                     outputs.all.len() - 1
                 })
@@ -48,20 +47,20 @@ impl Binder<'_> {
     pub(super) fn distinct(
         &mut self,
         outputs: &mut Outputs,
-        written: Option<&ast::Distinct>,
+        written: Option<&ast::DistinctClause>,
         order_by: &mut Vec<SortKey>,
     ) -> Result<Distinct> {
         let written = match written {
-            None | Some(ast::Distinct::All) => return Ok(Distinct::No),
-            Some(ast::Distinct::On(keys)) => keys,
-            Some(ast::Distinct::Distinct) if outputs.all.len() > outputs.shown().len() => {
+            None => return Ok(Distinct::No),
+            Some(ast::DistinctClause::On(keys)) => keys,
+            Some(ast::DistinctClause::Rows) if outputs.all.len() > outputs.shown().len() => {
                 let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
                 return Err(errors::bad_reference(message));
             }
-            Some(ast::Distinct::Distinct) if outputs.all.is_empty() => {
+            Some(ast::DistinctClause::Rows) if outputs.all.is_empty() => {
                 return Err(errors::syntax("SELECT DISTINCT must have at least one column"));
             }
-            Some(ast::Distinct::Distinct) => {
+            Some(ast::DistinctClause::Rows) => {
                 outputs.all.iter_mut().try_for_each(|output| self.settle_output(output))?;
                 return Ok(Distinct::All);
             }
@@ -89,7 +88,7 @@ impl Binder<'_> {
     }
 
     /// ORDER BY after VALUES or a set operation, which sees the columns of the result.
-    pub(super) fn sort_result(&mut self, query: &mut Query, written: &[ast::OrderByExpr]) -> Result<()> {
+    pub(super) fn sort_result(&mut self, query: &mut Query, written: &[ast::SortBy]) -> Result<()> {
         self.show_columns(&query.columns);
         self.level().clause = Clause::Values;
         let shown = query.columns.iter().map(|column| Computed { column: column.clone(), value: column.read() });
@@ -106,7 +105,7 @@ impl Binder<'_> {
     }
 
     /// `(SELECT …) ORDER BY …`, as a SELECT from it.
-    pub(super) fn sorted_anew(&mut self, query: Query, written: &[ast::OrderByExpr]) -> Result<Query> {
+    pub(super) fn sorted_anew(&mut self, query: Query, written: &[ast::SortBy]) -> Result<Query> {
         let source = self.derived(query);
         self.level().clause = Clause::Values;
         let all = source.columns.iter().map(|column| self.computed(&column.name, column.read())).collect::<Vec<_>>();
@@ -131,8 +130,7 @@ pub(super) fn output_named(clause: &str, outputs: &[Computed<Expr>], written: &a
             .map(Some)
             .ok_or_else(|| errors::bad_reference(format!("{clause} position {number} is not in select list")));
     }
-    let ast::Expr::Identifier(name) = bare(written) else { return Ok(None) };
-    let name = folded(name);
+    let Some(name) = written.as_name() else { return Ok(None) };
     let mut found = outputs.iter().enumerate().filter(|(_, output)| output.column.name == name);
     let Some((at, first)) = found.next() else { return Ok(None) };
     match found.all(|(_, other)| other.value == first.value) {

@@ -2,11 +2,10 @@
 
 use super::from::Item;
 use crate::expr::Called;
-use crate::names::{bare, parts};
 use crate::scope::Role;
 use crate::{Binder, Writable, errors};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, DataType, FunctionArg, FunctionArgExpr, TableAlias};
+use syntax::ast::{self, Alias, Const, ExprKind, FuncArg};
 use tree::{RelationName, Rows, StoredRelation};
 use types::PgType;
 
@@ -15,9 +14,9 @@ impl Binder<'_> {
     pub(super) fn populated_source(
         &mut self,
         name: &str,
-        arguments: &[FunctionArg],
+        arguments: &[FuncArg],
         ordinality: bool,
-        alias: Option<&TableAlias>,
+        alias: Option<&Alias>,
     ) -> Result<Option<Item>> {
         let (Some((kind @ ("json" | "jsonb"), many @ ("" | "set"))), [base, _]) =
             (name.split_once("_populate_record"), arguments)
@@ -29,10 +28,10 @@ impl Binder<'_> {
                 .hint("Use jsonb_to_record or jsonb_to_recordset with a list of columns.")
         })?;
         let (function, json) = (format!("{kind}_to_record{many}"), &arguments[1..]);
-        if parts(ty) == ["record"] {
-            return self.function_source(&vec![ast::Ident::new(function)].into(), json, ordinality, alias).map(Some);
+        if ty.parts() == ["record"] {
+            return self.function_source(&ast::QualifiedName::of(&[&function]), json, ordinality, alias).map(Some);
         }
-        if alias.is_some_and(|alias| alias.columns.iter().any(|column| column.data_type.is_some())) {
+        if alias.is_some_and(|alias| alias.columns.iter().any(|column| column.type_name.is_some())) {
             let message = "a column definition list is redundant for a function returning a named composite type";
             return Err(errors::syntax(message));
         }
@@ -50,8 +49,8 @@ impl Binder<'_> {
     }
 
     /// The columns of a relation. This takes no privilege, and does not count as reading a table.
-    fn row_type(&self, written: &ast::ObjectName) -> Result<Vec<(String, PgType)>> {
-        let (catalog, (schema, own)) = (self.environment.catalog, self.qualified(parts(written))?);
+    fn row_type(&self, written: &ast::QualifiedName) -> Result<Vec<(String, PgType)>> {
+        let (catalog, (schema, own)) = (self.environment.catalog, self.qualified(written.parts())?);
         let name = RelationName::written(schema.as_deref(), &own);
         if let Ok(Some(Writable::Table(table))) = catalog.writable(&name) {
             return Ok(table.columns.into_iter().map(|column| (column.name, column.ty)).collect());
@@ -66,8 +65,8 @@ impl Binder<'_> {
 }
 
 /// The name in `NULL::name`.
-fn null_type(argument: &FunctionArg) -> Option<&ast::ObjectName> {
-    let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = argument else { return None };
-    let ast::Expr::Cast { expr, data_type: DataType::Custom(name, _), .. } = bare(value) else { return None };
-    matches!(bare(expr), ast::Expr::Value(null) if null.value == ast::Value::Null).then_some(name)
+fn null_type(argument: &FuncArg) -> Option<&ast::QualifiedName> {
+    let ExprKind::TypeCast { arg, type_name, .. } = &argument.value.kind else { return None };
+    (argument.name.is_none() && arg.kind == ExprKind::Const(Const::Null) && type_name.dimensions == 0)
+        .then_some(&type_name.name)
 }

@@ -2,7 +2,7 @@
 
 use crate::Binder;
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, DataType, Value};
+use syntax::ast::{self, CastForm, Const, ExprKind};
 use tree::Expr;
 
 impl Binder<'_> {
@@ -17,26 +17,22 @@ impl Binder<'_> {
 }
 
 fn take_label(item: &mut ast::Expr) -> Option<String> {
-    let (literal, name, modifiers) = match item {
-        ast::Expr::BinaryOp { right: last, .. } | ast::Expr::UnaryOp { expr: last, .. } => return take_label(last),
-        ast::Expr::Cast { expr, data_type: DataType::Custom(name, modifiers), .. } => (expr, name, modifiers),
+    let (label, ty) = match &mut item.kind {
+        _ if item.is_parenthesized => return None,
+        ExprKind::Op { right: last, .. }
+        | ExprKind::Distinct { right: last, .. }
+        | ExprKind::PrefixOp { arg: last, .. }
+        | ExprKind::Not(last) => return take_label(last),
+        ExprKind::BoolExpr { args, .. } => return take_label(args.last_mut()?),
+        ExprKind::TypeCast { arg, type_name, form: CastForm::Literal } => {
+            (arg.as_string()?.to_owned(), type_name.clone())
+        }
         _ => return None,
     };
-    let ast::Expr::Value(literal) = &**literal else { return None };
-    let parts = name.0.iter().map(|part| part.as_ident().cloned()).collect::<Option<Vec<_>>>()?;
-    // In `'x'::a`, the name comes last.
-    let (Value::SingleQuotedString(label), true) =
-        (literal.value.clone(), parts.first()?.span.start < literal.span.start)
-    else {
-        return None;
-    };
-    let numbers =
-        modifiers.iter().map(|digits| ast::Expr::value(Value::Number(digits.clone(), false))).collect::<Vec<_>>();
-    *item = match (&parts[..], numbers.is_empty()) {
-        ([column], true) => ast::Expr::Identifier(column.clone()),
-        (_, true) => ast::Expr::CompoundIdentifier(parts.clone()),
-        ([function], false) => syntax::call(&function.value, numbers),
-        _ => return None,
+    let number = |digits| ast::Expr::new(ExprKind::Const(Const::Number(digits)), item.location);
+    item.kind = match ty.modifiers.is_empty() {
+        true => ExprKind::ColumnRef(ty.name),
+        false => ast::Expr::call(ty.name, ty.modifiers.into_iter().map(number).collect()).kind,
     };
     Some(label)
 }

@@ -7,14 +7,14 @@ use crate::expr::fields_of;
 use crate::scope::Level;
 use crate::{Binder, Routine};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast;
+use syntax::ast;
 use tree::signatures::cast_context;
 use tree::{Coercion, FromItem, Query, Select};
 use types::PgType;
 
 impl Binder<'_> {
     /// Its columns are converted as by an assignment. One column that is a row may stand for all of them.
-    pub(crate) fn returned(&mut self, written: &ast::Query, routine: &Routine) -> Result<Query> {
+    pub(crate) fn returned(&mut self, written: &ast::SelectStmt, routine: &Routine) -> Result<Query> {
         let (mut query, types) = (self.open_query(written)?, routine.column_types());
         let is_row = |ty: &PgType| matches!(ty, PgType::Composite(_));
         if matches!(&query.columns[..], [only] if is_row(&only.ty))

@@ -1,11 +1,10 @@
 //! The clauses of a SELECT, in the order in which PostgreSQL analyzes them, so that the same mistake is reported first.
 
 use crate::expr::{fields_of, is_expanded};
-use crate::names::{bare, folded, parts};
 use crate::scope::{Clause, Level};
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind};
+use syntax::ast::{self, ExprKind as Form, ResTarget};
 use tree::signatures::Kind;
 use tree::{Body, Computed, Expr, ExprKind, Query, Select, SubqueryKind};
 use types::PgType;
@@ -31,23 +30,24 @@ impl Outputs<'_> {
 
 impl Binder<'_> {
     /// Its level is open already.
-    pub(super) fn select(&mut self, written: &ast::Select, keys: &[ast::OrderByExpr]) -> Result<Query> {
-        check_clauses(written)?;
+    pub(super) fn select(&mut self, written: &ast::SimpleSelect, keys: &[ast::SortBy]) -> Result<Query> {
+        if written.into.is_some() {
+            return Err(errors::syntax("SELECT ... INTO is not allowed here"));
+        }
         let from = self.in_clause(Clause::From, |binder| binder.sources(&written.from))?;
-        self.name_windows(&written.named_window)?;
+        self.name_windows(&written.windows)?;
         self.level().clause = Clause::Select;
-        let mut outputs = self.select_list(&written.projection)?;
-        let filter = self.filter(Clause::Where, written.selection.as_ref())?;
+        let mut outputs = self.select_list(&written.targets)?;
+        let filter = self.filter(Clause::Where, written.condition.as_ref())?;
 
         let has_later_clauses = written.having.is_some() || written.qualify.is_some() || !keys.is_empty();
-        if has_later_clauses || !matches!(&written.group_by, ast::GroupByExpr::Expressions(keys, _) if keys.is_empty())
-        {
+        if has_later_clauses || written.group_by.is_some() {
             self.level().aliases = outputs.all.clone();
         }
         let having = self.filter(Clause::Having, written.having.as_ref())?;
         let qualify = self.filter(Clause::Qualify, written.qualify.as_ref())?;
         let mut order_by = self.order_by(&mut outputs, keys)?;
-        let groups = self.group_by(&mut outputs, &written.group_by)?;
+        let groups = self.group_by(&mut outputs, written.group_by.as_ref())?;
         let distinct = self.distinct(&mut outputs, written.distinct.as_ref(), &mut order_by)?;
 
         let columns = outputs.shown().iter().map(|output| output.column.clone()).collect();
@@ -96,35 +96,24 @@ impl Binder<'_> {
         written.map(|written| self.in_clause(clause, |binder| binder.condition(clause.name(), written))).transpose()
     }
 
-    pub(crate) fn select_list<'a>(&mut self, items: &'a [SelectItem]) -> Result<Outputs<'a>> {
+    pub(crate) fn select_list<'a>(&mut self, items: &'a [ResTarget]) -> Result<Outputs<'a>> {
         let mut outputs = Outputs { all: Vec::new(), written: Vec::new(), added: Vec::new() };
-        for item in items {
+        for ResTarget { value: item, name } in items {
             self.environment.catalog.check_interrupt()?;
-            let (columns, written) = match item {
-                SelectItem::UnnamedExpr(written) => match bare(written) {
-                    ast::Expr::QualifiedWildcard(name, _) => (self.columns_of(name)?, None),
-                    row if is_expanded(row) => (named_fields(self.value(row)?)?, None),
-                    _ => match self.expression(written) {
-                        Ok(value) => (vec![(self.output_name(written, &value), value)], Some(written)),
-                        Err(error) => (vec![self.with_quoted_label(written, error)?], None),
-                    },
+            let (columns, written) = match (&item.kind, name) {
+                (_, Some(name)) => (vec![(name.value.clone(), self.expression(item)?)], Some(item)),
+                (Form::Star(None), None) => (self.all_columns()?, None),
+                (Form::Star(Some(relation)), None) => (self.columns_of(relation)?, None),
+                _ if is_expanded(item) => (named_fields(self.value(item)?)?, None),
+                _ => match self.expression(item) {
+                    Ok(value) => (vec![(self.output_name(item, &value), value)], Some(item)),
+                    Err(error) => (vec![self.with_quoted_label(item, error)?], None),
                 },
-                SelectItem::ExprWithAlias { expr, alias } => {
-                    (vec![(folded(alias), self.expression(expr)?)], Some(expr))
-                }
-                SelectItem::Wildcard(_) => (self.all_columns()?, None),
-                SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
-                    (self.columns_of(name)?, None)
-                }
-                SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::Expr(row), _) => {
-                    (named_fields(self.value(row)?)?, None)
-                }
-                SelectItem::ExprWithAliases { .. } => return Err(errors::syntax("syntax error at or near \"(\"")),
             };
             for (name, value) in columns {
                 let output = self.computed(name, value);
-                if let Some(ast::Expr::Cast { data_type, .. }) = written.map(bare) {
-                    self.output_casts.push((output.column.id, data_type.clone()));
+                if let Some(Form::TypeCast { type_name, .. }) = written.map(|written| &written.kind) {
+                    self.output_casts.push((output.column.id, (**type_name).clone()));
                 }
                 outputs.all.push(output);
                 outputs.written.push(written);
@@ -138,13 +127,13 @@ impl Binder<'_> {
     }
 
     fn output_name(&self, written: &ast::Expr, value: &Expr) -> String {
-        match (bare(written), &value.kind) {
-            (ast::Expr::Subquery(_), ExprKind::Subquery(subquery)) if subquery.kind == SubqueryKind::Scalar => {
+        match (&written.kind, &value.kind) {
+            (Form::SubLink { .. }, ExprKind::Subquery(subquery)) if subquery.kind == SubqueryKind::Scalar => {
                 subquery.query.columns[0].name.clone()
             }
             // `state -> accessor()`
-            (ast::Expr::BinaryOp { op: ast::BinaryOperator::Arrow, right, .. }, ExprKind::Call(call))
-                if call.function.kind != Kind::Operator =>
+            (Form::Op { op, right, .. }, ExprKind::Call(call))
+                if op == "->" && call.function.kind != Kind::Operator =>
             {
                 self.column_name(right)
             }
@@ -163,11 +152,11 @@ impl Binder<'_> {
     }
 
     /// `t.*`
-    fn columns_of(&self, name: &ast::ObjectName) -> Result<Vec<(String, Expr)>> {
-        if let Some(record) = self.record_named(&parts(name)) {
+    fn columns_of(&self, name: &ast::QualifiedName) -> Result<Vec<(String, Expr)>> {
+        if let Some(record) = self.record_named(&name.parts()) {
             return named_fields(record);
         }
-        let relation = self.relation_named(parts(name)).map_err(|error| errors::at_name(error, name))?;
+        let relation = self.relation_named(name.parts()).map_err(|error| errors::at_name(error, name))?;
         let shown = relation.columns.iter().filter(|column| !column.hidden);
         Ok(shown.map(|column| (column.name.clone(), column.value.clone())).collect())
     }
@@ -187,22 +176,4 @@ fn named_fields(row: Expr) -> Result<Vec<(String, Expr)>> {
         return Err(errors::wrong_object(format!("type {} is not composite", errors::type_name(&row.ty))));
     };
     Ok(types.into_iter().map(|(name, _)| name).zip(fields_of(row)).collect())
-}
-
-/// The parser also reads the clauses of other databases.
-fn check_clauses(select: &ast::Select) -> Result<()> {
-    let foreign = [
-        ("TOP", select.top.is_some()),
-        ("EXCLUDE", select.exclude.is_some()),
-        ("LATERAL", !select.lateral_views.is_empty()),
-        ("CONNECT", !select.connect_by.is_empty()),
-        ("CLUSTER", !select.cluster_by.is_empty()),
-        ("DISTRIBUTE", !select.distribute_by.is_empty()),
-        ("SORT", !select.sort_by.is_empty()),
-    ];
-    match foreign.iter().find(|(_, is_there)| *is_there) {
-        Some((word, _)) => Err(errors::syntax(format!("syntax error at or near \"{word}\""))),
-        None if select.into.is_some() => Err(errors::syntax("SELECT ... INTO is not allowed here")),
-        None => Ok(()),
-    }
 }

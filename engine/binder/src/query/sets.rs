@@ -4,33 +4,26 @@ use crate::coerce::common_of;
 use crate::scope::{Level, Role};
 use crate::{Binder, errors};
 use proto::Result;
-use sqlparser::ast::{self, SetExpr, SetQuantifier};
+use syntax::ast::{self, SelectClause};
 use tree::{Body, Column, Distinct, Query, SetOperation, SetOperator};
 use types::PgType;
 
 impl Binder<'_> {
-    pub(super) fn set_operation(
-        &mut self,
-        left: &SetExpr,
-        written: ast::SetOperator,
-        quantifier: SetQuantifier,
-        right: &SetExpr,
-    ) -> Result<Query> {
-        let by_name = written == ast::SetOperator::Union
-            && matches!(quantifier, SetQuantifier::ByName | SetQuantifier::AllByName | SetQuantifier::DistinctByName);
-        let all = if by_name { quantifier == SetQuantifier::AllByName } else { is_all(quantifier)? };
-        let operator = match written {
+    pub(super) fn set_operation(&mut self, written: &ast::SetOperation) -> Result<Query> {
+        let ast::SetOperation { op, all, by_name, .. } = *written;
+        let operator = match op {
             ast::SetOperator::Union => SetOperator::Union,
             ast::SetOperator::Intersect => SetOperator::Intersect,
-            ast::SetOperator::Except | ast::SetOperator::Minus => SetOperator::Except,
+            ast::SetOperator::Except => SetOperator::Except,
         };
-        let name = written.to_string();
-        let mut side = |written: &SetExpr, may_recurse: bool| match may_recurse {
+        let name = op.to_string();
+        let mut side = |written: &SelectClause, may_recurse: bool| match may_recurse {
             true => self.body(written),
             false => self.without_recursion(&format!("within {name}"), |binder| binder.body(written)),
         };
-        let left = side(left, operator == SetOperator::Union || !all)?;
-        let right = side(right, operator == SetOperator::Union || (operator == SetOperator::Intersect && !all))?;
+        let left = side(&written.left, operator == SetOperator::Union || !all)?;
+        let right =
+            side(&written.right, operator == SetOperator::Union || (operator == SetOperator::Intersect && !all))?;
         let (left, right) = if by_name { self.aligned_by_name(left, right)? } else { (left, right) };
         let types = common_types(&name, &left, &right)?;
         self.combined(SetOperation { operator, all, left, right }, &types)
@@ -63,14 +56,6 @@ impl Binder<'_> {
         self.over(query, |binder, columns| {
             columns.iter().zip(types).map(|(own, ty)| binder.convert(own.read(), ty)).collect()
         })
-    }
-}
-
-pub(super) fn is_all(quantifier: SetQuantifier) -> Result<bool> {
-    match quantifier {
-        SetQuantifier::All => Ok(true),
-        SetQuantifier::Distinct | SetQuantifier::None => Ok(false),
-        _ => Err(errors::syntax("syntax error at or near \"BY\"")),
     }
 }
 

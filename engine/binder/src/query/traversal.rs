@@ -3,12 +3,10 @@
 
 use super::selection;
 use crate::expr::{constructed, fields_of};
-use crate::names::folded;
 use crate::scope::Level;
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast;
-use syntax::Traversal;
+use syntax::ast;
 use tree::{ArrayTest, Body, Case, Column, Comparison, CteRef, Expr, ExprKind, FromItem, Query, Rows, Select};
 use types::PgType;
 
@@ -34,15 +32,14 @@ impl AddedColumns {
 
 impl Binder<'_> {
     /// `columns` are those that the query has without the clauses.
-    pub(super) fn added_columns(&mut self, written: &ast::Cte, columns: &[Column]) -> Result<AddedColumns> {
-        let Some(Traversal { search, cycle }) = Traversal::of(written) else { return Ok(AddedColumns::default()) };
+    pub(super) fn added_columns(&mut self, written: &ast::CommonTableExpr, columns: &[Column]) -> Result<AddedColumns> {
         let mut added = Vec::new();
-        if let Some(search) = search {
+        if let Some(search) = &written.search {
             let keys = positions("search", &search.by, columns)?;
             let sequence = if search.is_breadth_first { Added::Depth(keys) } else { Added::Path(keys) };
-            added.push((folded(&search.sequence), sequence));
+            added.push((search.sequence.value.clone(), sequence));
         }
-        if let Some(cycle) = cycle {
+        if let Some(cycle) = &written.cycle {
             let keys = positions("cycle", &cycle.by, columns)?;
             let values = match &cycle.values {
                 Some(values) => self.in_level(Level::default(), |binder| binder.expressions(values))?,
@@ -50,8 +47,8 @@ impl Binder<'_> {
             };
             let mut values = self.unify("CYCLE", values)?.0;
             let (marked, unmarked) = (Box::new(values.remove(0)), Box::new(values.remove(0)));
-            added.push((folded(&cycle.mark), Added::CycleMark { keys: keys.clone(), marked, unmarked }));
-            added.push((folded(&cycle.path), Added::Path(keys)));
+            added.push((cycle.mark.value.clone(), Added::CycleMark { keys: keys.clone(), marked, unmarked }));
+            added.push((cycle.path.value.clone(), Added::Path(keys)));
         }
         for (at, (name, _)) in added.iter().enumerate() {
             if columns.iter().any(|it| it.name == *name) || added[..at].iter().any(|(other, _)| other == name) {
@@ -137,7 +134,7 @@ impl Binder<'_> {
 
 fn positions(clause: &str, names: &[ast::Ident], columns: &[Column]) -> Result<Vec<usize>> {
     let mut positions = Vec::new();
-    for name in names.iter().map(folded) {
+    for name in names.iter().map(|name| name.value.as_str()) {
         let missing = || errors::syntax(format!("{clause} column \"{name}\" not in WITH query column list"));
         let position = columns.iter().position(|column| column.name == name).ok_or_else(missing)?;
         if positions.contains(&position) {

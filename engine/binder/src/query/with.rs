@@ -1,14 +1,11 @@
 //! Queries named by WITH: their columns, which of them are computed only once, and the rules for recursive ones.
 
-use super::sets::{common_types, is_all};
+use super::sets::common_types;
 use crate::Binder;
 use crate::errors::{self, type_name};
-use crate::names::{folded, parts};
 use proto::Result;
-use sqlparser::ast::{self, CteAsMaterialized, LimitClause, SetExpr};
 use std::collections::HashSet;
-use std::ops::ControlFlow;
-use syntax::Traversal;
+use syntax::ast::{self, Node, SelectClause, Statement};
 use tree::{Column, Cte, CteRef, FromItem, LockWait, Query, Rows, Select, SetOperation, SetOperator};
 use types::PgType;
 
@@ -30,14 +27,14 @@ impl Binder<'_> {
     /// Binds a query with the names of its WITH in scope.
     pub(crate) fn with_scope(
         &mut self,
-        with: Option<&ast::With>,
+        with: Option<&ast::WithClause>,
         bind: impl FnOnce(&mut Self) -> Result<Query>,
     ) -> Result<Query> {
         let Some(with) = with else { return bind(self) };
         let first = self.ctes.len();
         let (mut ctes, ordered) = (Vec::<Cte>::new(), in_order_of_use(with)?);
         for written in &ordered {
-            let name = folded(&written.alias.name);
+            let name = written.name.value.clone();
             if ctes.iter().any(|before| before.name == name) {
                 return Err(errors::duplicate_alias(format!("WITH query name \"{name}\" specified more than once")));
             }
@@ -45,7 +42,7 @@ impl Binder<'_> {
         }
         let mut query = bind(self)?;
         for ((cte, named), written) in ctes.iter_mut().zip(self.ctes.drain(first..)).zip(ordered) {
-            let is_materialized = written.materialized == Some(CteAsMaterialized::Materialized);
+            let is_materialized = written.materialized == Some(true);
             // No condition of a reader may narrow the rows that it locks. But the rows that SKIP LOCKED takes are kept from other
             // workers, so a reader's limit must stop it.
             let locks_rows = named.uses_count > 0 && cte.query.locks().iter().any(|lock| lock.wait != LockWait::Skip);
@@ -56,7 +53,12 @@ impl Binder<'_> {
     }
 
     /// Makes `name` mean rows with these columns that are computed before the rest of the statement.
-    pub(crate) fn name_rows(&mut self, name: &str, written: &ast::Cte, columns: &[Column]) -> Result<CteRef> {
+    pub(crate) fn name_rows(
+        &mut self,
+        name: &str,
+        written: &ast::CommonTableExpr,
+        columns: &[Column],
+    ) -> Result<CteRef> {
         let (id, columns) = (CteRef(self.ctes_count), renamed(name, written, columns)?);
         self.ctes_count += 1;
         self.ctes.push(NamedQuery {
@@ -71,21 +73,29 @@ impl Binder<'_> {
         Ok(id)
     }
 
-    pub(crate) fn cte(&mut self, name: String, written: &ast::Cte, may_recurse: bool) -> Result<Cte> {
+    pub(crate) fn cte(&mut self, name: String, written: &ast::CommonTableExpr, may_recurse: bool) -> Result<Cte> {
+        let Statement::Select(body) = &written.query else {
+            return Err(errors::not_allowed(
+                "WITH clause containing a data-modifying statement must be at the top level",
+            )
+            .hint("Move the write into the WITH at the start of the statement."));
+        };
         let (id, unrepeatable_before) = (CteRef(self.ctes_count), self.unrepeatable_count);
         self.ctes_count += 1;
-        let recursive = may_recurse && mentions(&*written.query, &name);
-        let mut inner = written.query.with.iter().flat_map(|with| &with.cte_tables);
+        let recursive = may_recurse && mentions(Node::SelectStmt(body), &name);
+        let mut inner = body.with.iter().flat_map(|with| &with.ctes);
         if recursive
-            && inner.clone().all(|cte| folded(&cte.alias.name) != name)
+            && inner.clone().all(|cte| cte.name.value != name)
             && inner.any(|cte| others_read(cte).contains(&name))
         {
             return Err(misplaced(&name, "within a subquery"));
         }
         let query = match recursive {
-            true => self.with_scope(written.query.with.as_ref(), |binder| binder.recursive(&name, id, written))?,
-            false if Traversal::of(written).is_some() => return Err(errors::syntax("WITH query is not recursive")),
-            false => self.query(&written.query)?,
+            true => self.with_scope(body.with.as_ref(), |binder| binder.recursive(&name, id, written, body))?,
+            false if written.search.is_some() || written.cycle.is_some() => {
+                return Err(errors::syntax("WITH query is not recursive"));
+            }
+            false => self.query(body)?,
         };
         let columns = renamed(&name, written, &query.columns)?;
         let is_repeatable = self.unrepeatable_count == unrepeatable_before;
@@ -99,23 +109,30 @@ impl Binder<'_> {
             hidden_count: 0,
         });
         let spelling = tree::CteSpelling {
-            columns: written.alias.columns.iter().map(|column| folded(&column.name)).collect(),
-            materialized: written.materialized.as_ref().map(|word| *word == CteAsMaterialized::Materialized),
+            columns: written.columns.iter().map(|column| column.value.clone()).collect(),
+            materialized: written.materialized,
         };
         Ok(Cte { id, name, query, recursive, shared: false, spelling })
     }
 
-    fn recursive(&mut self, name: &str, id: CteRef, written: &ast::Cte) -> Result<Query> {
-        let SetExpr::SetOperation { op: ast::SetOperator::Union, set_quantifier, left, right } = &*written.query.body
+    fn recursive(
+        &mut self,
+        name: &str,
+        id: CteRef,
+        written: &ast::CommonTableExpr,
+        body: &ast::SelectStmt,
+    ) -> Result<Query> {
+        let operation = if let SelectClause::SetOperation(operation) = &body.body { Some(&**operation) } else { None };
+        let Some(ast::SetOperation { op: ast::SetOperator::Union, by_name: false, all, left, right, .. }) = operation
         else {
             return Err(errors::recursion(format!(
                 "recursive query \"{name}\" does not have the form non-recursive-term UNION [ALL] recursive-term"
             )));
         };
-        if mentions(&**left, name) {
+        if mentions(Node::SelectClause(left), name) {
             return Err(misplaced(name, "within its non-recursive term"));
         }
-        check_clauses(&written.query)?;
+        check_clauses(body)?;
         let left = self.body(left).and_then(|left| self.closed(left))?;
         let (width, own) = (left.columns.len(), renamed(name, written, &left.columns)?);
         let added = self.added_columns(written, &own)?;
@@ -151,7 +168,7 @@ impl Binder<'_> {
         if added.count() > 0 {
             right = self.with_types(right, &types).and_then(|right| self.with_added(right, width, &added))?;
         }
-        self.combined(SetOperation { operator: SetOperator::Union, all: is_all(*set_quantifier)?, left, right }, &types)
+        self.combined(SetOperation { operator: SetOperator::Union, all: *all, left, right }, &types)
     }
 
     pub(super) fn hidden_count(&self, rows: &Rows) -> usize {
@@ -204,13 +221,13 @@ impl Binder<'_> {
 }
 
 /// Under RECURSIVE, a query may read those that are written after it. They are bound before it.
-fn in_order_of_use(with: &ast::With) -> Result<Vec<&ast::Cte>> {
+fn in_order_of_use(with: &ast::WithClause) -> Result<Vec<&ast::CommonTableExpr>> {
     if !with.recursive {
-        return Ok(with.cte_tables.iter().collect());
+        return Ok(with.ctes.iter().collect());
     }
-    let mut unbound: HashSet<String> = with.cte_tables.iter().map(|cte| folded(&cte.alias.name)).collect();
+    let mut unbound: HashSet<String> = with.ctes.iter().map(|cte| cte.name.value.clone()).collect();
     let (mut waiting, mut ordered) =
-        (with.cte_tables.iter().map(|cte| (cte, others_read(cte))).collect::<Vec<_>>(), Vec::new());
+        (with.ctes.iter().map(|cte| (cte, others_read(cte))).collect::<Vec<_>>(), Vec::new());
     while !waiting.is_empty() {
         let next = waiting.iter().position(|(_, read)| !read.iter().any(|name| unbound.contains(name)));
         let next = next.ok_or_else(|| {
@@ -218,59 +235,55 @@ fn in_order_of_use(with: &ast::With) -> Result<Vec<&ast::Cte>> {
                 .hint("Combine them into one recursive query, with a column that tells their rows apart.")
         })?;
         let (cte, _) = waiting.remove(next);
-        unbound.remove(&folded(&cte.alias.name));
+        unbound.remove(&cte.name.value);
         ordered.push(cte);
     }
     Ok(ordered)
 }
 
 /// The unqualified names that it reads, without its own and those of its own WITH.
-fn others_read(cte: &ast::Cte) -> HashSet<String> {
+fn others_read(cte: &ast::CommonTableExpr) -> HashSet<String> {
     let mut read = HashSet::new();
-    let _ = syntax::walk::visit_relations(&*cte.query, |relation: &ast::ObjectName| {
-        read.extend(<[String; 1]>::try_from(parts(relation)).into_iter().flatten());
-        ControlFlow::<()>::Continue(())
-    });
-    for own in cte.query.with.iter().flat_map(|with| &with.cte_tables).chain([cte]) {
-        read.remove(&folded(&own.alias.name));
+    Node::Statement(&cte.query).visit(&mut |node| read.extend(relation_name(node).map(str::to_owned)));
+    for own in cte.query.with().into_iter().flat_map(|with| &with.ctes).chain([cte]) {
+        read.remove(&own.name.value);
     }
     read
 }
 
-pub(crate) fn mentions(part: &impl syntax::walk::Tree, name: &str) -> bool {
-    let found = |relation: &ast::ObjectName| match parts(relation) == [name] {
-        true => ControlFlow::Break(()),
-        false => ControlFlow::Continue(()),
-    };
-    syntax::walk::visit_relations(part, found).is_break()
+pub(crate) fn mentions(part: Node, name: &str) -> bool {
+    part.any(|node| relation_name(node) == Some(name))
+}
+
+fn relation_name(node: Node<'_>) -> Option<&str> {
+    if let Node::RangeVar(relation) = node { relation.name.unqualified() } else { None }
 }
 
 fn misplaced(name: &str, place: &str) -> proto::Error {
     errors::recursion(format!("recursive reference to query \"{name}\" must not appear {place}"))
 }
 
-fn check_clauses(query: &ast::Query) -> Result<()> {
-    let clause = match &query.limit_clause {
-        _ if query.order_by.is_some() => "ORDER BY",
-        Some(LimitClause::LimitOffset { offset: Some(_), .. } | LimitClause::OffsetCommaLimit { .. }) => "OFFSET",
-        Some(_) => "LIMIT",
-        None if query.fetch.is_some() => "LIMIT",
-        None if !query.locks.is_empty() => "FOR UPDATE/SHARE",
-        None => return Ok(()),
+fn check_clauses(query: &ast::SelectStmt) -> Result<()> {
+    let clause = match () {
+        () if !query.order_by.is_empty() => "ORDER BY",
+        () if query.offset.is_some() => "OFFSET",
+        () if query.limit.is_some() => "LIMIT",
+        () if !query.locks.is_empty() => "FOR UPDATE/SHARE",
+        () => return Ok(()),
     };
     Err(errors::not_allowed(format!("{clause} in a recursive query is not implemented"))
         .hint("Move the clause to the query that reads the recursive one."))
 }
 
 /// The columns under the names in `WITH name (a, b)`.
-fn renamed(name: &str, written: &ast::Cte, columns: &[Column]) -> Result<Vec<Column>> {
-    let (available, named) = (columns.len(), written.alias.columns.len());
+fn renamed(name: &str, written: &ast::CommonTableExpr, columns: &[Column]) -> Result<Vec<Column>> {
+    let (available, named) = (columns.len(), written.columns.len());
     if named > available {
         return Err(errors::bad_reference(format!(
             "WITH query \"{name}\" has {available} columns available but {named} columns specified"
         )));
     }
     let mut columns = columns.to_vec();
-    columns.iter_mut().zip(&written.alias.columns).for_each(|(column, alias)| column.name = folded(&alias.name));
+    columns.iter_mut().zip(&written.columns).for_each(|(column, alias)| column.name = alias.value.clone());
     Ok(columns)
 }

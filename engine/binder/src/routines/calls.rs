@@ -4,14 +4,12 @@ use super::{Routine, RoutineKind, RoutineParameter};
 use crate::errors::{self, no_function};
 use crate::expr::{
     BoundCall, Called, FUNCTION_SCHEMAS, Given, described, is_special, signature_arguments, type_called,
-    written_arguments,
 };
-use crate::names::parts;
 use crate::scope::{Clause, Level};
 use crate::{Binder, BoundQuery, Environment, Variables, bind_expression};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast;
 use std::sync::Arc;
+use syntax::ast;
 use tree::signatures::{
     CallForm, Chosen, Overload, Passed, Unresolved, functions, is_administrative, is_of_extension, resolve_call,
     resolve_function,
@@ -28,14 +26,14 @@ type Choice = (Arc<Routine>, Vec<(Passed, PgType)>);
 /// # Errors
 /// When there is no such procedure, and those of the arguments.
 pub fn bind_procedure_call(
-    call: &ast::Function,
+    call: &ast::FuncCall,
     parameters: &[Option<PgType>],
     environment: &Environment,
 ) -> Result<(Option<u32>, BoundQuery)> {
     let mut binder = Binder::new(environment, parameters);
     let bound = binder.in_level(Level { clause: Clause::Function, ..Level::default() }, |binder| {
         let name = binder.function_name(&call.name)?;
-        let given = binder.arguments(written_arguments(&call.args))?;
+        let given = binder.arguments(&call.args)?;
         match binder.chosen_routine(&call.name, &given)? {
             Some((routine, passed)) if routine.kind == RoutineKind::Procedure => {
                 Ok(Some((routine.oid, binder.selected_values(&routine, &passed, given)?)))
@@ -53,7 +51,13 @@ pub fn bind_procedure_call(
     })?;
     let (oid, query) = match bound {
         Some((oid, query)) => (Some(oid), query),
-        None => (None, binder.selected(&ast::Expr::Function(call.clone()), |binder, value| binder.typed(value))?),
+        None => (
+            None,
+            binder.selected(
+                &ast::Expr::new(ast::ExprKind::FuncCall(Box::new(call.clone())), call.name.location()),
+                |binder, value| binder.typed(value),
+            )?,
+        ),
     };
     Ok((oid, binder.finish(query, parameters.len())?))
 }
@@ -70,10 +74,10 @@ pub fn bind_call_with(
 ) -> Result<(u32, BoundQuery)> {
     let mut binder = Binder::new(environment, &types.iter().cloned().map(Some).collect::<Vec<_>>());
     let given = types.iter().enumerate().map(|(at, ty)| Given::unnamed(Expr::new(ty.clone(), ExprKind::Parameter(at))));
-    let (given, written) = (given.collect::<Vec<_>>(), [schema, name].map(|part| ast::Ident::with_quote('"', part)));
+    let (given, written) = (given.collect::<Vec<_>>(), ast::QualifiedName::of(&[schema, name]));
     let missing =
         || Error::new(SqlState::UNDEFINED_FUNCTION, format!("function or procedure {schema}.{name} not found"));
-    let chosen = binder.chosen_routine(&written.to_vec().into(), &given)?;
+    let chosen = binder.chosen_routine(&written, &given)?;
     let (routine, passed) = chosen.filter(|(routine, _)| routine.kind != RoutineKind::Trigger).ok_or_else(missing)?;
     let query = binder.in_level(Level::default(), |binder| binder.selected_values(&routine, &passed, given))?;
     Ok((routine.oid, binder.finish(query, types.len())?))
@@ -84,19 +88,23 @@ pub fn bind_call_with(
 /// # Errors
 /// Those of the expression.
 pub fn bind_default(text: &str, ty: &PgType, environment: &Environment) -> Result<BoundQuery> {
-    let written = syntax::expression(text);
-    let written = written.map_err(|error| errors::syntax(error.to_string()))?;
+    let written = syntax::stored_expression(text)?;
     let environment = Environment { variables: Variables::NONE, ..*environment };
     bind_expression(&written, Some(ty), &environment).map_err(Error::without_location)
 }
 
 fn is_variadic(given: &[Given]) -> bool {
-    given.last().is_some_and(|last| last.name.as_deref() == Some(syntax::marks::VARIADIC))
+    given.last().is_some_and(|last| last.is_variadic)
 }
 
 impl Binder<'_> {
     /// A call that a statement has written. `name` is what [`Binder::function_name`] makes of `written`.
-    pub(crate) fn written_call(&mut self, written: &ast::ObjectName, name: &str, given: Vec<Given>) -> Result<Called> {
+    pub(crate) fn written_call(
+        &mut self,
+        written: &ast::QualifiedName,
+        name: &str,
+        given: Vec<Given>,
+    ) -> Result<Called> {
         let Some((routine, passed)) = self.chosen_routine(written, &given)? else {
             return self.builtin_or_constructor(written, name, given);
         };
@@ -119,8 +127,8 @@ impl Binder<'_> {
     }
 
     /// `None` if a built-in function fits better, or nothing fits.
-    pub(crate) fn chosen_routine(&self, written: &ast::ObjectName, given: &[Given]) -> Result<Option<Choice>> {
-        let (schema, name) = self.qualified(parts(written))?;
+    pub(crate) fn chosen_routine(&self, written: &ast::QualifiedName, given: &[Given]) -> Result<Option<Choice>> {
+        let (schema, name) = self.qualified(written.parts())?;
         let has_builtins = schema.as_deref().is_some_and(|schema| FUNCTION_SCHEMAS.contains(&schema));
         let mut found = match self.environment.catalog.routines(schema.as_deref(), &name) {
             Err(error) if has_builtins && error.code == SqlState::INVALID_SCHEMA_NAME => return Ok(None),

@@ -8,8 +8,8 @@ mod substitute;
 
 use crate::{Binder, BoundQuery, Environment, Variable, Variables};
 use proto::Result;
-use sqlparser::ast;
 use std::sync::Arc;
+use syntax::ast;
 use tree::signatures::instantiate;
 use tree::{Expr, Program, Stored, Volatility};
 use types::PgType;
@@ -62,7 +62,7 @@ pub struct RoutineParameter {
 /// What there is to inline of a routine.
 pub enum RoutineBody {
     /// One query that only reads.
-    Query(Box<ast::Query>),
+    Query(Box<ast::SelectStmt>),
     Program(Arc<Program>),
     /// Nothing: the session runs it.
     Statements,
@@ -117,7 +117,7 @@ impl Routine {
 ///
 /// # Errors
 /// Those of the query; `42P13` when it returns something else.
-pub fn bind_body(routine: &Routine, body: &ast::Query, environment: &Environment) -> Result<BoundQuery> {
+pub fn bind_body(routine: &Routine, body: &ast::SelectStmt, environment: &Environment) -> Result<BoundQuery> {
     let variables = routine.variables();
     let environment = Environment { variables: &variables, ..*environment };
     let mut binder = Binder::new(&environment, &[]);

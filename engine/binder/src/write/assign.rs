@@ -4,9 +4,8 @@
 use super::target::{Generation, TableColumn};
 use crate::Binder;
 use crate::errors::{self, type_name};
-use crate::names::{bare, folded};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast;
+use syntax::ast::{self, Const, ExprKind as Form};
 use tree::signatures::cast_context;
 use tree::{Coercion, Expr};
 use types::PgType;
@@ -20,7 +19,11 @@ impl Binder<'_> {
     /// A value of the VALUES of an INSERT. Unless it is a literal, every cast applies to it: a driver may send a string
     /// parameter for a `uuid`, or an integer for a `boolean`.
     pub(super) fn inserted(&mut self, written: &ast::Expr, column: &TableColumn) -> Result<Expr> {
-        let is_literal = matches!(written, ast::Expr::Value(it) if !matches!(it.value, ast::Value::Placeholder(_)));
+        let is_literal = match &written.kind {
+            _ if written.is_parenthesized => false,
+            Form::Const(Const::Number(digits)) => !digits.starts_with('-'),
+            other => matches!(other, Form::Const(_)),
+        };
         self.assigned_as(written, column, !is_literal)
     }
 
@@ -28,9 +31,9 @@ impl Binder<'_> {
         if is_default(written) {
             return self.default_of(column);
         }
-        let mut value = match (bare(written), &column.ty) {
+        let mut value = match (&written.kind, &column.ty) {
             // An empty array has no type of its own.
-            (ast::Expr::Array(array), PgType::Array(_)) if array.elem.is_empty() => {
+            (Form::ArrayExpr(elements), PgType::Array(_)) if elements.is_empty() => {
                 Expr::constant(PgType::Unknown, "{}")
             }
             _ => self.expression(written)?,
@@ -74,7 +77,7 @@ fn needs_cast(given: &PgType, wanted: &PgType) -> bool {
 
 /// The keyword DEFAULT in the place of a value.
 pub fn is_default(written: &ast::Expr) -> bool {
-    matches!(bare(written), ast::Expr::Identifier(ident) if ident.quote_style.is_none() && folded(ident) == "default")
+    matches!(written.kind, Form::SetToDefault)
 }
 
 /// # Errors

@@ -1,49 +1,35 @@
 //! UPDATE and DELETE.
 
 use super::target::Target;
+use crate::Binder;
 use crate::query::selection;
 use crate::scope::{Clause, Role};
-use crate::{Binder, errors};
 use proto::Result;
-use sqlparser::ast::{self, FromTable, UpdateTableFromKind};
 use std::convert::Infallible;
+use syntax::ast;
 use tree::{Action, Change, Column, Expr, FromItem, JoinKind, RelationName, Right, Rows, Select, Source, Write};
 
 /// The clauses of either statement.
 struct Clauses<'a> {
     /// `None` for DELETE.
-    set: Option<&'a [ast::Assignment]>,
-    from: &'a [ast::TableWithJoins],
-    selection: Option<&'a ast::Expr>,
-    returning: Option<&'a [ast::SelectItem]>,
+    set: Option<&'a [ast::SetClause]>,
+    from: &'a [ast::TableRef],
+    condition: Option<&'a ast::Expr>,
+    returning: &'a [ast::ResTarget],
 }
 
 impl Binder<'_> {
-    pub(super) fn update(&mut self, written: &ast::Update) -> Result<Write> {
-        let from = match &written.from {
-            None => &[][..],
-            Some(UpdateTableFromKind::AfterSet(from)) => from,
-            Some(UpdateTableFromKind::BeforeSet(_)) => return Err(errors::syntax("FROM comes after SET")),
-        };
-        if !written.table.joins.is_empty() {
-            return Err(errors::syntax("UPDATE changes one table"));
-        }
-        let target = self.target_in(&written.table.relation, "UPDATE")?;
-        let (selection, returning) = (written.selection.as_ref(), written.returning.as_deref());
-        self.change(target, &Clauses { set: Some(&written.assignments), from, selection, returning })
+    pub(super) fn update(&mut self, written: &ast::UpdateStmt) -> Result<Write> {
+        let ast::UpdateStmt { relation, set, from, condition, returning, .. } = written;
+        let target = self.target(relation, "UPDATE")?;
+        self.change(target, &Clauses { set: Some(set), from, condition: condition.as_ref(), returning })
     }
 
-    pub(super) fn delete(&mut self, written: &ast::Delete) -> Result<Write> {
-        let (FromTable::WithFromKeyword(tables) | FromTable::WithoutKeyword(tables)) = &written.from;
-        let table = match &tables[..] {
-            [only] if only.joins.is_empty() && written.tables.is_empty() => &only.relation,
-            _ => return Err(errors::syntax("DELETE changes one table")),
-        };
-        let mut target = self.target_in(table, "DELETE")?;
+    pub(super) fn delete(&mut self, written: &ast::DeleteStmt) -> Result<Write> {
+        let ast::DeleteStmt { relation, using, condition, returning, .. } = written;
+        let mut target = self.target(relation, "DELETE")?;
         target.note_written(Right::Delete, []);
-        let from = written.using.as_deref().unwrap_or_default();
-        let (selection, returning) = (written.selection.as_ref(), written.returning.as_deref());
-        self.change(target, &Clauses { set: None, from, selection, returning })
+        self.change(target, &Clauses { set: None, from: using, condition: condition.as_ref(), returning })
     }
 
     /// The clauses are bound in PostgreSQL's order. The relations of FROM cannot read the target.
@@ -54,10 +40,13 @@ impl Binder<'_> {
         names.extend(std::mem::take(&mut self.level().namespace))?;
         self.level().namespace = names;
 
-        let filter = |binder: &mut Self, written| binder.in_clause(Clause::Where, |it| it.condition("WHERE", written));
-        let cursor = clauses.selection.and_then(syntax::marks::current_of);
-        let cursor = cursor.map(|name| self.cursor_name(name, &target)).transpose()?;
-        let filter = clauses.selection.filter(|_| cursor.is_none()).map(|written| filter(self, written)).transpose()?;
+        let (cursor, filter) = match clauses.condition {
+            None => (None, None),
+            Some(ast::Expr { kind: ast::ExprKind::CurrentOfExpr(name), .. }) => {
+                (Some(self.cursor_name(name, &target)?), None)
+            }
+            Some(written) => (None, Some(self.in_clause(Clause::Where, |it| it.condition("WHERE", written))?)),
+        };
         let mut returning = self.returning(clauses.returning, &mut target)?;
         if let (Some(scanned), Some(_)) = (&scanned, clauses.set) {
             // The new version of a row has no address yet.

@@ -1,66 +1,55 @@
 //! ON CONFLICT: which unique keys it means, and what DO UPDATE makes of a row.
 
 use super::target::{TableKey, Target, read_of};
-use crate::names::{folded, parts};
 use crate::scope::{Clause, NamedColumn, NamedRelation, Namespace};
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, ConflictTarget, OnConflictAction};
 use std::convert::Infallible;
 use std::rc::Rc;
-use syntax::marks::Clause::{ConflictExpression, ConflictPredicate};
+use syntax::ast::{self, InferClause};
 use tree::{Column, Comparison, Conflict, ConflictUpdate, Constant, Expr, ExprKind, Right, Stored};
 use types::PgType;
 
 impl Binder<'_> {
-    pub(super) fn conflict(
-        &mut self,
-        insert: &ast::Insert,
-        written: &ast::OnConflict,
-        target: &mut Target,
-    ) -> Result<Conflict> {
+    pub(super) fn conflict(&mut self, written: &ast::OnConflictClause, target: &mut Target) -> Result<Conflict> {
         self.level().namespace = target.names();
-        let keys = match &written.conflict_target {
-            None if matches!(written.action, OnConflictAction::DoUpdate(_)) => {
+        let keys = match &written.infer {
+            None if !written.set.is_empty() => {
                 let message = "ON CONFLICT DO UPDATE requires inference specification or constraint name";
                 return Err(errors::syntax(message).hint("For example, ON CONFLICT (column_name)."));
             }
             None => target.table.keys.clone(),
-            Some(ConflictTarget::OnConstraint(name)) => vec![constraint(target, name)?],
-            Some(ConflictTarget::Columns(items)) => self.inferred_keys(insert, items, target)?,
+            Some(InferClause::Constraint(name)) => vec![constraint(target, name)?],
+            Some(InferClause::Index { items, condition }) => self.inferred_keys(items, condition.as_ref(), target)?,
         };
-        if written.conflict_target.is_some() {
+        if written.infer.is_some() {
             target.bound.needs.push((Right::Select, keys.iter().flat_map(|key| key.reads.clone()).collect()));
         }
-        let update = match &written.action {
-            OnConflictAction::DoNothing => None,
-            OnConflictAction::DoUpdate(_) if keys.iter().any(|key| key.is_exclusion) => {
+        let update = match written.set[..] {
+            [] => None,
+            _ if keys.iter().any(|key| key.is_exclusion) => {
                 return Err(errors::wrong_object("ON CONFLICT DO UPDATE not supported with exclusion constraints"));
             }
-            OnConflictAction::DoUpdate(_) if keys.len() > 1 => {
+            _ if keys.len() > 1 => {
                 return Err(Error::unsupported("ON CONFLICT DO UPDATE that means several partial unique indexes")
                     .hint("Write a WHERE after ON CONFLICT (…) that matches only one of the indexes."));
             }
             // The row that it meets may be a hidden one.
-            OnConflictAction::DoUpdate(_) if target.is_barrier => {
+            _ if target.is_barrier => {
                 return Err(Error::unsupported("ON CONFLICT DO UPDATE for a view that is a security barrier")
                     .hint("Write to the view's table instead."));
             }
-            OnConflictAction::DoUpdate(update) => Some(self.conflict_update(update, target)?),
+            _ => Some(self.conflict_update(written, target)?),
         };
-        Ok(Conflict {
-            arbiters: keys.iter().map(|key| key.oid).collect(),
-            means_all: written.conflict_target.is_none(),
-            update,
-        })
+        Ok(Conflict { arbiters: keys.iter().map(|key| key.oid).collect(), means_all: written.infer.is_none(), update })
     }
 
-    fn conflict_update(&mut self, written: &ast::DoUpdate, target: &mut Target) -> Result<ConflictUpdate> {
+    fn conflict_update(&mut self, written: &ast::OnConflictClause, target: &mut Target) -> Result<ConflictUpdate> {
         let (excluded, _) = self.row_of_table(&target.table, "excluded");
         self.level().namespace.extend(Namespace::of(excluded_names(target, &excluded)))?;
-        let set = self.set_list(&written.assignments, target)?;
+        let set = self.set_list(&written.set, target)?;
         let condition =
-            written.selection.as_ref().map(|it| self.in_clause(Clause::Where, |binder| binder.condition("WHERE", it)));
+            written.condition.as_ref().map(|it| self.in_clause(Clause::Where, |binder| binder.condition("WHERE", it)));
         let condition = condition.transpose()?;
         target.note_read(&condition);
         let read = read_of(&target.table, &excluded, set.iter().map(|(_, value)| value).chain(&condition));
@@ -71,19 +60,21 @@ impl Binder<'_> {
     /// The keys over exactly these items whose condition follows from the given one: each of its parts is a given part.
     fn inferred_keys(
         &mut self,
-        insert: &ast::Insert,
-        columns: &[ast::Ident],
+
+        items: &[ast::Expr],
+        condition: Option<&ast::Expr>,
         target: &Target,
     ) -> Result<Vec<TableKey>> {
         let (mut wanted, mut given) = (Vec::new(), Vec::new());
         self.in_clause(Clause::IndexExpression, |binder| {
-            for name in columns {
-                wanted.push(canonical(binder.column(vec![folded(name)])?));
+            for item in items {
+                // A name by itself is never a variable.
+                wanted.push(canonical(match item.as_name().filter(|_| !item.is_parenthesized) {
+                    Some(name) => binder.column(vec![name.to_owned()])?,
+                    None => binder.value(item)?,
+                }));
             }
-            for expr in ConflictExpression.of(&insert.settings) {
-                wanted.push(canonical(binder.value(expr)?));
-            }
-            for expr in ConflictPredicate.of(&insert.settings) {
+            if let Some(expr) = condition {
                 given.extend(conjuncts(canonical(binder.condition("WHERE", expr)?)));
             }
             Ok(())
@@ -112,8 +103,8 @@ impl Binder<'_> {
     }
 }
 
-fn constraint(target: &Target, written: &ast::ObjectName) -> Result<TableKey> {
-    let name = parts(written).pop().unwrap_or_default();
+fn constraint(target: &Target, written: &ast::QualifiedName) -> Result<TableKey> {
+    let name = written.last().value.clone();
     target.table.keys.iter().find(|key| key.is_constraint && key.name == name).cloned().ok_or_else(|| {
         let message = format!("constraint \"{name}\" for table \"{}\" does not exist", target.table.name);
         Error::new(SqlState::UNDEFINED_OBJECT, message)

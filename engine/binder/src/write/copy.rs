@@ -4,7 +4,7 @@ use super::target::Table;
 use crate::scope::{Clause, Level, Namespace};
 use crate::{Binder, Environment, errors};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast;
+use syntax::ast;
 use tree::{Column, Expr, ExprKind};
 
 /// The condition, and the columns that stand for the table's in it.

@@ -2,10 +2,9 @@
 //! key, or else all. The address only chooses among rows that are equal in all columns.
 
 use super::target::Target;
-use crate::names::folded;
 use crate::{Binder, BoundQuery, errors};
 use proto::Result;
-use sqlparser::ast;
+use syntax::ast;
 use tree::{Body, Builder, Coercion, Column, Comparison, Computed, CursorName, Expr, ExprKind, SortKey};
 use types::PgType;
 
@@ -15,10 +14,10 @@ impl Binder<'_> {
             return Err(errors::not_allowed("WHERE CURRENT OF on a view is not implemented")
                 .hint("Use the view's table in the cursor and in this statement."));
         }
-        let name = [folded(written)];
+        let name = [written.value.clone()];
         Ok(match self.environment.variables.find(&name) {
             Some((Expr { ty: PgType::Refcursor, kind: ExprKind::Parameter(at) }, _)) => CursorName::Parameter(at),
-            _ => CursorName::Written(folded(written)),
+            _ => CursorName::Written(written.value.clone()),
         })
     }
 }

@@ -4,14 +4,11 @@ use super::assign::{check_given, is_default};
 use super::set::{self, part_of};
 use super::target::{Generation, TableColumn, Target, column_positions};
 use crate::expr::fields_of;
-use crate::names::parts;
 use crate::query::selection;
 use crate::scope::{Clause, Level, Role};
 use crate::{Binder, errors};
 use proto::{Error, Result};
-use sqlparser::ast::{self, OnInsert, SetExpr, TableObject};
-use syntax::marks::Clause::Subscripts;
-use syntax::marks::Overriding;
+use syntax::ast::{self, Indices, OverridingKind, SetTarget};
 use tree::{Action, Body, Expr, FromItem, Insert, Query, Right, Select, Write};
 use types::PgType;
 
@@ -42,47 +39,35 @@ fn insert_positions(target: &Target, named: &[String], width: usize) -> Result<V
     Ok(positions)
 }
 
-/// The rows of a source that is VALUES and nothing else.
-pub fn bare_values(source: &ast::Query) -> Option<&ast::Values> {
-    let ast::Query { with: None, body, order_by: None, limit_clause: None, fetch: None, locks, .. } = source else {
-        return None;
-    };
-    match &**body {
-        SetExpr::Values(values) if locks.is_empty() && !values.rows.is_empty() => Some(values),
-        _ => None,
-    }
-}
-
 /// The columns that an INSERT gives values to.
 pub(super) struct Given<'a> {
     columns: &'a [TableColumn],
     /// In `columns`, in the order of the values.
     pub positions: Vec<usize>,
     /// For each value its subscripts, and the part of the column that they name. Empty if all columns get whole values.
-    parts: Vec<(Vec<&'a ast::Expr>, TableColumn)>,
-    overriding: Option<Overriding>,
+    parts: Vec<(&'a [Indices], TableColumn)>,
+    overriding: Option<OverridingKind>,
 }
 
 impl<'a> Given<'a> {
     /// A column may be named again if it has subscripts each time.
     pub fn new(
         target: &'a Target,
-        names: &[ast::ObjectName],
-        subscripts: Vec<Vec<&'a ast::Expr>>,
+        names: &'a [SetTarget],
         width: usize,
-        overriding: Option<Overriding>,
+        overriding: Option<OverridingKind>,
     ) -> Result<Given<'a>> {
         let (mut distinct, mut places, mut partial) = (Vec::new(), Vec::new(), std::collections::HashMap::new());
-        for (at, name) in names.iter().enumerate() {
-            if let [column, field, ..] = &parts(name)[..]
+        for (at, SetTarget { name, subscripts }) in names.iter().enumerate() {
+            if let [column, field, ..] = &name.parts()[..]
                 && target.settable.iter().any(|(own, _)| own == column)
             {
                 return Err(errors::mismatch(format!(
                     "cannot assign to field \"{field}\" of column \"{column}\" because its type is not a composite type"
                 )));
             }
-            let name = parts(name).pop().unwrap_or_default();
-            places.push(match subscripts.get(at).is_some_and(|own| !own.is_empty()) {
+            let name = name.last().value.clone();
+            places.push(match !subscripts.is_empty() {
                 true => *partial.entry(name.clone()).or_insert(distinct.len()),
                 false => distinct.len(),
             });
@@ -100,10 +85,8 @@ impl<'a> Given<'a> {
             positions = places.iter().map(|place| positions[*place]).collect();
         }
         let columns = &target.table.columns[..];
-        let parts = subscripts
-            .into_iter()
-            .zip(&positions)
-            .map(|(own, at)| part_of(&columns[*at], &own).map(|part| (own, part)));
+        let subscripts = names.iter().map(|name| &name.subscripts[..]).filter(|_| !partial.is_empty());
+        let parts = subscripts.zip(&positions).map(|(own, at)| part_of(&columns[*at], own).map(|part| (own, part)));
         let parts = parts.collect::<Result<_>>()?;
         Ok(Given { columns, positions, parts, overriding })
     }
@@ -113,8 +96,8 @@ impl<'a> Given<'a> {
         self.parts.get(place).map_or(&self.columns[self.positions[place]], |(_, part)| part)
     }
 
-    fn subscripts(&self, place: usize) -> Option<&[&'a ast::Expr]> {
-        self.parts.get(place).map(|(own, _)| &own[..]).filter(|own| !own.is_empty())
+    fn subscripts(&self, place: usize) -> Option<&[Indices]> {
+        self.parts.get(place).map(|(own, _)| *own).filter(|own| !own.is_empty())
     }
 
     fn named(&self) -> impl Iterator<Item = &TableColumn> {
@@ -123,7 +106,7 @@ impl<'a> Given<'a> {
 
     /// Under OVERRIDING USER VALUE, an identity column makes its own values whatever it is given.
     fn is_ignored(&self, column: &TableColumn) -> bool {
-        self.overriding == Some(Overriding::User) && matches!(column.generation, Generation::Identity { .. })
+        self.overriding == Some(OverridingKind::User) && matches!(column.generation, Generation::Identity { .. })
     }
 
     /// The column gets something other than DEFAULT.
@@ -136,16 +119,8 @@ impl<'a> Given<'a> {
 }
 
 impl Binder<'_> {
-    pub(super) fn insert(&mut self, written: &ast::Insert) -> Result<Write> {
-        if written.overwrite || written.replace_into || written.ignore {
-            return Err(
-                Error::unsupported("INSERT with OVERWRITE, REPLACE or IGNORE").hint("Use INSERT … ON CONFLICT.")
-            );
-        }
-        let TableObject::TableName(name) = &written.table else {
-            return Err(Error::unsupported("INSERT into a function").hint("Insert into a table or a view."));
-        };
-        let mut target = self.target(name, written.table_alias.as_ref().map(|alias| &alias.alias), "INSERT")?;
+    pub(super) fn insert(&mut self, written: &ast::InsertStmt) -> Result<Write> {
+        let mut target = self.target(&written.relation, "INSERT")?;
         if target.table.columns.is_empty() {
             return Err(
                 Error::unsupported("INSERT into a table without columns").hint("Add a column to the table first.")
@@ -153,18 +128,14 @@ impl Binder<'_> {
         }
         let (rows, positions) = self.inserted_rows(written, &target)?;
         target.note_written(Right::Insert, positions);
-        let conflict = match &written.on {
-            None => None,
-            Some(OnInsert::OnConflict(on)) => Some(self.conflict(written, on, &mut target)?),
-            Some(_) => return Err(errors::syntax("ON DUPLICATE KEY is not PostgreSQL's")),
-        };
+        let conflict = written.on_conflict.as_ref().map(|clause| self.conflict(clause, &mut target)).transpose()?;
         let mut names = target.names();
         // RETURNING carries it if it reads it.
         let xmax = target.bound.views.is_empty().then(|| self.system_column(&mut names, "xmax", types::PgType::Xid));
         let table_oid =
             target.bound.views.is_empty().then(|| self.system_column(&mut names, "tableoid", types::PgType::Oid));
         self.level().namespace = names;
-        let mut returning = self.returning(written.returning.as_deref(), &mut target)?;
+        let mut returning = self.returning(&written.returning, &mut target)?;
         xmax.iter().chain(&table_oid).for_each(|column| column.note_read(&mut target.bound));
         table_oid.iter().for_each(|column| column.compute_for(&mut returning));
         let action = Action::Insert(Box::new(Insert { rows, conflict }));
@@ -173,31 +144,25 @@ impl Binder<'_> {
     }
 
     /// Also the positions of the columns that the statement gives values to.
-    fn inserted_rows(&mut self, written: &ast::Insert, target: &Target) -> Result<(Query, Vec<usize>)> {
-        let given = |width: usize| {
-            let subscripts = Subscripts.of(&written.settings).map(|own| match own {
-                ast::Expr::Tuple(all) => all.iter().collect(),
-                _ => Vec::new(),
-            });
-            Given::new(target, &written.columns, subscripts.collect(), width, Overriding::of(written))
-        };
+    fn inserted_rows(&mut self, written: &ast::InsertStmt, target: &Target) -> Result<(Query, Vec<usize>)> {
+        let given = |width: usize| Given::new(target, &written.columns, width, written.overriding);
         let Some(source) = written.source.as_deref() else {
             return Ok((self.one_row(&[], &given(0)?)?, Vec::new()));
         };
-        let Some(values) = bare_values(source) else {
+        let Some(values) = source.bare_values() else {
             let query = self.open_query(source)?;
             let given = given(query.columns.len())?;
             return Ok((self.selected_rows(query, &given)?, given.positions));
         };
-        let width = self.width(&values.rows[0].content)?;
-        for row in &values.rows {
-            if self.width(&row.content)? != width {
+        let width = self.width(&values[0])?;
+        for row in values {
+            if self.width(row)? != width {
                 return Err(errors::syntax("VALUES lists must all be the same length"));
             }
         }
         let given = given(width)?;
-        let rows = match &values.rows[..] {
-            [row] => self.one_row(&row.content, &given)?,
+        let rows = match values {
+            [row] => self.one_row(row, &given)?,
             _ => self.listed_rows(values, &given)?,
         };
         Ok((rows, given.positions))
@@ -205,8 +170,10 @@ impl Binder<'_> {
 
     /// How many values a row has. `NEW.*` is one for each field.
     pub(super) fn width(&mut self, written: &[ast::Expr]) -> Result<usize> {
-        let count = |cell: &ast::Expr| match cell {
-            ast::Expr::QualifiedWildcard(name, _) => self.row_of(name).map(|row| fields_of(row).len()),
+        let count = |cell: &ast::Expr| match &cell.kind {
+            ast::ExprKind::Star(Some(name)) if !cell.is_parenthesized => {
+                self.row_of(name).map(|row| fields_of(row).len())
+            }
             _ => Ok(1),
         };
         written.iter().map(count).sum()
@@ -216,7 +183,7 @@ impl Binder<'_> {
     pub(super) fn cells(&mut self, written: &[ast::Expr], given: &Given) -> Result<Vec<Expr>> {
         let mut cells = Vec::with_capacity(written.len());
         for cell in written {
-            if let ast::Expr::QualifiedWildcard(name, _) = cell {
+            if let (ast::ExprKind::Star(Some(name)), false) = (&cell.kind, cell.is_parenthesized) {
                 let columns = given.named().skip(cells.len());
                 for (field, column) in fields_of(self.row_of(name)?).into_iter().zip(columns) {
                     cells.push(self.assign_to(field, column)?);
@@ -254,12 +221,12 @@ impl Binder<'_> {
         })
     }
 
-    fn listed_rows(&mut self, written: &ast::Values, given: &Given) -> Result<Query> {
+    fn listed_rows(&mut self, written: &[Vec<ast::Expr>], given: &Given) -> Result<Query> {
         let query = self.in_level(Level { clause: Clause::Values, ..Level::default() }, |binder| {
-            let mut rows = Vec::with_capacity(written.rows.len());
-            for row in &written.rows {
+            let mut rows = Vec::with_capacity(written.len());
+            for row in written {
                 binder.environment.catalog.check_interrupt()?;
-                rows.push(binder.cells(&row.content, given)?);
+                rows.push(binder.cells(row, given)?);
             }
             let column = |(column, number): (&TableColumn, usize)| {
                 binder.new_column(format!("column{number}"), column.ty.clone(), Role::Output)

@@ -8,7 +8,7 @@ use crate::query::{row_locks, selection};
 use crate::scope::Role;
 use crate::{Binder, BoundQuery, Environment, errors};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast;
+use syntax::ast;
 use tree::{
     Body, Column, Constant, Expr, ExprKind, LockStrength, LockWait, Query, RelationName, Right, RowLock, Rows, Select,
     Source, Target,
@@ -50,7 +50,7 @@ pub enum RowsCount {
 /// # Errors
 /// `0A000` for a query whose rows are not rows of tables; those of [`bind_query`](crate::bind_query).
 pub fn bind_locking(
-    written: &ast::Query,
+    written: &ast::SelectStmt,
     parameters: &[Option<PgType>],
     environment: &Environment,
 ) -> Result<Option<BoundLocking>> {

@@ -21,7 +21,6 @@ mod with;
 
 pub use assign::is_default;
 pub use copy::bind_copy_condition;
-pub use insert::bare_values;
 pub use locking::{BoundLocking, RowsCount, Waiting, bind_locking};
 pub use target::{Generation, Table, TableColumn, TableKey, Writable, column_positions};
 pub use view::View;
@@ -30,7 +29,7 @@ pub use with::{Part, bind_parts, writes_in_with};
 use crate::scope::Level;
 use crate::{Binder, BoundQuery, Environment, Origin};
 use proto::{Error, Result};
-use sqlparser::ast::{self, SetExpr, Statement};
+use syntax::ast::{self, Statement};
 use tree::{Body, Query, RelationName, Volatility, Write};
 use types::PgType;
 
@@ -82,22 +81,6 @@ impl BoundQuery {
     }
 }
 
-/// The INSERT, UPDATE, DELETE or MERGE that a statement is, and the WITH in front of it.
-pub fn writing_part(statement: &Statement) -> Option<(Option<&ast::With>, &Statement)> {
-    match statement {
-        Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
-            Some((None, statement))
-        }
-        Statement::Query(query) => match &*query.body {
-            SetExpr::Insert(body) | SetExpr::Update(body) | SetExpr::Delete(body) | SetExpr::Merge(body) => {
-                Some((query.with.as_ref(), body))
-            }
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
 /// `parameters` are the types that the client has declared.
 ///
 /// # Errors
@@ -107,15 +90,14 @@ pub fn bind_write(
     parameters: &[Option<PgType>],
     environment: &Environment,
 ) -> Result<BoundWrite> {
-    let (with, statement) = writing_part(statement).ok_or_else(|| Error::internal("the statement does not write"))?;
     let mut binder = Binder::new(environment, parameters);
-    let write = binder.write(with, statement)?;
+    let write = binder.write(statement.with(), statement)?;
     binder.finish_write(write, parameters.len())
 }
 
 impl Binder<'_> {
     /// `statement` is an INSERT, UPDATE, DELETE or MERGE. Each is bound in a level of its own, whose names are at first none.
-    pub(crate) fn write(&mut self, with: Option<&ast::With>, statement: &Statement) -> Result<Write> {
+    pub(crate) fn write(&mut self, with: Option<&ast::WithClause>, statement: &Statement) -> Result<Write> {
         let mut write = None;
         let named = self.with_scope(with, |binder| {
             write = Some(binder.in_level(Level::default(), |binder| match statement {

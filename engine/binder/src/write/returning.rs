@@ -4,19 +4,17 @@ use super::target::Target;
 use crate::Binder;
 use crate::scope::{Clause, Role};
 use proto::Result;
-use sqlparser::ast::SelectItem;
 use std::collections::HashSet;
+use syntax::ast::ResTarget;
 use tree::{Body, Column, FromItem, Query, RelationName, Returning, Select};
 
 impl Binder<'_> {
     /// The innermost level has the names of the target and of the relations beside it. The statement's FROM must then still
     /// introduce the columns of [`Returning::carried`], among which may be a presence.
-    pub(crate) fn returning(
-        &mut self,
-        written: Option<&[SelectItem]>,
-        target: &mut Target,
-    ) -> Result<Option<Returning>> {
-        let Some(items) = written else { return Ok(None) };
+    pub(crate) fn returning(&mut self, items: &[ResTarget], target: &mut Target) -> Result<Option<Returning>> {
+        if items.is_empty() {
+            return Ok(None);
+        }
         let mut outputs = self.in_clause(Clause::Returning, |binder| binder.select_list(items))?.all;
         outputs.iter_mut().try_for_each(|output| self.settle_output(output))?;
         target.note_read(outputs.iter().map(|output| &output.value));

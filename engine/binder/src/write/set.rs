@@ -3,12 +3,10 @@
 use super::assign::is_default;
 use super::target::{Generation, TableColumn, Target};
 use crate::errors::{self, type_name};
-use crate::names::{bare, parts};
 use crate::scope::Clause;
 use crate::{Binder, expr};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{self, AssignmentTarget, FunctionArg, FunctionArgExpr, FunctionArguments};
-use syntax::marks::{SET_ELEMENT, SLICE};
+use syntax::ast::{self, ExprKind as Form, Indices, SetClause, SubLinkKind};
 use tree::{Assignments, Body, Distinct, Expr, ExprKind, Query, Right, SortKey, Subquery, SubqueryKind, Volatility};
 use types::PgType;
 
@@ -28,18 +26,20 @@ enum Given<'a> {
 
 impl Binder<'_> {
     /// The values are bound with the names of the innermost level.
-    pub(super) fn set_list(&mut self, written: &[ast::Assignment], target: &mut Target) -> Result<Assignments> {
+    pub(super) fn set_list(&mut self, written: &[ast::SetClause], target: &mut Target) -> Result<Assignments> {
         let mut items = Vec::new();
         self.in_clause(Clause::Update, |binder| {
             for assignment in written {
-                let (names, values) = match &assignment.target {
-                    AssignmentTarget::ColumnName(name) => {
-                        (std::slice::from_ref(name), vec![Given::Written(&assignment.value)])
+                let (names, subscripts, values) = match assignment {
+                    SetClause::Single(column, value) => {
+                        (std::slice::from_ref(&column.name), &column.subscripts[..], vec![Given::Written(value)])
                     }
-                    AssignmentTarget::Tuple(names) => (&names[..], binder.row_to_set(&assignment.value, names.len())?),
+                    SetClause::Multiple(names, row) => (&names[..], &[][..], binder.row_to_set(row, names.len())?),
                 };
                 for (name, given) in names.iter().zip(values) {
-                    binder.set_item(&mut items, target, name, given).map_err(|error| errors::at_name(error, name))?;
+                    binder
+                        .set_item(&mut items, target, name, subscripts, given)
+                        .map_err(|error| errors::at_name(error, name))?;
                 }
             }
             Ok(())
@@ -49,8 +49,15 @@ impl Binder<'_> {
         Ok(items.into_iter().map(|item| (target.table.columns[item.position].id, item.value)).collect())
     }
 
-    fn set_item(&mut self, items: &mut Vec<Item>, target: &Target, name: &ast::ObjectName, given: Given) -> Result<()> {
-        let names = parts(name);
+    fn set_item(
+        &mut self,
+        items: &mut Vec<Item>,
+        target: &Target,
+        name: &ast::QualifiedName,
+        subscripts: &[Indices],
+        given: Given,
+    ) -> Result<()> {
+        let names = name.parts();
         let position = target.position(names.first().map_or("", String::as_str), Right::Update)?;
         let column = &target.table.columns[position];
         if let [name, field, ..] = &names[..] {
@@ -62,20 +69,19 @@ impl Binder<'_> {
         if !matches!(given, Given::Written(written) if is_default(written)) {
             check_settable(column)?;
         }
-        let element = if let Given::Written(written) = given { arguments_of(written, SET_ELEMENT) } else { None };
-        let is_partial = element.is_some();
+        let is_partial = !subscripts.is_empty();
         let before = match items.iter().position(|item| item.position == position) {
             None => target.bound.columns[position].read(),
             Some(at) if is_partial && items[at].is_partial => items.remove(at).value,
             Some(_) => return Err(errors::syntax(format!("multiple assignments to same column \"{}\"", column.name))),
         };
-        let value = match (element.as_deref(), given) {
-            (Some([value, ..]), _) if is_default(value) => return Err(default_element()),
-            (Some([value, subscripts @ ..]), _) => {
+        let value = match (is_partial, given) {
+            (true, Given::Written(value)) if is_default(value) => return Err(default_element()),
+            (true, Given::Written(value)) => {
                 let value = self.assigned(value, &part_of(column, subscripts)?)?;
                 self.with_element(column, before, subscripts, value)?
             }
-            (_, Given::Written(written)) => self.assigned(written, column)?,
+            (false, Given::Written(written)) => self.assigned(written, column)?,
             (_, Given::Bound(value)) => self.assign_to(value, column)?,
         };
         items.push(Item { position, value, is_partial });
@@ -88,26 +94,32 @@ impl Binder<'_> {
         &mut self,
         column: &TableColumn,
         before: Expr,
-        subscripts: &[&ast::Expr],
+        subscripts: &[Indices],
         value: Expr,
     ) -> Result<Expr> {
         let mut arguments = vec![before, value];
-        let function = if column.ty == PgType::Jsonb {
-            for subscript in subscripts {
-                arguments.push(self.value(subscript)?);
+        let function = match &subscripts[0] {
+            _ if column.ty == PgType::Jsonb => {
+                for subscript in subscripts {
+                    if let Indices::Index(key) = subscript {
+                        arguments.push(self.value(key)?);
+                    }
+                }
+                "jsonb_put"
             }
-            "jsonb_put"
-        } else if let Some(bounds) = arguments_of(subscripts[0], SLICE) {
-            for (bound, open) in bounds.into_iter().zip([i64::MIN, i64::MAX]) {
-                arguments.push(match is_default(bound) {
-                    true => Expr::integer(PgType::Int8, open),
-                    false => self.assigned_subscript(bound)?,
-                });
+            Indices::Slice(lower, upper) => {
+                for (bound, open) in [(lower, i64::MIN), (upper, i64::MAX)] {
+                    arguments.push(match bound {
+                        Some(bound) => self.assigned_subscript(bound)?,
+                        None => Expr::integer(PgType::Int8, open),
+                    });
+                }
+                "array_put_slice"
             }
-            "array_put_slice"
-        } else {
-            arguments.insert(1, self.assigned_subscript(subscripts[0])?);
-            "array_put"
+            Indices::Index(index) => {
+                arguments.insert(1, self.assigned_subscript(index)?);
+                "array_put"
+            }
         };
         let whole = self.call_by_name(function, arguments)?;
         self.assign_to(whole, column)
@@ -120,15 +132,15 @@ impl Binder<'_> {
 
     /// The right side of `(a, b) = …`.
     fn row_to_set<'a>(&mut self, written: &'a ast::Expr, width: usize) -> Result<Vec<Given<'a>>> {
-        let is_row = |call: &ast::Function| parts(&call.name) == ["row"];
-        let values: Vec<_> = match (bare(written), arguments_of(bare(written), "row")) {
-            (ast::Expr::Tuple(values), _) => values.iter().map(Given::Written).collect(),
-            (_, Some(values)) => values.into_iter().map(Given::Written).collect(),
+        let values: Vec<_> = match &written.kind {
             // `ROW(other.*)`
-            (ast::Expr::Function(call), None) if is_row(call) => {
+            Form::RowExpr { fields, has_keyword: true } if fields.iter().any(|it| matches!(it.kind, Form::Star(_))) => {
                 expr::fields_of(self.expression(written)?).into_iter().map(Given::Bound).collect()
             }
-            (ast::Expr::Subquery(query), _) => self.each_column(query)?.into_iter().map(Given::Bound).collect(),
+            Form::RowExpr { fields, .. } => fields.iter().map(Given::Written).collect(),
+            Form::SubLink { kind: SubLinkKind::Scalar, query } => {
+                self.each_column(query)?.into_iter().map(Given::Bound).collect()
+            }
             _ => {
                 let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
                 return Err(self.located(
@@ -144,7 +156,7 @@ impl Binder<'_> {
     }
 
     /// A sub-query for each column of the query. All of them find the same row.
-    fn each_column(&mut self, written: &ast::Query) -> Result<Vec<Expr>> {
+    fn each_column(&mut self, written: &ast::SelectStmt) -> Result<Vec<Expr>> {
         let mut query = self.query(written)?;
         if query.columns.len() > 1 {
             make_repeatable(&mut query)?;
@@ -159,8 +171,8 @@ impl Binder<'_> {
 }
 
 /// The column with the type of the part that the subscripts name.
-pub(super) fn part_of(column: &TableColumn, subscripts: &[&ast::Expr]) -> Result<TableColumn> {
-    let is_slice = subscripts.iter().any(|subscript| arguments_of(subscript, SLICE).is_some());
+pub(super) fn part_of(column: &TableColumn, subscripts: &[Indices]) -> Result<TableColumn> {
+    let is_slice = subscripts.iter().any(|subscript| matches!(subscript, Indices::Slice(..)));
     let refused = |what: &str| Err(Error::unsupported(what).hint("Assign the whole array."));
     match (&column.ty, subscripts, is_slice) {
         (PgType::Array(_), [_], true) if column.ty.innermost().1 > 1 => {
@@ -211,20 +223,6 @@ fn make_repeatable(query: &mut Query) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// The arguments, if `written` is a call of this name whose arguments are plain expressions.
-fn arguments_of<'a>(written: &'a ast::Expr, name: &str) -> Option<Vec<&'a ast::Expr>> {
-    let ast::Expr::Function(ast::Function { name: called, args: FunctionArguments::List(list), .. }) = written else {
-        return None;
-    };
-    let plain = |argument: &'a FunctionArg| match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) if !matches!(expr, ast::Expr::QualifiedWildcard(..)) => {
-            Some(expr)
-        }
-        _ => None,
-    };
-    if parts(called) == [name] { list.args.iter().map(plain).collect() } else { None }
 }
 
 /// # Errors

@@ -1,11 +1,10 @@
 //! The table that a statement writes to: what the catalog says about it, its names, and the privileges that the statement takes.
 
-use crate::names::{folded, parts};
 use crate::scope::{NamedColumn, NamedRelation, Namespace, Role};
 use crate::{Binder, Origin, errors};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
-use sqlparser::ast;
 use std::rc::Rc;
+use syntax::ast;
 use tree::{Column, Expr, RelationName, Right, Stored};
 use types::PgType;
 
@@ -150,28 +149,9 @@ pub fn column_positions(relation: &str, all: &[&str], named: &[String]) -> Resul
 }
 
 impl Binder<'_> {
-    /// The target of an UPDATE, DELETE or MERGE. `command` names the statement.
-    pub(crate) fn target_in(&mut self, written: &ast::TableFactor, command: &'static str) -> Result<Target> {
-        let ast::TableFactor::Table { name, alias, args: None, version: None, partitions, .. } = written else {
-            return Err(errors::syntax(format!("{command} changes one table")));
-        };
-        let mut target = self.target(name, alias.as_ref().map(|alias| &alias.name), command)?;
-        // The parser keeps ONLY in `partitions`.
-        let is_only = !partitions.is_empty() && target.bound.views.is_empty();
-        if is_only && !self.environment.catalog.has_own_rows(&RelationName::unchecked(target.table.id)) {
-            target.conditions.push(Expr::boolean(false));
-        }
-        Ok(target)
-    }
-
     /// Its columns belong to the innermost level, which does not get its names yet. It needs no privilege so far.
-    pub(crate) fn target(
-        &mut self,
-        written: &ast::ObjectName,
-        alias: Option<&ast::Ident>,
-        command: &'static str,
-    ) -> Result<Target> {
-        let (schema, name) = self.qualified(parts(written))?;
+    pub(crate) fn target(&mut self, written: &ast::RangeVar, command: &'static str) -> Result<Target> {
+        let (schema, name) = self.qualified(written.name.parts())?;
         if self.environment.variables.table(schema.as_deref(), &name).is_some() {
             return Err(errors::not_allowed(format!(
                 "relation \"{name}\" cannot be the target of a modifying statement"
@@ -180,10 +160,15 @@ impl Binder<'_> {
         let Some(found) = self.environment.catalog.writable(&RelationName::written(schema.as_deref(), &name))? else {
             let schema = schema.map(|schema| schema + ".").unwrap_or_default();
             let error = errors::undefined_table(format!("relation \"{schema}{name}\" does not exist"));
-            return Err(errors::at_name(error, written));
+            return Err(errors::at_name(error, &written.name));
         };
-        let mut target = self.found_target(found, alias.map_or(name, folded), command)?;
-        target.relation.takes_schema = alias.is_none();
+        let mut target =
+            self.found_target(found, written.alias.as_ref().map_or(name, |alias| alias.name.value.clone()), command)?;
+        target.relation.takes_schema = written.alias.is_none();
+        let is_only = written.only && target.bound.views.is_empty();
+        if is_only && !self.environment.catalog.has_own_rows(&RelationName::unchecked(target.table.id)) {
+            target.conditions.push(Expr::boolean(false));
+        }
         Ok(target)
     }
 

@@ -2,12 +2,11 @@
 //! ones read the rows of the part at position `n` as `RelationName::Rows(n)`.
 
 use super::BoundWrite;
-use crate::names::folded;
 use crate::query::{mentions, selection};
 use crate::scope::{Level, Role};
 use crate::{Binder, BoundQuery, Environment, errors};
 use proto::{Error, Result};
-use sqlparser::ast::{self, SetExpr, Statement};
+use syntax::ast::{self, Node, Statement};
 use tree::{Column, Cte, FromItem, Query, RelationName, Rows, Select, Source, Write};
 use types::PgType;
 
@@ -24,17 +23,9 @@ enum Unfinished {
     Query(Box<Query>),
 }
 
-fn writing(query: &ast::Query) -> Option<&Statement> {
-    match &*query.body {
-        SetExpr::Insert(body) | SetExpr::Update(body) | SetExpr::Delete(body) | SetExpr::Merge(body) => Some(body),
-        _ => None,
-    }
-}
-
 /// Whether a query of its outermost WITH writes.
 pub fn writes_in_with(statement: &Statement) -> bool {
-    let Statement::Query(query) = statement else { return false };
-    query.with.iter().flat_map(|with| &with.cte_tables).any(|table| writing(&table.query).is_some())
+    statement.with().is_some_and(|with| with.ctes.iter().any(|table| table.query.is_write()))
 }
 
 /// The parts in the order in which they run. The last one is the statement itself.
@@ -46,46 +37,42 @@ pub fn bind_parts(
     parameters: &[Option<PgType>],
     environment: &Environment,
 ) -> Result<Vec<Part>> {
-    let Statement::Query(query) = statement else { return Err(Error::internal("the statement has no WITH")) };
     let mut binder = Binder::new(environment, parameters);
     let finished = |binder: &Binder, part| match part {
         Unfinished::Write(write) => binder.finish_write(*write, parameters.len()).map(|it| Part::Write(Box::new(it))),
         Unfinished::Query(query) => binder.finish(*query, parameters.len()).map(|it| Part::Query(Box::new(it))),
     };
-    binder.parts(query)?.into_iter().map(|part| finished(&binder, part)).collect()
+    binder.parts(statement)?.into_iter().map(|part| finished(&binder, part)).collect()
 }
 
 impl Binder<'_> {
-    fn parts(&mut self, written: &ast::Query) -> Result<Vec<Unfinished>> {
-        let Some(with) = &written.with else { return Err(Error::internal("the statement has no WITH")) };
-        let tables = &with.cte_tables;
-        let names = tables.iter().map(|table| folded(&table.alias.name)).collect::<Vec<_>>();
+    fn parts(&mut self, written: &Statement) -> Result<Vec<Unfinished>> {
+        let Some(with) = written.with() else { return Err(Error::internal("the statement has no WITH")) };
+        let tables = &with.ctes;
+        let names = tables.iter().map(|table| table.name.value.clone()).collect::<Vec<_>>();
         if let Some((_, name)) = names.iter().enumerate().find(|(at, name)| names[..*at].contains(name)) {
             return Err(errors::duplicate_alias(format!("WITH query name \"{name}\" specified more than once")));
         }
-        let count = tables.iter().rposition(|table| writing(&table.query).is_some()).map_or(0, |at| at + 1);
-        let rest = ast::With {
-            with_token: with.with_token.clone(),
-            recursive: with.recursive,
-            cte_tables: tables[count..].to_vec(),
-        };
-        let last = ast::Query { with: Some(rest), ..written.clone() };
+        let count = tables.iter().rposition(|table| table.query.is_write()).map_or(0, |at| at + 1);
+        let rest = ast::WithClause { ctes: tables[count..].to_vec(), ..*with };
+        // The first children of a statement are the queries of its WITH.
+        let mut children = Vec::new();
+        Node::Statement(written).for_each_child(&mut |child| children.push(child));
 
         let (mut parts, mut earlier) = (Vec::new(), Vec::<Cte>::new());
         for (at, (table, name)) in tables[..count].iter().zip(names).enumerate() {
-            let is_read = mentions(&last, &name) || tables[at + 1..count].iter().any(|it| mentions(&*it.query, &name));
-            let (part, id, columns) = match writing(&table.query) {
-                Some(_)
-                    if with.recursive
-                        && mentions(&*table.query, &name)
-                        && self.environment.catalog.stored_relation(&RelationName::written(None, &name)).is_none() =>
+            let is_read = children[at + 1..].iter().any(|later| mentions(*later, &name));
+            let (part, id, columns) = match table.query.is_write() {
+                true if with.recursive
+                    && mentions(Node::Statement(&table.query), &name)
+                    && self.environment.catalog.stored_relation(&RelationName::written(None, &name)).is_none() =>
                 {
                     return Err(errors::recursion(format!(
                         "recursive query \"{name}\" must not contain data-modifying statements"
                     )));
                 }
-                Some(statement) => {
-                    let write = self.writing_part(table.query.with.as_ref(), statement, &earlier)?;
+                true => {
+                    let write = self.writing_part(table.query.with(), &table.query, &earlier)?;
                     let columns = match &write.returning {
                         Some(returning) => returning.query.columns.clone(),
                         None if is_read => {
@@ -98,7 +85,7 @@ impl Binder<'_> {
                     };
                     (Unfinished::Write(Box::new(write)), self.name_rows(&name, table, &columns)?, columns)
                 }
-                None => {
+                false => {
                     let cte = self.cte(name.clone(), table, with.recursive)?;
                     if !is_read {
                         continue;
@@ -112,16 +99,22 @@ impl Binder<'_> {
             earlier.push(Cte { id, name, query, recursive: false, shared: false, spelling: Default::default() });
             parts.push(part);
         }
-        parts.push(match writing(&last) {
-            Some(statement) => {
-                Unfinished::Write(Box::new(self.writing_part(last.with.as_ref(), statement, &earlier)?))
+        parts.push(match written {
+            Statement::Select(query) => {
+                let query = self.query_under(Some(&rest), query)?;
+                Unfinished::Query(Box::new(self.closed(query)?.under(&earlier)))
             }
-            None => Unfinished::Query(Box::new(self.query(&last)?.under(&earlier))),
+            write => Unfinished::Write(Box::new(self.writing_part(Some(&rest), write, &earlier)?)),
         });
         Ok(parts)
     }
 
-    fn writing_part(&mut self, with: Option<&ast::With>, statement: &Statement, earlier: &[Cte]) -> Result<Write> {
+    fn writing_part(
+        &mut self,
+        with: Option<&ast::WithClause>,
+        statement: &Statement,
+        earlier: &[Cte],
+    ) -> Result<Write> {
         let mut write = self.write(with, statement)?;
         write.with.splice(..0, earlier.iter().cloned());
         Ok(write)

@@ -25,7 +25,7 @@ fn bound(sql: &str, ty: &PgType) -> tree::Expr {
     let variables = binder::Variables { all: vec![variable("a"), variable("b")], ..Default::default() };
     let environment =
         binder::Environment { catalog: &NoCatalog, time: types::TimeContext::UTC, database: "", variables: &variables };
-    let written = syntax::parser(sql).unwrap().parse_expr().unwrap();
+    let written = syntax::stored_expression(sql).unwrap();
     binder::bind_expression(&written, None, &environment).unwrap().as_expression().unwrap().clone()
 }
 

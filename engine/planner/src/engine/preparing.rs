@@ -8,8 +8,8 @@ use crate::prepare::Planner;
 use binder::Environment;
 use definitions::Stage;
 use proto::Result;
-use sqlparser::ast::Statement;
 use std::sync::Arc;
+use syntax::ast::Statement;
 use tree::stack::with_large_stack;
 use types::PgType;
 

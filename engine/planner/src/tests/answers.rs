@@ -13,7 +13,6 @@ use futures::TryStreamExt;
 use proto::{CommitSeq, Error, NodeName, NodeQueries, QueryId, SystemClock};
 use std::fmt::Write;
 use std::sync::Arc;
-use syntax::{check_depth, syntax_error};
 use types::{PgType, TimeZone, Zone};
 
 pub(crate) struct Answer {
@@ -51,8 +50,7 @@ impl Nodes for NoCluster {
 }
 
 async fn answer(sql: &str, settings: &Settings) -> Result<Answer, Error> {
-    check_depth(sql)?;
-    let statement = syntax::statements(sql).map_err(|error| syntax_error(error, sql))?.remove(0);
+    let statement = syntax::parse(sql)?.remove(0).statement;
     let context = QueryContext {
         settings: settings.clone(),
         relations: Arc::new(NoCluster),

@@ -390,8 +390,8 @@ impl Cluster {
 
     /// A query as a view keeps it.
     pub fn stored(&self, sql: &str, context: &QueryContext) -> proto::Result<StoredQuery> {
-        let statements = syntax::statements(sql).map_err(|error| syntax::syntax_error(error, sql))?;
-        let sqlparser::ast::Statement::Query(query) = &statements[0] else { panic!("{sql} is not a query") };
+        let statement = syntax::stored_statement(sql)?;
+        let syntax::ast::Statement::Select(query) = &statement else { panic!("{sql} is not a query") };
         self.engine.bind(context, |environment| {
             binder::store_query(binder::bind_query(query, &[], environment)?.query, environment.catalog)
         })
@@ -439,8 +439,8 @@ impl Cluster {
     }
 }
 
-pub fn statement(sql: &str) -> sqlparser::ast::Statement {
-    syntax::statements(sql).unwrap().remove(0)
+pub fn statement(sql: &str) -> syntax::ast::Statement {
+    syntax::stored_statement(sql).unwrap()
 }
 
 /// The rows as text, sorted unless `in_order`.

@@ -105,14 +105,14 @@ async fn a_prepared_statement_keeps_its_times_whether_it_is_shared_or_not() {
 async fn an_error_within_a_view_points_to_its_name() {
     let cluster = Cluster::new(&["dn1"]);
     let sql = "SELECT device,\n  nothing FROM conditions";
-    assert_eq!(prepare(&cluster, sql, &[]).err().unwrap().location, Some((2, 3)));
+    assert_eq!(prepare(&cluster, sql, &[]).err().unwrap().location, Some(17));
     cluster.define_view("broken", "SELECT device,\n  temp FROM metrics", &cluster.context(true));
     cluster.relations.lock().remove("metrics");
     let error = prepare(&cluster, "SELECT * FROM broken", &[]).err().unwrap();
-    assert_eq!((error.code, error.location), (SqlState::UNDEFINED_TABLE, Some((1, 15))));
+    assert_eq!((error.code, error.location), (SqlState::UNDEFINED_TABLE, Some(14)));
 }
 
-/// Statements as clients build them. Deeper ones are refused before they are planned (`syntax::check_depth`).
+/// Statements as clients build them. Deeper ones are refused before they are planned (`syntax::parse`).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hundreds_of_terms_do_not_overflow_the_stack() {
     let cluster = Cluster::new(&["dn1", "dn2"]);

@@ -10,9 +10,9 @@ use binder::{BoundQuery, Environment, bind_query};
 use definitions::TableDef;
 use futures::TryStreamExt;
 use proto::{Result, SqlState, TableId};
-use sqlparser::ast::Statement;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use syntax::ast::Statement;
 use tree::{Body, Builder, Computed, RelationName, Rows};
 use types::PgType;
 
@@ -21,7 +21,7 @@ struct Addressed(TableId, String);
 
 impl Bindable for Addressed {
     fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
-        let Statement::Query(written) = statement(&format!("SELECT c.device FROM conditions AS c {}", self.1)) else {
+        let Statement::Select(written) = statement(&format!("SELECT c.device FROM conditions AS c {}", self.1)) else {
             panic!("a query");
         };
         let (mut query, mut builder) = (bind_query(&written, &[], environment)?.query, Builder::default());

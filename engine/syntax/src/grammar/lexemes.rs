@@ -1,6 +1,6 @@
-//! sqlparser's tokens as the grammar sees them. The lists of keywords are those of `pg_get_keywords()` in PostgreSQL 15.
+//! Tokens as the grammar sees them. The lists of keywords are those of `pg_get_keywords()` in PostgreSQL 15.
 
-use sqlparser::tokenizer::{Token, TokenWithSpan};
+use crate::lexer::{Kind, Token};
 
 const RESERVED: &str = "\
     ALL ANALYSE ANALYZE AND ANY ARRAY AS ASC ASYMMETRIC BOTH CASE CAST CHECK COLLATE COLUMN CONSTRAINT CREATE \
@@ -26,12 +26,12 @@ const NEEDING_AS: &str = "\
     WINDOW WITH WITHIN WITHOUT YEAR";
 
 /// The grammar spells these operators out.
-const PLAIN_OPERATORS: &str = "+ - * / % ^ < > = <= >= <> =>";
+const PLAIN_OPERATORS: &str = "+ - * / % ^ < > = <= >= <>";
 /// Only an operator that has one of these characters may end with a sign.
 const RARE_SYMBOLS: &str = "~!@#%^&|`?";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Class {
+pub(crate) enum Class {
     Name,
     Function,
     Label,
@@ -43,7 +43,7 @@ pub(super) enum Class {
     Integer,
     Parameter,
     Operator,
-    /// An operator that sqlparser cuts into several tokens.
+    /// An operator that our lexer cuts into several tokens.
     LongOperator,
 }
 
@@ -69,19 +69,18 @@ impl Class {
 
 pub(super) struct Lexeme<'a> {
     /// The token that it begins with.
-    pub token: &'a TokenWithSpan,
+    pub token: Token<'a>,
     /// A symbol, or a word in upper case. It is empty for a constant and a quoted name.
     pub text: String,
     pub classes: Vec<Class>,
 }
 
-/// `tokens` have no blanks.
-pub(super) fn lexemes<'a>(tokens: &[&'a TokenWithSpan]) -> Vec<Lexeme<'a>> {
+pub(super) fn lexemes<'a>(tokens: &[Token<'a>]) -> Vec<Lexeme<'a>> {
     let mut all = Vec::<Lexeme<'a>>::with_capacity(tokens.len());
     for (at, &token) in tokens.iter().enumerate() {
-        let (text, classes) = classify(&token.token);
+        let (text, classes) = classify(&token);
         match all.last_mut() {
-            Some(last) if tokens[at - 1].span.end == token.span.start && continues(&last.text, &text) => {
+            Some(last) if tokens[at - 1].end() == token.start && continues(&last.text, &text) => {
                 last.text.push_str(&text);
                 last.classes = vec![Class::LongOperator];
             }
@@ -92,9 +91,9 @@ pub(super) fn lexemes<'a>(tokens: &[&'a TokenWithSpan]) -> Vec<Lexeme<'a>> {
 }
 
 fn classify(token: &Token) -> (String, Vec<Class>) {
-    let classes = match token {
-        Token::Word(word) if word.quote_style.is_none() => {
-            let text = word.value.to_ascii_uppercase();
+    let classes = match token.kind {
+        Kind::Word => {
+            let text = token.text.to_ascii_uppercase();
             let is_reserved = has(RESERVED, &text);
             let classes = [
                 Some(Class::Label),
@@ -104,16 +103,16 @@ fn classify(token: &Token) -> (String, Vec<Class>) {
             ];
             return (text, classes.into_iter().flatten().collect());
         }
-        Token::Word(word) if word.value.is_empty() => Vec::new(),
-        Token::Word(_) => vec![Class::Quoted, Class::Label, Class::BareLabel, Class::Name, Class::Function],
-        Token::SingleQuotedString(_) | Token::NationalStringLiteral(_) => vec![Class::String],
-        Token::HexStringLiteral(_) | Token::SingleQuotedByteStringLiteral(_) => vec![Class::Bits],
-        Token::Number(digits, _) if digits.parse::<i32>().is_ok() => vec![Class::Number, Class::Integer],
-        Token::Number(..) => vec![Class::Number],
-        Token::Placeholder(name) if name.starts_with('$') => vec![Class::Parameter],
-        symbol => {
-            let text = symbol.to_string();
-            let class = (is_operator(&text) && !has(PLAIN_OPERATORS, &text)).then_some(Class::Operator);
+        Kind::QuotedName if token.is("\"\"") => Vec::new(),
+        Kind::QuotedName => vec![Class::Quoted, Class::Label, Class::BareLabel, Class::Name, Class::Function],
+        Kind::String | Kind::NationalString => vec![Class::String],
+        Kind::BitString => vec![Class::Bits],
+        Kind::Number if token.text.parse::<i32>().is_ok() => vec![Class::Number, Class::Integer],
+        Kind::Number => vec![Class::Number],
+        Kind::Parameter => vec![Class::Parameter],
+        kind => {
+            let text = if token.is("!=") { "<>" } else { token.text }.to_owned();
+            let class = (kind == Kind::Operator && !has(PLAIN_OPERATORS, &text)).then_some(Class::Operator);
             return (text, class.into_iter().collect());
         }
     };

@@ -1,34 +1,34 @@
-//! The grammar of all of PostgreSQL 15, as data. It builds no tree, and is asked only about a statement that we cannot read or
-//! run. It tells whether the statement is wrong, and where, or else which missing feature it uses.
+//! The grammar of all of PostgreSQL 15, as data. It builds no tree, and is asked only about a statement that we cannot read.
+//! It tells whether the statement is wrong, and where, or else which missing feature it uses.
 //!
 //! `statements.txt` and `queries.txt` have the rules, and `features.txt` has the name of each missing feature and a way round
 //! it. `rules` reads these files, `lexemes` classifies the tokens, and `recognizer` matches them.
 //!
 //! When you add a feature, remove its mark from the rules. A mark that stays may be blamed for another part of a statement.
 
-mod lexemes;
+pub(crate) mod lexemes;
 mod recognizer;
-mod rules;
+pub(crate) mod rules;
 
+use crate::lexer::Token;
 use lexemes::Lexeme;
 use proto::Error;
 use recognizer::{Mark, Match};
-use sqlparser::tokenizer::TokenWithSpan;
 
 /// A longer statement is not looked at.
 const TOKENS_MAX: usize = 20_000;
 
 pub(crate) enum Verdict<'a> {
     /// A syntax error at this token, or at the end.
-    Invalid(Option<&'a TokenWithSpan>),
+    Invalid(Option<Token<'a>>),
     /// It is valid, and uses the feature that the error names.
     Unsupported(Error),
     /// It is valid, and uses no feature that is known to be missing. Its kind is `CREATE TABLE`, for example.
     Valid { kind: String },
 }
 
-/// `tokens` are one statement without blanks. `None` if it is too long or too deep to tell.
-pub(crate) fn judge<'a>(tokens: &[&'a TokenWithSpan]) -> Option<Verdict<'a>> {
+/// `tokens` are one statement. `None` if it is too long or too deep to tell.
+pub(crate) fn judge<'a>(tokens: &[Token<'a>]) -> Option<Verdict<'a>> {
     let lexemes = (tokens.len() <= TOKENS_MAX).then(|| lexemes::lexemes(tokens))?;
     Some(match recognizer::recognize(&lexemes)? {
         Match::Prefix(length) => Verdict::Invalid(lexemes.get(length).map(|lexeme| lexeme.token)),
@@ -47,6 +47,12 @@ pub(crate) fn judge<'a>(tokens: &[&'a TokenWithSpan]) -> Option<Verdict<'a>> {
             Verdict::Valid { kind: words.get(..count)?.join(" ") }
         }
     })
+}
+
+/// Whether SQL or PL/pgSQL has this keyword.
+pub(crate) fn is_keyword(word: &str) -> bool {
+    let word = word.to_ascii_uppercase();
+    rules::GRAMMAR.words.contains(word.as_str()) || matches!(word.as_str(), "LOOP" | "XOR" | "PERCENT")
 }
 
 /// Without those that do not change the kind of a statement.

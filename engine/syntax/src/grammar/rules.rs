@@ -13,17 +13,20 @@
 //! Rules may be ambiguous, but none may begin with itself.
 
 use super::lexemes::Class;
+use std::collections::HashSet;
 use std::sync::LazyLock;
 
-pub(super) static GRAMMAR: LazyLock<Grammar> = LazyLock::new(Grammar::read);
+pub(crate) static GRAMMAR: LazyLock<Grammar> = LazyLock::new(Grammar::read);
 
-pub(super) struct Grammar {
+pub(crate) struct Grammar {
     /// The first is that of a statement.
     pub rules: Vec<Pattern>,
     pub features: Vec<Feature>,
+    /// All words of the rules. Those in upper case are keywords.
+    pub words: HashSet<&'static str>,
 }
 
-pub(super) struct Feature {
+pub(crate) struct Feature {
     mark: &'static str,
     /// `None`: the statement's words up to the mark name it.
     pub name: Option<&'static str>,
@@ -31,7 +34,7 @@ pub(super) struct Feature {
 }
 
 #[derive(Clone)]
-pub(super) enum Pattern {
+pub(crate) enum Pattern {
     Text(&'static str),
     Class(Class),
     Rule(usize),
@@ -53,7 +56,7 @@ impl Grammar {
             rules.push(reader.choice());
         }
         assert!(reader.rest.is_empty(), "rule {} has an unmatched bracket", reader.names[rules.len() - 1]);
-        Grammar { rules, features }
+        Grammar { rules, features, words: words.into_iter().collect() }
     }
 }
 

@@ -1,0 +1,154 @@
+//! Routes a definition to the module that runs it.
+
+use crate::drop::{self, Kind};
+use crate::{
+    Context, alter, comment, continuous, database, domain, done, function, grant, index, label, materialized,
+    materialized_columns, partition, policy, relation, rights, role, sequence, table, tablespace, trigger, user_type,
+    view,
+};
+use futures::future::{BoxFuture, FutureExt, TryFutureExt};
+use proto::{Error, Result, SqlState};
+use service::Outcome;
+use syntax::ast::{AlterTableCmd, AlterTableStmt, DdlStmt, DropStmt, Ident, ObjectType, ViewStmt};
+
+/// The session itself runs the elements of a new schema, and finds the query of `CREATE TABLE AS EXECUTE`.
+///
+/// # Errors
+/// As PostgreSQL.
+pub async fn run(session: &mut dyn Context, statement: &DdlStmt) -> Result<Outcome> {
+    let altered = partition::Altered::by(session, statement).await?;
+    let outcome = route(session, statement).await?;
+    Box::pin(altered.spread(session)).await?;
+    Ok(outcome)
+}
+
+/// Each future has a box of its own, so that none of them is on the stack while another runs.
+fn route<'a>(session: &'a mut dyn Context, statement: &'a DdlStmt) -> BoxFuture<'a, Result<Outcome>> {
+    match statement {
+        DdlStmt::CreateTable(create) => Box::pin(table::create(session, create)),
+        DdlStmt::AlterTable(alter) => tagged(alter_relation(session, alter)),
+        DdlStmt::Partition { parent, if_exists, partition, command } => {
+            tagged(partition::run(session, parent, *if_exists, partition, command))
+        }
+        DdlStmt::Truncate(truncate) => tagged(table::truncate(session, truncate)),
+        DdlStmt::Index(create) => tagged(index::create(session, create)),
+        DdlStmt::CreateTrig(create) => tagged(trigger::create(session, create)),
+        DdlStmt::View(create) => Box::pin(create_view(session, create)),
+        DdlStmt::RefreshMatView { name, concurrently, with_data } => {
+            tagged(async { materialized::refresh(session, &name.schema_and_name(), *concurrently, *with_data).await })
+        }
+        DdlStmt::CreateSeq { name, temporary, if_not_exists, options } => tagged(async {
+            sequence::create(session, &name.schema_and_name(), *temporary, *if_not_exists, options).await
+        }),
+        DdlStmt::AlterSeq { name, if_exists, options } => {
+            tagged(async { sequence::alter(session, &name.schema_and_name(), *if_exists, options).await })
+        }
+        DdlStmt::CreateType { name, definition } => tagged(user_type::create(session, name, definition)),
+        DdlStmt::AlterEnum { name, change } => tagged(user_type::alter(session, name, change)),
+        DdlStmt::CreateDomain(create) => tagged(domain::create(session, create)),
+        DdlStmt::CreateFunction(create) => tagged(function::create(session, create)),
+        DdlStmt::AlterFunction { routine, options } => {
+            tagged(function::alter(session, routine, None, options).map_ok(|()| "ALTER FUNCTION"))
+        }
+        DdlStmt::CreateSchema(create) => tagged(database::create_schema(session, create)),
+        DdlStmt::Createdb { name, if_not_exists, options } => {
+            tagged(database::create(session, name.folded(), *if_not_exists, options))
+        }
+        DdlStmt::AlterDatabaseSet { name, change } => {
+            tagged(async { database::change_setting(session, &name.folded(), change).await })
+        }
+        DdlStmt::CreateExtension(create) => tagged(database::create_extension(session, create)),
+        DdlStmt::CreateRole(create) => tagged(role::create(session, create)),
+        DdlStmt::AlterRole { name, options } => tagged(role::alter(session, name, options)),
+        DdlStmt::AlterRoleSet { name, database, change } => {
+            tagged(role::change_setting(session, name, database.as_ref().map(Ident::folded), change))
+        }
+        DdlStmt::AlterGroup(members) => tagged(grant::run(session, members).map_ok(|_| "ALTER ROLE")),
+        DdlStmt::Grant(granting) => Box::pin(grant::run(session, granting)),
+        DdlStmt::AlterDefaultPrivileges(alter) => Box::pin(rights::default_privileges(session, alter)),
+        DdlStmt::ReassignOwned { roles, to } => Box::pin(rights::owned(session, roles, Some(to), false)),
+        DdlStmt::DropOwned { roles, cascade } => Box::pin(rights::owned(session, roles, None, *cascade)),
+        DdlStmt::CreatePolicy { policy, command, permissive } => {
+            tagged(policy::create(session, policy, *command, *permissive))
+        }
+        DdlStmt::AlterPolicy { policy, new_name } => tagged(policy::alter(session, policy, new_name.as_ref())),
+        DdlStmt::AlterObject(alter) => tagged(relation::alter(session, alter)),
+        DdlStmt::Comment(statement) => tagged(comment::comment(session, statement)),
+        DdlStmt::SecLabel { provider, relation, label } => {
+            Box::pin(async { label::set(session, provider.as_deref(), &relation.schema_and_name(), label).await })
+        }
+        DdlStmt::Drop(statement) => tagged(drop_objects(session, statement)),
+    }
+}
+
+fn tagged<'a>(tag: impl Future<Output = Result<impl Into<String>>> + Send + 'a) -> BoxFuture<'a, Result<Outcome>> {
+    Box::pin(tag.map(|tag| done(tag?)))
+}
+
+async fn create_view(session: &mut dyn Context, create: &ViewStmt) -> Result<Outcome> {
+    let has_namespace = create.options.iter().any(|option| option.name.contains('.'));
+    let options = continuous::Options::parse(if has_namespace { &create.options } else { &[] })?;
+    match (create.materialized, options.continuous) {
+        (false, _) if has_namespace => {
+            let error = Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot create continuous aggregate with CREATE VIEW");
+            Err(error.hint("Use CREATE MATERIALIZED VIEW to create a continuous aggregate."))
+        }
+        (false, _) => done(view::create(session, create).await?),
+        (true, Some(true)) => continuous::create(session, create, &options).await.and(done("CREATE MATERIALIZED VIEW")),
+        (true, _) if create.or_replace => {
+            Err(Error::unsupported("OR REPLACE of a materialized view that is not continuous")
+                .hint("Drop the materialized view and create it again, in one transaction."))
+        }
+        (true, _) => materialized::create(session, create).await,
+    }
+}
+
+async fn alter_relation(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<&'static str> {
+    match (alter.kind, &alter.commands[..]) {
+        (ObjectType::Table, _) => return alter::alter(session, alter).await,
+        (ObjectType::View, _) => return view::alter(session, alter).await,
+        (_, [AlterTableCmd::RelOptions { options, .. }]) => {
+            continuous::alter(session, &alter.name.schema_and_name(), alter.if_exists, options).await?;
+        }
+        _ => materialized_columns::alter(session, alter).await?,
+    }
+    Ok("ALTER MATERIALIZED VIEW")
+}
+
+async fn drop_objects(session: &mut dyn Context, statement: &DropStmt) -> Result<String> {
+    let DropStmt { kind, if_exists, cascade, .. } = *statement;
+    let mut objects = statement.objects.iter().collect::<Vec<_>>();
+    if kind == ObjectType::Table {
+        drop::references_among(session, &statement.objects).await?;
+        // A partition would be gone after its parent.
+        let catalog = session.catalog().await;
+        objects.sort_by_key(|table| {
+            let found = session.find(&catalog, &table.name.schema_and_name());
+            std::cmp::Reverse(found.map_or(0, |it| catalog.ancestors(it.id()).skip(1).count()))
+        });
+    }
+    for object in objects {
+        let name = object.name.schema_and_name();
+        match (kind, &statement.table) {
+            (ObjectType::Table, _) => drop::relation(session, Kind::Table, &name, if_exists, cascade).await,
+            (ObjectType::View, _) => drop::relation(session, Kind::View, &name, if_exists, cascade).await,
+            (ObjectType::MaterializedView, _) => {
+                drop::relation(session, Kind::MaterializedView, &name, if_exists, cascade).await
+            }
+            (ObjectType::Index, _) => index::drop(session, &name, if_exists).await,
+            (ObjectType::Sequence, _) => sequence::drop(session, &name, if_exists, cascade).await,
+            (ObjectType::Trigger, Some(table)) => trigger::drop(session, name.1, table, if_exists).await,
+            (ObjectType::Policy, Some(table)) => policy::drop(session, object.name.last(), table, if_exists).await,
+            (ObjectType::Type, _) => user_type::drop(session, &name, if_exists, cascade).await,
+            (ObjectType::Domain, _) => domain::drop(session, &name, if_exists, cascade).await,
+            (ObjectType::Schema, _) => database::drop_schema(session, &name.1, if_exists, cascade).await,
+            (ObjectType::Database, _) => database::drop(session, &name.1, if_exists).await,
+            (ObjectType::Extension, _) => database::drop_extension(session, name.1, if_exists).await,
+            (ObjectType::Tablespace, _) => tablespace::drop(session, &name.1, if_exists),
+            (ObjectType::Role, _) => role::drop(session, &name.1, if_exists).await,
+            _ if kind.is_routine() => function::drop(session, object, statement).await,
+            _ => Err(Error::internal(format!("the parser reads no DROP {kind}"))),
+        }?;
+    }
+    Ok(format!("DROP {kind}"))
+}

@@ -1,0 +1,297 @@
+//! Definitions, and the nodes of those that are not about tables or access.
+
+use super::{
+    AlterDefaultPrivilegesStmt, AlterTableStmt, Constraint, CreateRoleStmt, CreateStmt, CreateTrigStmt, DefElem, Expr,
+    GrantStmt, Ident, IndexStmt, PartitionCmd, PolicyCommand, PolicyStmt, QualifiedName, RoleOptions, SelectStmt,
+    SettingChange, TruncateStmt, TypeName, keywords,
+};
+use types::PgType;
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum DdlStmt {
+    CreateTable(CreateStmt),
+    AlterTable(AlterTableStmt),
+    Partition {
+        parent: QualifiedName,
+        if_exists: bool,
+        partition: QualifiedName,
+        command: PartitionCmd,
+    },
+    Truncate(TruncateStmt),
+    Index(IndexStmt),
+    CreateTrig(CreateTrigStmt),
+    View(ViewStmt),
+    RefreshMatView {
+        name: QualifiedName,
+        concurrently: bool,
+        with_data: bool,
+    },
+    CreateSeq {
+        name: QualifiedName,
+        temporary: bool,
+        if_not_exists: bool,
+        options: SeqOptions,
+    },
+    AlterSeq {
+        name: QualifiedName,
+        if_exists: bool,
+        options: SeqOptions,
+    },
+    CreateType {
+        name: QualifiedName,
+        definition: TypeDefinition,
+    },
+    AlterEnum {
+        name: QualifiedName,
+        change: EnumChange,
+    },
+    CreateDomain(CreateDomainStmt),
+    CreateFunction(CreateFunctionStmt),
+    AlterFunction {
+        routine: ObjectWithArgs,
+        options: Vec<FunctionOption>,
+    },
+    CreateSchema(CreateSchemaStmt),
+    /// An option without a value says DEFAULT.
+    Createdb {
+        name: Ident,
+        if_not_exists: bool,
+        options: Vec<DefElem>,
+    },
+    AlterDatabaseSet {
+        name: Ident,
+        change: SettingChange,
+    },
+    CreateExtension(CreateExtensionStmt),
+    CreateRole(CreateRoleStmt),
+    AlterRole {
+        name: Ident,
+        options: RoleOptions,
+    },
+    AlterRoleSet {
+        name: Ident,
+        database: Option<Ident>,
+        change: SettingChange,
+    },
+    /// `ALTER GROUP g ADD USER u` grants the role, and `DROP USER` revokes it.
+    AlterGroup(GrantStmt),
+    Grant(GrantStmt),
+    AlterDefaultPrivileges(AlterDefaultPrivilegesStmt),
+    ReassignOwned {
+        roles: Vec<String>,
+        to: String,
+    },
+    DropOwned {
+        roles: Vec<String>,
+        cascade: bool,
+    },
+    CreatePolicy {
+        policy: PolicyStmt,
+        command: PolicyCommand,
+        permissive: bool,
+    },
+    AlterPolicy {
+        policy: PolicyStmt,
+        new_name: Option<Ident>,
+    },
+    AlterObject(AlterObjectStmt),
+    Comment(CommentStmt),
+    SecLabel {
+        provider: Option<String>,
+        relation: QualifiedName,
+        label: String,
+    },
+    Drop(DropStmt),
+}
+
+keywords!(ObjectType {
+    Table = "TABLE",
+    View = "VIEW",
+    MaterializedView = "MATERIALIZED VIEW",
+    Index = "INDEX",
+    Sequence = "SEQUENCE",
+    Column = "COLUMN",
+    Constraint = "CONSTRAINT",
+    Trigger = "TRIGGER",
+    Policy = "POLICY",
+    Type = "TYPE",
+    Domain = "DOMAIN",
+    Function = "FUNCTION",
+    Procedure = "PROCEDURE",
+    Routine = "ROUTINE",
+    Schema = "SCHEMA",
+    Database = "DATABASE",
+    Extension = "EXTENSION",
+    Tablespace = "TABLESPACE",
+    Role = "ROLE",
+});
+
+impl ObjectType {
+    pub fn is_routine(self) -> bool {
+        matches!(self, ObjectType::Function | ObjectType::Procedure | ObjectType::Routine)
+    }
+}
+
+/// The name of an object. That of a routine may have its parameters.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ObjectWithArgs {
+    pub name: QualifiedName,
+    pub args: Option<Vec<FunctionParameter>>,
+}
+
+/// PostgreSQL's `RenameStmt`, `AlterObjectSchemaStmt` and `AlterOwnerStmt`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct AlterObjectStmt {
+    pub kind: ObjectType,
+    pub object: ObjectWithArgs,
+    pub if_exists: bool,
+    pub change: ObjectChange,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum ObjectChange {
+    Rename(Ident),
+    SetSchema(Ident),
+    SetOwner(Ident),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct CommentStmt {
+    pub kind: ObjectType,
+    pub object: ObjectWithArgs,
+    /// That of a column, a constraint or a trigger.
+    pub table: Option<QualifiedName>,
+    pub if_exists: bool,
+    pub text: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct DropStmt {
+    pub kind: ObjectType,
+    pub objects: Vec<ObjectWithArgs>,
+    /// That of a trigger or a policy.
+    pub table: Option<QualifiedName>,
+    pub if_exists: bool,
+    pub concurrently: bool,
+    pub cascade: bool,
+}
+
+/// CREATE VIEW, or CREATE MATERIALIZED VIEW.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ViewStmt {
+    pub name: QualifiedName,
+    pub or_replace: bool,
+    pub temporary: bool,
+    pub materialized: bool,
+    pub if_not_exists: bool,
+    pub columns: Vec<Ident>,
+    /// `WITH CHECK OPTION` is given as `check_option`.
+    pub options: Vec<DefElem>,
+    pub query: Box<SelectStmt>,
+    pub with_data: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct SeqOptions {
+    pub settings: Vec<SeqOptElem>,
+    /// A column, or `none`.
+    pub owned_by: Option<QualifiedName>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum SeqOptElem {
+    As(PgType),
+    Increment(i64),
+    /// `None` stands for NO MINVALUE.
+    Min(Option<i64>),
+    Max(Option<i64>),
+    Start(i64),
+    Restart(Option<i64>),
+    Cache(i64),
+    Cycle(bool),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum TypeDefinition {
+    Enum(Vec<String>),
+    Range(Vec<DefElem<TypeName>>),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum EnumChange {
+    /// The neighbor comes with whether the new label goes after it.
+    Add {
+        label: String,
+        if_not_exists: bool,
+        neighbor: Option<(String, bool)>,
+    },
+    Rename {
+        old: String,
+        new: String,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct CreateDomainStmt {
+    pub name: QualifiedName,
+    pub type_name: TypeName,
+    pub constraints: Vec<Constraint>,
+}
+
+/// CREATE FUNCTION, or CREATE PROCEDURE.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CreateFunctionStmt {
+    pub name: QualifiedName,
+    pub is_procedure: bool,
+    pub or_replace: bool,
+    pub parameters: Vec<FunctionParameter>,
+    pub returns: Option<FunctionReturn>,
+    pub language: Option<Ident>,
+    /// `RETURN x` is given as `SELECT x`.
+    pub body: Option<String>,
+    pub options: Vec<FunctionOption>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct FunctionParameter {
+    pub name: Option<Ident>,
+    pub mode: ParameterMode,
+    pub type_name: TypeName,
+    pub default: Option<Expr>,
+}
+
+keywords!(ParameterMode { In = "IN", Out = "OUT", InOut = "INOUT", Variadic = "VARIADIC" });
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum FunctionReturn {
+    Value(TypeName),
+    SetOf(TypeName),
+    Table(Vec<(Ident, TypeName)>),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum FunctionOption {
+    /// The letter of `pg_proc.provolatile`.
+    Volatility(char),
+    Strict(bool),
+    SecurityDefiner(bool),
+    Set(SettingChange),
+    /// PARALLEL, COST, ROWS or NOT LEAKPROOF, which only PostgreSQL's planner reads.
+    ForPlanner,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct CreateSchemaStmt {
+    pub name: Ident,
+    pub owner: Option<Ident>,
+    pub if_not_exists: bool,
+    pub elements: Vec<DdlStmt>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct CreateExtensionStmt {
+    pub name: Ident,
+    pub if_not_exists: bool,
+    pub schema: Option<Ident>,
+    pub version: Option<Ident>,
+}

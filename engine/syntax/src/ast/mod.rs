@@ -1,0 +1,23 @@
+//! The syntax tree. Its nodes are named after those of PostgreSQL's grammar, without the prefix `A_`.
+//!
+//! Two trees are equal if they differ only in locations, quotes around names and redundant parentheses.
+
+mod access;
+mod ddl;
+mod expr;
+mod name;
+mod query;
+mod statement;
+mod table;
+mod walk;
+mod write;
+
+pub use access::*;
+pub use ddl::*;
+pub use expr::*;
+pub use name::*;
+pub use query::*;
+pub use statement::*;
+pub use table::*;
+pub use walk::Node;
+pub use write::*;

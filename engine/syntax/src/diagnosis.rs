@@ -1,0 +1,89 @@
+//! The error for a statement that we cannot read: `42601` if PostgreSQL's grammar refuses it too, and otherwise `0A000`
+//! with the name of the feature and a way round.
+
+use crate::grammar::{Verdict, judge};
+use crate::lexer::{Kind, Lexer, Token};
+use crate::parsed::position;
+use crate::secret::{MASK, mentions_password};
+use proto::{Error, SqlState};
+
+const HINT: &str = "PostgreSQL accepts this statement. Leave out its optional clauses, or see the manual's page on SQL \
+                    compatibility for the forms that work.";
+const NEAR: &str = "syntax error at or near ";
+const AT_END: &str = "syntax error at end of input";
+
+pub(crate) fn syntax_error(message: impl Into<String>) -> Error {
+    Error::new(SqlState::SYNTAX_ERROR, message)
+}
+
+/// The syntax error at a token of `sql`.
+pub(crate) fn near(sql: &str, token: &Token) -> Error {
+    let message = match token.kind {
+        Kind::End => AT_END.to_owned(),
+        // After a mistyped word, any string may be the password.
+        Kind::String | Kind::NationalString | Kind::Unterminated if mentions_password(sql) => {
+            format!("{NEAR}\"{MASK}\"")
+        }
+        _ => format!("{NEAR}\"{}\"", token.text),
+    };
+    syntax_error(message).location(token.start)
+}
+
+/// Turns the location of an error in `sql` into the position that a client is told.
+pub(crate) fn positioned(sql: &str, error: Error) -> Error {
+    Error { position: error.location.map(|at| position(sql, at as usize)).or(error.position), location: None, ..error }
+}
+
+/// `error` is the parser's, for the statement of `sql` that has these tokens. It stands if it says more than where the parser stopped.
+pub(crate) fn diagnose(sql: &str, tokens: &[Token], error: Error) -> Error {
+    let place = match error.message.strip_prefix(NEAR) {
+        Some(token) => format!("{token} in this place"),
+        None if error.message == AT_END => "this form".to_owned(),
+        None => return positioned(sql, error),
+    };
+    let error = match judge(tokens) {
+        Some(Verdict::Invalid(token)) => invalid(sql, tokens, token),
+        Some(Verdict::Unsupported(refusal)) => refusal,
+        Some(Verdict::Valid { kind }) => {
+            Error { location: error.location, ..Error::unsupported(format!("{place} of {kind}")).hint(HINT) }
+        }
+        None => error,
+    };
+    positioned(sql, error)
+}
+
+/// The error at `token`, or else at what follows the statement.
+fn invalid(sql: &str, tokens: &[Token], token: Option<Token>) -> Error {
+    let following = || Lexer::new(sql).find(|next| tokens.last().is_some_and(|last| next.start > last.start));
+    token.or_else(following).map_or_else(|| syntax_error(AT_END).location(sql.len()), |token| near(sql, &token))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::parse;
+
+    #[test]
+    fn valid_statements_are_refused_by_their_feature() {
+        for (sql, feature) in [
+            ("create or replace rule r as on insert to t do (notify a; notify b); select 1", "CREATE RULE"),
+            ("COMMENT ON EVENT TRIGGER e IS NULL", "COMMENT ON EVENT TRIGGER"),
+            ("CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT CASE WHEN true THEN 1 END; END", "BEGIN ATOMIC"),
+            ("SELECT -1, (SELECT xmlelement(NAME a)) FROM t QUALIFY true", "XML"),
+            ("ALTER TABLE t ADD a int, NOT OF", "a table OF a type"),
+            ("SELECT ROW(1) *< ROW(2)", "this operator"),
+        ] {
+            let error = parse(sql).unwrap_err();
+            assert_eq!((error.code.as_str(), error.message), ("0A000", format!("{feature} is not supported yet")));
+            assert!(error.hint.is_some(), "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_mistake_in_an_unsupported_statement_is_a_syntax_error() {
+        for (sql, position) in [("CREATE RULE r AS ON INSRT TO t DO NOTHING", 21), ("DROP AGGREGATE a ; SELECT 1", 18)]
+        {
+            let error = parse(sql).unwrap_err();
+            assert_eq!((error.code.as_str(), error.position), ("42601", Some(position)), "{sql}");
+        }
+    }
+}

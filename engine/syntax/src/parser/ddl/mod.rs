@@ -1,0 +1,209 @@
+//! Definitions. This file chooses by the verb and the kind of object, and reads what all kinds share: DROP, COMMENT, and changes of
+//! the name, the schema and the owner. Unless a function says otherwise, the words by which it was chosen have been read.
+
+mod access;
+mod alter_table;
+mod constraint;
+mod database;
+mod routine;
+mod table;
+mod types;
+mod view;
+
+use super::{Parser, ignored};
+use crate::ast::{
+    AlterObjectStmt, CommentStmt, DdlStmt, DropStmt, ObjectChange, ObjectType, ObjectWithArgs, QualifiedName,
+};
+use proto::{Error, Result};
+
+impl Parser<'_> {
+    pub(super) fn ddl(&mut self) -> Result<DdlStmt> {
+        match () {
+            () if self.eat("CREATE") => self.create(),
+            () if self.eat("ALTER DEFAULT PRIVILEGES") => self.default_privileges(),
+            () if self.eat("ALTER") => self.alter(),
+            () if self.eat("DROP OWNED BY") => {
+                Ok(DdlStmt::DropOwned { roles: self.list(Self::name)?, cascade: self.cascade() })
+            }
+            () if self.eat("REASSIGN OWNED BY") => {
+                Ok(DdlStmt::ReassignOwned { roles: self.list(Self::name)?, to: self.expect("TO", Self::name)? })
+            }
+            () if self.eat("DROP") => self.drop_objects().map(DdlStmt::Drop),
+            () if self.eat("TRUNCATE") => self.truncate().map(DdlStmt::Truncate),
+            () if self.eat("GRANT") => self.grant(true).map(DdlStmt::Grant),
+            () if self.eat("REVOKE") => self.grant(false).map(DdlStmt::Grant),
+            () if self.eat("COMMENT") => self.comment().map(DdlStmt::Comment),
+            () if self.eat("SECURITY LABEL") => self.security_label(),
+            () if self.eat("REFRESH MATERIALIZED VIEW") => Ok(DdlStmt::RefreshMatView {
+                concurrently: self.eat("CONCURRENTLY"),
+                name: self.object_name()?,
+                with_data: self.with_data(),
+            }),
+            () => self.stop(),
+        }
+    }
+
+    fn create(&mut self) -> Result<DdlStmt> {
+        let or_replace = self.eat("OR REPLACE");
+        let temporary = self.persistence()?;
+        if or_replace && self.sees_any(&["TABLE", "SCHEMA", "POLICY"]) {
+            self.ignored("OR REPLACE");
+        }
+        if temporary && !self.sees_any(&["TABLE", "VIEW", "RECURSIVE", "SEQUENCE"]) {
+            self.ignored("TEMPORARY");
+        }
+        match () {
+            () if self.eat("TABLE") => self.create_table(temporary).map(DdlStmt::CreateTable),
+            () if self.sees_any(&["VIEW", "MATERIALIZED", "RECURSIVE"]) => self.create_view(or_replace, temporary),
+            () if temporary && self.sees_any(&["FUNCTION", "PROCEDURE"]) => {
+                Err(Error::unsupported("CREATE TEMPORARY FUNCTION").hint("Create the function in the schema pg_temp."))
+            }
+            () if self.eat("FUNCTION") => self.create_routine(or_replace, false),
+            () if self.eat("PROCEDURE") => self.create_routine(or_replace, true),
+            () if self.eat("TRIGGER") => self.create_trigger(or_replace).map(DdlStmt::CreateTrig),
+            () if self.eat("SCHEMA") => self.create_schema(),
+            () if self.eat("POLICY") => self.create_policy(),
+            () if self.sees_any(&["TRUSTED", "PROCEDURAL", "LANGUAGE"]) => self.create_language(or_replace),
+            () if or_replace => self.stop(),
+            () if self.eat("INDEX") => self.create_index(false).map(DdlStmt::Index),
+            () if self.eat("UNIQUE INDEX") => self.create_index(true).map(DdlStmt::Index),
+            () if self.eat("SEQUENCE") => Ok(DdlStmt::CreateSeq {
+                temporary,
+                if_not_exists: self.eat("IF NOT EXISTS"),
+                name: self.object_name()?,
+                options: self.sequence_options()?,
+            }),
+            () if self.eat("TYPE") => self.create_type(),
+            () if self.eat("DOMAIN") => self.create_domain(),
+            () if self.eat("DATABASE") => self.create_database(),
+            () if self.eat("EXTENSION") => self.create_extension(),
+            () if self.eat("USER") => self.create_role(true),
+            () if self.eat_any(&["ROLE", "GROUP"]) => self.create_role(false),
+            () => self.stop(),
+        }
+    }
+
+    /// Reads the words before the kind of a new object, and returns whether it is temporary. Everything else is logged.
+    fn persistence(&mut self) -> Result<bool> {
+        self.skip_clauses(ignored::AFTER_CREATE)?;
+        let has_scope = self.eat("LOCAL") | self.eat("GLOBAL");
+        let temporary = self.eat_any(&["TEMP", "TEMPORARY"]);
+        if has_scope && !temporary {
+            self.ignored("GLOBAL or LOCAL without TEMPORARY");
+        }
+        self.skip_clauses(ignored::AFTER_CREATE)?;
+        self.next += usize::from(self.sees_any(&["UNLOGGED TABLE", "UNLOGGED SEQUENCE"]));
+        Ok(temporary)
+    }
+
+    fn alter(&mut self) -> Result<DdlStmt> {
+        use ObjectType::{Column, Constraint, Extension, Tablespace, Trigger};
+        if self.sees("GROUP") && self.peek_at(2).is_any(&["ADD", "DROP"]) {
+            return self.expect("GROUP", Self::alter_group);
+        }
+        self.skip_ignored("ICEBERG");
+        let kind = match self.object_type(&[Column, Constraint, Extension, Tablespace, Trigger])? {
+            ObjectType::Role => return self.alter_role(),
+            ObjectType::Policy => return self.alter_policy(),
+            kind => kind,
+        };
+        let if_exists = !kind.is_routine() && kind != ObjectType::Database && self.eat("IF EXISTS");
+        let only = kind == ObjectType::Table && self.eat("ONLY");
+        let object = self.object(kind)?;
+        let may_change = match kind {
+            // The other changes of a table may stand in a list of commands.
+            ObjectType::Table => self.sees("SET SCHEMA"),
+            ObjectType::Database => self.sees("OWNER"),
+            ObjectType::Schema => !self.sees("SET"),
+            _ => true,
+        };
+        if may_change && let Some(change) = self.object_change()? {
+            return Ok(DdlStmt::AlterObject(AlterObjectStmt { kind, object, if_exists, change }));
+        }
+        match kind {
+            ObjectType::Table | ObjectType::View | ObjectType::MaterializedView | ObjectType::Index => {
+                self.alter_relation(kind, object.name, only, if_exists)
+            }
+            ObjectType::Sequence => self.alter_sequence(object.name, if_exists),
+            ObjectType::Type if !if_exists => Ok(DdlStmt::AlterEnum { name: object.name, change: self.enum_change()? }),
+            ObjectType::Database => {
+                Ok(DdlStmt::AlterDatabaseSet { name: object.name.last().clone(), change: self.set_or_reset()? })
+            }
+            _ if kind.is_routine() => self.alter_routine(object),
+            _ => self.stop(),
+        }
+    }
+
+    fn object_change(&mut self) -> Result<Option<ObjectChange>> {
+        Ok(Some(match () {
+            () if self.eat_any(&["RENAME TO", "RENAME AS"]) => ObjectChange::Rename(self.unqualified_name()?),
+            () if self.eat("SET SCHEMA") => ObjectChange::SetSchema(self.unqualified_name()?),
+            () if self.eat("OWNER TO") => ObjectChange::SetOwner(self.ident()?),
+            () => return Ok(None),
+        }))
+    }
+
+    fn drop_objects(&mut self) -> Result<DropStmt> {
+        let is_user = self.sees("USER");
+        let kind = self.object_type(&[ObjectType::Column, ObjectType::Constraint])?;
+        let (concurrently, if_exists) = (kind == ObjectType::Index && self.eat("CONCURRENTLY"), self.eat("IF EXISTS"));
+        let (objects, table) = match kind {
+            ObjectType::Trigger | ObjectType::Policy => {
+                (vec![self.object(kind)?], Some(self.expect("ON", Self::object_name)?))
+            }
+            _ => (self.list(|parser| parser.object(kind))?, None),
+        };
+        let cascade = (kind != ObjectType::Role || is_user) && self.cascade();
+        if cascade && is_user {
+            self.ignored("CASCADE");
+        }
+        self.skip_clauses(ignored::AFTER_DROP)?;
+        Ok(DropStmt { kind, objects, table, if_exists, concurrently, cascade })
+    }
+
+    fn comment(&mut self) -> Result<CommentStmt> {
+        let if_exists = self.eat("IF EXISTS");
+        self.require("ON")?;
+        let kind = self.object_type(&[ObjectType::Policy, ObjectType::Tablespace])?;
+        let (object, table) = match kind {
+            ObjectType::Column => {
+                let mut table = self.column_name()?;
+                let name = QualifiedName(table.0.split_off(table.0.len() - 1));
+                (ObjectWithArgs { name, args: None }, (!table.0.is_empty()).then_some(table))
+            }
+            ObjectType::Trigger | ObjectType::Constraint => {
+                (self.object(kind)?, Some(self.expect("ON", Self::object_name)?))
+            }
+            _ => (self.object(kind)?, None),
+        };
+        let text = if self.eat("IS NULL") { None } else { Some(self.expect("IS", Self::text)?) };
+        Ok(CommentStmt { kind, object, table, if_exists, text })
+    }
+
+    fn security_label(&mut self) -> Result<DdlStmt> {
+        let provider = self.after("FOR", Self::name)?;
+        if !self.eat("ON VIEW") {
+            self.require("ON TABLE")?;
+        }
+        Ok(DdlStmt::SecLabel { provider, relation: self.object_name()?, label: self.expect("IS", Self::string)? })
+    }
+
+    fn object_type(&mut self, except: &[ObjectType]) -> Result<ObjectType> {
+        if self.eat_any(&["USER", "GROUP"]) {
+            return Ok(ObjectType::Role);
+        }
+        let found = ObjectType::PHRASES.into_iter().find(|(phrase, kind)| !except.contains(kind) && self.eat(phrase));
+        found.map_or_else(|| self.stop(), |(_, kind)| Ok(kind))
+    }
+
+    fn object(&mut self, kind: ObjectType) -> Result<ObjectWithArgs> {
+        let name = self.object_name()?;
+        let args = (kind.is_routine() && self.sees("(")).then(|| self.routine_parameters()).transpose()?;
+        Ok(ObjectWithArgs { name, args })
+    }
+
+    /// The name of a column, after that of its table.
+    fn column_name(&mut self) -> Result<QualifiedName> {
+        self.qualified_name().inspect(|name| self.note_database(&name.0[..name.0.len() - 1]))
+    }
+}

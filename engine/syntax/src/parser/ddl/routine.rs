@@ -1,0 +1,157 @@
+//! Functions, procedures and triggers.
+
+use crate::ast::{
+    CreateFunctionStmt, CreateTrigStmt, DdlStmt, FunctionOption, FunctionParameter, FunctionReturn, Ident,
+    ObjectWithArgs, ParameterMode, TriggerEvent, TriggerTiming, TriggerTransition,
+};
+use crate::parser::Parser;
+use crate::parser::statement::{redundant_option, set_once};
+use proto::{Error, Result, SqlState};
+use std::mem::discriminant;
+
+impl Parser<'_> {
+    pub(super) fn create_routine(&mut self, or_replace: bool, is_procedure: bool) -> Result<DdlStmt> {
+        let (name, parameters, returns) = (self.object_name()?, self.routine_parameters()?, self.returns()?);
+        let (mut language, mut implied_language, mut body, mut options) = (None, None, None, Vec::new());
+        while !self.is_at_end() {
+            if self.eat("AS") {
+                set_once(&mut body, self.text()?)?;
+            } else if self.eat("LANGUAGE") {
+                set_once(&mut language, self.ident()?)?;
+            } else if self.eat("RETURN") {
+                // A body is stored as its author wrote it.
+                let start = self.next;
+                self.expr()?;
+                if body.replace(format!("SELECT {}", self.text_since(start))).is_some() {
+                    return Err(Error::new(SqlState::new("42P13"), "duplicate function body specified"));
+                }
+                implied_language = Some(Ident::new("sql"));
+            } else {
+                let option = self.routine_option()?;
+                let may_repeat = matches!(option, FunctionOption::Set(_) | FunctionOption::ForPlanner);
+                if !may_repeat && options.iter().any(|earlier| discriminant(earlier) == discriminant(&option)) {
+                    return Err(redundant_option());
+                }
+                options.push(option);
+            }
+        }
+        let language = language.or(implied_language);
+        let create =
+            CreateFunctionStmt { name, is_procedure, or_replace, parameters, returns, language, body, options };
+        Ok(DdlStmt::CreateFunction(create))
+    }
+
+    pub(super) fn alter_routine(&mut self, routine: ObjectWithArgs) -> Result<DdlStmt> {
+        let mut options = vec![self.routine_option()?];
+        while !self.is_at_end() && !self.eat("RESTRICT") {
+            options.push(self.routine_option()?);
+        }
+        Ok(DdlStmt::AlterFunction { routine, options })
+    }
+
+    pub(super) fn routine_parameters(&mut self) -> Result<Vec<FunctionParameter>> {
+        self.enclosed_or_empty(Self::routine_parameter)
+    }
+
+    /// The name is optional, and the mode may stand before or after it.
+    fn routine_parameter(&mut self) -> Result<FunctionParameter> {
+        let (mode, start) = (self.parameter_mode(), self.next);
+        let (name, mode, type_name) = match self.type_name() {
+            Ok(type_name) if self.sees_any(&[",", ")", "=", "DEFAULT"]) => (None, mode, type_name),
+            _ => {
+                self.next = start;
+                (Some(self.ident()?), mode.or_else(|| self.parameter_mode()), self.type_name()?)
+            }
+        };
+        let default = self.eat_any(&["DEFAULT", "="]).then(|| self.expr()).transpose()?;
+        Ok(FunctionParameter { name, mode: mode.unwrap_or(ParameterMode::In), type_name, default })
+    }
+
+    fn parameter_mode(&mut self) -> Option<ParameterMode> {
+        if self.eat("IN OUT") { Some(ParameterMode::InOut) } else { self.choose(ParameterMode::PHRASES) }
+    }
+
+    fn returns(&mut self) -> Result<Option<FunctionReturn>> {
+        Ok(Some(match () {
+            () if self.sees("RETURNS NULL") || !self.eat("RETURNS") => return Ok(None),
+            () if self.eat("SETOF") => FunctionReturn::SetOf(self.type_name()?),
+            () if self.eat("TABLE") => FunctionReturn::Table(self.enclosed(|parser| {
+                let column = parser.column_def()?;
+                if !column.constraints.is_empty() {
+                    parser.ignored("a constraint in RETURNS TABLE");
+                }
+                Ok((column.name, column.type_name))
+            })?),
+            () => FunctionReturn::Value(self.type_name()?),
+        }))
+    }
+
+    fn routine_option(&mut self) -> Result<FunctionOption> {
+        use FunctionOption::{ForPlanner, SecurityDefiner, Set, Strict, Volatility};
+        Ok(match () {
+            () if self.eat_any(&["STRICT", "RETURNS NULL ON NULL INPUT"]) => Strict(true),
+            () if self.eat("CALLED ON NULL INPUT") => Strict(false),
+            () if self.eat_any(&["SECURITY", "EXTERNAL SECURITY"]) => {
+                SecurityDefiner(self.one_of([("DEFINER", true), ("INVOKER", false)])?)
+            }
+            () if self.eat_any(&["PARALLEL SAFE", "PARALLEL RESTRICTED", "PARALLEL UNSAFE", "NOT LEAKPROOF"]) => {
+                ForPlanner
+            }
+            () if self.eat_any(&["COST", "ROWS"]) => self.signed_number().map(|_| ForPlanner)?,
+            () if self.sees_any(&["SET", "RESET"]) => Set(self.set_or_reset()?),
+            () => Volatility(self.one_of([("IMMUTABLE", 'i'), ("STABLE", 's'), ("VOLATILE", 'v')])?),
+        })
+    }
+
+    pub(super) fn create_trigger(&mut self, or_replace: bool) -> Result<CreateTrigStmt> {
+        let (name, timing) = (self.unqualified_name()?, self.one_of(TriggerTiming::PHRASES)?);
+        let mut events = vec![self.trigger_event()?];
+        while self.eat("OR") {
+            events.push(self.trigger_event()?);
+        }
+        let table = self.expect("ON", Self::object_name)?;
+        // In PostgreSQL, only a constraint trigger has these two clauses.
+        if self.skip_ignored("FROM") {
+            self.object_name()?;
+        }
+        if self.constraint_attributes().may_be_deferred() {
+            self.ignored("DEFERRABLE");
+        }
+        let (has_transitions, mut transitions) = (self.eat("REFERENCING"), Vec::new());
+        while has_transitions && let Some(transition) = self.choose(TriggerTransition::PHRASES) {
+            self.eat("AS");
+            transitions.push((transition, self.unqualified_name()?));
+        }
+        let each_row = self.eat_any(&["FOR EACH", "FOR"]) && self.one_of([("ROW", true), ("STATEMENT", false)])?;
+        let condition = self.after("WHEN", |parser| parser.parenthesized(Self::expr))?;
+        if !self.eat("EXECUTE PROCEDURE") {
+            self.require("EXECUTE FUNCTION")?;
+        }
+        let function = self.object_name()?;
+        let arguments = if self.eat("( )") { Vec::new() } else { self.enclosed_if_any(Self::trigger_argument)? };
+        Ok(CreateTrigStmt {
+            name,
+            or_replace,
+            timing,
+            events,
+            table,
+            transitions,
+            each_row,
+            condition,
+            function,
+            arguments,
+        })
+    }
+
+    fn trigger_event(&mut self) -> Result<TriggerEvent> {
+        use TriggerEvent::{Delete, Insert, Truncate, Update};
+        match self.eat("UPDATE") {
+            true => self.list_after("OF", Self::ident).map(Update),
+            false => self.one_of([("INSERT", Insert), ("DELETE", Delete), ("TRUNCATE", Truncate)]),
+        }
+    }
+
+    fn trigger_argument(&mut self) -> Result<String> {
+        if self.sees_number() { self.signed_number() } else { Ok(self.unqualified_name()?.folded()) }
+    }
+}

@@ -1,0 +1,200 @@
+//! CREATE TABLE, CREATE INDEX and TRUNCATE. Clauses about PostgreSQL's files mean nothing here, and are skipped.
+
+use crate::ast::{
+    ColumnDef, ConstrType, CreateStmt, DefElem, IndexStmt, OnCommit, PartitionBoundSpec, PartitionRangeDatum,
+    PartitionSpec, SortBy, SortByDir, TableElement, TableLikeClause, TableLikeOption, TruncateStmt,
+};
+use crate::parser::statement::set_once;
+use crate::parser::{Parser, ignored};
+use proto::Result;
+
+impl Parser<'_> {
+    pub(super) fn create_table(&mut self, temporary: bool) -> Result<CreateStmt> {
+        let if_not_exists = self.eat("IF NOT EXISTS");
+        let mut table = CreateStmt { if_not_exists, ..CreateStmt::new(self.object_name()?, temporary) };
+        let parent = self.after("PARTITION OF", Self::object_name)?;
+        self.skip_clauses(ignored::ON_CLUSTER)?;
+        let has_only_names = self.sees("(") && self.peek_at(2).is_any(&[",", ")"]);
+        let needs_query = parent.is_none() && (has_only_names || !(self.sees("(") || self.is_at_end()));
+        if needs_query {
+            let names = self.enclosed_if_any(Self::ident)?.into_iter();
+            table.elements.extend(names.map(|name| TableElement::ColumnOptions { name, constraints: Vec::new() }));
+        } else if self.sees("(") {
+            self.enclosed_or_empty(|parser| parser.table_element(&mut table, parent.is_some()))?;
+        }
+        if let Some(parent) = parent {
+            table.partition_of = Some((parent, self.partition_bound()?));
+        } else if self.eat("INHERITS") {
+            table.inherits = self.enclosed(Self::qualified_name)?;
+        }
+        self.skip_table_options()?;
+        if self.eat("PARTITION BY") {
+            table.partition_by =
+                Some(PartitionSpec { strategy: self.unqualified_name()?, keys: self.enclosed(Self::expr)? });
+        }
+        table.options = self.storage_options()?;
+        self.skip_table_options()?;
+        table.on_commit = self.after("ON COMMIT", |parser| parser.one_of(OnCommit::PHRASES))?;
+        self.skip_table_options()?;
+        if needs_query || (self.sees("AS") && may_describe_query(&table)) {
+            self.require("AS")?;
+            table.query = Some(if self.eat("EXECUTE") { self.execute()? } else { self.preparable()? });
+            table.with_data = self.with_data();
+            self.skip_clauses(ignored::AFTER_TABLE_AS)?;
+        }
+        Ok(table)
+    }
+
+    fn table_element(&mut self, table: &mut CreateStmt, is_partition: bool) -> Result<()> {
+        if self.sees_table_constraint() {
+            table.constraints.push(self.table_constraint()?);
+        } else if is_partition {
+            let name = self.ident()?;
+            self.eat("WITH OPTIONS");
+            table.elements.push(TableElement::ColumnOptions { constraints: self.column_constraints(&name)?, name });
+        } else if self.eat("LIKE") {
+            table.elements.push(TableElement::Like(self.table_like()?));
+        } else {
+            table.elements.push(TableElement::Column(self.column_def()?));
+        }
+        Ok(())
+    }
+
+    pub(super) fn column_def(&mut self) -> Result<ColumnDef> {
+        let (name, type_name) = (self.ident()?, self.type_name()?);
+        Ok(ColumnDef { constraints: self.column_constraints(&name)?, name, type_name })
+    }
+
+    fn table_like(&mut self) -> Result<TableLikeClause> {
+        let (source, mut including) = (self.qualified_name()?, Vec::new());
+        while let Some(includes) = self.choose([("INCLUDING", true), ("EXCLUDING", false)]) {
+            let named = match self.eat("ALL") {
+                true => TableLikeOption::PHRASES.map(|(_, option)| option).to_vec(),
+                false => vec![self.one_of(TableLikeOption::PHRASES)?],
+            };
+            including.retain(|option| !named.contains(option));
+            if includes {
+                including.extend(named);
+            }
+        }
+        Ok(TableLikeClause { source, including })
+    }
+
+    fn skip_table_options(&mut self) -> Result<()> {
+        while self.eat("TABLESPACE pg_default") || self.skip_clause(ignored::OF_TABLE)? {
+            self.eat(",");
+        }
+        Ok(())
+    }
+
+    pub(super) fn partition_bound(&mut self) -> Result<PartitionBoundSpec> {
+        if self.eat("FOR VALUES IN") {
+            self.enclosed(Self::expr).map(PartitionBoundSpec::List)
+        } else if self.eat("FOR VALUES FROM") {
+            Ok(PartitionBoundSpec::Range { from: self.range_datums()?, to: self.expect("TO", Self::range_datums)? })
+        } else if self.eat("FOR VALUES WITH") {
+            let (mut modulus, mut remainder) = (None, None);
+            self.enclosed(|parser| {
+                set_once(parser.one_of([("MODULUS", &mut modulus), ("REMAINDER", &mut remainder)])?, parser.integer()?)
+            })?;
+            let (Some(modulus), Some(remainder)) = (modulus, remainder) else { return self.stop() };
+            Ok(PartitionBoundSpec::Hash { modulus, remainder })
+        } else {
+            self.require("DEFAULT").map(|()| PartitionBoundSpec::Default)
+        }
+    }
+
+    fn range_datums(&mut self) -> Result<Vec<PartitionRangeDatum>> {
+        use PartitionRangeDatum::{MaxValue, MinValue, Value};
+        self.enclosed(|parser| {
+            parser.choose([("MINVALUE", MinValue), ("MAXVALUE", MaxValue)]).map_or_else(|| parser.expr().map(Value), Ok)
+        })
+    }
+
+    /// `[USING heap] [WITH (…) | WITHOUT OIDS]`
+    pub(super) fn storage_options(&mut self) -> Result<Vec<DefElem>> {
+        self.eat("USING heap");
+        if !self.eat("WITHOUT OIDS") && self.eat("WITH") {
+            self.enclosed_or_empty(Self::relation_option)
+        } else {
+            Ok(Vec::new())
+        }
+    }
+
+    /// The prefix `tsdb` is given as `timescaledb`.
+    pub(super) fn relation_option(&mut self) -> Result<DefElem> {
+        let (location, mut parts) = (self.location(), vec![self.name()?]);
+        while self.eat(".") {
+            parts.push(self.name()?);
+        }
+        if parts.len() > 1 && parts[0] == "tsdb" {
+            parts[0] = "timescaledb".to_owned();
+        }
+        Ok(DefElem { name: parts.join("."), value: self.after("=", Self::option_value)?, location })
+    }
+
+    pub(super) fn with_data(&mut self) -> bool {
+        self.eat("WITH DATA") || !self.eat("WITH NO DATA")
+    }
+
+    pub(super) fn create_index(&mut self, unique: bool) -> Result<IndexStmt> {
+        let concurrently = self.eat("CONCURRENTLY");
+        self.skip_ignored("ASYNC");
+        let if_not_exists = self.eat("IF NOT EXISTS");
+        let name = (if_not_exists || !self.sees("ON")).then(|| self.unqualified_name()).transpose()?;
+        // As an extension, the method may come before the table.
+        let method = self.after("USING", Self::ident)?;
+        let table = self.expect("ON", Self::table_with_descendants)?;
+        let method = self.after("USING", Self::ident)?.or(method);
+        let (elements, include, nulls_distinct) =
+            (self.enclosed(Self::index_element)?, self.include()?, self.nulls_distinct());
+        if self.sees("WITH (") {
+            self.expect("WITH", Self::skip_parentheses)?;
+        }
+        self.eat("TABLESPACE pg_default");
+        let predicate = self.expr_after("WHERE")?;
+        self.skip_clauses(ignored::OF_INDEX)?;
+        Ok(IndexStmt {
+            name,
+            table: table.name,
+            only: table.only,
+            unique,
+            concurrently,
+            if_not_exists,
+            method,
+            elements,
+            include,
+            nulls_distinct,
+            predicate,
+        })
+    }
+
+    /// Its operator class is skipped.
+    pub(super) fn index_element(&mut self) -> Result<SortBy> {
+        let expr = self.expr()?;
+        if self.peek().is_name() && !self.sees_any(&["ASC", "DESC", "NULLS", "WITH"]) {
+            self.qualified_name()?;
+        }
+        let direction = self.choose([("ASC", SortByDir::Asc), ("DESC", SortByDir::Desc)]);
+        Ok(SortBy { expr, direction, nulls_first: self.choose([("NULLS FIRST", true), ("NULLS LAST", false)]) })
+    }
+
+    pub(super) fn truncate(&mut self) -> Result<TruncateStmt> {
+        self.eat("TABLE");
+        let (if_exists, relations) = (self.eat("IF EXISTS"), self.list(Self::table_with_descendants)?);
+        self.skip_clauses(ignored::OF_TRUNCATE)?;
+        let restarts_identity = !self.eat("CONTINUE IDENTITY") && self.eat("RESTART IDENTITY");
+        let cascade = self.cascade();
+        self.skip_clauses(ignored::ON_CLUSTER)?;
+        Ok(TruncateStmt { relations, if_exists, restarts_identity, cascade })
+    }
+}
+
+/// As an extension, CREATE TABLE AS may repeat the names and types of its query's columns.
+fn may_describe_query(table: &CreateStmt) -> bool {
+    let is_plain = |element: &TableElement| match element {
+        TableElement::Column(column) => column.constraints.iter().all(|own| own.kind == ConstrType::Null),
+        TableElement::ColumnOptions { .. } | TableElement::Like(_) => false,
+    };
+    table.partition_of.is_none() && table.constraints.is_empty() && table.elements.iter().all(is_plain)
+}

@@ -1,0 +1,102 @@
+//! Enums, ranges, domains and sequences.
+
+use crate::ast::{
+    CreateDomainStmt, DdlStmt, DefElem, EnumChange, QualifiedName, SeqOptElem, SeqOptions, TypeDefinition,
+};
+use crate::parser::Parser;
+use proto::Result;
+use types::PgType;
+
+impl Parser<'_> {
+    pub(super) fn create_type(&mut self) -> Result<DdlStmt> {
+        let name = self.object_name()?;
+        let definition = if self.eat("AS ENUM") {
+            TypeDefinition::Enum(self.enclosed_or_empty(Self::text)?)
+        } else {
+            self.require("AS RANGE")?;
+            TypeDefinition::Range(self.enclosed_or_empty(|parser| {
+                Ok(DefElem {
+                    location: parser.location(),
+                    name: parser.name()?,
+                    value: parser.expect("=", Self::type_name)?,
+                })
+            })?)
+        };
+        Ok(DdlStmt::CreateType { name, definition })
+    }
+
+    pub(super) fn enum_change(&mut self) -> Result<EnumChange> {
+        if self.eat("RENAME VALUE") {
+            return Ok(EnumChange::Rename { old: self.text()?, new: self.expect("TO", Self::text)? });
+        }
+        self.require("ADD VALUE")?;
+        let (if_not_exists, label) = (self.eat("IF NOT EXISTS"), self.text()?);
+        let is_after = self.choose([("BEFORE", false), ("AFTER", true)]);
+        let neighbor = is_after.map(|_| self.text()).transpose()?.zip(is_after);
+        Ok(EnumChange::Add { label, if_not_exists, neighbor })
+    }
+
+    pub(super) fn create_domain(&mut self) -> Result<DdlStmt> {
+        let name = self.object_name()?;
+        self.eat("AS");
+        let (type_name, constraints) = (self.type_name()?, self.column_constraints(name.last())?);
+        while self.eat(",") {
+            self.table_constraint()?;
+            self.ignored("a constraint after a comma");
+        }
+        Ok(DdlStmt::CreateDomain(CreateDomainStmt { name, type_name, constraints }))
+    }
+
+    pub(super) fn alter_sequence(&mut self, name: QualifiedName, if_exists: bool) -> Result<DdlStmt> {
+        let options = match () {
+            () if self.is_at_end() => return self.stop(),
+            // All sequences are logged.
+            () if self.eat_any(&["SET LOGGED", "SET UNLOGGED"]) => SeqOptions::default(),
+            () => self.sequence_options()?,
+        };
+        Ok(DdlStmt::AlterSeq { name, if_exists, options })
+    }
+
+    pub(super) fn sequence_options(&mut self) -> Result<SeqOptions> {
+        let mut options = SeqOptions::default();
+        while !self.is_at_end() && !self.sees_schema_element() {
+            if self.eat("OWNED BY") {
+                options.owned_by = Some(self.column_name()?);
+            } else {
+                options.settings.push(self.sequence_setting()?);
+            }
+        }
+        Ok(options)
+    }
+
+    /// `AS IDENTITY [(…)]`. The sequence is named after its column, whatever a dump says.
+    pub(super) fn identity_options(&mut self) -> Result<Vec<SeqOptElem>> {
+        self.require("AS IDENTITY")?;
+        let mut settings = Vec::new();
+        if self.eat("(") {
+            self.after("SEQUENCE NAME", Self::qualified_name)?;
+            while !self.sees_any(&[")", "AS", "RESTART"]) {
+                settings.push(self.sequence_setting()?);
+            }
+            self.require(")")?;
+        }
+        Ok(settings)
+    }
+
+    pub(super) fn sequence_setting(&mut self) -> Result<SeqOptElem> {
+        use SeqOptElem::{As, Cache, Cycle, Increment, Max, Min, Restart, Start};
+        Ok(match () {
+            () if self.eat("AS") => As(PgType::parse(&self.name()?).unwrap_or(PgType::Unknown)),
+            () if self.eat_any(&["INCREMENT BY", "INCREMENT"]) => Increment(self.integer()?),
+            () if self.eat_any(&["START WITH", "START"]) => Start(self.integer()?),
+            () if self.eat_any(&["RESTART WITH", "RESTART"]) => {
+                Restart(self.sees_number().then(|| self.integer()).transpose()?)
+            }
+            () if self.eat("MINVALUE") => Min(Some(self.integer()?)),
+            () if self.eat("MAXVALUE") => Max(Some(self.integer()?)),
+            () if self.eat("CACHE") => Cache(self.integer()?),
+            () if self.eat("CYCLE") => Cycle(true),
+            () => self.one_of([("NO MINVALUE", Min(None)), ("NO MAXVALUE", Max(None)), ("NO CYCLE", Cycle(false))])?,
+        })
+    }
+}

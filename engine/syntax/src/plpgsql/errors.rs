@@ -1,0 +1,70 @@
+//! The statements of PL/pgSQL that report: RAISE in its forms, and ASSERT.
+
+use super::BlockParser;
+use super::sql::constant;
+use super::tree::{Expression, Step};
+use crate::ast::Const;
+use crate::lexer::Kind;
+use proto::{Error, Result};
+
+/// An error with this code. `text` is its message unless an expression gives one.
+pub(super) fn failure(code: &str, message: Option<Expression>, text: &str) -> Step {
+    let (level, format, code) = ("EXCEPTION".to_owned(), "%".to_owned(), Some(code.to_owned()));
+    let message = message.unwrap_or_else(|| constant(Const::String(text.to_owned())));
+    Step::Raise { level, format, args: vec![message], code, options: Vec::new() }
+}
+
+impl BlockParser<'_> {
+    pub(super) fn assertion(&mut self) -> Result<Step> {
+        let condition = self.item(&[])?;
+        let message = if self.cursor.eat(",") { Some(self.item(&[])?) } else { None };
+        Ok(Step::If(vec![(Some(condition), Vec::new()), (None, vec![failure("P0004", message, "assertion failed")])]))
+    }
+
+    pub(super) fn raise(&mut self) -> Result<Step> {
+        if self.is(";") {
+            return Ok(Step::RaiseAgain);
+        }
+        let levels = ["DEBUG", "LOG", "INFO", "NOTICE", "WARNING", "EXCEPTION"];
+        let level = levels.iter().find(|level| self.cursor.eat(level)).map_or("EXCEPTION", |level| *level).to_owned();
+        let (mut format, mut args, mut code, mut options) = (self.constant(), Vec::new(), None, Vec::new());
+        if format.is_none() && !self.is("USING") {
+            let condition = if self.cursor.eat("SQLSTATE") { self.constant() } else { self.optional_name() };
+            code = Some(condition.ok_or_else(|| self.unexpected())?);
+        }
+        while self.cursor.eat(",") {
+            args.push(self.item(&["USING"])?);
+        }
+        let mut has_option = self.cursor.eat("USING");
+        while has_option {
+            let option = self.name()?;
+            if !self.take_assignment() {
+                return Err(self.unexpected());
+            }
+            let (start, value) = (self.cursor.next, self.item(&[])?);
+            let text = self.text_at(start).filter(|_| self.cursor.next == start + 1);
+            match option.as_str() {
+                "errcode" if text.is_some() => code = text,
+                "message" if format.is_none() => (format, args) = (Some("%".to_owned()), vec![value]),
+                "errcode" | "detail" | "hint" => options.push((option, value)),
+                _ => {
+                    return Err(Error::unsupported(format!("the option {} of this RAISE", option.to_uppercase()))
+                        .hint("Give MESSAGE only once, and put further facts into DETAIL or HINT."));
+                }
+            }
+            has_option = self.cursor.eat(",");
+        }
+        let format = format.or_else(|| code.clone()).unwrap_or_else(|| "P0001".to_owned());
+        Ok(Step::Raise { level, format, args, code, options })
+    }
+
+    pub(super) fn constant(&mut self) -> Option<String> {
+        let text = self.text_at(self.cursor.next)?;
+        self.cursor.next += 1;
+        Some(text)
+    }
+
+    fn text_at(&self, at: usize) -> Option<String> {
+        self.cursor.tokens.get(at).filter(|token| token.kind == Kind::String)?.value().ok()
+    }
+}

@@ -1,0 +1,203 @@
+//! A PL/pgSQL block as a tree.
+
+use super::Sql;
+use crate::ast::{Expr, FetchDirection, TypeName};
+use proto::Result;
+use std::sync::Arc;
+
+/// A variable, with the label of its block before it or a field after it. `$1` names an argument.
+pub type Name = Vec<String>;
+
+/// An expression that cannot be read fails only when it is reached.
+pub type Expression = Result<Arc<Expr>>;
+
+#[derive(Debug, Clone, Default)]
+pub struct Block {
+    pub label: Option<String>,
+    pub declared: Vec<Declaration>,
+    pub body: Vec<Step>,
+    /// What EXCEPTION does: names of conditions, and the statements for them.
+    pub handlers: Vec<(Vec<String>, Vec<Step>)>,
+    /// What `#variable_conflict` says before the outermost block.
+    pub preferred: Option<Preferred>,
+}
+
+#[derive(Debug, Clone)]
+pub enum Preferred {
+    Variable,
+    Column,
+}
+
+#[derive(Debug, Clone)]
+pub enum Declaration {
+    Variable { name: String, ty: VariableType, value: Option<Expression>, not_null: bool },
+    Alias { name: String, of: Name },
+    Cursor { name: String, scrollable: Option<bool>, arguments: Vec<(String, VariableType)>, query: Sql },
+}
+
+#[derive(Debug, Clone)]
+pub enum VariableType {
+    /// A type, or a table that stands for the type of its rows.
+    Named(Result<Arc<TypeName>>),
+    /// `table%ROWTYPE`.
+    RowOf(Name),
+    /// `variable%TYPE` or `table.column%TYPE`.
+    Like(Name),
+    /// The variable has the columns of whatever it is given.
+    Record,
+    /// The type of the initial value.
+    Inferred,
+}
+
+#[derive(Debug, Clone)]
+pub enum Step {
+    Block(Block),
+    Assign {
+        variable: Name,
+        value: Expression,
+    },
+    /// Conditions with what they guard. ELSE has no condition.
+    If(Vec<(Option<Expression>, Vec<Step>)>),
+    Loop {
+        label: Option<String>,
+        head: Box<Head>,
+        body: Vec<Step>,
+    },
+    /// EXIT or CONTINUE. Without a label it means the innermost loop.
+    Leave {
+        exits: bool,
+        label: Option<String>,
+        when: Option<Expression>,
+    },
+    /// With the value of a function.
+    Return(Option<Expression>),
+    /// One more row of the function's: a value, or what its columns are now.
+    ReturnNext(Option<Expression>),
+    ReturnQuery(Query),
+    /// Variables, and what each is told of the error that was caught.
+    Caught(Vec<(Name, String)>),
+    Raise {
+        level: String,
+        format: String,
+        args: Vec<Expression>,
+        code: Option<String>,
+        /// Of USING: `detail`, `hint`, and an `errcode` that is no constant, with their expressions.
+        options: Vec<(String, Expression)>,
+    },
+    /// The error that was caught.
+    RaiseAgain,
+    Run {
+        query: Query,
+        into: Vec<Name>,
+        strict: bool,
+    },
+    RowCount(Name),
+    /// OPEN of a cursor that was declared with its query.
+    Open(CursorCall),
+    OpenFor {
+        cursor: Name,
+        scrollable: Option<bool>,
+        query: Query,
+    },
+    /// MOVE has no targets. The value of `count` takes the place of the number in `direction`.
+    Fetch {
+        cursor: Name,
+        direction: FetchDirection,
+        count: Option<Expression>,
+        into: Vec<Name>,
+    },
+    Close(Name),
+    /// COMMIT or ROLLBACK, perhaps AND CHAIN.
+    EndTransaction {
+        commits: bool,
+        chain: bool,
+    },
+}
+
+#[derive(Debug, Clone)]
+pub enum Query {
+    Sql(Sql),
+    /// An expression whose value is the statement, and its parameters.
+    Text(Expression, Vec<Expression>),
+}
+
+/// What stands before LOOP.
+#[derive(Debug, Clone)]
+pub enum Head {
+    While(Option<Expression>),
+    /// `bounds` are the first value, the last value and the step.
+    Range {
+        variable: String,
+        reverse: bool,
+        bounds: Box<[Expression; 3]>,
+    },
+    Rows {
+        into: Vec<Name>,
+        query: Query,
+    },
+    Cursor {
+        record: String,
+        call: CursorCall,
+    },
+    /// FOREACH over parts of an array that have `slice` dimensions.
+    Elements {
+        into: Vec<Name>,
+        slice: usize,
+        array: Expression,
+    },
+}
+
+/// A bound cursor with its arguments, which may have names.
+#[derive(Debug, Clone)]
+pub struct CursorCall {
+    pub cursor: Name,
+    pub arguments: Vec<(Option<String>, Expression)>,
+}
+
+impl Block {
+    /// The `n` of the first `FOREACH variable SLICE n`, for a variable that is declared outside of the block.
+    pub fn slice_into(&self, variable: &str) -> Option<usize> {
+        if self.declared.iter().any(|own| matches!(own, Declaration::Variable { name, .. } if name == variable)) {
+            return None;
+        }
+        let handlers = self.handlers.iter().flat_map(|(_, steps)| steps);
+        self.body.iter().chain(handlers).find_map(|step| step.slice_into(variable))
+    }
+}
+
+impl Step {
+    fn slice_into(&self, variable: &str) -> Option<usize> {
+        let within = |steps: &[Step]| steps.iter().find_map(|step| step.slice_into(variable));
+        match self {
+            Step::Block(block) => block.slice_into(variable),
+            Step::If(branches) => branches.iter().find_map(|(_, steps)| within(steps)),
+            Step::Loop { head, body, .. } => match &**head {
+                Head::Elements { into, slice, .. } if *slice > 0 && into.concat() == [variable] => Some(*slice),
+                _ => within(body),
+            },
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plpgsql::parse_block;
+
+    fn head(text: &str) -> Head {
+        match parse_block(&format!("BEGIN FOR i IN {text} LOOP END LOOP; END")).unwrap().body.remove(0) {
+            Step::Loop { head, .. } => *head,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn only_two_points_outside_quotes_and_comments_make_a_range() {
+        for (text, expected) in [("1..3", "1 3 1"), ("r.a..5 BY\n2", "r.a 5 2"), ("1.._n", "1 _n 1")] {
+            let Head::Range { bounds, .. } = head(text) else { panic!("{text}") };
+            assert_eq!((*bounds).map(|bound| bound.unwrap().kind.to_string()).join(" "), expected);
+        }
+        assert!(matches!(head("SELECT $$..$$ /* ... */, 1"), Head::Rows { .. }));
+    }
+}
