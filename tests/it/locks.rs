@@ -22,36 +22,6 @@ pub fn begun(session: Session, sql: &'static str) -> tokio::task::JoinHandle<(Se
     })
 }
 
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn who_meets_a_changed_row_waits_and_goes_on_with_its_new_version() {
-    let server = Server::start().await;
-    let (a, mut b) = (server.connect().await, server.connect().await);
-    a.run("CREATE TABLE devices (id integer PRIMARY KEY, n bigint); INSERT INTO devices VALUES (1, 0), (2, 0)").await;
-    for (ending, expected) in [("COMMIT", 11), ("ROLLBACK", 12)] {
-        a.run("BEGIN; UPDATE devices SET n = n + 10 WHERE id = 1").await;
-        // What its transaction wrote before stays.
-        b.run("BEGIN; UPDATE devices SET n = n + 1 WHERE id = 2").await;
-        let waiting = tokio::spawn(async move {
-            let code = b.code("UPDATE devices SET n = n + 1 WHERE id = 1").await;
-            (b, code)
-        });
-        until_one_waits(&a).await;
-        assert!(!waiting.is_finished());
-        a.run(ending).await;
-        let (back, found) = waiting.await.unwrap();
-        assert_eq!(found, "");
-        back.run("COMMIT").await;
-        assert_eq!(a.number("SELECT n FROM devices WHERE id = 1").await, expected);
-        b = back;
-    }
-    assert_eq!(a.number("SELECT n FROM devices WHERE id = 2").await, 2);
-    // Under REPEATABLE READ the row it saw is gone.
-    b.run("BEGIN ISOLATION LEVEL REPEATABLE READ").await;
-    assert_eq!(b.number("SELECT n FROM devices WHERE id = 2").await, 2);
-    a.run("UPDATE devices SET n = 5 WHERE id = 2").await;
-    assert_eq!(b.code("UPDATE devices SET n = n + 1 WHERE id = 2").await, "40001");
-}
-
 /// What it writes travels with its commit, where nobody could stop it any more.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_statement_that_is_alone_waits_for_others_and_can_be_stopped() {
@@ -211,19 +181,6 @@ async fn many_writers_of_the_same_rows_lose_nothing_and_see_no_error() {
     assert_eq!(numbers(&session, "SELECT DISTINCT n FROM acc WHERE k < 100").await, [SESSIONS * EACH]);
     assert_eq!(numbers(&session, "SELECT n FROM devices").await, [SESSIONS * EACH / 2; 2]);
     assert_eq!(session.number("SELECT count(*) FROM acc WHERE k >= 100").await, SESSIONS * EACH);
-}
-
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn rows_are_locked_in_all_four_strengths() {
-    let server = Server::start().await;
-    let (a, b) = (server.connect().await, server.connect().await);
-    a.run("CREATE TABLE jobs (id integer PRIMARY KEY); INSERT INTO jobs VALUES (1)").await;
-    for strength in ["UPDATE", "NO KEY UPDATE", "SHARE", "KEY SHARE"] {
-        a.run("BEGIN").await;
-        assert_eq!(a.value(&format!("SELECT id FROM jobs FOR {strength}")).await, "1");
-        assert_eq!(b.code("SELECT id FROM jobs FOR UPDATE NOWAIT").await, "55P03", "{strength}");
-        a.run("COMMIT").await;
-    }
 }
 
 /// More workers than the rows they prefer: all want the oldest job, and every job is worth a look by each.

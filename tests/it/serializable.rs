@@ -11,38 +11,6 @@ async fn one_fails(a: &Session, b: &Session) {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn two_that_each_read_what_the_other_writes_do_not_both_commit() {
-    let server = Server::start().await;
-    let (a, b) = (server.connect().await, server.connect().await);
-    a.run("CREATE TABLE on_call (doctor integer PRIMARY KEY, on_call boolean)").await;
-    a.run("INSERT INTO on_call VALUES (1, true), (2, true)").await;
-    for session in [&a, &b] {
-        session.run(BEGIN).await;
-        assert_eq!(session.number("SELECT count(*) FROM on_call WHERE on_call").await, 2);
-    }
-    // Each goes because the other is there.
-    a.run("UPDATE on_call SET on_call = false WHERE doctor = 1").await;
-    b.run("UPDATE on_call SET on_call = false WHERE doctor = 2").await;
-    one_fails(&a, &b).await;
-    assert_eq!(a.number("SELECT count(*) FROM on_call WHERE on_call").await, 1);
-}
-
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn rows_that_were_not_there_count_as_read() {
-    let server = Server::start().await;
-    let (a, b) = (server.connect().await, server.connect().await);
-    a.run("CREATE TABLE bookings (room integer, at timestamptz)").await;
-    for session in [&a, &b] {
-        session.run(BEGIN).await;
-        assert_eq!(session.number("SELECT count(*) FROM bookings WHERE room = 7").await, 0);
-    }
-    a.run("INSERT INTO bookings VALUES (7, '2024-05-01 10:00+00')").await;
-    b.run("INSERT INTO bookings VALUES (7, '2024-05-01 10:30+00')").await;
-    one_fails(&a, &b).await;
-    assert_eq!(a.number("SELECT count(*) FROM bookings").await, 1);
-}
-
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn who_only_reads_never_fails_and_the_level_is_shown() {
     let server = Server::start().await;
     let (a, b) = (server.connect().await, server.connect().await);

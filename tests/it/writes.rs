@@ -58,27 +58,6 @@ async fn sessions_that_insert_one_key_make_one_row() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn an_update_is_not_lost_under_another() {
-    let cluster = Cluster::start(Shape::Embedded).await;
-    let (a, b) = (cluster.connect().await, cluster.connect().await);
-    a.run("CREATE TABLE accounts (id integer, amount integer)").await;
-    a.run("INSERT INTO accounts VALUES (1, 100)").await;
-    // Both read 100 before either has written.
-    a.run("BEGIN ISOLATION LEVEL REPEATABLE READ").await;
-    b.run("BEGIN ISOLATION LEVEL REPEATABLE READ").await;
-    assert_eq!(a.number("SELECT amount::bigint FROM accounts").await, 100);
-    assert_eq!(b.number("SELECT amount::bigint FROM accounts").await, 100);
-    a.run("UPDATE accounts SET amount = amount - 30").await;
-    a.run("COMMIT").await;
-    assert_eq!(b.code("UPDATE accounts SET amount = amount - 50").await, "40001");
-    assert_eq!(b.code("SELECT 1").await, "25P02");
-    b.run("ROLLBACK").await;
-    // One statement alone starts anew by itself.
-    b.run("UPDATE accounts SET amount = amount - 50").await;
-    assert_eq!(a.number("SELECT amount::bigint FROM accounts").await, 20);
-}
-
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn another_session_sees_an_update_whole_or_not_at_all() {
     let cluster = Cluster::start(Shape::Processes).await;
     let (writer, reader) = (cluster.connect().await, cluster.connect().await);

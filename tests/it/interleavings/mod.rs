@@ -1,61 +1,87 @@
-//! The scripts of `tests/interleavings`, in which the statements of several sessions meet in a fixed order. `script` reads them,
-//! `runner` runs their cases, and `connection` is one session. `docs/contributing.md` describes the format.
+//! Statements of several sessions that meet: the random ones of `generators::interleavings`, and the scripts of
+//! `tests/interleavings`. `script` reads those, and `runner` runs their cases. `docs/reference/testing.md` describes the format.
 //!
 //! Expected results come from PostgreSQL 15, except those of `ts_*.txt`, which follow from the manual. A failing case does not
 //! end its script: the failures of all scripts are shown together.
 
-mod connection;
 mod runner;
 mod script;
+mod specs;
 
-use crate::cluster::{Cluster, Machines, Shape, postgres};
-use futures::StreamExt;
-use runner::Runner;
+use crate::cluster::{Cluster, Machines, Shape, postgres_server};
+use generators::budget::Budget;
+use generators::connection::Server;
+use generators::interleavings::Search;
 use script::Script;
-use tokio_postgres::Config;
+use std::sync::Mutex;
 
 /// Cases have their own databases but share roles, so only those of different scripts run at the same time.
 const SCRIPTS_AT_ONCE: usize = 3;
+const LANES_COUNT: usize = 4;
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn random_interleavings_keep_their_guarantees() {
+    search(None, 31).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+async fn random_interleavings_answer_as_on_postgres() {
+    search(Some(postgres_server()), 63).await;
+}
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn interleavings_on_three_servers() {
-    let (machines, [leader, here, there]) = Machines::three(&["--trust"]).await;
-    let servers = [here, there, leader].map(|machine| machines.config(machine));
-    let failures = check(&Script::chosen(), &servers).await;
-    // A panic would print the servers' logs, which say little about a wrong result.
-    drop(machines);
-    report(&failures);
+    report(&on_three_servers(|servers| check(&Script::chosen(), &servers)).await);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: the gate runs it on a cluster of another shape"]
 async fn interleavings_embedded() {
     let cluster = Cluster::start(Shape::Embedded).await;
-    report(&check(&Script::chosen(), &[cluster.config("postgres")]).await);
+    report(&check(&Script::chosen(), &[cluster.sql_addr().into()]));
 }
 
 /// The expected results are PostgreSQL's own.
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[test]
 #[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
-async fn interleavings_on_postgres() {
-    let config = postgres();
+fn interleavings_on_postgres() {
     let scripts = Script::chosen().into_iter().filter(Script::is_for_postgres).collect::<Vec<_>>();
-    let servers = [config];
+    let servers = [postgres_server()];
     if std::env::var("SERIATIM_RECORD").is_ok_and(|value| value == "1") {
-        for script in &scripts {
-            Runner::new(&servers).await.record(script).await;
-        }
+        scripts.iter().for_each(|script| runner::record(script, &servers));
     } else {
-        report(&check(&scripts, &servers).await);
+        report(&check(&scripts, &servers));
+    }
+}
+
+/// The leader is the last server. They have stopped on return, because a panic would print their logs, which say little about a wrong
+/// result.
+async fn on_three_servers<T>(work: impl FnOnce(Vec<Server>) -> T) -> T {
+    let (machines, [leader, here, there]) = Machines::three(&["--trust"]).await;
+    work([here, there, leader].map(|machine| Server::from(machines.sql_addr(machine))).to_vec())
+}
+
+async fn search(postgres: Option<Server>, seeds_count: u64) {
+    let budget = Budget::from_environment(seeds_count);
+    let report =
+        on_three_servers(|servers| Search { servers, postgres, lanes_count: LANES_COUNT, budget, shrinks: true }.run())
+            .await;
+    println!("{report}");
+    if let Some(seed) = report.failed_seeds.first() {
+        panic!("the interleaving of SERIATIM_SEED={seed} has failed; its script is above");
     }
 }
 
 /// Describes each case that fails.
-async fn check(scripts: &[Script], servers: &[Config]) -> Vec<String> {
-    let runs = scripts.iter().map(|script| async move { Runner::new(servers).await.check(script).await });
-    let mut failures = futures::stream::iter(runs).buffer_unordered(SCRIPTS_AT_ONCE).collect::<Vec<_>>().await;
-    failures.sort();
-    failures.concat()
+fn check(scripts: &[Script], servers: &[Server]) -> Vec<String> {
+    let queue = Mutex::new(scripts.iter());
+    let next = || queue.lock().unwrap().next();
+    let work = || std::iter::from_fn(next).flat_map(|script| runner::check(script, servers)).collect::<Vec<_>>();
+    std::thread::scope(|scope| {
+        let workers = [work; SCRIPTS_AT_ONCE].map(|work| scope.spawn(work));
+        workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
+    })
 }
 
 fn report(failures: &[String]) {

@@ -77,6 +77,10 @@ impl Script {
 }
 
 impl Step {
+    pub fn session(&self) -> usize {
+        ('a'..self.connection).count()
+    }
+
     pub fn expects_wait(&self) -> bool {
         self.expected == [WAITS]
     }
