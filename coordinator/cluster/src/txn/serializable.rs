@@ -90,7 +90,8 @@ fn chunk_ids(catalog: &CatalogState, table: TableId) -> BTreeSet<ChunkId> {
 /// The youngest commit that changed each chunk, of those that a transaction may not have seen.
 #[derive(Default)]
 pub(crate) struct Changes {
-    youngest: HashMap<ChunkId, CommitSeq>,
+    /// Each with the commit that was the youngest before it.
+    youngest: HashMap<ChunkId, (CommitSeq, CommitSeq)>,
     /// How many notes there may be before the old ones go.
     room: usize,
 }
@@ -98,10 +99,22 @@ pub(crate) struct Changes {
 impl Changes {
     /// Under the commit lock, as the commit takes its place. No snapshot that is read is older than `oldest`.
     pub(crate) fn note(&mut self, chunks: impl Iterator<Item = ChunkId>, seq: CommitSeq, oldest: CommitSeq) {
-        self.youngest.extend(chunks.map(|chunk| (chunk, seq)));
+        for chunk in chunks {
+            let (youngest, before) = self.youngest.entry(chunk).or_insert((CommitSeq::ZERO, CommitSeq::ZERO));
+            *before = std::mem::replace(youngest, seq);
+        }
         if self.youngest.len() > self.room.max(NOTES_MAX) {
-            self.youngest.retain(|_, seq| *seq > oldest);
+            self.youngest.retain(|_, (seq, _)| *seq > oldest);
             self.room = 2 * self.youngest.len();
+        }
+    }
+
+    /// For a commit in one phase that its node has refused. If a later one was noted meanwhile, the chunk stays changed.
+    pub(crate) fn withdraw(&mut self, chunks: impl Iterator<Item = ChunkId>, seq: CommitSeq) {
+        for chunk in chunks {
+            if let Some((youngest, before)) = self.youngest.get_mut(&chunk).filter(|(youngest, _)| *youngest == seq) {
+                *youngest = *before;
+            }
         }
     }
 
@@ -110,7 +123,7 @@ impl Changes {
     /// # Errors
     /// `40001` when something that it read has changed.
     pub(crate) fn check(&self, reads: &ReadSet, newest: &CatalogState) -> Result<()> {
-        let changed = |chunk: &ChunkId| self.youngest.get(chunk).is_some_and(|seq| *seq > reads.snapshot);
+        let changed = |chunk: &ChunkId| self.youngest.get(chunk).is_some_and(|(seq, _)| *seq > reads.snapshot);
         let other_chunks = |(table, before): &(TableId, BTreeSet<ChunkId>)| *before != chunk_ids(newest, *table);
         if !reads.chunks.iter().any(changed) && !reads.tables.iter().any(other_chunks) {
             return Ok(());
@@ -132,6 +145,8 @@ mod tests {
         let refused =
             |changes: &Changes, snapshot| changes.check(&reads.at(CommitSeq(snapshot), &catalog), &catalog).is_err();
         changes.note([ChunkId(2), ChunkId(3)].into_iter(), CommitSeq(5), CommitSeq(0));
+        changes.note([ChunkId(2)].into_iter(), CommitSeq(7), CommitSeq(0));
+        changes.withdraw([ChunkId(2)].into_iter(), CommitSeq(7));
         changes.note([ChunkId(3)].into_iter(), CommitSeq(9), CommitSeq(0));
         assert_eq!([refused(&changes, 4), refused(&changes, 5)], [true, false]);
         changes.note((10..10 + NOTES_MAX as u32).map(ChunkId), CommitSeq(10), CommitSeq(4));

@@ -89,15 +89,13 @@ impl Transaction {
         drops.collect()
     }
 
-    /// Whether another transaction has dropped the table, or has merged, split, truncated or dropped chunks of it that this one
-    /// still sees.
+    /// Whether another transaction has merged, split, truncated or dropped chunks of the table that this one still sees.
     pub fn sees_replaced_chunks(&self, table: TableId) -> bool {
         let newest = self.cluster.catalog();
         if Arc::ptr_eq(&newest, &self.base) {
             return false;
         }
-        let is_dropped = self.base.table_by_id(table).is_some() && newest.table_by_id(table).is_none();
-        is_dropped || self.base.chunks_in(table).any(|chunk| !newest.chunks(chunk.table).contains(chunk))
+        self.base.chunks_in(table).any(|chunk| !newest.chunks(chunk.table).contains(chunk))
     }
 
     /// Before a refresh: its snapshot's commits become durable, for a crash must not take back rows that partials count.

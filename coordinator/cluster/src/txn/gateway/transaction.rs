@@ -251,12 +251,15 @@ impl Transaction {
         (!Arc::ptr_eq(known, newest) && known != newest).then(|| (Arc::clone(known), Arc::clone(newest)))
     }
 
-    /// Whether another transaction has changed the tree of partitions that the table is part of, or is now.
+    /// Whether another transaction has dropped the table, or changed the tree of partitions that it is part of, or is now.
     pub fn has_outdated_tree(&self, table: TableId) -> bool {
         let newest = self.cluster.catalog.current();
         let is_in_tree = |catalog: &CatalogState| catalog.table_by_id(table).is_some_and(|it| !it.partition.is_empty());
-        if Arc::ptr_eq(&newest, &self.base) || !(is_in_tree(&newest) || is_in_tree(&self.base)) {
+        if Arc::ptr_eq(&newest, &self.base) {
             return false;
+        }
+        if !is_in_tree(&newest) && !is_in_tree(&self.base) {
+            return self.base.table_by_id(table).is_some() && newest.table_by_id(table).is_none();
         }
         let (known, now) = (self.base.tree(self.base.root_of(table)), newest.tree(newest.root_of(table)));
         known.len() != now.len()

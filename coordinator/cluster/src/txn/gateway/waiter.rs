@@ -51,6 +51,10 @@ impl Waiter {
     /// The turn at these rows, for when somebody else holds them. It lasts as long as the transaction, which has changed the
     /// rows by then, or looked at them in vain.
     pub(crate) fn turn(&self, txn: TxnId, writes: &[ChunkWrite]) -> Option<Wanted> {
+        // SKIP LOCKED and NOWAIT must not hold up those who wait.
+        if self.limit == Some(Duration::ZERO) {
+            return None;
+        }
         let mode = match writes.first()?.kind {
             WriteKind::Insert | WriteKind::Change | WriteKind::Upsert => return None,
             WriteKind::Delete | WriteKind::Lock => Mode::Exclusive,

@@ -144,6 +144,11 @@ impl Ending {
                 // It may yet commit below later snapshots: no reader and no catch-up must meet it before a handshake.
                 self.links.iter().for_each(|(node, link)| take_down(link, self.id, unknown(node)));
             }
+            if let [Output::Close(seq), Output::OutcomeKnown, .., Output::Answer(Err(_)) | Output::HandBack(_)] =
+                outputs[..]
+            {
+                sequencer.changes.lock().withdraw(self.request.holders.touched.keys().copied(), seq);
+            }
             if let [Output::Unlock, Output::Answer(Ok(_))] = outputs[..]
                 && let Some(notifications) = self.request.notifications.take()
             {
