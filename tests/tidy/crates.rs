@@ -24,6 +24,7 @@ pub const CRATES: &[Crate] = &[
     Crate { name: "storage", folder: "storage", edges: &["proto", "vfs", "wal", "replication", "segment"] },
     Crate { name: "types", folder: "engine/types", edges: &["proto"] },
     Crate { name: "syntax", folder: "engine/syntax", edges: &["proto", "types"] },
+    Crate { name: "syntax-fuzz", folder: "engine/syntax/fuzz", edges: &["syntax"] },
     Crate { name: "tree", folder: "engine/tree", edges: &["proto", "types"] },
     Crate { name: "binder", folder: "engine/binder", edges: &["proto", "types", "syntax", "tree"] },
     Crate { name: "patterns", folder: "engine/patterns", edges: &["proto", "types"] },

@@ -32,7 +32,7 @@ const HOMES: &[Home] = &[
     // It skips the limits of `syntax::parse`, so it is only for the views that earlier releases stored as text.
     Home { words: &["stored_statement"], homes: &["engine/syntax/src/", "coordinator/ddl/src/former_views.rs"] },
     // A syntax tree becomes text again only to be shown.
-    Home { words: &["syntax::print"], homes: &["coordinator/session/src/dispatch.rs"] },
+    Home { words: &["syntax::print"], homes: &["engine/syntax/", "coordinator/session/src/dispatch.rs"] },
     // Sessions run on every server, and reach the leader only through `trait Leader`.
     Home {
         words: &["Sequencer", "sequencer()"],
