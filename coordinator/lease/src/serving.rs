@@ -2,6 +2,7 @@
 
 use crate::messages::{ToGateway, ToLeader, append, take};
 use crate::silence::{JOINING_SILENCE_MAX, SILENCE_MAX, receive, with_heartbeats};
+use cluster::runtime::task;
 use cluster::txn::InjectedBug;
 use cluster::txn::Lease;
 use cluster::txn::leader::{Answer, Leader, Notice, Request};
@@ -107,7 +108,8 @@ impl Calls {
         }
         let (call, handle) = abortable(call);
         self.handles.insert(id, handle);
-        self.running.push(Box::pin(call.map(move |answer| Finished { id, has_undo, answer: answer.ok() })));
+        // A `watch` wakes its waiters in random order, so a simulation schedules each call by itself.
+        self.running.push(Box::pin(task(call.map(move |answer| Finished { id, has_undo, answer: answer.ok() }))));
         Ok(())
     }
 

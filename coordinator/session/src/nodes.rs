@@ -2,7 +2,7 @@
 
 use super::Session;
 use cluster::ingest::is_node_failure;
-use cluster::txn::{Cluster, Reads};
+use cluster::txn::{Cluster, Reads, StatementLinks};
 use datafusion::scalar::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
 use planner::{Nodes, Prepared, QueryContext};
@@ -16,13 +16,14 @@ pub(super) const FAILOVERS_MAX: usize = 4;
 /// The nodes as the engine asks for them.
 pub(super) struct ClusterNodes {
     pub(super) cluster: Arc<Cluster>,
+    pub(super) links: StatementLinks,
     /// Of a SERIALIZABLE transaction.
     pub(super) reads: Option<Arc<Reads>>,
 }
 
 impl Nodes for ClusterNodes {
     fn node(&self, name: &NodeName) -> Result<Arc<dyn NodeQueries>> {
-        Ok(Arc::new(self.cluster.nodes().link(name)?.noting(self.reads.clone())))
+        Ok(Arc::new(self.links.link(name)?.noting(self.reads.clone())))
     }
 
     fn epoch(&self) -> u64 {

@@ -137,6 +137,7 @@ async fn context_noting(
     let (snapshot, txn) = session.snapshot().await?;
     let host = StatementHost::new(System::new(session, catalog.clone()), txn);
     let replicas = session.transaction().lock().await.replica_choice_showing(txn).await?;
+    let links = replicas.links();
     let chunks = (replicas, session.transaction().lock().await.change_view());
     let relations = StatementRelations::new(
         catalog.clone(),
@@ -154,7 +155,7 @@ async fn context_noting(
         settings,
         relations: relations.clone(),
         snapshot: snapshot.seq(),
-        nodes: Arc::new(ClusterNodes { cluster: session.cluster.clone(), reads }),
+        nodes: Arc::new(ClusterNodes { cluster: session.cluster.clone(), links, reads }),
         txn,
         query: session.cluster.next_query(),
     };

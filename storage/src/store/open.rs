@@ -16,7 +16,7 @@ use parking_lot::{Condvar, Mutex};
 use proto::failpoint;
 use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind};
 use segment::{OpenFiles, Segment};
-use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
@@ -37,7 +37,7 @@ pub(super) fn open(
     let manifest = ManifestFile::open(Arc::clone(&vfs), dir, load_or_make(vfs.as_ref(), rng, dir)?)?;
     let segments_dir = dir.join(SEGMENTS_DIR);
     let there = vfs.list(&segments_dir).map_err(StorageError::io("list", &segments_dir))?;
-    let there = there.into_iter().collect::<HashSet<_>>();
+    let there = there.into_iter().collect::<BTreeSet<_>>();
 
     let mut state = listed(vfs.as_ref(), dir, &manifest, &there);
     let log_options = LogOptions { segment_bytes_max: options.log_segment_bytes_max, durable_end: manifest.log_end };
@@ -123,7 +123,7 @@ fn load_or_make(vfs: &dyn Vfs, rng: &dyn Rng, dir: &Path) -> Result<Stored> {
 }
 
 /// Closes the chunks that lack the file of a segment that the log has added to them.
-fn close_incomplete(state: &mut State, there: &HashSet<String>) {
+fn close_incomplete(state: &mut State, there: &BTreeSet<String>) {
     for (id, chunk) in &mut state.chunks {
         if let Some(missing) =
             chunk.adopted.iter().find(|adopted| !there.contains(&adopted.segment.record.file_name(*id)))
@@ -143,9 +143,9 @@ fn remove_unlisted(
     dir: &Path,
     manifest: &Manifest,
     state: &State,
-    there: &HashSet<String>,
+    there: &BTreeSet<String>,
 ) -> Result<()> {
-    let mut listed = manifest.chunks.iter().flat_map(|(id, chunk)| chunk.file_names(*id)).collect::<HashSet<_>>();
+    let mut listed = manifest.chunks.iter().flat_map(|(id, chunk)| chunk.file_names(*id)).collect::<BTreeSet<_>>();
     for id in state.chunks.keys().copied().chain(state.txns.values().flat_map(|txn| txn.chunks())) {
         listed.extend(state.all_segments(id).map(|segment| segment.record.file_name(id)));
     }
@@ -157,7 +157,7 @@ fn remove_unlisted(
     Ok(())
 }
 
-fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &HashSet<String>) -> State {
+fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &BTreeSet<String>) -> State {
     let segments_dir = dir.join(SEGMENTS_DIR);
     let chunks = manifest.chunks.iter().map(|(id, record)| {
         let segments = record.segments.iter().map(|segment| Segment::new(segment.clone(), &segments_dir, *id));
@@ -193,7 +193,7 @@ fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &HashSet<String
         vacuumed_at_start: manifest.vacuumed,
         chunks,
         dropped: manifest.dropped.clone(),
-        txns: HashMap::new(),
+        txns: BTreeMap::new(),
         // Only what the log itself says while it is replayed: the manifest also remembers commits that are replayed.
         ended: Ended::default(),
         epoch_max: manifest.epoch_max,

@@ -36,7 +36,8 @@ pub(super) struct State {
     pub(super) incarnation: u64,
     pub(super) chunks: HashMap<ReplicaId, Chunk>,
     pub(super) dropped: ChunkSet,
-    pub(super) txns: HashMap<TxnId, Txn>,
+    /// Sorted, so that a write which meets several of them always waits for the same one.
+    pub(super) txns: BTreeMap<TxnId, Txn>,
     pub(super) ended: Ended,
     pub(super) epoch_max: u64,
     pub(super) commit_seq_max: CommitSeq,

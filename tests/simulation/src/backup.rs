@@ -21,7 +21,7 @@ const ATTEMPTS_MAX: usize = 3;
 
 pub async fn run(session: &Session, cluster: &Arc<Cluster>) -> Result<()> {
     let world = &session.world;
-    let mut former = if percent(90) { world.backup.lock().clone() } else { Backup::default() };
+    let mut former = if percent(70) { world.backup.lock().clone() } else { Backup::default() };
     // Commits are under way by then.
     sleep_ms(0..60).await;
     let mut txn = session.begin(cluster).await?;
@@ -50,6 +50,7 @@ pub async fn run(session: &Session, cluster: &Arc<Cluster>) -> Result<()> {
     world.note_contents(&catalog, snapshot, restore(&backup, &catalog));
     *world.backup.lock() = backup;
     world.count("backup");
+    world.machines().into_iter().for_each(|index| world.note_critical_step(Host::Node(index)));
     Ok(())
 }
 

@@ -90,18 +90,17 @@ impl History {
     pub fn acknowledge(&mut self, number: usize, seq: CommitSeq) {
         let attempt = &mut self.attempts[number];
         attempt.acknowledged = Some(seq);
-        // With a key, the answer may be that of an earlier attempt.
-        attempt.has_happened =
-            Some(attempt.idempotency_key.is_none() || self.sequences.get(&attempt.txn) == Some(&seq));
+        attempt.has_happened = Some(true);
+        if attempt.idempotency_key.is_some() {
+            // The answer may be that of an earlier attempt. Only a node can tell, and all of them may be down.
+            attempt.has_happened = self.sequences.get(&attempt.txn).map(|own| *own == seq);
+            self.answers.remove(&seq);
+        }
     }
 
     pub fn note_answer(&mut self, seq: CommitSeq, span: Range<Duration>) {
         self.known = self.known.max(seq);
-        // A repeated idempotency key is answered with the sequence of a commit that was asked for earlier.
-        let is_keyed = |it: &Attempt| it.idempotency_key.is_some() && self.sequences.get(&it.txn) == Some(&seq);
-        if !self.attempts.iter().any(is_keyed) {
-            self.answers.insert(seq, span);
-        }
+        self.answers.insert(seq, span);
     }
 
     /// The node has committed without an fsync. That excuses a loss only if the client has asked for it.

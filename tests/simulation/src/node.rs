@@ -38,6 +38,7 @@ pub fn start(world: &Arc<World>, index: usize) {
         seal_age: Duration::from_millis(if percent(15) { 1500 } else { 300_000 }),
         address_pin: Duration::from_millis(20),
         merge_segments_min: 2,
+        sync_delay: Duration::from_millis(if percent(50) { 200 } else { 1000 }),
         stage_wait_max: Duration::ZERO,
         lock_wait_max: Duration::ZERO,
         ..StoreOptions::default()

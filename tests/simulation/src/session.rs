@@ -103,9 +103,11 @@ pub async fn scan(
     let own = txn.own_changes().await?;
     let mut chunks =
         Arc::new(txn.catalog().chunks(table).iter().filter(|it| is_wanted(it)).cloned().collect::<Vec<_>>());
-    txn.replica_choice_showing(own).await?.apply(None, &mut chunks);
+    let choice = txn.replica_choice_showing(own).await?;
+    choice.apply(None, &mut chunks);
     for chunk in chunks.iter() {
-        let batches = tables::fetch(&cluster, chunk, snapshot, own).await;
+        let link = choice.links().link(&chunk.preferred().node)?;
+        let batches = tables::fetch(&link, cluster.next_query(), chunk.preferred().id, snapshot, own).await;
         if batches.as_ref().is_err_and(|error| error.code == SqlState::SNAPSHOT_TOO_OLD) {
             assert!(cluster.wait_for_lease().await.is_err(), "the horizon has passed a snapshot whose lease is alive");
         }

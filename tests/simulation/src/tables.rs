@@ -6,13 +6,13 @@ use bytes::Bytes;
 use catalog::{CatalogChange, CatalogState, CommentTarget};
 use cluster::txn::Cluster;
 use definitions::continuous::{Bucket, ContinuousDef, Coverage};
-use definitions::{ChunkDef, ColumnDef, KeyDef, KeyKind, TableDef};
+use definitions::{ColumnDef, KeyDef, KeyKind, TableDef};
 use futures::TryStreamExt;
 use proto::data_node::FIELD_ID;
 use proto::slots::slot_of_i64;
 use proto::{
-    ColumnId, CommitSeq, FragmentMessage, FragmentRequest, OwnChanges, QueryId, ReplicaId, Result, ScanChunks, Slot,
-    SlotSet, TableId, TimeRange,
+    ColumnId, CommitSeq, FragmentMessage, FragmentRequest, NodeQueries, OwnChanges, QueryId, ReplicaId, Result,
+    ScanChunks, Slot, SlotSet, TableId, TimeRange,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -153,18 +153,19 @@ pub fn batch(table: &TableDef, rows: &[(Key, Row)]) -> RecordBatch {
     RecordBatch::try_new(table.schema(), columns).unwrap()
 }
 
-/// Runs `scan` on the chunk's preferred replica.
+/// Runs `scan` on the replica's node.
 pub async fn fetch(
-    cluster: &Cluster,
-    chunk: &ChunkDef,
+    node: &impl NodeQueries,
+    query: QueryId,
+    replica: ReplicaId,
     snapshot: CommitSeq,
     txn: Option<OwnChanges>,
 ) -> Result<Vec<RecordBatch>> {
     let request = FragmentRequest {
-        query: cluster.next_query(),
+        query,
         plan: Default::default(),
         values: Default::default(),
-        scans: vec![ScanChunks { scan: 0, chunks: vec![chunk.preferred().id], predicates: Vec::new(), as_of: None }],
+        scans: vec![ScanChunks { scan: 0, chunks: vec![replica], predicates: Vec::new(), as_of: None }],
         snapshot,
         txn,
         time_zone: String::new(),
@@ -178,8 +179,7 @@ pub async fn fetch(
         shortcuts: proto::Shortcuts::default(),
         quota: None,
     };
-    let (mut messages, mut batches) =
-        (cluster.nodes().get(&chunk.preferred().node)?.execute(request).await?, Vec::new());
+    let (mut messages, mut batches) = (node.execute(request).await?, Vec::new());
     while let Some(FragmentMessage::Batch(batch)) = messages.try_next().await? {
         batches.push(batch);
     }

@@ -81,8 +81,13 @@ impl Block<'_> {
             savepoints.truncate(between(0..savepoints.len() as u64) as usize + 1);
             let (savepoint, notes) = savepoints.last().unwrap().clone();
             self.txn.rollback_to(savepoint).await?;
-            self.notes = notes;
+            let undone = std::mem::replace(&mut self.notes, notes);
             self.count(if outcome.is_ok() { "rollback to a savepoint" } else { "rollback of a failed statement" });
+            if let Some(Step::Write(key, ..)) = undone.steps.last().filter(|_| percent(70)) {
+                // A node that has missed the rollback may be back by then.
+                sleep_ms(if percent(50) { 50..300 } else { 0..5 }).await;
+                self.query(key.table).await?;
+            }
         }
         if self.notes.steps.iter().any(|step| matches!(step, Step::Define(..))) {
             // If the client is left in doubt, the model learns the sequence of the commit from this row's node.
@@ -130,10 +135,7 @@ impl Block<'_> {
     async fn statement(&mut self) -> Result<()> {
         let id = one_of(&self.tables());
         if percent(20) {
-            self.open(id, Mode::AccessShare).await?;
-            let rows = read(&mut self.txn, id).await?;
-            self.observe(Scope::Table(id), rows);
-            return Ok(());
+            return self.query(id).await;
         }
         let (table, key, change) = (self.open(id, Mode::RowExclusive).await?, any_key(id), one_of(&Change::ALL));
         match between(0..10) {
@@ -142,6 +144,13 @@ impl Block<'_> {
             4 => self.change_by_address(&table, key, change).await,
             _ => self.change_by_key(&table, key, change).await,
         }
+    }
+
+    async fn query(&mut self, id: TableId) -> Result<()> {
+        self.open(id, Mode::AccessShare).await?;
+        let rows = read(&mut self.txn, id).await?;
+        self.observe(Scope::Table(id), rows);
+        Ok(())
     }
 
     async fn insert(&mut self, table: &TableDef, key: Key) -> Result<()> {

@@ -16,6 +16,7 @@ use proto::{ChunkId, CommitSeq, Error};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use storage::vfs::Loss;
 use storage::{SimVfs, Store};
 use tokio::sync::Notify;
 
@@ -118,7 +119,7 @@ impl World {
         let disk = self.disk(host);
         let may_lose_writes = loses_power || self.has_disk_failed(host);
         if loses_power || disk.crashed() {
-            disk.restart();
+            disk.restart_with(if percent(50) { Loss::Random } else { Loss::Behind(0) });
         } else {
             disk.kill_process();
         }

@@ -72,7 +72,7 @@ pub use coordinator::{Coordinator, Group, Seat};
 pub use gateway::backup::CatalogBackup;
 pub use gateway::backup_job::BackupDestination;
 pub use gateway::changes::ChangeView;
-pub use gateway::choice::ReplicaChoice;
+pub use gateway::choice::{ReplicaChoice, StatementLinks};
 pub use gateway::cluster::Cluster;
 pub use gateway::commit::outcome::Succession;
 pub use gateway::keyed::KeyedChange;

@@ -4,7 +4,7 @@
 
 use super::savepoint::Noted;
 use crate::txn::leader::commit_request::{Touched, replicas_changed};
-use crate::txn::{Cluster, Transaction};
+use crate::txn::{Cluster, Link, Transaction};
 use catalog::{CatalogState, ChunkKey};
 use definitions::{ChunkDef, Replica};
 use proto::failpoint::has_bug;
@@ -20,6 +20,24 @@ pub struct ReplicaChoice {
     touched: Arc<Touched>,
     left_out: Vec<NodeName>,
     has_alternatives: AtomicBool,
+}
+
+/// The nodes as one statement reads them.
+pub struct StatementLinks {
+    cluster: Arc<Cluster>,
+    left_out: Vec<NodeName>,
+}
+
+impl StatementLinks {
+    /// A node that was left out may still have changes that the transaction has rolled back since. It is read only for chunks
+    /// that the transaction has not changed, so it shows committed rows alone.
+    ///
+    /// # Errors
+    /// `40001` for a node that was removed.
+    pub fn link(&self, node: &NodeName) -> Result<Link> {
+        let is_left_out = self.left_out.contains(node) && !has_bug("left-out-node-shows-own-changes");
+        Ok(self.cluster.nodes.link(node)?.hiding_own_changes(is_left_out))
+    }
 }
 
 impl Transaction {
@@ -107,6 +125,10 @@ impl ReplicaChoice {
         let best = sound.clone().find(|replica| !nodes.is_avoided(&replica.node)).or_else(|| sound.next());
         let up = || stored.clone().min_by_key(|replica| !nodes.is_up(&replica.node));
         best.or_else(up).or_else(|| candidates.next()).expect("a chunk has a replica in sync, and a holder")
+    }
+
+    pub fn links(&self) -> StatementLinks {
+        StatementLinks { cluster: Arc::clone(&self.cluster), left_out: self.left_out.clone() }
     }
 
     /// Whether a chunk was chosen for that has another replica.

@@ -134,7 +134,8 @@ impl NodeTransactions for Link {
 
 #[async_trait]
 impl NodeQueries for Link {
-    async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
+    async fn execute(&self, mut fragment: FragmentRequest) -> Result<FragmentStream> {
+        fragment.txn.take_if(|_| self.hides_own_changes);
         if let Some(reads) = &self.reads {
             reads.note_replicas(fragment.scans.iter().flat_map(|scan| scan.chunks.iter().copied()));
         }

@@ -36,6 +36,8 @@ pub struct Link {
     shared: Arc<Shared>,
     /// Where queries over this handle note which chunks they read.
     reads: Option<Arc<Reads>>,
+    /// Queries over this handle do not see what their transaction has staged on the node.
+    hides_own_changes: bool,
 }
 
 struct Shared {
@@ -95,7 +97,12 @@ impl Link {
                 mirrored: Mutex::default(),
             }),
             reads: None,
+            hides_own_changes: false,
         }
+    }
+
+    pub(crate) fn hiding_own_changes(self, hides_own_changes: bool) -> Link {
+        Link { hides_own_changes, ..self }
     }
 
     pub fn noting(self, reads: Option<Arc<Reads>>) -> Link {

@@ -189,7 +189,8 @@ impl Sequencer {
             Some(time_us) => {
                 let at = history.moments.partition_point(|(since_us, _)| *since_us <= time_us).checked_sub(1);
                 let Some((oldest, at)) = history.oldest.as_ref().zip(at) else {
-                    let seconds = (now_us - history.moments[0].0).min(history.length_us) / 1_000_000;
+                    let agreed_us = self.agreed_now_us().unwrap_or(now_us);
+                    let seconds = (agreed_us - history.moments[0].0).clamp(0, history.length_us) / 1_000_000;
                     return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
                         .detail(format!("The history goes back {seconds} seconds."))
                         .hint("The flag --history says how much is kept."));
