@@ -3,8 +3,9 @@
 
 use super::Session;
 use catalog::temporary::PREFIX;
-use catalog::{CatalogChange, CatalogState, Object, Relation, Right, Schema};
+use catalog::{CatalogChange, CatalogState, FunctionDef, Object, Relation, Right, Schema};
 use cluster::txn::{Cluster, Transaction};
+use proto::failpoint::has_bug;
 use proto::{Error, Result, SqlState, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ pub(super) struct Temporary {
     /// The schema, once it has had one.
     schema: Option<String>,
     /// The tables that lose their rows at the end of each transaction.
-    emptied: Vec<TableId>,
+    pub(super) emptied: Vec<TableId>,
 }
 
 impl Temporary {
@@ -66,11 +67,13 @@ pub(super) async fn run_on_commit(session: &mut Session) -> Result<()> {
     let (own, committed) = (session.catalog().await, session.cluster.catalog());
     let (schema, database) = (session.temporary.schema.clone(), session.database.clone());
     let is_in = |catalog: &CatalogState, table: TableId| {
-        catalog.table_by_id(table).is_some_and(|it| Some(&it.schema) == schema.as_ref() && it.database == database)
+        catalog.table_by_id(table).is_some_and(|it| {
+            (Some(&it.schema) == schema.as_ref() && it.database == database) || has_bug("on-commit-outlives-rollback")
+        })
     };
     for (table, action) in std::mem::take(&mut session.block.effects.on_commit) {
         match action {
-            OnCommit::Drop => drop_one(&mut *session.transaction().lock().await, table)?,
+            OnCommit::Drop => drop_one(&mut *session.transaction().lock().await, &database, table)?,
             _ => session.temporary.emptied.push(table),
         }
     }
@@ -119,6 +122,7 @@ pub(super) async fn sweep(cluster: &Arc<Cluster>, is_lost: impl Fn(i32) -> bool)
     if left.is_empty() {
         return Ok(());
     }
+    proto::mark!("recovery: the temporary tables of lost sessions are dropped");
     let mut transaction = cluster.begin();
     left.iter().try_for_each(|(database, schema)| drop_schema(&mut transaction, database, schema))?;
     transaction.commit().await.map(drop)
@@ -128,17 +132,29 @@ pub(super) async fn sweep(cluster: &Arc<Cluster>, is_lost: impl Fn(i32) -> bool)
 fn drop_schema(transaction: &mut Transaction, database: &str, schema: &str) -> Result<()> {
     let catalog = transaction.catalog().clone();
     let Some(found) = catalog.database(database)?.schemas.get(schema) else { return Ok(()) };
-    found.relations.values().try_for_each(|relation| drop_one(transaction, *relation))?;
-    for function in catalog.functions(database).filter(|own| own.schema == schema) {
-        let callers = catalog.dependent_views(Object::Routine(function.oid));
-        callers.iter().try_for_each(|view| drop_one(transaction, view.id()))?;
-        transaction.change(CatalogChange::DropFunction(function.oid))?;
-    }
+    found.relations.values().try_for_each(|relation| drop_one(transaction, database, *relation))?;
+    drop_functions(transaction, database, |function| function.schema == schema)?;
     transaction.change(CatalogChange::DropSchema { database: database.to_owned(), name: schema.to_owned() })
 }
 
-/// A relation, and before it the views that read it.
-fn drop_one(transaction: &mut Transaction, relation: TableId) -> Result<()> {
+/// The chosen functions, and before each the views that call it.
+fn drop_functions(
+    transaction: &mut Transaction,
+    database: &str,
+    is_chosen: impl Fn(&FunctionDef) -> bool,
+) -> Result<()> {
+    loop {
+        let catalog = transaction.catalog().clone();
+        let Some(function) = catalog.functions(database).find(|function| is_chosen(function)) else { return Ok(()) };
+        match catalog.dependent_views(Object::Routine(function.oid)).first() {
+            Some(view) => drop_one(transaction, database, view.id())?,
+            None => transaction.change(CatalogChange::DropFunction(function.oid))?,
+        }
+    }
+}
+
+/// A relation, with the views that read it and the functions that take or return its rows.
+fn drop_one(transaction: &mut Transaction, database: &str, relation: TableId) -> Result<()> {
     let mut waiting = vec![relation];
     while let Some(id) = waiting.last().copied() {
         let catalog = transaction.catalog().clone();
@@ -164,6 +180,7 @@ fn drop_one(transaction: &mut Transaction, relation: TableId) -> Result<()> {
             Some(Relation::Sequence(_)) => transaction.change(CatalogChange::DropSequence(id))?,
             None => {}
         }
+        drop_functions(transaction, database, |function| function.row_types().any(|used| used == id))?;
     }
     Ok(())
 }
