@@ -17,6 +17,7 @@ use super::state::{CatalogState, Relation};
 use super::user_types::TypeDef;
 use super::view::ViewDef;
 use definitions::{ChunkDef, ColumnDef, Hypertable, Replica, TableDef};
+use proto::failpoint::has_bug;
 use proto::{ColumnId, NodeName, ReplicaId, Result, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -134,8 +135,10 @@ impl CatalogState {
     fn check_not_garbage(&self, chunk: &ChunkDef) -> Result<()> {
         // A chunk that is listed keeps the replicas that it has now.
         match !self.chunks(chunk.table).contains(chunk) && chunk.replicas.iter().any(|own| self.is_garbage(own)) {
-            true => Err(errors::changed_meanwhile(&format!("chunk {}", chunk.id))),
-            false => Ok(()),
+            true if !has_bug("truncate-shares-chunks") => {
+                Err(errors::changed_meanwhile(&format!("chunk {}", chunk.id)))
+            }
+            _ => Ok(()),
         }
     }
 

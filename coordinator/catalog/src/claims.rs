@@ -16,6 +16,7 @@ use super::user_types::TypeDef;
 use super::view::ViewDef;
 use definitions::{ColumnDef, ColumnSource, IndexItem};
 use proto::TableId;
+use proto::failpoint::has_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use tree::{Dependencies, Stored};
@@ -183,6 +184,7 @@ impl Claims {
                 table.query.iter().for_each(|own| self.dependencies(own.query.dependencies()));
             }
             C::DropTable(id) | C::DropSequence(id) => self.claim(Relation(*id), Redefine, &[Dependents]),
+            C::Truncate(_) if has_bug("truncate-shares-chunks") => {}
             // It removes all rows, also those that its snapshot does not show.
             C::Truncate(id) => self.claim(Relation(*id), Redefine, &[]),
             C::AddColumn { table, column } => {
@@ -289,6 +291,7 @@ impl Claims {
             }
             C::CreateEnum(def) => self.user_type(def),
             // Definitions that use the type have a copy of it, which only committed ones would update.
+            C::AlterEnum(_) if has_bug("definitions-unchecked") => {}
             C::AlterEnum(def) => {
                 self.claim(Type(def.ty.oid), Redefine, &[Definition, Dependents]);
                 self.user_type(def);

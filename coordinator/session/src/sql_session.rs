@@ -43,9 +43,7 @@ impl SqlSession for Session {
         for message in parsed.iter().flat_map(|parsed| &parsed.truncations) {
             self.notice(Notice { code: SqlState::new("42622"), ..Notice::notice(message) });
         }
-        if parsed.len() != 1 {
-            cache_key = None;
-        }
+        cache_key = cache_key.filter(|_| parsed.len() == 1);
         let statements = parsed.into_iter().map(|parsed| Statement {
             text: syntax::without_passwords(&parsed.text).into(),
             interruptible: dispatch::is_interruptible(&parsed.statement),

@@ -4,6 +4,7 @@
 //! servers that still answer, `sessions` on all of them, their `leases`, a `paused_gateway`,
 //! one `survivor`, and `growing` and shrinking.
 
+mod bystanders;
 mod failures;
 mod functions;
 mod growing;

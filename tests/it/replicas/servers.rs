@@ -1,5 +1,6 @@
 //! `seriatim server` on three machines, and on five.
 
+use super::bystanders::Bystanders;
 use super::*;
 use crate::cluster::{Machines, binary, connect};
 use crate::security::ran;
@@ -108,14 +109,17 @@ async fn bank_outlives(kinds: &[Fault], mut machines: Machines) {
             let read_at = (victim + usize::from(rng.random_ratio(1, 3))) % 3;
             let reader = Clients::start(&bank, &[machines.config(read_at)], 0, 1, &mut rng);
             work(&bank, &clients, rng.random_range(4..16)).await;
+            let bystanders = Bystanders::begin(&machines, victim, &mut rng).await;
             let role = if machines.leads(victim) { "leader" } else { "follower" };
             outages.entry((fault, role)).or_default().push(outage(&mut machines, victim, fault).await);
+            bystanders.create_tables(&machines).await;
             work(&bank, &clients, rng.random_range(4..16)).await;
             mend(&mut machines, victim, fault);
             whole(&machines, victim).await;
             clients.stop().await;
             reader.stop().await;
             bank.settle(&whole(&machines, victim).await, &format!("after {fault:?} of a {role}")).await;
+            bystanders.check(&machines, &mut rng).await;
         }
         bank.check_order();
         verify_all(&whole(&machines, 0).await).await;

@@ -1,5 +1,5 @@
 //! A coordinator and three data nodes in one process, from SQL down to the store as they are shipped, on disks and a network
-//! that fail. `ledger` and `hints` hold replicas to their promises, `aggregates` continuous aggregates; `injected` are bugs that they must find.
+//! that fail. `ledger` and `hints` hold replicas to their promises, `aggregates` continuous aggregates.
 //!
 //! A seed (`SERIATIM_SEED`; `SERIATIM_ROUNDS` says how many) picks faults and statements. Threads decide the rest, so that a seed
 //! does not repeat exactly. There is one coordinator at a time: elections are simulated in `cluster::txn`.
@@ -8,7 +8,6 @@ mod aggregates;
 mod client;
 mod dice;
 mod hints;
-mod injected;
 mod ledger;
 mod network;
 mod world;

@@ -9,6 +9,7 @@ use crate::txn::leader::{Answer, Notice, Request};
 use arrow::array::RecordBatch;
 use catalog::{CatalogChange, Placement};
 use definitions::{ChunkDef, TableDef};
+use proto::failpoint::has_bug;
 use proto::{ChunkId, Error, NodeName, Result, Slot, TableId};
 use std::sync::Arc;
 
@@ -37,7 +38,7 @@ impl Transaction {
     /// On return there is a chunk at each of these times and slots.
     async fn add_chunks(&mut self, table: &TableDef, points: Vec<(i64, Slot)>) -> Result<()> {
         self.announce();
-        if self.has_truncated(table.id) {
+        if self.has_truncated(table.id) && !has_bug("truncate-shares-chunks") {
             return points.into_iter().try_for_each(|point| self.add_private_chunk(table, point));
         }
         let (Placement { nodes, factor }, left_out) =

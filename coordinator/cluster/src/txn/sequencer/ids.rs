@@ -12,6 +12,7 @@ use crate::txn::leader::requests::IdKind;
 use crate::txn::{Machine, Position, Record, Sequencer};
 use catalog::CatalogState;
 use parking_lot::Mutex;
+use proto::failpoint::has_bug;
 use proto::{Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -86,7 +87,8 @@ impl Ids {
     /// Begins after all ids that earlier leaders may have given, and has `new_chunks` do the same.
     pub(crate) fn new(machine: &Machine, new_chunks: &NewChunks) -> Ids {
         let listed = NextIds::of(&machine.catalog);
-        let next = machine.reserved_ids.map_or(listed, |reserved| reserved.combined(listed, u32::max));
+        let reserved = machine.reserved_ids.filter(|_| !has_bug("on-commit-outlives-rollback"));
+        let next = reserved.map_or(listed, |reserved| reserved.combined(listed, u32::max));
         new_chunks.skip_to(next.chunk, next.replica);
         Ids {
             next_oid: AtomicU32::new(next.oid),
