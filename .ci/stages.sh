@@ -16,7 +16,7 @@ touch "$scratch"/{stages,failures,skipped}
 # listed here would run nowhere, which fails both runs.
 groups_of_gate=("needs PostgreSQL" "needs clients" "needs root")
 groups_of_long=("slow" "kill points" "needs the previous release" "needs older readers" "needs Zabbix" "needs dbt"
-    "needs Prometheus' scripts" "needs TimescaleDB")
+    "needs Prometheus' scripts" "needs PostgreSQL's specs" "needs TimescaleDB" "injected bugs")
 groups_by_hand=("by hand")
 
 # finish NAME STARTED PASSED FAILED: notes a stage's result in a file, so that stages can run side by side.
@@ -40,7 +40,7 @@ tests() {
     shift 2
     log="$(mktemp -p "$scratch")"
     printf '\n== %s\n' "$name"
-    timeout --kill-after=30 "${minutes}m" "$@" 2>&1 | tee "$log" || status=$?
+    timeout --kill-after=30 "${minutes}m" "$@" 2>&1 | tee "$log" | without_empty_runs || status=$?
     ok="$(awk '/^test result:/ { sum += $4 } END { print sum + 0 }' "$log")"
     bad="$(awk '/^test result:/ { sum += $6 } END { print sum + 0 }' "$log")"
     if { [ "$status" -ne 0 ] || [ "$ok" -eq 0 ]; } && [ "$bad" -eq 0 ]; then
@@ -50,6 +50,11 @@ tests() {
     sed -n "s/^---- \(.*\) stdout ----\$/${replay_with:-}cargo test --workspace -- --include-ignored --exact \1/p" "$log" >>"$scratch/replays"
     [ "$bad" -eq 0 ] || panics "$log" >>"$scratch/panics"
     finish "$name" "$started" "$ok" "$bad"
+}
+
+# A filter matches nothing in most test binaries.
+without_empty_runs() {
+    sed -u '/^running 0 tests$/,/^test result:/d' | cat -s
 }
 
 # panics LOG: the place of each panic, and the first three lines of its message.
@@ -94,11 +99,15 @@ lacks_root() {
     [ "$(id -u)" -ne 0 ] && grep -qxF "$1 needs root" "$scratch/ignored"
 }
 
-# seeded TEST SEED: runs one round of a randomized test. PostgreSQL must be running.
+# seeded TEST SEED [BUDGET]: runs one round of a randomized test, or as many as a budget such as SERIATIM_SECONDS=60 allows. Sets
+# failed_seed to the seed that replays a failure. PostgreSQL must be running.
 seeded() {
-    local replay_with="SERIATIM_SEED=$2 SERIATIM_ROUNDS=1 "
-    tests "$1 $2" 20 env SERIATIM_SEED="$2" SERIATIM_ROUNDS=1 SERIATIM_REFERENCE="$reference" \
-        cargo test --quiet --workspace --tests -- --include-ignored --exact "$1"
+    local budget="${3:-SERIATIM_ROUNDS=1}" named=
+    local replay_with="SERIATIM_SEED=$2 $budget "
+    tests "$1 $2" 20 env SERIATIM_SEED="$2" "$budget" SERIATIM_REFERENCE="$reference" \
+        cargo test --quiet --workspace --tests -- --include-ignored --exact "$1" | tee "$scratch/seeded"
+    [ -z "${3:-}" ] || named="$(sed -n 's/.*SERIATIM_SEED=\([0-9]\+\).*/\1/p' "$scratch/seeded" | tail -n 1)"
+    failed_seed="${named:-$2}"
 }
 
 failures_count() {

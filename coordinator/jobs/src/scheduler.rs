@@ -92,6 +92,7 @@ impl Scheduler {
             return;
         };
         let Err(error) = outcome else { return tracing::debug!(job = id, "job done") };
+        proto::mark!("retry: a job has failed");
         tracing::warn!(job = id, %error, "job failed");
         let (record, given_up) = history.end(job, self.clock.now_us(), Some(&error));
         let mut changes = vec![record];

@@ -79,6 +79,7 @@ impl Grantor {
             reason = serve(lease, pipe) => reason,
             reason = self.expelled(&identity) => reason,
         };
+        proto::mark!("recovery: the lease of a gateway ends");
         tracing::info!(server, %reason, "the lease of a gateway has ended");
         Ok(())
     }

@@ -108,6 +108,7 @@ impl Search {
                 Ok(cluster) => return cluster,
                 Err(error) => tracing::warn!(leader, %error, "this server could not join the leader"),
             }
+            proto::mark!("retry: a gateway joins the leader again");
             sleep(RETRY_INTERVAL).await;
         }
     }
@@ -143,6 +144,7 @@ impl Search {
                 }
                 Err(error) => tracing::debug!(member, %error, "no lease"),
             }
+            proto::mark!("retry: no member grants a lease");
             sleep(RETRY_INTERVAL).await;
         }
     }

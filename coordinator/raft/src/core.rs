@@ -385,6 +385,7 @@ impl Core {
         if let Some(progress) = raft.mut_prs().get_mut(member).filter(|_| leads) {
             if log.last.index < progress.matched {
                 let (has, acknowledged) = (log.last.index, progress.matched);
+                proto::mark!("recovery: a member has a shorter log than it acknowledged");
                 tracing::warn!(member, has, acknowledged, "a member's log is shorter than what it had acknowledged");
             }
             progress.become_probe();

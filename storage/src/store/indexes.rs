@@ -110,6 +110,7 @@ impl Core {
                     self.vfs.remove(&path.with_file_name(NEW_FILE)).ok();
                     // The store may be closing, or a compaction may have replaced the segment.
                     if self.check().is_ok() && self.vfs.exists(segment.path()).unwrap_or(true) {
+                        proto::mark!("retry: an index file could not be built");
                         tracing::warn!(file = %path.display(), %error, "an index file could not be built");
                     }
                     progress.failed.insert(path, now);
@@ -142,6 +143,7 @@ impl Core {
                             continue;
                         }
                         Some(index) => {
+                            proto::mark!("recovery: an unreadable index file is built again");
                             tracing::warn!(file = %index.path().display(), "an unreadable index file is built again")
                         }
                         None => {}

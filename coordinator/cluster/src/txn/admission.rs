@@ -167,6 +167,7 @@ impl Coordinator {
         let Some(PeerIdentity { member, incarnation, .. }) = found.into_values().find(is_new) else { return Ok(()) };
         // A leader without a majority would leave a record that replaces the member after its disk is back.
         sequencer.wait_for_lease().await?;
+        proto::mark!("recovery: an empty member takes the place of a lost one");
         tracing::warn!(member, "a member has a new data directory: it takes the place of the lost one");
         *self.replacing.lock() = Some(member);
         let log = &sequencer.log;

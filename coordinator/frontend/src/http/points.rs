@@ -67,6 +67,7 @@ pub fn is_race(error: &Error) -> bool {
 
 /// Who has won a race is not seen before his commit is on disk.
 async fn back_off(tries_count: usize) {
+    proto::mark!("retry: the write of an agent lost a race");
     tokio::time::sleep(std::time::Duration::from_millis(5 << tries_count)).await;
 }
 
@@ -181,7 +182,10 @@ pub async fn store(client: &mut Client, tables: &[Points], idempotency_key: Opti
         };
         let written = written.await;
         match client.end(written).await {
-            Err(error) if error.code == SqlState::UNIQUE_VIOLATION && !has_known => has_known = true,
+            Err(error) if error.code == SqlState::UNIQUE_VIOLATION && !has_known => {
+                proto::mark!("retry: the points of an agent met their keys");
+                has_known = true
+            }
             Err(error)
                 if is_race(&error)
                     && let Some(tries_count) = tries.next() =>

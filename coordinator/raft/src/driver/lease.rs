@@ -100,6 +100,7 @@ pub(super) fn end_lapsed<M>(
         |leadership: &leadership::LeadershipEnd| clock.elapsed() > leadership.progress.borrow().assured_until + silence;
     let has_lapsed = waiting.leadership.as_ref().is_some_and(lapsed);
     if has_lapsed {
+        proto::mark!("recovery: a leader that is not heard steps down");
         tracing::warn!("this coordinator led and was not heard for too long: its leadership ends");
         waiting.step_down(&leadership::leadership_lost());
         // Under the lock, so that it cannot hide a later leadership.

@@ -79,6 +79,7 @@ impl Core {
                 );
                 return Ok(History { replica, layout, keys, horizon, runs });
             }
+            proto::mark!("retry: a segment was replaced while its history was read");
         }
     }
 }

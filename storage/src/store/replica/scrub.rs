@@ -27,6 +27,7 @@ impl Core {
     pub(in crate::store) fn note_damage(&self, id: ReplicaId, error: &StorageError) {
         let is_damage = matches!(error, StorageError::Damaged { .. } | StorageError::Io { action: "read", .. });
         if is_damage && self.state.lock().damaged.insert(id) {
+            proto::mark!("recovery: a damaged replica is found");
             tracing::error!(replica = %id, %error, "a replica is damaged");
         }
     }

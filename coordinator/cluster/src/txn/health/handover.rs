@@ -38,6 +38,7 @@ impl Coordinator {
         let (standing, successors) = (self.driver.standing().borrow().clone(), self.successors());
         match standing {
             Standing::Leading { leadership, .. } if !successors.is_empty() => {
+                proto::mark!("recovery: a leader hands the lead over");
                 tracing::info!("this coordinator hands the lead over");
                 leadership.hand_over(
                     &Error::new(SqlState::ADMIN_SHUTDOWN, "the leader has handed over to another server"),

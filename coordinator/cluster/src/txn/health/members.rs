@@ -176,6 +176,7 @@ impl Coordinator {
                     "Check the network and the firewall between this machine and the --node-addr of the others.",
                 ),
             };
+            proto::mark!("recovery: an unfit leader steps down");
             tracing::warn!(hint, "this coordinator gives up the lead, because {reason}");
             self.resign(reason);
         }

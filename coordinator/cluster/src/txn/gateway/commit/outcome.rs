@@ -29,6 +29,7 @@ impl Cluster {
                     && let Ok(Answer::Verdict(Verdict::Ended(outcome))) =
                         next.leader.call(Request::Outcome { txn, after }).await
                 {
+                    proto::mark!("recovery: the next lease tells the outcome of a commit");
                     return Some(outcome);
                 }
                 leases.changed().await.ok()?;

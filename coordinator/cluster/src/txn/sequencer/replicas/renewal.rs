@@ -46,6 +46,7 @@ impl Sequencer {
         within(limit, node.attach(identity)).await?;
         // Whoever still asks for one of them must be refused, not shown an empty chunk.
         within(limit, node.drop_chunks(lost)).await?;
+        proto::mark!("recovery: an empty node is filled from the others");
         tracing::warn!(node = %name, replicas = changes.len(), "a data node has an empty data directory: it is filled from the others");
         let renewed =
             changes.into_iter().map(|(chunk, old)| ReplicaChange::Renew(self.new_replica_id()).of(chunk, old));
@@ -92,6 +93,7 @@ impl Sequencer {
                 .hint(hint));
         }
         self.change(loss.changes).await?;
+        proto::mark!("recovery: the directory of a node is given up");
         tracing::warn!(node = %name, loss = %lines.join(" "), "the directory of a data node was given up");
         Ok(loss.dropped.len() + loss.outdated.len())
     }

@@ -26,6 +26,7 @@ impl Sequencer {
         if replicas_on(&catalog, name).any(|(chunk, own)| !self.is_replaceable(chunk, own)) {
             return Err(stale_error(def));
         }
+        proto::mark!("recovery: a stale node is copied again");
         tracing::warn!(
             node = %name,
             "a data node has lost commits that it had acknowledged: its replicas are copied anew from the others"
@@ -67,6 +68,7 @@ impl Sequencer {
             let hint = "If the changes are lost for good, use accept_data_loss => true.";
             return Err(refused(text).detail(describe_loss(&catalog, name, &losing)).hint(hint));
         }
+        proto::mark!("recovery: the loss of commits is accepted");
         tracing::warn!(node = %name, chunks = losing.len(), "the loss of commits on a data node was accepted");
         self.replace_replicas(name, node.as_ref(), changes).await?;
         self.check_node(link).await;

@@ -88,6 +88,7 @@ impl Sequencer {
         let Some(first) = changes.first() else { return };
         tracing::info!(count = changes.len(), ?first, "changing replicas");
         if let Err(error) = self.change(changes).await {
+            proto::mark!("retry: replicas were not changed");
             tracing::warn!(%error, "replicas were not changed; it is tried again");
         }
     }
