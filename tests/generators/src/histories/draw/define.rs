@@ -34,7 +34,7 @@ impl Draw<'_> {
             1 => (hypertable, self.shape.pick(&[12, 12, 12, 300, 3000])),
             _ => (
                 self.shape.pick(&[Layout::Plain, Layout::Plain, Layout::Partitioned, hypertable]),
-                self.shape.pick(&[0, 6, 8, 9]),
+                self.shape.pick(&[0, 5, 6, 7, 8, 9]),
             ),
         };
         let key = match self.shape.below(4) {
@@ -74,6 +74,7 @@ impl Draw<'_> {
             (_, 1..4) => column.ty.sql.to_owned() + &optional(default),
             _ => column.ty.sql.to_owned(),
         };
+        column.has_domain = ["small", "word"].contains(&definition.as_str());
         column.is_required = definition == "word" || definition.ends_with("NOT NULL");
         (column, definition)
     }
@@ -194,7 +195,7 @@ impl Draw<'_> {
             }
             (13..15, _) => {
                 table.features.push(Feature::View);
-                let columns = listed(scope.own.iter().map(|field| &field.sql));
+                let columns = listed(table.lasting().columns.iter().map(|column| &column.name));
                 let check = self.maybe(50, || " WITH CHECK OPTION".to_owned());
                 let query =
                     format!("SELECT {columns} FROM {on} WHERE id % 4 <> 2 OR {}{check}", self.condition(&scope));

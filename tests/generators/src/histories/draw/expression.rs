@@ -1,6 +1,6 @@
 //! The state in which one statement is drawn, and its expressions.
 
-use super::schema::{Relation, Schema, Table};
+use super::schema::{Column, Relation, Schema, Table};
 use super::types::{TYPES, Type, named};
 use crate::dice::Dice;
 use crate::histories::markup::{Constant, expression, optional};
@@ -48,8 +48,11 @@ pub struct Scope {
 impl Scope {
     /// The table's columns, each after `prefix`.
     pub fn of(table: &Table, prefix: &str, allowed: Allowed) -> Scope {
-        let fields =
-            table.columns.iter().map(|c| Field { sql: format!("{prefix}{}", c.name), ty: c.ty, is_stored: true });
+        let fields = table.columns.iter().map(|Column { name, ty, has_domain, .. }| {
+            // In Seriatim, the values of a domain have its base type anyway.
+            let sql = if *has_domain { format!("{prefix}{name}::{}", ty.sql) } else { format!("{prefix}{name}") };
+            Field { sql, ty, is_stored: !has_domain }
+        });
         Scope { own: fields.collect(), allowed, ..Scope::default() }
     }
 
@@ -132,8 +135,11 @@ impl<'a> Draw<'a> {
         expression(ty.sql, &computed.flatten().unwrap_or_else(|| self.leaf(ty, scope)))
     }
 
+    /// It usually reads a field, because a constant condition leaves little to compute.
     pub fn condition(&self, scope: &Scope) -> String {
-        self.value(named("bool"), scope, 1 + self.shape.below(2))
+        let draw = || self.value(named("bool"), scope, 1 + self.shape.below(2));
+        let reads_field = |sql: &String| scope.own.iter().any(|field| sql.contains(&field.sql));
+        std::iter::repeat_with(draw).take(2).find(reads_field).unwrap_or_else(draw)
     }
 
     fn leaf(&self, ty: Type, scope: &Scope) -> String {

@@ -219,7 +219,9 @@ impl Draw<'_> {
     }
 
     pub fn filter(&self, scope: &Scope) -> String {
-        self.maybe(50, || format!(" WHERE {}", self.condition(scope)))
+        self.maybe(50, || {
+            format!(" WHERE {}{}", self.condition(scope), self.maybe(30, || format!(" OR {}", self.condition(scope))))
+        })
     }
 
     /// `FROM` and `WHERE`, if possible with a column of the type `wanted`.

@@ -88,13 +88,21 @@ pub struct Column {
     pub ty: Type,
     pub origin: Origin,
     pub is_required: bool,
+    pub has_domain: bool,
     /// Such a column is only set to constants, because PostgreSQL checks keys row by row, and Seriatim after the statement.
     pub is_unique: bool,
 }
 
 impl Column {
     pub fn new(name: impl Into<String>, ty: Type, origin: Origin) -> Column {
-        Column { name: name.into(), ty, origin, is_required: false, is_unique: origin == Origin::Fixed }
+        Column {
+            name: name.into(),
+            ty,
+            origin,
+            is_required: false,
+            has_domain: false,
+            is_unique: origin == Origin::Fixed,
+        }
     }
 }
 
