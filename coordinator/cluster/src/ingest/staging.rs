@@ -159,8 +159,12 @@ impl Lane {
     async fn wait_oldest(&mut self) -> Result<()> {
         let outcome = self.take_oldest().await;
         // A later block may have overtaken it and failed. The node then refuses all others, and only that one has the cause.
-        if outcome.as_ref().is_err_and(refuses_transaction) {
-            self.take_oldest().await?;
+        if outcome.as_ref().is_err_and(|error| error.code == SqlState::SERIALIZATION_FAILURE)
+            && let Err(cause) = self.take_oldest().await
+            && cause.code != SqlState::SERIALIZATION_FAILURE
+            && !is_node_failure(&cause)
+        {
+            return Err(cause);
         }
         outcome
     }
@@ -183,7 +187,8 @@ impl Lane {
     /// Whether the `refusal` of a discard only means that the node never knew the transaction: its first block waited for
     /// another one in vain.
     fn was_never_admitted(&self, from: SubTxn, refusal: &Error) -> bool {
-        refuses_transaction(refusal) && !self.started && !self.lost && self.subs.is_some_and(|(first, _)| first >= from)
+        let is_unknown = refusal.code == SqlState::SERIALIZATION_FAILURE && refusal.reaction == Reaction::GiveUp;
+        is_unknown && !self.started && !self.lost && self.subs.is_some_and(|(first, _)| first >= from)
     }
 
     /// # Errors
@@ -200,11 +205,6 @@ impl Lane {
         self.subs = kept.map(|(first, _)| (first, SubTxn(subs.start.0 - 1)));
         Ok(())
     }
-}
-
-/// The node does not know the transaction, or takes nothing more from it.
-fn refuses_transaction(error: &Error) -> bool {
-    error.code == SqlState::SERIALIZATION_FAILURE && error.reaction == Reaction::GiveUp
 }
 
 fn is_unanswered(error: &Error) -> bool {
