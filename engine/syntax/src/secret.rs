@@ -39,6 +39,8 @@ struct List {
     /// It has the arguments of [`FUNCTION`].
     is_of_function: bool,
     commas_count: usize,
+    /// The whole list is part of a password.
+    is_within_password: bool,
     /// The current argument is a password.
     is_at_password: bool,
 }
@@ -47,7 +49,8 @@ impl OpenLists {
     fn advance(&mut self, token: &Token, before: &[Token]) {
         match token.text {
             "(" | "[" => {
-                self.0.push(List { is_of_function: ends_with_word(before, FUNCTION.0), ..List::default() });
+                let (is_of_function, is_within_password) = (ends_with_word(before, FUNCTION.0), self.is_in_password());
+                self.0.push(List { is_of_function, is_within_password, ..List::default() });
             }
             ")" | "]" => self.0.truncate(self.0.len().saturating_sub(1)),
             "," if let Some(list) = self.0.last_mut() => {
@@ -62,7 +65,7 @@ impl OpenLists {
     }
 
     fn is_in_password(&self) -> bool {
-        self.0.iter().any(|list| list.is_at_password)
+        self.0.last().is_some_and(|list| list.is_at_password || list.is_within_password)
     }
 }
 
@@ -72,7 +75,7 @@ fn hidden(text: &str, depth: usize) -> Option<String> {
         return None;
     }
     let tokens = Lexer::new(text).collect::<Vec<_>>();
-    if depth == 0 || tokens.last().is_some_and(|last| last.kind == Kind::Unterminated) {
+    if depth == 0 || tokens.last().is_some_and(|last| last.kind == Kind::Unterminated) && has_quote_after_word(text) {
         // A routine may build a statement from pieces, each of which has an open quote.
         return has_quote_after_word(text).then(|| MASK.trim_matches('\'').to_owned());
     }
@@ -81,7 +84,7 @@ fn hidden(text: &str, depth: usize) -> Option<String> {
     for (at, token) in tokens.iter().enumerate() {
         lists.advance(token, &tokens[..at]);
         is_building &= !token.is(";");
-        if !matches!(token.kind, Kind::String | Kind::NationalString | Kind::Number) {
+        if !matches!(token.kind, Kind::String | Kind::NationalString | Kind::Number | Kind::Unterminated) {
             continue;
         }
         let literal = &token.value().unwrap_or_else(|_| token.text.to_owned());
@@ -169,6 +172,7 @@ mod tests {
                 "EXECUTE 'ALTER ROLE a PASSWORD ' || quote_literal('x')",
                 "EXECUTE 'ALTER ROLE a PASSWORD ' || quote_literal('********')",
             ),
+            ("SELECT f(password => U&'x') /*", "SELECT f(password => '********') /*"),
             ("ALTER ROLE é PASSWORD 'é' VALID UNTIL 'é'", "ALTER ROLE é PASSWORD '********' VALID UNTIL 'é'"),
         ] {
             assert_eq!(without_passwords(text), shown);

@@ -242,7 +242,7 @@ fn operator_length(text: &str) -> usize {
         [next, ..] => bytes[0] != b'*' && is_in_operator(next),
     };
     let mut operator = &text[..=(1..NAME_BYTES_MAX).take_while(continues).count()];
-    while operator.len() > 1
+    while (2..NAME_BYTES_MAX).contains(&operator.len())
         && !INDIVISIBLE_OPERATORS.contains(&operator)
         && let Some(shorter) = PREFIX_OPERATORS.iter().find_map(|prefix| operator.strip_suffix(prefix))
     {
