@@ -118,6 +118,14 @@ pub fn owner_name(session: &dyn Context, owner: &Ident) -> String {
     }
 }
 
+/// # Errors
+/// `42704` for an unknown role, `42501` for one that the current role is no member of.
+pub async fn checked_owner(session: &mut dyn Context, owner: &Ident) -> Result<String> {
+    let owner = owner_name(session, owner);
+    session.check_member_of(&owner).await?;
+    Ok(owner)
+}
+
 /// Gives a relation of any kind another name, schema or owner.
 pub async fn change_object(session: &mut dyn Context, relation: TableId, wanted: &ObjectChange) -> Result<()> {
     let change = match wanted {

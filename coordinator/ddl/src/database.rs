@@ -1,12 +1,13 @@
 //! Databases, schemas and extensions.
 
-use super::alter::owner_name;
+use super::alter::{checked_owner, owner_name};
 use super::columns::{checked_name, unserved};
 use super::drop::{self, Kind};
 use super::{database_options, sequence, skip_or};
 use crate::Context;
-use catalog::SettingScope;
-use catalog::{CatalogChange, CatalogState, Database, Extension, Object, Relation, Right, Rights, Schema};
+use catalog::{
+    CatalogChange, CatalogState, Database, Extension, Object, Relation, Right, Rights, Schema, SettingScope,
+};
 use pgcatalog::extensions::{AVAILABLE, served_part};
 use pgcatalog::is_system_schema;
 use proto::{Error, Result, SqlState};
@@ -183,8 +184,7 @@ pub async fn alter_schema(session: &mut dyn Context, alter: &AlterObjectStmt) ->
             CatalogChange::RenameSchema { database, name, to: checked_schema_name(to.folded())? }
         }
         ObjectChange::SetOwner(owner) => {
-            let owner = owner_name(session, owner);
-            session.check_member_of(&owner).await?;
+            let owner = checked_owner(session, owner).await?;
             CatalogChange::SetSchemaOwner { database, name, owner }
         }
         ObjectChange::SetSchema(_) => return Err(Error::internal("a schema is in no schema")),

@@ -1,5 +1,6 @@
 //! CREATE, ALTER and DROP DOMAIN.
 
+use super::alter::checked_owner;
 use super::columns::{self, bind_default, checked_name, unserved};
 use super::definition::of_domain;
 use super::names::free_name;
@@ -86,7 +87,7 @@ pub async fn alter(session: &mut dyn Context, name: &(Option<String>, String), w
     let mut altered = DomainDef::clone(&*found(session, name).await?);
     match wanted {
         ObjectChange::Rename(name) => altered.name = checked_name(name.folded())?,
-        ObjectChange::SetOwner(owner) => altered.owner = owner.folded(),
+        ObjectChange::SetOwner(owner) => altered.owner = checked_owner(session, owner).await?,
         ObjectChange::SetSchema(schema) => altered.schema = schema.folded(),
     }
     session.change(CatalogChange::PutDomain(altered)).await

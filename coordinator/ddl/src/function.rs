@@ -1,6 +1,6 @@
 //! CREATE, ALTER and DROP of functions and procedures.
 
-use super::alter::owner_name;
+use super::alter::checked_owner;
 use super::columns::{bare_name, checked_name, constraining};
 use super::function_signature::{Parameters, Returned, parameters, result_types, returned, type_of};
 use super::{definition, skip_or};
@@ -253,10 +253,7 @@ pub async fn alter(
     let (old, mut def) = (Arc::clone(&def), FunctionDef::clone(&def));
     match change {
         Some(ObjectChange::Rename(name)) => def.name = checked_name(name.folded())?,
-        Some(ObjectChange::SetOwner(owner)) => {
-            def.owner = owner_name(session, owner);
-            session.check_member_of(&def.owner).await?;
-        }
+        Some(ObjectChange::SetOwner(owner)) => def.owner = checked_owner(session, owner).await?,
         Some(ObjectChange::SetSchema(schema)) => def.schema = session.target_schema(Some(&schema.folded())).await?,
         None => set_options(session, &mut def, options).await?,
     }

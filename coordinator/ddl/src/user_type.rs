@@ -1,5 +1,6 @@
 //! CREATE, ALTER and DROP TYPE, of enums and range types.
 
+use super::alter::checked_owner;
 use super::columns::{checked_name, column_type, unserved};
 use super::{dependents, skip_or};
 use crate::Context;
@@ -105,7 +106,7 @@ pub async fn move_to(session: &mut dyn Context, name: &(Option<String>, String),
     let mut altered = TypeDef::clone(&*found(session, name).await?);
     match wanted {
         ObjectChange::Rename(name) => altered.ty.name = checked_name(name.folded())?,
-        ObjectChange::SetOwner(owner) => altered.owner = owner.folded(),
+        ObjectChange::SetOwner(owner) => altered.owner = checked_owner(session, owner).await?,
         ObjectChange::SetSchema(_) => {
             return Err(unserved("ALTER TYPE … SET SCHEMA")
                 .hint("Create the type in the other schema, and convert the columns with ALTER COLUMN … TYPE."));
