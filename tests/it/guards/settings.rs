@@ -58,7 +58,9 @@ async fn an_ignored_clause_warns_whenever_it_runs() {
     let warnings = || session.take_notices().iter().map(|notice| notice.message().to_owned()).collect::<Vec<_>>();
     session.run("CREATE OR REPLACE TABLE t (a integer) ORDER BY (a)").await;
     assert_eq!(warnings(), ["OR REPLACE is ignored", "ORDER BY is ignored"]);
-    for sql in ["INSERT OR IGNORE INTO t VALUES (1)", "DO 'BEGIN INSERT OR IGNORE INTO t VALUES (1); END'"].repeat(5) {
+    let insert = "INSERT OR IGNORE INTO t VALUES (1)";
+    let block = format!("DO $$ BEGIN EXECUTE '{insert}'; END $$");
+    for sql in [insert, &block].repeat(5) {
         session.run(sql).await;
         assert_eq!(warnings(), ["OR IGNORE is ignored"], "{sql}");
     }
