@@ -63,6 +63,12 @@ impl Server {
         pipeline.read_until('Z');
         assert_eq!(session.number("SELECT sum(value) FROM readings WHERE device = 'piped'").await, 3);
 
+        pipeline.query("COPY notes FROM STDIN");
+        pipeline.send('d', b"copied\n");
+        pipeline.send('c', b"");
+        pipeline.read_until('Z');
+        assert_eq!(session.number("SELECT count(*) FROM notes WHERE note = 'COPIED'").await, 1);
+
         for value in [1.0, 2.0] {
             send(self.http, "/api/v1/write", "", &series("a", &[value])).is(204, "");
         }

@@ -60,14 +60,19 @@ pub(super) fn of_one_column(values: Vec<Value>, ty: &PgType) -> Result<Vec<Value
 }
 
 /// `value` with the metadata of `field`, which tells a type and nothing else.
-pub(super) fn telling(value: Value, field: &Field) -> Value {
+fn telling(value: Value, field: &Field) -> Value {
     if value.field.metadata() == field.metadata() {
         return value;
     }
     Value {
         field: Arc::new(value.field.as_ref().clone().with_metadata(field.metadata().clone())),
-        expr: call(COLUMN_TYPE, vec![value.expr, lit(told_type(field).unwrap_or_default())]),
+        expr: pinned(value.expr, field),
     }
+}
+
+/// `expr` with the metadata of `field`, whatever the optimizer makes of `expr`.
+pub(super) fn pinned(expr: Expr, field: &Field) -> Expr {
+    call(COLUMN_TYPE, vec![expr, lit(told_type(field).unwrap_or_default())])
 }
 
 fn told_type(field: &Field) -> Option<&str> {

@@ -94,7 +94,7 @@ fn term(term: &tree::Query, fields: &[Field], names: &[String], around: Around) 
     let exprs = nodes::values_of(&input.plan).into_iter().zip(fields).map(|(value, field)| {
         let value = PgType::from_field(field).iter().fold(value, Value::typed);
         let converted = casts::convert(value, field.data_type(), &context)?;
-        Ok(values::telling(Value::new(converted.expr, context.schema())?, field).expr)
+        Ok(values::pinned(converted.expr, field))
     });
     let exprs = exprs.collect::<Result<_>>()?;
     nodes::renamed(input.plan, exprs, names).map(Arc::new)

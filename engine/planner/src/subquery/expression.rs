@@ -140,6 +140,18 @@ impl<'a> Lifter<'a> {
                 }
                 Ok(lifted)
             }
+            // With DISTINCT, each sort key must stay one of the arguments.
+            Expr::AggregateFunction(mut call) if call.params.distinct => {
+                let (given, place) = (std::mem::take(&mut call.params.args), &mut place.guarded(None));
+                call.params.args = given.iter().map(|arg| self.expr(arg.clone(), place)).collect::<Result<_>>()?;
+                for key in &mut call.params.order_by {
+                    key.expr = match given.iter().position(|arg| *arg == key.expr) {
+                        Some(at) => call.params.args[at].clone(),
+                        None => self.expr(key.expr.clone(), place)?,
+                    };
+                }
+                Ok(Expr::AggregateFunction(call))
+            }
             // A key that is in several sets must stay one key.
             Expr::GroupingSet(sets) => {
                 let keys = sets.distinct_expr().into_iter().map(|key| {

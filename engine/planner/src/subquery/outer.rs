@@ -64,6 +64,16 @@ pub fn refers(expr: &Expr, outer: &DFSchema) -> Result<bool> {
     })
 }
 
+/// Whether a sub-query within `exprs` uses columns of `outer`. Only an `Apply` can give it their values; a join cannot.
+pub fn has_nested_use<'a>(exprs: impl IntoIterator<Item = &'a Expr>, outer: &DFSchema) -> Result<bool> {
+    for expr in exprs {
+        if expr.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_)) && refers(part, outer)?))? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// An expression over `outer` as an inner plan spells it.
 pub fn from_inside(expr: Expr, outer: &DFSchema) -> Result<Expr> {
     let inside = expr.transform_up(|part| match part {

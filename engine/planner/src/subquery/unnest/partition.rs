@@ -5,7 +5,7 @@
 //! key: LIMIT and OFFSET number them, DISTINCT and GROUP BY take the key along. An aggregate without GROUP BY is not here: it
 //! has a row for keys that no row has (`value`).
 
-use super::super::outer::from_outside;
+use super::super::outer::{from_outside, has_nested_use};
 use super::super::{filtered, projected};
 use super::{Asking, Numbers, Pulled, Reach, Wanted, pulled};
 use arrow::datatypes::DataType;
@@ -73,7 +73,10 @@ pub(super) fn limited(limit: Limit, asking: &Asking, wanted: Wanted) -> Result<O
         LogicalPlan::Sort(sort) if sort.fetch.is_none() => (sort.expr, Arc::unwrap_or_clone(sort.input)),
         input => (Vec::new(), input),
     };
-    if order.iter().any(|key| key.expr.contains_outer()) || (order.is_empty() && is_sorted(&input)?) {
+    if order.iter().any(|key| key.expr.contains_outer())
+        || has_nested_use(order.iter().map(|key| &key.expr), asking.schema())?
+        || (order.is_empty() && is_sorted(&input)?)
+    {
         return Ok(None);
     }
     let Some(Pulled { plan, conditions }) = pulled(input, asking, Wanted::Rows)? else { return Ok(None) };
@@ -136,7 +139,10 @@ pub(super) fn gap_filling_bucket(groups: &[Expr]) -> Option<&Expr> {
 /// The groups of each key.
 pub(super) fn grouped(aggregate: Aggregate, asking: &Asking) -> Result<Option<Pulled>> {
     let plain = |expr: &Expr| !expr.contains_outer() && !matches!(expr, Expr::GroupingSet(_));
-    if !aggregate.group_expr.iter().all(plain) || aggregate.aggr_expr.iter().any(Expr::contains_outer) {
+    if !aggregate.group_expr.iter().all(plain)
+        || aggregate.aggr_expr.iter().any(Expr::contains_outer)
+        || has_nested_use(aggregate.group_expr.iter().chain(&aggregate.aggr_expr), asking.schema())?
+    {
         return Ok(None);
     }
     // Gap filling looks for its bounds in the filter right below it.

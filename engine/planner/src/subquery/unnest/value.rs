@@ -1,7 +1,7 @@
 //! The one value or row that a sub-query has for an outer row, looked up by key: `(SELECT name FROM devices WHERE id = m.d)`,
 //! `(SELECT count(*) FROM m WHERE d = devices.id)`, the latest row of a device.
 //!
-//! The inner plan is grouped by its side of the equations once_if_read, and joined with the outer rows by them. Proof: rows of
+//! The inner plan is grouped by its side of the equations once, and joined with the outer rows by them. Proof: rows of
 //! an inner plan that uses the outer row in `inner = outer` terms only are those of one group, when equal outer values
 //! meet the same group. That holds for types with one form for each value, which `partition::is_exact` lists. Then there is one group
 //! at most for each outer row, and a LEFT JOIN neither drops nor doubles it.
@@ -12,7 +12,7 @@
 
 use super::super::answer::call;
 use super::super::node::Kind;
-use super::super::outer::{from_outside, once_if_read, used};
+use super::super::outer::{from_outside, has_nested_use, once_if_read};
 use super::super::{MARK, filtered, projected};
 use super::partition::{is_sorted, keys};
 use super::{Asking, Numbers, Pulled, Wanted, exchanged, is_volatile, pulled, sees_order};
@@ -35,19 +35,13 @@ pub fn looked_up(asking: &Asking, inner: &LogicalPlan, kind: Kind) -> Result<Opt
         return Ok(None);
     }
     let Some(query) = Query::of(inner)? else { return Ok(None) };
+    if has_nested_use(query.outputs.iter().chain(query.order()), outer)? {
+        return Ok(None);
+    }
     if let LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: true, .. }) = query.base
         && !matches!(query.rows, Rows::Aggregated(_))
     {
-        // A SELECT without FROM is an expression over the outer row, unless a sub-query of its own reads that row.
-        let reads_row = |part: &Expr| match part {
-            Expr::ScalarSubquery(nested) => Ok(!used(&nested.subquery, outer)?.is_empty()),
-            _ => Ok(false),
-        };
-        for output in &query.outputs {
-            if output.exists(reads_row)? {
-                return Ok(None);
-            }
-        }
+        // A SELECT without FROM is an expression over the outer row.
         let values = query.outputs.into_iter().map(|output| from_outside(output, outer)).collect::<Result<_>>()?;
         return Ok(Some((input.clone(), values)));
     }
@@ -240,7 +234,7 @@ fn aggregated(
     Side::new(grouped, relation, keys.len(), columns.into_iter().zip(names).collect(), None)
 }
 
-/// The columns that expressions read, each once_if_read, with a name.
+/// The columns that expressions read, each once, with a name.
 fn read(outputs: &[Expr]) -> Vec<(Column, String)> {
     let mut columns: Vec<(Column, String)> = Vec::new();
     for column in outputs.iter().flat_map(Expr::column_refs) {
