@@ -101,7 +101,7 @@ fn the_house_is_tidy() {
 
 fn crates_introduce_themselves(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
-    for known in tree.crates().filter(|known| !matches!(known.name, "bench" | "unified-features")) {
+    for known in tree.crates().filter(|known| !matches!(known.name, "bench" | "syntax-fuzz" | "unified-features")) {
         let path = format!("{}/src/lib.rs", known.folder);
         match tree.file(&path) {
             None => found.push(format!("{path} is missing")),
