@@ -93,12 +93,18 @@ fn of_join(filter: Option<&JoinFilter>) -> Result<Option<JoinFilter>> {
     Ok(condition.map(|it| JoinFilter::new(it, filter.column_indices().to_vec(), Arc::clone(filter.schema()))))
 }
 
-/// `condition` with its parts in turn. Nobody rewrites it from here on.
-pub(super) fn in_turn(condition: &Expr) -> Expr {
+/// The parts of `condition`. DataFusion has moved comparisons with a sub-query's value or with an outer row to the end, behind what
+/// they were to guard; here they come first. Call it before wrapping the parts, which hides what they read.
+pub(super) fn ordered_parts(condition: &Expr) -> Vec<&Expr> {
     let mut parts = split_conjunction(condition);
-    // DataFusion has moved comparisons with a sub-query's value or with an outer row to the end, behind what they were to guard.
     let reads_subquery = |part: &Expr| part.exists(|it| Ok(it.is::<ScalarSubqueryExpr>())).unwrap_or(false);
     parts.sort_by_cached_key(|part| !reads_subquery(part) || needs_guard(part));
+    parts
+}
+
+/// `condition` with its parts in turn. Nobody rewrites it from here on.
+pub(super) fn in_turn(condition: &Expr) -> Expr {
+    let mut parts = ordered_parts(condition);
     let is_needed = parts.len() > 1 && (is_volatile(parts[0]) || parts[1..].iter().copied().any(needs_guard));
     if !is_needed || parts.iter().any(|part| part.is::<InTurn>()) {
         return Arc::clone(condition);

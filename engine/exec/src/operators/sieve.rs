@@ -5,7 +5,7 @@ use super::Plan;
 use super::comparisons::vectorized;
 use super::dictionary::{is_coded, over_codes, texts};
 use super::first_of_group::FirstOfGroup;
-use super::in_turn::in_turn;
+use super::in_turn::{in_turn, ordered_parts};
 use super::steps::with_steps;
 use super::substitute::{Operator, Run, SubstituteExec};
 use super::windows::Windows;
@@ -63,7 +63,7 @@ impl Operator for Sieve {
             if !run.takes_own_expressions() {
                 return in_turn(&self.predicate);
             }
-            let (parts, given) = (split_conjunction(&self.predicate), input.schema());
+            let (parts, given) = (ordered_parts(&self.predicate), input.schema());
             vectorized(&in_turn(&conjunction(parts.into_iter().map(|part| with_steps(part, &given)))))
         });
         let (projection, schema) = (self.projection.clone(), Arc::clone(&run.schema));
@@ -150,7 +150,7 @@ impl SieveExec {
     pub fn in_texts(&self, input: Arc<dyn ExecutionPlan>) -> Result<SieveExec> {
         let mut coded = self.over(input);
         // Each part stays apart, so that it can be kept from the rows that an earlier one rules out.
-        let parts = split_conjunction(&self.sieve.predicate).into_iter();
+        let parts = ordered_parts(&self.sieve.predicate).into_iter();
         let parts = parts.map(|part| over_codes(part, &coded.input.schema(), false)).collect::<Result<Vec<_>>>()?;
         coded.sieve.predicate = conjunction(parts);
         Ok(coded)
