@@ -8,7 +8,7 @@ use catalog::{CatalogChange, CatalogState, ColumnAlteration, PartitionChange, Re
 use definitions::{ColumnDef, KeyDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState, TableId};
 use std::sync::Arc;
-use syntax::ast::{AlterTableCmd, DdlStmt, DropStmt, ObjectType, ObjectWithArgs};
+use syntax::ast::{DdlStmt, DropStmt, ObjectType, ObjectWithArgs};
 
 type Name = (Option<String>, String);
 

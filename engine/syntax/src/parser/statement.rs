@@ -136,6 +136,9 @@ mod tests {
             ("ALTER ROLE a SET search_path = 'a, b'", "ALTER USER a SET search_path TO A, b"),
             ("SET SCHEMA 'a b'", "SET SESSION search_path = \"a b\""),
             ("SET search_path = $user, a.B", "SET search_path = '$user', 'a.B'"),
+            ("ALTER ROLE a SET my.x = Foo", "ALTER ROLE a SET my.x = 'Foo'"),
+            ("REASSIGN OWNED BY a TO b CASCADE", "REASSIGN OWNED BY a TO b"),
+            ("SHOW SESSION my x", "SHOW my.x"),
             ("RESET TIME ZONE", "RESET timezone"),
             ("FETCH next", "FETCH NEXT FROM \"next\""),
             ("FETCH -1 c", "FETCH PRIOR IN c"),
@@ -158,6 +161,8 @@ mod tests {
             ("CREATE TABLE t (a int PRIMARY KEY {}, b int)", "AUTOINCREMENT"),
             ("ALTER TABLE t ADD CHECK (a > 0) {}", "NOT ENFORCED"),
             ("CREATE {} INDEX ON t (a)", "TEMPORARY"),
+            ("CREATE TEMP {} VIEW v AS SELECT 1", "MATERIALIZED"),
+            ("CREATE TABLE t (a int {})", "GENERATED"),
             ("TRUNCATE t {} CASCADE", "PARTITION (a = 1)"),
         ] {
             let (with, without) = (one(&sql.replace("{}", clause)), one(&sql.replace("{}", "")));

@@ -38,12 +38,16 @@ impl Parser<'_> {
         let (name, database) = (self.ident()?, self.after("IN DATABASE", Self::unqualified_name)?);
         if self.sees_any(&["SET", "RESET"]) {
             let mut change = self.set_or_reset()?;
-            // Unlike in SET, a single string is the whole list of a setting such as `search_path`.
-            if let (SettingChange::Set { value, .. }, [.., before, last]) = (&mut change, &self.tokens[..self.next])
-                && last.kind == Kind::String
+            // Unlike in SET, a single string is the whole list of a setting such as `search_path`, and a word keeps its case in a
+            // custom setting.
+            if let (SettingChange::Set { name, value }, [.., before, last]) = (&mut change, &self.tokens[..self.next])
                 && before.is_any(&["=", "TO"])
             {
-                *value = last.value()?;
+                match last.kind {
+                    Kind::String => *value = last.value()?,
+                    Kind::Word if name.contains('.') && !last.is_any(&["TRUE", "FALSE"]) => last.text.clone_into(value),
+                    _ => {}
+                }
             }
             return Ok(DdlStmt::AlterRoleSet { name, database, change });
         }

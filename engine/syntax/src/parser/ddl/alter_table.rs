@@ -5,7 +5,7 @@ use crate::ast::{
     TriggerFiring,
 };
 use crate::parser::{Parser, ignored};
-use proto::Result;
+use proto::{Error, Result};
 
 const STORAGE_COMMANDS: &[&str] = &[
     "SET LOGGED",
@@ -68,7 +68,7 @@ impl Parser<'_> {
             () if self.eat("ALTER CONSTRAINT") => {
                 let (name, attributes) = (self.ident()?, self.constraint_attributes());
                 if attributes.not_valid || attributes.no_inherit {
-                    return self.stop();
+                    return Err(Error::unsupported("NOT VALID or NO INHERIT in ALTER CONSTRAINT").hint("Leave it out."));
                 }
                 Cmd::AlterConstraint { name, attributes }
             }

@@ -26,7 +26,9 @@ impl Parser<'_> {
                 Ok(DdlStmt::DropOwned { roles: self.list(Self::name)?, cascade: self.cascade() })
             }
             () if self.eat("REASSIGN OWNED BY") => {
-                Ok(DdlStmt::ReassignOwned { roles: self.list(Self::name)?, to: self.expect("TO", Self::name)? })
+                let (roles, to) = (self.list(Self::name)?, self.expect("TO", Self::name)?);
+                self.cascade();
+                Ok(DdlStmt::ReassignOwned { roles, to })
             }
             () if self.eat("DROP") => self.drop_objects().map(DdlStmt::Drop),
             () if self.eat("TRUNCATE") => self.truncate().map(DdlStmt::Truncate),
@@ -49,7 +51,7 @@ impl Parser<'_> {
         if or_replace && self.sees_any(&["TABLE", "SCHEMA", "POLICY"]) {
             self.ignored("OR REPLACE");
         }
-        if temporary && !self.sees_any(&["TABLE", "VIEW", "RECURSIVE", "SEQUENCE"]) {
+        if temporary && !self.sees_any(&["TABLE", "VIEW", "MATERIALIZED", "RECURSIVE", "SEQUENCE"]) {
             self.ignored("TEMPORARY");
         }
         match () {

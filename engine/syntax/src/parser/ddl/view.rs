@@ -16,6 +16,10 @@ const CHECK_OPTIONS: [(&str, &str); 3] = [
 impl Parser<'_> {
     /// It begins at MATERIALIZED, RECURSIVE or VIEW.
     pub(super) fn create_view(&mut self, or_replace: bool, temporary: bool) -> Result<DdlStmt> {
+        // As in earlier releases, `CREATE TEMP MATERIALIZED VIEW` and its like create a plain view.
+        if !self.tokens[self.next - 1].is_any(&["CREATE", "REPLACE"]) {
+            self.skip_ignored("MATERIALIZED");
+        }
         let materialized = self.eat("MATERIALIZED");
         let is_recursive = !materialized && self.eat("RECURSIVE");
         self.require("VIEW")?;

@@ -47,11 +47,12 @@ impl Parser<'_> {
     }
 
     pub(super) fn shown_setting(&mut self) -> Result<String> {
-        // A scope is an extension.
+        // A scope is an extension, and so is a blank in the place of a dot.
         if self.peek_at(1).is_name() && !self.sees("SESSION AUTHORIZATION") && !self.eat("SESSION") {
             self.skip_ignored("GLOBAL");
         }
-        self.setting_name()
+        let name = self.setting_name()?;
+        Ok(if self.is_at_end() { name } else { format!("{name}.{}", self.setting_name()?) })
     }
 
     fn sees_setting_name(&self) -> bool {
@@ -108,8 +109,8 @@ impl Parser<'_> {
                 (_, [only]) if only.is_name() && !only.is("NULL") => {}
                 (_, [sign, number]) if number.kind == Kind::Number => return Ok([sign.text, number.text].concat()),
                 // Printing would fold these names.
-                (_, all) if all.iter().all(|token| token.is_name() || token.is(".")) && !all[0].is("NULL") => {
-                    return Ok(self.text_since(start).to_owned());
+                (_, all @ [_, _, _, ..]) if all.iter().all(|it| it.is_name() || it.is_any(&[".", "-", "/"])) => {
+                    return Ok(all.iter().map(|it| it.text).collect::<Vec<_>>().join(" ").replace(" . ", "."));
                 }
                 _ => return Ok(expr.to_string()),
             }
