@@ -76,7 +76,8 @@ fn window_function(
     }
     let mut args = call.args.iter().map(|arg| expression(arg, context)).collect::<Result<Vec<_>>>()?;
     let varies = require_constants(name, args.get(usize::from(name != "ntile")..).unwrap_or_default());
-    let shifts_by_row = varies.is_err() && matches!(name, "lag" | "lead") && !call.ignore_nulls;
+    let reads_outer_row = args.iter().skip(1).any(|arg| arg.expr.contains_outer());
+    let shifts_by_row = (varies.is_err() || reads_outer_row) && matches!(name, "lag" | "lead") && !call.ignore_nulls;
     if !shifts_by_row {
         varies?;
     }
