@@ -219,6 +219,8 @@ impl Draw<'_> {
             0 if !column.is_required && !table.has(Feature::View) => "DEFAULT".to_owned(),
             0..4 => self.cell(column, 0, Values::Constants),
             _ if column.is_required => format!("coalesce({}, a.{})", self.value(column.ty, scope, 2), column.name),
+            // Repeated sums must not grow until a query overflows.
+            _ if column.ty.is("int") => format!("{} % 10000", self.value(column.ty, scope, 2)),
             _ => self.value(column.ty, scope, 2),
         })
     }
