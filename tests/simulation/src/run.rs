@@ -51,7 +51,7 @@ pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<InjectedBug
     eventually(|| recovery::check_cleanup(world, snapshot)).await;
 }
 
-async fn found_cluster(world: &Arc<World>) {
+pub async fn found_cluster(world: &Arc<World>) {
     (0..world.workload.founders_count()).for_each(|index| add_machine(world, index));
     eventually(|| recovery::check_leases(world)).await;
     for index in if world.has_separate_nodes { world.machines() } else { Vec::new() } {
@@ -90,7 +90,7 @@ async fn strike_until(world: &Arc<World>, scenario: Scenario, end: Duration) {
     }
 }
 
-async fn on_server<F: Future<Output = ()> + Send + 'static>(
+pub async fn on_server<F: Future<Output = ()> + Send + 'static>(
     world: &World,
     index: usize,
     work: impl FnOnce(Arc<Cluster>) -> F,

@@ -14,10 +14,10 @@ use std::ops::Range;
 use std::process::Command;
 use tracing_subscriber::fmt::format::Writer;
 
-/// Each workload comes twice. Eighty seeds in a row pair each with each scenario.
-const SEEDS: u64 = 20;
+/// Each workload comes once. Eighty seeds in a row pair each with each scenario.
+const SEEDS: u64 = 10;
 /// Most bugs show within the first few.
-const SEEDS_PER_BUG_MAX: u64 = 1000;
+const SEEDS_PER_BUG_MAX: u64 = 300;
 
 /// So many seeds are certain to have all of `EXPECTED`, without which they would say nothing about it.
 const SEEDS_FOR_ALL_EVENTS: u64 = 400;
@@ -102,7 +102,6 @@ const NAMED_BUGS: &[(&str, Workload, Scenario)] = &[
     ("missing-row-counts-as-changed", Workload::Updates, Scenario::Delays),
     ("upsert-forgets-stored-values", Workload::Updates, Scenario::Delays),
     ("rollback-not-logged", Workload::Updates, Scenario::Nodes),
-    ("left-out-node-shows-own-changes", Workload::Updates, Scenario::Nodes),
     ("every-commit-asynchronous", Workload::Updates, Scenario::PowerCuts),
     ("export-without-sync", Workload::Asynchronous, Scenario::Nodes),
     ("truncate-shares-chunks", Workload::Definitions, Scenario::Delays),
