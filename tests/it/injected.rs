@@ -115,7 +115,7 @@ fn bugs_of_hints_are_found() {
 #[test]
 #[ignore = "injected bugs"]
 fn bugs_of_interleavings_are_found() {
-    all_are_found("interleavings::random_interleavings_keep_their_guarantees", 250, &OF_INTERLEAVINGS);
+    all_are_found("interleavings::random_interleavings_keep_their_guarantees", 500, &OF_INTERLEAVINGS);
 }
 
 #[test]

@@ -61,7 +61,8 @@ impl Session {
             && self.block.has_read_rows
             && (matches!(ending, Ending::Rollback) || self.block.has_set(IDEMPOTENCY_KEY, &self.variables));
         self.block.end(*ended.as_ref().unwrap_or(&Ending::Rollback), &mut self.variables);
-        if ((has_failed || was_attempt) && !has_bug("key-outlives-attempt")) || (wrote && ended.is_ok()) {
+        let keeps_key = has_bug("key-outlives-attempt") && !matches!(ended, Ok(Ending::Commit));
+        if (has_failed || was_attempt || (wrote && ended.is_ok())) && !keeps_key {
             self.use_up_key();
         }
         ended.map(|_| ())
