@@ -280,7 +280,14 @@ async fn renewed(session: &mut Session, query: &SelectStmt, plan: &LockingPlan) 
 async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValue]) -> Result<Spool> {
     let own = relations(session, &plan.targets).await?;
     // These may be changed by the time they are tried, and would make the statement begin again.
-    let held = if plan.skips_by_turns(session) { session.cluster.locks().row_queues.taken() } else { HashSet::new() };
+    let mut held = HashSet::new();
+    if plan.skips_by_turns(session) {
+        held = session.cluster.locks().row_queues.taken();
+        // A transaction gives up its turns when it skips a row, and must not then take them for another's.
+        let transaction = session.transaction();
+        let transaction = transaction.lock().await;
+        held.retain(|row| !transaction.has_turn(*row));
+    }
     let (_, stream) = query::rows_with(session, &plan.query, params, &own).await?;
     let rows = session.spool().filled(stream).await?;
     match plan.waiting {
