@@ -223,6 +223,8 @@ fn threads_commit_while_chunks_are_sealed() {
         }
     });
     assert_eq!(read(&store, 1, u64::MAX).unwrap().len() + read(&store, 2, u64::MAX).unwrap().len(), 160);
+    // The first store's threads still run, and must not change the disk that is recovered.
+    let vfs = vfs.fork();
     vfs.restart();
     let store = try_open(&vfs).unwrap();
     assert_eq!(read(&store, 1, u64::MAX).unwrap().len() + read(&store, 2, u64::MAX).unwrap().len(), 160);
