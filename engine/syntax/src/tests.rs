@@ -129,6 +129,8 @@ fn extensions_mean_what_they_meant_in_earlier_releases() {
         ("a::ARRAY<ARRAY<int>>, a LIKE ANY b, count((*))", "a::int[][], a LIKE ANY (b), count(*)"),
         ("offset, case, 1 'x', 2 on FROM 't'", "\"offset\", \"case\", 1 AS x, 2 AS on FROM t"),
         ("f(\"\u{2063}variadic\" => a), (a).\"\u{2063}*\"", "f(VARIADIC a), (a).*"),
+        ("7days, 1id, 't'.*, c COLLATE \"C\"[1]", "7 AS days, 1 AS id, t.*, c[1]"),
+        ("case + 1, CASE -f(1, 2) WHEN 1 THEN 2 END", "\"case\" + 1, CASE (-f(1, 2)) WHEN 1 THEN 2 END"),
         ("a BETWEEN !!-1 AND b", "a BETWEEN SYMMETRIC -1 AND b"),
         ("f() OVER (\"w\u{2063}3\" ROWS 1 PRECEDING)", "f() OVER (w ROWS 1 PRECEDING EXCLUDE TIES)"),
         ("FROM a JOIN b USING (c, \"\u{2063}alias j\")", "FROM a JOIN b USING (c) AS j"),

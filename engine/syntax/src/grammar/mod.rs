@@ -52,7 +52,7 @@ pub(crate) fn judge<'a>(tokens: &[Token<'a>]) -> Option<Verdict<'a>> {
 /// Whether SQL or PL/pgSQL has this keyword.
 pub(crate) fn is_keyword(word: &str) -> bool {
     let word = word.to_ascii_uppercase();
-    rules::GRAMMAR.words.contains(word.as_str()) || matches!(word.as_str(), "LOOP" | "XOR" | "PERCENT")
+    rules::GRAMMAR.words.contains(word.as_str()) || word == "LOOP"
 }
 
 /// Without those that do not change the kind of a statement.

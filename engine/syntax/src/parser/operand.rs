@@ -34,6 +34,9 @@ impl Parser<'_> {
         let location = self.location();
         let arg = if self.sees("(") { self.in_parentheses()? } else { Expr::new(self.primary()?, location) };
         let mut path = Vec::new();
+        if self.sees_at(2, "[") {
+            self.skip_bytewise_collation();
+        }
         while self.sees_any(&["[", "."]) {
             self.grow()?;
             path.push(match self.eat(".") {
@@ -99,7 +102,9 @@ impl Parser<'_> {
     }
 
     fn primary(&mut self) -> Result<ExprKind> {
-        if let Some(constant) = self.constant()? {
+        if self.peek().kind == Kind::String && self.sees_at(1, ". *") {
+            self.column_ref()
+        } else if let Some(constant) = self.constant()? {
             Ok(constant)
         } else if self.eat_any(&["ARRAY [", "["]) {
             self.exprs_until("]").map(ExprKind::ArrayExpr)
@@ -170,6 +175,16 @@ impl Parser<'_> {
         self.sees("CASE")
             && self.may_begin_operand(1)
             && (self.sees_at(2, "WHEN") || !AFTER_COLUMN.iter().any(|phrase| self.sees_at(1, phrase)))
+            && (self.peek_at(1).kind != Kind::Operator && !self.sees_at(1, "[") || self.item_has_when())
+    }
+
+    /// Whether WHEN comes before the current item of a list ends.
+    fn item_has_when(&self) -> bool {
+        let mut item = self.tokens[self.next..].iter().scan(0, |depth, token| {
+            *depth += i32::from(matches!(token.text, "(" | "[")) - i32::from(matches!(token.text, ")" | "]"));
+            (*depth > 0 || *depth == 0 && !matches!(token.text, "," | ";")).then_some(token)
+        });
+        item.any(|token| token.is("WHEN"))
     }
 
     fn case(&mut self) -> Result<ExprKind> {
