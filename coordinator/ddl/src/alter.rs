@@ -113,7 +113,8 @@ async fn alter_other(
 /// `CURRENT_USER` and its like are who asks.
 pub fn owner_name(session: &dyn Context, owner: &Ident) -> String {
     match owner.value.as_str() {
-        "current_user" | "current_role" | "session_user" if !owner.is_quoted => session.current_user().to_owned(),
+        "current_user" | "current_role" if !owner.is_quoted => session.current_user().to_owned(),
+        "session_user" if !owner.is_quoted => session.session_user().to_owned(),
         _ => owner.folded(),
     }
 }

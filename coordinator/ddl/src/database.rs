@@ -149,10 +149,20 @@ fn checked_schema_name(name: String) -> Result<String> {
     Ok(name)
 }
 
+/// The name and the owner of a new schema.
+pub fn schema_and_owner(session: &dyn Context, create: &CreateSchemaStmt) -> (String, String) {
+    let owner = match &create.owner {
+        Some(owner) => crate::alter::owner_name(session, owner),
+        None => session.current_user().to_owned(),
+    };
+    let is_named_after_owner = create.owner.as_ref() == Some(&create.name);
+    (if is_named_after_owner { owner.clone() } else { create.name.folded() }, owner)
+}
+
 pub async fn create_schema(session: &mut dyn Context, create: &CreateSchemaStmt) -> Result<&'static str> {
     session.check_writable("CREATE SCHEMA")?;
-    let owner = create.owner.as_ref().map_or_else(|| session.current_user().to_owned(), Ident::folded);
-    let name = checked_schema_name(create.name.folded())?;
+    let (name, owner) = schema_and_owner(session, create);
+    let name = checked_schema_name(name)?;
     let catalog = session.catalog().await;
     catalog.role(&owner)?;
     let database = session.database().to_owned();

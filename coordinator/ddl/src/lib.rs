@@ -82,6 +82,7 @@ mod view;
 pub use caller::Caller;
 pub use columns::column_type;
 pub use context::{Commits, Context, Refresh, Server, Upkeep};
+pub use database::schema_and_owner;
 pub use key_values::KeyValues;
 pub use maintenance::check as check_maintenance;
 pub use partials::Partials;

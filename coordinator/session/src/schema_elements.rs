@@ -3,7 +3,7 @@
 use super::{Session, ddl_statements};
 use proto::{Error, Result, SqlState};
 use service::Outcome;
-use syntax::ast::{CreateSchemaStmt, DdlStmt, Ident};
+use syntax::ast::{CreateSchemaStmt, DdlStmt};
 
 /// `create` is what `statement` holds.
 pub(super) async fn run(session: &mut Session, create: &CreateSchemaStmt, statement: &DdlStmt) -> Result<Outcome> {
@@ -14,8 +14,7 @@ pub(super) async fn run(session: &mut Session, create: &CreateSchemaStmt, statem
         )
         .hint("Create the objects with statements of their own."));
     }
-    let schema = create.name.folded();
-    let owner = create.owner.as_ref().map_or_else(|| session.current_user().to_owned(), Ident::folded);
+    let (schema, owner) = ddl::schema_and_owner(session, create);
     let elements = ordered(&schema, &create.elements)?;
     let created = ddl_statements::run(session, statement).await?;
     let before = session.variables.clone();

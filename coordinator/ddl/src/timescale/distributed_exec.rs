@@ -39,6 +39,7 @@ pub fn call(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
             Statement::Insert(_) => return Err(refused("INSERT")),
             Statement::Update(_) => return Err(refused("UPDATE")),
             Statement::Delete(_) => return Err(refused("DELETE")),
+            Statement::Merge(_) => return Err(refused("MERGE")),
             Statement::Copy(_) => return Err(refused("COPY")),
             Statement::Ddl(ddl) if matches!(*ddl, DdlStmt::Truncate(_)) => return Err(refused("TRUNCATE")),
             _ => has_definitions = true,
