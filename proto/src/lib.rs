@@ -34,19 +34,16 @@ pub mod jsonb;
 pub mod metrics;
 pub mod numeric;
 pub mod peer;
-pub mod predicate;
 pub mod raw_bytes;
-pub mod shared_scan;
+pub mod scan;
 pub mod shortcut;
 pub mod shuffle;
 pub mod slots;
 pub mod statistics;
-pub mod tally;
 pub mod time;
 pub mod time_ranges;
 pub mod tls;
 pub mod upsert;
-pub mod verdicts;
 pub mod version;
 pub mod wire;
 
@@ -63,14 +60,14 @@ pub use ids::{
 };
 pub use index::{IndexKey, IndexList, IndexSize, IndexTerms};
 pub use peer::{Peer, PeerIdentity};
-pub use predicate::{
+pub use scan::predicate::{
     ColumnPredicate, JsonCondition, LastPoint, MovingBound, PredicateKind, Scalar, SeriesSelector, ValueTest,
 };
-pub use shared_scan::{ColumnMetadata, MetadataSink, PartsMetadata, SharedScan};
+pub use scan::shared::{ColumnMetadata, MetadataSink, PartsMetadata, SharedScan};
+pub use scan::tally::{ScanTally, ScanTotals};
 pub use shortcut::{Shortcut, Shortcuts};
-pub use shuffle::{FetchRequest, NodeAddress, Publisher, Publishers, Shuffle, ShuffledInput, Source};
+pub use shuffle::{FetchRequest, NodeAddress, Publisher, Publishers, PublishingNode, Shuffle, ShuffledInput};
 pub use slots::{SLOTS_COUNT, Slot, SlotSet};
-pub use tally::{ScanTally, ScanTotals};
 pub use time::{TimeRange, TimeSlicing};
 pub use time_ranges::TimeRanges;
 

@@ -36,11 +36,11 @@ pub struct ShuffledInput {
     /// For each of the leaf's own partitions, the published partition it reads.
     pub partitions: Vec<u32>,
     /// All who publish; empty when there is nothing for this node.
-    pub sources: Vec<Source>,
+    pub sources: Vec<PublishingNode>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum Source {
+pub enum PublishingNode {
     /// The node itself.
     Here,
     Peer(NodeAddress),

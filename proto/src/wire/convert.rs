@@ -5,8 +5,8 @@ use crate::peer::{EntryId, LogState};
 use crate::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, Error, FetchRequest,
     FragmentRequest, MemoryQuota, NodeAddress, NodeIdentity, NodeName, NodeStatus, NodeUsage, Offer, OwnChanges,
-    PeerIdentity, QueryId, ReplicaId, Result, Round, ScanChunks, Shuffle, ShuffledInput, Source, SqlState, SubTxn,
-    TableId, TxnId, TxnOutcome, TxnStep, UniqueKey, WriteKind,
+    PeerIdentity, PublishingNode, QueryId, ReplicaId, Result, Round, ScanChunks, Shuffle, ShuffledInput, SqlState,
+    SubTxn, TableId, TxnId, TxnOutcome, TxnStep, UniqueKey, WriteKind,
 };
 use std::time::Duration;
 
@@ -346,21 +346,21 @@ fn input_from(input: v1::ShuffledInput) -> Result<ShuffledInput> {
     Ok(ShuffledInput { input, exchange, partitions, sources })
 }
 
-fn source_to(source: Source) -> v1::Source {
+fn source_to(source: PublishingNode) -> v1::PublishingNode {
     match source {
-        Source::Here => v1::Source::default(),
-        Source::Peer(NodeAddress { identity, address }) => {
-            v1::Source { cluster: identity.cluster.0.to_vec().into(), name: identity.name.0, address }
+        PublishingNode::Here => v1::PublishingNode::default(),
+        PublishingNode::Peer(NodeAddress { identity, address }) => {
+            v1::PublishingNode { cluster: identity.cluster.0.to_vec().into(), name: identity.name.0, address }
         }
     }
 }
 
-fn source_from(source: v1::Source) -> Result<Source> {
+fn source_from(source: v1::PublishingNode) -> Result<PublishingNode> {
     if source.name.is_empty() {
-        return Ok(Source::Here);
+        return Ok(PublishingNode::Here);
     }
     let identity = NodeIdentity { cluster: cluster_from(&source.cluster)?, name: NodeName(source.name) };
-    Ok(Source::Peer(NodeAddress { identity, address: source.address }))
+    Ok(PublishingNode::Peer(NodeAddress { identity, address: source.address }))
 }
 
 pub(super) fn fetch_to(request: FetchRequest) -> v1::FetchRequest {

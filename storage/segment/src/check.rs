@@ -6,7 +6,7 @@ use arrow::array::{Array, ArrayRef, BooleanArray, BooleanBufferBuilder, UInt32Ar
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::{filter, partition, take};
 use proto::PredicateKind;
-use proto::verdicts::Verdicts;
+use proto::scan::verdicts::Verdicts;
 use std::sync::Arc;
 
 /// A whole dictionary is evaluated at once if it has at most so many entries for each row in hand. A test, which may be expensive,

@@ -9,6 +9,7 @@
 
 use super::read::last_rows_of;
 use super::series_search::Series;
+use super::slices::{SERIES_ROWS_MIN, series_of};
 use super::{OpenSegment, READ_ROWS, STORED_SEQ, SegmentScan};
 use crate::address::{Part, PartView};
 use crate::encode::Column;
@@ -31,8 +32,6 @@ use std::sync::Arc;
 const END_COLUMN: &str = "__end";
 const SERIES_KEY: &str = "seriatim.series";
 const UNTIED_KEY: &str = "seriatim.series.untied";
-/// Series of fewer rows are not worth an entry each.
-pub(super) const SERIES_ROWS_MIN: usize = 16;
 /// The entries whose texts are in memory at once while a directory is written.
 const WRITTEN_ENTRIES_MAX: usize = 4096;
 
@@ -56,7 +55,7 @@ impl SeriesEnds {
         times: &ArrayRef,
         order: Option<&UInt32Array>,
     ) -> Result<Option<SeriesEnds>, StorageError> {
-        let series = super::slices::series_of(order, keys)?;
+        let series = series_of(order, keys)?;
         if series.is_empty() || series.len() * SERIES_ROWS_MIN > times.len() {
             return Ok(None);
         }

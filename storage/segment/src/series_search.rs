@@ -4,6 +4,7 @@
 use super::columns::{StoredColumn, restore};
 use super::matching::{bytes_of, matches};
 use super::prune::{append, intersect};
+use super::skip_scan::partition_point;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, RecordBatchReader, StringArray, UInt32Array};
 use arrow::compute::{concat_batches, take};
 use arrow::datatypes::Int64Type;
@@ -140,12 +141,4 @@ fn ascending_runs(keys: &StringArray) -> Vec<Range<u32>> {
         }
     }
     runs
-}
-
-pub(super) fn partition_point(mut range: Range<u32>, is_before: impl Fn(u32) -> bool) -> u32 {
-    while range.start < range.end {
-        let middle = range.start.midpoint(range.end);
-        if is_before(middle) { range.start = middle + 1 } else { range.end = middle }
-    }
-    range.start
 }

@@ -1,7 +1,6 @@
 //! A skip scan over sorted texts: a test that rejects one text may tell how far the following ones are rejected, too.
 
 use super::matching::bytes_of;
-use super::series_search::partition_point;
 use proto::{PredicateKind, ValueTest};
 use std::ops::Range;
 
@@ -48,4 +47,12 @@ pub(super) fn search<'a>(kinds: &[PredicateKind], count: u32, text: impl Fn(u32)
         Some(test) => skip_scan(test, left, text),
         None => (!left.is_empty()).then_some(left).into_iter().collect(),
     }
+}
+
+pub(super) fn partition_point(mut range: Range<u32>, is_before: impl Fn(u32) -> bool) -> u32 {
+    while range.start < range.end {
+        let middle = range.start.midpoint(range.end);
+        if is_before(middle) { range.start = middle + 1 } else { range.end = middle }
+    }
+    range.start
 }

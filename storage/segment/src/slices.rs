@@ -6,13 +6,14 @@
 //! time at all pages of one.
 
 use super::PAGE_ROWS;
-use super::series::SERIES_ROWS_MIN;
 use super::sort::counting_sort;
 use crate::error::Result;
 use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
 use arrow::compute::{Partitions, cast, partition, take};
 use arrow::datatypes::{DataType, Int64Type};
 
+/// Series of fewer rows are not worth an entry each in the directory of series.
+pub(super) const SERIES_ROWS_MIN: usize = 16;
 /// Series of more rows fill pages of their own, nearly, which tell their times.
 const SERIES_ROWS_MAX: usize = PAGE_ROWS / 8;
 /// More slices would make segments of many rows slow for readers of one series.

@@ -216,3 +216,12 @@ pub(crate) fn integers(array: &ArrayRef) -> Option<Int64Array> {
         _ => None,
     }
 }
+
+/// Views hold on to the memory that they were made from.
+pub(crate) fn compact(column: ArrayRef) -> ArrayRef {
+    match column.data_type() {
+        DataType::BinaryView => Arc::new(column.as_binary_view().gc()),
+        DataType::Utf8View => Arc::new(column.as_string_view().gc()),
+        _ => column,
+    }
+}

@@ -6,8 +6,9 @@ use super::column::{Bounds, Column, Form, Positions};
 use super::dictionary::Dictionary;
 use super::selected::SelectedKeys;
 use super::uuids;
+use super::verdict::{Verdict, verdict};
 use super::view::DeltaView;
-use arrow::array::{Array, AsArray, BooleanBufferBuilder};
+use arrow::array::{AsArray, BooleanBufferBuilder};
 use arrow::buffer::{BooleanBuffer, ScalarBuffer};
 use arrow::datatypes::Decimal128Type;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar};
@@ -36,14 +37,6 @@ struct WantedSet {
     values: ScalarBuffer<i64>,
     /// A bit for each entry of a dictionary. It stands for all predicates on the column.
     entries: Option<BooleanBuffer>,
-}
-
-/// Which rows satisfy a predicate.
-#[derive(PartialEq)]
-pub(super) enum Verdict {
-    None,
-    Unknown,
-    All,
 }
 
 impl Filter {
@@ -206,38 +199,4 @@ fn narrowed(positions: Positions, kept: &BooleanBuffer) -> Positions {
         Positions::List(all) => list.extend(kept.set_indices().map(|at| all.value(at))),
     }
     Positions::of(list)
-}
-
-/// What the statistics of a column tell.
-pub(super) fn verdict(kind: &PredicateKind, column: &Column) -> Verdict {
-    let nulls_count = column.nulls_count();
-    if nulls_count == column.array.len() {
-        return Verdict::None;
-    }
-    let bounds = column.bounds();
-    // How a value compares with each bound.
-    let compare = |value: &Scalar| match (value, bounds) {
-        (Scalar::Int(value), Bounds::Int(low, high)) => Some((value.cmp(&low), value.cmp(&high))),
-        (Scalar::Float(value), Bounds::Float(low, high)) => value.partial_cmp(&low).zip(value.partial_cmp(&high)),
-        _ => None,
-    };
-    let below = |value: &Scalar| compare(value).is_some_and(|(low, _)| low.is_lt());
-    let above = |value: &Scalar| compare(value).is_some_and(|(_, high)| high.is_gt());
-    let (none, all) = match (kind, bounds) {
-        (PredicateKind::Range { min, max }, _) => (
-            min.as_ref().is_some_and(above) || max.as_ref().is_some_and(below),
-            min.as_ref().is_none_or(|min| compare(min).is_some_and(|(low, _)| low.is_le()))
-                && max.as_ref().is_none_or(|max| compare(max).is_some_and(|(_, high)| high.is_ge())),
-        ),
-        (PredicateKind::OneOf(values), _) => (values.iter().all(|value| below(value) || above(value)), false),
-        (PredicateKind::Within(ranges), Bounds::Int(low, high)) => {
-            (!ranges.has_any_of(low, high), ranges.has_all_of(low, high))
-        }
-        _ => (false, false),
-    };
-    match (none, all && nulls_count == 0) {
-        (true, _) => Verdict::None,
-        (false, true) => Verdict::All,
-        (false, false) => Verdict::Unknown,
-    }
 }

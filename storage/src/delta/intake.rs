@@ -3,9 +3,8 @@
 
 use super::block::DeltaBlock;
 use super::budget::Budget;
-use super::column::{Column, Form};
+use super::column::{Column, Form, compact};
 use super::dictionary::Dictionary;
-use super::rows::compact;
 use super::uuids;
 use super::watermarks::{Arrival, Stamp, Watermarks};
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};

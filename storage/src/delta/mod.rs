@@ -27,15 +27,16 @@ mod scan;
 mod selected;
 mod short_texts;
 mod uuids;
+mod verdict;
 mod view;
 mod watermarks;
 
 pub(crate) use block::{DeltaBlock, DeltaWrite};
-pub(crate) use column::{integers, is_integer};
+pub(crate) use column::{compact, integers, is_integer};
 pub(crate) use dictionary::{Dictionary, SharedEntries};
 pub(crate) use intake::Intakes;
 pub(crate) use lookup::KeyLookup;
-pub(crate) use rows::{DeltaRows, bounds, compact};
+pub(crate) use rows::{DeltaRows, bounds};
 pub(crate) use scan::DeltaScan;
 pub(crate) use selected::KeyDictionary;
 pub(crate) use view::DeltaView;

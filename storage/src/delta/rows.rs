@@ -1,9 +1,9 @@
 //! Rows of one write, or of several: immutable columns in memory of their own. Unsorted; sealing sorts them.
 
-use super::column::{Column, Form, Positions};
+use super::column::{Column, Form, Positions, compact};
 use super::dictionary::SharedEntries;
-use super::filter::{Verdict, verdict};
 use super::intake::Intakes;
+use super::verdict::{Verdict, verdict};
 use super::watermarks::{Arrival, Stamp};
 use crate::deletes::is_address;
 use crate::error::{Result, StorageError};
@@ -258,15 +258,6 @@ fn bytes_of(columns: &[Column]) -> usize {
 fn batch_of(schema: SchemaRef, columns: Vec<ArrayRef>, rows: usize) -> RecordBatch {
     let options = RecordBatchOptions::new().with_row_count(Some(rows));
     RecordBatch::try_new_with_options(schema, columns, &options).expect("columns as the schema has them")
-}
-
-/// Views hold on to the memory that they were made from.
-pub(crate) fn compact(column: ArrayRef) -> ArrayRef {
-    match column.data_type() {
-        DataType::BinaryView => Arc::new(column.as_binary_view().gc()),
-        DataType::Utf8View => Arc::new(column.as_string_view().gc()),
-        _ => column,
-    }
 }
 
 fn is_list_of_views(data_type: &DataType) -> bool {

@@ -2,9 +2,10 @@
 
 use super::column::{Column, Form, Positions};
 use super::dictionary::SharedEntries;
-use super::filter::{Filter, Verdict, verdict};
+use super::filter::Filter;
 use super::lookup::KeyLookup;
 use super::selected::SelectedKeys;
+use super::verdict::{Verdict, verdict};
 use super::view::DeltaView;
 use super::{last_rows, metadata};
 use crate::ScanRequest;

@@ -5,8 +5,9 @@
 //! whole. Who takes the place of a discarded row or removal in between comes earlier in the log, and is not disturbed by
 //! it: at recovery the discarded ones are gone before their transaction votes.
 
+use super::private_segment::Garbage;
 use super::record::Kind;
-use super::spill::{Garbage, rows_under};
+use super::spill::rows_under;
 use super::state::{Phase, State, Txn};
 use super::{Core, Store, refused};
 use crate::deletes::RowSet;

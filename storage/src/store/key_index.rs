@@ -10,7 +10,7 @@
 //! ```
 
 use super::Core;
-use super::spill::Garbage;
+use super::private_segment::Garbage;
 use crate::error::{Result, StorageError};
 use crate::vfs::VfsFile;
 use arrow::datatypes::DataType;

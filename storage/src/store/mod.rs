@@ -24,7 +24,6 @@
 //! merge ends), `durable` (the manifest), `state`. No disk access under `state`. With `spilling` or `resetting`, only `state`
 //! is taken.
 
-mod background;
 mod chunks;
 mod commit;
 mod conflicts;
@@ -32,37 +31,30 @@ mod discard;
 mod format;
 pub(crate) mod indexes;
 mod key_index;
-mod key_search;
-mod last_points;
+mod keys;
 mod listing;
+mod maintenance;
 mod memory;
-mod merge;
 mod open;
 mod outcome;
-mod page_reach;
+mod private_segment;
+mod read;
 pub(crate) mod record;
 mod relocation;
 mod relog;
-mod reorder;
 mod replica;
-mod scan;
 mod seal;
-mod sealed_keys;
 mod spill;
 mod staged;
 mod state;
 mod survey;
 #[cfg(test)]
 mod tests;
-mod uniqueness;
-mod upsert;
 mod usage;
-mod vacuum;
-mod visible;
 mod write;
 
+pub use read::scan::{ChunkScan, ScanRequest};
 pub use replica::{Frames, Import};
-pub use scan::{ChunkScan, ScanRequest};
 
 use crate::delta::Intakes;
 use crate::error::{Result, StorageError};
@@ -160,10 +152,10 @@ struct Core {
     log: Log,
     reserve: Mutex<Reserve>,
     files: OpenFiles,
-    sealed_keys: Mutex<sealed_keys::SealedKeys>,
+    sealed_keys: Mutex<keys::sealed_keys::SealedKeys>,
     intakes: Intakes,
     series: Arc<crate::series_index::SeriesCache>,
-    last_points: Mutex<last_points::LastPointCache>,
+    last_points: Mutex<read::last_points::LastPointCache>,
     indexing: indexes::Indexing,
     merging: Mutex<()>,
     sealing: Mutex<()>,

@@ -1,11 +1,12 @@
 //! Opening: lock, format, manifest, log, unlisted files. In this order, so that each rests on what came before. Damage to
 //! one of these is an error; damage to a file of one chunk closes that chunk (`Damage`), and the others serve.
 
+use super::format;
+use super::maintenance::background;
+use super::private_segment::PrivateSegment;
 use super::record::{Kind, decode};
-use super::spill::PrivateSegment;
 use super::state::{Chunk, Damage, Ended, Phase, StagedRemoval, StagedWrite, State, Txn};
 use super::{Core, LOG_DIR, SEGMENTS_DIR, Store, StoreOptions};
-use super::{background, format};
 use crate::deletes::{self, Part, Removal, RowSet};
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};

@@ -1,6 +1,6 @@
 //! What the end of a transaction does to the store's memory, at work and in recovery alike.
 
-use super::spill::Adopted;
+use super::private_segment::Adopted;
 use super::state::{Chunk, StagedRemoval, State};
 use crate::deletes::DeltaRemoval;
 use proto::{CommitSeq, TxnId};

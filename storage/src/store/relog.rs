@@ -8,8 +8,8 @@
 //! The log always has some record of an unlogged transaction, so that a restarted node knows that it has lost it.
 
 use super::Core;
+use super::private_segment::PrivateSegment;
 use super::record::{Kind, Record, encode, stage_parts};
-use super::spill::PrivateSegment;
 use super::staged::{RemainingRows, StagedChunk};
 use super::state::{StagedRemoval, StagedWrite, State, Txn};
 use crate::deletes::{Part, Removal, RowSet};

@@ -8,6 +8,7 @@
 //! 5. The chunk's next seal lists it in the manifest. Until then it is not compacted, and the log is kept.
 
 use super::Core;
+use super::private_segment::PrivateSegment;
 use super::relocation::Relocation;
 use super::relog::Logging;
 use super::seal::{rows_of, segments_of};
@@ -17,7 +18,6 @@ use crate::delta::DeltaBlock;
 use crate::error::{Result, StorageError};
 use arrow::array::AsArray;
 use arrow::datatypes::{DataType, Field, Int64Type};
-use parking_lot::Mutex;
 use proto::metrics::METRICS;
 use proto::{ChunkLayout, CommitSeq, ReplicaId, ScanTally, SubTxn, TxnId};
 use roaring::RoaringBitmap;
@@ -26,47 +26,7 @@ use segment::{OpenSegment, READ_ROWS, STORED_SEQ, Segment, SegmentRecord, Segmen
 use std::collections::HashMap;
 use std::io::ErrorKind;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use wal::Lsn;
-
-/// Spilled rows of an open transaction. They read as rows of commit 0, like its rows in memory.
-#[derive(Clone)]
-pub(super) struct PrivateSegment {
-    pub(super) segment: Arc<Segment>,
-    pub(super) layout: Arc<ChunkLayout>,
-    pub(super) sub_min: SubTxn,
-    /// Rows of later subtransactions were discarded, and count as removed under `sub_min`.
-    pub(super) sub_max: SubTxn,
-}
-
-impl PrivateSegment {
-    pub(super) fn part(&self) -> Part {
-        Part::segment(self.segment.record.number)
-    }
-}
-
-/// A committed segment that only the log names.
-pub(super) struct Adopted {
-    pub(super) segment: Arc<Segment>,
-    /// The log is needed from here on until the manifest lists the segment.
-    pub(super) first_lsn: Lsn,
-    pub(super) commit_lsn: Lsn,
-}
-
-/// Files that became useless under the state lock. The sealing thread removes them, or else the next start.
-#[derive(Clone, Default)]
-pub(super) struct Garbage(Arc<Mutex<Vec<PathBuf>>>);
-
-impl Garbage {
-    pub(super) fn add(&self, path: &Path) {
-        self.0.lock().push(path.to_owned());
-    }
-
-    pub(super) fn take(&self) -> Vec<PathBuf> {
-        std::mem::take(&mut *self.0.lock())
-    }
-}
 
 /// The rows that a transaction had in memory for one chunk.
 struct Spilling {

@@ -3,8 +3,8 @@
 //! Its rows form a delta of their own, whose small blocks are merged, and its removals are also kept as one set. So a search for
 //! a key or an address stays quick in a transaction of very many statements. Rows that were spilled are in private segments.
 
+use super::private_segment::{Garbage, PrivateSegment};
 use super::relocation::Relocation;
-use super::spill::{Garbage, PrivateSegment};
 use super::state::{CTID_READERS_MAX, StagedRemoval, StagedWrite};
 use crate::deletes::{Part, Removal, RowSet, unite};
 use crate::delta::{Delta, DeltaBlock, DeltaRows, DeltaWrite};

@@ -2,10 +2,10 @@
 
 use super::key_index::KeyIndexes;
 use super::memory::Memory;
+use super::private_segment::{Adopted, Garbage};
 use super::record::{Kind, Record, encode};
 use super::relocation::Relocations;
 use super::relog::Logging;
-use super::spill::{Adopted, Garbage};
 use super::staged::StagedChunk;
 use crate::deletes::{ChunkDeletes, DeletesRecord, DeltaRemoval, Part, Removal};
 use crate::delta::{Delta, DeltaRows};

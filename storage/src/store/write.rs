@@ -10,7 +10,7 @@
 //! ```
 
 use super::conflicts::Staging;
-use super::key_search::{Probe, probes};
+use super::keys::key_search::{Probe, probes};
 use super::record::{Kind, Record, encode, stage_parts};
 use super::replica::names_identities;
 use super::state::{Phase, RowLock, StagedRemoval, StagedWrite, State, Txn};

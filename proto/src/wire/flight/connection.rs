@@ -19,7 +19,7 @@ pub struct FlightConnection {
 
 /// What each call knows of its connection.
 #[derive(Clone)]
-pub struct Source {
+pub struct CallOrigin {
     pub origin: Origin,
     pub connection: u64,
 }
@@ -44,10 +44,10 @@ impl Drop for FlightConnection {
 }
 
 impl Connected for FlightConnection {
-    type ConnectInfo = Source;
+    type ConnectInfo = CallOrigin;
 
-    fn connect_info(&self) -> Source {
-        Source { origin: self.socket.origin(), connection: self.served.as_ref().map_or(0, |(number, _)| *number) }
+    fn connect_info(&self) -> CallOrigin {
+        CallOrigin { origin: self.socket.origin(), connection: self.served.as_ref().map_or(0, |(number, _)| *number) }
     }
 }
 

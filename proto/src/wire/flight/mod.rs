@@ -42,7 +42,7 @@ use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
 use commands::{command, command_or_sql, ingest, ingest_by_path, query};
-use connection::Source;
+use connection::CallOrigin;
 use futures::stream::{BoxStream, Peekable};
 use futures::{StreamExt, TryStreamExt, stream};
 use memory::Charged;
@@ -123,8 +123,9 @@ fn caller<T>(request: &Request<T>) -> Result<Caller, Status> {
         Some(header) => Some(credentials(&header).ok_or_else(|| Status::unauthenticated("unreadable authorization"))?),
     };
     // Without an origin the access rules would take the call for a local one.
-    let source = request.extensions().get::<Source>().filter(|source| source.origin.peer.is_some()).cloned();
-    let Source { origin, connection } = source.ok_or_else(|| Status::internal("the client's address is not known"))?;
+    let source = request.extensions().get::<CallOrigin>().filter(|source| source.origin.peer.is_some()).cloned();
+    let CallOrigin { origin, connection } =
+        source.ok_or_else(|| Status::internal("the client's address is not known"))?;
     Ok(Caller {
         credentials,
         database: text("database").filter(|name| !name.is_empty()),

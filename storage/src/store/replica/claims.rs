@@ -5,7 +5,7 @@ use super::history::{Batches, History, Run, taken};
 use super::identity::group_of;
 use crate::deletes::{Part, Removal};
 use crate::error::{Result, StorageError};
-use crate::store::spill::PrivateSegment;
+use crate::store::private_segment::PrivateSegment;
 use crate::store::state::State;
 use crate::store::{Core, Store, refused};
 use arrow::array::RecordBatch;

@@ -4,10 +4,10 @@
 //! The log still has them, and their removals behind them. When its beginning is cut off, it may have a removal without
 //! the rows: these were gone, and recovery passes over it.
 
-use super::Store;
-use super::state::{Chunk, State};
 use crate::deletes::{Part, Removal};
 use crate::error::StorageError;
+use crate::store::Store;
+use crate::store::state::{Chunk, State};
 use proto::{CommitSeq, TxnId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl State {
 
     /// In recovery, before the transaction commits: what it removes of batches that are not here, and lie before the log's
     /// beginning or before what was sealed of their chunk, had been vacuumed by then.
-    pub(super) fn pass_over_vacuumed(&mut self, txn: TxnId, log_needed: Lsn) {
+    pub(in crate::store) fn pass_over_vacuumed(&mut self, txn: TxnId, log_needed: Lsn) {
         let Some(entry) = self.txns.get_mut(&txn) else { return };
         for (id, own) in &mut entry.staged {
             let chunk = self.chunks.get(id);

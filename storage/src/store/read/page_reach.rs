@@ -1,7 +1,7 @@
 //! How far a range of times can grow without touching further pages. Where series are short, a page has rows of a long time, so
 //! a reader that proceeds in narrow ranges would decode it again and again.
 
-use super::Store;
+use crate::store::Store;
 use proto::{ColumnId, ReplicaId};
 use std::sync::Arc;
 

@@ -6,10 +6,10 @@
 //! is kept only in memory, so the first such query after a start reads the directory or those columns of each segment.
 
 use super::scan::SegmentPart;
-use super::{Core, ScanRequest};
 use crate::deletes::PartView;
 use crate::delta::{integers, is_integer};
 use crate::error::Result;
+use crate::store::{Core, ScanRequest};
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::{DataType, UInt32Type};
 use foldhash::HashMap;
@@ -38,7 +38,7 @@ const LIFETIME: Duration = Duration::from_secs(600);
 type Key = (ReplicaId, u64, Vec<ColumnId>, bool);
 
 #[derive(Default)]
-pub(super) struct LastPointCache {
+pub(in crate::store) struct LastPointCache {
     numbers: HashMap<u128, u32>,
     segments: HashMap<Key, Entry>,
     segments_bytes: usize,
@@ -75,7 +75,7 @@ struct Seen {
 
 impl Core {
     /// Narrows the parts to the rows that may be the last of their series.
-    pub(super) fn keep_last_rows(
+    pub(in crate::store) fn keep_last_rows(
         &self,
         parts: &mut [SegmentPart],
         request: &ScanRequest,

@@ -2,15 +2,15 @@
 //! finds rows; `uniqueness` judges them. Rows that are in time order within their series are compared with nothing
 //! (`delta::watermarks`), and others only with the blocks and segments of their time.
 
-use super::Core;
-use super::conflicts::Staging;
-use super::key_index::{Entry, KeyIndexes};
 use super::sealed_keys::SplitKeys;
-use super::state::{StagedWrite, State};
 use crate::deletes::{ChunkDeletes, Part, PartView};
 use crate::delta::{Arrival, DeltaRows};
 use crate::error::{Result, StorageError};
 use crate::keys::KeyRows;
+use crate::store::Core;
+use crate::store::conflicts::Staging;
+use crate::store::key_index::{Entry, KeyIndexes};
+use crate::store::state::{StagedWrite, State};
 use arrow::array::{AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type};
 use parking_lot::Mutex;
@@ -26,18 +26,18 @@ use std::sync::Arc;
 const UNLOCKED_ROWS_MIN: usize = if cfg!(test) { 3 } else { 64 };
 
 /// Pairs of a new row and an existing row with its key.
-pub(super) type Matches = Vec<(u32, u32)>;
+pub(in crate::store) type Matches = Vec<(u32, u32)>;
 
 /// The rows of one write under one key, and where others have the same.
-pub(super) struct Probe {
+pub(in crate::store) struct Probe {
     /// Index in `Staging::writes`.
-    pub(super) write: usize,
-    pub(super) key: UniqueKey,
+    pub(in crate::store) write: usize,
+    pub(in crate::store) key: UniqueKey,
     written: Arc<DeltaRows>,
     /// Made when they are first compared.
     rows: OnceCell<Arc<KeyRows>>,
     /// By segment. Some of these may have gone since.
-    pub(super) hits: Vec<(Part, Matches)>,
+    pub(in crate::store) hits: Vec<(Part, Matches)>,
     /// The numbers of the segments that were searched, sorted.
     searched: Vec<u64>,
     /// Blocks by their address, which stays theirs while they are held here.
@@ -48,7 +48,7 @@ pub(super) struct Probe {
 ///
 /// # Errors
 /// `Duplicate` when two of the new rows have one key.
-pub(super) fn probes(staging: &Staging) -> Result<Vec<Probe>> {
+pub(in crate::store) fn probes(staging: &Staging) -> Result<Vec<Probe>> {
     let mut probes = Vec::<Probe>::new();
     for (at, (_, write)) in staging.writes.iter().enumerate() {
         for key in &write.layout.keys {
@@ -77,7 +77,7 @@ pub(super) fn probes(staging: &Staging) -> Result<Vec<Probe>> {
 }
 
 impl Probe {
-    pub(super) fn rows(&self) -> Result<Arc<KeyRows>> {
+    pub(in crate::store) fn rows(&self) -> Result<Arc<KeyRows>> {
         if let Some(rows) = self.rows.get() {
             return Ok(Arc::clone(rows));
         }
@@ -86,7 +86,7 @@ impl Probe {
     }
 
     /// The error for a new row whose key is taken.
-    pub(super) fn violation(&self, row: u32) -> StorageError {
+    pub(in crate::store) fn violation(&self, row: u32) -> StorageError {
         self.rows().map_or_else(|error| error, |rows| rows.violation(&self.key, &names(&self.written, &self.key), row))
     }
 
@@ -108,7 +108,7 @@ impl Probe {
     }
 
     /// The segments that may have one of the keys, and have not been searched yet.
-    pub(super) fn unsearched<'a>(
+    pub(in crate::store) fn unsearched<'a>(
         &self,
         state: &'a State,
         write: &StagedWrite,
@@ -121,7 +121,7 @@ impl Probe {
         })
     }
 
-    pub(super) fn matches(&self, write: &StagedWrite, rows: &Arc<DeltaRows>) -> Result<Matches> {
+    pub(in crate::store) fn matches(&self, write: &StagedWrite, rows: &Arc<DeltaRows>) -> Result<Matches> {
         if !self.concerns(write, rows) {
             return Ok(Vec::new());
         }
@@ -150,7 +150,7 @@ impl Probe {
 
 impl Core {
     /// Searches what the chunk has now, and the probe has not seen yet.
-    pub(super) fn search(&self, txn: TxnId, write: &StagedWrite, probe: &mut Probe) -> Result<()> {
+    pub(in crate::store) fn search(&self, txn: TxnId, write: &StagedWrite, probe: &mut Probe) -> Result<()> {
         let state = self.state.lock();
         let chunk = state.chunks.get(&write.chunk);
         chunk.map_or(Ok(()), |chunk| chunk.check())?;

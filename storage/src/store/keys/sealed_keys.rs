@@ -7,12 +7,12 @@
 //! An index is built once searches without it have cost about as much as building it. None is evicted while it is in use, so a
 //! backlog that exceeds the memory is searched without one rather than indexed over and over.
 
-use super::Core;
 use super::key_search::Matches;
-use super::state::StagedWrite;
 use crate::deletes::{Part, PartView};
 use crate::delta::{integers, is_integer};
 use crate::error::Result;
+use crate::store::Core;
+use crate::store::state::StagedWrite;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringArray, UInt32Array};
 use arrow::datatypes::{DataType, Field, UInt32Type};
 use hashbrown::HashTable;
@@ -38,7 +38,7 @@ type KeyShape = Vec<(ColumnId, DataType)>;
 
 /// By the segment's number, the first row of the group, and the key.
 #[derive(Default)]
-pub(super) struct SealedKeys(HashMap<(u64, u32, KeyShape), Slot>);
+pub(in crate::store) struct SealedKeys(HashMap<(u64, u32, KeyShape), Slot>);
 
 #[derive(Default)]
 struct Slot {
@@ -49,7 +49,7 @@ struct Slot {
 }
 
 impl SealedKeys {
-    pub(super) fn forget_idle(&mut self, now: Duration) {
+    pub(in crate::store) fn forget_idle(&mut self, now: Duration) {
         self.0.retain(|_, slot| now < slot.used_at + IDLE_MAX);
     }
 
@@ -65,7 +65,7 @@ impl SealedKeys {
 }
 
 /// The keys of a write.
-pub(super) struct SplitKeys {
+pub(in crate::store) struct SplitKeys {
     chunk: ReplicaId,
     shape: KeyShape,
     times: ColumnPredicate,
@@ -75,7 +75,7 @@ pub(super) struct SplitKeys {
 
 impl SplitKeys {
     /// `None` unless the write is large enough, and its key has the time and otherwise only texts and integers.
-    pub(super) fn of(write: &StagedWrite, key: &[ColumnId]) -> Option<SplitKeys> {
+    pub(in crate::store) fn of(write: &StagedWrite, key: &[ColumnId]) -> Option<SplitKeys> {
         let time = write.layout.time.filter(|time| key.contains(time) && write.rows.len() >= WRITE_ROWS_MIN)?;
         let ids = [time].into_iter().chain(key.iter().copied().filter(|id| *id != time));
         let columns = ids.clone().map(|id| Some(write.rows.column(id)?.plain())).collect::<Option<Vec<_>>>()?;
@@ -90,7 +90,7 @@ impl SplitKeys {
 
 impl Core {
     /// The segment's rows with these keys, removed ones included. `None`: the caller must read the rows that `select` gives.
-    pub(super) fn search_indexed(
+    pub(in crate::store) fn search_indexed(
         &self,
         segment: &Arc<OpenSegment>,
         keys: &SplitKeys,

@@ -1,11 +1,11 @@
 //! The store's own threads: one spills, and seals what is due by size, by age, for lack of writes or for memory; one merges; one makes
 //! commits durable that nobody waited for; one builds indexes.
 
-use super::seal::Cause;
-use super::state::{Chunk, State};
-use super::{Core, Store};
 use crate::error::{Result, StorageError};
 use crate::manifest::Edit;
+use crate::store::seal::Cause;
+use crate::store::state::{Chunk, State};
+use crate::store::{Core, Store};
 use crossbeam::channel::Receiver;
 use proto::{ReplicaId, TableId};
 use std::collections::{HashMap, HashSet};
@@ -61,7 +61,11 @@ impl Store {
 
 /// Merging and indexing take long, sealing must not wait for them, and none may hold up an fsync. `woken` wakes
 /// the sealing one; when the sender of `stopped` goes, the syncing and the merging one end.
-pub(super) fn start(core: &Arc<Core>, woken: Receiver<()>, stopped: Receiver<()>) -> Result<Vec<JoinHandle<()>>> {
+pub(in crate::store) fn start(
+    core: &Arc<Core>,
+    woken: Receiver<()>,
+    stopped: Receiver<()>,
+) -> Result<Vec<JoinHandle<()>>> {
     let sealing = thread(core, "seriatim-seal", Core::seal_due, woken, TICK)?;
     let syncing =
         thread(core, SYNC_THREAD, |core| core.sync_committed().map(|()| 0), stopped.clone(), core.options.sync_delay)?;
@@ -109,7 +113,7 @@ fn lower_priority() {
 }
 
 impl Core {
-    pub(super) fn any_due(&self, state: &State) -> bool {
+    pub(in crate::store) fn any_due(&self, state: &State) -> bool {
         // Mostly one look is enough, however many chunks there are.
         let full = |chunk: &Chunk| chunk.delta_bytes() >= self.options.seal_bytes;
         let has_grown = state.bytes > state.memory.reviewed_bytes + self.options.seal_bytes / 16;
@@ -121,12 +125,12 @@ impl Core {
     }
 
     /// Notes a commit that nobody waits for.
-    pub(super) fn sync_later(&self, lsn: Lsn) {
+    pub(in crate::store) fn sync_later(&self, lsn: Lsn) {
         self.unsynced.fetch_max(lsn.0 + 1, Ordering::SeqCst);
     }
 
     /// On return all that `sync_later` was told of before is durable.
-    pub(super) fn sync_committed(&self) -> Result<()> {
+    pub(in crate::store) fn sync_committed(&self) -> Result<()> {
         let unsynced = self.unsynced.load(Ordering::SeqCst);
         let Some(lsn) = unsynced.checked_sub(1) else { return Ok(()) };
         self.sync_log(Lsn(lsn))?;
@@ -137,7 +141,7 @@ impl Core {
 
     /// Memory runs short because of what could be sealed: rows are moved even if somebody may hold their addresses. What
     /// open transactions have staged only leaves less room; no seal frees it.
-    pub(super) fn pressed(&self, state: &State) -> bool {
+    pub(in crate::store) fn pressed(&self, state: &State) -> bool {
         let max = self.options.delta_bytes_max;
         if state.bytes <= max / PRESSED_PART_MIN {
             return false;

@@ -1,11 +1,11 @@
 //! What a reader sees of a chunk, taken in one look under the state lock.
 
-use super::spill::PrivateSegment;
-use super::state::State;
-use super::{Core, ScanRequest, Store};
 use crate::deletes::{ChunkDeletes, Part, PartView, RowSet};
 use crate::delta::{DeltaBlock, DeltaRows, KeyLookup};
 use crate::error::{Result, StorageError};
+use crate::store::private_segment::PrivateSegment;
+use crate::store::state::State;
+use crate::store::{Core, ScanRequest, Store};
 use parking_lot::MutexGuard;
 use proto::{ColumnId, CommitSeq, ReplicaId, TxnId};
 use segment::Segment;
@@ -56,27 +56,27 @@ impl Store {
     }
 }
 
-pub(super) struct Visible {
-    pub(super) segments: Arc<Vec<Arc<Segment>>>,
-    pub(super) private: Vec<PrivateSegment>,
-    pub(super) delta: Vec<DeltaBlock>,
-    pub(super) hidden: Hidden,
-    pub(super) key: Option<KeyLookup>,
-    pub(super) time: Option<ColumnId>,
-    pub(super) pin: Option<Arc<AtomicU64>>,
+pub(in crate::store) struct Visible {
+    pub(in crate::store) segments: Arc<Vec<Arc<Segment>>>,
+    pub(in crate::store) private: Vec<PrivateSegment>,
+    pub(in crate::store) delta: Vec<DeltaBlock>,
+    pub(in crate::store) hidden: Hidden,
+    pub(in crate::store) key: Option<KeyLookup>,
+    pub(in crate::store) time: Option<ColumnId>,
+    pub(in crate::store) pin: Option<Arc<AtomicU64>>,
 }
 
 /// What a reader must not show of segments.
-pub(super) struct Hidden {
+pub(in crate::store) struct Hidden {
     chunk: ReplicaId,
     snapshot: CommitSeq,
     deletes: Arc<ChunkDeletes>,
     /// What the reader's own transaction hides, there or in the delta.
-    pub(super) own: Option<Arc<RowSet>>,
+    pub(in crate::store) own: Option<Arc<RowSet>>,
 }
 
 impl Hidden {
-    pub(super) fn view(&self, part: Part) -> PartView {
+    pub(in crate::store) fn view(&self, part: Part) -> PartView {
         let committed = self.deletes.get(&part).map(|deletes| deletes.hidden(self.snapshot));
         let own = self.own.iter().filter_map(|own| own.get(&part));
         let hidden = own.fold(committed, |hidden, rows| {
@@ -90,7 +90,7 @@ impl Hidden {
 
 impl Core {
     /// The reader may come back with the addresses it sees: they are to stay true for a while.
-    pub(super) fn pin(&self, state: &mut MutexGuard<State>, id: ReplicaId) -> Result<()> {
+    pub(in crate::store) fn pin(&self, state: &mut MutexGuard<State>, id: ReplicaId) -> Result<()> {
         let since = self.clock.elapsed();
         while state.chunks.get(&id).is_some_and(|chunk| chunk.moves()) {
             let left = self.options.lock_wait_max.saturating_sub(self.clock.elapsed().saturating_sub(since));
@@ -110,7 +110,7 @@ impl Core {
 
 impl Store {
     /// What the reader sees now, in one look: segments, batches of the delta and of its own, and what is removed.
-    pub(super) fn visible(&self, request: &ScanRequest, projection: &Projection) -> Result<Visible> {
+    pub(in crate::store) fn visible(&self, request: &ScanRequest, projection: &Projection) -> Result<Visible> {
         let core = &self.core;
         let mut state = core.state.lock();
         if projection.addresses() {

@@ -4,14 +4,14 @@
 //! a row that is missed makes `uniqueness` refuse the write, and one that has changed or moved since makes `conflicts` do so.
 //! Addresses never leave the store, so no seal has to wait for them.
 
-use super::conflicts::Staging;
 use super::key_search::{Matches, Probe, probes};
-use super::state::StagedWrite;
-use super::write::decode;
-use super::{Core, Store};
 use crate::deletes::{Part, PartView, Removal};
 use crate::delta::{DeltaBlock, DeltaRows};
 use crate::error::{Result, StorageError};
+use crate::store::conflicts::Staging;
+use crate::store::state::StagedWrite;
+use crate::store::write::decode;
+use crate::store::{Core, Store};
 use arrow::array::{Array, RecordBatch};
 use arrow::compute::interleave;
 use bytes::Bytes;
@@ -31,11 +31,11 @@ const DECODED_ROWS_MAX: usize = 256;
 
 /// Stored rows that new ones replace.
 struct Replaced {
-    source: Source,
+    source: StoredPart,
     matches: Matches,
 }
 
-enum Source {
+enum StoredPart {
     Block(DeltaBlock),
     Segment(Arc<Segment>),
 }
@@ -43,8 +43,8 @@ enum Source {
 impl Replaced {
     fn address(&self, position: u32) -> (Part, u32) {
         match &self.source {
-            Source::Block(block) => block.address(position),
-            Source::Segment(segment) => (Part::segment(segment.record.number), position),
+            StoredPart::Block(block) => block.address(position),
+            StoredPart::Segment(segment) => (Part::segment(segment.record.number), position),
         }
     }
 
@@ -55,7 +55,7 @@ impl Replaced {
 
 impl Store {
     /// As `add`, for writes that are all upserts.
-    pub(super) fn add_upserts(&self, txn: TxnId, sub: SubTxn, mut inserts: Vec<ChunkWrite>) -> Result<()> {
+    pub(in crate::store) fn add_upserts(&self, txn: TxnId, sub: SubTxn, mut inserts: Vec<ChunkWrite>) -> Result<()> {
         let overwrites = inserts.iter_mut().map(into_insert).collect::<Result<Vec<_>>>()?;
         let mut refused: Option<(Vec<ChunkWrite>, StorageError)> = None;
         for _ in 0..SEARCHES_MAX {
@@ -134,7 +134,7 @@ impl Core {
             let mut matches = probe.matches(write, &block.rows)?;
             matches.retain(|(_, old)| !block.deletes().all().contains(*old) && block.write_at(*old).1.seq <= snapshot);
             if !matches.is_empty() {
-                all.push(Replaced { source: Source::Block(block.clone()), matches });
+                all.push(Replaced { source: StoredPart::Block(block.clone()), matches });
             }
         }
         for (part, matches) in &probe.hits {
@@ -144,7 +144,7 @@ impl Core {
             if let Some(removed) = chunk.deletes.get(part) {
                 matches.retain(|(_, old)| !removed.all().contains(*old));
             }
-            all.push(Replaced { source: Source::Segment(Arc::clone(segment)), matches });
+            all.push(Replaced { source: StoredPart::Segment(Arc::clone(segment)), matches });
         }
         if let Some(own) = state.staged(txn, write.chunk) {
             for rows in &mut all {
@@ -189,15 +189,15 @@ impl Core {
     fn read_at<'a>(
         &self,
         chunk: ReplicaId,
-        source: &'a Source,
+        source: &'a StoredPart,
         positions: &'a [u32],
         projection: &'a Projection,
     ) -> Result<Option<Batches<'a>>> {
         match source {
-            Source::Block(block) => Ok(Some(Box::new(positions.chunks(DECODED_ROWS_MAX).map(move |positions| {
+            StoredPart::Block(block) => Ok(Some(Box::new(positions.chunks(DECODED_ROWS_MAX).map(move |positions| {
                 projection.batch(positions.len(), |at| block.rows.values_at(projection.columns[at].id, positions))
             })))),
-            Source::Segment(segment) => {
+            StoredPart::Segment(segment) => {
                 let tally = Arc::<proto::ScanTally>::default();
                 let Some(open) = self.open_segment(chunk, segment, &tally)? else { return Ok(None) };
                 let view = PartView::whole(chunk, Part::segment(segment.record.number));

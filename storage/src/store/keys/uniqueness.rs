@@ -8,18 +8,18 @@
 //! - committed rows: the same; when another open transaction removes one, wait for its end,
 //! - rows of another open transaction: wait for its end, even if it has removed them, since it may roll that back.
 
-use super::Core;
-use super::conflicts::{Busy, Staging};
 use super::key_search::Probe;
-use super::staged::StagedChunk;
-use super::state::{StagedWrite, State, Txn};
 use crate::deletes::Part;
 use crate::error::{Result, StorageError};
+use crate::store::Core;
+use crate::store::conflicts::{Busy, Staging};
+use crate::store::staged::StagedChunk;
+use crate::store::state::{StagedWrite, State, Txn};
 use proto::TxnId;
 
 impl Core {
     /// `None`: no key stands in the way. The probes are current.
-    pub(super) fn keys_busy(
+    pub(in crate::store) fn keys_busy(
         &self,
         state: &State,
         txn: TxnId,

@@ -8,11 +8,11 @@
 //! made again later. A removal whose log record names an old segment is never outlived by it: such segments wait until
 //! the removal is sealed.
 
-use super::state::{Chunk, State};
-use super::{Core, Store};
 use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part, PartDeletes, PartView};
 use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::{ChunkEdit, Edit, Replaced};
+use crate::store::state::{Chunk, State};
+use crate::store::{Core, Store};
 use arrow::array::{Array, AsArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::{cast, partition, take};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema, UInt32Type};
@@ -51,7 +51,7 @@ impl Store {
 }
 
 /// Segments to merge, as they were when this was decided.
-pub(super) struct Merging {
+pub(in crate::store) struct Merging {
     layout: ChunkLayout,
     /// Somebody asked for it: rows move even if their addresses are held.
     asked: bool,
@@ -72,7 +72,7 @@ struct Merged {
 }
 
 impl Core {
-    pub(super) fn merge_due(&self) -> Result<usize> {
+    pub(in crate::store) fn merge_due(&self) -> Result<usize> {
         let _one_at_a_time = self.merging.lock();
         let chunks = {
             let mut state = self.state.lock();
@@ -103,7 +103,7 @@ impl Core {
     }
 
     /// Whether nothing stood in the way.
-    pub(super) fn merge(&self, id: ReplicaId, merging: &Merging) -> Result<bool> {
+    pub(in crate::store) fn merge(&self, id: ReplicaId, merging: &Merging) -> Result<bool> {
         let started = self.clock.elapsed();
         let gathered = merging.gather(id)?;
         let number = self.next_number();
@@ -250,7 +250,7 @@ impl Core {
     }
 
     /// A new deletes file; removed again when it cannot be written whole.
-    pub(super) fn write_deletes(&self, id: ReplicaId, all: &ChunkDeletes) -> Result<DeletesRecord> {
+    pub(in crate::store) fn write_deletes(&self, id: ReplicaId, all: &ChunkDeletes) -> Result<DeletesRecord> {
         let (dir, number) = (self.segments_dir(), self.next_number());
         deletes::write(self.vfs.as_ref(), &dir, id, number, all)
             .inspect_err(|_| drop(self.vfs.remove(&dir.join(deletes::file_name(id, number)))))
@@ -258,7 +258,7 @@ impl Core {
 }
 
 impl Merging {
-    pub(super) fn new(
+    pub(in crate::store) fn new(
         layout: ChunkLayout,
         asked: bool,
         inputs: Vec<Arc<OpenSegment>>,
@@ -363,7 +363,7 @@ fn without_repeats(batch: &RecordBatch) -> Result<RecordBatch> {
 }
 
 /// Segments that removals name which are not sealed yet, or not even committed; and those that only the log names.
-pub(super) fn claimed(state: &State, id: ReplicaId) -> HashSet<Part> {
+pub(in crate::store) fn claimed(state: &State, id: ReplicaId) -> HashSet<Part> {
     let staged = state.txns.values().flat_map(|txn| txn.claims(id));
     let unsealed = state.chunks.get(&id).into_iter().flat_map(|chunk| &chunk.removals).map(|removal| &removal.removal);
     let adopted = state.chunks.get(&id).into_iter().flat_map(|chunk| &chunk.adopted);
@@ -377,7 +377,7 @@ fn due(
     deletes: &ChunkDeletes,
     horizon: CommitSeq,
     small_bytes: u64,
-    options: &super::StoreOptions,
+    options: &crate::store::StoreOptions,
 ) -> Vec<Arc<Segment>> {
     let worn = segments.iter().find(|segment| {
         let removed = deletes.get(&Part::segment(segment.record.number));
@@ -405,7 +405,7 @@ fn due(
 
 /// Whether compaction waits for those who hold addresses. A long statement is waited for however many segments there are, as
 /// it would have to start again.
-fn is_held(state: &State, id: ReplicaId, now: Duration, options: &super::StoreOptions) -> bool {
+fn is_held(state: &State, id: ReplicaId, now: Duration, options: &crate::store::StoreOptions) -> bool {
     let Some(chunk) = state.chunks.get(&id) else { return false };
     let small_bytes = (options.segment_bytes_max / options.merge_segments_min) as u64;
     let small = chunk.segments.iter().filter(|segment| segment.record.raw_bytes < small_bytes);
@@ -417,7 +417,7 @@ fn is_held(state: &State, id: ReplicaId, now: Duration, options: &super::StoreOp
 
 impl Chunk {
     /// Whether somebody may hold addresses of its rows. No snapshot in use is older than `horizon`.
-    pub(super) fn is_addressed(&self, now: Duration, horizon: CommitSeq) -> bool {
+    pub(in crate::store) fn is_addressed(&self, now: Duration, horizon: CommitSeq) -> bool {
         self.pinned_until > now
             || self.is_scanned_for_addresses()
             || self.address_scans.load(Ordering::Relaxed) > horizon.0

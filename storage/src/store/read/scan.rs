@@ -1,12 +1,12 @@
 //! Reading a chunk at a snapshot: its segments and its delta, each followed by the reader's own staged rows.
 
-use super::Store;
-use super::spill::rows_under;
 use super::visible::Visible;
 use crate::deletes::{Part, PartView};
 use crate::delta::{DeltaScan, DeltaView};
 use crate::error::{Result, StorageError};
 use crate::series_index::{IndexScan, Listed, Selector};
+use crate::store::Store;
+use crate::store::spill::rows_under;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use proto::{
@@ -68,13 +68,13 @@ pub struct ChunkScan {
 }
 
 /// A segment to be read.
-pub(super) struct SegmentPart {
-    pub(super) segment: Arc<OpenSegment>,
-    pub(super) view: PartView,
+pub(in crate::store) struct SegmentPart {
+    pub(in crate::store) segment: Arc<OpenSegment>,
+    pub(in crate::store) view: PartView,
     /// Some rows of it; `None`: nobody has looked yet which may match.
-    pub(super) selection: Option<Selection>,
+    pub(in crate::store) selection: Option<Selection>,
     /// The last row of each series is all that is wanted of it.
-    pub(super) last_only: bool,
+    pub(in crate::store) last_only: bool,
 }
 
 impl SegmentPart {
@@ -188,7 +188,7 @@ impl ChunkScan {
         self.cut(most, PIECE_ROWS_MIN)
     }
 
-    pub(super) fn cut(mut self, most: usize, rows_min: usize) -> Result<Vec<ChunkScan>> {
+    pub(in crate::store) fn cut(mut self, most: usize, rows_min: usize) -> Result<Vec<ChunkScan>> {
         assert!(self.current.is_none() && self.last.is_none(), "it was not read from");
         // Each reader of a selector would have to put the same series together.
         if most < 2 || self.indexed.is_some() {

@@ -1,0 +1,6 @@
+//! The store's own work: its threads, compaction, reordering and vacuum.
+
+pub(super) mod background;
+pub(super) mod merge;
+pub(super) mod reorder;
+pub(super) mod vacuum;
