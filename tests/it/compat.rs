@@ -37,7 +37,7 @@
 //! The releases `ab3e325` and `d63bcdb` were recorded from outside, each with its own `filled.sql`. They also have `servers.tar.gz`
 //! (three processes of `seriatim server`), and their queries include some that must fail, whose answer is `ERROR` and the message.
 
-use crate::backup;
+use crate::backups::backup;
 use crate::cluster::{
     Cluster, Member, Process, Session, Shape, binary, connect, error_of, free_addrs, required, scratch_dir,
 };
@@ -187,7 +187,7 @@ async fn opens_whole(shape: Shape, commits: &[&str]) {
     let (name, ports) = place(shape);
     for &release in commits {
         let mut cluster = Cluster::adopt(shape, unpack(release, name), ports, &[], PASSWORD).await;
-        let session = cluster.settled().await;
+        let session = cluster.connect_after_recovery().await;
         check_answers(&session, release).await;
         take_writes(&session, release).await;
         drop(session);
@@ -197,7 +197,7 @@ async fn opens_whole(shape: Shape, commits: &[&str]) {
         for member in cluster.members().into_iter().rev() {
             cluster.restart(member);
         }
-        let session = cluster.settled().await;
+        let session = cluster.connect_after_recovery().await;
         check_written(&session, release).await;
         if release == FORMATS[0] && matches!(shape, Shape::Processes) {
             takes_replicas(&mut cluster, &session).await;
@@ -247,7 +247,7 @@ async fn the_formats_between_releases_are_opened_and_restored() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn tables_that_list_a_dropped_chunk_can_be_used_again() {
     let cluster = Cluster::adopt(Shape::Embedded, unpack("d63bcdb", "dropped_chunks"), &[], &[], PASSWORD).await;
-    let (session, mut ticks) = (cluster.settled().await, tokio::time::interval(ASK_INTERVAL));
+    let (session, mut ticks) = (cluster.connect_after_recovery().await, tokio::time::interval(ASK_INTERVAL));
     for _ in 0..ASKS_MAX {
         ticks.tick().await;
         if session.try_rows("SELECT n FROM plain").await.is_ok() {
@@ -331,7 +331,7 @@ async fn backups_of_later_releases_are_restored_and_take_writes() {
         drop(session);
         cluster.kill(Member::Coordinator(0));
         cluster.restart(Member::Coordinator(0));
-        check_written(&cluster.settled().await, release).await;
+        check_written(&cluster.connect_after_recovery().await, release).await;
         // The backups of another cluster stay whole beside those of this one.
         backup::run(&cluster, &[], &["backup", place, "--keep", "1"]).unwrap();
         assert_eq!(backup::run(&cluster, &[], &["backup", place, "--verify"]).unwrap().matches(": ok").count(), 2);
@@ -343,7 +343,7 @@ async fn backups_of_later_releases_are_restored_and_take_writes() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn an_aggregate_of_the_second_release_has_both_passes_of_a_repeated_hour() {
     let cluster = Cluster::adopt(Shape::Embedded, unpack(SECOND_RELEASE, "repeated_hour"), &[], &[], PASSWORD).await;
-    let session = cluster.settled().await;
+    let session = cluster.connect_after_recovery().await;
     let expected = [
         "2023-10-28 23:00:00+00|2|3",
         "2023-10-29 00:00:00+00|2|12",

@@ -8,7 +8,7 @@ const FINALIZE: &str = "SELECT seriatim.finalize_upgrade()";
 
 async fn opened() -> (Cluster, Session) {
     let cluster = Cluster::adopt(Shape::Embedded, unpack("d63bcdb", "definitions"), &[], &[], PASSWORD).await;
-    let session = cluster.settled().await;
+    let session = cluster.connect_after_recovery().await;
     (cluster, session)
 }
 

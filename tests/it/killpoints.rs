@@ -194,7 +194,7 @@ impl Trial {
         let since_restart = self.await_deaths(point, members, &work).await;
         let session = self.recovered(since_restart, &when).await;
         work.stop().await;
-        self.bank.settle(&session, &when).await;
+        self.bank.verify_at_rest(&session, &when).await;
         self.snapshots += self.bank.check_order();
         *self.deaths.entry(point.to_owned()).or_default() += victims.len();
     }
@@ -304,7 +304,7 @@ impl Trial {
         self.cluster.kill(other);
         let session = self.bank.readable(&self.cluster).await;
         session.run(&definition()).await;
-        self.bank.settle(&session, "with a follower that was behind").await;
+        self.bank.verify_at_rest(&session, "with a follower that was behind").await;
         self.cluster.restart(other);
     }
 

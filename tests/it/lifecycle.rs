@@ -24,7 +24,7 @@ async fn everything_survives_a_clean_restart() {
         for member in cluster.members().into_iter().rev() {
             cluster.restart(member);
         }
-        let session = cluster.settled().await;
+        let session = cluster.connect_after_recovery().await;
         assert_eq!(session.value("SELECT count(*), sum(v) FROM t").await, "1000|499500", "{shape:?}");
         assert_eq!(session.value("SELECT y FROM doubled").await, "84");
         assert_eq!(session.value("SELECT rolname FROM pg_roles WHERE rolname = 'ann'").await, "ann");
@@ -54,7 +54,7 @@ async fn what_became_of_a_policy_is_known_after_a_clean_restart() {
     assert_eq!(before[0][4..], ["1", "1", "0"].map(|count| Some(count.to_owned())));
     cluster.terminate(Member::Coordinator(0));
     cluster.restart(Member::Coordinator(0));
-    assert_eq!(cluster.settled().await.rows(STATS).await, before, "and it does not run before its time");
+    assert_eq!(cluster.connect_after_recovery().await.rows(STATS).await, before, "and it does not run before its time");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -105,7 +105,7 @@ async fn temporary_tables_go_with_their_session_or_its_coordinator() {
     other.run("CREATE TEMP TABLE own (n integer)").await;
     cluster.kill(Member::Coordinator(0));
     cluster.restart(Member::Coordinator(0));
-    let session = cluster.settled().await;
+    let session = cluster.connect_after_recovery().await;
     assert_eq!(session.value(COUNT).await, "0");
     assert_eq!(session.value("SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'pg_temp%'").await, "0");
 }
@@ -133,7 +133,7 @@ async fn a_node_stops_though_a_cursor_is_open() {
     session.run("BEGIN; DECLARE c CURSOR FOR SELECT * FROM t; FETCH NEXT FROM c").await;
     cluster.terminate(Member::Node(0));
     cluster.restart(Member::Node(0));
-    assert_eq!(cluster.settled().await.value("SELECT count(*) FROM t").await, "1000000");
+    assert_eq!(cluster.connect_after_recovery().await.value("SELECT count(*) FROM t").await, "1000000");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

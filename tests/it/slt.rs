@@ -152,8 +152,9 @@ fn report_unless_known(failures: Vec<Differing>) {
 pub(crate) fn scripts() -> Vec<PathBuf> {
     let wanted = std::env::var("SERIATIM_SLT").unwrap_or_default();
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/slt");
-    let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    let mut scripts = paths
+    let entries = |dir| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let mut scripts = entries(dir)
+        .flat_map(|path| if path.is_dir() { entries(path).collect() } else { vec![path] })
         .filter(|path| path.extension().is_some_and(|e| e == "slt") && stem(path).contains(&wanted))
         .collect::<Vec<_>>();
     assert!(!scripts.is_empty(), "no script has {wanted} in its name");

@@ -195,7 +195,7 @@ impl Bank {
         let mut ticks = tokio::time::interval(ASK_INTERVAL);
         for _ in 0..ASKS_MAX {
             ticks.tick().await;
-            let session = cluster.settled().await;
+            let session = cluster.connect_after_recovery().await;
             if snapshot(&session).await.is_ok() {
                 return session;
             }
@@ -205,7 +205,7 @@ impl Bank {
 
     /// With nobody writing any more: the tables against everything that clients were told. What was open is decided now,
     /// and must not come or go later.
-    pub async fn settle(&self, session: &Session, when: &str) {
+    pub async fn verify_at_rest(&self, session: &Session, when: &str) {
         let view = snapshot(session).await.unwrap_or_else(|e| panic!("{e:?}: {when}"));
         let shown = self.check(&view, &self.acknowledged(), when);
         for (number, entry) in self.entries.lock().unwrap().iter_mut().filter(|(_, entry)| entry.fate == Fate::Open) {

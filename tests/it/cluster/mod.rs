@@ -296,7 +296,7 @@ impl Cluster {
 
     /// A session on a cluster that has just been started again and may still be settling what it left in doubt. Asks
     /// until every node answers; panics when that takes longer than recovery may.
-    pub async fn settled(&self) -> Session {
+    pub async fn connect_after_recovery(&self) -> Session {
         let mut ticks = tokio::time::interval(ASK_INTERVAL);
         let mut last = String::new();
         for _ in 0..ASKS_MAX {

@@ -149,7 +149,7 @@ impl Life {
                 println!("-- {victim:?} dies");
                 self.cluster.kill(victim);
                 self.cluster.restart(victim);
-                self.session = self.cluster.settled().await;
+                self.session = self.cluster.connect_after_recovery().await;
                 let behind =
                     "SELECT chunk_name FROM seriatim_information.replicas WHERE state <> 'in sync' OR NOT node_up";
                 crate::replicas::until(&self.session, behind, &[]).await;

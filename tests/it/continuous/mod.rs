@@ -1,10 +1,10 @@
 //! Continuous aggregates: what is read, and what holds while others write, refresh and die. Their statements one by one are in
-//! `tests/slt/ts_continuous.slt`; `laws` tries random lives.
+//! `tests/slt/management/ts_continuous.slt`; `laws` tries random lives.
 
 mod laws;
 
 use crate::cluster::{Cluster, Member, Session, Shape, connect, scratch_dir};
-use crate::locks::{begun, until_one_waits};
+use crate::writing::locks::{begun, until_one_waits};
 use std::cell::Cell;
 
 const REFRESH: &str = "CALL refresh_continuous_aggregate('hourly', NULL, NULL)";
@@ -45,7 +45,7 @@ async fn a_refresh_reads_only_the_series_that_changed() {
     session.run(&REFRESH.replace("hourly", "daily")).await;
     session.run(REFRESH).await;
     cluster.restart(other);
-    let session = cluster.settled().await;
+    let session = cluster.connect_after_recovery().await;
 
     // No committed row tells of the series that this refresh has counted.
     session
@@ -82,7 +82,7 @@ async fn raw_rows_are_read_only_where_they_changed() {
     session.run("INSERT INTO raw VALUES ('2024-01-09 10:30', 1, 1)").await;
     cluster.kill(Member::Coordinator(0));
     cluster.restart(Member::Coordinator(0));
-    let session = cluster.settled().await;
+    let session = cluster.connect_after_recovery().await;
     assert_eq!(session.value("SELECT sum(n) FROM hourly").await, "14401");
     let mut pace = tokio::time::interval(std::time::Duration::from_millis(100));
     for _ in 0..300 {
@@ -137,7 +137,7 @@ async fn the_first_late_row_and_retention_do_not_fail_each_other() {
     // A new leader knows of no recent writes.
     cluster.kill(Member::Coordinator(0));
     cluster.restart(Member::Coordinator(0));
-    let (writer, session) = (cluster.settled().await, cluster.connect().await);
+    let (writer, session) = (cluster.connect_after_recovery().await, cluster.connect().await);
     writer.run("BEGIN; INSERT INTO raw VALUES ('2024-01-02', 1, 1)").await;
     let retention = begun(session, "SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')");
     until_one_waits(&writer).await;
@@ -181,7 +181,7 @@ async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
     }));
     let reads = async {
         for victim in cluster.members().into_iter().map(Some).chain([None]) {
-            let session = cluster.settled().await;
+            let session = cluster.connect_after_recovery().await;
             let is_awaited = || victim.is_none() && statements.iter().any(|(_, successes)| successes.get() == 0);
             for _ in (0..20 * READS_PER_LIFE).take_while(|read| *read < READS_PER_LIFE || is_awaited()) {
                 let difference =
@@ -204,8 +204,8 @@ async fn a_backup_has_history_and_what_was_not_refreshed() {
     session.run("SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')").await;
     session.run("INSERT INTO raw VALUES ('2024-01-02', 1, 1), ('2024-01-09', 1, 1)").await;
     let (place, restored) = (dir.path().to_str().unwrap(), Cluster::start(Shape::Embedded).await);
-    crate::backup::run(&source, &[], &["backup", place]).unwrap();
-    crate::backup::run(&restored, &[], &["restore", place]).unwrap();
+    crate::backups::backup::run(&source, &[], &["backup", place]).unwrap();
+    crate::backups::backup::run(&restored, &[], &["restore", place]).unwrap();
     let session = restored.connect().await;
     for _ in 0..2 {
         assert_eq!(session.value("SELECT sum(n), (SELECT count(*) FROM raw) FROM hourly").await, "14402|10082");

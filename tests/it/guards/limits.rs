@@ -60,7 +60,7 @@ async fn idle_timeouts_do_not_end_a_backup_or_an_import() {
     let (file, place) = (dir.path().join("t.csv"), dir.path().join("backup"));
     std::fs::write(&file, "n\n2\n3\n").unwrap();
     let tool = [("PGUSER", "tool"), ("PGDATABASE", "postgres")];
-    crate::backup::run(&cluster, &tool, &["import", file.to_str().unwrap(), "--table", "t"]).unwrap();
-    crate::backup::run(&cluster, &tool, &["backup", place.to_str().unwrap()]).unwrap();
+    crate::backups::backup::run(&cluster, &tool, &["import", file.to_str().unwrap(), "--table", "t"]).unwrap();
+    crate::backups::backup::run(&cluster, &tool, &["backup", place.to_str().unwrap()]).unwrap();
     assert_eq!(session.value("SELECT sum(n) FROM t").await, "6");
 }

@@ -123,7 +123,7 @@ async fn a_role_at_its_limit_still_writes_to_known_series() {
     session.run("RESET ROLE; ALTER ROLE agent SET seriatim.new_series_per_hour = 0").await;
     cluster.kill(Member::Coordinator(0));
     cluster.restart(Member::Coordinator(0));
-    let session = cluster.settled().await;
+    let session = cluster.connect_after_recovery().await;
     write("agent", &["d", "c"], 4).is(400, "1 samples were stored");
     let stored = "SELECT string_agg(labels ->> 'job', '' ORDER BY _series), (SELECT sum(v) FROM m) FROM prometheus";
     assert_eq!(session.value(stored).await, "aaaabbccee|3");

@@ -10,7 +10,7 @@ pub mod prometheus;
 mod promql;
 mod strangers;
 
-use crate::backup;
+use crate::backups::backup;
 use crate::cluster::{Cluster, Machines, Session, Shape, free_addrs, scratch_dir};
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};

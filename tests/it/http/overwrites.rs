@@ -58,7 +58,7 @@ async fn nodes_overwrite_recent_and_sealed_rows_as_the_join_does() {
     both(&upsert(10)).await;
     cluster.kill(Member::Coordinator(0));
     cluster.restart(Member::Coordinator(0));
-    assert_same(&cluster.settled().await).await;
+    assert_same(&cluster.connect_after_recovery().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -2,7 +2,7 @@
 
 use super::prometheus::{send, series};
 use super::{Port, started};
-use crate::backup::run;
+use crate::backups::backup::run;
 use crate::cluster::{Session, scratch_dir};
 
 const STRANGER: &str = "CREATE ROLE stranger LOGIN; SET ROLE stranger;

@@ -1,7 +1,7 @@
 //! `pg_stat_statements`, and the waits in `pg_stat_activity`.
 
 use crate::cluster::{Cluster, Shape, free_addrs};
-use crate::locks::begun;
+use crate::writing::locks::begun;
 use crate::replicas::until;
 use bytes::Bytes;
 use futures::SinkExt;

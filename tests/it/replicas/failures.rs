@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::cluster::{Member, member_dir, scratch_dir};
-use crate::full_disk::SmallDisk;
+use crate::failures::full_disk::SmallDisk;
 use rand::Rng;
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ async fn the_bank_goes_on_without_any_one_node() {
     }
     clients.stop().await;
     println!("{} commits; errors: {:#?}", bank.count(Fate::Committed), bank.take_errors());
-    bank.settle(&session, "in the end").await;
+    bank.verify_at_rest(&session, "in the end").await;
     bank.check_order();
     verify_all(&session).await;
 }

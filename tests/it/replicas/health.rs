@@ -3,7 +3,7 @@
 use super::servers::{THREE_UP, whole};
 use super::*;
 use crate::cluster::{Machines, binary};
-use crate::full_disk::SmallDisk;
+use crate::failures::full_disk::SmallDisk;
 use std::io::Write;
 use std::process::{Command, Stdio};
 

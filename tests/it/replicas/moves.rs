@@ -37,7 +37,7 @@ async fn nodes_come_and_go_under_the_bank_and_no_client_sees_an_error() {
     assert_eq!(bank.take_errors(), [""; 0]);
     session.run("SELECT delete_data_node('dn1')").await;
     cluster.kill(Member::Node(0));
-    bank.settle(&session, "in the end").await;
+    bank.verify_at_rest(&session, "in the end").await;
     until_whole(&session).await;
     verify_all(&session).await;
 }

@@ -3,7 +3,7 @@
 use super::servers::THREE_UP;
 use super::{ASK_INTERVAL, verify_all};
 use crate::cluster::Machines;
-use crate::locks::begun;
+use crate::writing::locks::begun;
 
 const GATEWAY: usize = 3;
 

@@ -118,7 +118,7 @@ async fn bank_outlives(kinds: &[Fault], mut machines: Machines) {
             whole(&machines, victim).await;
             clients.stop().await;
             reader.stop().await;
-            bank.settle(&whole(&machines, victim).await, &format!("after {fault:?} of a {role}")).await;
+            bank.verify_at_rest(&whole(&machines, victim).await, &format!("after {fault:?} of a {role}")).await;
             bystanders.check(&machines, &mut rng).await;
         }
         bank.check_order();
@@ -181,7 +181,7 @@ async fn the_bank_stays_whole_from_three_servers_to_five_and_back() {
     let session =
         machines.until(3, "SELECT count(*) = 3 FROM seriatim_information.servers WHERE role <> 'non-voter'").await;
     until_whole(&session).await;
-    bank.settle(&session, "on the three servers that are left").await;
+    bank.verify_at_rest(&session, "on the three servers that are left").await;
     bank.check_order();
     verify_all(&session).await;
 }

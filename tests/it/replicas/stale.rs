@@ -54,7 +54,7 @@ async fn a_node_from_an_old_copy_or_with_a_cut_log_is_renewed_before_it_is_read(
     std::fs::write(&log, &bytes[..end - 1000]).unwrap();
     cluster.restart(node);
     cluster.restart(Member::Coordinator(0));
-    let session = cluster.settled().await;
+    let session = cluster.connect_after_recovery().await;
     assert_eq!(session.number(COUNT).await, 300);
     until_whole(&session).await;
     let log = cluster.log(Member::Coordinator(0));
@@ -73,7 +73,7 @@ async fn the_only_replica_is_not_read_from_an_old_copy_until_somebody_accepts_th
     cluster.terminate(all);
     copy_dir(&dir, copy.path());
     cluster.restart(all);
-    cluster.settled().await.run(&insert(101, 200)).await;
+    cluster.connect_after_recovery().await.run(&insert(101, 200)).await;
     cluster.terminate(all);
     put_back(copy.path(), &dir);
     cluster.restart(all);
@@ -93,7 +93,7 @@ async fn the_only_replica_is_not_read_from_an_old_copy_until_somebody_accepts_th
     assert_eq!(session.code("SELECT seriatim.restore_stale_node('dn1')").await, "55000");
     assert_eq!(session.code("SELECT seriatim.restore_stale_node('dn2', true)").await, "55000");
     assert_eq!(session.value("SELECT seriatim.restore_stale_node('dn1', accept_data_loss => true)").await, "1");
-    assert_eq!(cluster.settled().await.number(&format!("{COUNT} WHERE v <= 100")).await, 100);
+    assert_eq!(cluster.connect_after_recovery().await.number(&format!("{COUNT} WHERE v <= 100")).await, 100);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -1,0 +1,7 @@
+//! Backups, restores and dumps, and the snapshots that they read.
+
+pub mod backup;
+pub mod backup_policies;
+pub mod dump;
+pub mod partial_restore;
+pub mod snapshots;

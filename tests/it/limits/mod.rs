@@ -1,0 +1,11 @@
+//! Work that is large, long or malformed, and what bounds it.
+
+pub mod bad_input;
+pub mod capacity;
+pub mod container;
+pub mod large_results;
+pub mod large_statements;
+pub mod long_statements;
+pub mod memory;
+pub mod overload;
+pub mod spilling;

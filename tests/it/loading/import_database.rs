@@ -1,0 +1,178 @@
+//! `seriatim import postgres://…` from the server that `SERIATIM_REFERENCE` names. The source's answers are the right ones.
+
+use crate::cluster::{Cluster, Session, Shape, binary, connect, postgres, scratch_database, scratch_dir};
+use crate::backups::dump::{QUESTIONS, TABLES};
+use tokio_postgres::Config;
+use tokio_postgres::config::Host;
+
+const PASSWORD: &str = "ours";
+
+struct Sides {
+    cluster: Cluster,
+    config: Config,
+    source: Session,
+    target: Session,
+}
+
+impl Sides {
+    async fn start() -> Sides {
+        let server = postgres();
+        let dir = scratch_dir();
+        let file = dir.path().join("password").display().to_string();
+        std::fs::write(&file, PASSWORD).unwrap();
+        let (cluster, config) = (
+            Cluster::adopt(Shape::Embedded, dir, &[], &["--superuser-password-file", &file], PASSWORD).await,
+            scratch_database(&server).await,
+        );
+        let (source, target) = (connect(&config).await.unwrap(), cluster.connect().await);
+        source.run("SET TimeZone = 'UTC'").await;
+        Sides { cluster, config, source, target }
+    }
+
+    /// Whether it succeeded, and what it printed.
+    fn import(&self, arguments: &[&str]) -> (bool, String) {
+        let [Host::Tcp(host)] = self.config.get_hosts() else { panic!("SERIATIM_REFERENCE names one host, by TCP") };
+        let (user, port, database) =
+            (self.config.get_user().unwrap(), self.config.get_ports()[0], self.config.get_dbname().unwrap());
+        let mut command = binary();
+        command.env("PGPASSWORD", PASSWORD);
+        command.args(["import", &format!("postgres://{user}:hush@{host}:{port}/{database}")]);
+        let output =
+            command.args(["--sql-addr", &self.cluster.sql_addr().to_string()]).args(arguments).output().unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(!said.contains("hush") && !said.contains("SCRAM"), "{said}");
+        (output.status.success(), said)
+    }
+
+    async fn agree(&self, questions: &[&str]) {
+        for question in questions {
+            let expected = self.source.rows(question).await;
+            assert!(!expected.is_empty(), "{question}");
+            assert_eq!(self.target.rows(question).await, expected, "{question}");
+        }
+    }
+}
+
+const MORE: &str = r#"
+CREATE TABLE "odd ""name""; --" (id bigint GENERATED ALWAYS AS IDENTITY (START WITH 7 INCREMENT BY 3), "a'b" bytea, cells int[][],
+    span interval, paid money, f float8);
+INSERT INTO "odd ""name""; --" ("a'b", cells, span, paid, f) VALUES ('\x00ff', '{{1,2},{3,4}}', '1 mon -2 days 3 sec', -1234.5, 0.1 + 1e-17::float8),
+    (NULL, '{}', NULL, NULL, 'NaN');
+CREATE SEQUENCE restarted; SELECT setval('restarted', 900, false);
+CREATE TABLE parts (n int, note text) PARTITION BY RANGE (n);
+CREATE TABLE parts_low PARTITION OF parts FOR VALUES FROM (0) TO (10);
+CREATE TABLE parts_high PARTITION OF parts DEFAULT;
+INSERT INTO parts SELECT n, repeat('x', 1000) || n FROM generate_series(1, 20000) n;
+CREATE VIEW late AS SELECT 1 AS n;
+CREATE FUNCTION from_busy() RETURNS bigint LANGUAGE sql AS 'SELECT sum(n)::bigint FROM busy';
+CREATE OR REPLACE VIEW late AS SELECT count(*)::int AS n FROM highest;
+"#;
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+async fn a_database_comes_over_with_its_roles_and_once() {
+    let sides = Sides::start().await;
+    let role = sides.config.get_dbname().unwrap();
+    sides.source.run(&format!("{TABLES}{MORE}")).await;
+    let access = format!(
+        "CREATE ROLE {role} LOGIN NOINHERIT PASSWORD 'open sesame' IN ROLE pg_monitor; ALTER ROLE {role} SET search_path = \"Plant\", public;
+         ALTER TABLE parts OWNER TO {role}; ALTER FUNCTION from_busy() OWNER TO {role}; GRANT USAGE ON SCHEMA \"Plant\" TO {role}"
+    );
+    sides.source.run(&access).await;
+    let (done, said) = sides.import(&["--dry-run"]);
+    assert!(done && said.contains("trigger checks of public.devices"), "{said}");
+    assert_eq!(sides.target.value("SELECT count(*) FROM pg_tables WHERE schemaname = 'public'").await, "0");
+    let (done, said) = sides.import(&[]);
+    assert!(done && said.contains("public.parts: 20000 rows"), "{said}");
+    // Comments come for relations only, and a column shows the constraints of its domain as its own.
+    let differs = |question: &&str| question.contains("pg_description") || question.contains("pg_constraint");
+    sides.agree(&QUESTIONS.into_iter().filter(|question| !differs(question)).collect::<Vec<_>>()).await;
+    sides
+        .agree(&[
+            r#"INSERT INTO "odd ""name""; --" (f) VALUES (1) RETURNING id"#,
+            r#"SELECT * FROM "odd ""name""; --" ORDER BY id"#,
+            "SELECT count(*), sum(n), sum(length(note)), from_busy(), (SELECT n FROM late) FROM parts",
+            "SELECT obj_description('devices'::regclass), col_description('devices'::regclass, 4)",
+            "SELECT conname FROM pg_constraint WHERE conname LIKE 'devices_p%' OR contype = 'f' AND conname LIKE 'readings%' ORDER BY 1",
+            "SELECT nextval('restarted')",
+            "SELECT tableowner FROM pg_tables WHERE tablename = 'parts'",
+            &format!("SELECT rolinherit, rolcanlogin, pg_has_role(rolname, 'pg_monitor', 'MEMBER') FROM pg_authid WHERE rolname = '{role}'"),
+            &format!("SELECT rolconfig, has_schema_privilege(rolname, 'Plant', 'USAGE') FROM pg_roles WHERE rolname = '{role}'"),
+        ])
+        .await;
+    let mut login = sides.cluster.config("postgres");
+    assert!(connect(login.user(role).password("open sesame")).await.is_ok());
+    assert!(connect(login.password("open barley")).await.is_err());
+    // What happened here since stays.
+    let next = sides.target.value("DELETE FROM parts WHERE n > 5; SELECT nextval('tickets') + 1").await;
+    let (done, said) = sides.import(&[]);
+    assert!(done && said.contains("public.parts: was loaded before"), "{said}");
+    assert_eq!(sides.target.value("SELECT count(*), nextval('tickets') FROM parts").await, format!("5|{next}"));
+    sides.source.run(&format!("DROP OWNED BY {role}; DROP ROLE {role}")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+async fn what_cannot_come_is_named_and_tried_again() {
+    let sides = Sides::start().await;
+    let source = "CREATE TABLE shapes (id int, at point); INSERT INTO shapes VALUES (1, '(1,2)');
+        CREATE TABLE taken (n int); INSERT INTO taken VALUES (1);
+        CREATE TABLE big (n int, note text); INSERT INTO big SELECT n, repeat('x', 1000) FROM generate_series(1, 20000) n;
+        CREATE TABLE guarded (n int); INSERT INTO guarded VALUES (1); ALTER TABLE guarded ENABLE ROW LEVEL SECURITY;
+        CREATE POLICY near ON guarded USING (point(n, n) <@ box '(0,0),(5,5)');
+        GRANT SELECT ON guarded, big TO pg_monitor; CREATE RULE never AS ON DELETE TO guarded DO INSTEAD NOTHING";
+    sides.source.run(source).await;
+    // The first of the transactions of `big` gets through.
+    let target =
+        "CREATE TABLE taken AS SELECT 2 AS n; CREATE TABLE big (n int CONSTRAINT low CHECK (n < 19000), note text)";
+    sides.target.run(target).await;
+    let (done, said) = sides.import(&[]);
+    let left_out = [
+        "table public.shapes",
+        "rows of public.taken",
+        "rows of public.big",
+        "row-level security of public.guarded",
+        "rule never",
+    ];
+    assert!(!done && left_out.iter().all(|what| said.contains(&format!("left out: {what}"))), "{said}");
+    let readable = "SELECT has_table_privilege('pg_monitor', 'guarded', 'SELECT'), has_table_privilege('pg_monitor', 'big', 'SELECT')";
+    assert_eq!(sides.target.value(readable).await, "f|f");
+    assert_eq!(sides.target.value("SELECT count(*) BETWEEN 1 AND 19000 FROM big").await, "t");
+    sides.target.run("CREATE TABLE shapes (id int, at text); ALTER TABLE big DROP CONSTRAINT low").await;
+    sides.source.run("DROP RULE never ON guarded; ALTER POLICY near ON guarded USING (n < 5)").await;
+    let (done, said) = sides.import(&["--skip", "taken"]);
+    assert!(done, "{said}");
+    sides.agree(&["SELECT id, at::text FROM shapes", "SELECT count(*), sum(n) FROM big", readable]).await;
+    assert_eq!(sides.target.value("SELECT * FROM taken").await, "2");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn hypertables_come_with_aggregates_and_policies() {
+    let sides = Sides::start().await;
+    assert!(
+        sides.source.value("SHOW shared_preload_libraries").await.contains("timescaledb"),
+        "SERIATIM_REFERENCE names no TimescaleDB"
+    );
+    sides.source.run("CREATE EXTENSION timescaledb").await;
+    sides
+        .source
+        .run("CREATE TABLE devices AS SELECT generate_series(1, 3) AS id; ALTER TABLE devices ADD PRIMARY KEY (id)")
+        .await;
+    sides.source.run(include_str!("import_database.sql")).await;
+    let (done, said) = sides.import(&[]);
+    assert!(done, "{said}");
+    sides
+        .agree(&[
+            "SELECT * FROM metrics ORDER BY time",
+            "SELECT * FROM ticks ORDER BY n",
+            "SELECT * FROM daily ORDER BY day",
+            "SELECT has_table_privilege('pg_monitor', 'daily', 'SELECT'), has_table_privilege('pg_monitor', 'hourly', 'SELECT')",
+            "SELECT hypertable_name, column_name, time_interval, integer_interval, integer_now_func, num_partitions \
+             FROM timescaledb_information.dimensions WHERE hypertable_schema = 'public' ORDER BY 1, dimension_number",
+            "SELECT * FROM timescaledb_information.compression_settings ORDER BY attname",
+            "SELECT proc_name, schedule_interval, scheduled, config - 'hypertable_id' - 'mat_hypertable_id' \
+             FROM timescaledb_information.jobs WHERE job_id >= 1000 ORDER BY job_id",
+        ])
+        .await;
+}

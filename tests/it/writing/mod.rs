@@ -1,0 +1,10 @@
+//! Writes, constraints and locks among concurrent sessions.
+
+pub mod computed_keys;
+pub mod foreign_keys;
+pub mod keyed_writes;
+pub mod locks;
+pub mod ranges;
+pub mod redefinition;
+pub mod serializable;
+pub mod writes;
