@@ -7,8 +7,6 @@
 //! infinities and belong to no zone: the callers keep them away from here.
 //!
 //! Rules come from `/usr/share/zoneinfo`, as PostgreSQL's do on most systems, so that an update of the system mends them.
-//! Crates that read such files hold a zone in an `Arc` and end with the year 9999; expressions copy zones per row and know
-//! 294,276 years.
 
 mod abbreviations;
 mod posix;
@@ -17,7 +15,7 @@ mod table;
 
 use super::calendar::{US_PER_DAY, US_PER_SECOND};
 use super::datetime::{Fault, displacement};
-use abbreviations::{ABBREVIATIONS, MOVED};
+use abbreviations::ABBREVIATIONS;
 use chrono::{DateTime, Months};
 use posix::PosixZone;
 use proto::{Error, Result, SqlState};
@@ -82,15 +80,10 @@ impl TimeZone {
     pub fn abbreviation(name: &str) -> Option<TimeZone> {
         let upper = |byte: u8| byte.to_ascii_uppercase();
         let order = |known: &str| known.bytes().cmp(name.bytes().map(upper));
-        if let Ok(index) = MOVED.binary_search_by(|(known, _)| order(known)) {
-            let (abbreviation, zone) = MOVED[index];
-            // A system without that zone still has today's offset.
-            if let Some(zone) = table::find(zone).filter(|zone| zone.rules().is_some()) {
-                return Some(TimeZone::Moved(abbreviation, zone));
-            }
-        }
-        let found = ABBREVIATIONS.binary_search_by(|(known, _)| order(known));
-        found.ok().map(|index| TimeZone::Fixed(ABBREVIATIONS[index].1))
+        let (known, east_s, zone) = ABBREVIATIONS[ABBREVIATIONS.binary_search_by(|row| order(row.0)).ok()?];
+        // A system without that zone still has today's offset.
+        let zone = zone.and_then(table::find).filter(|zone| zone.rules().is_some());
+        Some(zone.map_or(TimeZone::Fixed(east_s), |zone| TimeZone::Moved(known, zone)))
     }
 
     /// A zone as the setting `TimeZone` takes it, which knows no abbreviations, and how it is shown there: names as the
@@ -192,14 +185,14 @@ impl TimeZone {
         match self {
             TimeZone::Fixed(east_s) => *east_s,
             TimeZone::Named(zone) => zone.rules().map_or(0, |rules| {
-                let local_us = rules.covered_local(local_us);
+                let local_us = rules::covered(local_us);
                 let (before, next) = rules.around_local(local_us);
-                settled(local_us, before.east_s, next.map(|(at, after)| (at, after.east_s)))
+                offset_of_reading(local_us, before.east_s, next.map(|(at, after)| (at, after.east_s)))
             }),
             TimeZone::Posix(zone) => {
                 let day_before = local_us.saturating_sub(US_PER_DAY);
                 let next = zone.next_change(day_before).map(|(at, after)| (at, after.east_s));
-                settled(local_us, zone.at_utc(day_before).east_s, next)
+                offset_of_reading(local_us, zone.at_utc(day_before).east_s, next)
             }
             TimeZone::Moved(abbreviation, zone) => {
                 let own = TimeZone::Named(zone);
@@ -238,7 +231,7 @@ fn not_recognized(name: &str) -> Error {
 }
 
 /// The offset of a clock reading, given the one of a day before and the next change after that.
-fn settled(local_us: i64, before_s: i32, next: Option<(i64, i32)>) -> i32 {
+fn offset_of_reading(local_us: i64, before_s: i32, next: Option<(i64, i32)>) -> i32 {
     let Some((change, after_s)) = next else { return before_s };
     let by = |east_s: i32| local_us.saturating_sub(i64::from(east_s) * US_PER_SECOND);
     let (by_before, by_after) = (by(before_s), by(after_s));

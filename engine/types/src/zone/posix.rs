@@ -1,10 +1,13 @@
 //! Zones spelled out as in POSIX's `TZ`: `GMT+5`, `<+03>-3`, `CET-1CEST,M3.5.0,M10.5.0/3`. Offsets count *west* of Greenwich
-//! there. The same rules stand at the end of a TZif file, for the years after its last transition.
+//! there.
 //!
 //! As in PostgreSQL the first abbreviation may be missing (`+05:30`). Two abbreviations without rules are not taken: which
 //! rules are meant then depends on the machine.
+//!
+//! `jiff` cannot read these for us. It keeps to POSIX, so it refuses `+05:30`, `A5` and `ABC167`, which PostgreSQL takes. Its
+//! zones also live on the heap, while expressions copy ours for each row.
 
-use super::super::calendar::{US_PER_DAY, US_PER_SECOND, civil_from_days, days_from_civil, is_leap};
+use crate::calendar::{US_PER_DAY, US_PER_SECOND, civil_from_days, days_from_civil, days_in_month, is_leap};
 
 /// Largest displacement and time of a rule: just under a week.
 const HOURS_MAX: i32 = 167;
@@ -42,14 +45,14 @@ pub struct Period {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PosixZone {
-    pub standard: Period,
+    standard: Period,
     pub summer: Option<Summer>,
 }
 
 /// Summer time: what it is, and when it begins and ends, each on the clock that goes before the change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Summer {
-    pub period: Period,
+    period: Period,
     start: Change,
     end: Change,
 }
@@ -92,7 +95,7 @@ impl PosixZone {
     }
 
     /// When summer time begins and ends in a year, microseconds since 1970 UTC; `None` without summer time.
-    pub fn changes(&self, year: i64) -> Option<(i64, i64)> {
+    fn changes(&self, year: i64) -> Option<(i64, i64)> {
         let summer = self.summer?;
         let at = |change: Change, before: Period| {
             let local = days_from_civil(year, 1, 1) + change.day.of_year(year);
@@ -136,7 +139,7 @@ impl Day {
                 let first = days_from_civil(year, u32::from(month), 1);
                 // 1970-01-01 was a Thursday.
                 let until = (i64::from(weekday) - (first + 4)).rem_euclid(7);
-                let length = i64::from(super::super::calendar::days_in_month(year, u32::from(month)));
+                let length = i64::from(days_in_month(year, u32::from(month)));
                 let mut day = until + 7 * (i64::from(week) - 1);
                 if day >= length {
                     day -= 7;

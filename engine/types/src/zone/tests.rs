@@ -73,7 +73,6 @@ fn abbreviations_follow_their_zone() {
 #[test]
 fn abbreviations_are_sorted_for_the_search() {
     assert!(ABBREVIATIONS.is_sorted_by(|a, b| a.0 < b.0));
-    assert!(MOVED.is_sorted_by(|a, b| a.0 < b.0));
 }
 
 /// By zone, at the times below: the offset of that clock reading, and the one at that instant of UTC.
@@ -149,4 +148,15 @@ fn files_that_are_no_zones_are_refused() {
         assert!(rules::ZoneRules::read(&berlin[..end]).is_none(), "cut at {end}");
     }
     assert!(rules::ZoneRules::read(b"# tzdb data for ships at sea").is_none());
+}
+
+#[test]
+fn a_file_that_counts_leap_seconds_is_refused() {
+    let file = |leap_seconds: u32| {
+        let counts = [0, 0, leap_seconds, 0, 1, 4].map(u32::to_be_bytes).concat();
+        let leaps = [78_796_800_u32, 1].map(u32::to_be_bytes).concat().repeat(leap_seconds as usize);
+        [&b"TZif"[..], &[0; 16], &counts, &[0; 6], b"UTC\0", &leaps].concat()
+    };
+    assert!(rules::ZoneRules::read(&file(0)).unwrap().is_utc());
+    assert!(rules::ZoneRules::read(&file(1)).is_none());
 }
