@@ -1,11 +1,9 @@
 //! PostgreSQL's binary form of values, big-endian throughout, as `typsend` writes it.
 
 use super::calendar::{PG_EPOCH_DAYS, PG_EPOCH_US, US_PER_DAY};
-use super::network;
 use super::numeric::Numeric;
-use super::plain::parse_uuid;
 use super::values::{Column, Values};
-use super::{PgType, TimeContext, TimeWithZone, parse_money};
+use super::{PgType, TimeContext};
 use arrow::array::Array;
 use proto::{Error, Result};
 
@@ -99,15 +97,8 @@ fn write_interval(us: i64, days: i32, months: i32, out: &mut Vec<u8>) {
 
 fn write_text(ty: &PgType, text: &str, out: &mut Vec<u8>) -> Result<()> {
     match ty.unlimited() {
-        PgType::Uuid => out.extend_from_slice(&parse_uuid(text).map_err(|error| Error::internal(error.message))?),
-        PgType::Inet | PgType::Cidr | PgType::Macaddr => network::write_binary(ty, text, out)?,
-        PgType::Money => out.extend_from_slice(&parse_money(text)?.to_be_bytes()),
+        ty if let Some(forms) = ty.canonical_text() => (forms.write_binary)(text, out)?,
         _ if let Some(ty) = ty.as_range() => ty.write_binary(&ty.parse(text, &TimeContext::UTC)?, out)?,
-        PgType::Timetz => {
-            let time = TimeWithZone::parse(text, &TimeContext::UTC)?;
-            out.extend_from_slice(&time.us.to_be_bytes());
-            out.extend_from_slice(&(-time.east_s).to_be_bytes());
-        }
         PgType::Jsonb => {
             out.push(JSONB_VERSION);
             out.extend_from_slice(text.as_bytes());

@@ -4,7 +4,7 @@
 
 use super::digits::push_fixed_point;
 use super::numeric::Word;
-use super::plain::trim;
+use super::plain::{syntax, trim};
 use arrow::datatypes::i256;
 use proto::{Error, Result, SqlState};
 
@@ -23,47 +23,40 @@ pub fn parse_decimal(text: &str, limits: DecimalLimits) -> Result<i128> {
     if let Some(digits) = Word::parse(text.as_bytes()).and_then(|word| word.limited(limits.precision, limits.scale)) {
         return Ok(digits);
     }
-    let syntax = || {
-        Error::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("invalid input syntax for type numeric: \"{text}\""))
-    };
-    let trimmed = trim(text);
-    let (negative, body) = match trimmed.as_bytes().first() {
-        Some(b'-') => (true, &trimmed[1..]),
-        Some(b'+') => (false, &trimmed[1..]),
-        _ => (false, trimmed),
-    };
+    let (negative, body) = split_sign(trim(text));
     if ["nan", "inf", "infinity"].iter().any(|word| body.eq_ignore_ascii_case(word)) {
         let DecimalLimits { precision, scale } = limits;
         return Err(match body.eq_ignore_ascii_case("nan") {
             true => Error::unsupported(format_args!("NaN in a column of type numeric({precision},{scale})"))
                 .hint("Use numeric without a precision, or store NULL instead."),
-            false => overflow(limits)
-                .detail(format!("A field with precision {precision}, scale {scale} cannot hold an infinite value.")),
+            false => overflow(precision, scale, true),
         });
     }
-    let (mantissa, exponent) = match body.find(['e', 'E']) {
-        Some(at) => {
-            let exponent = &body[at + 1..];
-            let unsigned = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
-            if unsigned.is_empty() || !unsigned.bytes().all(|b| b.is_ascii_digit()) {
-                return Err(syntax());
-            }
-            // Clamped: past a million every digit is either zero or out of range.
-            let magnitude = unsigned.parse::<i64>().unwrap_or(i64::MAX).min(1_000_000);
-            (&body[..at], if exponent.starts_with('-') { -magnitude } else { magnitude })
-        }
-        None => (body, 0),
-    };
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let digits_count = whole.len() + fraction.len();
-    if digits_count == 0 || !whole.bytes().chain(fraction.bytes()).all(|b| b.is_ascii_digit()) {
-        return Err(syntax());
-    }
+    let (whole, fraction, exponent) = split_number(body).ok_or_else(|| syntax("numeric", text))?;
     // How many of the digits stand before the point of the scaled integer.
     let kept = whole.len() as i64 + exponent + i64::from(limits.scale);
     let magnitude = scaled(whole.bytes().chain(fraction.bytes()), kept).filter(|value| fits(*value, limits));
-    let magnitude = magnitude.ok_or_else(|| overflow(limits))?;
+    let magnitude = magnitude.ok_or_else(|| overflow(limits.precision, limits.scale, false))?;
     Ok(if negative { -magnitude } else { magnitude })
+}
+
+/// Whether the text begins with a minus, and what follows its sign.
+pub(super) fn split_sign(text: &str) -> (bool, &str) {
+    (text.starts_with('-'), text.strip_prefix(['+', '-']).unwrap_or(text))
+}
+
+/// The digits before and after the point of an unsigned number, and its exponent.
+pub(super) fn split_number(text: &str) -> Option<(&str, &str, i64)> {
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let (is_negative, exponent) = split_sign(exponent);
+    let are_digits = [whole, fraction, exponent].iter().all(|part| part.bytes().all(|byte| byte.is_ascii_digit()));
+    if !are_digits || exponent.is_empty() || (whole.is_empty() && fraction.is_empty()) {
+        return None;
+    }
+    // Clamped: far beyond what any number of digits in the text could bring back into range.
+    let magnitude = i64::from(exponent.parse().unwrap_or(i32::MAX));
+    Some((whole, fraction, if is_negative { -magnitude } else { magnitude }))
 }
 
 /// The first `kept` digits as an integer, zeros added if there are fewer, rounded by the next one.
@@ -84,43 +77,44 @@ fn scaled(digits: impl Iterator<Item = u8>, kept: i64) -> Option<i128> {
     value.checked_mul(10_i128.checked_pow(u32::try_from((kept - taken).max(0)).ok()?)?)
 }
 
-pub(super) fn fits(magnitude: i128, limits: DecimalLimits) -> bool {
+fn fits(magnitude: i128, limits: DecimalLimits) -> bool {
     10_i128.checked_pow(u32::from(limits.precision)).is_none_or(|bound| magnitude.abs() < bound)
 }
 
-pub(super) fn overflow(limits: DecimalLimits) -> Error {
-    let DecimalLimits { precision, scale } = limits;
-    let bound = match i32::from(precision) - i32::from(scale) {
-        0 => "1".to_owned(),
-        digits => format!("10^{digits}"),
+/// The error for a value that `numeric(precision, scale)` cannot hold.
+pub(super) fn overflow(precision: impl Into<i32>, scale: impl Into<i32>, is_infinite: bool) -> Error {
+    let (precision, scale) = (precision.into(), scale.into());
+    let reason = match precision - scale {
+        _ if is_infinite => "cannot hold an infinite value".to_owned(),
+        0 => "must round to an absolute value less than 1".to_owned(),
+        digits => format!("must round to an absolute value less than 10^{digits}"),
     };
-    Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "numeric field overflow").detail(format!(
-        "A field with precision {precision}, scale {scale} must round to an absolute value less than {bound}."
-    ))
+    Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "numeric field overflow")
+        .detail(format!("A field with precision {precision}, scale {scale} {reason}."))
 }
 
 /// Appends the digits of `value * 10^-scale`.
 pub fn write_decimal(value: i128, scale: i8, out: &mut Vec<u8>) {
     match (i64::try_from(value), scale) {
         (Ok(digits), 0..=18) => push_fixed_point(digits, scale as usize, out),
-        _ => write_digits(value < 0, value.unsigned_abs().to_string().as_bytes(), scale, out),
+        _ => write_digits(value < 0, value.unsigned_abs().to_string().as_bytes(), scale.into(), out),
     }
 }
 
 pub fn write_decimal256(value: i256, scale: i8, out: &mut Vec<u8>) {
     let text = value.to_string();
     let digits = text.strip_prefix('-').unwrap_or(&text);
-    write_digits(value.is_negative(), digits.as_bytes(), scale, out);
+    write_digits(value.is_negative(), digits.as_bytes(), scale.into(), out);
 }
 
-fn write_digits(negative: bool, digits: &[u8], scale: i8, out: &mut Vec<u8>) {
+pub(super) fn write_digits(negative: bool, digits: &[u8], scale: isize, out: &mut Vec<u8>) {
     if negative {
         out.push(b'-');
     }
     let Ok(scale @ 1..) = usize::try_from(scale) else {
         out.extend_from_slice(digits);
         if digits != b"0" {
-            out.extend(std::iter::repeat_n(b'0', usize::from(scale.unsigned_abs())));
+            out.extend(std::iter::repeat_n(b'0', scale.unsigned_abs()));
         }
         return;
     };

@@ -8,6 +8,22 @@ use std::str::FromStr;
 /// Bytes of a `name`, without PostgreSQL's terminating zero.
 const NAME_BYTES_MAX: usize = 63;
 
+/// A binary value of a fixed length.
+pub(super) fn fixed<const N: usize>(bytes: &[u8]) -> Result<[u8; N]> {
+    match bytes.len() < N {
+        true => Err(insufficient()),
+        false => bytes.try_into().map_err(|_| wrong_length()),
+    }
+}
+
+pub(super) fn wrong_length() -> Error {
+    Error::new(SqlState::INVALID_BINARY_REPRESENTATION, "incorrect binary data format")
+}
+
+pub(super) fn insufficient() -> Error {
+    Error::new(SqlState::PROTOCOL_VIOLATION, "insufficient data left in message")
+}
+
 pub(super) fn syntax(ty: &str, text: &str) -> Error {
     Error::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("invalid input syntax for type {ty}: \"{text}\""))
 }

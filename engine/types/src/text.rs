@@ -9,20 +9,11 @@ use super::float::{FLOAT4_DIGITS, FLOAT8_DIGITS, write_float4, write_float8, wri
 use super::interval::write_interval;
 use super::plain::{write_bytea, write_escaped};
 use super::values::{Column, Values};
-use super::{PgType, Styles, TimeContext, TimeZone};
+use super::{Formatter, PgType, TimeContext};
 use arrow::array::Array;
 use proto::Result;
 
-/// What of a session changes the text of a value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Formatter {
-    pub zone: TimeZone,
-    pub styles: Styles,
-}
-
 impl Formatter {
-    pub const UTC: Formatter = Formatter { zone: TimeZone::UTC, styles: Styles::ISO };
-
     /// One value; the caller has seen that it is not null. For more than one row use `ColumnText`.
     ///
     /// # Errors

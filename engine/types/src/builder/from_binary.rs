@@ -1,11 +1,12 @@
 //! PostgreSQL's binary form of values, as `typreceive` reads it; the inverse of `types::binary`.
 
-use super::super::array_text::{DIMENSIONS_MAX, charge_elements};
-use super::super::calendar::{DATE_MAX, DATE_MIN, PG_EPOCH_DAYS, PG_EPOCH_US, TIMESTAMP_MIN, US_PER_DAY};
 use super::{
     ColumnBuilder, ListBuilder, Numeric, PgType, Values, append_string, arrow_interval, decimal_from_binary,
     limited_interval, limited_timestamp, utf8,
 };
+use crate::array_text::{DIMENSIONS_MAX, charge_elements};
+use crate::calendar::{DATE_MAX, DATE_MIN, PG_EPOCH_DAYS, PG_EPOCH_US, TIMESTAMP_MIN, US_PER_DAY};
+use crate::plain::{fixed, insufficient, wrong_length};
 use proto::{Error, Result, SqlState};
 
 impl ColumnBuilder {
@@ -31,20 +32,12 @@ impl ColumnBuilder {
             }
             Values::Decimal(builder, limits) => builder.append_value(decimal_from_binary(bytes, *limits)?),
             Values::Numeric(builder) => builder.append(&Numeric::from_binary(bytes)?.within(&self.ty)?),
+            Values::Text(builder) if let Some(forms) = self.canonical_text => {
+                builder.append_value((forms.from_binary)(bytes, self.limits)?)
+            }
             Values::Text(builder) => match self.ty.unlimited() {
-                PgType::Uuid => builder.append_value(super::uuid_text(&fixed(bytes)?)),
-                PgType::Inet | PgType::Cidr | PgType::Macaddr => {
-                    builder.append_value(super::network::from_binary(&self.ty, bytes)?);
-                }
-                PgType::Money => builder.append_value(super::money_text(i64::from_be_bytes(fixed(bytes)?))),
                 _ if let Some(ty) = self.ty.as_range() => {
                     builder.append_value(ty.text(&ty.read_binary(bytes)?, &super::Formatter::UTC))
-                }
-                PgType::Timetz => {
-                    let (us, west_s) = bytes.split_first_chunk().ok_or_else(insufficient)?;
-                    let time =
-                        super::TimeWithZone::from_binary(i64::from_be_bytes(*us), i32::from_be_bytes(fixed(west_s)?))?;
-                    builder.append_value(self.limits.timetz(time).to_string());
                 }
                 PgType::Jsonb => match bytes.split_first() {
                     Some((1, text)) => append_string(&self.ty, utf8(text)?, builder)?,
@@ -125,13 +118,6 @@ fn take_i32(rest: &mut &[u8]) -> Result<i32> {
     Ok(i32::from_be_bytes(*head))
 }
 
-fn fixed<const N: usize>(bytes: &[u8]) -> Result<[u8; N]> {
-    match bytes.len() < N {
-        true => Err(insufficient()),
-        false => bytes.try_into().map_err(|_| wrong_length()),
-    }
-}
-
 fn date(days: i32) -> Result<i32> {
     if days == i32::MAX || days == i32::MIN {
         return Ok(days);
@@ -146,12 +132,4 @@ fn timestamp(us: i64) -> Result<i64> {
     }
     let us = us.checked_add(PG_EPOCH_US).filter(|us| (TIMESTAMP_MIN..i64::MAX).contains(us));
     us.ok_or_else(|| Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "timestamp out of range"))
-}
-
-fn wrong_length() -> Error {
-    Error::new(SqlState::INVALID_BINARY_REPRESENTATION, "incorrect binary data format")
-}
-
-fn insufficient() -> Error {
-    Error::new(SqlState::PROTOCOL_VIOLATION, "insufficient data left in message")
 }

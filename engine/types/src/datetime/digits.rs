@@ -1,7 +1,7 @@
 //! The digits of a date or time: numbers, fractions, a clock's time, an offset, the parts of a delimited date.
 
-use super::super::calendar::{US_PER_DAY, US_PER_HOUR, US_PER_MINUTE, US_PER_SECOND};
 use super::fields::Fault;
+use crate::calendar::{US_PER_DAY, US_PER_HOUR, US_PER_MINUTE, US_PER_SECOND};
 
 /// Offsets in a text stay below 16 hours.
 const DISPLACEMENT_HOURS_MAX: i32 = 15;

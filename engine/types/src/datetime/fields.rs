@@ -4,12 +4,12 @@
 //! Each word says which fields it holds, and a field may come once. Where only the place tells day, month and year apart, the
 //! session's order decides, and nothing is guessed.
 
-use super::super::calendar::{US_PER_DAY, US_PER_HOUR, civil_from_days, days_from_civil, days_in_month};
-use super::super::zone::TimeZone;
 use super::digits::{clock_us, displacement, fraction_us, integer, parts_of_date};
 use super::names::{Name, find};
 use super::styles::DateOrder;
 use super::words::{Kind, Word, split};
+use crate::calendar::{US_PER_DAY, US_PER_HOUR, civil_from_days, days_from_civil, days_in_month};
+use crate::zone::TimeZone;
 
 #[derive(Debug, PartialEq)]
 pub enum Fault {

@@ -9,18 +9,16 @@ mod fields;
 mod names;
 mod read;
 mod styles;
-mod time_with_zone;
 pub(super) mod words;
 mod write;
 
-use super::text::Formatter;
 use super::zone::TimeZone;
 
 pub(super) use digits::displacement;
 pub(super) use fields::Fault;
+pub(super) use read::parse_time_and_offset;
 pub use read::{parse_date, parse_time, parse_timestamp, parse_timestamptz};
 pub use styles::{ByteaOutput, DateOrder, DateStyle, IntervalStyle, Styles};
-pub use time_with_zone::TimeWithZone;
 pub use write::{write_date, write_time, write_timestamp, write_timestamptz};
 
 /// What a text about time is read against: the session's zone, its order of day and month, and its `now()` for words such
@@ -40,4 +38,15 @@ impl TimeContext {
     pub fn formatter(&self) -> Formatter {
         Formatter { zone: self.zone, styles: self.styles }
     }
+}
+
+/// What of a session changes the text of a value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Formatter {
+    pub zone: TimeZone,
+    pub styles: Styles,
+}
+
+impl Formatter {
+    pub const UTC: Formatter = Formatter { zone: TimeZone::UTC, styles: Styles::ISO };
 }

@@ -3,19 +3,18 @@
 //! `YYYY-MM-DD HH:MM:SS[.ffffff][zone offset]` is read in one pass over fixed positions, because loading data is that
 //! and little else. Anything else, and anything wrong, takes the general grammar of `fields`.
 
-use super::super::calendar::{
+use super::TimeContext;
+use super::fields::{DateTimeFields, Fault, Special, Zone};
+use crate::calendar::{
     DATE_MAX, DATE_MIN, TIMESTAMP_MIN, US_PER_DAY, US_PER_HOUR, US_PER_MINUTE, US_PER_SECOND, days_from_civil,
     days_in_month,
 };
-use super::TimeContext;
-use super::fields::{DateTimeFields, Fault, Special, Zone};
 use proto::{Error, Result, SqlState};
 
 const TIMESTAMPTZ: &str = "timestamp with time zone";
 const TIMESTAMP: &str = "timestamp";
 const DATE: &str = "date";
 const TIME: &str = "time";
-const TIMETZ: &str = "time with time zone";
 
 /// Microseconds since 1970-01-01 UTC. A text without a zone is local time in the session's zone.
 ///
@@ -29,7 +28,7 @@ pub fn parse_timestamptz(text: &str, context: &TimeContext) -> Result<i64> {
         };
         return utc_us.ok_or_else(|| out_of_range(TIMESTAMP, text));
     }
-    let fields = read(text, TIMESTAMPTZ, context)?;
+    let fields = read_fields(text, TIMESTAMPTZ, false, context)?;
     if let Some(special) = fields.special {
         return special_timestamp(special, &fields, context).ok_or_else(|| out_of_range(TIMESTAMP, text));
     }
@@ -46,7 +45,7 @@ pub fn parse_timestamp(text: &str, context: &TimeContext) -> Result<i64> {
     if let Some((local_us, _)) = iso_timestamp(text.as_bytes()) {
         return Ok(local_us);
     }
-    let fields = read(text, TIMESTAMP, context)?;
+    let fields = read_fields(text, TIMESTAMP, false, context)?;
     let local_us = match fields.special {
         Some(Special::Now) => context.zone.to_local(context.now_us),
         Some(special @ Special::Today(_)) => local_day(special, context).and_then(|day| at_time(day, &fields)),
@@ -66,7 +65,7 @@ pub fn parse_date(text: &str, context: &TimeContext) -> Result<i32> {
     if let (10, Some(days)) = (text.len(), iso_date(text.as_bytes())) {
         return Ok(days as i32);
     }
-    let fields = read(text, DATE, context)?;
+    let fields = read_fields(text, DATE, false, context)?;
     let days = match fields.special {
         Some(Special::Infinity) => return Ok(i32::MAX),
         Some(Special::MinusInfinity) => return Ok(i32::MIN),
@@ -86,7 +85,7 @@ pub fn parse_time(text: &str, context: &TimeContext) -> Result<i64> {
     if let (8, Some(us)) = (text.len(), iso_clock(text.as_bytes())) {
         return Ok(us);
     }
-    let fields = read(text, TIME, context)?;
+    let fields = read_fields(text, TIME, true, context)?;
     match (fields.special, fields.time_us) {
         (Some(Special::Now), _) => {
             let local_us = context.zone.to_local(context.now_us).ok_or_else(|| out_of_range(TIMESTAMP, text))?;
@@ -98,16 +97,17 @@ pub fn parse_time(text: &str, context: &TimeContext) -> Result<i64> {
 }
 
 /// As `parse_time`, with seconds east of UTC: the text's, or those of the session's zone on the text's day or today.
-pub(super) fn parse_time_and_offset(text: &str, context: &TimeContext) -> Result<(i64, i32)> {
-    let fields = read(text, TIMETZ, context)?;
+/// Errors name the type `ty`.
+pub fn parse_time_and_offset(text: &str, ty: &str, context: &TimeContext) -> Result<(i64, i32)> {
+    let fields = read_fields(text, ty, true, context)?;
     let us = match (fields.special, fields.time_us) {
         (Some(Special::Now), _) => return Ok((parse_time(text, context)?, context.zone.offset_at_utc(context.now_us))),
         (None, Some(us)) => us,
-        _ => return Err(syntax(TIMETZ, text)),
+        _ => return Err(syntax(ty, text)),
     };
     let zone = match fields.zone {
         Some(Zone::Offset(east_s)) => return Ok((us, east_s)),
-        Some(Zone::Named(zone)) if fields.date.is_none() && !zone.is_constant() => return Err(syntax(TIMETZ, text)),
+        Some(Zone::Named(zone)) if fields.date.is_none() && !zone.is_constant() => return Err(syntax(ty, text)),
         Some(Zone::Named(zone)) => zone,
         None => context.zone,
     };
@@ -180,8 +180,8 @@ fn two(tens: u8, ones: u8) -> Option<i64> {
     (tens < 10 && ones < 10).then(|| i64::from(tens * 10 + ones))
 }
 
-fn read(text: &str, ty: &str, context: &TimeContext) -> Result<DateTimeFields> {
-    DateTimeFields::read(text, ty == TIME || ty == TIMETZ, context.styles.order).map_err(|fault| match fault {
+fn read_fields(text: &str, ty: &str, is_time_of_day: bool, context: &TimeContext) -> Result<DateTimeFields> {
+    DateTimeFields::read(text, is_time_of_day, context.styles.order).map_err(|fault| match fault {
         Fault::Syntax => syntax(ty, text),
         Fault::Field => field_out_of_range(text),
         Fault::MonthOrDay => field_out_of_range(text).hint("Perhaps you need a different \"datestyle\" setting."),

@@ -1,9 +1,9 @@
 //! Dates and times as text, in the session's style. ISO, which data leaves in, goes first and straight.
 
-use super::super::calendar::{US_PER_DAY, US_PER_SECOND, civil_from_days};
-use super::super::digits::{push_padded, push_us_fraction};
-use super::super::text::Formatter;
+use super::Formatter;
 use super::styles::{DateOrder, DateStyle, Styles};
+use crate::calendar::{US_PER_DAY, US_PER_SECOND, civil_from_days};
+use crate::digits::{push_padded, push_us_fraction};
 
 const MONTHS: [&[u8; 3]; 12] =
     [b"Jan", b"Feb", b"Mar", b"Apr", b"May", b"Jun", b"Jul", b"Aug", b"Sep", b"Oct", b"Nov", b"Dec"];

@@ -7,8 +7,8 @@
 use super::calendar::{US_PER_DAY, US_PER_HOUR, US_PER_MINUTE, US_PER_SECOND};
 use super::datetime::IntervalStyle;
 use super::datetime::words::{Kind, split};
-use super::limits::IntervalFields;
 use super::plain::trim;
+use crate::pg_type::IntervalFields;
 use proto::{Error, Result, SqlState};
 
 mod iso8601;

@@ -1,6 +1,6 @@
 //! The units of an interval and their spellings.
 
-use super::super::limits::IntervalFields;
+use crate::pg_type::IntervalFields;
 
 /// What a unit is a multiple of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! Intervals as text, in each of the four styles.
 
-use super::super::calendar::US_PER_SECOND;
-use super::super::datetime::IntervalStyle;
-use super::super::digits::{push_integer, push_padded, push_us_fraction};
+use crate::calendar::US_PER_SECOND;
+use crate::datetime::IntervalStyle;
+use crate::digits::{push_integer, push_padded, push_us_fraction};
 
 pub fn write_interval(months: i32, days: i32, microseconds: i64, style: IntervalStyle, out: &mut Vec<u8>) {
     match style {

@@ -30,6 +30,7 @@ pub use moments::{Moments, Spread};
 pub use word::{Rounding, Scaled, Word};
 
 use super::PgType;
+use super::decimal::overflow;
 use arrow::datatypes::i256;
 use integer::power_of_ten;
 use num_bigint::BigInt;
@@ -393,21 +394,17 @@ impl Numeric {
     /// # Errors
     /// 22003 when there is no room.
     pub fn limited(&self, precision: u16, scale: i16) -> Result<Numeric> {
-        let overflow =
-            |detail: String| Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "numeric field overflow").detail(detail);
-        let field = || format!("A field with precision {precision}, scale {scale}");
         match self {
             Numeric::NaN => Ok(Numeric::NaN),
             Numeric::Finite(decimal) => {
                 let rounded = decimal.rounded(scale.into());
                 let room = i32::from(precision) - i32::from(scale);
                 if !rounded.digits.is_zero() && rounded.magnitude() >= room {
-                    let bound = if room == 0 { "1".to_owned() } else { format!("10^{room}") };
-                    return Err(overflow(format!("{} must round to an absolute value less than {bound}.", field())));
+                    return Err(overflow(precision, scale, false));
                 }
                 Ok(Numeric::Finite(rounded))
             }
-            _ => Err(overflow(format!("{} cannot hold an infinite value.", field()))),
+            _ => Err(overflow(precision, scale, true)),
         }
     }
 

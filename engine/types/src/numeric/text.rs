@@ -1,9 +1,9 @@
 //! The text and binary forms of a `numeric`, and the way to floats and back.
 
 use super::{Decimal, Integer, Numeric, SCALE_MAX, WHOLE_DIGITS_MAX, Word, out_of_range};
-use crate::decimal::write_decimal;
+use crate::decimal::{split_number, split_sign, write_decimal, write_digits};
 use crate::float::{parse_float4, parse_float8};
-use crate::plain::trim;
+use crate::plain::{syntax, trim};
 use proto::{Error, Result, SqlState};
 
 const POSITIVE: u16 = 0;
@@ -21,40 +21,16 @@ impl Numeric {
         if let Some(word) = Word::parse(text.as_bytes()) {
             return Ok(word.scaled().into());
         }
-        let syntax = || {
-            let message = format!("invalid input syntax for type numeric: \"{text}\"");
-            Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message)
-        };
         let trimmed = trim(text);
-        let (negative, body) = match trimmed.as_bytes().first() {
-            Some(b'-') => (true, &trimmed[1..]),
-            Some(b'+') => (false, &trimmed[1..]),
-            _ => (false, trimmed),
-        };
+        let (negative, body) = split_sign(trimmed);
         if trimmed.eq_ignore_ascii_case("nan") {
             return Ok(Numeric::NaN);
         }
         if ["inf", "infinity"].iter().any(|word| body.eq_ignore_ascii_case(word)) {
             return Ok(Numeric::infinity(negative));
         }
-        let (mantissa, exponent) = match body.find(['e', 'E']) {
-            Some(at) => {
-                let exponent = &body[at + 1..];
-                let unsigned = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
-                if unsigned.is_empty() || !unsigned.bytes().all(|b| b.is_ascii_digit()) {
-                    return Err(syntax());
-                }
-                // Clamped: far beyond what any number of digits in the text could bring back into range.
-                let magnitude = unsigned.parse::<i64>().unwrap_or(i64::MAX).min(i64::from(i32::MAX));
-                (&body[..at], if exponent.starts_with('-') { -magnitude } else { magnitude })
-            }
-            None => (body, 0),
-        };
-        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let (whole, fraction, exponent) = split_number(body).ok_or_else(|| syntax("numeric", text))?;
         let digits = [whole.as_bytes(), fraction.as_bytes()].concat();
-        if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
-            return Err(syntax());
-        }
         let scale = fraction.len() as i64 - exponent;
         if scale > i64::from(SCALE_MAX) {
             return Err(out_of_range());
@@ -83,17 +59,7 @@ impl Numeric {
             }
             Numeric::Finite(decimal) => decimal,
         };
-        if decimal.digits.signum() < 0 {
-            out.push(b'-');
-        }
-        let (digits, scale) = (decimal.digits.digits(), decimal.scale as usize);
-        let point = digits.len().saturating_sub(scale);
-        out.extend_from_slice(if point == 0 { b"0" } else { &digits.as_bytes()[..point] });
-        if scale > 0 {
-            out.push(b'.');
-            out.extend(std::iter::repeat_n(b'0', scale.saturating_sub(digits.len())));
-            out.extend_from_slice(&digits.as_bytes()[point..]);
-        }
+        write_digits(decimal.digits.signum() < 0, decimal.digits.digits().as_bytes(), decimal.scale as isize, out);
     }
 
     /// The nearest `double precision`.

@@ -1,8 +1,6 @@
 //! Type names as SQL spells them, read and written.
 
-use super::{PgType, TYPES};
-use crate::limits::TimeLimits;
-use crate::user_type::UserType;
+use super::{PgType, Precision, TYPES, TimeLimits, UserType};
 use std::fmt;
 
 impl PgType {
@@ -25,8 +23,8 @@ impl PgType {
         let modifier = |text: &str| text.trim().parse::<u32>().ok();
         // `_int4` is the catalog's name of an array.
         if let Some(element) = base.strip_prefix('_').filter(|_| modifiers.is_none()) {
-            let element = TYPES.iter().find(|row| row.4 == element && row.2 != 0)?;
-            return Some(PgType::Array(Box::new(element.0.clone())));
+            let element = PgType::named(element).filter(|ty| ty.array_oid() != 0)?;
+            return Some(PgType::Array(Box::new(element)));
         }
         let plain = match base.to_ascii_lowercase().as_str() {
             "\"char\"" => PgType::Char,
@@ -35,7 +33,7 @@ impl PgType {
             "decimal" => PgType::Numeric(None),
             "char" => PgType::Bpchar(Some(1)),
             "string" => PgType::Text,
-            lower => TYPES.iter().find(|row| row.3 == lower || row.4 == lower)?.0.clone(),
+            lower => TYPES.iter().find(|(_, facts)| facts.name == lower || facts.internal_name == lower)?.0.clone(),
         };
         Some(match (plain, modifiers) {
             (PgType::Varchar(_), Some(text)) => PgType::Varchar(Some(modifier(text)?)),
@@ -44,7 +42,7 @@ impl PgType {
                 let (precision, scale) = text.split_once(',').unwrap_or((text, "0"));
                 PgType::Numeric(Some((u16::try_from(modifier(precision)?).ok()?, scale.trim().parse().ok()?)))
             }
-            (PgType::Timetz, Some(_)) => return None,
+            (ty, Some(_)) if ty.row().precision == Precision::BelowMax => return None,
             (ty, _) => ty,
         })
     }
@@ -69,17 +67,12 @@ fn parse_limited(name: &str) -> Option<PgType> {
         };
         return Some(PgType::Interval.limited(limits));
     }
-    let ty = match (base, zone) {
-        ("time", "" | "without time zone") => PgType::Time,
-        ("timetz", "") | ("time", "with time zone") if precision.is_none_or(|digits| digits >= 6) => {
-            return Some(PgType::Timetz);
-        }
-        ("timetz", "") | ("time", "with time zone") => PgType::Timetz,
-        ("timestamp", "" | "without time zone") => PgType::Timestamp,
-        ("timestamptz", "") | ("timestamp", "with time zone") => PgType::Timestamptz,
-        _ => return None,
-    };
-    Some(ty.limited(precise))
+    let mut types = TYPES.iter().filter(|(_, facts)| facts.precision != Precision::None);
+    let (ty, _) = types.find(|(_, facts)| match zone {
+        "" => facts.internal_name == base,
+        _ => facts.name.split_once(' ') == Some((base, zone)),
+    })?;
+    Some(ty.clone().declared_with(precise))
 }
 
 /// `format_type` spelling: `character varying(20)`, `double precision[]`.
@@ -94,13 +87,8 @@ impl fmt::Display for PgType {
             PgType::Bpchar(Some(n)) => write!(f, "character({n})"),
             PgType::Numeric(Some((precision, scale))) => write!(f, "numeric({precision},{scale})"),
             PgType::Limited(ty, limits) => {
-                let (name, zone) = match **ty {
-                    PgType::Time => ("time", " without time zone"),
-                    PgType::Timetz => ("time", " with time zone"),
-                    PgType::Timestamp => ("timestamp", " without time zone"),
-                    PgType::Timestamptz => ("timestamp", " with time zone"),
-                    _ => ("interval", ""),
-                };
+                let name = ty.row().name;
+                let (name, zone) = name.split_at(name.find(' ').unwrap_or(name.len()));
                 f.write_str(name)?;
                 if limits.fields.is_some() {
                     write!(f, " {}", limits.fields_name())?;
@@ -110,7 +98,7 @@ impl fmt::Display for PgType {
                 }
                 f.write_str(zone)
             }
-            other => f.write_str(other.row().3),
+            other => f.write_str(other.row().name),
         }
     }
 }

@@ -1,6 +1,5 @@
 //! Names, oids and modifiers of types, as PostgreSQL 15 has them.
 
-use super::super::limits::IntervalFields;
 use super::*;
 
 #[test]
@@ -75,4 +74,16 @@ fn a_state_is_a_bytea_outside() {
     assert_eq!(state.field("c", true), PgType::Bytea.field("c", true));
     assert_eq!((state.oid(), state.to_string(), state.external()), (17, "bytea".to_owned(), PgType::Bytea));
     assert!(state.same_as(&PgType::Bytea));
+}
+
+/// Each case is an input and what PostgreSQL prints for it, or `None` if PostgreSQL refuses it.
+pub(super) fn check_canonical_texts(cases: &[(PgType, &str, Option<&str>)]) {
+    for (ty, text, expected) in cases {
+        let (forms, limits) = (ty.canonical_text().unwrap(), TimeLimits::default());
+        assert_eq!((forms.from_text)(text, &crate::TimeContext::UTC, limits).ok().as_deref(), *expected, "{ty} {text}");
+        let Some(expected) = *expected else { continue };
+        let mut bytes = Vec::new();
+        (forms.write_binary)(expected, &mut bytes).unwrap();
+        assert_eq!((forms.from_binary)(&bytes, limits).unwrap(), expected);
+    }
 }

@@ -11,7 +11,7 @@ use crate::datetime::{
 };
 use crate::digits::push_integer;
 use crate::numeric::Numeric;
-use crate::plain::{is_space, parse_integer, parse_uuid, uuid_text};
+use crate::plain::{insufficient, is_space, parse_integer, parse_uuid, uuid_text};
 use crate::{ColumnBinary, ColumnBuilder, Formatter, TimeContext, parse_float8, write_float8};
 use proto::{Error, Result, SqlState};
 use std::borrow::Cow;
@@ -103,7 +103,6 @@ impl RangeType {
     }
 
     pub(crate) fn read_binary(self, bytes: &[u8]) -> Result<Range> {
-        let insufficient = || Error::new(SqlState::PROTOCOL_VIOLATION, "insufficient data left in message");
         let (flags, mut rest) = bytes.split_first().ok_or_else(insufficient)?;
         let mut bounds = ColumnBuilder::new(self.subtype(), TimeContext::UTC, 2);
         for unbounded in [UNBOUNDED_BELOW, UNBOUNDED_ABOVE] {

@@ -1,7 +1,7 @@
 //! What `jsonb` does beyond its text: PostgreSQL's order of documents, `||` and `-`.
 
-use super::json::{Json, Parser, write};
-use super::json_access::Step;
+use super::access::Step;
+use super::{Json, Parser, write};
 use proto::{Error, Result, SqlState};
 
 /// Tags in the order of PostgreSQL's types. Every array and object is above every scalar.

@@ -1,10 +1,26 @@
-//! `inet`, `cidr` and `macaddr`. They are kept as the text that PostgreSQL prints; equal values are written alike.
+//! `inet` and `cidr`. They are kept as the text that PostgreSQL prints; equal values are written alike.
 
-use super::PgType;
-use super::plain::syntax;
+use super::{CanonicalText, PgType};
+use crate::plain::syntax;
 use proto::{Error, Result, SqlState};
-use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+/// The function that computes [`Network::key`].
+pub const INET_KEY: &str = "inet_key";
+
+pub(super) const INET: CanonicalText = CanonicalText {
+    from_text: |text, _, _| Ok(Network::inet(text)?.text(&PgType::Inet)),
+    from_binary: |bytes, _| from_binary(&PgType::Inet, bytes),
+    write_binary: |text, out| Network::inet(text).map(|network| network.to_binary(&PgType::Inet, out)),
+    order_key: Some(INET_KEY),
+};
+
+pub(super) const CIDR: CanonicalText = CanonicalText {
+    from_text: |text, _, _| Ok(Network::cidr(text)?.full()),
+    from_binary: |bytes, _| from_binary(&PgType::Cidr, bytes),
+    write_binary: |text, out| Network::inet(text).map(|network| network.to_binary(&PgType::Cidr, out)),
+    ..INET
+};
 
 /// Address families in the binary form.
 const FAMILY_V4: u8 = 2;
@@ -200,75 +216,13 @@ fn v6_text(address: Ipv6Addr) -> String {
     }
 }
 
-/// # Errors
-/// `22P02`, `22003` for a part above 255.
-fn mac(text: &str) -> Result<[u8; 6]> {
-    let trimmed = super::plain::trim(text);
-    let separator = trimmed.chars().find(|c| !c.is_ascii_hexdigit());
-    let parts = match separator {
-        Some(separator) => trimmed.split(separator).collect::<Vec<_>>(),
-        None => vec![trimmed],
-    };
-    let digits = match (parts.len(), separator) {
-        (6, Some(':' | '-')) => parts.iter().map(|part| format!("{part:0>2}")).collect::<String>(),
-        (2, Some(':' | '-')) | (3, Some('.' | '-')) | (1, None) => {
-            let length = 12 / parts.len();
-            if parts.iter().any(|part| part.len() != length) {
-                return Err(syntax("macaddr", text));
-            }
-            parts.concat()
-        }
-        _ => return Err(syntax("macaddr", text)),
-    };
-    if !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) || parts.iter().any(|part| part.is_empty()) {
-        return Err(syntax("macaddr", text));
-    }
-    if digits.len() != 12 {
-        let text = format!("invalid octet value in \"macaddr\" value: \"{text}\"");
-        return Err(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, text));
-    }
-    let number = u64::from_str_radix(&digits, 16).map_err(|_| syntax("macaddr", text))?;
-    let [_, _, octets @ ..] = number.to_be_bytes();
-    Ok(octets)
+pub(super) fn invalid_binary(ty: &PgType) -> Error {
+    Error::new(SqlState::INVALID_BINARY_REPRESENTATION, format!("invalid address in external \"{ty}\" value"))
 }
 
-fn mac_text(octets: [u8; 6]) -> String {
-    octets.iter().enumerate().fold(String::with_capacity(17), |mut text, (place, octet)| {
-        let separator = if place == 0 { "" } else { ":" };
-        let _ = write!(text, "{separator}{octet:02x}");
-        text
-    })
-}
-
-/// The text as the type keeps it.
-///
-/// # Errors
-/// `22P02`.
-pub(super) fn normalized(ty: &PgType, text: &str) -> Result<String> {
-    Ok(match ty {
-        PgType::Macaddr => mac_text(mac(text)?),
-        PgType::Cidr => Network::cidr(text)?.full(),
-        _ => Network::inet(text)?.text(&PgType::Inet),
-    })
-}
-
-pub(super) fn write_binary(ty: &PgType, text: &str, out: &mut Vec<u8>) -> Result<()> {
-    match ty {
-        PgType::Macaddr => out.extend(mac(text)?),
-        _ => Network::inet(text)?.to_binary(ty, out),
-    }
-    Ok(())
-}
-
-/// # Errors
-/// `22P03`.
-pub(super) fn from_binary(ty: &PgType, bytes: &[u8]) -> Result<String> {
-    let invalid = || Error::new(SqlState::new("22P03"), format!("invalid address in external \"{ty}\" value"));
-    if *ty == PgType::Macaddr {
-        return bytes.try_into().map(mac_text).map_err(|_| invalid());
-    }
+fn from_binary(ty: &PgType, bytes: &[u8]) -> Result<String> {
     let network = Network::from_binary(bytes).filter(|network| *ty == PgType::Inet || network.masked() == *network);
-    network.map(|network| network.text(ty)).ok_or_else(invalid)
+    network.map(|network| network.text(ty)).ok_or_else(|| invalid_binary(ty))
 }
 
 #[cfg(test)]
@@ -300,22 +254,8 @@ mod tests {
             (PgType::Cidr, "10.1.2.3", Some("10.1.2.3/32")),
             (PgType::Cidr, "10.1.2.3/8", None),
             (PgType::Cidr, "2001:db8::/32", Some("2001:db8::/32")),
-            (PgType::Macaddr, "08:00:2b:01:02:03", Some("08:00:2b:01:02:03")),
-            (PgType::Macaddr, "08-00-2B-01-02-03", Some("08:00:2b:01:02:03")),
-            (PgType::Macaddr, "08002b:010203", Some("08:00:2b:01:02:03")),
-            (PgType::Macaddr, "0800.2b01.0203", Some("08:00:2b:01:02:03")),
-            (PgType::Macaddr, "08002b010203", Some("08:00:2b:01:02:03")),
-            (PgType::Macaddr, "8:0:2b:1:2:3", Some("08:00:2b:01:02:03")),
-            (PgType::Macaddr, "08:00:2b:01:02", None),
-            (PgType::Macaddr, "08:00:2b:01:02:zz", None),
         ];
-        for (ty, text, expected) in cases {
-            assert_eq!(normalized(&ty, text).ok().as_deref(), expected, "{ty} {text}");
-            let Some(expected) = expected else { continue };
-            let mut bytes = Vec::new();
-            write_binary(&ty, expected, &mut bytes).unwrap();
-            assert_eq!(from_binary(&ty, &bytes).unwrap(), expected);
-        }
+        crate::pg_type::tests::check_canonical_texts(&cases);
         assert!(from_binary(&PgType::Inet, &[2, 32, 0, 4, 1, 2, 3]).is_err());
     }
 }

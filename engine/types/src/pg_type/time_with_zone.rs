@@ -1,11 +1,21 @@
 //! `time with time zone`, kept as the text it is shown as, `10:00:00+05:30`.
 
-use super::super::calendar::{US_PER_DAY, US_PER_SECOND};
-use super::TimeContext;
-use super::read::parse_time_and_offset;
-use super::write::write_time;
+use super::{CanonicalText, TimeLimits};
+use crate::calendar::{US_PER_DAY, US_PER_SECOND};
+use crate::datetime::{TimeContext, parse_time_and_offset, write_time};
+use crate::plain::{fixed, insufficient};
 use proto::{Error, Result, SqlState};
 use std::fmt;
+
+/// The function that computes [`TimeWithZone::key`].
+pub const TIMETZ_KEY: &str = "timetz_key";
+
+pub(super) const TEXT: CanonicalText = CanonicalText {
+    from_text: |text, context, limits| Ok(TimeWithZone::parse(text, context)?.text(limits)),
+    from_binary: |bytes, limits| Ok(TimeWithZone::from_binary(bytes)?.text(limits)),
+    write_binary: |text, out| TimeWithZone::parse(text, &TimeContext::UTC).map(|time| time.write_binary(out)),
+    order_key: Some(TIMETZ_KEY),
+};
 
 /// Beyond every offset, in seconds.
 const OFFSET_END: i32 = 16 * 3600;
@@ -23,12 +33,14 @@ impl TimeWithZone {
     /// # Errors
     /// As `parse_timestamptz`.
     pub fn parse(text: &str, context: &TimeContext) -> Result<TimeWithZone> {
-        parse_time_and_offset(text, context).map(|(us, east_s)| TimeWithZone { us, east_s })
+        parse_time_and_offset(text, "time with time zone", context).map(|(us, east_s)| TimeWithZone { us, east_s })
     }
 
     /// # Errors
     /// 22008 and 22009 for parts out of range.
-    pub fn from_binary(us: i64, west_s: i32) -> Result<TimeWithZone> {
+    fn from_binary(bytes: &[u8]) -> Result<TimeWithZone> {
+        let (us, west_s) = bytes.split_first_chunk().ok_or_else(insufficient)?;
+        let (us, west_s) = (i64::from_be_bytes(*us), i32::from_be_bytes(fixed(west_s)?));
         match ((0..=US_PER_DAY).contains(&us), west_s.unsigned_abs() < OFFSET_END.unsigned_abs()) {
             (false, _) => Err(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "time out of range")),
             (_, false) => {
@@ -36,6 +48,15 @@ impl TimeWithZone {
             }
             _ => Ok(TimeWithZone { us, east_s: -west_s }),
         }
+    }
+
+    fn write_binary(self, out: &mut Vec<u8>) {
+        out.extend(self.us.to_be_bytes());
+        out.extend((-self.east_s).to_be_bytes());
+    }
+
+    fn text(self, limits: TimeLimits) -> String {
+        TimeWithZone { us: limits.time(self.us), ..self }.to_string()
     }
 
     /// Since midnight UTC; it may lie in the day before or after.

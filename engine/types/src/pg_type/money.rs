@@ -1,16 +1,24 @@
 //! `money` in the locale `C`: a whole number of cents, kept as the text it is shown as, `-$1,234.50`.
 
-use super::plain::is_space;
+use super::CanonicalText;
+use crate::plain::{fixed, is_space, syntax};
 use proto::{Error, Result, SqlState};
+
+/// The function that gives the cents of an amount.
+pub const CENTS: &str = "money_cents";
+
+pub(super) const TEXT: CanonicalText = CanonicalText {
+    from_text: |text, _, _| parse_money(text).map(money_text),
+    from_binary: |bytes, _| fixed(bytes).map(i64::from_be_bytes).map(money_text),
+    write_binary: |text, out| parse_money(text).map(|cents| out.extend(cents.to_be_bytes())),
+    order_key: Some(CENTS),
+};
 
 /// Digits behind the second decimal round half away from zero.
 ///
 /// # Errors
 /// 22P02, and 22003 beyond 64 bits.
 pub fn parse_money(text: &str) -> Result<i64> {
-    let invalid = || {
-        Error::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("invalid input syntax for type money: \"{text}\""))
-    };
     let too_large =
         || Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("value \"{text}\" is out of range for type money"));
     let is_number = |c: char| c.is_ascii_digit() || matches!(c, '.' | ',');
@@ -23,7 +31,7 @@ pub fn parse_money(text: &str) -> Result<i64> {
         || !only(after, "$+-)")
         || decimals.contains('.')
     {
-        return Err(invalid());
+        return Err(syntax("money", text));
     }
     let digits = |part: &'_ str| {
         part.bytes().filter(u8::is_ascii_digit).map(|digit| i128::from(digit - b'0')).collect::<Vec<_>>()

@@ -1,6 +1,6 @@
 //! Values inside a JSON text: found by name, index or path, as the pieces of text that they are; and what a `jsonb` contains.
 
-use super::json::Parser;
+use super::Parser;
 use proto::{Result, jsonb};
 use std::borrow::Cow;
 
@@ -166,7 +166,7 @@ fn without_zeros(number: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::json_simple::tests::documents;
+    use crate::json::simple::tests::documents;
     use crate::{JsonValue, normalize_jsonb};
     use proptest::prelude::{ProptestConfig, prop_assert_eq, proptest};
 

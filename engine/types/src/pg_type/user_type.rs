@@ -1,7 +1,6 @@
 //! The types that `CREATE TYPE` makes: enums, which are texts out of a list in the order of the list, and ranges.
 
-use crate::PgType;
-use crate::range::RangeType;
+use super::{PgType, RangeType};
 use proto::{Error, Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -50,19 +49,12 @@ impl UserType {
 
     /// SQL as a client may see it: with the names alone.
     pub fn shown(sql: &str) -> Cow<'_, str> {
-        UserType::shown_as(sql, &|_| None)
-    }
-
-    /// As [`UserType::shown`], with the names that `name_of` knows for the types' oids.
-    pub fn shown_as<'a>(sql: &'a str, name_of: &dyn Fn(u32) -> Option<String>) -> Cow<'a, str> {
         let Some((before, rest)) = sql.split_once(&format!("\"{MARK}")) else { return Cow::Borrowed(sql) };
         let Some((spelled, after)) = rest.split_once("\0\"") else { return Cow::Borrowed(sql) };
         let name = spelled.split('\0').nth(2).unwrap_or_default();
         let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
         let name = if name.chars().all(is_plain) { name.to_owned() } else { format!("\"{name}\"") };
-        let oid = spelled.split('\0').next().and_then(|oid| oid.parse::<u32>().ok());
-        let name = oid.and_then(name_of).unwrap_or(name);
-        Cow::Owned(format!("{before}{name}{}", UserType::shown_as(after, name_of)))
+        Cow::Owned(format!("{before}{name}{}", UserType::shown(after)))
     }
 
     /// Where the label stands.

@@ -1,8 +1,9 @@
 //! What a type about time may be limited to: a number of decimals of seconds (`timestamp(3)`), and for an interval some of its
 //! fields (`interval day to hour`).
 
-use super::calendar::{PG_EPOCH_US, US_PER_HOUR, US_PER_MINUTE};
-use super::{PgType, TimeContext, TimeWithZone, numeric};
+use super::PgType;
+use crate::calendar::{PG_EPOCH_US, US_PER_HOUR, US_PER_MINUTE};
+use crate::{TimeContext, numeric};
 use arrow::array::{ArrayRef, AsArray, ListArray, PrimitiveArray, StringArray};
 use arrow::datatypes::{
     IntervalMonthDayNano, IntervalMonthDayNanoType, Time64MicrosecondType, TimestampMicrosecondType,
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// A clock shows no more decimals.
-const PRECISION_MAX: u8 = 6;
+pub(super) const PRECISION_MAX: u8 = 6;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct TimeLimits {
@@ -109,10 +110,6 @@ impl TimeLimits {
         self.rounded(us).unwrap_or(us)
     }
 
-    pub(crate) fn timetz(self, time: TimeWithZone) -> TimeWithZone {
-        TimeWithZone { us: self.time(time.us), ..time }
-    }
-
     /// A timestamp of either kind; the infinities stay. PostgreSQL rounds what it counts from 2000, so halves before that
     /// year go back in time. `None` when the result is out of range.
     pub fn timestamp(self, us: i64) -> Option<i64> {
@@ -164,9 +161,8 @@ pub fn limited_column(column: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
                 column.as_primitive::<Time64MicrosecondType>().unary(|us| limits.time(us));
             Arc::new(times)
         }
-        PgType::Timetz => {
-            let limited =
-                |text: &str| TimeWithZone::parse(text, &TimeContext::UTC).map(|time| limits.timetz(time).to_string());
+        _ if let Some(forms) = ty.canonical_text() => {
+            let limited = |text| (forms.from_text)(text, &TimeContext::UTC, *limits);
             let texts = column.as_string::<i32>().iter().map(|text| text.map(limited).transpose());
             Arc::new(texts.collect::<Result<StringArray>>()?)
         }
@@ -191,8 +187,8 @@ pub fn limited_column(column: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::calendar::US_PER_DAY;
     use super::*;
+    use crate::calendar::US_PER_DAY;
 
     /// Half a second on either side of 2000 and of 1970, as PostgreSQL 15 rounds it.
     #[test]

@@ -1,7 +1,7 @@
 //! Documents that are changed: a value set, inserted or deleted at a path, members that are `null` left out; and the form with
 //! one member on a line.
 
-use super::json::{Json, Parser, json_quoted, write};
+use super::{Json, Parser, json_quoted, write};
 use proto::{Error, Result, SqlState};
 
 /// What happens to the value at the end of a path.

@@ -3,6 +3,12 @@
 //! serde_json is not used, because `jsonb` keeps every digit of a number (`2.50` stays so) and its errors are
 //! PostgreSQL's.
 
+pub mod access;
+pub mod edit;
+pub mod jsonb;
+mod simple;
+pub mod value;
+
 use proto::{Error, Result, SqlState};
 
 /// Nesting at which a document is refused, so that a hostile one cannot exhaust the stack.
@@ -11,7 +17,7 @@ const DEPTH_MAX: usize = 512;
 const NUMBER_DIGITS_MAX: usize = 16_383;
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Json<'a> {
+enum Json<'a> {
     /// `null`, `true`, `false`.
     Word(&'a str),
     Number(&'a str),
@@ -23,7 +29,7 @@ pub(super) enum Json<'a> {
 
 impl<'a> Json<'a> {
     /// The members of an object, sorted by length of their names and then by bytes; the last of equal names.
-    pub(super) fn members(&self) -> Vec<&(String, Json<'a>)> {
+    fn members(&self) -> Vec<&(String, Json<'a>)> {
         let Json::Object(members) = self else { return Vec::new() };
         // Stable: of equal names the last stays last.
         let mut sorted: Vec<&(String, Json<'_>)> = members.iter().collect();
@@ -33,7 +39,7 @@ impl<'a> Json<'a> {
     }
 
     /// An array's elements; anything else is one.
-    pub(super) fn into_elements(self) -> Vec<Json<'a>> {
+    fn into_elements(self) -> Vec<Json<'a>> {
         match self {
             Json::Array(elements) => elements,
             other => vec![other],
@@ -52,7 +58,7 @@ pub fn check_json(text: &str) -> Result<()> {
 /// # Errors
 /// 22P02 for a text that is no JSON, 22P05 for `\u0000`, 22003 for a number beyond `numeric`.
 pub fn normalize_jsonb(text: &str) -> Result<String> {
-    if let Some(simple) = super::json_simple::normalized(text) {
+    if let Some(simple) = simple::normalized(text) {
         return Ok(simple);
     }
     let value = Parser::new(text).document()?;
@@ -61,7 +67,7 @@ pub fn normalize_jsonb(text: &str) -> Result<String> {
     Ok(out)
 }
 
-pub(super) struct Parser<'a> {
+struct Parser<'a> {
     text: &'a str,
     at: usize,
     /// `json` stores its text as it came, so escapes that mean no character are left alone. Nor does it need a tree,
@@ -71,11 +77,11 @@ pub(super) struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     /// Of a `jsonb`.
-    pub(super) fn new(text: &'a str) -> Parser<'a> {
+    fn new(text: &'a str) -> Parser<'a> {
         Parser { text, at: 0, only_checks: false }
     }
 
-    pub(super) fn document(mut self) -> Result<Json<'a>> {
+    fn document(mut self) -> Result<Json<'a>> {
         let value = self.value(0)?;
         match self.peek() {
             None => Ok(value),
@@ -84,7 +90,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Gives each member of the object or array that begins here: its name, if it has one, and its text.
-    pub(super) fn members(&mut self, mut take: impl FnMut(Option<&str>, &'a str)) -> Result<()> {
+    fn members(&mut self, mut take: impl FnMut(Option<&str>, &'a str)) -> Result<()> {
         let is_object = self.peek() == Some(b'{');
         let end = if is_object { b'}' } else { b']' };
         self.at += 1;
@@ -118,7 +124,7 @@ impl<'a> Parser<'a> {
     }
 
     /// The next byte that is no blank.
-    pub(super) fn peek(&mut self) -> Option<u8> {
+    fn peek(&mut self) -> Option<u8> {
         let rest = &self.text.as_bytes()[self.at..];
         self.at += rest.iter().position(|b| !matches!(b, b' ' | b'\t' | b'\n' | b'\r')).unwrap_or(rest.len());
         self.text.as_bytes().get(self.at).copied()
@@ -341,7 +347,7 @@ fn is_number(token: &str) -> bool {
 }
 
 /// As `jsonb` prints it.
-pub(super) fn write(value: &Json<'_>, out: &mut String) -> Result<()> {
+fn write(value: &Json<'_>, out: &mut String) -> Result<()> {
     match value {
         Json::Word(word) => out.push_str(word),
         Json::Number(number) => write_number(number, out)?,

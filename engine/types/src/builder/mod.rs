@@ -9,13 +9,11 @@ use super::decimal::{DecimalLimits, decimal_from_binary, parse_decimal};
 use super::float::{parse_float4, parse_float8};
 use super::interval::parse_interval_as;
 use super::json::{check_json, normalize_jsonb};
-use super::limits::TimeLimits;
 use super::numeric::{Numeric, NumericBuilder};
-use super::plain::{
-    bpchar, name, one_char, parse_bool, parse_bytea, parse_integer, parse_oid, parse_uuid, utf8, uuid_text, varchar,
-};
+use super::pg_type::{CanonicalText, TimeLimits};
+use super::plain::{bpchar, name, one_char, parse_bool, parse_bytea, parse_integer, parse_oid, utf8, varchar};
 use super::values::element_type;
-use super::{Formatter, PgType, TimeContext, TimeWithZone, money_text, network, parse_money};
+use super::{Formatter, PgType, TimeContext};
 use arrow::array::{
     Array, ArrayRef, BinaryBuilder, BooleanBuilder, Date32Builder, Decimal128Builder, Float32Builder, Float64Builder,
     Int16Builder, Int32Builder, Int64Builder, IntervalMonthDayNanoBuilder, ListArray, NullBufferBuilder, StringBuilder,
@@ -36,6 +34,7 @@ pub struct ColumnBuilder {
     ty: PgType,
     /// Of a type about time.
     limits: TimeLimits,
+    canonical_text: Option<&'static CanonicalText>,
     context: TimeContext,
     values: Values,
 }
@@ -95,14 +94,9 @@ impl ColumnBuilder {
                 Values::Timestamp(builder)
             }
             PgType::Interval => Values::Interval(IntervalMonthDayNanoBuilder::with_capacity(capacity)),
-            PgType::Oid
-            | PgType::Xid
-            | PgType::Regclass
-            | PgType::Regtype
-            | PgType::Regproc
-            | PgType::Regprocedure
-            | PgType::Regnamespace
-            | PgType::Regrole => Values::Oid(UInt32Builder::with_capacity(capacity)),
+            ty if ty.is_object() || matches!(ty, PgType::Oid | PgType::Xid) => {
+                Values::Oid(UInt32Builder::with_capacity(capacity))
+            }
             PgType::Array(_) | PgType::Int2Vector | PgType::OidVector => {
                 let element = element_type(ty).expect("the three types above have elements");
                 Values::List(Box::new(ListBuilder {
@@ -112,30 +106,9 @@ impl ColumnBuilder {
                 }))
             }
             PgType::Composite(_) | PgType::State(_) => return ColumnBuilder::new(&ty.external(), context, capacity),
-            PgType::Text
-            | PgType::Void
-            | PgType::Refcursor
-            | PgType::Polymorphic(_)
-            | PgType::Varchar(_)
-            | PgType::Bpchar(_)
-            | PgType::Name
-            | PgType::Char
-            | PgType::Uuid
-            | PgType::Enum(_)
-            | PgType::Inet
-            | PgType::Cidr
-            | PgType::Macaddr
-            | PgType::Money
-            | PgType::Timetz
-            | PgType::Range(_)
-            | PgType::UserRange(_)
-            | PgType::Json
-            | PgType::Jsonb
-            | PgType::Record
-            | PgType::Unknown
-            | PgType::Limited(..) => Values::Text(StringBuilder::with_capacity(capacity, capacity * TEXT_BYTES_GUESS)),
+            _ => Values::Text(StringBuilder::with_capacity(capacity, capacity * TEXT_BYTES_GUESS)),
         };
-        ColumnBuilder { ty: ty.clone(), limits, context, values }
+        ColumnBuilder { ty: ty.clone(), limits, canonical_text: ty.unlimited().canonical_text(), context, values }
     }
 
     pub fn ty(&self) -> &PgType {
@@ -224,8 +197,8 @@ impl ColumnBuilder {
             Values::Float8(builder) => builder.append_value(parse_float8(text)?),
             Values::Decimal(builder, limits) => builder.append_value(parse_decimal(text, *limits)?),
             Values::Numeric(builder) => builder.append(&Numeric::parse(text)?.within(&self.ty)?),
-            Values::Text(builder) if *self.ty.unlimited() == PgType::Timetz => {
-                builder.append_value(self.limits.timetz(TimeWithZone::parse(text, &self.context)?).to_string())
+            Values::Text(builder) if let Some(forms) = self.canonical_text => {
+                builder.append_value((forms.from_text)(text, &self.context, self.limits)?)
             }
             Values::Text(builder) if let Some(ty) = self.ty.as_range() => {
                 builder.append_value(ty.text(&ty.parse(text, &self.context)?, &Formatter::UTC));
@@ -350,10 +323,7 @@ fn append_string(ty: &PgType, text: &str, builder: &mut StringBuilder) -> Result
         PgType::Bpchar(Some(n)) => builder.append_value(bpchar(text, *n)?),
         PgType::Name => builder.append_value(name(text)),
         PgType::Char => builder.append_value(one_char(text)),
-        PgType::Uuid => builder.append_value(uuid_text(&parse_uuid(text)?)),
         PgType::Enum(ty) => builder.append_value(&ty.labels[ty.place(text)?]),
-        PgType::Inet | PgType::Cidr | PgType::Macaddr => builder.append_value(network::normalized(ty, text)?),
-        PgType::Money => builder.append_value(money_text(parse_money(text)?)),
         PgType::Json => {
             check_json(text)?;
             builder.append_value(text);

@@ -1,7 +1,7 @@
 //! A `jsonb` taken apart, for those that compute with its values.
 
-use super::json::{Json, Parser, json_quoted};
-use super::numeric::Numeric;
+use super::{Json, Parser, json_quoted};
+use crate::numeric::Numeric;
 use proto::Result;
 use std::fmt;
 use std::rc::Rc;
