@@ -2,7 +2,7 @@
 
 use crate::signatures::Volatility;
 use crate::{
-    Body, Column, ColumnRef, CteRef, Distinct, Expr, ExprKind, FromItem, Query, Rows, SetCall, Source, Subquery,
+    Body, Column, ColumnRef, CteRef, Distinct, Expr, ExprKind, FromEntry, FromItem, Query, Rows, SetCall, Subquery,
 };
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -46,7 +46,7 @@ macro_rules! walks {
             }
 
             /// Those of its own FROM, from left to right.
-            pub fn $sources(&$($mut)? self) -> Vec<&$($mut)? Source> {
+            pub fn $sources(&$($mut)? self) -> Vec<&$($mut)? FromEntry> {
                 match &$($mut)? self.body {
                     Body::Select(select) => select.from.$iter().flat_map(FromItem::$sources).collect(),
                     Body::Values(_) | Body::SetOperation(_) => Vec::new(),
@@ -90,7 +90,7 @@ macro_rules! walks {
 
         impl FromItem {
             /// From left to right.
-            pub fn $sources(&$($mut)? self) -> Vec<&$($mut)? Source> {
+            pub fn $sources(&$($mut)? self) -> Vec<&$($mut)? FromEntry> {
                 let (mut found, mut rest) = (Vec::new(), vec![self]);
                 while let Some(item) = rest.pop() {
                     match item {

@@ -198,7 +198,7 @@ pub struct SetCall {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum FromItem {
-    Source(Box<Source>),
+    Source(Box<FromEntry>),
     Join(Box<Join>),
 }
 
@@ -225,7 +225,7 @@ pub enum JoinKind {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Source {
+pub struct FromEntry {
     /// Its alias or its own name. It need not be unique.
     pub name: String,
     pub rows: Rows,

@@ -1,8 +1,8 @@
 //! Statements that write. Each has a query, or the parts of one, whose rows tell the session what to store and to remove.
 
 use crate::{
-    Body, Change, Column, ColumnRef, Computed, Cte, CteRef, Expr, FromItem, Merge, Query, RelationName, Rows, Select,
-    Source,
+    Body, Change, Column, ColumnRef, Computed, Cte, CteRef, Expr, FromEntry, FromItem, Merge, Query, RelationName,
+    Rows, Select,
 };
 use proto::{ColumnId, TableId};
 use types::PgType;
@@ -107,7 +107,7 @@ impl Target {
 
 impl FromItem {
     pub fn relation(alias: &str, name: RelationName, columns: Vec<Column>) -> FromItem {
-        FromItem::Source(Box::new(Source {
+        FromItem::Source(Box::new(FromEntry {
             name: alias.to_owned(),
             rows: Rows::Relation(name),
             columns,
@@ -132,7 +132,7 @@ impl Query {
     fn ctes_read(&self) -> Vec<CteRef> {
         let mut read = Vec::new();
         self.visit_queries(&mut |query| {
-            let cte = |source: &Source| if let Rows::Cte(id) = source.rows { Some(id) } else { None };
+            let cte = |source: &FromEntry| if let Rows::Cte(id) = source.rows { Some(id) } else { None };
             read.extend(query.sources().into_iter().filter_map(cte));
         });
         read

@@ -2,7 +2,7 @@
 
 use super::join_names::{Layout, Slot};
 use super::{NamedRelation, Printer, Text, quote_ident, unique};
-use crate::{ColumnRef, FromItem, Join, JoinKind, Query, RelationName, Rows, SetCall, Source, StoredRelation};
+use crate::{ColumnRef, FromEntry, FromItem, Join, JoinKind, Query, RelationName, Rows, SetCall, StoredRelation};
 use std::collections::HashSet;
 use types::PgType;
 
@@ -40,7 +40,7 @@ impl Printer<'_> {
     }
 
     /// `None` unless all columns of the source are known.
-    fn layout(&self, source: &Source) -> Option<Layout> {
+    fn layout(&self, source: &FromEntry) -> Option<Layout> {
         match &source.rows {
             Rows::Stored { relation: StoredRelation::Id { id, columns }, .. } => {
                 let slots = self.names.relation(*id)?.columns.into_iter().map(|(id, name)| {
@@ -126,7 +126,7 @@ impl Printer<'_> {
         if layout.is_renamed() { format!("{}({})", as_alias(alias), listed(&layout.columns)) } else { as_alias(alias) }
     }
 
-    fn source(&mut self, source: &Source, layout: Option<&Layout>) -> String {
+    fn source(&mut self, source: &FromEntry, layout: Option<&Layout>) -> String {
         if let Some((relation, columns)) = self.relation(source) {
             let has_alias = !matches!(source.rows, Rows::Stored { has_alias: false, .. });
             let alias = unique(if has_alias { &source.name } else { &relation.name }, &mut self.aliases);
@@ -167,7 +167,7 @@ impl Printer<'_> {
     }
 
     /// The relation of a source, and the names of the source's columns.
-    fn relation(&self, source: &Source) -> Option<(NamedRelation, Vec<String>)> {
+    fn relation(&self, source: &FromEntry) -> Option<(NamedRelation, Vec<String>)> {
         let own_names = source.columns.iter().map(|column| column.name.clone());
         let (schema, name) = match &source.rows {
             Rows::Stored { relation: StoredRelation::Id { id, columns }, .. } => {
@@ -188,7 +188,7 @@ impl Printer<'_> {
         Some((NamedRelation { sql, name: name.clone(), columns: Vec::new() }, own_names.collect()))
     }
 
-    fn functions(&mut self, source: &Source, calls: &[SetCall], ordinality: bool) -> String {
+    fn functions(&mut self, source: &FromEntry, calls: &[SetCall], ordinality: bool) -> String {
         let mut sql = match calls {
             [only] => self.call(&only.call).sql,
             _ if calls.iter().all(|set| set.call.function.name == "unnest") => {
@@ -212,7 +212,7 @@ impl Printer<'_> {
     }
 
     /// With `shows_fields`, each field of a column that is a row has one of the names.
-    fn name_columns(&mut self, source: &Source, alias: &str, names: &[String], shows_fields: bool) {
+    fn name_columns(&mut self, source: &FromEntry, alias: &str, names: &[String], shows_fields: bool) {
         let alias = quote_ident(alias);
         let qualified = names.iter().map(|name| format!("{alias}.{}", quote_ident(name))).collect::<Vec<_>>();
         let mut rest = qualified.iter().cloned();
@@ -240,7 +240,7 @@ fn listed(columns: &[Slot]) -> String {
     columns.iter().map(|slot| quote_ident(slot.name())).collect::<Vec<_>>().join(", ")
 }
 
-fn unique_names(source: &Source, shows_fields: bool) -> Vec<String> {
+fn unique_names(source: &FromEntry, shows_fields: bool) -> Vec<String> {
     let names = source.columns.iter().flat_map(|column| match &column.ty {
         PgType::Composite(fields) if shows_fields => fields.iter().map(|(name, _)| name).collect(),
         _ => vec![&column.name],

@@ -4,7 +4,7 @@
 //! name on both sides, and any other column that has that name gets an alias. The aliases are those that PostgreSQL chooses.
 
 use super::unique;
-use crate::{Coercion, ColumnRef, Expr, ExprKind, FromItem, Join, JoinKind, Source};
+use crate::{Coercion, ColumnRef, Expr, ExprKind, FromEntry, FromItem, Join, JoinKind};
 use std::collections::HashSet;
 use types::PgType;
 
@@ -55,7 +55,7 @@ impl Slot {
 
 impl Layout {
     /// `None` if the joins must be written with ON and without aliases, which is always possible.
-    pub fn of(from: &FromItem, source: &dyn Fn(&Source) -> Option<Layout>) -> Option<Layout> {
+    pub fn of(from: &FromItem, source: &dyn Fn(&FromEntry) -> Option<Layout>) -> Option<Layout> {
         let (mut layout, mut global) = (Layout::unnamed(from, source)?, HashSet::new());
         layout.name_merged(layout.has_computed(), &mut global);
         layout.name_others(&global).then_some(layout)
@@ -69,7 +69,7 @@ impl Layout {
         self.columns.iter().any(|slot| slot.name() != slot.own)
     }
 
-    fn unnamed(from: &FromItem, source: &dyn Fn(&Source) -> Option<Layout>) -> Option<Layout> {
+    fn unnamed(from: &FromItem, source: &dyn Fn(&FromEntry) -> Option<Layout>) -> Option<Layout> {
         let join = match from {
             FromItem::Source(own) => return source(own),
             FromItem::Join(join) => join,

@@ -112,7 +112,7 @@ struct Printer<'a> {
     /// The names of the sources of the queries that are being printed.
     aliases: HashSet<String>,
     /// The name under which each source was printed.
-    source_names: HashMap<*const crate::Source, String>,
+    source_names: HashMap<*const crate::FromEntry, String>,
 }
 
 /// An expression, without parentheses around it.

@@ -1,19 +1,17 @@
-//! Which types convert to which, and the common type of several. `casts.txt` has the pairs. Casts through text, and those of
+//! Which types convert to which, and the common type of several. The table has the pairs. Casts through text, and those of
 //! arrays and rows, are rules here.
 
 use super::{Coercion, table};
 use std::collections::{HashMap, HashSet};
 use std::sync::LazyLock;
-use types::PgType;
-
-pub(super) const FILE: &str = include_str!("casts.txt");
+use types::{Category, PgType};
 
 /// The oid of `anyenum`, which stands for every enum in the table.
 const ANY_ENUM: u32 = 3500;
 
 static CASTS: LazyLock<Casts> = LazyLock::new(|| {
     let mut casts = Casts::default();
-    for line in table::lines(FILE) {
+    for line in table::lines(table::FILES) {
         casts.read(line);
     }
     casts
@@ -23,6 +21,7 @@ static CASTS: LazyLock<Casts> = LazyLock::new(|| {
 #[derive(Default)]
 pub(super) struct Casts {
     contexts: HashMap<(u32, u32), Coercion>,
+    functions: HashMap<(u32, u32), &'static str>,
     lenient: HashSet<((u32, u32), Leniency)>,
 }
 
@@ -38,34 +37,15 @@ pub(super) enum Leniency {
     Argument,
 }
 
-/// `pg_type.typcategory`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Category {
-    Array,
-    Boolean,
-    DateTime,
-    Enum,
-    Internal,
-    Network,
-    Number,
-    Pseudo,
-    Range,
-    String,
-    Timespan,
-    User,
-}
-
 impl Casts {
-    /// Adds a line `source … -> target … context`. Returns `None` if the line is malformed.
-    pub(super) fn read(&mut self, line: &str) -> Option<()> {
-        let (sources, rest) = line.split_once(" -> ")?;
+    /// Adds a line `cast source … -> target … context [as function]`. Returns `None` for any other line.
+    pub(super) fn read(&mut self, line: &'static str) -> Option<()> {
+        let (sources, rest) = line.strip_prefix("cast ")?.split_once(" -> ")?;
+        let (rest, function) = rest.split_once(" as ").map_or((rest, None), |(rest, name)| (rest, Some(name)));
         let (targets, context) = rest.rsplit_once(' ')?;
-        let oids = |names: &str| -> Option<Vec<u32>> {
-            let oid = |name| if name == "anyenum" { Some(ANY_ENUM) } else { named(name).map(|ty| ty.oid()) };
-            names.split(' ').map(oid).collect()
-        };
         let (sources, targets) = (oids(sources)?, oids(targets)?);
         let pairs = sources.iter().flat_map(|source| targets.iter().map(move |target| (*source, *target)));
+        self.functions.extend(pairs.clone().filter_map(|pair| Some((pair, function?))));
         match context {
             "implicit" => self.contexts.extend(pairs.map(|pair| (pair, Coercion::Implicit))),
             "assignment" => self.contexts.extend(pairs.map(|pair| (pair, Coercion::Assignment))),
@@ -79,13 +59,22 @@ impl Casts {
     }
 }
 
+fn oids(names: &str) -> Option<Vec<u32>> {
+    let mut oids = Vec::new();
+    for name in names.split(' ') {
+        match name {
+            "canonical" => oids.extend(PgType::all().filter(|ty| ty.canonical_text().is_some()).map(|ty| ty.oid())),
+            _ => oids.push(named(name)?.oid()),
+        }
+    }
+    Some(oids)
+}
+
 /// The type that has this name in `pg_type`, with `[]` for each dimension.
 pub(super) fn named(name: &str) -> Option<PgType> {
-    static NAMES: LazyLock<HashMap<String, PgType>> =
-        LazyLock::new(|| PgType::all().map(|ty| (ty.internal_name(), ty)).collect());
     match name.strip_suffix("[]") {
         Some(element) => Some(array_of(named(element)?, 1)),
-        None => NAMES.get(name).cloned(),
+        None => PgType::named(name),
     }
 }
 
@@ -111,11 +100,16 @@ pub fn cast_context(from: &PgType, to: &PgType) -> Option<Coercion> {
         }
         _ => match CASTS.contexts.get(&(key(from), key(to))) {
             Some(context) => Some(*context),
-            None if category(to) == Category::String => Some(Coercion::Assignment),
-            None if category(from) == Category::String => Some(Coercion::Explicit),
+            None if to.category() == Category::String => Some(Coercion::Assignment),
+            None if from.category() == Category::String => Some(Coercion::Explicit),
             None => None,
         },
     }
+}
+
+/// The engine's function for the cast, if the table names one.
+pub fn cast_function(from: &PgType, to: &PgType) -> Option<&'static str> {
+    CASTS.functions.get(&(key(from), key(to))).copied()
 }
 
 pub(super) fn is_implicit(from: &PgType, to: &PgType) -> bool {
@@ -170,10 +164,10 @@ pub(super) fn common(types: &[&PgType], level: Leniency) -> Result<PgType, (PgTy
             (PgType::State(_), _) if chosen != next && chosen.same_as(next) => chosen = &PgType::Bytea,
             _ if chosen.same_as(next) || yields(next, chosen) => {}
             _ if yields(chosen, next) => chosen = next,
-            _ if category(chosen) != category(next) => {
+            _ if chosen.category() != next.category() => {
                 return Err((chosen.without_modifiers(), next.without_modifiers()));
             }
-            _ if !is_preferred(chosen) && is_implicit(chosen, next) && !is_implicit(next, chosen) => chosen = next,
+            _ if !chosen.is_preferred() && is_implicit(chosen, next) && !is_implicit(next, chosen) => chosen = next,
             _ => {}
         }
     }
@@ -185,30 +179,4 @@ pub(super) fn common(types: &[&PgType], level: Leniency) -> Result<PgType, (PgTy
 
 fn fields_of(ty: &PgType) -> Option<&[(String, PgType)]> {
     if let PgType::Composite(fields) = ty { Some(fields) } else { None }
-}
-
-pub(super) fn category(ty: &PgType) -> Category {
-    use PgType::*;
-    match ty {
-        Limited(ty, _) => category(ty),
-        Array(_) | Int2Vector | OidVector => Category::Array,
-        Bool => Category::Boolean,
-        Date | Time | Timetz | Timestamp | Timestamptz => Category::DateTime,
-        Enum(_) => Category::Enum,
-        Char => Category::Internal,
-        Inet | Cidr => Category::Network,
-        Int2 | Int4 | Int8 | Float4 | Float8 | Numeric(_) | Money => Category::Number,
-        Oid | Regclass | Regtype | Regproc | Regprocedure | Regnamespace | Regrole => Category::Number,
-        Record | Composite(_) | Void | Unknown | Polymorphic(_) => Category::Pseudo,
-        Text | Varchar(_) | Bpchar(_) | Name => Category::String,
-        Range(_) | UserRange(_) => Category::Range,
-        Interval => Category::Timespan,
-        Bytea | State(_) | Uuid | Macaddr | Json | Jsonb | Xid | Refcursor => Category::User,
-    }
-}
-
-/// `pg_type.typispreferred`.
-pub(super) fn is_preferred(ty: &PgType) -> bool {
-    use PgType::{Bool, Float8, Inet, Interval, Oid, Text, Timestamptz};
-    matches!(ty.unlimited(), Bool | Float8 | Inet | Interval | Oid | Text | Timestamptz)
 }

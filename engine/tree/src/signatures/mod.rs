@@ -1,11 +1,13 @@
 //! The one table of built-in functions, operators and casts, and PostgreSQL's rules for choosing among them.
 //!
-//! The table is the text files in this folder, one signature on each line; `#` followed by a blank begins a comment line.
+//! The table is the text files in `data`, one signature on each line; `#` followed by a blank begins a comment line.
 //!
 //! ```text
 //! substr(text, int4, int4) -> text
 //! operator +(int4, int4) -> int4 as int_add
 //! operator -(interval) -> interval as interval_neg
+//! operator +(int4, date) -> date as date_add_days swapped
+//! cast int2 -> int4 int8 implicit
 //! now() -> timestamptz stable
 //! make_interval(years int4 = 0, months int4 = 0) -> interval
 //! concat(variadic any) -> text stable called_on_null
@@ -21,6 +23,7 @@
 //! unless it says `stable` or `volatile`, and returns NULL for a NULL argument unless it says `called_on_null`. A
 //! `fallback` is a form that PostgreSQL lacks: it is tried only if the other signatures give no match, or several. A parameter
 //! may have further names, as in `relation/hypertable regclass`. `coordinator` and `session` give the function's [`Place`].
+//! The implementation of a `swapped` operator takes the right operand first.
 //!
 //! The number of an array's dimensions is part of its type. An array parameter takes any number of them, and the argument
 //! keeps its own. `anyelement` is the innermost type of an `anyarray`. An `anyarray` result has the dimensions of the deepest
@@ -39,7 +42,7 @@ mod resolve;
 mod routine;
 mod table;
 
-pub use casts::{cast_context, common_type};
+pub use casts::{cast_context, cast_function, common_type};
 pub use resolve::{resolve_call, resolve_function, resolve_operator};
 pub use routine::{Function, Overload, Routine, instantiate};
 pub use table::{all, functions, is_administrative, is_of_extension, lock_wait_of, row_locking};
@@ -65,6 +68,11 @@ pub struct Signature {
     /// Whether a NULL argument makes the result NULL.
     pub strict: bool,
     pub place: Place,
+    /// Whether the implementation of an operator takes the right operand first.
+    pub is_swapped: bool,
+    /// These two say how `pg_proc` shows a management function.
+    pub is_procedure: bool,
+    pub is_unlisted: bool,
     is_fallback: bool,
     parameters: Vec<Parameter>,
     /// If the last parameter is variadic: what it takes after the keyword `VARIADIC`.

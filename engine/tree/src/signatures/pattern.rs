@@ -1,7 +1,7 @@
 //! The type of a parameter or result as the table declares it: which arguments it takes, and what it stands for in one call.
 
-use super::casts::{self, Category, Leniency, array_of};
-use types::{AggregateState, PgType};
+use super::casts::{self, Leniency, array_of};
+use types::{AggregateState, Category, PgType};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Pattern {
@@ -95,14 +95,14 @@ impl Pattern {
 
     pub fn category(&self) -> Category {
         match self {
-            Pattern::Type(ty) => casts::category(ty),
+            Pattern::Type(ty) => ty.category(),
             Pattern::State(_) => Category::User,
             _ => Category::Pseudo,
         }
     }
 
     pub fn is_preferred(&self) -> bool {
-        matches!(self, Pattern::Type(ty) if casts::is_preferred(ty))
+        matches!(self, Pattern::Type(ty) if ty.is_preferred())
     }
 
     /// Whether the argument has the very type that the parameter names.
@@ -137,7 +137,7 @@ impl Pattern {
             _ if *argument == PgType::Unknown => Fit::Converted,
             _ if self.is_exact(argument) => Fit::Exact,
             Pattern::State(aggregates) if aggregates.is_empty() => Fit::Preferred,
-            _ if self.is_preferred() && self.category() == casts::category(argument) => Fit::Preferred,
+            _ if self.is_preferred() && self.category() == argument.category() => Fit::Preferred,
             _ => Fit::Converted,
         }
     }

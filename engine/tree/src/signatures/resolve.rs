@@ -3,13 +3,13 @@
 //! Where those rules find none or several, a lenient pass follows, for programs that rely on the further conversions of
 //! `casts.txt`. It never changes the meaning of a call that PostgreSQL accepts.
 
-use super::casts::{self, Category, Leniency};
+use super::casts::{self, Leniency};
 use super::pattern::{Bindings, Fit, Pattern};
 use super::{
     Argument, Builtin, CallForm, Chosen, Kind, Overload, Passed, Resolved, Returns, Signature, Unresolved, table,
 };
 use std::cmp::Reverse;
-use types::PgType;
+use types::{Category, PgType};
 
 /// A signature whose parameters the call's arguments can fill, whatever their types.
 struct Candidate<'s> {

@@ -8,28 +8,30 @@ use std::sync::LazyLock;
 
 type Index = HashMap<&'static str, Vec<Signature>>;
 
-pub(super) const OPERATOR_FILE: &str = include_str!("operators.txt");
-const EXTENSION_FILE: &str = include_str!("extensions.txt");
-const ADMIN_FILE: &str = include_str!("admin.txt");
+const EXTENSION_FILE: &str = include_str!("data/extensions.txt");
+const ADMIN_FILE: &str = include_str!("data/admin.txt");
 
-pub(super) const FUNCTION_FILES: [&str; 17] = [
-    include_str!("math.txt"),
-    include_str!("text.txt"),
-    include_str!("times.txt"),
-    include_str!("json.txt"),
-    include_str!("arrays.txt"),
-    include_str!("ranges.txt"),
-    include_str!("other.txt"),
-    include_str!("aggregates.txt"),
-    include_str!("windows.txt"),
-    include_str!("rows.txt"),
-    include_str!("timescale.txt"),
-    include_str!("hyperfunctions.txt"),
-    include_str!("prometheus.txt"),
+pub(super) const FILES: &[&str] = &[
+    include_str!("data/casts.txt"),
+    include_str!("data/operators.txt"),
+    include_str!("data/math.txt"),
+    include_str!("data/text.txt"),
+    include_str!("data/times.txt"),
+    include_str!("data/json.txt"),
+    include_str!("data/arrays.txt"),
+    include_str!("data/ranges.txt"),
+    include_str!("data/other.txt"),
+    include_str!("data/aggregates.txt"),
+    include_str!("data/windows.txt"),
+    include_str!("data/rows.txt"),
+    include_str!("data/timescale.txt"),
+    include_str!("data/hyperfunctions.txt"),
+    include_str!("data/prometheus.txt"),
     ADMIN_FILE,
-    include_str!("session.txt"),
-    include_str!("catalog.txt"),
+    include_str!("data/session.txt"),
+    include_str!("data/catalog.txt"),
     EXTENSION_FILE,
+    include_str!("data/types.txt"),
 ];
 
 /// The word before the name. A scalar function has none.
@@ -41,8 +43,8 @@ pub(super) const KINDS: [(&str, Kind); 5] = [
     ("rows", Kind::Rows),
 ];
 
-static OPERATORS: LazyLock<Index> = LazyLock::new(|| index(&[OPERATOR_FILE]));
-static FUNCTIONS: LazyLock<Index> = LazyLock::new(|| index(&FUNCTION_FILES));
+static OPERATORS: LazyLock<Index> = LazyLock::new(|| index(lines(FILES).filter(|line| line.starts_with("operator "))));
+static FUNCTIONS: LazyLock<Index> = LazyLock::new(|| index(lines(FILES).filter(|line| !line.starts_with("operator "))));
 
 /// The signatures of a function, in the order of the table. An unknown name has none.
 pub fn functions(name: &str) -> &'static [Signature] {
@@ -51,7 +53,7 @@ pub fn functions(name: &str) -> &'static [Signature] {
 
 /// Whether PostgreSQL has the function only after CREATE EXTENSION, and then in `public`. Users may have their own instead.
 pub fn is_of_extension(name: &str) -> bool {
-    static EXTENSIONS: LazyLock<Index> = LazyLock::new(|| index(&[EXTENSION_FILE]));
+    static EXTENSIONS: LazyLock<Index> = LazyLock::new(|| index(lines(&[EXTENSION_FILE])));
     EXTENSIONS.contains_key(name)
 }
 
@@ -82,7 +84,7 @@ pub(super) fn operators(symbol: &str) -> &'static [Signature] {
 
 /// Whether the function manages hypertables, jobs or nodes.
 pub fn is_administrative(name: &str) -> bool {
-    static ADMINISTRATIVE: LazyLock<Index> = LazyLock::new(|| index(&[ADMIN_FILE]));
+    static ADMINISTRATIVE: LazyLock<Index> = LazyLock::new(|| index(lines(&[ADMIN_FILE])));
     ADMINISTRATIVE.contains_key(name)
 }
 
@@ -91,17 +93,17 @@ pub fn all() -> impl Iterator<Item = Builtin> {
     FUNCTIONS.values().chain(OPERATORS.values()).flatten().map(Builtin)
 }
 
-fn index(files: &[&'static str]) -> Index {
+fn index(lines: impl Iterator<Item = &'static str>) -> Index {
     let mut index = Index::new();
-    for signature in files.iter().copied().flat_map(lines).filter_map(signature) {
+    for signature in lines.filter_map(signature) {
         index.entry(signature.name).or_default().push(signature);
     }
     index
 }
 
-/// The lines of a file that are neither empty nor comments.
-pub(super) fn lines(file: &'static str) -> impl Iterator<Item = &'static str> {
-    file.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
+/// The lines that are neither empty nor comments.
+pub(super) fn lines(files: &[&'static str]) -> impl Iterator<Item = &'static str> {
+    files.iter().flat_map(|file| file.lines()).map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
 pub(super) fn signature(line: &'static str) -> Option<Signature> {
@@ -120,6 +122,9 @@ pub(super) fn signature(line: &'static str) -> Option<Signature> {
         volatility: Volatility::Immutable,
         strict: true,
         place: Place::Anywhere,
+        is_swapped: false,
+        is_procedure: false,
+        is_unlisted: false,
         is_fallback: false,
         parameters: Vec::new(),
         variadic: None,
@@ -146,6 +151,9 @@ pub(super) fn signature(line: &'static str) -> Option<Signature> {
             "volatile" => signature.volatility = Volatility::Volatile,
             "coordinator" => signature.place = Place::Coordinator,
             "session" => signature.place = Place::Session,
+            "swapped" => signature.is_swapped = true,
+            "procedure" => signature.is_procedure = true,
+            "unlisted" => signature.is_unlisted = true,
             "fallback" => signature.is_fallback = true,
             "called_on_null" => signature.strict = false,
             _ => return None,

@@ -55,9 +55,8 @@ fn call(written: &str, form: CallForm) -> Result<Resolved, Unresolved> {
 
 #[test]
 fn every_line_can_be_read() {
-    let files = table::FUNCTION_FILES.into_iter().chain([table::OPERATOR_FILE]);
-    let mut malformed: Vec<_> = files.flat_map(table::lines).filter(|line| table::signature(line).is_none()).collect();
-    malformed.extend(table::lines(casts::FILE).filter(|line| casts::Casts::default().read(line).is_none()));
+    let is_read = |line| table::signature(line).is_some() || casts::Casts::default().read(line).is_some();
+    let malformed: Vec<_> = table::lines(table::FILES).filter(|line| !is_read(*line)).collect();
     assert!(malformed.is_empty(), "{malformed:#?}");
 }
 
