@@ -49,7 +49,7 @@ impl LineEnds {
         let mut at = start;
         while at < bytes.len() && matches!(self.found, None | Some(LineEnd::Cr)) {
             if self.returns.first().is_some_and(|first| at > first + LOOKAHEAD_BYTES) {
-                self.settle(bytes);
+                self.assume_cr(bytes);
             }
             match (self.bare(bytes[at]), self.found) {
                 (Some(b'\r'), None) => self.returns.push(at),
@@ -60,7 +60,7 @@ impl LineEnds {
                 }
                 (Some(b'\n'), Some(_)) => return Err(at),
                 // Rows must not be skipped as a part of the header.
-                (_, None) if self.has_header && !self.returns.is_empty() => self.settle(bytes),
+                (_, None) if self.has_header && !self.returns.is_empty() => self.assume_cr(bytes),
                 _ => {}
             }
             at += 1;
@@ -69,7 +69,7 @@ impl LineEnds {
     }
 
     /// Stops waiting for an LF.
-    pub(crate) fn settle(&mut self, bytes: &mut [u8]) {
+    pub(crate) fn assume_cr(&mut self, bytes: &mut [u8]) {
         self.found = self.found.or(Some(LineEnd::Cr));
         self.returns.drain(..).for_each(|at| bytes[at] = b'\n');
     }

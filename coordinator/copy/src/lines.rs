@@ -102,7 +102,7 @@ impl LineSplitter {
 
     /// The last record, if it came without a line end.
     pub fn finish(&mut self) -> Option<Block> {
-        self.line_ends.settle(&mut self.pending);
+        self.line_ends.assume_cr(&mut self.pending);
         let bytes = std::mem::take(&mut self.pending);
         let block = (!self.ended && !bytes.is_empty()).then(|| self.block(bytes));
         self.ended = true;
