@@ -46,13 +46,13 @@ impl Settings {
             shortcuts,
             shuffle,
             aggregates,
-            partitions,
+            parallelism,
             // Functions keep the pool in which they reserve their results.
             quota,
         } = self;
         let names = (database, user, search_path);
         let binding = (time_zone, styles, row_security, is_replica, decimal_extract, shortcuts, quota);
-        let planning = (shuffle, aggregates, partitions);
+        let planning = (shuffle, aggregates, parallelism);
         (names, (stage >= Stage::Binding).then_some(binding), (stage >= Stage::Planning).then_some(planning))
     }
 }

@@ -55,6 +55,15 @@ impl<'a> Constraint<'a> {
         }
     }
 
+    /// Whether all rows are known to satisfy it.
+    pub fn is_validated(self) -> bool {
+        !matches!(
+            self,
+            Constraint::Check(CheckDef { is_unvalidated: true, .. })
+                | Constraint::ForeignKey(ForeignKeyDef { is_unvalidated: true, .. })
+        )
+    }
+
     pub fn has_index(self) -> bool {
         !matches!(self, Constraint::Check(_) | Constraint::ForeignKey(_))
     }
@@ -160,6 +169,9 @@ pub struct CheckDef {
     pub oid: u32,
     pub name: String,
     pub condition: Stored,
+    /// `NOT VALID`: rows that are older than the constraint may violate it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unvalidated: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

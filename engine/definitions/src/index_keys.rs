@@ -28,7 +28,7 @@ impl TableDef {
         let has_ranges = |item: &IndexItem| match item {
             IndexItem::Column { column, .. } => self.column_by_id(*column).is_some_and(|column| {
                 use PgType::{Date, Float4, Float8, Time, Timestamp, Timestamptz};
-                is_hashed(&column.ty)
+                column.ty.has_bloom_filters()
                     || matches!(column.ty.unlimited(), Date | Float4 | Float8 | Time | Timestamp | Timestamptz)
             }),
             IndexItem::Expression(_) => false,
@@ -51,18 +51,13 @@ impl TableDef {
 
     fn value_key(&self, column: ColumnId) -> Option<IndexKey> {
         let is_sorted = self.stored_time() == Some(column) || self.layout().sort.first() == Some(&column);
-        (!is_sorted && is_hashed(&self.column_by_id(column)?.ty))
+        (!is_sorted && self.column_by_id(column)?.ty.has_bloom_filters())
             .then_some(IndexKey { column, terms: IndexTerms::Value })
     }
 
     fn jsonb_key(&self, column: ColumnId, terms: IndexTerms) -> Option<IndexKey> {
         (self.column_by_id(column)?.ty == PgType::Jsonb).then_some(IndexKey { column, terms })
     }
-}
-
-fn is_hashed(ty: &PgType) -> bool {
-    use PgType::{Bpchar, Enum, Inet, Int2, Int4, Int8, Macaddr, Name, Text, Uuid, Varchar};
-    matches!(ty, Int2 | Int4 | Int8 | Text | Varchar(_) | Bpchar(_) | Name | Uuid | Enum(_) | Inet | Macaddr)
 }
 
 /// The column and the names of `column -> 'a' ->> 'b'`. `function` implements the last operator.

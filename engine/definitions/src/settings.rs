@@ -47,7 +47,7 @@ pub struct Settings {
     /// `seriatim.use_continuous_aggregates`.
     pub aggregates: AggregateUse,
     /// Parallel streams per process.
-    pub partitions: usize,
+    pub parallelism: usize,
     /// `seriatim.query_memory_limit`.
     pub quota: Option<MemoryQuota>,
 }
@@ -76,7 +76,7 @@ impl Default for Settings {
             shortcuts: Shortcuts::default(),
             shuffle: Shuffling::default(),
             aggregates: AggregateUse::default(),
-            partitions: 2,
+            parallelism: 2,
             quota: None,
         }
     }

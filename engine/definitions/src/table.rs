@@ -136,7 +136,7 @@ impl Hypertable {
         let time = Dimension { column: self.time_column, partitioning: Partitioning::Range(self.slicing.width()) };
         let hashed = |space: &SpaceDimension| Dimension {
             column: space.column,
-            partitioning: Partitioning::Hash(space.partitions),
+            partitioning: Partitioning::Hash(space.hash_slices),
         };
         [time].into_iter().chain(self.space.as_ref().map(hashed)).chain(self.further.iter().copied())
     }
@@ -162,7 +162,7 @@ pub struct Dimension {
 pub enum Partitioning {
     /// Into slices of this width.
     Range(i64),
-    /// Into so many partitions.
+    /// Into so many hash slices.
     Hash(u16),
 }
 
@@ -170,7 +170,8 @@ pub enum Partitioning {
 pub struct SpaceDimension {
     pub column: ColumnId,
     /// What users see; chunks of new slices are cut into this many groups of hash slots.
-    pub partitions: u16,
+    #[serde(rename = "partitions")]
+    pub hash_slices: u16,
 }
 
 /// No two rows may be equal in all of its columns. On a hypertable these contain the partitioning columns.
@@ -226,6 +227,9 @@ pub struct ForeignKeyDef {
     /// `DEFERRABLE` was said; `is_deferrable` knows better.
     #[serde(default)]
     pub deferrable: bool,
+    /// `NOT VALID`: rows that are older than the constraint may violate it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unvalidated: bool,
 }
 
 impl ForeignKeyDef {
