@@ -20,8 +20,8 @@ use tree::stack::with_large_stack;
 #[rustfmt::skip]
 const TOTAL: &[&str] = &[
     "as_of_match", "canonical_form", "column_type", "identity", "long_constant", "in_set",
-    "enum_key", "inet_key", "interval_key", "jsonb_key", "timetz_key", "trim_scale", "nested_key", "element_keys",
-    crate::money::CENTS, crate::padding::WITHOUT_BLANKS,
+    "enum_key", "interval_key", "jsonb_key", "trim_scale", "nested_key", "element_keys",
+    crate::text::padding::WITHOUT_BLANKS,
     "coalesce", "nullif", "greatest", "least", "greatest_number", "least_number", "now", "isfinite",
     "cast_text", "lower", "upper", "btrim", "ltrim", "rtrim", "character_length", "starts_with",
     "json_get", "json_get_text", "json_get_path", "json_get_path_text", "jsonb_contains", "jsonb_exists",
@@ -158,14 +158,14 @@ impl Step {
     fn of_call(function: &ScalarUDF, first_type: impl FnOnce() -> Option<DataType>) -> Step {
         let name = function.name();
         // A user's function may have the name of a built-in one.
-        let is_registered = || crate::FUNCTIONS.scalar(name).is_some_and(|known| **known == *function);
+        let is_registered = || crate::registry::SCALARS.get(name).is_some_and(|known| **known == *function);
         if !function.inner().is::<Function>() && !is_registered() {
             return Step::Partial;
         }
         let is_exact = |ty: DataType| ty.is_integer() || matches!(ty, DataType::Decimal128(..));
         match TOTAL_IN.iter().find(|(known, _)| *known == name) {
             Some((_, position)) => Step::TotalIn(*position),
-            None if TOTAL.contains(&name) => Step::Total,
+            None if TOTAL.contains(&name) || types::CanonicalText::is_order_key(name) => Step::Total,
             None if matches!(name, "cast_numeric" | "cast_float8") && first_type().is_some_and(is_exact) => Step::Total,
             None => Step::Partial,
         }

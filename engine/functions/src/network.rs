@@ -1,73 +1,44 @@
 //! Functions and operators of `inet` and `cidr`.
 
-use super::output::Output;
-use super::scalar::{Call, Function, Overload, raise};
-use super::types::{Class, class, is_textual};
+use crate::error::invalid;
+use crate::raise;
+use crate::scalar::output::Output;
+use crate::scalar::{Call, Function};
+use crate::types::{BOOL, BYTEA, INT4, TEXT};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array};
-use arrow::datatypes::{DataType, FieldRef, Int32Type};
+use arrow::datatypes::Int32Type;
 use datafusion::common::Result;
-use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
-use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::pg_type::network::INET_KEY;
 use types::{Network, PgType};
 
-const TEXT: DataType = DataType::Utf8;
-
-/// The function that gives bytes in the order of addresses.
-pub const INET_KEY: &str = "inet_key";
-
-pub fn functions() -> Vec<Arc<ScalarUDF>> {
+pub fn functions() -> Vec<Function> {
     vec![
-        Function::new(INET_KEY, |types| one(types, DataType::Binary), key).udf(),
-        Function::new("inet_text", one_text, |call| texts(call, |network| network.full())).udf(),
-        Function::new("host", one_text, |call| texts(call, |network| network.host())).udf(),
-        Function::new("family", one_number, |call| numbers(call, |network| if network.is_v4() { 4 } else { 6 })).udf(),
-        Function::new("masklen", one_number, |call| numbers(call, |network| i32::from(network.bits))).udf(),
-        Function::new("network", one_text, |call| texts(call, |network| network.masked().full())).field(cidr).udf(),
-        Function::new("broadcast", one_text, |call| inets(call, |network| network.broadcast())).field(address).udf(),
-        Function::new("netmask", one_text, |call| inets(call, |network| network.netmask())).field(address).udf(),
-        Function::new("hostmask", one_text, |call| inets(call, |network| network.hostmask())).field(address).udf(),
-        Function::new("set_masklen", text_and_number, set_masklen).field(address).udf(),
-        Function::new("inet_same_family", two, |call| compare(call, |a, b| a.is_v4() == b.is_v4())).udf(),
-        Function::new("network_sub", two, |call| compare(call, |a, b| a.bits > b.bits && b.contains(a)))
-            .operator("<<")
-            .udf(),
-        Function::new("network_subeq", two, |call| compare(call, |a, b| b.contains(a))).operator("<<=").udf(),
-        Function::new("network_overlap", two, |call| compare(call, |a, b| a.contains(b) || b.contains(a)))
-            .operator("&&")
-            .udf(),
+        Function::fixed(INET_KEY, [TEXT], BYTEA, key),
+        Function::fixed("inet_text", [TEXT], TEXT, |call| texts(call, |network| network.full())),
+        Function::fixed("host", [TEXT], TEXT, |call| texts(call, |network| network.host())),
+        Function::fixed("family", [TEXT], INT4, |call| numbers(call, |network| if network.is_v4() { 4 } else { 6 })),
+        Function::fixed("masklen", [TEXT], INT4, |call| numbers(call, |network| i32::from(network.bits))),
+        Function::fixed("network", [TEXT], TEXT, |call| texts(call, |network| network.masked().full()))
+            .returns(PgType::Cidr),
+        Function::fixed("broadcast", [TEXT], TEXT, |call| inets(call, |network| network.broadcast()))
+            .returns(PgType::Inet),
+        Function::fixed("netmask", [TEXT], TEXT, |call| inets(call, |network| network.netmask())).returns(PgType::Inet),
+        Function::fixed("hostmask", [TEXT], TEXT, |call| inets(call, |network| network.hostmask()))
+            .returns(PgType::Inet),
+        Function::fixed("set_masklen", [TEXT, INT4], TEXT, set_masklen).returns(PgType::Inet),
+        Function::fixed("inet_same_family", [TEXT, TEXT], BOOL, |call| compare(call, |a, b| a.is_v4() == b.is_v4())),
+        Function::fixed("network_sub", [TEXT, TEXT], BOOL, |call| {
+            compare(call, |a, b| a.bits > b.bits && b.contains(a))
+        })
+        .operator("<<"),
+        Function::fixed("network_subeq", [TEXT, TEXT], BOOL, |call| compare(call, |a, b| b.contains(a)))
+            .operator("<<="),
+        Function::fixed("network_overlap", [TEXT, TEXT], BOOL, |call| {
+            compare(call, |a, b| a.contains(b) || b.contains(a))
+        })
+        .operator("&&"),
     ]
-}
-
-fn one(types: &[DataType], result: DataType) -> Option<Overload> {
-    matches!(types, [ty] if is_textual(ty)).then(|| Overload::new([TEXT], result))
-}
-
-fn one_text(types: &[DataType]) -> Option<Overload> {
-    one(types, TEXT)
-}
-
-fn one_number(types: &[DataType]) -> Option<Overload> {
-    one(types, DataType::Int32)
-}
-
-fn two(types: &[DataType]) -> Option<Overload> {
-    let fits = types.len() == 2 && types.iter().all(is_textual);
-    fits.then(|| Overload::new([TEXT, TEXT], DataType::Boolean))
-}
-
-fn text_and_number(types: &[DataType]) -> Option<Overload> {
-    let [text, number] = types else { return None };
-    let fits = is_textual(text) && class(number) == Class::Integer;
-    fits.then(|| Overload::new([TEXT, DataType::Int32], TEXT))
-}
-
-fn address(_: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
-    Ok(Some(Arc::new(PgType::Inet.field("inet", true))))
-}
-
-fn cidr(_: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
-    Ok(Some(Arc::new(PgType::Cidr.field("cidr", true))))
 }
 
 fn networks(call: &Call, argument: usize) -> Result<Vec<Option<Network>>> {
@@ -77,19 +48,11 @@ fn networks(call: &Call, argument: usize) -> Result<Vec<Option<Network>>> {
 }
 
 fn key(call: &Call) -> Result<ArrayRef> {
-    let mut output = Output::new(call);
-    for network in networks(call, 0)? {
-        output.append_option(network.map(|network| network.key()))?;
-    }
-    output.binaries()
+    Output::of(call, networks(call, 0)?.into_iter().map(|network| network.map(|network| network.key())))?.binaries()
 }
 
 fn texts(call: &Call, show: impl Fn(Network) -> String) -> Result<ArrayRef> {
-    let mut output = Output::new(call);
-    for network in networks(call, 0)? {
-        output.append_option(network.map(&show))?;
-    }
-    output.texts()
+    Output::of(call, networks(call, 0)?.into_iter().map(|network| network.map(&show)))?.texts()
 }
 
 fn inets(call: &Call, change: impl Fn(Network) -> Network) -> Result<ArrayRef> {
@@ -123,7 +86,7 @@ fn set_masklen(call: &Call) -> Result<ArrayRef> {
         };
         let bits = bits.ok_or_else(|| {
             let text = format!("invalid mask length: {}", lengths.value(row));
-            raise(Error::new(SqlState::INVALID_PARAMETER_VALUE, text))
+            raise(invalid(text))
         })?;
         output.append_option(Some(Network { bits, ..network }.text(&PgType::Inet)))?;
     }

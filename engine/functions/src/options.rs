@@ -1,14 +1,12 @@
 //! What a function knows of its statement. It travels in DataFusion's configuration.
 
 use datafusion::common::{Result, extensions_options};
-use datafusion::config::{ConfigEntry, ConfigExtension, ConfigOptions, ExtensionOptions};
-use datafusion::error::DataFusionError;
+use datafusion::config::{ConfigExtension, ConfigOptions};
 use datafusion::execution::memory_pool::MemoryPool;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::prelude::SessionConfig;
 use definitions::Settings;
 use proto::Shortcuts;
-use std::any::Any;
 use std::sync::{Arc, LazyLock};
 
 extensions_options! {
@@ -43,39 +41,46 @@ impl QueryMemory {
     }
 }
 
-impl ConfigExtension for QueryMemory {
-    const PREFIX: &'static str = "seriatim_memory";
+/// Lets a value travel with the configuration, although it has no settings.
+macro_rules! without_settings {
+    ($type:ty, $prefix:literal) => {
+        impl datafusion::config::ConfigExtension for $type {
+            const PREFIX: &'static str = $prefix;
+        }
+
+        impl datafusion::config::ExtensionOptions for $type {
+            fn as_any(&self) -> &dyn std::any::Any {
+                self
+            }
+
+            fn as_any_mut(&mut self) -> &mut dyn std::any::Any {
+                self
+            }
+
+            fn cloned(&self) -> Box<dyn datafusion::config::ExtensionOptions> {
+                Box::new(self.clone())
+            }
+
+            fn set(&mut self, key: &str, _value: &str) -> Result<()> {
+                Err(datafusion::error::DataFusionError::Configuration(format!("there is no setting {key}")))
+            }
+
+            fn entries(&self) -> Vec<datafusion::config::ConfigEntry> {
+                Vec::new()
+            }
+        }
+    };
 }
+pub(crate) use without_settings;
 
-/// It has no settings: it only travels with them.
-impl ExtensionOptions for QueryMemory {
-    fn as_any(&self) -> &dyn Any {
-        self
-    }
-
-    fn as_any_mut(&mut self) -> &mut dyn Any {
-        self
-    }
-
-    fn cloned(&self) -> Box<dyn ExtensionOptions> {
-        Box::new(self.clone())
-    }
-
-    fn set(&mut self, key: &str, _value: &str) -> Result<()> {
-        Err(DataFusionError::Configuration(format!("there is no setting {key}")))
-    }
-
-    fn entries(&self) -> Vec<ConfigEntry> {
-        Vec::new()
-    }
-}
+without_settings!(QueryMemory, "seriatim_memory");
 
 /// The configuration of a statement. A node that runs a part of the plan needs the time zone and `SqlOptions` of it.
 pub fn config(settings: &Settings) -> SessionConfig {
     static CONFIG: LazyLock<SessionConfig> = LazyLock::new(base_config);
     let mut config = CONFIG.clone();
     let options = config.options_mut();
-    options.execution.target_partitions = settings.partitions.max(1);
+    options.execution.target_partitions = settings.parallelism.max(1);
     options.execution.time_zone = settings.time_zone.parse().ok();
     if let Some(ours) = options.extensions.get_mut::<SqlOptions>() {
         ours.now_us = settings.now_us.cast_unsigned();
@@ -103,7 +108,7 @@ pub fn base_config() -> SessionConfig {
     options.catalog.create_default_catalog_and_schema = false;
     // It refuses `SELECT DISTINCT b IS TRUE`: plans disagree about whether that may be NULL.
     options.execution.skip_physical_aggregate_schema_check = true;
-    // Partitions of one join may run apart from each other, where its fallback would wait for all of them.
+    // Streams of one join may run apart from each other, where its fallback would wait for all of them.
     options.execution.enable_nlj_coordinated_fallback = false;
     // Rows of one stream stay in their order, as in PostgreSQL: chunks are numbered as an INSERT meets them.
     options.optimizer.enable_round_robin_repartition = false;

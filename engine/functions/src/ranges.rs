@@ -1,13 +1,13 @@
 //! Functions and operators of the range types, which `types::range` computes. All range types are text in Arrow, so each
 //! function but the keys has two further arguments: the code of its [`RangeType`], and a NULL of the subtype.
 
-use super::output::Output;
-use super::scalar::{Call, Function, Overload, raise, session_now};
-use super::{literal, text_form};
+use crate::casts::{literal, text_form};
+use crate::raise;
+use crate::scalar::output::Output;
+use crate::scalar::{Call, Function, Overload, session_now};
 use arrow::array::{ArrayRef, AsArray, BinaryArray, BooleanArray};
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
-use datafusion::logical_expr::ScalarUDF;
 use proto::Error;
 use std::sync::Arc;
 use types::range::{Point, Range, RangeType};
@@ -31,7 +31,7 @@ pub fn key_name(ty: RangeType) -> &'static str {
     }
 }
 
-pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+pub(crate) fn functions() -> Vec<Function> {
     let bytes = |types: &[DataType]| Some(Overload::new(types, DataType::Binary));
     let text = |types: &[DataType]| Some(Overload::new(types, DataType::Utf8));
     let truth = |types: &[DataType]| Some(Overload::new(types, DataType::Boolean));
@@ -39,7 +39,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let of_text = |types: &[DataType]| {
         Some(Overload::new([DataType::Utf8, DataType::Int32, types.last()?.clone()], DataType::Utf8))
     };
-    let functions = [
+    vec![
         Function::new(key_name(RangeType::Int8), bytes, |call| keys(&call.array(0)?, RangeType::ContinuousInt8)),
         Function::new(key_name(RangeType::Numeric), bytes, |call| keys(&call.array(0)?, RangeType::Numeric)),
         Function::new(key_name(RangeType::Date), bytes, |call| keys(&call.array(0)?, RangeType::ContinuousDate)),
@@ -72,8 +72,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new("range_minus", text, |call| combined(call, Range::difference)),
         Function::new("range_intersect", text, |call| combined(call, |a, b| Ok(a.intersection(b)))),
         Function::new("range_merge", text, |call| combined(call, |a, b| Ok(a.merge(b)))),
-    ];
-    functions.into_iter().map(Function::udf).collect()
+    ]
 }
 
 fn range_type(call: &Call) -> Result<RangeType> {
@@ -105,7 +104,7 @@ fn column(call: &Call, ranges: impl Iterator<Item = Option<proto::Result<Range>>
     output.texts()
 }
 
-pub(super) fn keys(column: &ArrayRef, ty: RangeType) -> Result<ArrayRef> {
+pub(crate) fn keys(column: &ArrayRef, ty: RangeType) -> Result<ArrayRef> {
     let ranges = ty.ranges(column).map_err(raise)?;
     Ok(Arc::new(ranges.iter().map(|range| range.as_ref().map(Range::sort_key)).collect::<BinaryArray>()))
 }

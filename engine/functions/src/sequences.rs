@@ -1,16 +1,15 @@
 //! `nextval`, `currval`, `lastval` and `setval`. Numbers are given by whoever keeps the sequences, which is never a data node:
 //! a plan's operator that calls one of these stays where the statement is.
 
-use super::scalar::{Call, Function, Overload, raise};
-use super::types::{Class, class};
+use crate::options::without_settings;
+use crate::raise;
+use crate::scalar::{Call, Function};
+use crate::types::{BOOL, INT8, TEXT};
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array};
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::datatypes::Int64Type;
 use datafusion::common::Result;
-use datafusion::config::{ConfigEntry, ConfigExtension, ConfigOptions, ExtensionOptions};
-use datafusion::error::DataFusionError;
-use datafusion::logical_expr::ScalarUDF;
+use datafusion::config::ConfigOptions;
 use proto::{Error, SqlState};
-use std::any::Any;
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -48,39 +47,14 @@ pub trait Sequences: Debug + Send + Sync {
 #[derive(Debug, Clone)]
 pub struct SequenceAccess(pub Arc<dyn Sequences>);
 
-impl ConfigExtension for SequenceAccess {
-    const PREFIX: &'static str = "seriatim_sequences";
-}
+without_settings!(SequenceAccess, "seriatim_sequences");
 
-/// It has no settings: it only travels with them.
-impl ExtensionOptions for SequenceAccess {
-    fn as_any(&self) -> &dyn Any {
-        self
-    }
-
-    fn as_any_mut(&mut self) -> &mut dyn Any {
-        self
-    }
-
-    fn cloned(&self) -> Box<dyn ExtensionOptions> {
-        Box::new(self.clone())
-    }
-
-    fn set(&mut self, key: &str, _value: &str) -> Result<()> {
-        Err(DataFusionError::Configuration(format!("there is no setting {key}")))
-    }
-
-    fn entries(&self) -> Vec<ConfigEntry> {
-        Vec::new()
-    }
-}
-
-pub fn functions() -> Vec<Arc<ScalarUDF>> {
+pub fn functions() -> Vec<Function> {
     vec![
-        Function::new(NEXTVAL, of_sequence, nextval).volatile().udf(),
-        Function::new(CURRVAL, of_sequence, currval).volatile().udf(),
-        Function::new(LASTVAL, of_nothing, lastval).volatile().udf(),
-        Function::new(SETVAL, to_value, setval).volatile().udf(),
+        Function::fixed(NEXTVAL, [TEXT], INT8, nextval).volatile(),
+        Function::fixed(CURRVAL, [TEXT], INT8, currval).volatile(),
+        Function::fixed(LASTVAL, [], INT8, lastval).volatile(),
+        Function::fixed(SETVAL, [TEXT, INT8, BOOL], INT8, setval).optional(1).volatile(),
     ]
 }
 
@@ -91,30 +65,6 @@ pub fn is_of_sequences(name: &str) -> bool {
 
 pub fn changes_sequence(name: &str) -> bool {
     [NEXTVAL, SETVAL].contains(&name)
-}
-
-fn is_name(ty: &DataType) -> bool {
-    matches!(class(ty), Class::Text | Class::Unknown | Class::Integer)
-}
-
-fn of_sequence(types: &[DataType]) -> Option<Overload> {
-    matches!(types, [name] if is_name(name)).then(|| Overload::new([DataType::Utf8], DataType::Int64))
-}
-
-fn of_nothing(types: &[DataType]) -> Option<Overload> {
-    types.is_empty().then(|| Overload::new([], DataType::Int64))
-}
-
-fn to_value(types: &[DataType]) -> Option<Overload> {
-    let is_value = |ty: &DataType| matches!(class(ty), Class::Integer | Class::Unknown);
-    let args = [DataType::Utf8, DataType::Int64, DataType::Boolean];
-    match types {
-        [name, value] if is_name(name) && is_value(value) => Some(Overload::new(&args[..2], DataType::Int64)),
-        [name, value, called] if is_name(name) && is_value(value) && *called == DataType::Boolean => {
-            Some(Overload::new(args, DataType::Int64))
-        }
-        _ => None,
-    }
 }
 
 fn sequences(config: &ConfigOptions) -> Result<&Arc<dyn Sequences>> {

@@ -1,7 +1,20 @@
-//! The Arrow types of the Postgres types that functions take, and the classes that overloads are chosen by.
+//! The Arrow types of the Postgres types that functions take, and the classes that overloads are chosen by. A function
+//! that needs more than an Arrow type gets the Postgres type as an argument ([`described`]).
 
+use crate::raise;
 use arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
+use datafusion::common::{Result, ScalarValue};
+use proto::Error;
+use types::PgType;
 
+pub const BOOL: DataType = DataType::Boolean;
+pub const INT4: DataType = DataType::Int32;
+pub const INT8: DataType = DataType::Int64;
+pub const FLOAT4: DataType = DataType::Float32;
+pub const FLOAT8: DataType = DataType::Float64;
+pub const TEXT: DataType = DataType::Utf8;
+pub const BYTEA: DataType = DataType::Binary;
+pub const DATE: DataType = DataType::Date32;
 pub const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 pub const TIMESTAMP: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
 pub const TIME: DataType = DataType::Time64(TimeUnit::Microsecond);
@@ -10,6 +23,10 @@ pub const NUMERIC: DataType = types::numeric::FREE;
 
 pub fn timestamptz() -> DataType {
     DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into()))
+}
+
+pub fn text_array() -> DataType {
+    PgType::Array(Box::new(PgType::Text)).arrow()
 }
 
 /// The classes of types that PostgreSQL's operators tell apart.
@@ -67,7 +84,7 @@ pub fn wider_integer(left: &DataType, right: &DataType) -> DataType {
 }
 
 /// Whole digits an integer type can need.
-pub fn integer_digits(ty: &DataType) -> u8 {
+fn integer_digits(ty: &DataType) -> u8 {
     match ty {
         DataType::Int8 | DataType::UInt8 | DataType::Int16 | DataType::UInt16 => 5,
         DataType::Int32 | DataType::UInt32 => 10,
@@ -98,4 +115,35 @@ pub fn scale_of(ty: &DataType) -> i8 {
 /// Untyped or text, so that a literal of it may be read as any other type.
 pub fn is_textual(ty: &DataType) -> bool {
     matches!(class(ty), Class::Text | Class::Unknown)
+}
+
+/// Whether no function can tell `text` from this type.
+pub fn is_plain_text(ty: &PgType) -> bool {
+    matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Name | PgType::Unknown)
+}
+
+/// The type that rows, or arrays of them, have for a client.
+pub fn as_records(ty: &DataType) -> Option<PgType> {
+    match ty {
+        DataType::Struct(_) => Some(PgType::Record),
+        DataType::List(item) => Some(PgType::Array(Box::new(as_records(item.data_type())?))),
+        _ => None,
+    }
+}
+
+/// A type as an argument of a function. Unlike its name, this tells the fields of a row.
+pub fn described(ty: &PgType) -> String {
+    match ty.innermost().0 {
+        PgType::Composite(_) => serde_json::to_string(ty).expect("types are plain data"),
+        _ => ty.spelled(),
+    }
+}
+
+/// The inverse of [`described`].
+pub fn described_type(argument: Option<&ScalarValue>) -> Result<PgType> {
+    let ty = argument.and_then(|text| text.try_as_str()?).and_then(|text| match text.starts_with('{') {
+        true => serde_json::from_str(text).ok(),
+        false => PgType::parse(text),
+    });
+    ty.ok_or_else(|| raise(Error::internal("a function lacks the description of its type")))
 }

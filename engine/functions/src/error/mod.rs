@@ -5,7 +5,7 @@ mod translation;
 pub use translation::to_error;
 
 use datafusion::error::DataFusionError;
-use proto::Error;
+use proto::{Error, SqlState};
 
 /// Wraps one of our errors in DataFusion's type.
 pub fn to_datafusion(error: Error) -> DataFusionError {
@@ -28,10 +28,20 @@ pub fn from_datafusion(error: DataFusionError) -> Error {
     to_error(error)
 }
 
+/// An error of ours inside DataFusion; `to_error` brings it out unchanged.
+pub fn raise(error: Error) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}
+
+/// 22023: an argument has a value that the function does not take.
+pub fn invalid(message: impl Into<String>) -> Error {
+    Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::SqlState;
+
     use std::sync::Arc;
 
     #[test]

@@ -76,12 +76,12 @@ fn arrow(error: ArrowError) -> Error {
     }
 }
 
-/// Division overflows only for the least number over -1, which tells the type.
 /// A limit of DataFusion that the binder does not know of. Most concern one type of an operation, or one place of a subquery.
 fn not_implemented(message: String) -> Error {
     Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Cast the operands to a basic type such as text or double precision, or compute that part into a temporary table first.")
 }
 
+/// Division overflows only for the least number over -1, which tells the type.
 fn overflow(text: &str) -> Error {
     let ty = [("-9223372036854775808", "bigint"), ("-2147483648", "integer"), ("-32768", "smallint")]
         .into_iter()

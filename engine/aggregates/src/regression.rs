@@ -1,0 +1,217 @@
+//! `corr`, `covar_*` and `regr_*`. Each is made of the count, the two means, and the sums of squares and products of the
+//! differences from them. Two sets of rows are joined as Chan, Golub and LeVeque do it. Nothing is ever subtracted, so a row
+//! that has left a moving frame leaves no trace.
+//!
+//! The states are those of DataFusion's functions of the same names (`Statistic::parts`). Continuous aggregates store them.
+
+use crate::fold::Fold;
+use crate::frame_queue::Joinable;
+use crate::sums::float_sums::check;
+use arrow::array::{Array, ArrayRef, BooleanArray, Float64Array, UInt64Array};
+use datafusion::common::cast::{as_float64_array, as_uint64_array};
+use datafusion::common::{Result, ScalarValue};
+use functions::columns::unsigned_nan;
+use std::sync::Arc;
+
+/// Places in `Pairs::parts`.
+const MEAN_X: usize = 0;
+const MEAN_Y: usize = 1;
+const SQUARES_X: usize = 2;
+const SQUARES_Y: usize = 3;
+const PRODUCTS: usize = 4;
+
+/// What is known of the rows in which neither argument is NULL.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Pairs {
+    count: u64,
+    parts: [f64; 5],
+}
+
+impl Pairs {
+    #[inline]
+    fn of(y: f64, x: f64) -> Pairs {
+        // A value does not differ from itself, unless it is infinite or NaN.
+        let spread = |value: f64| if value.is_finite() { 0.0 } else { f64::NAN };
+        Pairs { count: 1, parts: [x, y, spread(x), spread(y), spread(x) + spread(y)] }
+    }
+}
+
+impl Joinable for Pairs {
+    #[inline]
+    fn join(&self, next: &Pairs) -> Pairs {
+        if self.count == 0 || next.count == 0 {
+            return if self.count == 0 { *next } else { *self };
+        }
+        let (count, a, b) = (self.count + next.count, self.parts, next.parts);
+        let share = next.count as f64 / count as f64;
+        let weight = self.count as f64 * share;
+        let (dx, dy) = (b[MEAN_X] - a[MEAN_X], b[MEAN_Y] - a[MEAN_Y]);
+        // The first form keeps a constant exact, the second an infinity.
+        let mean = |at: usize, difference: f64| match difference.is_finite() {
+            true => a[at] + difference * share,
+            false => a[at] * (1.0 - share) + b[at] * share,
+        };
+        let sum = |at: usize, between: f64| a[at] + b[at] + between;
+        let parts = [
+            mean(MEAN_X, dx),
+            mean(MEAN_Y, dy),
+            sum(SQUARES_X, dx * (dx * weight)),
+            sum(SQUARES_Y, dy * (dy * weight)),
+            sum(PRODUCTS, dx * (dy * weight)),
+        ];
+        Pairs { count, parts }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Statistic {
+    Correlation,
+    Covariance {
+        sample: bool,
+    },
+    Count,
+    /// One of `Pairs::parts`.
+    Part(usize),
+    Slope,
+    Intercept,
+    Determination,
+}
+
+impl Statistic {
+    pub fn named(name: &str) -> Option<Statistic> {
+        Some(match name {
+            "corr" => Statistic::Correlation,
+            "covar_pop" => Statistic::Covariance { sample: false },
+            "covar_samp" => Statistic::Covariance { sample: true },
+            "regr_count" => Statistic::Count,
+            "regr_avgx" => Statistic::Part(MEAN_X),
+            "regr_avgy" => Statistic::Part(MEAN_Y),
+            "regr_sxx" => Statistic::Part(SQUARES_X),
+            "regr_syy" => Statistic::Part(SQUARES_Y),
+            "regr_sxy" => Statistic::Part(PRODUCTS),
+            "regr_slope" => Statistic::Slope,
+            "regr_intercept" => Statistic::Intercept,
+            "regr_r2" => Statistic::Determination,
+            _ => return None,
+        })
+    }
+
+    /// The fields of the state that follow the count.
+    fn parts(self) -> &'static [usize] {
+        match self {
+            Statistic::Correlation => &[MEAN_Y, SQUARES_Y, MEAN_X, SQUARES_X, PRODUCTS],
+            Statistic::Covariance { .. } => &[MEAN_Y, MEAN_X, PRODUCTS],
+            _ => &[MEAN_X, MEAN_Y, SQUARES_X, SQUARES_Y, PRODUCTS],
+        }
+    }
+
+    fn value(self, pairs: &Pairs) -> Option<f64> {
+        let (count, [mean_x, mean_y, xx, yy, xy]) = (pairs.count as f64, pairs.parts);
+        Some(match self {
+            Statistic::Count => count,
+            _ if pairs.count == 0 => return None,
+            Statistic::Part(at) => pairs.parts[at] + 0.0,
+            Statistic::Covariance { sample: false } => xy / count,
+            Statistic::Covariance { sample: true } if pairs.count == 1 => return None,
+            Statistic::Covariance { sample: true } => xy / (count - 1.0),
+            _ if xx == 0.0 => return None,
+            Statistic::Correlation if yy == 0.0 => return None,
+            Statistic::Correlation if (xx * yy).is_normal() => xy / (xx * yy).sqrt(),
+            Statistic::Correlation => xy / xx.sqrt() / yy.sqrt(),
+            Statistic::Slope => xy / xx,
+            Statistic::Intercept => mean_y - mean_x * (xy / xx),
+            Statistic::Determination if yy == 0.0 => 1.0,
+            Statistic::Determination => (xy / xx) * (xy / yy),
+        })
+    }
+
+    /// Infinite arguments make the sums NaN, so an infinite sum has overflowed.
+    fn checked(self, pairs: &Pairs) -> Result<Option<f64>> {
+        check(pairs.parts[SQUARES_X..].iter().any(|sum| sum.is_infinite()))
+            .map(|()| self.value(pairs).map(unsigned_nan))
+    }
+}
+
+impl Fold for Statistic {
+    type State = Pairs;
+
+    /// The arguments are `(y, x)`. A row that does not count has no pairs.
+    fn rows(arguments: &[ArrayRef], filter: Option<&BooleanArray>) -> Result<impl Iterator<Item = Option<Pairs>>> {
+        let (ys, xs) = (as_float64_array(&arguments[0])?, as_float64_array(&arguments[1])?);
+        Ok((0..ys.len()).map(move |row| {
+            let passes = filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row));
+            Some(match passes && ys.is_valid(row) && xs.is_valid(row) {
+                true => Pairs::of(ys.value(row), xs.value(row)),
+                false => Pairs::default(),
+            })
+        }))
+    }
+
+    fn result(self, pairs: &Pairs) -> Result<ScalarValue> {
+        match self {
+            Statistic::Count => Ok(ScalarValue::UInt64(Some(pairs.count))),
+            _ => self.checked(pairs).map(ScalarValue::Float64),
+        }
+    }
+
+    fn results(self, groups: &[Pairs]) -> Result<ArrayRef> {
+        Ok(match self {
+            Statistic::Count => counts(groups),
+            _ => Arc::new(groups.iter().map(|pairs| self.checked(pairs)).collect::<Result<Float64Array>>()?),
+        })
+    }
+
+    fn write(self, groups: &[Pairs]) -> Result<Vec<ArrayRef>> {
+        let part = |at: &usize| -> ArrayRef {
+            Arc::new(Float64Array::from_iter_values(groups.iter().map(|pairs| pairs.parts[*at])))
+        };
+        Ok(std::iter::once(counts(groups)).chain(self.parts().iter().map(part)).collect())
+    }
+
+    fn read(self, state: &[ArrayRef]) -> Result<Vec<Pairs>> {
+        let counts = as_uint64_array(&state[0])?.iter();
+        let mut all = counts.map(|count| Pairs { count: count.unwrap_or(0), parts: [0.0; 5] }).collect::<Vec<_>>();
+        for (at, field) in self.parts().iter().zip(&state[1..]) {
+            for (pairs, value) in all.iter_mut().zip(as_float64_array(field)?.values().iter()) {
+                pairs.parts[*at] = *value;
+            }
+        }
+        Ok(all)
+    }
+}
+
+fn counts(groups: &[Pairs]) -> ArrayRef {
+    Arc::new(UInt64Array::from_iter_values(groups.iter().map(|pairs| pairs.count)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use arrow::datatypes::{DataType, Field, Schema};
+    use datafusion::execution::SessionStateDefaults;
+    use datafusion::physical_expr::aggregate::AggregateExprBuilder;
+    use datafusion::physical_expr::expressions::col;
+
+    /// Partials of earlier releases were written by DataFusion's accumulators.
+    #[test]
+    fn states_of_datafusion_are_read_with_their_meaning() {
+        let schema = Arc::new(Schema::new(["y", "x"].map(|name| Field::new(name, DataType::Float64, true)).to_vec()));
+        let (ys, xs) = (Float64Array::from(vec![3.0, 8.0, 4.0, 21.0]), Float64Array::from(vec![1.0, 2.0, 4.0, 7.0]));
+        let arguments: [ArrayRef; 2] = [Arc::new(ys), Arc::new(xs)];
+        let mut tried = 0;
+        for function in SessionStateDefaults::default_aggregate_functions() {
+            let Some(statistic) = Statistic::named(function.name()) else { continue };
+            let columns = vec![col("y", &schema).unwrap(), col("x", &schema).unwrap()];
+            let call = AggregateExprBuilder::new(function, columns).schema(Arc::clone(&schema)).alias("f").build();
+            let (mut theirs, mut ours) = (call.unwrap().create_accumulator().unwrap(), statistic.accumulator());
+            theirs.update_batch(&arguments).unwrap();
+            let state = theirs.state().unwrap().iter().map(|field| field.to_array().unwrap()).collect::<Vec<_>>();
+            ours.merge_batch(&state).unwrap();
+            let number = |value: ScalarValue| value.to_string().parse::<f64>().unwrap();
+            let (found, wanted) = (number(ours.evaluate().unwrap()), number(theirs.evaluate().unwrap()));
+            assert!((found - wanted).abs() < 1e-9, "{statistic:?}: {found} for {wanted}");
+            tried += 1;
+        }
+        assert_eq!(tried, 12);
+    }
+}

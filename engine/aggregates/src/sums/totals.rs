@@ -1,0 +1,246 @@
+//! `sum` and `avg` of numerics in machine words. Each group adds up digits at the largest scale that it has seen. Only what does
+//! not fit there goes to a `Moments`. The states are those of `moments`, with zero for the squares.
+
+use super::moments::{Moment, visit_states};
+use crate::state::scalars_of;
+use arrow::array::{Array, ArrayRef, BooleanArray, UInt64Array};
+use arrow::buffer::NullBuffer;
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
+use functions::numbers::digits;
+use functions::raise;
+use kernels::UNREAD;
+use proto::numeric::POWERS;
+use std::sync::Arc;
+use types::numeric::{Decimal, Integer, Moments, Numbers, Numeric, NumericBuilder, computed};
+
+/// A total up to this has room for as many more words as there can be rows.
+const DIGITS_MAX: u128 = 1 << 126;
+
+#[derive(Debug, Default)]
+struct Total {
+    digits: i128,
+    scale: u16,
+    count: u64,
+    rest: Option<Box<Moments>>,
+}
+
+impl Total {
+    /// Adds a row that is not NULL.
+    #[inline(always)]
+    fn add_row(&mut self, numbers: &Numbers, row: usize) -> Result<()> {
+        match numbers.word(row) {
+            Some(word) if word.scale == self.scale => self.digits += i128::from(word.digits),
+            Some(word) if let Some(Ok(digits)) = word.widened(self.scale).map(i64::try_from) => {
+                self.digits += i128::from(digits);
+            }
+            _ => self.add(&numbers.get(row).map_err(raise)?.unwrap_or(Numeric::ZERO)),
+        }
+        self.count += 1;
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn add_digits(&mut self, digits: i128, scale: u16) {
+        // The product stays below 2^120.
+        match POWERS[..=12].get(usize::from(self.scale.wrapping_sub(scale))) {
+            Some(power) if is_within(digits, 80) && is_within(self.digits, 125) => {
+                self.digits += digits * i128::from(*power)
+            }
+            _ => self.add(&Numeric::from((digits, scale))),
+        }
+        self.count += 1;
+    }
+
+    /// The caller counts the value.
+    fn add(&mut self, value: &Numeric) {
+        if self.add_small(value).is_none() {
+            self.rest.get_or_insert_default().merge(1, value, &Numeric::ZERO);
+        }
+    }
+
+    fn add_small(&mut self, value: &Numeric) -> Option<()> {
+        let Numeric::Finite(Decimal { digits: Integer::Small(digits), scale }) = value else { return None };
+        let common = (*scale).max(self.scale.into());
+        let widened = |digits: i128, scale: u32| match common - scale {
+            0 => Some(digits),
+            more => digits.checked_mul(10_i128.checked_pow(more)?),
+        };
+        let sum = widened(self.digits, self.scale.into())?.checked_add(widened(*digits, *scale)?)?;
+        (sum.unsigned_abs() <= DIGITS_MAX).then(|| (self.digits, self.scale) = (sum, common as u16))
+    }
+
+    fn sum(&self) -> proto::Result<Numeric> {
+        let small = Numeric::from((self.digits, self.scale));
+        match &self.rest {
+            Some(rest) => rest.sum().plus(&small),
+            None => Ok(small),
+        }
+    }
+}
+
+/// Whether the value lies in `-2^bits..2^bits`, for at least 64 bits.
+#[inline(always)]
+fn is_within(value: i128, bits: u32) -> bool {
+    matches!((value >> bits) as i64, -1 | 0)
+}
+
+/// Calls `visit` with each wanted row.
+#[inline(always)]
+pub(super) fn each_row(
+    rows_count: usize,
+    wanted: Option<&NullBuffer>,
+    mut visit: impl FnMut(usize) -> Result<()>,
+) -> Result<()> {
+    for row in 0..rows_count {
+        if wanted.is_none_or(|wanted| wanted.is_valid(row)) {
+            visit(row)?;
+        }
+    }
+    Ok(())
+}
+
+/// As an `Accumulator` it has one group.
+#[derive(Debug)]
+pub struct Totals {
+    moment: Moment,
+    groups: Vec<Total>,
+}
+
+impl Totals {
+    pub fn new(moment: Moment, groups_count: usize) -> Totals {
+        Totals { moment, groups: std::iter::repeat_with(Total::default).take(groups_count).collect() }
+    }
+
+    fn update(
+        &mut self,
+        values: &ArrayRef,
+        filter: Option<&BooleanArray>,
+        group_of: impl Fn(usize) -> usize,
+    ) -> Result<()> {
+        let mut wanted = values.logical_nulls();
+        if let Some(filter) = filter {
+            let passed = NullBuffer::union(Some(&NullBuffer::new(filter.values().clone())), filter.nulls());
+            wanted = NullBuffer::union(wanted.as_ref(), passed.as_ref());
+        }
+        let (groups, wanted) = (&mut self.groups[..], wanted.as_ref().filter(|wanted| wanted.null_count() > 0));
+        if let Some((digits, scales)) = digits::and_scales(values) {
+            return each_row(digits.len(), wanted, |row| {
+                groups[group_of(row)].add_digits(digits[row], scales[row]);
+                Ok(())
+            });
+        }
+        let numbers = Numbers::new(values).map_err(raise)?;
+        let (Numbers::Free(numerics), false) = (&numbers, values.is_empty()) else {
+            return each_row(values.len(), wanted, |row| groups[group_of(row)].add_row(&numbers, row));
+        };
+        // Most groups soon have the same scale.
+        let scale = groups[group_of(0)].scale.max(numbers.word(0).map_or(0, |word| word.scale));
+        let digits = digits::of_numerics(numerics, 0..=scale);
+        if let ([total], None) = (&mut *groups, wanted)
+            && total.scale == scale
+            && !digits.contains(&UNREAD)
+        {
+            // So many values below 10^16 have room in one word.
+            total.digits += digits.chunks(512).map(|part| i128::from(part.iter().sum::<i64>())).sum::<i128>();
+            total.count += digits.len() as u64;
+            return Ok(());
+        }
+        each_row(digits.len(), wanted, |row| {
+            let total = &mut groups[group_of(row)];
+            if digits[row] == UNREAD || total.scale != scale {
+                return total.add_row(&numbers, row);
+            }
+            total.digits += i128::from(digits[row]);
+            total.count += 1;
+            Ok(())
+        })
+    }
+
+    fn merge(&mut self, states: &[ArrayRef], group_of: impl Fn(usize) -> usize) -> Result<()> {
+        visit_states(states, |row, count, sum, _| {
+            let total = &mut self.groups[group_of(row)];
+            total.add(sum);
+            total.count += count;
+        })
+    }
+}
+
+fn results(moment: Moment, groups: &[Total]) -> Result<ArrayRef> {
+    let mut results = NumericBuilder::with_capacity(groups.len());
+    for total in groups {
+        let sum = total.sum().map_err(raise)?;
+        match (total.count, moment) {
+            (0, _) => results.append_null(),
+            (count, Moment::Average) => results.append(&sum.divided_by(&Numeric::from_integer(count)).map_err(raise)?),
+            _ => results.append(&sum),
+        }
+    }
+    Ok(results.finish())
+}
+
+fn states(groups: &[Total]) -> Result<Vec<ArrayRef>> {
+    let counts = UInt64Array::from_iter_values(groups.iter().map(|total| total.count));
+    let small = |at: usize| groups[at].rest.is_none().then(|| (groups[at].digits, groups[at].scale));
+    let sums = computed(groups.len(), None, small, |at| groups[at].sum()).map_err(raise)?;
+    let squares = computed(groups.len(), None, |_| Some((0, 0)), |_| Ok(Numeric::ZERO)).map_err(raise)?;
+    Ok(vec![Arc::new(counts), sums, squares])
+}
+
+impl Accumulator for Totals {
+    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        self.update(&values[0], None, |_| 0)
+    }
+
+    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
+        self.merge(states, |_| 0)
+    }
+
+    fn state(&mut self) -> Result<Vec<ScalarValue>> {
+        scalars_of(&states(&self.groups)?)
+    }
+
+    fn evaluate(&mut self) -> Result<ScalarValue> {
+        ScalarValue::try_from_array(&results(self.moment, &self.groups)?, 0)
+    }
+
+    fn size(&self) -> usize {
+        GroupsAccumulator::size(self)
+    }
+}
+
+impl GroupsAccumulator for Totals {
+    fn update_batch(
+        &mut self,
+        values: &[ArrayRef],
+        group_indices: &[usize],
+        opt_filter: Option<&BooleanArray>,
+        total_num_groups: usize,
+    ) -> Result<()> {
+        self.groups.resize_with(total_num_groups, Total::default);
+        self.update(&values[0], opt_filter, |row| group_indices[row])
+    }
+
+    fn merge_batch(&mut self, values: &[ArrayRef], group_indices: &[usize], total_num_groups: usize) -> Result<()> {
+        self.groups.resize_with(total_num_groups, Total::default);
+        self.merge(values, |row| group_indices[row])
+    }
+
+    fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
+        results(self.moment, &emit_to.take_needed(&mut self.groups))
+    }
+
+    fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
+        states(&emit_to.take_needed(&mut self.groups))
+    }
+
+    fn convert_to_state(&self, values: &[ArrayRef], opt_filter: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
+        let mut rows = Totals::new(self.moment, values[0].len());
+        rows.update(&values[0], opt_filter, |row| row)?;
+        states(&rows.groups)
+    }
+
+    fn size(&self) -> usize {
+        size_of_val(self) + self.groups.capacity() * size_of::<Total>()
+    }
+}

@@ -1,0 +1,26 @@
+//! Window functions, and aggregates over the frames of a window.
+
+pub mod excluded;
+mod frame_aggregate;
+pub mod range_frame;
+pub mod ranged;
+pub mod shift_by_row;
+pub mod windowed;
+
+use datafusion::execution::SessionStateDefaults;
+use datafusion::logical_expr::{AggregateUDF, WindowUDF};
+use std::sync::Arc;
+
+/// DataFusion's window functions that we use.
+#[rustfmt::skip]
+const WINDOWS: &[&str] = &[
+    "row_number", "rank", "dense_rank", "percent_rank", "cume_dist", "ntile", "lag", "lead", "first_value", "last_value",
+    "nth_value",
+];
+
+/// All window functions. Among them is each of `aggregates` over frames that exclude rows.
+pub fn all(aggregates: &[Arc<AggregateUDF>]) -> impl Iterator<Item = Arc<WindowUDF>> {
+    let theirs = SessionStateDefaults::default_window_functions().into_iter();
+    let ours = excluded::functions(aggregates).chain(shift_by_row::functions());
+    theirs.filter(|function| WINDOWS.contains(&function.name())).chain(ours)
+}

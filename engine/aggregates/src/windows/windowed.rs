@@ -1,0 +1,136 @@
+//! Functions as they are called over a window. `semantics::rules::windows` wraps every such call in one of these.
+//!
+//! To save a sort, DataFusion would run a window backwards over rows that are sorted the other way. Then `array_agg` collects
+//! backwards, and a data node never learns that `lag` has to look ahead. A wrapped function cannot be reversed. It also holds
+//! what DataFusion's encoding leaves out of a call, so that it arrives on a data node (`exec::fragment::codec`).
+
+use super::frame_aggregate::FrameAggregate;
+use arrow::array::{ArrayRef, new_null_array};
+use arrow::compute::SortOptions;
+use arrow::datatypes::{DataType, FieldRef};
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::function::{AccumulatorArgs, ExpressionArgs, PartitionEvaluatorArgs, WindowUDFFieldArgs};
+use datafusion::logical_expr::{
+    Accumulator, AggregateUDF, AggregateUDFImpl, LimitEffect, PartitionEvaluator, Signature, WindowUDF, WindowUDFImpl,
+};
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::Literal;
+use functions::raise;
+use proto::{Error, SqlState};
+use std::sync::Arc;
+
+/// An aggregate over a window.
+///
+/// It does not say that its results rise or fall with the frame. DataFusion would take them for sorted with NULL last, although
+/// a running `max` is NULL in its first rows.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub struct WindowedAggregate(pub Arc<AggregateUDF>);
+
+impl AggregateUDFImpl for WindowedAggregate {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn signature(&self) -> &Signature {
+        self.0.signature()
+    }
+
+    fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
+        self.0.coerce_types(types)
+    }
+
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        self.0.return_type(types)
+    }
+
+    fn return_field(&self, fields: &[FieldRef]) -> Result<FieldRef> {
+        self.0.return_field(fields)
+    }
+
+    fn default_value(&self, ty: &DataType) -> Result<ScalarValue> {
+        self.0.default_value(ty)
+    }
+
+    fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
+        self.0.accumulator(args)
+    }
+
+    fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
+        let mut call = FrameAggregate::new(&self.0, args.exprs, args.expr_fields)?;
+        (call.ignore_nulls, call.distinct) = (args.ignore_nulls, args.is_distinct);
+        Ok(call.moving())
+    }
+
+    fn supports_null_handling_clause(&self) -> bool {
+        self.0.supports_null_handling_clause()
+    }
+}
+
+/// A window function such as `lag` or `rank`.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub struct WindowedFunction {
+    pub function: Arc<WindowUDF>,
+    /// Whether the call has IGNORE NULLS.
+    pub ignore_nulls: bool,
+}
+
+impl WindowUDFImpl for WindowedFunction {
+    fn name(&self) -> &str {
+        self.function.name()
+    }
+
+    fn signature(&self) -> &Signature {
+        self.function.signature()
+    }
+
+    fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
+        self.function.coerce_types(types)
+    }
+
+    fn field(&self, args: WindowUDFFieldArgs) -> Result<FieldRef> {
+        let field = self.function.field(args)?;
+        Ok(if self.name() == "ntile" { Arc::new(field.as_ref().clone().with_nullable(true)) } else { field })
+    }
+
+    fn expressions(&self, args: ExpressionArgs) -> Vec<Arc<dyn PhysicalExpr>> {
+        self.function.expressions(args)
+    }
+
+    fn partition_evaluator(&self, args: PartitionEvaluatorArgs) -> Result<Box<dyn PartitionEvaluator>> {
+        let count =
+            args.input_exprs().get(usize::from(self.name() != "ntile")).and_then(|it| it.downcast_ref::<Literal>());
+        match (self.name(), count.map(Literal::value)) {
+            (_, Some(count)) if count.is_null() => {
+                let result = self.field(WindowUDFFieldArgs::new(args.input_fields(), self.name()))?;
+                return Ok(Box::new(NullCount(result.data_type().clone())));
+            }
+            ("nth_value", Some(ScalarValue::Int32(Some(0)) | ScalarValue::Int64(Some(0)))) => {
+                return Err(raise(Error::new(
+                    SqlState::new("22016"),
+                    "argument of nth_value must be greater than zero",
+                )));
+            }
+            _ => {}
+        }
+        let args = PartitionEvaluatorArgs::new(args.input_exprs(), args.input_fields(), false, self.ignore_nulls);
+        self.function.partition_evaluator_factory(args)
+    }
+
+    fn sort_options(&self) -> Option<SortOptions> {
+        self.function.sort_options()
+    }
+
+    fn limit_effect(&self, args: &[Arc<dyn PhysicalExpr>]) -> LimitEffect {
+        self.function.inner().limit_effect(args)
+    }
+}
+
+/// `lag`, `lead`, `nth_value` and `ntile` give NULL of this type if their number of rows or buckets is NULL.
+#[derive(Debug)]
+struct NullCount(DataType);
+
+impl PartitionEvaluator for NullCount {
+    fn evaluate_all(&mut self, _: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+        Ok(new_null_array(&self.0, rows))
+    }
+}

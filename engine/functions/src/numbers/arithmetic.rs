@@ -1,0 +1,137 @@
+//! Operators whose results differ from DataFusion's: checked integers and floats; those of numerics are `numeric`'s. The
+//! planner of operators calls them in place of the plain ones.
+
+use crate::columns::unsigned_nans;
+use crate::raise;
+use crate::scalar::{Call, Function, Overload};
+use crate::types::{Class, class, wider_integer};
+use arrow::array::{ArrayRef, AsArray, Datum};
+use arrow::compute::kernels::numeric;
+use arrow::datatypes::{DataType, Float32Type, Float64Type};
+use arrow::error::ArrowError;
+use datafusion::common::Result;
+use datafusion::logical_expr::ColumnarValue;
+use proto::{Error, SqlState};
+use std::sync::Arc;
+
+pub fn functions() -> Vec<Function> {
+    vec![
+        Function::new("int_add", integers, |call| checked(call, numeric::add)).operator("+").chained(),
+        Function::new("int_sub", integers, |call| checked(call, numeric::sub)).operator("-"),
+        Function::new("int_mul", integers, |call| checked(call, numeric::mul)).operator("*"),
+        Function::new("float_add", floats, |call| float(call, numeric::add, sum_verdict)).operator("+").chained(),
+        Function::new("float_sub", floats, |call| float(call, numeric::sub, sum_verdict)).operator("-"),
+        Function::new("float_mul", floats, |call| float(call, numeric::mul, product_verdict)).operator("*"),
+        Function::new("float_div", floats, |call| float(call, numeric::div, quotient_verdict)).operator("/"),
+    ]
+}
+
+pub fn out_of_range(ty: &DataType) -> Error {
+    let name = match ty {
+        DataType::Int16 => "smallint",
+        DataType::Int32 => "integer",
+        DataType::Int64 => "bigint",
+        DataType::Decimal128(..) | DataType::BinaryView => {
+            return Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "value overflows numeric format");
+        }
+        _ => return Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"),
+    };
+    Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("{name} out of range"))
+}
+
+pub fn division_by_zero() -> Error {
+    Error::new(SqlState::DIVISION_BY_ZERO, "division by zero")
+}
+
+pub(super) fn integers(types: &[DataType]) -> Option<Overload> {
+    let [left, right] = types else { return None };
+    let integer = |ty| matches!(class(ty), Class::Integer | Class::Unknown);
+    if !integer(left) || !integer(right) {
+        return None;
+    }
+    let ty = wider_integer(left, right);
+    Some(Overload::new([ty.clone(), ty.clone()], ty))
+}
+
+/// Two of a kind stay; `real` beside anything wider is widened.
+fn floats(types: &[DataType]) -> Option<Overload> {
+    let ty = match types {
+        [DataType::Float32, DataType::Float32] => DataType::Float32,
+        [_, _] => DataType::Float64,
+        _ => return None,
+    };
+    Some(Overload::new([ty.clone(), ty.clone()], ty))
+}
+
+/// An argument as an arrow kernel takes it, without spreading a constant over rows.
+pub fn datum(value: &ColumnarValue) -> Result<Box<dyn Datum>> {
+    Ok(match value {
+        ColumnarValue::Array(array) => Box::new(Arc::clone(array)),
+        ColumnarValue::Scalar(scalar) => Box::new(scalar.to_scalar()?),
+    })
+}
+
+pub(super) fn checked(call: &Call, kernel: Kernel) -> Result<ArrayRef> {
+    let (left, right) = (datum(&call.args[0])?, datum(&call.args[1])?);
+    kernel(left.as_ref(), right.as_ref()).map_err(|error| match error {
+        ArrowError::DivideByZero => raise(division_by_zero()),
+        ArrowError::ArithmeticOverflow(_) => raise(out_of_range(call.result)),
+        other => other.into(),
+    })
+}
+
+type Kernel = fn(&dyn Datum, &dyn Datum) -> Result<ArrayRef, ArrowError>;
+
+/// A kernel that follows IEEE 754, and then PostgreSQL's verdict on `(left, right, result)`.
+fn float(call: &Call, kernel: Kernel, verdict: fn(f64, f64, f64) -> Result<(), Error>) -> Result<ArrayRef> {
+    let (left, right) = (datum(&call.args[0])?, datum(&call.args[1])?);
+    let result = kernel(left.as_ref(), right.as_ref())?;
+    // No branch for each value, so that the loop is vectorized.
+    let is_usual = |value: f64| (value.abs() < f64::INFINITY) & (value != 0.0);
+    let fine = match call.result {
+        DataType::Float32 => {
+            result.as_primitive::<Float32Type>().values().iter().fold(true, |all, v| all & is_usual(f64::from(*v)))
+        }
+        _ => result.as_primitive::<Float64Type>().values().iter().fold(true, |all, v| all & is_usual(*v)),
+    };
+    if fine {
+        return Ok(result);
+    }
+    let double = |array: ArrayRef| arrow::compute::cast(&array, &DataType::Float64);
+    let arrays = [double(call.array(0)?)?, double(call.array(1)?)?, double(Arc::clone(&result))?];
+    let [left, right, results] = arrays.each_ref().map(|array| array.as_primitive::<Float64Type>());
+    for (row, value) in results.iter().enumerate() {
+        if let Some(value) = value.filter(|value| !is_usual(*value)) {
+            verdict(left.value(row), right.value(row), value).map_err(raise)?;
+        }
+    }
+    Ok(unsigned_nans(result))
+}
+
+pub fn float_out_of_range(what: &str) -> Error {
+    Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("value out of range: {what}"))
+}
+
+fn sum_verdict(left: f64, right: f64, sum: f64) -> Result<(), Error> {
+    match sum.is_infinite() && left.is_finite() && right.is_finite() {
+        true => Err(float_out_of_range("overflow")),
+        false => Ok(()),
+    }
+}
+
+fn product_verdict(left: f64, right: f64, product: f64) -> Result<(), Error> {
+    match product == 0.0 && left != 0.0 && right != 0.0 {
+        true => Err(float_out_of_range("underflow")),
+        false => sum_verdict(left, right, product),
+    }
+}
+
+fn quotient_verdict(left: f64, right: f64, quotient: f64) -> Result<(), Error> {
+    // NaN / 0 is NaN in PostgreSQL; anything else over zero is an error.
+    match quotient {
+        _ if right == 0.0 && !left.is_nan() => Err(division_by_zero()),
+        infinite if infinite.is_infinite() && left.is_finite() => Err(float_out_of_range("overflow")),
+        zero if zero == 0.0 && left != 0.0 && right.is_finite() => Err(float_out_of_range("underflow")),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,367 @@
+//! Fields of times: `extract`, `date_part`, `isfinite`. The way back is in `date_makers`.
+
+use crate::columns::LastParsed;
+use crate::error::invalid;
+use crate::raise;
+use crate::scalar::{Call, Function, Overload};
+use crate::types::{Class, INTERVAL, NUMERIC, TIME, TIMESTAMP, class, timestamptz};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array, TimestampMicrosecondArray};
+use arrow::datatypes::{
+    DataType, Date32Type, Field, FieldRef, IntervalMonthDayNano, IntervalMonthDayNanoType, Time64MicrosecondType,
+    TimestampMicrosecondType,
+};
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::ReturnFieldArgs;
+use proto::{Error, SqlState};
+use std::sync::Arc;
+use types::calendar::{US_PER_DAY, US_PER_HOUR, US_PER_MINUTE, civil_from_days, day_of_year, iso_week, weekday};
+use types::numeric::{Numeric, NumericBuilder, computed};
+use types::{Zone, is_finite};
+
+pub fn functions() -> Vec<Function> {
+    vec![
+        Function::new("extract", |types| part_types(types, NUMERIC), extract).field(extracted),
+        Function::new("date_part", |types| part_types(types, DataType::Float64), date_part),
+        Function::new("isfinite", finite_types, isfinite),
+    ]
+}
+
+const US: i128 = 1_000_000;
+
+fn part_types(types: &[DataType], result: DataType) -> Option<Overload> {
+    let [_, value] = types else { return None };
+    let value = match class(value) {
+        Class::Timestamptz => timestamptz(),
+        Class::Timestamp | Class::Text | Class::Unknown => TIMESTAMP,
+        Class::Date => DataType::Date32,
+        Class::Time => TIME,
+        Class::Interval => INTERVAL,
+        _ => return None,
+    };
+    Some(Overload::new([DataType::Utf8, value], result))
+}
+
+/// Fields that PostgreSQL knows, if not for every type.
+#[rustfmt::skip]
+const UNITS: &[&str] = &[
+    "day", "week", "month", "quarter", "year", "decade", "century", "millennium", "timezone", "timezone_hour",
+    "timezone_minute",
+];
+
+pub(super) fn unknown_field(field: &str, ty: &DataType) -> Error {
+    if UNITS.contains(&field) {
+        return unsupported_field(field, ty);
+    }
+    let ty = crate::scalar::type_name(ty);
+    invalid(format!("unit \"{field}\" not recognized for type {ty}"))
+}
+
+pub(super) fn unsupported_field(field: &str, ty: &DataType) -> Error {
+    let ty = crate::scalar::type_name(ty);
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("unit \"{field}\" not supported for type {ty}"))
+        .hint("Cast the value to a type that has this unit, such as timestamptz.")
+}
+
+/// One spelling for each field.
+pub(super) fn canonical(field: &str) -> String {
+    let lower = field.trim().to_ascii_lowercase();
+    match lower.as_str() {
+        "years" | "y" | "yr" | "yrs" => "year",
+        "months" | "mon" | "mons" => "month",
+        "days" | "d" => "day",
+        "hours" | "h" | "hr" | "hrs" => "hour",
+        "minutes" | "m" | "min" | "mins" => "minute",
+        "seconds" | "s" | "sec" | "secs" => "second",
+        "milliseconds" | "ms" | "msec" | "msecs" => "milliseconds",
+        "millisecond" => "milliseconds",
+        "microsecond" | "us" | "usec" | "usecs" => "microseconds",
+        "weeks" | "w" => "week",
+        "qtr" => "quarter",
+        "decades" | "dec" | "decs" => "decade",
+        "centuries" | "cent" | "c" => "century",
+        "millennia" | "mil" | "mils" => "millennium",
+        "timezone_h" => "timezone_hour",
+        "timezone_m" => "timezone_minute",
+        other => return other.to_owned(),
+    }
+    .to_owned()
+}
+
+/// A field of `extract` or `date_trunc` changes only at multiples of this on the local clock. `None` below a minute.
+pub fn field_resolution_us(field: &str) -> Option<i64> {
+    match canonical(field).as_str() {
+        "minute" => Some(US_PER_MINUTE),
+        "hour" => Some(US_PER_HOUR),
+        "dow" | "isodow" | "doy" | "isoyear" => Some(US_PER_DAY),
+        other => UNITS.contains(&other).then_some(US_PER_DAY),
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Part {
+    /// Exact, with the number of digits that it shows after the point.
+    Millionths(i128, i8),
+    /// Days, by their microseconds.
+    Days(i128),
+    /// Of an infinite time: fields that grow with it are infinite too.
+    Infinity,
+    MinusInfinity,
+}
+
+/// `None` for NULL, and for the fields of an infinite time that go round.
+fn parts(call: &Call) -> Result<Vec<Option<Part>>> {
+    let (fields, values) = (call.array(0)?, call.array(1)?);
+    let fields = fields.as_string::<i32>();
+    let zone = if class(values.data_type()) == Class::Timestamptz { call.zone()? } else { Zone::UTC };
+    let is_date = class(values.data_type()) == Class::Date;
+    let mut results = Vec::with_capacity(call.rows);
+    let mut last = LastParsed::new();
+    for row in 0..call.rows {
+        if fields.is_null(row) || values.is_null(row) {
+            results.push(None);
+            continue;
+        }
+        let field = last.get(fields.value(row), |name| Ok(canonical(name)))?.as_str();
+        let (value, infinite) = part(field, &values, row, zone).map_err(raise)?;
+        results.push(match infinite {
+            None if field == "julian" && is_date => Some(Part::Millionths(value / i128::from(US_PER_DAY) * US, 0)),
+            None if field == "julian" => Some(Part::Days(value)),
+            None => Some(Part::Millionths(value, scale(field, is_date))),
+            Some(_) if !grows(field) => None,
+            Some(true) => Some(Part::Infinity),
+            Some(false) => Some(Part::MinusInfinity),
+        });
+    }
+    Ok(results)
+}
+
+fn grows(field: &str) -> bool {
+    matches!(field, "year" | "decade" | "century" | "millennium" | "julian" | "isoyear" | "epoch")
+}
+
+/// Fields that can have a fraction show all of it: six digits of seconds, three of milliseconds.
+fn scale(field: &str, is_date: bool) -> i8 {
+    match field {
+        "epoch" | "second" if !is_date => 6,
+        "milliseconds" => 3,
+        _ => 0,
+    }
+}
+
+/// The decimal that holds this field of every finite value of a type, if there is one.
+pub fn finite_field_type(field: &str, ty: &DataType) -> Option<DataType> {
+    let (field, is_date) = (canonical(field), class(ty) == Class::Date);
+    (field != "julian" || is_date).then(|| DataType::Decimal128(38, scale(&field, is_date)))
+}
+
+/// A field that cannot be infinite is a decimal.
+fn extracted(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
+    let (Some(Some(ScalarValue::Utf8(Some(name)))), Some(value)) =
+        (args.scalar_arguments.first(), args.arg_fields.get(1))
+    else {
+        return Ok(None);
+    };
+    let is_finite = matches!(class(value.data_type()), Class::Time | Class::Interval) || !grows(&canonical(name));
+    let ty = finite_field_type(name, value.data_type()).filter(|_| is_finite);
+    Ok(ty.map(|ty| Arc::new(Field::new("extract", ty, true))))
+}
+
+/// With the digits that PostgreSQL gives the quotient.
+fn days(us: i128) -> Result<Numeric, Error> {
+    let day = i128::from(US_PER_DAY);
+    let part = Numeric::from_integer(us % day).divided_by(&Numeric::from_integer(day))?;
+    Numeric::from_integer(us / day).plus(&part)
+}
+
+/// The argument, if the call asks for the epoch of finite timestamps.
+fn epochs(call: &Call) -> Option<TimestampMicrosecondArray> {
+    call.scalar(0)?.try_as_str()?.filter(|field| field.eq_ignore_ascii_case("epoch"))?;
+    let times = call.array(1).ok()?.as_primitive_opt::<TimestampMicrosecondType>()?.clone();
+    (!times.values().contains(&i64::MIN) && !times.values().contains(&i64::MAX)).then_some(times)
+}
+
+fn extract(call: &Call) -> Result<ArrayRef> {
+    if let Some(times) = epochs(call) {
+        let seconds = |row: usize| (i128::from(times.value(row)), 6_u16);
+        return computed(call.rows, times.nulls().cloned(), |row| Some(seconds(row)), |row| Ok(seconds(row).into()))
+            .map_err(raise);
+    }
+    let digits = |millionths: i128, scale: i8| millionths / 10_i128.pow(scale.abs_diff(6).into());
+    if *call.result != NUMERIC {
+        let values = parts(call)?.into_iter().map(|part| match part {
+            Some(Part::Millionths(value, scale)) => Some(digits(value, scale)),
+            _ => None,
+        });
+        return Ok(Arc::new(values.collect::<Decimal128Array>().with_data_type(call.result.clone())));
+    }
+    let mut numbers = NumericBuilder::with_capacity(call.rows);
+    for part in parts(call)? {
+        match part {
+            None => numbers.append_null(),
+            Some(Part::Millionths(value, scale)) => numbers.append(&Numeric::new(digits(value, scale), scale)),
+            Some(Part::Days(us)) => numbers.append(&days(us).map_err(raise)?),
+            Some(Part::Infinity) => numbers.append(&Numeric::Infinity),
+            Some(Part::MinusInfinity) => numbers.append(&Numeric::NegativeInfinity),
+        }
+    }
+    Ok(numbers.finish())
+}
+
+fn date_part(call: &Call) -> Result<ArrayRef> {
+    if let Some(times) = epochs(call) {
+        let seconds: Float64Array = times.unary(|us| us as f64 / 1e6);
+        return Ok(Arc::new(seconds));
+    }
+    let float = |part: Part| match part {
+        Part::Millionths(value, _) => value as f64 / 1e6,
+        Part::Days(us) => us as f64 / US_PER_DAY as f64,
+        Part::Infinity => f64::INFINITY,
+        Part::MinusInfinity => f64::NEG_INFINITY,
+    };
+    Ok(Arc::new(parts(call)?.into_iter().map(|part| part.map(float)).collect::<Float64Array>()))
+}
+
+/// The field in millionths; for an infinite time whether it is in the future, and a number that says nothing.
+fn part(field: &str, values: &ArrayRef, row: usize, zone: Zone) -> Result<(i128, Option<bool>), Error> {
+    let ty = values.data_type();
+    let of_time = |us: i64, local_us: i64, offset: i32| {
+        let (us, local_us) = if is_finite(us) { (us, local_us) } else { (0, 0) };
+        time_part(field, us, local_us, offset).ok_or_else(|| unknown_field(field, ty))
+    };
+    match class(ty) {
+        Class::Interval => {
+            interval_part(field, values.as_primitive::<IntervalMonthDayNanoType>().value(row)).map(|part| (part, None))
+        }
+        Class::Time => clock_part(field, values.as_primitive::<Time64MicrosecondType>().value(row))
+            .map(|part| (part, None))
+            .ok_or_else(|| unknown_field(field, ty)),
+        Class::Date => {
+            let days = values.as_primitive::<Date32Type>().value(row);
+            let infinite = matches!(days, i32::MIN | i32::MAX).then_some(days > 0);
+            match field {
+                "hour" | "minute" | "second" | "milliseconds" | "microseconds" | "timezone" | "timezone_hour"
+                | "timezone_minute" => Err(unsupported_field(field, ty)),
+                "epoch" => Ok((i128::from(days) * i128::from(US_PER_DAY), infinite)),
+                // Their years go beyond those of timestamps.
+                _ => calendar_part(field, i64::from(days), 0)
+                    .map(|part| (part, infinite))
+                    .ok_or_else(|| unknown_field(field, ty)),
+            }
+        }
+        class => {
+            let us = values.as_primitive::<TimestampMicrosecondType>().value(row);
+            if class == Class::Timestamp && field.starts_with("timezone") {
+                return Err(unsupported_field(field, ty));
+            }
+            let infinite = (!is_finite(us)).then_some(us > 0);
+            Ok((of_time(us, zone.to_local(us), zone.offset_at(us))?, infinite))
+        }
+    }
+}
+
+fn clock_part(field: &str, us: i64) -> Option<i128> {
+    Some(match field {
+        "hour" => i128::from(us / 3_600_000_000) * US,
+        "minute" => i128::from(us / 60_000_000 % 60) * US,
+        "second" => i128::from(us % 60_000_000),
+        "milliseconds" => i128::from(us % 60_000_000) * 1000,
+        "microseconds" => i128::from(us % 60_000_000) * US,
+        "epoch" => i128::from(us),
+        _ => return None,
+    })
+}
+
+fn time_part(field: &str, utc_us: i64, local_us: i64, offset: i32) -> Option<i128> {
+    if field == "epoch" {
+        return Some(i128::from(utc_us));
+    }
+    let clock = local_us.rem_euclid(US_PER_DAY);
+    if let Some(value) = clock_part(field, clock) {
+        return Some(value);
+    }
+    let whole = match field {
+        "timezone" => offset,
+        "timezone_hour" => offset / 3600,
+        "timezone_minute" => offset / 60 % 60,
+        _ => return calendar_part(field, local_us.div_euclid(US_PER_DAY), clock),
+    };
+    Some(i128::from(whole) * US)
+}
+
+/// A field of a day, in millionths; the Julian day in microseconds.
+fn calendar_part(field: &str, days: i64, clock_us: i64) -> Option<i128> {
+    let (year, month, day) = civil_from_days(days);
+    // Year 0 is 1 BC, and there is no century 0.
+    let named = |year: i64| if year > 0 { year } else { year - 1 };
+    let ages = |length: i64| if year > 0 { (year + length - 1) / length } else { -((length - year) / length) };
+    let whole = match field {
+        "year" => named(year),
+        "month" => i64::from(month),
+        "day" => i64::from(day),
+        "dow" => (weekday(days) + 1) % 7,
+        "isodow" => weekday(days) + 1,
+        "doy" => day_of_year(days),
+        "week" => iso_week(days).1,
+        "isoyear" => named(iso_week(days).0),
+        "quarter" => i64::from(month - 1) / 3 + 1,
+        "decade" => year.div_euclid(10),
+        "century" => ages(100),
+        "millennium" => ages(1000),
+        // 4714-11-24 BC is day 0.
+        "julian" => {
+            return Some(i128::from(days + 2_440_588) * i128::from(US_PER_DAY) + i128::from(clock_us));
+        }
+        _ => return None,
+    };
+    Some(i128::from(whole) * US)
+}
+
+fn interval_part(field: &str, value: IntervalMonthDayNano) -> Result<i128, Error> {
+    let (months, days, nanos) = IntervalMonthDayNanoType::to_parts(value);
+    let us = i128::from(nanos / 1000);
+    let (months, days) = (i128::from(months), i128::from(days));
+    Ok(match field {
+        "year" => months / 12 * US,
+        "month" => months % 12 * US,
+        "day" => days * US,
+        "hour" => us / 3_600_000_000 * US,
+        "minute" => us / 60_000_000 % 60 * US,
+        "second" => us % 60_000_000,
+        "milliseconds" => us % 60_000_000 * 1000,
+        "microseconds" => us % 60_000_000 * US,
+        "quarter" => (months % 12 / 3 + 1) * US,
+        "decade" => months / 120 * US,
+        "century" => months / 1200 * US,
+        "millennium" => months / 12_000 * US,
+        // A year has 365.25 days here, a month 30.
+        "epoch" => (months / 12 * 31_557_600 + months % 12 * 2_592_000 + days * 86_400) * US + us,
+        "week" | "dow" | "doy" | "isodow" | "isoyear" | "julian" | "timezone" => {
+            return Err(unsupported_field(field, &INTERVAL));
+        }
+        _ => return Err(unknown_field(field, &INTERVAL)),
+    })
+}
+
+fn finite_types(types: &[DataType]) -> Option<Overload> {
+    let [ty] = types else { return None };
+    let ty = match class(ty) {
+        Class::Timestamptz | Class::Text | Class::Unknown => timestamptz(),
+        Class::Timestamp => TIMESTAMP,
+        Class::Date => DataType::Date32,
+        Class::Interval => INTERVAL,
+        _ => return None,
+    };
+    Some(Overload::new([ty], DataType::Boolean))
+}
+
+fn isfinite(call: &Call) -> Result<ArrayRef> {
+    let values = call.array(0)?;
+    let finite = |row: usize| {
+        values.is_valid(row).then(|| match class(values.data_type()) {
+            Class::Date => !matches!(values.as_primitive::<Date32Type>().value(row), i32::MIN | i32::MAX),
+            Class::Interval => true,
+            _ => is_finite(values.as_primitive::<TimestampMicrosecondType>().value(row)),
+        })
+    };
+    Ok(Arc::new(BooleanArray::from_iter((0..call.rows).map(finite))))
+}
