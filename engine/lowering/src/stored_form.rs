@@ -11,7 +11,7 @@ use types::{ColumnBuilder, PgType, TimeContext, limited_column, numeric};
 /// # Errors
 /// `22001`, `22P02`, … where a value does not fit.
 pub fn fitted_array(name: &str, ty: &PgType, array: &ArrayRef, context: TimeContext) -> Result<ArrayRef> {
-    let (wanted, dimensions) = (ty.arrow(), |ty| functions::arrays::innermost(ty).1);
+    let (wanted, dimensions) = (ty.arrow(), |ty| functions::lists::innermost(ty).1);
     let array = match array.data_type() == &wanted {
         true => array.clone(),
         // Arrow would make each element a row of its own.
@@ -69,7 +69,7 @@ pub fn fitted_array(name: &str, ty: &PgType, array: &ArrayRef, context: TimeCont
 /// For values of another Arrow type than that of `ty`.
 pub fn key_array(ty: &PgType, array: &ArrayRef) -> Result<ArrayRef> {
     match ty.innermost().0 {
-        PgType::Bpchar(None) => functions::padding::without_blanks(array).map_err(functions::error::to_error),
+        PgType::Bpchar(None) => functions::text::padding::without_blanks(array).map_err(functions::error::to_error),
         _ => Ok(array.clone()),
     }
 }

@@ -25,7 +25,7 @@ use datafusion::physical_expr::{PhysicalExpr, create_physical_expr};
 use definitions::Settings;
 use functions::error::from_datafusion;
 use functions::options::{QueryMemory, SqlOptions, config};
-use functions::row_text::reshaped;
+use functions::rows::reshaped;
 use functions::sequences::{SequenceAccess, Sequences};
 use proto::Result;
 use semantics::host::{self, Effects, Host};

@@ -1,8 +1,7 @@
 //! Lowers expressions that belong to no query, for the `evaluator`.
 
-use super::Relations;
 use super::context::{Columns, Statement};
-
+use super::relations::Relations;
 use datafusion::common::{DFSchema, DFSchemaRef, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan};

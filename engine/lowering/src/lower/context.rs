@@ -1,12 +1,11 @@
 //! What lowering knows at one place of a statement: the input of the operator, the queries around it, and the queries of WITH.
 
+use super::relations::Relations;
 use super::value::Value;
-use super::{Relations, scalar, subquery};
-
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{DFSchema, ExprSchema, Result};
 use datafusion::config::ConfigOptions;
-use datafusion::logical_expr::{Expr, LogicalPlan, SortExpr};
+use datafusion::logical_expr::{Expr, LogicalPlan};
 use functions::raise;
 use proto::Error;
 use std::cell::{Cell, OnceCell, RefCell};
@@ -16,10 +15,10 @@ use tree::{ColumnRef, CteRef};
 use types::PgType;
 
 /// What each column of the tree is in a plan: one of the plan's columns, or an expression over them.
-pub(super) type Columns = HashMap<ColumnRef, Expr>;
+pub(crate) type Columns = HashMap<ColumnRef, Expr>;
 
 /// A plan that further operators may read.
-pub(super) struct Input {
+pub(crate) struct Input {
     pub plan: LogicalPlan,
     pub columns: Columns,
 }
@@ -34,7 +33,7 @@ impl Input {
 }
 
 /// What is the same throughout a statement.
-pub(super) struct Statement<'a> {
+pub(crate) struct Statement<'a> {
     pub relations: &'a dyn Relations,
     /// The name of each query of a WITH, and the plan that reads it.
     pub ctes: RefCell<HashMap<CteRef, (String, LogicalPlan)>>,
@@ -71,7 +70,7 @@ impl<'a> Statement<'a> {
 
 /// What is around a query.
 #[derive(Clone, Copy)]
-pub(super) struct Around<'a> {
+pub(crate) struct Around<'a> {
     pub statement: &'a Statement<'a>,
     outer: Option<&'a Context<'a>>,
 }
@@ -98,7 +97,7 @@ impl<'a> Around<'a> {
 }
 
 /// Where an expression is computed.
-pub(super) struct Context<'a> {
+pub(crate) struct Context<'a> {
     pub config: &'a Arc<ConfigOptions>,
     around: Around<'a>,
     schema: &'a DFSchema,
@@ -141,18 +140,6 @@ impl Context<'_> {
     /// The schema of the operator's input.
     pub fn schema(&self) -> &DFSchema {
         self.schema
-    }
-
-    pub fn subquery(&self, subquery: &tree::Subquery) -> Result<Value> {
-        subquery::value(subquery, self)
-    }
-
-    pub fn expr(&self, expr: &tree::Expr) -> Result<Expr> {
-        Ok(scalar::expression(expr, self)?.expr)
-    }
-
-    pub fn sort_keys(&self, keys: &[tree::SortKey]) -> Result<Vec<SortExpr>> {
-        keys.iter().map(|key| Ok(self.expr(&key.expr)?.sort(!key.descending, key.nulls_first))).collect()
     }
 
     /// What is around a sub-query, or the right side of a join, that may read this input.

@@ -1,7 +1,5 @@
 //! Calls that the coordinator or the session answers (`semantics::host`).
 
-use super::rows;
-use super::set_returning::List;
 use super::value::Value;
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
@@ -25,23 +23,7 @@ pub(super) fn value(target: Target, args: Vec<Value>, ty: &PgType) -> Result<Val
     Ok(called(HostFunction::new(target, columns, ty, false), args))
 }
 
-/// The columns of any function in FROM, or of one that returns rows. They all have the same list, which must be computed once.
-pub(super) fn lists(target: Target, args: Vec<Value>, columns: &[tree::Column]) -> Result<Vec<List>> {
-    let types = columns.iter().map(|column| column.ty.clone()).collect::<Vec<_>>();
-    let item = match columns {
-        [only] => only.ty.clone(),
-        _ => PgType::Composite(columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect()),
-    };
-    let list = called(HostFunction::new(target, types.clone(), &item, true), args);
-    let is_row = types.len() > 1;
-    let column = |(position, ty): (usize, PgType)| List {
-        list: list.clone(),
-        finish: Box::new(move |item, _| Ok(if is_row { rows::field(item, position)? } else { item }.typed(&ty))),
-    };
-    Ok(types.into_iter().enumerate().map(column).collect())
-}
-
-fn called(function: HostFunction, args: Vec<Value>) -> Value {
+pub(super) fn called(function: HostFunction, args: Vec<Value>) -> Value {
     let field = Arc::clone(function.result());
     Value { expr: ScalarUDF::from(function).call(args.into_iter().map(|arg| arg.expr).collect()), field }
 }

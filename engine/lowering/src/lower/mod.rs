@@ -1,10 +1,10 @@
 //! Lowering: from the binder's typed tree to DataFusion's logical plan.
 //!
-//! Queries: `query` puts `with`, the body (`select`, `values` or `sets`), ORDER BY and the `limit` together. A SELECT has
-//! its `from`, its `grouping` and its `function_rows`. A sub-query within an expression is left for the analyzer
-//! (`subquery`). `context` tells an expression where its columns are, `names` keeps them apart, and `nodes` makes operators.
+//! From the top down: `query` lowers queries and `expression` expressions. They call each other, as SQL nests them. `calls`
+//! makes calls of lowered values, and `casts` converts them.
 //!
-//! Expressions: `scalar` lowers one to a `value`, with the help of the other modules.
+//! The files beside these folders are shared. A `value` is a lowered expression, which `conditions` and `host` combine. `context`
+//! tells an expression where its columns are, `names` keeps them apart, and `nodes` makes operators.
 //!
 //! It resolves no names and chooses no types, functions or operators: the binder has done that.
 //!
@@ -14,87 +14,37 @@
 //! - No operator of a sub-query has a column that could be mistaken for one of a query around it.
 //! - The plan names a relation's column only if the query reads it, unless the relation's columns are renamed.
 
-mod aggregates;
 pub(crate) mod alone;
-mod arithmetic;
-mod array_calls;
-mod arrays;
 mod calls;
 mod casts;
-mod comparisons;
-mod conditionals;
-mod constants;
+mod conditions;
 mod context;
-mod domains;
-mod from;
-mod function_rows;
-mod grouping;
+mod expression;
 mod host;
-mod limit;
 mod names;
 mod nodes;
-mod objects;
-mod once;
-mod operators;
-mod prometheus;
 mod query;
-mod ranges;
-mod routines;
-mod rows;
-mod scalar;
-mod select;
-mod set_returning;
-mod sets;
-mod subquery;
-mod timescale;
+mod relations;
 mod value;
-mod values;
-mod vectors;
-mod windows;
-mod with;
 
 pub use names::{numbered_name, without_numbers};
-pub use prometheus::PROMQL_REQUEST;
+pub use query::prometheus::PROMQL_REQUEST;
+pub use relations::Relations;
 
-use context::{Context, Statement};
+use casts::{objects, rows};
+use context::Statement;
 use datafusion::common::Result;
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::LogicalPlan;
 use std::sync::Arc;
 use types::PgType;
 
-/// The tables and views that a statement reads.
-pub trait Relations {
-    /// A scan, or the plan of a view. Its columns are those that the binder saw, in the same order.
-    fn plan(&self, name: &tree::RelationName) -> Result<LogicalPlan>;
-
-    /// The rows of a function that evaluates PromQL, given the one row of its arguments.
-    fn promql(&self, _function: &str, _arguments: LogicalPlan) -> Result<LogicalPlan> {
-        Err(prometheus::misplaced())
-    }
-
-    /// Whether the query defines a continuous aggregate. The Arrow types of its expressions are then a format on disk.
-    fn defines_aggregate(&self) -> bool {
-        false
-    }
-
-    /// Whether the client wants decimals from `extract`, although they cannot be infinite.
-    fn extracts_decimals(&self) -> bool {
-        false
-    }
-
-    /// The value of `$1` or another parameter, if the plan is made for one run.
-    fn parameter(&self, _id: &str) -> Option<datafusion::common::ScalarValue> {
-        None
-    }
-}
-
 /// The plan of a query. Rows that are values stay structs.
 ///
 /// # Errors
 /// `0A000` for what the engine cannot run, the errors of constant expressions, and `57014` when interrupted.
 pub fn lower(query: &tree::Query, relations: &dyn Relations, config: &Arc<ConfigOptions>) -> Result<LogicalPlan> {
-    query::query(query, Statement::new(relations, config).of_query(query).outermost())
+    query::clauses::query(query, Statement::new(relations, config).of_query(query).outermost())
 }
 
 /// The plan of the outermost `query` as a client gets its rows: objects as their names, and rows that are values as the texts of
@@ -106,7 +56,6 @@ pub fn for_client(
     plan: LogicalPlan,
     query: &tree::Query,
     relations: &dyn Relations,
-
     config: &Arc<ConfigOptions>,
 ) -> Result<LogicalPlan> {
     let named = |(position, column): (usize, &tree::Column)| {

@@ -32,7 +32,7 @@ pub(super) fn qualifier(name: &str, around: Around) -> TableReference {
 
 /// Hands out the names of one operator's columns.
 #[derive(Default)]
-pub(super) struct Names {
+pub(crate) struct Names {
     taken: HashSet<String>,
 }
 

@@ -2,13 +2,13 @@
 
 use super::names::named;
 use super::value::Value;
-use datafusion::common::{Column, DFSchema, Result, Spans, TableReference};
+use datafusion::common::{Column, DFSchema, JoinConstraint, JoinType, NullEquality, Result, Spans, TableReference};
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::{
-    EmptyRelation, Expr, ExprFunctionExt, Filter, LogicalPlan, Projection, Sort, SortExpr, Subquery, SubqueryAlias,
-    Window, WindowFunctionDefinition,
+    EmptyRelation, Expr, ExprFunctionExt, Filter, Join, LogicalPlan, Projection, Sort, SortExpr, Subquery,
+    SubqueryAlias, Window, WindowFunctionDefinition, lit,
 };
-use functions::FUNCTIONS;
+use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
 /// One row without columns.
@@ -69,7 +69,7 @@ pub(super) fn numbered(
     order_by: Vec<SortExpr>,
     name: &str,
 ) -> Result<LogicalPlan> {
-    let function = FUNCTIONS.windows_by_name().get(function).expect("functions called by the planner are registered");
+    let function = FUNCTIONS.windows.get(function).expect("functions called by the planner are registered");
     let call = WindowFunction::new(WindowFunctionDefinition::WindowUDF(Arc::clone(function)), Vec::new());
     let call = Expr::from(call).partition_by(partition_by);
     let call = if order_by.is_empty() { call.build()? } else { call.order_by(order_by).build()? };
@@ -78,4 +78,16 @@ pub(super) fn numbered(
 
 pub(super) fn subquery(plan: LogicalPlan) -> Subquery {
     Subquery { outer_ref_columns: plan.all_out_ref_exprs(), subquery: Arc::new(plan), spans: Spans::new() }
+}
+
+/// The optimizer finds the equations in `condition`.
+pub(super) fn joined(
+    left: LogicalPlan,
+    right: LogicalPlan,
+    kind: JoinType,
+    condition: Option<Expr>,
+) -> Result<LogicalPlan> {
+    let condition = condition.or_else(|| (kind != JoinType::Inner).then(|| lit(true)));
+    let (left, right, equality) = (Arc::new(left), Arc::new(right), NullEquality::NullEqualsNothing);
+    Join::try_new(left, right, Vec::new(), condition, kind, JoinConstraint::On, equality, false).map(LogicalPlan::Join)
 }

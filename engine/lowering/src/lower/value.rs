@@ -9,16 +9,15 @@ use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::{Cast, Placeholder};
 use datafusion::logical_expr::{Expr, ExprSchemable, lit};
 use functions::call;
-pub(super) use functions::column_type::is_plain_text;
-use functions::column_type::{COLUMN_TYPE, tells};
-use functions::padding::{WITH_BLANKS, WITHOUT_BLANKS};
-use functions::row_text::as_records;
-use functions::types::{Class, class};
+use functions::internal::column_type::{COLUMN_TYPE, tells};
+use functions::text::padding::{WITH_BLANKS, WITHOUT_BLANKS};
+use functions::types::{Class, as_records, class};
+use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 use types::{PG_TYPE, PgType};
 
 #[derive(Debug, Clone)]
-pub(super) struct Value {
+pub(crate) struct Value {
     pub expr: Expr,
     /// The Arrow type and the PostgreSQL type that DataFusion computes for `expr`. Its name means nothing.
     pub field: FieldRef,
@@ -52,12 +51,13 @@ impl Value {
 
     /// A call of a registered function. Its field is found without a walk through the arguments.
     pub fn call(name: &str, args: Vec<Value>) -> Result<Value> {
+        let function = FUNCTIONS.scalar(name).expect("functions called by the planner are registered");
         let stand_in = |arg: &Value| match &arg.expr {
             Expr::Literal(..) => arg.expr.clone(),
             _ => Expr::Placeholder(Placeholder::new_with_field(String::new(), Some(Arc::clone(&arg.field)))),
         };
-        let (_, field) = call(name, args.iter().map(stand_in).collect()).to_field(&DFSchema::empty())?;
-        Ok(Value { expr: call(name, args.into_iter().map(|arg| arg.expr).collect()), field })
+        let (_, field) = function.call(args.iter().map(stand_in).collect()).to_field(&DFSchema::empty())?;
+        Ok(Value { expr: function.call(args.into_iter().map(|arg| arg.expr).collect()), field })
     }
 
     /// Arrow's own cast. The result does not inherit the PostgreSQL type of its operand.

@@ -7,7 +7,7 @@ use arrow::datatypes::Int32Type;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::ColumnarValue;
 use functions::error::from_datafusion;
-use functions::row_text::reshaped;
+use functions::rows::reshaped;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use tree::program::{Raise, Range, Step, Target};

@@ -20,7 +20,7 @@ pub use udf::{RoutineFunction, function};
 use arrow::array::ArrayRef;
 use datafusion::common::ScalarValue;
 use functions::error::from_datafusion;
-use functions::row_text::reshaped;
+use functions::rows::reshaped;
 use proto::Result;
 use types::PgType;
 

@@ -13,7 +13,7 @@ use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 use functions::raise;
-use functions::row_text::reshaped;
+use functions::rows::reshaped;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use tree::Program;

@@ -1,8 +1,9 @@
 //! Every signature of a scalar function can be lowered.
 
-use super::super::context::{Columns, Statement};
-use super::super::value::holds;
-use super::super::{Relations, domains, scalar};
+use crate::lower::context::{Columns, Statement};
+use crate::lower::expression::{domains, scalar};
+use crate::lower::relations::Relations;
+use crate::lower::value::holds;
 use arrow::datatypes::Schema;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::{ExprSchemable, LogicalPlan, ident};

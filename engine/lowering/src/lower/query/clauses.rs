@@ -1,0 +1,42 @@
+//! A whole query: WITH, the body, ORDER BY and the limit.
+
+use super::{limit, select, sets, values, with};
+use crate::lower::context::{Around, Input};
+use crate::lower::nodes;
+use datafusion::common::Result;
+use datafusion::logical_expr::{LogicalPlan, SortExpr};
+use functions::raise;
+use resources::interrupt;
+use tree::Body;
+use tree::stack::with_large_stack;
+
+/// The rows of a query before they are sorted. The columns of the result come first; the keys may read further ones.
+pub(super) struct Unsorted {
+    pub plan: LogicalPlan,
+    pub keys: Vec<SortExpr>,
+}
+
+/// The plan has the columns of the query, in their order.
+pub(crate) fn query(query: &tree::Query, around: Around) -> Result<LogicalPlan> {
+    interrupt::check().map_err(raise)?;
+    with_large_stack(|| with::around(query, around, &|| limited(query, around)))
+}
+
+fn limited(query: &tree::Query, around: Around) -> Result<LogicalPlan> {
+    let by_numbers = limit::needs_row_numbers(query);
+    let with_keys = |plan| {
+        let input = Input::new(plan, &query.columns);
+        let keys = around.over(&input).sort_keys(&query.order_by)?;
+        Ok(Unsorted { plan: input.plan, keys })
+    };
+    let Unsorted { mut plan, keys } = match &query.body {
+        Body::Select(select) => select::select(select, query, by_numbers, around),
+        Body::Values(rows) => values::values(rows, &query.columns, around).and_then(with_keys),
+        Body::SetOperation(operation) => sets::set_operation(operation, &query.columns, around).and_then(with_keys),
+    }?;
+    if by_numbers {
+        plan = limit::by_row_numbers(plan, &keys, query, around)?;
+    }
+    let plan = nodes::narrowed(nodes::sorted(plan, keys), query.columns.len())?;
+    if by_numbers { Ok(plan) } else { limit::by_counts(plan, query, around) }
+}

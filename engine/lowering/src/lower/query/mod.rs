@@ -1,0 +1,19 @@
+//! The recursion over a query. `clauses` puts `with`, the body (`select`, `values` or `sets`), ORDER BY and the `limit` together.
+//! A SELECT has its `from`, its `grouping`, its `windows` and its `function_rows`. A sub-query within an expression is left for
+//! the analyzer (`subquery`).
+
+mod aggregates;
+pub(super) mod clauses;
+mod from;
+mod function_rows;
+mod grouping;
+mod limit;
+mod operands;
+pub(super) mod prometheus;
+mod select;
+mod set_returning;
+mod sets;
+pub(super) mod subquery;
+mod values;
+mod windows;
+mod with;
