@@ -2,12 +2,14 @@
 
 use crate::body::{Body, Guard, Opening, Operation, Output, Slot, Sql};
 use crate::compiler::{Around, BoundCursor, Compiler, LATER, Returns};
-use crate::site::{Source, Wanted};
+use crate::site::{Operand, Wanted};
 use binder::{Conflict, DeclaredType};
 use catalog::FunctionDef;
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
-use syntax::plpgsql::{Block, Declaration, Expression, Preferred, Query, Step as Written, VariableType, parse_block};
+use syntax::plpgsql::{
+    Block, DeclKind, DeclStmt, Expression, Preferred, Query, Stmt, StmtKind, VariableType, parse_block,
+};
 use tree::Expr;
 use tree::program::{Raise, Step, Target};
 use types::PgType;
@@ -96,8 +98,8 @@ impl Compiler {
         let is_hidden = self.body.find(self.visible, None, "found").is_some();
         self.body.found = if is_hidden { self.slot(PgType::Bool) } else { self.variable("found", PgType::Bool) };
         self.body.row_count = self.slot(PgType::Int8);
-        self.set(self.body.found, Source::Constant(Expr::boolean(false)));
-        self.set(self.body.row_count, Source::Constant(Expr::integer(PgType::Int8, 0)));
+        self.set(self.body.found, Operand::Constant(Expr::boolean(false)));
+        self.set(self.body.row_count, Operand::Constant(Expr::integer(PgType::Int8, 0)));
         self.block(block);
         match self.returns {
             Returns::Value => {
@@ -122,27 +124,27 @@ impl Compiler {
         (self.visible, self.qualifier) = outer;
     }
 
-    fn declaration(&mut self, declared: &Declaration) -> Result<()> {
-        match declared {
-            Declaration::Variable { name, ty, value, not_null } => {
+    fn declaration(&mut self, DeclStmt { name, kind, .. }: &DeclStmt) -> Result<()> {
+        match kind {
+            DeclKind::Variable { ty, value, not_null } => {
                 self.declare(name, ty, value.as_ref(), *not_null);
             }
-            Declaration::Alias { of, .. } if of[0] == "$0" => {
+            DeclKind::Alias { of } if of[0] == "$0" => {
                 return Err(Error::unsupported("the variable $0")
                     .hint("Declare the variable with the type of an argument, as in result value%TYPE."));
             }
-            Declaration::Alias { name, of } => {
+            DeclKind::Alias { of } => {
                 let (of, slot) = (self.variable_named(of)?, self.variable(name, PgType::Bool));
                 self.body.slots[slot].alias_of = Some(of);
             }
-            Declaration::Cursor { name, scrollable, arguments, query } => {
+            DeclKind::Cursor { scrollable, arguments, query } => {
                 let outer = (self.visible, self.qualifier.replace(name.clone()));
                 let arguments = arguments.iter().map(|(name, ty)| self.cursor_argument(name, ty)).collect();
                 let cursor =
                     BoundCursor { arguments, visible: self.visible, scrollable: *scrollable, query: query.clone() };
                 (self.visible, self.qualifier) = outer;
                 let slot = self.variable(name, PgType::Refcursor);
-                self.set(slot, Source::Constant(Expr::constant(PgType::Refcursor, name.as_str())));
+                self.set(slot, Operand::Constant(Expr::constant(PgType::Refcursor, name.as_str())));
                 self.cursors.insert(slot, cursor);
             }
         }
@@ -174,10 +176,10 @@ impl Compiler {
             Slot { is_record, not_null, declared: self.declared_type(ty), ..self.named(name, PgType::Record) };
         let (source, wanted) = match value {
             Some(value) if is_record || matches!(ty, VariableType::Inferred) => {
-                (Source::Written(value.clone()), Wanted::Own)
+                (Operand::Written(value.clone()), Wanted::Own)
             }
-            None if is_record => (Source::Constant(Expr::null(PgType::Record)), Wanted::Own),
-            value => (value.cloned().map_or(Source::Null, Source::Written), Wanted::Declared(ty.clone())),
+            None if is_record => (Operand::Constant(Expr::null(PgType::Record)), Wanted::Own),
+            value => (value.cloned().map_or(Operand::Null, Operand::Written), Wanted::Declared(ty.clone())),
         };
         // In its own initial value the name still means what it meant before.
         self.assign_as(if value.is_some() { self.whole(slot) } else { Target::slot(slot) }, source, wanted);
@@ -204,17 +206,19 @@ impl Compiler {
     }
 
     /// A statement that is wrong fails only if it is reached.
-    pub fn statements(&mut self, statements: &[Written]) {
+    pub fn statements(&mut self, statements: &[Stmt]) {
         for statement in statements {
             self.statement(statement).unwrap_or_else(|error| self.fail(error));
         }
     }
 
-    fn statement(&mut self, statement: &Written) -> Result<()> {
-        match statement {
-            Written::Block(block) => self.block(block),
-            Written::Assign { variable, value } => self.assign(self.target(variable)?, Source::Written(value.clone())),
-            Written::If(branches) => {
+    fn statement(&mut self, statement: &Stmt) -> Result<()> {
+        match &statement.kind {
+            StmtKind::Block(block) => self.block(block),
+            StmtKind::Assign { variable, value } => {
+                self.assign(self.target(variable)?, Operand::Written(value.clone()))
+            }
+            StmtKind::If(branches) => {
                 let mut ends = Vec::new();
                 for (condition, statements) in branches {
                     let skip = self.jump_unless(condition.as_ref());
@@ -224,18 +228,18 @@ impl Compiler {
                 }
                 self.land(ends);
             }
-            Written::Loop { label, head, body } => self.repetition(label.as_ref(), head, body)?,
-            Written::Leave { exits, label, when } => self.leave(*exits, label.as_ref(), when.as_ref())?,
-            Written::Open(call) => {
+            StmtKind::Loop { label, head, body } => self.repetition(label.as_ref(), head, body)?,
+            StmtKind::Exit { exits, label, when } => self.leave(*exits, label.as_ref(), when.as_ref())?,
+            StmtKind::Open(call) => {
                 let opening = self.opening(call)?;
                 self.operation(Operation::Open(opening));
             }
-            Written::OpenFor { cursor, scrollable, query } => {
+            StmtKind::OpenFor { cursor, scrollable, query } => {
                 let opening =
                     Opening { cursor: self.variable_named(cursor)?, scrollable: *scrollable, sql: self.sql(query) };
                 self.operation(Operation::Open(opening));
             }
-            Written::Fetch { cursor, direction, count, into } => {
+            StmtKind::Fetch { cursor, direction, count, into } => {
                 let (cursor, targets) = (self.variable_named(cursor)?, self.targets(into)?);
                 let if_null = "relative or absolute cursor position is null";
                 let count = count.as_ref().map(|count| self.integer(count, if_null.to_owned()));
@@ -245,35 +249,35 @@ impl Compiler {
                     self.store(row, targets);
                 }
             }
-            Written::Close(cursor) => {
+            StmtKind::Close(cursor) => {
                 self.operation(Operation::Close { cursor: self.variable_named(cursor)? });
             }
-            Written::Return(value) => self.return_with(value.as_ref())?,
-            Written::ReturnNext(value) => self.return_next(value.as_ref())?,
-            Written::ReturnQuery(query) => {
+            StmtKind::Return(value) => self.return_with(value.as_ref())?,
+            StmtKind::ReturnNext(value) => self.return_next(value.as_ref())?,
+            StmtKind::ReturnQuery(query) => {
                 self.check_set("RETURN QUERY")?;
                 let sql = self.sql(query);
                 self.operation(Operation::ReturnQuery(sql));
             }
-            Written::Caught(items) => {
+            StmtKind::GetStackedDiag(items) => {
                 let guard = self.handled("GET STACKED DIAGNOSTICS")?;
                 for (variable, item) in items {
                     let (target, slot) = (self.target(variable)?, self.slot(PgType::Text));
                     self.operation(Operation::Diagnose { guard, item: item.clone(), slot });
-                    self.assign(target, Source::Slot(slot));
+                    self.assign(target, Operand::Slot(slot));
                 }
             }
-            Written::Raise { level, format, args, code, options } => {
+            StmtKind::Raise { level, format, args, code, options } => {
                 let raise = self.raise(format, args, code.as_deref(), options)?;
                 match level.as_str() {
                     "EXCEPTION" => self.push(Step::Raise(Box::new(raise))),
                     _ => self.operation(Operation::Notice { level: level.clone(), raise }),
                 };
             }
-            Written::RaiseAgain => {
+            StmtKind::RaiseAgain => {
                 self.operation(Operation::RaiseAgain { guard: self.handled("RAISE without parameters")? });
             }
-            Written::Run { query, into, strict } => {
+            StmtKind::ExecSql { query, into, strict } => {
                 let (targets, sql) = (self.targets(into)?, self.sql(query));
                 let row = (!targets.is_empty()).then(|| self.slot(PgType::Record));
                 self.operation(Operation::Run { sql, row, strict: *strict });
@@ -281,10 +285,10 @@ impl Compiler {
                     self.store(row, targets);
                 }
             }
-            Written::EndTransaction { commits, chain } => {
+            StmtKind::EndTransaction { commits, chain } => {
                 self.operation(Operation::EndTransaction { commits: *commits, chain: *chain });
             }
-            Written::RowCount(variable) => self.assign(self.target(variable)?, Source::Slot(self.body.row_count)),
+            StmtKind::GetDiag(variable) => self.assign(self.target(variable)?, Operand::Slot(self.body.row_count)),
         }
         Ok(())
     }
@@ -299,7 +303,7 @@ impl Compiler {
                     Output::Slots(slots) => slots.clone(),
                     Output::Row(slot) => vec![*slot],
                 };
-                slots.into_iter().for_each(|slot| self.set(slot, Source::Written(value.clone())));
+                slots.into_iter().for_each(|slot| self.set(slot, Operand::Written(value.clone())));
             }
             (Returns::Value, None) => return Err(Error::new(SqlState::SYNTAX_ERROR, "missing expression at RETURN")),
             (_, None) => {}
@@ -328,7 +332,7 @@ impl Compiler {
                     return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));
                 }
             };
-            self.set(slot, Source::Written(value.clone()));
+            self.set(slot, Operand::Written(value.clone()));
             if let Output::Slots(slots) = &mut output {
                 *slots = vec![slot];
             }
@@ -367,10 +371,10 @@ impl Compiler {
             return Err(Error::new(SqlState::SYNTAX_ERROR, format!("too {count} parameters specified for RAISE")));
         }
         raise.parts.push(part);
-        raise.code = code.map(|code| self.text(Source::Constant(Expr::constant(PgType::Text, code)), None));
-        raise.arguments = args.iter().map(|text| self.text(Source::Written(text.clone()), None)).collect();
+        raise.code = code.map(|code| self.text(Operand::Constant(Expr::constant(PgType::Text, code)), None));
+        raise.arguments = args.iter().map(|text| self.text(Operand::Written(text.clone()), None)).collect();
         for (option, text) in options {
-            let slot = Some(self.text(Source::Written(text.clone()), Some("RAISE statement option cannot be null")));
+            let slot = Some(self.text(Operand::Written(text.clone()), Some("RAISE statement option cannot be null")));
             match option.as_str() {
                 "detail" => raise.detail = slot,
                 "hint" => raise.hint = slot,
@@ -384,7 +388,7 @@ impl Compiler {
         match query {
             Query::Sql(sql) => self.written(sql.clone(), self.visible),
             Query::Text(text, using) => {
-                let text = self.text(Source::Written(text.clone()), Some("query string argument of EXECUTE is null"));
+                let text = self.text(Operand::Written(text.clone()), Some("query string argument of EXECUTE is null"));
                 Sql::Computed { text, using: using.iter().map(|value| self.computed(value)).collect() }
             }
         }
@@ -394,7 +398,7 @@ impl Compiler {
     pub fn store(&mut self, row: usize, targets: Vec<Target>) {
         let is_alone = targets.len() == 1;
         for (position, target) in targets.into_iter().enumerate() {
-            self.assign(target, if is_alone { Source::Row(row) } else { Source::Column { row, position } });
+            self.assign(target, if is_alone { Operand::Row(row) } else { Operand::Column { row, position } });
         }
     }
 }

@@ -2,14 +2,14 @@
 
 use crate::body::{Opening, Operation, Over};
 use crate::compiler::{Around, BoundCursor, Compiler, LATER};
-use crate::site::{Source, Wanted};
+use crate::site::{Operand, Wanted};
 use proto::{Error, Result, SqlState};
-use syntax::plpgsql::{CursorCall, Expression, Head, Step as Written, VariableType};
+use syntax::plpgsql::{CursorCall, Expression, LoopControl, Stmt, VariableType};
 use tree::program::{Range, Step, Target};
 use types::PgType;
 
 impl Compiler {
-    pub fn repetition(&mut self, label: Option<&String>, head: &Head, body: &[Written]) -> Result<()> {
+    pub fn repetition(&mut self, label: Option<&String>, head: &LoopControl, body: &[Stmt]) -> Result<()> {
         let outer = self.visible;
         let this = Around { label: label.cloned(), ..self.head(head)? };
         if let Some(own) = self.visible.filter(|_| self.visible != outer) {
@@ -24,13 +24,13 @@ impl Compiler {
         Ok(())
     }
 
-    fn head(&mut self, head: &Head) -> Result<Around> {
+    fn head(&mut self, head: &LoopControl) -> Result<Around> {
         Ok(match head {
-            Head::While(condition) => {
+            LoopControl::While(condition) => {
                 let head = Some(self.body.steps.len());
                 Around { head, exits: self.jump_unless(condition.as_ref()).into_iter().collect(), ..Around::default() }
             }
-            Head::Range { variable, reverse, bounds } => {
+            LoopControl::ForI { variable, reverse, bounds } => {
                 let [next, last, by] =
                     [(0, "lower bound"), (1, "upper bound"), (2, "BY value")].map(|(at, what): (usize, &str)| {
                         self.integer(&bounds[at], format!("{what} of FOR loop cannot be null"))
@@ -40,15 +40,15 @@ impl Compiler {
                 let head = self.push(Step::Count { range, variable, end: LATER });
                 Around { head: Some(head), exits: vec![head], has_run: Some(range.has_run), ..Around::default() }
             }
-            Head::Rows { into, query } => {
+            LoopControl::ForS { into, query } => {
                 let (targets, sql) = (self.targets(into)?, self.sql(query));
                 self.iterate(Over::Query(sql), targets)
             }
-            Head::Cursor { record, call } => {
+            LoopControl::ForC { record, call } => {
                 let (opening, record) = (self.opening(call)?, self.declare(record, &VariableType::Record, None, false));
                 self.iterate(Over::Cursor(opening), vec![Target::slot(record)])
             }
-            Head::Elements { into, slice, array } => {
+            LoopControl::ForEachA { into, slice, array } => {
                 let (targets, array) = (self.targets(into)?, self.computed(array));
                 self.iterate(Over::Elements { array, slice: *slice, must_be_rows: targets.len() > 1 }, targets)
             }
@@ -62,10 +62,10 @@ impl Compiler {
         let head = self.body.steps.len();
         self.operation(Operation::Next { item, has_run, end: LATER });
         match is_whole {
-            true => self.assign(targets.remove(0), Source::Slot(item)),
+            true => self.assign(targets.remove(0), Operand::Slot(item)),
             false => self.store(item, targets),
         }
-        let condition = self.site(Source::Slot(has_run), Wanted::Condition);
+        let condition = self.site(Operand::Slot(has_run), Wanted::Condition);
         let exits = vec![head, self.push(Step::JumpUnless { condition, to: LATER })];
         Around { label: None, head: Some(head), exits, has_run: Some(has_run), ending: Some(|| Operation::EndLoop) }
     }
@@ -87,7 +87,7 @@ impl Compiler {
             let passed = named.xor(call.arguments.get(position).filter(|(given, _)| given.is_none()));
             let (_, value) = passed
                 .ok_or_else(|| wrong(format!("parameter \"{own}\" of cursor \"{name}\" needs exactly one value")))?;
-            self.set(slot, Source::Written(value.clone()));
+            self.set(slot, Operand::Written(value.clone()));
         }
         Ok(Opening { cursor, scrollable, sql: self.written(query, visible) })
     }
@@ -120,7 +120,7 @@ impl Compiler {
                 self.operation(ending());
             }
             if let Some(has_run) = self.around[at].has_run {
-                self.set(self.body.found, Source::Slot(has_run));
+                self.set(self.body.found, Operand::Slot(has_run));
             }
         }
     }

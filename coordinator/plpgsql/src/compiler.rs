@@ -1,7 +1,7 @@
 //! The state of compiling one body, and the pieces that `compile` builds statements from: slots, targets, sites and jumps.
 
 use crate::body::{Body, Operation, Slot, Sql, Visible};
-use crate::site::{Site, Source, Wanted};
+use crate::site::{Operand, Site, Wanted};
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
 use syntax::plpgsql::{Expression, Name};
@@ -127,12 +127,12 @@ impl Compiler {
     /// A slot that is set to false here.
     pub fn flag(&mut self) -> usize {
         let slot = self.slot(PgType::Bool);
-        self.set(slot, Source::Constant(Expr::boolean(false)));
+        self.set(slot, Operand::Constant(Expr::boolean(false)));
         slot
     }
 
     /// A slot that is set to the text of a value here.
-    pub fn text(&mut self, source: Source, if_null: Option<&str>) -> usize {
+    pub fn text(&mut self, source: Operand, if_null: Option<&str>) -> usize {
         let slot = self.slot(PgType::Text);
         self.assign_as(Target { slot, field: None, if_null: if_null.map(str::to_owned) }, source, Wanted::Text);
         slot
@@ -141,28 +141,28 @@ impl Compiler {
     /// A slot that is set to an integer here.
     pub fn integer(&mut self, value: &Expression, if_null: String) -> usize {
         let slot = self.slot(PgType::Int4);
-        self.assign(Target { slot, field: None, if_null: Some(if_null) }, Source::Written(value.clone()));
+        self.assign(Target { slot, field: None, if_null: Some(if_null) }, Operand::Written(value.clone()));
         slot
     }
 
     /// A slot that is set to a value here, and takes its type.
     pub fn computed(&mut self, value: &Expression) -> usize {
         let slot = self.slot(PgType::Text);
-        self.assign_as(Target::slot(slot), Source::Written(value.clone()), Wanted::Own);
+        self.assign_as(Target::slot(slot), Operand::Written(value.clone()), Wanted::Own);
         slot
     }
 
-    pub fn set(&mut self, slot: usize, source: Source) {
+    pub fn set(&mut self, slot: usize, source: Operand) {
         self.assign(Target::slot(slot), source);
     }
 
-    pub fn assign(&mut self, target: Target, source: Source) {
+    pub fn assign(&mut self, target: Target, source: Operand) {
         let takes_type = target.field.is_none() && self.body.slots[target.slot].is_record;
         let wanted = if takes_type { Wanted::Own } else { Wanted::Target(target.slot, target.field.clone()) };
         self.assign_as(target, source, wanted);
     }
 
-    pub fn assign_as(&mut self, target: Target, source: Source, wanted: Wanted) {
+    pub fn assign_as(&mut self, target: Target, source: Operand, wanted: Wanted) {
         let value = self.site(source, wanted);
         if target.field.is_none() {
             self.body.sites[value].declared = self.body.slots[target.slot].declared.clone();
@@ -172,7 +172,7 @@ impl Compiler {
 
     /// Without a condition there is no jump.
     pub fn jump_unless(&mut self, condition: Option<&Expression>) -> Option<usize> {
-        let condition = self.site(Source::Written(condition?.clone()), Wanted::Condition);
+        let condition = self.site(Operand::Written(condition?.clone()), Wanted::Condition);
         Some(self.push(Step::JumpUnless { condition, to: LATER }))
     }
 
@@ -190,7 +190,7 @@ impl Compiler {
         }
     }
 
-    pub fn site(&mut self, source: Source, wanted: Wanted) -> usize {
+    pub fn site(&mut self, source: Operand, wanted: Wanted) -> usize {
         self.body.sites.push(Site { source, wanted, declared: None, visible: self.visible });
         self.body.sites.len() - 1
     }

@@ -10,14 +10,14 @@ use tree::{Expr, ExprKind, RelationName};
 use types::PgType;
 
 pub struct Site {
-    pub source: Source,
+    pub source: Operand,
     pub wanted: Wanted,
     /// The value must meet the constraints of this type.
     pub declared: Option<DeclaredType>,
     pub visible: Visible,
 }
 
-pub enum Source {
+pub enum Operand {
     /// As the body has it.
     Written(Expression),
     Constant(Expr),
@@ -60,7 +60,7 @@ impl Site {
     /// The slots on whose types its meaning depends, even where the bound expression does not read them.
     pub fn shaping_slots(&self) -> impl Iterator<Item = usize> + use<> {
         let source = match self.source {
-            Source::Column { row, .. } | Source::Row(row) => Some(row),
+            Operand::Column { row, .. } | Operand::Row(row) => Some(row),
             _ => None,
         };
         source.into_iter().chain(if let Wanted::Target(slot, _) = self.wanted { Some(slot) } else { None })
@@ -95,16 +95,16 @@ impl Site {
         let slot = |slot: usize| Expr::new(types[slot].clone(), ExprKind::Parameter(slot));
         let null = || Expr::null(wanted.clone().unwrap_or(PgType::Text));
         let value = match &self.source {
-            Source::Written(Err(error)) => return Err(error.clone()),
-            Source::Written(Ok(written)) => {
+            Operand::Written(Err(error)) => return Err(error.clone()),
+            Operand::Written(Ok(written)) => {
                 return self.bind_written(written, wanted.as_ref(), body, types, environment);
             }
-            Source::Constant(value) => value.clone(),
-            Source::Null => null(),
-            Source::Slot(own) => slot(*own),
-            Source::Row(row) if matches!(wanted, None | Some(PgType::Composite(_))) => slot(*row),
-            Source::Row(row) => field(&slot(*row), 0).unwrap_or_else(null),
-            Source::Column { row, position } => field(&slot(*row), *position).unwrap_or_else(null),
+            Operand::Constant(value) => value.clone(),
+            Operand::Null => null(),
+            Operand::Slot(own) => slot(*own),
+            Operand::Row(row) if matches!(wanted, None | Some(PgType::Composite(_))) => slot(*row),
+            Operand::Row(row) => field(&slot(*row), 0).unwrap_or_else(null),
+            Operand::Column { row, position } => field(&slot(*row), *position).unwrap_or_else(null),
         };
         if let (given @ 1.., Some(declared @ 1..)) =
             (value.ty.innermost().1, wanted.as_ref().map(|ty| ty.innermost().1))

@@ -4,11 +4,16 @@
 use crate::grammar::{Verdict, judge};
 use crate::lexer::{Kind, Lexer, Token};
 use crate::parsed::position;
+use crate::parser::Parser;
 use crate::secret::{MASK, mentions_password};
 use proto::{Error, SqlState};
 
 const HINT: &str = "PostgreSQL accepts this statement. Leave out its optional clauses, or see the manual's page on SQL \
                     compatibility for the forms that work.";
+const UNDECIDED_HINT: &str =
+    "The statement is too large to tell a mistake from a missing feature. Try a smaller one of the same form.";
+/// An item of a list that has more tokens is searched for lists of its own.
+const ITEM_TOKENS_MAX: usize = 4000;
 const NEAR: &str = "syntax error at or near ";
 const AT_END: &str = "syntax error at end of input";
 
@@ -41,15 +46,33 @@ pub(crate) fn diagnose(sql: &str, tokens: &[Token], error: Error) -> Error {
         None if error.message == AT_END => "this form".to_owned(),
         None => return positioned(sql, error),
     };
-    let error = match judge(tokens) {
+    let error = match judge(tokens).or_else(|| judge(&with_short_lists(tokens, error.location))) {
         Some(Verdict::Invalid(token)) => invalid(sql, tokens, token),
         Some(Verdict::Unsupported(refusal)) => refusal,
         Some(Verdict::Valid { kind }) => {
             Error { location: error.location, ..Error::unsupported(format!("{place} of {kind}")).hint(HINT) }
         }
-        None => error,
+        None => Error { location: error.location, ..Error::unsupported(place).hint(UNDECIDED_HINT) },
     };
     positioned(sql, error)
+}
+
+/// Leaves out each expression or row that stands between two commas, unless the parser has stopped in it. That changes no verdict.
+fn with_short_lists<'a>(mut tokens: &[Token<'a>], stop: Option<u32>) -> Vec<Token<'a>> {
+    let mut kept = Vec::new();
+    while let Some(comma) = tokens.iter().position(|token| token.is(",")) {
+        let (before, rest) = tokens.split_at(comma + 1);
+        let mut parser = Parser::new("", &rest[..rest.len().min(ITEM_TOKENS_MAX)]);
+        let is_item = parser.expr().is_ok() && parser.sees(",");
+        let (item, after) = tokens[comma..].split_at(parser.next + 1);
+        kept.extend(&before[..comma]);
+        if !is_item || item.iter().any(|token| Some(token.start as u32) == stop) {
+            kept.extend(item);
+        }
+        tokens = after;
+    }
+    kept.extend(tokens);
+    kept
 }
 
 /// The error at `token`, or else at what follows the statement.
@@ -75,6 +98,22 @@ mod tests {
             let error = parse(sql).unwrap_err();
             assert_eq!((error.code.as_str(), error.message), ("0A000", format!("{feature} is not supported yet")));
             assert!(error.hint.is_some(), "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_long_statement_is_judged_like_a_short_one() {
+        let rows = "(1, NULL), (-2, f('a')), ".repeat(3000);
+        for (sql, message) in [
+            (format!("VALUES {rows}(1, xmlelement(NAME a)), {rows}(1, 2)"), "XML is not supported yet"),
+            (format!("CREATE RULE r AS ON INSERT TO t DO VALUES {rows}(1, 2)"), "CREATE RULE is not supported yet"),
+            (format!("VALUES {rows}(1 7), {rows}(1, 2)"), "syntax error at or near \"7\""),
+            (
+                format!("SELECT {}a IS DOCUMENT", "1 AS a, ".repeat(6000)),
+                "\"DOCUMENT\" in this place is not supported yet",
+            ),
+        ] {
+            assert_eq!(parse(&sql).unwrap_err().message, message);
         }
     }
 

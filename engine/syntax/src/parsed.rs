@@ -1,6 +1,6 @@
 //! A statement with its text, and the positions of errors in that text.
 
-use crate::ast::Statement;
+use crate::ast::{CreateStmt, DdlStmt, Statement};
 use crate::lexer::{Kind, Lexer, Token};
 use proto::{Error, SqlState};
 
@@ -31,16 +31,37 @@ impl Parsed {
 
     /// As [`Parsed::locate`], for an error of preparing this very statement: the binder may have said where it is.
     pub fn locate_bound(&self, error: Error) -> Error {
-        let at = error.location.zip(self.start).and_then(|(at, start)| (at as usize).checked_sub(start));
-        match at.filter(|at| Lexer::new(&self.text).any(|token| token.start == *at)) {
-            Some(at) => error.without_location().position(self.offset + position(&self.text, at)),
-            None => self.locate(error.without_location()),
+        let at = self.offset_of(&error).filter(|at| Lexer::new(&self.text).any(|token| token.start == *at));
+        locate(&self.text, self.offset, self.pointing(error, at))
+    }
+
+    /// Gives a position to an error of running the statement. A definition is bound as it runs, so its errors say where they are.
+    /// For other statements, see [`locate`].
+    pub fn locate(&self, error: Error) -> Error {
+        match self.statement.as_ddl() {
+            None | Some(DdlStmt::CreateTable(CreateStmt { query: Some(Statement::Execute(_)), .. })) => {
+                locate(&self.text, self.offset, error)
+            }
+            Some(DdlStmt::View(_) | DdlStmt::CreateTable(CreateStmt { query: Some(_), .. })) => {
+                self.locate_bound(error)
+            }
+            Some(_) => {
+                let at = self.offset_of(&error);
+                self.pointing(error, at)
+            }
         }
     }
 
-    /// See [`locate`].
-    pub fn locate(&self, error: Error) -> Error {
-        locate(&self.text, self.offset, error)
+    fn offset_of(&self, error: &Error) -> Option<usize> {
+        (error.location? as usize).checked_sub(self.start?).filter(|at| *at < self.text.len())
+    }
+
+    fn pointing(&self, error: Error, at: Option<usize>) -> Error {
+        Error {
+            position: at.map(|at| self.offset + position(&self.text, at)).or(error.position),
+            location: None,
+            ..error
+        }
     }
 }
 

@@ -96,10 +96,10 @@ fn was_keyword(word: &str) -> bool {
 }
 
 fn unterminated(token: &Token) -> &'static str {
-    match token.text.as_bytes()[0] {
-        b'"' => "quoted identifier",
-        b'$' => "dollar-quoted string",
-        b'/' => "/* comment",
+    match token.text.as_bytes() {
+        [b'"', ..] | [b'u' | b'U', b'&', b'"', ..] => "quoted identifier",
+        [b'$', ..] => "dollar-quoted string",
+        [b'/', ..] => "/* comment",
         _ => "quoted string",
     }
 }

@@ -32,10 +32,10 @@ pub struct RoleOptions {
 pub struct GrantStmt {
     pub grant: bool,
     pub subject: Granted,
-    pub grantees: Vec<String>,
+    pub grantees: Vec<Ident>,
     /// `WITH GRANT OPTION` or `WITH ADMIN OPTION`. A REVOKE then takes only the option away.
     pub option: bool,
-    pub granted_by: Option<String>,
+    pub granted_by: Option<Ident>,
     pub cascade: bool,
     pub location: Location,
 }
@@ -60,13 +60,13 @@ pub enum PrivTarget {
 #[derive(Debug, Clone, PartialEq)]
 pub struct AlterDefaultPrivilegesStmt {
     /// The roles after FOR ROLE.
-    pub makers: Vec<String>,
+    pub makers: Vec<Ident>,
     pub schemas: Vec<String>,
     pub grant: bool,
     pub privileges: Vec<AccessPriv>,
     /// A kind in the plural, such as `tables`.
     pub objects: String,
-    pub grantees: Vec<String>,
+    pub grantees: Vec<Ident>,
     pub location: Location,
 }
 

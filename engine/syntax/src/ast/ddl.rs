@@ -2,8 +2,8 @@
 
 use super::{
     AlterDefaultPrivilegesStmt, AlterTableStmt, Constraint, CreateRoleStmt, CreateStmt, CreateTrigStmt, DefElem, Expr,
-    GrantStmt, Ident, IndexStmt, PartitionCmd, PolicyCommand, PolicyStmt, QualifiedName, RoleOptions, SelectStmt,
-    SettingChange, TruncateStmt, TypeName, keywords,
+    GrantStmt, Ident, IndexStmt, Location, PartitionCmd, PolicyCommand, PolicyStmt, QualifiedName, RoleOptions,
+    SelectStmt, TruncateStmt, TypeName, VariableSetStmt, keywords,
 };
 use types::PgType;
 
@@ -37,9 +37,13 @@ pub enum DdlStmt {
         if_exists: bool,
         options: SeqOptions,
     },
-    CreateType {
+    CreateEnum {
         name: QualifiedName,
-        definition: TypeDefinition,
+        labels: Vec<String>,
+    },
+    CreateRange {
+        name: QualifiedName,
+        options: Vec<DefElem<TypeName>>,
     },
     AlterEnum {
         name: QualifiedName,
@@ -60,7 +64,7 @@ pub enum DdlStmt {
     },
     AlterDatabaseSet {
         name: Ident,
-        change: SettingChange,
+        change: VariableSetStmt,
     },
     CreateExtension(CreateExtensionStmt),
     CreateRole(CreateRoleStmt),
@@ -71,18 +75,18 @@ pub enum DdlStmt {
     AlterRoleSet {
         name: Ident,
         database: Option<Ident>,
-        change: SettingChange,
+        change: VariableSetStmt,
     },
     /// `ALTER GROUP g ADD USER u` grants the role, and `DROP USER` revokes it.
     AlterGroup(GrantStmt),
     Grant(GrantStmt),
     AlterDefaultPrivileges(AlterDefaultPrivilegesStmt),
     ReassignOwned {
-        roles: Vec<String>,
-        to: String,
+        roles: Vec<Ident>,
+        to: Ident,
     },
     DropOwned {
-        roles: Vec<String>,
+        roles: Vec<Ident>,
         cascade: bool,
     },
     CreatePolicy {
@@ -212,12 +216,6 @@ pub enum SeqOptElem {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum TypeDefinition {
-    Enum(Vec<String>),
-    Range(Vec<DefElem<TypeName>>),
-}
-
-#[derive(Debug, Clone, PartialEq)]
 pub enum EnumChange {
     /// The neighbor comes with whether the new label goes after it.
     Add {
@@ -245,25 +243,27 @@ pub struct CreateFunctionStmt {
     pub is_procedure: bool,
     pub or_replace: bool,
     pub parameters: Vec<FunctionParameter>,
-    pub returns: Option<FunctionReturn>,
+    pub returns: Option<FuncReturn>,
     pub language: Option<Ident>,
     /// `RETURN x` is given as `SELECT x`.
     pub body: Option<String>,
+    /// Where the body begins, if the statement has it without any escapes.
+    pub body_location: Location,
     pub options: Vec<FunctionOption>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct FunctionParameter {
     pub name: Option<Ident>,
-    pub mode: ParameterMode,
+    pub mode: ArgClass,
     pub type_name: TypeName,
     pub default: Option<Expr>,
 }
 
-keywords!(ParameterMode { In = "IN", Out = "OUT", InOut = "INOUT", Variadic = "VARIADIC" });
+keywords!(ArgClass { In = "IN", Out = "OUT", InOut = "INOUT", Variadic = "VARIADIC" });
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum FunctionReturn {
+pub enum FuncReturn {
     Value(TypeName),
     SetOf(TypeName),
     Table(Vec<(Ident, TypeName)>),
@@ -275,7 +275,7 @@ pub enum FunctionOption {
     Volatility(char),
     Strict(bool),
     SecurityDefiner(bool),
-    Set(SettingChange),
+    Set(VariableSetStmt),
     /// PARALLEL, COST, ROWS or NOT LEAKPROOF, which only PostgreSQL's planner reads.
     ForPlanner,
 }

@@ -1,5 +1,6 @@
 //! Locations, names and types.
 
+use proto::Error;
 use types::IntervalFields;
 
 /// Where a node stands in the text that was parsed. A node that was built by other means has the default, which is nowhere.
@@ -9,6 +10,11 @@ pub struct Location(Option<std::num::NonZeroU32>);
 impl Location {
     pub fn at(offset: usize) -> Location {
         Location(u32::try_from(offset + 1).ok().and_then(std::num::NonZeroU32::new))
+    }
+
+    /// Makes the error point here, unless it points somewhere already.
+    pub fn mark(self, error: Error) -> Error {
+        Error { location: error.location.or(self.0.map(|position| position.get() - 1)), ..error }
     }
 
     /// The number of bytes before the node.
@@ -38,7 +44,7 @@ impl Ident {
     }
 
     /// The name as definitions and utility statements read it. Unlike queries and PostgreSQL, they also fold letters beyond ASCII,
-    /// and stored catalogs have such names.
+    /// and stored catalogs have such names. A query tries this name if the one that it has written means nothing.
     pub fn folded(&self) -> String {
         if self.is_quoted { self.value.clone() } else { self.value.to_lowercase() }
     }

@@ -27,10 +27,10 @@ pub enum Statement {
         deferred: bool,
     },
     VariableSet {
-        change: SettingChange,
+        change: VariableSetStmt,
         is_local: bool,
     },
-    VariableReset(SettingChange),
+    VariableReset(VariableSetStmt),
     /// The name of a setting, or `all`.
     VariableShow(String),
     Discard(DiscardMode),
@@ -169,7 +169,7 @@ keywords!(LockMode {
 
 /// SET or RESET, of a session, a role, a database or a routine. The name of the setting is in lower case.
 #[derive(Debug, Clone, PartialEq)]
-pub enum SettingChange {
+pub enum VariableSetStmt {
     Set { name: String, value: String },
     FromCurrent(String),
     Reset(String),
@@ -232,6 +232,7 @@ pub struct MaintenanceStmt {
     pub tag: &'static str,
     pub kind: ObjectType,
     pub objects: Vec<QualifiedName>,
+    pub skip_locked: bool,
 }
 
 /// Transactions in the past, and what `seriatim backup` and `seriatim restore` send.

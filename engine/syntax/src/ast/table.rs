@@ -17,7 +17,7 @@ pub struct CreateStmt {
     pub partition_of: Option<(QualifiedName, PartitionBoundSpec)>,
     pub partition_by: Option<PartitionSpec>,
     pub options: Vec<DefElem>,
-    pub on_commit: Option<OnCommit>,
+    pub on_commit: Option<OnCommitAction>,
     /// The query, write or EXECUTE after AS.
     pub query: Option<Statement>,
     pub with_data: bool,
@@ -52,7 +52,7 @@ impl CreateStmt {
     }
 }
 
-keywords!(OnCommit { Drop = "DROP", DeleteRows = "DELETE ROWS", PreserveRows = "PRESERVE ROWS" });
+keywords!(OnCommitAction { Drop = "DROP", DeleteRows = "DELETE ROWS", PreserveRows = "PRESERVE ROWS" });
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum TableElement {
@@ -161,7 +161,14 @@ pub struct PartitionSpec {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum PartitionBoundSpec {
+pub struct PartitionBoundSpec {
+    pub values: ForValues,
+    /// That of DEFAULT, or of the word after FOR VALUES.
+    pub location: Location,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum ForValues {
     Default,
     List(Vec<Expr>),
     Range { from: Vec<PartitionRangeDatum>, to: Vec<PartitionRangeDatum> },
@@ -170,9 +177,16 @@ pub enum PartitionBoundSpec {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum PartitionRangeDatum {
-    MinValue,
+    MinValue(Location),
     Value(Expr),
-    MaxValue,
+    MaxValue(Location),
+}
+
+impl PartitionRangeDatum {
+    pub fn location(&self) -> Location {
+        let (Self::MinValue(location) | Self::Value(Expr { location, .. }) | Self::MaxValue(location)) = self;
+        *location
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -236,7 +250,7 @@ pub enum AlterTableCmd {
         cascade: bool,
     },
     /// The name may be ALL or USER.
-    EnableTrigger {
+    EnableTrig {
         name: Ident,
         firing: TriggerFiring,
     },
@@ -316,7 +330,7 @@ pub struct IndexStmt {
 pub struct CreateTrigStmt {
     pub name: Ident,
     pub or_replace: bool,
-    pub timing: TriggerTiming,
+    pub timing: TriggerActionTime,
     pub events: Vec<TriggerEvent>,
     pub table: QualifiedName,
     pub transitions: Vec<(TriggerTransition, Ident)>,
@@ -334,5 +348,5 @@ pub enum TriggerEvent {
     Truncate,
 }
 
-keywords!(TriggerTiming { Before = "BEFORE", After = "AFTER", InsteadOf = "INSTEAD OF" });
+keywords!(TriggerActionTime { Before = "BEFORE", After = "AFTER", InsteadOf = "INSTEAD OF" });
 keywords!(TriggerTransition { Old = "OLD TABLE", New = "NEW TABLE" });

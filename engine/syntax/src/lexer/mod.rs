@@ -21,8 +21,9 @@ const INDIVISIBLE_OPERATORS: &[&str] =
 pub enum Kind {
     /// A keyword, or a name without quotes.
     Word,
+    /// `"a"` or `U&"a"`
     QuotedName,
-    /// `'a'`, `E'a'`, `U&'a'` or `$$a$$`, with its continuations on later lines.
+    /// `'a'`, `E'a'`, `U&'a'` or `$$a$$`, with its continuations on later lines and its UESCAPE.
     String,
     /// `N'a'`
     NationalString,
@@ -122,7 +123,7 @@ fn first_token(text: &str) -> Option<(Kind, usize)> {
         [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => (Kind::Number, number_length(bytes)),
         [b'\'', ..] => (Kind::String, after_string(bytes, 0, false)?),
         [b'e' | b'E', b'\'', ..] => (Kind::String, after_string(bytes, 1, true)?),
-        [b'u' | b'U', b'&', b'\'', ..] => (Kind::String, after_string(bytes, 2, false)?),
+        [b'u' | b'U', b'&', b'\'' | b'"', ..] => unicode_token(text)?,
         [b'n' | b'N', b'\'', ..] => (Kind::NationalString, after_string(bytes, 1, false)?),
         [b'b' | b'B' | b'x' | b'X', b'\'', ..] => (Kind::BitString, after_string(bytes, 1, false)?),
         [b'"', ..] => (Kind::QuotedName, after_quotes(bytes, 0, false)?),
@@ -137,6 +138,29 @@ fn first_token(text: &str) -> Option<(Kind, usize)> {
         [first, ..] if is_in_operator(*first) => (Kind::Operator, operator_length(text)),
         _ => (Kind::Punctuation, 1),
     })
+}
+
+/// `U&'…'` or `U&"…"`. In lower case and without an escape, `u&"a"` applies `&` to two columns, as in earlier releases.
+fn unicode_token(text: &str) -> Option<(Kind, usize)> {
+    let (end, escape) = unicode_parts(text)?;
+    let length = escape.map_or(end, |escape| escape.end());
+    Some(match text.as_bytes() {
+        [_, _, b'\'', ..] => (Kind::String, length),
+        [b'u', ..] if escape.is_none() && !text[..end].contains('\\') => (Kind::Word, 1),
+        _ => (Kind::QuotedName, length),
+    })
+}
+
+/// Where the quotes after `U&` end, and the string of the UESCAPE that may follow.
+fn unicode_parts(text: &str) -> Option<(usize, Option<Token<'_>>)> {
+    let bytes = text.as_bytes();
+    let end = if bytes[2] == b'"' { after_quotes(bytes, 2, false)? } else { after_string(bytes, 2, false)? };
+    let word = after_blanks(bytes, end);
+    let word = word..after(bytes, word, |byte| is_in_word(byte) || byte == b'$');
+    let at = after_blanks(bytes, word.end);
+    let has_clause = text[word].eq_ignore_ascii_case("UESCAPE") && !text[at..].starts_with(['u', 'U']);
+    let escape = if has_clause { Lexer { sql: text, at }.next() } else { None };
+    Some((end, escape.filter(|token| token.kind == Kind::String)))
 }
 
 fn is_in_word(byte: u8) -> bool {
@@ -262,6 +286,10 @@ mod tests {
             ("1..2 1.e-3 .5 1_0 1e a$1 $1", "1 .. 2 1.e-3 .5 1_0 1 e a$1 $1"),
             ("a+/* /* ' */ */b||--'\rc", "a + b || c"),
             (r"'a\'E'\'''é'$é$$$$é$date'\'", r"'a\' E'\'''é' $é$$$$é$ date '\'"),
+            (
+                r#"u&"a"u&"\0061"U&"a"U&''uescape'!'U&''uescape,"#,
+                r#"u & "a" u&"\0061" U&"a" U&''uescape'!' U&'' uescape ,"#,
+            ),
             ("x::y:=z=>-t.*=u[1:2]", "x :: y := z => - t . * = u [ 1 : 2 ]"),
         ] {
             assert_eq!(Lexer::new(sql).map(|token| token.text).collect::<Vec<_>>().join(" "), expected);

@@ -1,6 +1,6 @@
 //! What a token stands for: its text without quotes and escapes.
 
-use super::{Kind, Token, after_blanks, after_quotes, dollar_tag};
+use super::{Kind, Token, after_blanks, after_quotes, dollar_tag, unicode_parts};
 use proto::{Error, Result, SqlState};
 
 impl<'a> Token<'a> {
@@ -17,15 +17,19 @@ impl<'a> Token<'a> {
     pub fn value(&self) -> Result<String> {
         match self.kind {
             Kind::Word => Ok(self.text.to_ascii_lowercase()),
-            Kind::QuotedName => Ok(self.text[1..self.text.len() - 1].replace("\"\"", "\"")),
-            Kind::String | Kind::NationalString => string(self.text).map_err(|error| error.location(self.start)),
+            Kind::QuotedName if self.text.starts_with('"') => {
+                Ok(self.text[1..self.text.len() - 1].replace("\"\"", "\""))
+            }
+            Kind::QuotedName | Kind::String | Kind::NationalString => {
+                unquoted(self.text).map_err(|error| error.location(self.start))
+            }
             Kind::Number => Ok(self.digits().to_owned()),
             _ => Ok(self.text.to_owned()),
         }
     }
 }
 
-fn string(text: &str) -> Result<String> {
+fn unquoted(text: &str) -> Result<String> {
     let (bytes, prefix) = (text.as_bytes(), text.as_bytes()[0].to_ascii_uppercase());
     let mut start = match prefix {
         b'$' if let Some(tag) = dollar_tag(text) => return Ok(text[tag.len()..text.len() - tag.len()].to_owned()),
@@ -36,16 +40,19 @@ fn string(text: &str) -> Result<String> {
         b'U' => 2,
         _ => 1,
     };
-    let mut value = Vec::with_capacity(text.len());
-    while start < text.len() {
+    let (length, escape) = if prefix == b'U' { unicode_escape(text)? } else { (text.len(), b'\\') };
+    let (quote, mut value) = (bytes[start], Vec::with_capacity(length));
+    while start < length {
         let end = after_quotes(bytes, start, prefix == b'E').expect("the lexer has found the end");
         let mut rest = &bytes[start + 1..end - 1];
         while let Some(&byte) = rest.split_off_first() {
-            match (byte, prefix) {
-                (b'\'', _) => value.extend(rest.split_off_first()),
-                (b'\\', b'E') if !matches!(rest, [b'u' | b'U', ..]) => value.push(escaped_byte(&mut rest)),
-                (b'\\', b'U') if rest.starts_with(b"\\") => value.extend(rest.split_off_first()),
-                (b'\\', b'E' | b'U') => value.extend(character(&mut rest, prefix)?.encode_utf8(&mut [0; 4]).bytes()),
+            match (byte == escape, prefix) {
+                _ if byte == quote => value.extend(rest.split_off_first()),
+                (true, b'E') if !matches!(rest, [b'u' | b'U', ..]) => value.push(escaped_byte(&mut rest)),
+                (true, b'U') if rest.starts_with(&[escape]) => value.extend(rest.split_off_first()),
+                (true, b'E' | b'U') => {
+                    value.extend(character(&mut rest, prefix, escape)?.encode_utf8(&mut [0; 4]).bytes())
+                }
                 _ => value.push(byte),
             }
         }
@@ -57,6 +64,18 @@ fn string(text: &str) -> Result<String> {
         Err(error) => error.as_bytes()[error.utf8_error().valid_up_to()],
     };
     Err(Error::new(SqlState::new("22021"), format!("invalid byte sequence for encoding \"UTF8\": {wrong:#04x}")))
+}
+
+/// The length of `U&'…'` without its UESCAPE, and the character that begins its escapes.
+fn unicode_escape(text: &str) -> Result<(usize, u8)> {
+    let (length, given) = unicode_parts(text).expect("the lexer has found the end");
+    let Some(given) = given else { return Ok((length, b'\\')) };
+    match *given.value()?.as_bytes() {
+        [byte] if byte.is_ascii_graphic() && !byte.is_ascii_hexdigit() && !b"+'\"".contains(&byte) => {
+            Ok((length, byte))
+        }
+        _ => Err(Error::new(SqlState::SYNTAX_ERROR, "invalid Unicode escape character")),
+    }
 }
 
 /// Reads what follows a backslash in `E'…'`.
@@ -75,14 +94,14 @@ fn escaped_byte(rest: &mut &[u8]) -> u8 {
     }
 }
 
-/// Reads the Unicode escape after a backslash, or the two that make a surrogate pair.
-fn character(rest: &mut &[u8], prefix: u8) -> Result<char> {
+/// Reads the Unicode escape after the character `escape`, or the two that make a surrogate pair.
+fn character(rest: &mut &[u8], prefix: u8, escape: u8) -> Result<char> {
     let invalid = |what: &str| Error::new(SqlState::SYNTAX_ERROR, format!("invalid Unicode {what}"));
     let first = code_point(rest, prefix).ok_or_else(|| invalid("escape"))?;
     if !(0xd800..0xe000).contains(&first) {
         return char::from_u32(first).filter(|found| *found != '\0').ok_or_else(|| invalid("escape value"));
     }
-    let second = rest.split_off_first().filter(|next| **next == b'\\').and_then(|_| code_point(rest, prefix));
+    let second = rest.split_off_first().filter(|next| **next == escape).and_then(|_| code_point(rest, prefix));
     let pair = second.and_then(|second| char::decode_utf16([first as u16, second.try_into().ok()?]).next()?.ok());
     pair.ok_or_else(|| invalid("surrogate pair"))
 }
@@ -119,6 +138,9 @@ mod tests {
             ("E'\\x41\\101\\xg'\n'\\t\\'\\é'", Ok("AAxg\t'é")),
             (r"E'\303\251\u00e9\ud83d\ude00'", Ok("éé😀")),
             (r"U&'\00e9\+01F600\\'", Ok("é😀\\")),
+            (r#"U&"D\0061""'""#, Ok("Da\"'")),
+            (r"U&'!d83d!de00!!\' /**/ UESCAPE E'!'", Ok("😀!\\")),
+            ("U&'' UESCAPE 'a'", Err("invalid Unicode escape character")),
             ("$a$'$$\\$a$", Ok("'$$\\")),
             (r"E'\0'", Err("invalid byte sequence for encoding \"UTF8\": 0x00")),
             (r"E'\xff'", Err("invalid byte sequence for encoding \"UTF8\": 0xff")),

@@ -17,7 +17,7 @@ pub(crate) enum Precedence {
     Not,
     Is,
     Comparison,
-    /// Also BETWEEN, IN and OVERLAPS, and `OPERATOR(…)`, which PostgreSQL ranks with `Other`.
+    /// Also BETWEEN, IN and OVERLAPS, and the [`PREDICATES`] within `OPERATOR(…)`.
     Like,
     Other,
     Xor,
@@ -51,11 +51,18 @@ const WORD_OPERATORS: &[(Precedence, &[&str])] = &[
     (Precedence::And, &["AND"]),
     (Precedence::Or, &["OR"]),
     (Precedence::Is, &["IS", "NOT NULL"]),
-    (Precedence::Like, &["IN", "BETWEEN", "LIKE", "ILIKE", "SIMILAR TO", "OVERLAPS", "OPERATOR ("]),
+    (Precedence::Like, &["IN", "BETWEEN", "LIKE", "ILIKE", "SIMILAR TO", "OVERLAPS"]),
     (Precedence::Like, &["NOT IN", "NOT BETWEEN", "NOT LIKE", "NOT ILIKE", "NOT SIMILAR TO"]),
     (Precedence::Xor, &["XOR"]),
     (Precedence::AtTimeZone, &["AT TIME ZONE"]),
     (Precedence::Collate, &["COLLATE"]),
+];
+
+/// The operators besides comparisons that give a boolean. Within `OPERATOR(…)`, both kinds bind less tightly than in PostgreSQL,
+/// because earlier releases accepted `WHERE a OPERATOR(pg_catalog.~) '^' || b`.
+const PREDICATES: &[&str] = &[
+    "~", "~*", "!~", "!~*", "~~", "~~*", "!~~", "!~~*", "^@", "@>", "<@", "&&", "&<", "&>", "-|-", "?", "?|", "?&",
+    "@?", "@@",
 ];
 
 /// These belong to types that we lack. An index that is not unique may still use them.
@@ -92,11 +99,18 @@ impl Parser<'_> {
 
     /// Reads up to the first operator that binds no more tightly than `floor`.
     pub(super) fn expr_above(&mut self, floor: Precedence) -> Result<Expr> {
+        self.expr_while(|_, next| next > floor)
+    }
+
+    /// Reads up to the first operator that `continues` declines.
+    fn expr_while(&mut self, continues: impl Fn(&Self, Precedence) -> bool) -> Result<Expr> {
         self.nested(|parser| {
             let mut left = parser.prefixed()?;
             loop {
                 parser.skip_bytewise_collation();
-                let Some(precedence) = parser.next_precedence().filter(|next| *next > floor) else { return Ok(left) };
+                let Some(precedence) = parser.next_precedence().filter(|next| continues(parser, *next)) else {
+                    return Ok(left);
+                };
                 parser.grow()?;
                 let location = parser.location();
                 left = Expr::new(parser.infix(left, precedence)?, location);
@@ -135,6 +149,12 @@ impl Parser<'_> {
             Kind::Operator => Some(Precedence::of_infix(self.peek().text)),
             Kind::Word if self.sees_any(&["ISNULL", "NOTNULL"]) => Some(Precedence::Is),
             Kind::Word if self.is_in_default && self.sees_any(&["NOT NULL", "COLLATE"]) => None,
+            Kind::Word if self.sees("OPERATOR (") => {
+                let symbol = self.peek_at(2 + 2 * (3..).step_by(2).take_while(|at| self.sees_at(*at, ".")).count());
+                let is_predicate =
+                    symbol.is_any(PREDICATES) || Precedence::of_infix(symbol.text) == Precedence::Comparison;
+                Some(if is_predicate { Precedence::Like } else { Precedence::Other })
+            }
             Kind::Word => {
                 let (precedence, _) = WORD_OPERATORS.iter().find(|(_, phrases)| self.sees_any(phrases))?;
                 (!self.sees_last_word()).then_some(*precedence)
@@ -178,7 +198,10 @@ impl Parser<'_> {
         if self.sees_quantifier() {
             return self.quantified(left, op, false);
         }
-        let (left, right) = (Box::new(left), self.boxed_above(precedence)?);
+        // Two in `OPERATOR(…)` associate to the left, even if the first is a predicate.
+        let is_peer = |parser: &Self| precedence == Precedence::Like && parser.sees("OPERATOR");
+        let right = self.expr_while(|parser, next| next > precedence && !is_peer(parser))?;
+        let (left, right) = (Box::new(left), Box::new(right));
         Ok(if op == "<=>" {
             ExprKind::Distinct { left, right, negated: true }
         } else {

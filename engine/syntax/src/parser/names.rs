@@ -42,8 +42,7 @@ impl Parser<'_> {
     }
 
     pub fn string(&mut self) -> Result<String> {
-        let has_own_escape = self.sees_at(1, "UESCAPE") && self.peek_at(2).kind == Kind::String;
-        if self.peek().kind == Kind::String && !has_own_escape { self.advance().value() } else { self.stop() }
+        if self.peek().kind == Kind::String { self.advance().value() } else { self.stop() }
     }
 
     /// The digits of a number that may have a sign.

@@ -1,7 +1,7 @@
 //! The choice among statements, and the small parts that definitions and utility statements share.
 
 use super::Parser;
-use crate::ast::{CreateStmt, DdlStmt, Ident, QualifiedName, RangeVar, SelectClause, SelectInto, Statement};
+use crate::ast::{CreateStmt, DdlStmt, Ident, Location, QualifiedName, RangeVar, SelectClause, SelectInto, Statement};
 use crate::diagnosis::syntax_error;
 use crate::lexer::Kind;
 use proto::{Error, Result};
@@ -33,6 +33,11 @@ impl Parser<'_> {
     /// A word or a quoted name, as [`Ident::folded`] gives it.
     pub fn name(&mut self) -> Result<String> {
         if self.peek().is_name() { Ok(self.ident()?.folded()) } else { self.stop() }
+    }
+
+    /// A role, `PUBLIC`, `CURRENT_USER` or the like.
+    pub(super) fn role_spec(&mut self) -> Result<Ident> {
+        if self.peek().is_name() { self.ident() } else { self.stop() }
     }
 
     /// The name of an object that is defined or maintained. A database in it is noted.
@@ -113,12 +118,12 @@ fn take_into(body: &mut SelectClause) -> Option<SelectInto> {
     }
 }
 
-pub(super) fn set_once<T>(option: &mut Option<T>, value: T) -> Result<()> {
-    if option.replace(value).is_none() { Ok(()) } else { Err(redundant_option()) }
+pub(super) fn set_once<T>(option: &mut Option<T>, value: T, location: Location) -> Result<()> {
+    if option.replace(value).is_none() { Ok(()) } else { Err(redundant_option(location)) }
 }
 
-pub(super) fn redundant_option() -> Error {
-    syntax_error("conflicting or redundant options")
+pub(super) fn redundant_option(location: Location) -> Error {
+    location.mark(syntax_error("conflicting or redundant options"))
 }
 
 #[cfg(test)]

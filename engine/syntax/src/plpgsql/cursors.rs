@@ -1,7 +1,7 @@
 //! OPEN, FETCH and MOVE.
 
 use super::BlockParser;
-use super::tree::{CursorCall, Expression, Step};
+use super::tree::{CursorCall, Expression, StmtKind};
 use crate::ast::FetchDirection;
 use proto::{Error, Result, SqlState};
 
@@ -32,17 +32,17 @@ impl BlockParser<'_> {
         Ok(CursorCall { cursor, arguments })
     }
 
-    pub(super) fn open(&mut self) -> Result<Step> {
+    pub(super) fn open(&mut self) -> Result<StmtKind> {
         let call = self.cursor_call()?;
         if !call.arguments.is_empty() || self.is(";") {
-            return Ok(Step::Open(call));
+            return Ok(StmtKind::Open(call));
         }
         let scrollable = self.scrollable();
         self.expect("FOR")?;
-        Ok(Step::OpenFor { cursor: call.cursor, scrollable, query: self.query(&[])? })
+        Ok(StmtKind::OpenFor { cursor: call.cursor, scrollable, query: self.query(&[])? })
     }
 
-    pub(super) fn fetch(&mut self, moves: bool) -> Result<Step> {
+    pub(super) fn fetch(&mut self, moves: bool) -> Result<StmtKind> {
         let start = self.cursor.next;
         self.skip(|parser| parser.is("FROM") || parser.is("IN"));
         let has_direction = self.cursor.next > start && (self.is("FROM") || self.is("IN"));
@@ -58,7 +58,7 @@ impl BlockParser<'_> {
             self.expect("INTO")?;
             into = self.list(Self::variable)?;
         }
-        Ok(Step::Fetch { cursor, direction, count, into })
+        Ok(StmtKind::Fetch { cursor, direction, count, into })
     }
 
     fn direction(&mut self) -> Result<(FetchDirection, Option<Expression>)> {

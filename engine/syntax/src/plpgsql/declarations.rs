@@ -2,30 +2,30 @@
 
 use super::BlockParser;
 use super::sql::read_type;
-use super::tree::{Declaration, VariableType};
+use super::tree::{DeclKind, DeclStmt, VariableType};
 use proto::Result;
 
 impl BlockParser<'_> {
-    pub(super) fn declaration(&mut self) -> Result<Declaration> {
-        let (name, scrollable) = (self.name()?, self.scrollable());
-        let declaration = if scrollable.is_some() || self.is("CURSOR") {
+    pub(super) fn declaration(&mut self) -> Result<DeclStmt> {
+        let (location, name, scrollable) = (self.cursor.location(), self.name()?, self.scrollable());
+        let kind = if scrollable.is_some() || self.is("CURSOR") {
             self.expect("CURSOR")?;
             let arguments = self.arguments(|parser| Ok((parser.name()?, parser.type_name()?)))?;
             if !self.cursor.eat("IS") {
                 self.expect("FOR")?;
             }
-            Declaration::Cursor { name, scrollable, arguments, query: self.sql(&[])? }
+            DeclKind::Cursor { scrollable, arguments, query: self.sql(&[])? }
         } else if self.cursor.eat("ALIAS FOR") {
-            Declaration::Alias { name, of: self.variable()? }
+            DeclKind::Alias { of: self.variable()? }
         } else {
             self.cursor.eat("CONSTANT");
             let (ty, not_null) = (self.type_name()?, self.cursor.eat("NOT NULL"));
             let has_value = self.cursor.eat("DEFAULT") || self.take_assignment();
             let value = if has_value { Some(self.expression(&[])?) } else { None };
-            Declaration::Variable { name, ty, value, not_null }
+            DeclKind::Variable { ty, value, not_null }
         };
         self.end()?;
-        Ok(declaration)
+        Ok(DeclStmt { name, kind, location })
     }
 
     fn type_name(&mut self) -> Result<VariableType> {

@@ -2,28 +2,29 @@
 
 use super::BlockParser;
 use super::sql::constant;
-use super::tree::{Expression, Step};
-use crate::ast::Const;
+use super::tree::{Expression, Stmt, StmtKind};
+use crate::ast::{Const, Location};
 use crate::lexer::Kind;
 use proto::{Error, Result};
 
 /// An error with this code. `text` is its message unless an expression gives one.
-pub(super) fn failure(code: &str, message: Option<Expression>, text: &str) -> Step {
+pub(super) fn failure(code: &str, message: Option<Expression>, text: &str, location: Location) -> Stmt {
     let (level, format, code) = ("EXCEPTION".to_owned(), "%".to_owned(), Some(code.to_owned()));
     let message = message.unwrap_or_else(|| constant(Const::String(text.to_owned())));
-    Step::Raise { level, format, args: vec![message], code, options: Vec::new() }
+    Stmt { kind: StmtKind::Raise { level, format, args: vec![message], code, options: Vec::new() }, location }
 }
 
 impl BlockParser<'_> {
-    pub(super) fn assertion(&mut self) -> Result<Step> {
-        let condition = self.item(&[])?;
+    pub(super) fn assertion(&mut self) -> Result<StmtKind> {
+        let (location, condition) = (self.cursor.location(), self.item(&[])?);
         let message = if self.cursor.eat(",") { Some(self.item(&[])?) } else { None };
-        Ok(Step::If(vec![(Some(condition), Vec::new()), (None, vec![failure("P0004", message, "assertion failed")])]))
+        let failed = failure("P0004", message, "assertion failed", location);
+        Ok(StmtKind::If(vec![(Some(condition), Vec::new()), (None, vec![failed])]))
     }
 
-    pub(super) fn raise(&mut self) -> Result<Step> {
+    pub(super) fn raise(&mut self) -> Result<StmtKind> {
         if self.is(";") {
-            return Ok(Step::RaiseAgain);
+            return Ok(StmtKind::RaiseAgain);
         }
         let levels = ["DEBUG", "LOG", "INFO", "NOTICE", "WARNING", "EXCEPTION"];
         let level = levels.iter().find(|level| self.cursor.eat(level)).map_or("EXCEPTION", |level| *level).to_owned();
@@ -55,7 +56,7 @@ impl BlockParser<'_> {
             has_option = self.cursor.eat(",");
         }
         let format = format.or_else(|| code.clone()).unwrap_or_else(|| "P0001".to_owned());
-        Ok(Step::Raise { level, format, args, code, options })
+        Ok(StmtKind::Raise { level, format, args, code, options })
     }
 
     pub(super) fn constant(&mut self) -> Option<String> {

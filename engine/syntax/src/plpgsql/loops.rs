@@ -2,38 +2,38 @@
 
 use super::BlockParser;
 use super::sql::{constant, read_expression};
-use super::tree::{Head, Name, Step};
+use super::tree::{LoopControl, Name, StmtKind};
 use crate::ast::Const;
 use crate::diagnosis::syntax_error;
 use proto::Result;
 
 impl BlockParser<'_> {
-    pub(super) fn repetition(&mut self) -> Result<Step> {
+    pub(super) fn repetition(&mut self) -> Result<StmtKind> {
         let head = Box::new(match () {
-            () if self.cursor.eat("WHILE") => Head::While(Some(self.expression(&["LOOP"])?)),
+            () if self.cursor.eat("WHILE") => LoopControl::While(Some(self.expression(&["LOOP"])?)),
             () if self.cursor.eat("FOR") => self.for_head()?,
             () if self.cursor.eat("FOREACH") => {
                 let into = self.list(Self::variable)?;
                 let slice = if self.cursor.eat("SLICE") { self.cursor.integer().ok() } else { Some(0) };
                 let slice = slice.ok_or_else(|| self.unexpected())?;
                 self.expect("IN ARRAY")?;
-                Head::Elements { into, slice, array: self.expression(&["LOOP"])? }
+                LoopControl::ForEachA { into, slice, array: self.expression(&["LOOP"])? }
             }
-            () => Head::While(None),
+            () => LoopControl::While(None),
         });
         self.expect("LOOP")?;
         self.descend()?;
         let label = self.label.take();
         self.around.push((label.clone(), true));
-        let body = self.steps(&["END"])?;
+        let body = self.stmts(&["END"])?;
         self.around.pop();
         self.depth -= 1;
         self.expect("END LOOP")?;
         self.skip_label(label.as_deref());
-        Ok(Step::Loop { label, head, body })
+        Ok(StmtKind::Loop { label, head, body })
     }
 
-    fn for_head(&mut self) -> Result<Head> {
+    fn for_head(&mut self) -> Result<LoopControl> {
         let into = self.list(Self::variable)?;
         self.expect("IN")?;
         let (reverse, start) = (self.cursor.eat("REVERSE"), self.cursor.next);
@@ -47,7 +47,7 @@ impl BlockParser<'_> {
                 constant(Const::Number("1".to_owned()))
             };
             let bounds = Box::new([read_expression(first), last, by]);
-            return Ok(Head::Range { variable: only(&into, "integer")?, reverse, bounds });
+            return Ok(LoopControl::ForI { variable: only(&into, "integer")?, reverse, bounds });
         }
         self.cursor.next = start;
         if !["SELECT", "VALUES", "EXECUTE", "EXPLAIN"].iter().any(|word| self.is(word))
@@ -55,16 +55,16 @@ impl BlockParser<'_> {
             && self.is("LOOP")
             && !reverse
         {
-            return Ok(Head::Cursor { record: only(&into, "cursor")?, call });
+            return Ok(LoopControl::ForC { record: only(&into, "cursor")?, call });
         }
         if reverse {
             return Err(syntax_error("cannot specify REVERSE in query FOR loop"));
         }
         self.cursor.next = start;
-        Ok(Head::Rows { into, query: self.query(&["LOOP"])? })
+        Ok(LoopControl::ForS { into, query: self.query(&["LOOP"])? })
     }
 
-    pub(super) fn leave(&mut self, exits: bool) -> Result<Step> {
+    pub(super) fn leave(&mut self, exits: bool) -> Result<StmtKind> {
         let label = if self.is("WHEN") { None } else { self.optional_name() };
         let meant = self.around.iter().rfind(|(own, is_loop)| if label.is_some() { *own == label } else { *is_loop });
         match (meant.map(|(_, is_loop)| *is_loop), &label) {
@@ -78,7 +78,7 @@ impl BlockParser<'_> {
             }
             _ => {
                 let when = if self.cursor.eat("WHEN") { Some(self.expression(&[])?) } else { None };
-                Ok(Step::Leave { exits, label, when })
+                Ok(StmtKind::Exit { exits, label, when })
             }
         }
     }

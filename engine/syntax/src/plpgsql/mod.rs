@@ -25,6 +25,19 @@ const DEPTH_MAX: usize = 50;
 /// # Errors
 /// `42601` for what is no block, `0A000` for what is not served.
 pub fn parse_block(text: &str) -> Result<Block> {
+    parse_block_at(text, Location::default())
+}
+
+/// As [`parse_block`], for a text that begins at `start` of a statement. An error points into that statement.
+pub fn parse_block_at(text: &str, start: Location) -> Result<Block> {
+    read_block(text).map_err(|error| Error {
+        location: error.location.zip(start.offset()).map(|(at, start)| at + start as u32),
+        position: None,
+        ..error
+    })
+}
+
+fn read_block(text: &str) -> Result<Block> {
     let tokens = Lexer::new(text).collect::<Vec<_>>();
     // Other mistakes in tokens count only when their expression is reached.
     if tokens.last().is_some_and(|last| last.kind == Kind::Unterminated) {
@@ -50,7 +63,7 @@ struct BlockParser<'a> {
 impl BlockParser<'_> {
     fn unexpected(&self) -> Error {
         let found = if self.is_done() { "end of input".to_owned() } else { format!("\"{}\"", self.cursor.peek().text) };
-        syntax_error(format!("syntax error at or near {found} in a PL/pgSQL block"))
+        self.cursor.location().mark(syntax_error(format!("syntax error at or near {found} in a PL/pgSQL block")))
     }
 
     fn is_done(&self) -> bool {
@@ -158,7 +171,7 @@ impl BlockParser<'_> {
         }
         self.around.push((label.clone(), false));
         self.expect("BEGIN")?;
-        block.body = self.steps(&["EXCEPTION", "END"])?;
+        block.body = self.stmts(&["EXCEPTION", "END"])?;
         if self.cursor.eat("EXCEPTION") {
             while self.cursor.eat("WHEN") {
                 let mut names = Vec::new();
@@ -167,7 +180,7 @@ impl BlockParser<'_> {
                     names.push(name.ok_or_else(|| self.unexpected())?);
                 }
                 self.expect("THEN")?;
-                block.handlers.push((names, self.steps(&["WHEN", "END"])?));
+                block.handlers.push((names, self.stmts(&["WHEN", "END"])?));
             }
         }
         self.expect("END")?;
@@ -177,26 +190,28 @@ impl BlockParser<'_> {
         Ok(block)
     }
 
-    fn steps(&mut self, stops: &[&str]) -> Result<Vec<Step>> {
-        let mut steps = Vec::new();
+    fn stmts(&mut self, stops: &[&str]) -> Result<Vec<Stmt>> {
+        let mut stmts = Vec::new();
         while !stops.iter().any(|stop| self.is(stop)) {
             if self.is_done() {
                 return Err(self.unexpected());
             }
-            steps.extend(self.step()?);
+            self.read_label()?;
+            let location = self.cursor.location();
+            let kind = self.stmt().map_err(|error| location.mark(error))?;
+            stmts.extend(kind.map(|kind| Stmt { kind, location }));
         }
-        Ok(steps)
+        Ok(stmts)
     }
 
     /// `None` does nothing.
-    fn step(&mut self) -> Result<Option<Step>> {
-        self.read_label()?;
+    fn stmt(&mut self) -> Result<Option<StmtKind>> {
         if self.is("DECLARE") || self.is("BEGIN") {
             let block = self.block()?;
             self.end()?;
-            return Ok(Some(Step::Block(block)));
+            return Ok(Some(StmtKind::Block(block)));
         }
-        let step = match () {
+        let stmt = match () {
             // A variable may be called `open` or `close`.
             () if self.is_assignment() => Some(self.assignment()?),
             () if self.cursor.eat("NULL") => None,
@@ -206,19 +221,19 @@ impl BlockParser<'_> {
             () if ["LOOP", "WHILE", "FOR", "FOREACH"].iter().any(|word| self.is(word)) => Some(self.repetition()?),
             () if self.cursor.eat("EXIT") => Some(self.leave(true)?),
             () if self.cursor.eat("CONTINUE") => Some(self.leave(false)?),
-            () if self.cursor.eat("RETURN QUERY") => Some(Step::ReturnQuery(self.query(&[])?)),
+            () if self.cursor.eat("RETURN QUERY") => Some(StmtKind::ReturnQuery(self.query(&[])?)),
             () if self.cursor.eat("RETURN") => {
                 let is_next = self.cursor.eat("NEXT");
                 let has_value = !self.is(";");
                 let value = if has_value { Some(self.expression(&[])?) } else { None };
-                Some(if is_next { Step::ReturnNext(value) } else { Step::Return(value) })
+                Some(if is_next { StmtKind::ReturnNext(value) } else { StmtKind::Return(value) })
             }
             () if self.cursor.eat("RAISE") => Some(self.raise()?),
             () if self.cursor.eat("EXECUTE") => {
                 let text = self.expression(&["INTO", "USING"])?;
                 let (before, (into, strict)) = (self.using()?, self.targets()?);
                 let using = if before.is_empty() { self.using()? } else { before };
-                Some(Step::Run { query: Query::Text(text, using), into, strict })
+                Some(StmtKind::ExecSql { query: Query::Text(text, using), into, strict })
             }
             () if self.cursor.eat("GET STACKED DIAGNOSTICS") => {
                 let mut items = Vec::new();
@@ -227,7 +242,7 @@ impl BlockParser<'_> {
                     self.take_assignment();
                     items.push((variable, self.name()?));
                     if !self.cursor.eat(",") {
-                        break Some(Step::Caught(items));
+                        break Some(StmtKind::GetStackedDiag(items));
                     }
                 }
             }
@@ -239,46 +254,47 @@ impl BlockParser<'_> {
                         .hint("Pass the caller's name as an argument."));
                 }
                 self.expect("ROW_COUNT")?;
-                Some(Step::RowCount(variable))
+                Some(StmtKind::GetDiag(variable))
             }
             () if self.is("COMMIT") || self.is("ROLLBACK") => {
                 let commits = self.cursor.eat("COMMIT") || !self.cursor.eat("ROLLBACK");
                 let chain = !self.cursor.eat("AND NO CHAIN") && self.cursor.eat("AND CHAIN");
-                Some(Step::EndTransaction { commits, chain })
+                Some(StmtKind::EndTransaction { commits, chain })
             }
             () if self.cursor.eat("OPEN") => Some(self.open()?),
             () if self.cursor.eat("FETCH") => Some(self.fetch(false)?),
             () if self.cursor.eat("MOVE") => Some(self.fetch(true)?),
-            () if self.cursor.eat("CLOSE") => Some(Step::Close(self.variable()?)),
+            () if self.cursor.eat("CLOSE") => Some(StmtKind::Close(self.variable()?)),
             () => Some(self.statement()?),
         };
         self.end()?;
-        Ok(step)
+        Ok(stmt)
     }
 
-    fn condition(&mut self) -> Result<Step> {
+    fn condition(&mut self) -> Result<StmtKind> {
         self.descend()?;
         let mut branches = Vec::new();
         loop {
             let condition = Some(self.expression(&["THEN"])?);
             self.expect("THEN")?;
-            branches.push((condition, self.steps(&["ELSIF", "ELSEIF", "ELSE", "END"])?));
+            branches.push((condition, self.stmts(&["ELSIF", "ELSEIF", "ELSE", "END"])?));
             if !(self.cursor.eat("ELSIF") || self.cursor.eat("ELSEIF")) {
                 break;
             }
         }
         if self.cursor.eat("ELSE") {
-            branches.push((None, self.steps(&["END"])?));
+            branches.push((None, self.stmts(&["END"])?));
         }
         self.expect("END IF")?;
         self.end()?;
         self.depth -= 1;
-        Ok(Step::If(branches))
+        Ok(StmtKind::If(branches))
     }
 
     /// As IF; a value that is compared goes into a variable first.
-    fn case(&mut self) -> Result<Step> {
+    fn case(&mut self) -> Result<StmtKind> {
         self.descend()?;
+        let location = self.cursor.location();
         let name = format!("operand of CASE {}", self.cursor.next);
         let value = if self.is("WHEN") { None } else { Some(self.expression(&["WHEN"])?) };
         let mut branches = Vec::new();
@@ -288,22 +304,19 @@ impl BlockParser<'_> {
                 None => self.expression(&["THEN"])?,
             };
             self.expect("THEN")?;
-            branches.push((Some(condition), self.steps(&["WHEN", "ELSE", "END"])?));
+            branches.push((Some(condition), self.stmts(&["WHEN", "ELSE", "END"])?));
         }
-        let none = || vec![failure("20000", None, "case not found")];
-        branches.push((None, if self.cursor.eat("ELSE") { self.steps(&["END"])? } else { none() }));
+        let none = || vec![failure("20000", None, "case not found", location)];
+        branches.push((None, if self.cursor.eat("ELSE") { self.stmts(&["END"])? } else { none() }));
         self.expect("END CASE")?;
         self.end()?;
         self.depth -= 1;
-        let declared = value.map(|value| Declaration::Variable {
-            name,
-            ty: VariableType::Inferred,
-            value: Some(value),
-            not_null: false,
-        });
-        Ok(Step::Block(Block {
+        let variable =
+            value.map(|value| DeclKind::Variable { ty: VariableType::Inferred, value: Some(value), not_null: false });
+        let declared = variable.map(|kind| DeclStmt { name, kind, location });
+        Ok(StmtKind::Block(Block {
             declared: declared.into_iter().collect(),
-            body: vec![Step::If(branches)],
+            body: vec![Stmt { kind: StmtKind::If(branches), location }],
             ..Block::default()
         }))
     }

@@ -1,7 +1,7 @@
 //! The SQL within PL/pgSQL: where an expression, a type or a statement ends, and its tree.
 
 use super::BlockParser;
-use super::tree::{Expression, Name, Query, Step};
+use super::tree::{Expression, Name, Query, StmtKind};
 use crate::Parsed;
 use crate::ast::{Const, Expr, ExprKind, Location, QualifiedName, TypeName};
 use crate::depth::check_depth;
@@ -123,7 +123,7 @@ impl<'a> BlockParser<'a> {
         Ok((self.list(Self::variable)?, strict))
     }
 
-    pub(super) fn statement(&mut self) -> Result<Step> {
+    pub(super) fn statement(&mut self) -> Result<StmtKind> {
         let (start, performs) = (self.cursor.next, self.is("PERFORM"));
         self.skip(|parser| !performs && parser.is("INTO") && !parser.follows(&["INSERT", "MERGE"]));
         let before_count = self.cursor.next - start;
@@ -134,7 +134,7 @@ impl<'a> BlockParser<'a> {
         let clause = before_count..self.cursor.next - start;
         self.skip(|_| false);
         let sql = Sql { text: self.cursor.text_since(start).to_owned(), performs, into: clause };
-        Ok(Step::Run { query: Query::Sql(sql), into, strict })
+        Ok(StmtKind::ExecSql { query: Query::Sql(sql), into, strict })
     }
 
     fn follows(&self, words: &[&str]) -> bool {
@@ -148,7 +148,7 @@ impl<'a> BlockParser<'a> {
         found
     }
 
-    pub(super) fn assignment(&mut self) -> Result<Step> {
+    pub(super) fn assignment(&mut self) -> Result<StmtKind> {
         let (start, variable) = (self.cursor.next, self.variable()?);
         let (array, end, mut subscript) = (self.cursor.text_since(start), self.cursor.next, None);
         if self.cursor.eat("[") {
@@ -161,7 +161,7 @@ impl<'a> BlockParser<'a> {
             self.skip(|_| false);
             let value = Err(Error::unsupported("an assignment to a slice of an array or to a part of an element")
                 .hint("Build the new array, and assign it as a whole."));
-            return Ok(Step::Assign { variable, value });
+            return Ok(StmtKind::Assign { variable, value });
         }
         let mut value = self.expression(&[])?;
         if let Some(subscript) = subscript {
@@ -169,6 +169,6 @@ impl<'a> BlockParser<'a> {
             let args = args.into_iter().map(|arg| arg.map(Arc::unwrap_or_clone)).collect::<Result<Vec<_>>>();
             value = args.map(|args| Arc::new(Expr::call(QualifiedName::of(&["array_put"]), args)));
         }
-        Ok(Step::Assign { variable, value })
+        Ok(StmtKind::Assign { variable, value })
     }
 }

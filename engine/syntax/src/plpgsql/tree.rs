@@ -1,7 +1,7 @@
-//! A PL/pgSQL block as a tree.
+//! A PL/pgSQL block as a tree. Its nodes are named after those of PostgreSQL's grammar, and their locations are in the block's text.
 
 use super::Sql;
-use crate::ast::{Expr, FetchDirection, TypeName};
+use crate::ast::{Expr, FetchDirection, Location, TypeName};
 use proto::Result;
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ pub type Expression = Result<Arc<Expr>>;
 #[derive(Debug, Clone, Default)]
 pub struct Block {
     pub label: Option<String>,
-    pub declared: Vec<Declaration>,
-    pub body: Vec<Step>,
+    pub declared: Vec<DeclStmt>,
+    pub body: Vec<Stmt>,
     /// What EXCEPTION does: names of conditions, and the statements for them.
-    pub handlers: Vec<(Vec<String>, Vec<Step>)>,
+    pub handlers: Vec<(Vec<String>, Vec<Stmt>)>,
     /// What `#variable_conflict` says before the outermost block.
     pub preferred: Option<Preferred>,
 }
@@ -29,10 +29,17 @@ pub enum Preferred {
 }
 
 #[derive(Debug, Clone)]
-pub enum Declaration {
-    Variable { name: String, ty: VariableType, value: Option<Expression>, not_null: bool },
-    Alias { name: String, of: Name },
-    Cursor { name: String, scrollable: Option<bool>, arguments: Vec<(String, VariableType)>, query: Sql },
+pub struct DeclStmt {
+    pub name: String,
+    pub kind: DeclKind,
+    pub location: Location,
+}
+
+#[derive(Debug, Clone)]
+pub enum DeclKind {
+    Variable { ty: VariableType, value: Option<Expression>, not_null: bool },
+    Alias { of: Name },
+    Cursor { scrollable: Option<bool>, arguments: Vec<(String, VariableType)>, query: Sql },
 }
 
 #[derive(Debug, Clone)]
@@ -50,21 +57,27 @@ pub enum VariableType {
 }
 
 #[derive(Debug, Clone)]
-pub enum Step {
+pub struct Stmt {
+    pub kind: StmtKind,
+    pub location: Location,
+}
+
+#[derive(Debug, Clone)]
+pub enum StmtKind {
     Block(Block),
     Assign {
         variable: Name,
         value: Expression,
     },
     /// Conditions with what they guard. ELSE has no condition.
-    If(Vec<(Option<Expression>, Vec<Step>)>),
+    If(Vec<(Option<Expression>, Vec<Stmt>)>),
     Loop {
         label: Option<String>,
-        head: Box<Head>,
-        body: Vec<Step>,
+        head: Box<LoopControl>,
+        body: Vec<Stmt>,
     },
     /// EXIT or CONTINUE. Without a label it means the innermost loop.
-    Leave {
+    Exit {
         exits: bool,
         label: Option<String>,
         when: Option<Expression>,
@@ -75,7 +88,7 @@ pub enum Step {
     ReturnNext(Option<Expression>),
     ReturnQuery(Query),
     /// Variables, and what each is told of the error that was caught.
-    Caught(Vec<(Name, String)>),
+    GetStackedDiag(Vec<(Name, String)>),
     Raise {
         level: String,
         format: String,
@@ -86,12 +99,12 @@ pub enum Step {
     },
     /// The error that was caught.
     RaiseAgain,
-    Run {
+    ExecSql {
         query: Query,
         into: Vec<Name>,
         strict: bool,
     },
-    RowCount(Name),
+    GetDiag(Name),
     /// OPEN of a cursor that was declared with its query.
     Open(CursorCall),
     OpenFor {
@@ -123,24 +136,24 @@ pub enum Query {
 
 /// What stands before LOOP.
 #[derive(Debug, Clone)]
-pub enum Head {
+pub enum LoopControl {
     While(Option<Expression>),
     /// `bounds` are the first value, the last value and the step.
-    Range {
+    ForI {
         variable: String,
         reverse: bool,
         bounds: Box<[Expression; 3]>,
     },
-    Rows {
+    ForS {
         into: Vec<Name>,
         query: Query,
     },
-    Cursor {
+    ForC {
         record: String,
         call: CursorCall,
     },
     /// FOREACH over parts of an array that have `slice` dimensions.
-    Elements {
+    ForEachA {
         into: Vec<Name>,
         slice: usize,
         array: Expression,
@@ -157,22 +170,22 @@ pub struct CursorCall {
 impl Block {
     /// The `n` of the first `FOREACH variable SLICE n`, for a variable that is declared outside of the block.
     pub fn slice_into(&self, variable: &str) -> Option<usize> {
-        if self.declared.iter().any(|own| matches!(own, Declaration::Variable { name, .. } if name == variable)) {
+        if self.declared.iter().any(|own| own.name == variable && matches!(own.kind, DeclKind::Variable { .. })) {
             return None;
         }
-        let handlers = self.handlers.iter().flat_map(|(_, steps)| steps);
-        self.body.iter().chain(handlers).find_map(|step| step.slice_into(variable))
+        let handlers = self.handlers.iter().flat_map(|(_, stmts)| stmts);
+        self.body.iter().chain(handlers).find_map(|stmt| stmt.slice_into(variable))
     }
 }
 
-impl Step {
+impl Stmt {
     fn slice_into(&self, variable: &str) -> Option<usize> {
-        let within = |steps: &[Step]| steps.iter().find_map(|step| step.slice_into(variable));
-        match self {
-            Step::Block(block) => block.slice_into(variable),
-            Step::If(branches) => branches.iter().find_map(|(_, steps)| within(steps)),
-            Step::Loop { head, body, .. } => match &**head {
-                Head::Elements { into, slice, .. } if *slice > 0 && into.concat() == [variable] => Some(*slice),
+        let within = |stmts: &[Stmt]| stmts.iter().find_map(|stmt| stmt.slice_into(variable));
+        match &self.kind {
+            StmtKind::Block(block) => block.slice_into(variable),
+            StmtKind::If(branches) => branches.iter().find_map(|(_, stmts)| within(stmts)),
+            StmtKind::Loop { head, body, .. } => match &**head {
+                LoopControl::ForEachA { into, slice, .. } if *slice > 0 && into.concat() == [variable] => Some(*slice),
                 _ => within(body),
             },
             _ => None,
@@ -185,9 +198,9 @@ mod tests {
     use super::*;
     use crate::plpgsql::parse_block;
 
-    fn head(text: &str) -> Head {
-        match parse_block(&format!("BEGIN FOR i IN {text} LOOP END LOOP; END")).unwrap().body.remove(0) {
-            Step::Loop { head, .. } => *head,
+    fn head(text: &str) -> LoopControl {
+        match parse_block(&format!("BEGIN FOR i IN {text} LOOP END LOOP; END")).unwrap().body.remove(0).kind {
+            StmtKind::Loop { head, .. } => *head,
             other => panic!("{other:?}"),
         }
     }
@@ -195,9 +208,9 @@ mod tests {
     #[test]
     fn only_two_points_outside_quotes_and_comments_make_a_range() {
         for (text, expected) in [("1..3", "1 3 1"), ("r.a..5 BY\n2", "r.a 5 2"), ("1.._n", "1 _n 1")] {
-            let Head::Range { bounds, .. } = head(text) else { panic!("{text}") };
+            let LoopControl::ForI { bounds, .. } = head(text) else { panic!("{text}") };
             assert_eq!((*bounds).map(|bound| bound.unwrap().kind.to_string()).join(" "), expected);
         }
-        assert!(matches!(head("SELECT $$..$$ /* ... */, 1"), Head::Rows { .. }));
+        assert!(matches!(head("SELECT $$..$$ /* ... */, 1"), LoopControl::ForS { .. }));
     }
 }

@@ -27,29 +27,29 @@ fn printable(statement: &Statement) -> Option<&dyn Display> {
     })
 }
 
-fn separated(items: impl IntoIterator<Item: Display> + Clone, separator: &str) -> impl Display {
+pub(crate) fn separated(items: impl IntoIterator<Item: Display> + Clone, separator: &str) -> impl Display {
     fmt::from_fn(move |f| {
         items.clone().into_iter().enumerate().try_for_each(|(at, item)| write!(f, "{}{item}", word(at > 0, separator)))
     })
 }
 
-fn list(items: impl IntoIterator<Item: Display> + Clone) -> impl Display {
+pub(crate) fn list(items: impl IntoIterator<Item: Display> + Clone) -> impl Display {
     separated(items, ", ")
 }
 
 /// A list or an optional value between two texts. Nothing is written if there is no item.
-fn around(before: &str, items: impl IntoIterator<Item: Display> + Clone, after: &str) -> impl Display {
+pub(crate) fn around(before: &str, items: impl IntoIterator<Item: Display> + Clone, after: &str) -> impl Display {
     fmt::from_fn(move |f| match items.clone().into_iter().next() {
         Some(_) => write!(f, "{before}{}{after}", list(items.clone())),
         None => Ok(()),
     })
 }
 
-fn clause(keywords: &str, items: impl IntoIterator<Item: Display> + Clone) -> impl Display {
+pub(crate) fn clause(keywords: &str, items: impl IntoIterator<Item: Display> + Clone) -> impl Display {
     around(keywords, items, "")
 }
 
-fn word(is_written: bool, text: &str) -> &str {
+pub(crate) fn word(is_written: bool, text: &str) -> &str {
     if is_written { text } else { "" }
 }
 
@@ -65,4 +65,4 @@ macro_rules! display {
     };
 }
 
-use display;
+pub(crate) use display;

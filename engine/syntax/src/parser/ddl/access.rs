@@ -2,7 +2,7 @@
 
 use crate::ast::{
     AccessPriv, AlterDefaultPrivilegesStmt, CreateRoleStmt, DdlStmt, GrantStmt, Granted, Ident, ObjectType,
-    PolicyCommand, PolicyStmt, PrivTarget, QualifiedName, RoleOptions, SettingChange,
+    PolicyCommand, PolicyStmt, PrivTarget, QualifiedName, RoleOptions, VariableSetStmt,
 };
 use crate::lexer::Kind;
 use crate::parser::Parser;
@@ -20,6 +20,7 @@ impl Parser<'_> {
         let mut create = CreateRoleStmt { names: self.list(Self::unqualified_name)?, ..CreateRoleStmt::default() };
         self.eat("WITH");
         while !self.is_at_end() {
+            let location = self.location();
             if self.eat_any(&["IN ROLE", "IN GROUP"]) {
                 create.member_of.extend(self.list(Self::ident)?);
             } else if self.eat_any(&["ROLE", "USER"]) {
@@ -27,7 +28,7 @@ impl Parser<'_> {
             } else if self.eat("ADMIN") {
                 create.admins.extend(self.list(Self::ident)?);
             } else if self.role_option(&mut create.options)? {
-                return Err(redundant_option());
+                return Err(redundant_option(location));
             }
         }
         create.options.login = create.options.login.or(is_user.then_some(true));
@@ -40,7 +41,7 @@ impl Parser<'_> {
             let mut change = self.set_or_reset()?;
             // Unlike in SET, a single string is the whole list of a setting such as `search_path`, and a word keeps its case in a
             // custom setting.
-            if let (SettingChange::Set { name, value }, [.., before, last]) = (&mut change, &self.tokens[..self.next])
+            if let (VariableSetStmt::Set { name, value }, [.., before, last]) = (&mut change, &self.tokens[..self.next])
                 && before.is_any(&["=", "TO"])
             {
                 match last.kind {
@@ -99,7 +100,7 @@ impl Parser<'_> {
             location: self.location(),
             subject: Granted::Roles(vec![self.name()?]),
             grant: self.one_of([("ADD USER", true), ("DROP USER", false)])?,
-            grantees: self.list(Self::name)?,
+            grantees: self.list(Self::role_spec)?,
             option: false,
             granted_by: None,
             cascade: false,
@@ -118,7 +119,7 @@ impl Parser<'_> {
         };
         let grantees = self.grantees(grant)?;
         let option = revokes_option || (grant && self.eat_any(&["WITH GRANT OPTION", "WITH ADMIN OPTION"]));
-        let granted_by = self.after("GRANTED BY", Self::name)?;
+        let granted_by = self.after("GRANTED BY", Self::role_spec)?;
         Ok(GrantStmt { grant, subject, grantees, option, granted_by, cascade: self.cascade(), location })
     }
 
@@ -145,20 +146,20 @@ impl Parser<'_> {
     }
 
     /// `TO a, b`, or `FROM a, b`. A word for the kind of a role means nothing.
-    fn grantees(&mut self, grant: bool) -> Result<Vec<String>> {
+    fn grantees(&mut self, grant: bool) -> Result<Vec<Ident>> {
         self.require(if grant { "TO" } else { "FROM" })?;
         self.list(|parser| {
             let second = parser.peek_at(1);
             if second.is_name() && !second.is_any(&["WITH", "GRANTED", "CASCADE", "RESTRICT", "CREATE", "GRANT"]) {
                 parser.eat_any(&["GROUP", "ROLE", "USER"]);
             }
-            parser.name()
+            parser.role_spec()
         })
     }
 
     pub(super) fn default_privileges(&mut self) -> Result<DdlStmt> {
         let (location, mut schemas) = (self.location(), self.list_after("IN SCHEMA", Self::name)?);
-        let makers = if self.eat_any(&["FOR ROLE", "FOR USER"]) { self.list(Self::name)? } else { Vec::new() };
+        let makers = if self.eat_any(&["FOR ROLE", "FOR USER"]) { self.list(Self::role_spec)? } else { Vec::new() };
         if schemas.is_empty() {
             schemas = self.list_after("IN SCHEMA", Self::name)?;
         }

@@ -89,7 +89,7 @@ impl Parser<'_> {
                 Cmd::DropColumn { if_exists: self.eat("IF EXISTS"), name: self.ident()?, cascade: self.cascade() }
             }
             () if let Some(firing) = self.choose(TriggerFiring::PHRASES) => {
-                Cmd::EnableTrigger { name: self.ident()?, firing }
+                Cmd::EnableTrig { name: self.ident()?, firing }
             }
             () if self.eat("ENABLE ROW LEVEL SECURITY") => Cmd::EnableRowSecurity(true),
             () if self.eat("DISABLE ROW LEVEL SECURITY") => Cmd::EnableRowSecurity(false),

@@ -23,10 +23,10 @@ impl Parser<'_> {
             () if self.eat("ALTER DEFAULT PRIVILEGES") => self.default_privileges(),
             () if self.eat("ALTER") => self.alter(),
             () if self.eat("DROP OWNED BY") => {
-                Ok(DdlStmt::DropOwned { roles: self.list(Self::name)?, cascade: self.cascade() })
+                Ok(DdlStmt::DropOwned { roles: self.list(Self::role_spec)?, cascade: self.cascade() })
             }
             () if self.eat("REASSIGN OWNED BY") => {
-                let (roles, to) = (self.list(Self::name)?, self.expect("TO", Self::name)?);
+                let (roles, to) = (self.list(Self::role_spec)?, self.expect("TO", Self::role_spec)?);
                 self.cascade();
                 Ok(DdlStmt::ReassignOwned { roles, to })
             }

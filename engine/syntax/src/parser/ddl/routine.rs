@@ -1,8 +1,8 @@
 //! Functions, procedures and triggers.
 
 use crate::ast::{
-    CreateFunctionStmt, CreateTrigStmt, DdlStmt, FunctionOption, FunctionParameter, FunctionReturn, Ident,
-    ObjectWithArgs, ParameterMode, TriggerEvent, TriggerTiming, TriggerTransition,
+    ArgClass, CreateFunctionStmt, CreateTrigStmt, DdlStmt, FuncReturn, FunctionOption, FunctionParameter, Ident,
+    Location, ObjectWithArgs, TriggerActionTime, TriggerEvent, TriggerTransition,
 };
 use crate::parser::Parser;
 use crate::parser::statement::{redundant_option, set_once};
@@ -13,11 +13,18 @@ impl Parser<'_> {
     pub(super) fn create_routine(&mut self, or_replace: bool, is_procedure: bool) -> Result<DdlStmt> {
         let (name, parameters, returns) = (self.object_name()?, self.routine_parameters()?, self.returns()?);
         let (mut language, mut implied_language, mut body, mut options) = (None, None, None, Vec::new());
+        let mut body_location = Location::default();
         while !self.is_at_end() {
+            let location = self.location();
             if self.eat("AS") {
-                set_once(&mut body, self.text()?)?;
+                let (token, text) = (*self.peek(), self.text()?);
+                let quote_bytes = (token.text.len() - text.len()) / 2;
+                if token.text.as_bytes()[quote_bytes..].starts_with(text.as_bytes()) {
+                    body_location = Location::at(token.start + quote_bytes);
+                }
+                set_once(&mut body, text, location)?;
             } else if self.eat("LANGUAGE") {
-                set_once(&mut language, self.ident()?)?;
+                set_once(&mut language, self.ident()?, location)?;
             } else if self.eat("RETURN") {
                 // A body is stored as its author wrote it.
                 let start = self.next;
@@ -30,14 +37,23 @@ impl Parser<'_> {
                 let option = self.routine_option()?;
                 let may_repeat = matches!(option, FunctionOption::Set(_) | FunctionOption::ForPlanner);
                 if !may_repeat && options.iter().any(|earlier| discriminant(earlier) == discriminant(&option)) {
-                    return Err(redundant_option());
+                    return Err(redundant_option(location));
                 }
                 options.push(option);
             }
         }
         let language = language.or(implied_language);
-        let create =
-            CreateFunctionStmt { name, is_procedure, or_replace, parameters, returns, language, body, options };
+        let create = CreateFunctionStmt {
+            name,
+            is_procedure,
+            or_replace,
+            parameters,
+            returns,
+            language,
+            body,
+            body_location,
+            options,
+        };
         Ok(DdlStmt::CreateFunction(create))
     }
 
@@ -64,25 +80,25 @@ impl Parser<'_> {
             }
         };
         let default = self.eat_any(&["DEFAULT", "="]).then(|| self.expr()).transpose()?;
-        Ok(FunctionParameter { name, mode: mode.unwrap_or(ParameterMode::In), type_name, default })
+        Ok(FunctionParameter { name, mode: mode.unwrap_or(ArgClass::In), type_name, default })
     }
 
-    fn parameter_mode(&mut self) -> Option<ParameterMode> {
-        if self.eat("IN OUT") { Some(ParameterMode::InOut) } else { self.choose(ParameterMode::PHRASES) }
+    fn parameter_mode(&mut self) -> Option<ArgClass> {
+        if self.eat("IN OUT") { Some(ArgClass::InOut) } else { self.choose(ArgClass::PHRASES) }
     }
 
-    fn returns(&mut self) -> Result<Option<FunctionReturn>> {
+    fn returns(&mut self) -> Result<Option<FuncReturn>> {
         Ok(Some(match () {
             () if self.sees("RETURNS NULL") || !self.eat("RETURNS") => return Ok(None),
-            () if self.eat("SETOF") => FunctionReturn::SetOf(self.type_name()?),
-            () if self.eat("TABLE") => FunctionReturn::Table(self.enclosed(|parser| {
+            () if self.eat("SETOF") => FuncReturn::SetOf(self.type_name()?),
+            () if self.eat("TABLE") => FuncReturn::Table(self.enclosed(|parser| {
                 let column = parser.column_def()?;
                 if !column.constraints.is_empty() {
                     parser.ignored("a constraint in RETURNS TABLE");
                 }
                 Ok((column.name, column.type_name))
             })?),
-            () => FunctionReturn::Value(self.type_name()?),
+            () => FuncReturn::Value(self.type_name()?),
         }))
     }
 
@@ -104,7 +120,7 @@ impl Parser<'_> {
     }
 
     pub(super) fn create_trigger(&mut self, or_replace: bool) -> Result<CreateTrigStmt> {
-        let (name, timing) = (self.unqualified_name()?, self.one_of(TriggerTiming::PHRASES)?);
+        let (name, timing) = (self.unqualified_name()?, self.one_of(TriggerActionTime::PHRASES)?);
         let mut events = vec![self.trigger_event()?];
         while self.eat("OR") {
             events.push(self.trigger_event()?);

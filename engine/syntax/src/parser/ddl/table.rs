@@ -1,8 +1,9 @@
 //! CREATE TABLE, CREATE INDEX and TRUNCATE. Clauses about PostgreSQL's files mean nothing here, and are skipped.
 
 use crate::ast::{
-    ColumnDef, ConstrType, CreateStmt, DefElem, IndexStmt, OnCommit, PartitionBoundSpec, PartitionRangeDatum,
-    PartitionSpec, SortBy, SortByDir, TableElement, TableLikeClause, TableLikeOption, TruncateStmt,
+    ColumnDef, ConstrType, CreateStmt, DefElem, ForValues, IndexStmt, Location, OnCommitAction, PartitionBoundSpec,
+    PartitionRangeDatum, PartitionSpec, SortBy, SortByDir, TableElement, TableLikeClause, TableLikeOption,
+    TruncateStmt,
 };
 use crate::parser::statement::set_once;
 use crate::parser::{Parser, ignored};
@@ -34,7 +35,7 @@ impl Parser<'_> {
         }
         table.options = self.storage_options()?;
         self.skip_table_options()?;
-        table.on_commit = self.after("ON COMMIT", |parser| parser.one_of(OnCommit::PHRASES))?;
+        table.on_commit = self.after("ON COMMIT", |parser| parser.one_of(OnCommitAction::PHRASES))?;
         self.skip_table_options()?;
         if needs_query || (self.sees("AS") && may_describe_query(&table)) {
             self.require("AS")?;
@@ -88,26 +89,34 @@ impl Parser<'_> {
     }
 
     pub(super) fn partition_bound(&mut self) -> Result<PartitionBoundSpec> {
+        let location = Location::at(self.peek_at(if self.sees("FOR") { 2 } else { 0 }).start);
+        Ok(PartitionBoundSpec { values: self.for_values()?, location })
+    }
+
+    fn for_values(&mut self) -> Result<ForValues> {
         if self.eat("FOR VALUES IN") {
-            self.enclosed(Self::expr).map(PartitionBoundSpec::List)
+            self.enclosed(Self::expr).map(ForValues::List)
         } else if self.eat("FOR VALUES FROM") {
-            Ok(PartitionBoundSpec::Range { from: self.range_datums()?, to: self.expect("TO", Self::range_datums)? })
+            Ok(ForValues::Range { from: self.range_datums()?, to: self.expect("TO", Self::range_datums)? })
         } else if self.eat("FOR VALUES WITH") {
             let (mut modulus, mut remainder) = (None, None);
             self.enclosed(|parser| {
-                set_once(parser.one_of([("MODULUS", &mut modulus), ("REMAINDER", &mut remainder)])?, parser.integer()?)
+                let location = parser.location();
+                let number = parser.one_of([("MODULUS", &mut modulus), ("REMAINDER", &mut remainder)])?;
+                set_once(number, parser.integer()?, location)
             })?;
             let (Some(modulus), Some(remainder)) = (modulus, remainder) else { return self.stop() };
-            Ok(PartitionBoundSpec::Hash { modulus, remainder })
+            Ok(ForValues::Hash { modulus, remainder })
         } else {
-            self.require("DEFAULT").map(|()| PartitionBoundSpec::Default)
+            self.require("DEFAULT").map(|()| ForValues::Default)
         }
     }
 
     fn range_datums(&mut self) -> Result<Vec<PartitionRangeDatum>> {
         use PartitionRangeDatum::{MaxValue, MinValue, Value};
         self.enclosed(|parser| {
-            parser.choose([("MINVALUE", MinValue), ("MAXVALUE", MaxValue)]).map_or_else(|| parser.expr().map(Value), Ok)
+            let infinite = [("MINVALUE", MinValue(parser.location())), ("MAXVALUE", MaxValue(parser.location()))];
+            parser.choose(infinite).map_or_else(|| parser.expr().map(Value), Ok)
         })
     }
 

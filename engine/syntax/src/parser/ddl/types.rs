@@ -1,8 +1,6 @@
 //! Enums, ranges, domains and sequences.
 
-use crate::ast::{
-    CreateDomainStmt, DdlStmt, DefElem, EnumChange, QualifiedName, SeqOptElem, SeqOptions, TypeDefinition,
-};
+use crate::ast::{CreateDomainStmt, DdlStmt, DefElem, EnumChange, QualifiedName, SeqOptElem, SeqOptions};
 use crate::parser::Parser;
 use proto::Result;
 use types::PgType;
@@ -10,19 +8,18 @@ use types::PgType;
 impl Parser<'_> {
     pub(super) fn create_type(&mut self) -> Result<DdlStmt> {
         let name = self.object_name()?;
-        let definition = if self.eat("AS ENUM") {
-            TypeDefinition::Enum(self.enclosed_or_empty(Self::text)?)
-        } else {
-            self.require("AS RANGE")?;
-            TypeDefinition::Range(self.enclosed_or_empty(|parser| {
-                Ok(DefElem {
-                    location: parser.location(),
-                    name: parser.name()?,
-                    value: parser.expect("=", Self::type_name)?,
-                })
-            })?)
-        };
-        Ok(DdlStmt::CreateType { name, definition })
+        if self.eat("AS ENUM") {
+            return Ok(DdlStmt::CreateEnum { name, labels: self.enclosed_or_empty(Self::text)? });
+        }
+        self.require("AS RANGE")?;
+        let options = self.enclosed_or_empty(|parser| {
+            Ok(DefElem {
+                location: parser.location(),
+                name: parser.name()?,
+                value: parser.expect("=", Self::type_name)?,
+            })
+        })?;
+        Ok(DdlStmt::CreateRange { name, options })
     }
 
     pub(super) fn enum_change(&mut self) -> Result<EnumChange> {

@@ -57,7 +57,7 @@ impl Parser<'_> {
     fn sees_reserved_column(&self) -> bool {
         let continues_column = match self.peek_at(1) {
             next if next.is_any(&["+", "-"]) => !self.sees_any(&["WHERE", "HAVING"]),
-            next if next.kind == Kind::Operator => !self.may_begin_operand(1),
+            next if next.kind == Kind::Operator => !self.may_begin_operand(1) && !is_separator(self.peek_at(2)),
             next => next.is_any(&[",", ".", "::", "[", "AS", "FROM", "IS", "IN"]),
         };
         is_clause(self.peek()) && continues_column

@@ -1,8 +1,9 @@
 //! INSERT, UPDATE, DELETE and MERGE.
 
 use crate::ast::{
-    Alias, DeleteStmt, Expr, ExprKind, InferClause, InsertStmt, Location, MergeAction, MergeStmt, MergeWhenClause,
-    OnConflictClause, OverridingKind, RangeVar, SetClause, SetTarget, Statement, UpdateStmt, WithClause,
+    Alias, DeleteStmt, Expr, ExprKind, Indices, InferClause, InsertStmt, Location, MergeAction, MergeStmt,
+    MergeWhenClause, OnConflictClause, OverridingKind, RangeVar, SetClause, SetTarget, Statement, UpdateStmt,
+    WithClause,
 };
 use crate::parser::Parser;
 use proto::{Error, Result};
@@ -78,7 +79,12 @@ impl Parser<'_> {
     fn set_target(&mut self) -> Result<SetTarget> {
         let (name, mut subscripts) = (self.qualified_name()?, Vec::new());
         while self.sees("[") {
-            subscripts.push(self.indices()?);
+            // As an extension, DEFAULT stands for a bound that is left out.
+            let is_given = |bound: &Expr| bound.kind != ExprKind::SetToDefault;
+            subscripts.push(match self.indices()? {
+                Indices::Slice(lower, upper) => Indices::Slice(lower.filter(is_given), upper.filter(is_given)),
+                index => index,
+            });
         }
         Ok(SetTarget { name, subscripts })
     }

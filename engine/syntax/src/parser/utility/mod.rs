@@ -129,10 +129,11 @@ impl Parser<'_> {
     fn declare_cursor(&mut self) -> Result<Statement> {
         let (name, mut binary, mut sensitivity, mut scroll) = (self.ident()?, false, None, None);
         while !self.eat("CURSOR") {
+            let location = self.location();
             match () {
                 () if self.eat("BINARY") => binary = true,
-                () if self.eat_any(&["INSENSITIVE", "ASENSITIVE"]) => set_once(&mut sensitivity, ())?,
-                () => set_once(&mut scroll, self.one_of([("SCROLL", true), ("NO SCROLL", false)])?)?,
+                () if self.eat_any(&["INSENSITIVE", "ASENSITIVE"]) => set_once(&mut sensitivity, (), location)?,
+                () => set_once(&mut scroll, self.one_of([("SCROLL", true), ("NO SCROLL", false)])?, location)?,
             }
         }
         let hold = !self.eat("WITHOUT HOLD") && self.eat("WITH HOLD");

@@ -1,6 +1,6 @@
 //! SET, RESET and SHOW. Roles, databases and routines have the same clauses.
 
-use crate::ast::{INTERVAL_FIELDS, SettingChange, Statement, TransactionStmt};
+use crate::ast::{INTERVAL_FIELDS, Statement, TransactionStmt, VariableSetStmt};
 use crate::lexer::Kind;
 use crate::parser::Parser;
 use proto::Result;
@@ -38,10 +38,10 @@ impl Parser<'_> {
     }
 
     /// It begins at SET or RESET.
-    pub fn set_or_reset(&mut self) -> Result<SettingChange> {
+    pub fn set_or_reset(&mut self) -> Result<VariableSetStmt> {
         match () {
-            () if self.eat("RESET ALL") => Ok(SettingChange::ResetAll),
-            () if self.eat("RESET") => self.setting_name().map(SettingChange::Reset),
+            () if self.eat("RESET ALL") => Ok(VariableSetStmt::ResetAll),
+            () if self.eat("RESET") => self.setting_name().map(VariableSetStmt::Reset),
             () => self.expect("SET", Self::setting),
         }
     }
@@ -66,13 +66,13 @@ impl Parser<'_> {
         }
     }
 
-    fn setting(&mut self) -> Result<SettingChange> {
+    fn setting(&mut self) -> Result<VariableSetStmt> {
         if self.eat("ROLE TO DEFAULT") {
-            return Ok(SettingChange::Set { name: "role".to_owned(), value: "none".to_owned() });
+            return Ok(VariableSetStmt::Set { name: "role".to_owned(), value: "none".to_owned() });
         }
         let written = self.setting_name()?;
         if self.eat("FROM CURRENT") {
-            return Ok(SettingChange::FromCurrent(written));
+            return Ok(VariableSetStmt::FromCurrent(written));
         }
         let is_generic = self.eat_any(&["=", "TO"]);
         let name = match written.as_str() {
@@ -85,7 +85,7 @@ impl Parser<'_> {
         };
         let is_zone = name == "timezone" && !is_generic;
         if (!self.sees_at(1, ",") && self.eat("DEFAULT")) || (is_zone && self.eat("LOCAL")) {
-            return Ok(SettingChange::Reset(name.to_owned()));
+            return Ok(VariableSetStmt::Reset(name.to_owned()));
         }
         let values = match name {
             _ if is_zone && self.eat("INTERVAL") => vec![self.zone_interval()?],
@@ -93,7 +93,7 @@ impl Parser<'_> {
             "search_path" | "temp_tablespaces" => self.list(|parser| Ok(quote_ident(&parser.setting_value()?)))?,
             _ => self.list(Self::setting_value)?,
         };
-        Ok(SettingChange::Set { name: name.to_owned(), value: values.join(", ") })
+        Ok(VariableSetStmt::Set { name: name.to_owned(), value: values.join(", ") })
     }
 
     /// As an extension, `$user` needs no quotes, and any expression stands for its own text.
