@@ -5,7 +5,7 @@ use crate::errors::{self, type_name};
 use proto::{Error, Result, SqlState};
 use tree::signatures::{cast_context, common_type};
 use tree::{Coercion, Constant, Expr, ExprKind};
-use types::{ColumnBuilder, DIMENSIONS_MAX, Formatter, PgType, dimensions_of};
+use types::{Category, ColumnBuilder, DIMENSIONS_MAX, Formatter, PgType, dimensions_of};
 
 /// Words for times that are not the same tomorrow.
 const CLOCK_WORDS: [&str; 4] = ["now", "today", "tomorrow", "yesterday"];
@@ -187,10 +187,7 @@ impl Binder<'_> {
     }
 
     fn note_constant(&mut self, text: &str, ty: &PgType) {
-        use PgType::{Date, Interval, Time, Timestamp, Timestamptz, Timetz};
-        if matches!(ty.innermost().0.unlimited(), Date | Time | Timetz | Timestamp | Timestamptz | Interval)
-            || ty.has_time_ranges()
-        {
+        if matches!(ty.innermost().0.category(), Category::DateTime | Category::Timespan) || ty.has_time_ranges() {
             let text = text.to_ascii_lowercase();
             self.reads_zone = true;
             self.reads_clock |= CLOCK_WORDS.iter().any(|word| text.contains(word));

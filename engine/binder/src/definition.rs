@@ -97,7 +97,9 @@ pub fn bind_definition(
             .hint("Use a constant, or compute the value in a generated column or a BEFORE trigger.")
     };
     let names_column = |error: &Error| has_no_row && error.code == SqlState::UNDEFINED_COLUMN;
-    let mut expr = bound.map_err(|error| if names_column(&error) { misplaced_column() } else { error })?;
+    let mut expr = bound.map_err(|error| {
+        if names_column(&error) { Error { location: error.location, ..misplaced_column() } } else { error }
+    })?;
     if !binder.parameters.is_empty() {
         let message = format!("there is no parameter ${}", binder.parameters.len());
         return Err(Error::new(SqlState::UNDEFINED_PARAMETER, message));
@@ -113,13 +115,22 @@ pub fn bind_definition(
     })?;
     let stored = Stored::new(expr, &columns)?;
     if stored.has_subquery() && !matches!(definition, Definition::Policy) {
-        return Err(errors::not_allowed(format!("cannot use subquery in {}", definition.names().0))
-            .hint("Put the subquery into a function, and call that."));
+        let error = errors::not_allowed(format!("cannot use subquery in {}", definition.names().0))
+            .hint("Put the subquery into a function, and call that.");
+        return Err(first_part(written, |kind| matches!(kind, ast::ExprKind::SubLink { .. })).mark(error));
     }
     if has_no_row && !stored.columns().is_empty() {
-        return Err(misplaced_column());
+        return Err(first_part(written, |kind| matches!(kind, ast::ExprKind::ColumnRef(_))).mark(misplaced_column()));
     }
     Ok(stored)
+}
+
+fn first_part(written: &ast::Expr, is_wanted: impl Fn(&ast::ExprKind) -> bool) -> ast::Location {
+    let found = ast::Node::Expr(written).find_map(|node| match node {
+        ast::Node::Expr(part) if is_wanted(&part.kind) => Some(part.location),
+        _ => None,
+    });
+    found.unwrap_or_default()
 }
 
 impl Binder<'_> {

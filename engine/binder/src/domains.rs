@@ -88,7 +88,7 @@ impl Binder<'_> {
     /// `None` for any other type.
     pub(crate) fn domain(&self, written: &TypeName) -> Result<Option<DomainType>> {
         let (Some(name), dimensions) = (user_type_name(written), written.dimensions) else { return Ok(None) };
-        let (schema, name) = self.qualified(name.parts())?;
+        let (schema, name) = self.object_name(name, |schema, name| self.environment.catalog.domain(schema, name))?;
         Ok(self.environment.catalog.domain(schema.as_deref(), &name)?.map(|domain| DomainType { domain, dimensions }))
     }
 

@@ -61,10 +61,7 @@ fn unresolved(kind: &str, missing: String, ambiguous: String, why: Unresolved) -
 
 /// Points to `location`, unless the error points somewhere already.
 pub(crate) fn at(error: Error, location: Location) -> Error {
-    match (error.location, location.offset()) {
-        (None, Some(offset)) => error.location(offset),
-        _ => error,
-    }
+    location.mark(error)
 }
 
 pub(crate) fn at_name(error: Error, name: &ast::QualifiedName) -> Error {

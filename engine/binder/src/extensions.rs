@@ -40,12 +40,11 @@ impl Binder<'_> {
     /// The values of a `construct` such as CASE, some of which may be texts beside values of another type. GREATEST and LEAST
     /// stay refused, because their result would depend on which type is meant.
     pub(crate) fn beside_texts(&mut self, construct: &str, values: Vec<Expr>) -> Result<Vec<Expr>> {
-        use PgType::{Cidr, Enum, Inet, Macaddr, Money, Timetz, Uuid};
         if matches!(construct, "GREATEST" | "LEAST") || !values.iter().any(|value| is_text(&value.ty)) {
             return Ok(values);
         }
         let shown = values.into_iter().map(|value| match &value.ty {
-            Cidr | Enum(_) | Inet | Macaddr | Money | Timetz | Uuid => self.convert(value, &PgType::Text),
+            ty if ty.canonical_text().is_some() || matches!(ty, PgType::Enum(_)) => self.convert(value, &PgType::Text),
             ty if is_number(ty) && construct == "CASE" => self.cast(value, &PgType::Text),
             _ => Ok(value),
         });

@@ -23,6 +23,7 @@ mod domains;
 mod errors;
 mod expr;
 mod extensions;
+mod folded_names;
 mod locking;
 mod names;
 mod objects;

@@ -16,8 +16,8 @@ use proto::Result;
 use std::borrow::Cow;
 use tree::signatures::{resolve_operator, row_locking};
 use tree::{
-    Body, Call, Case, Column, Comparison, Computed, Constant, Expr, ExprKind, FromItem, LockStrength, LockWait, Query,
-    RelationName, Rows, Source,
+    Body, Call, Case, Column, Comparison, Computed, Constant, Expr, ExprKind, FromEntry, FromItem, LockStrength,
+    LockWait, Query, RelationName, Rows,
 };
 use types::PgType;
 
@@ -127,7 +127,7 @@ impl Locking<'_> {
             Expr::condition(ExprKind::Call(Call { function: row_locking(lock.wait).into(), args, variadic: false }))
         });
         let (filter, values) = (Expr::all(calls.collect()), values.iter().map(Column::read).collect());
-        let source = Source { name: "locked".to_owned(), rows: Rows::Query(barrier), columns, presence: None };
+        let source = FromEntry { name: "locked".to_owned(), rows: Rows::Query(barrier), columns, presence: None };
         let mut locked = self.ids.select(values, Some(FromItem::Source(Box::new(source))), Some(filter));
         if let Body::Select(select) = &mut locked.body {
             for ((output, column), own) in select.outputs.iter_mut().zip(&mut locked.columns).zip(shown) {
@@ -140,7 +140,7 @@ impl Locking<'_> {
     }
 
     /// Gives the source further columns with the addresses of its rows, and returns them. It may have them already.
-    fn addresses(&mut self, source: &mut Source) -> Result<Vec<Column>> {
+    fn addresses(&mut self, source: &mut FromEntry) -> Result<Vec<Column>> {
         let (position, count) = match &mut source.rows {
             Rows::Query(query) => (source.columns.len(), self.add_all_addresses(query)?),
             Rows::Relation(name) => {

@@ -8,7 +8,7 @@ use proto::{Error, Result};
 use std::collections::{HashMap, HashSet};
 use std::convert::Infallible;
 use tree::{
-    Column, ColumnRef, CteRef, Expr, ExprKind, Query, Reader, RelationName, Rows, Source, Stored, StoredColumn,
+    Column, ColumnRef, CteRef, Expr, ExprKind, FromEntry, Query, Reader, RelationName, Rows, Stored, StoredColumn,
     StoredQuery, StoredRelation, Subquery, SubqueryKind, Volatility,
 };
 use types::PgType;
@@ -107,7 +107,7 @@ impl Binder<'_> {
     }
 
     /// Gives a stored source all the columns that its relation has now.
-    fn open(&mut self, source: &mut Source, reader: Reader, current: &mut CurrentColumns) -> Result<()> {
+    fn open(&mut self, source: &mut FromEntry, reader: Reader, current: &mut CurrentColumns) -> Result<()> {
         let Rows::Stored { relation: stored, .. } = &source.rows else { return Ok(()) };
         let name = match stored {
             StoredRelation::Id { id, .. } => RelationName::Id { id: *id, reader },
@@ -169,7 +169,7 @@ fn store(expr: &mut Expr, catalog: &dyn Catalog) -> Result<()> {
 }
 
 /// Leaves a relation's source the columns that are `read`, under their own names.
-fn close(source: &mut Source, read: &HashSet<ColumnRef>, catalog: &dyn Catalog) -> Result<()> {
+fn close(source: &mut FromEntry, read: &HashSet<ColumnRef>, catalog: &dyn Catalog) -> Result<()> {
     fn keep<T>(all: &mut Vec<T>, is_read: &[bool]) {
         let mut is_read = is_read.iter();
         all.retain(|_| is_read.next() == Some(&true));

@@ -3,7 +3,7 @@
 use crate::Binder;
 use crate::scope::{NamedColumn, Namespace, Role};
 use std::rc::Rc;
-use tree::{Column, RelationName, Returning, Rows, Source};
+use tree::{Column, FromEntry, RelationName, Returning, Rows};
 use types::PgType;
 
 pub(crate) struct SystemColumn {
@@ -56,7 +56,7 @@ impl SystemColumn {
 
 impl ScannedColumns {
     /// Lets the table's source introduce both, if the statement has named one.
-    pub fn add_to(&self, source: &mut Source) {
+    pub fn add_to(&self, source: &mut FromEntry) {
         let both = [&self.ctid, &self.table_oid];
         if let (true, Rows::Relation(table)) = (both.iter().any(|own| own.named.is_named.get()), &source.rows) {
             source.rows = Rows::Relation(RelationName::WithCtid(Box::new(table.clone())));

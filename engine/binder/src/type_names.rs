@@ -32,7 +32,7 @@ impl Binder<'_> {
     /// A user-defined or built-in type.
     pub(crate) fn data_type(&self, written: &TypeName) -> Result<PgType> {
         let Some(name) = user_type_name(written) else { return builtin_type(written) };
-        let (schema, name) = self.qualified(name.parts())?;
+        let (schema, name) = self.object_name(name, |schema, name| self.environment.catalog.user_type(schema, name))?;
         let found = self.environment.catalog.user_type(schema.as_deref(), &name)?;
         let found = found.or_else(|| catalog_type(schema.as_deref(), &name));
         found.map_or_else(|| builtin_type(written), |element| Ok(array_of(&element, written.dimensions)))
@@ -71,18 +71,14 @@ pub fn builtin_type(written: &TypeName) -> Result<PgType> {
         return Err(crate::errors::syntax(format!("type modifier is not allowed for type \"{name}\"")));
     }
     let numbers = written.modifiers.iter().map(|text| text.parse::<i64>().ok()).collect::<Option<Vec<_>>>();
-    let limited = |ty: PgType, digits: &[i64]| {
-        let limits =
-            digits.first().map_or(TimeLimits::default(), |digits| TimeLimits::precision(digits.cast_unsigned()));
-        ty.limited(TimeLimits { fields: written.interval_fields, ..limits })
-    };
     let element = match written.keyword().zip(numbers.as_deref()) {
-        Some(("timestamptz", digits @ ([] | [0..=i64::MAX]))) => limited(PgType::Timestamptz, digits),
-        Some(("timestamp", digits @ ([] | [0..=i64::MAX]))) => limited(PgType::Timestamp, digits),
-        Some(("time", digits @ ([] | [0..=i64::MAX]))) => limited(PgType::Time, digits),
-        Some(("interval", digits @ ([] | [0..=i64::MAX]))) => limited(PgType::Interval, digits),
-        Some(("timetz", digits @ [0..6])) => limited(PgType::Timetz, digits),
-        Some(("timetz", [] | [6..=i64::MAX])) => PgType::Timetz,
+        Some((name, digits @ ([] | [0..=i64::MAX])))
+            if let Some(ty) = PgType::named(name).filter(PgType::has_precision) =>
+        {
+            let limits =
+                digits.first().map_or(TimeLimits::default(), |digits| TimeLimits::precision(digits.cast_unsigned()));
+            ty.declared_with(TimeLimits { fields: written.interval_fields, ..limits })
+        }
         Some(("float", [0..=24])) => PgType::Float4,
         Some(("numeric" | "decimal" | "dec", [])) => PgType::Numeric(None),
         Some(("numeric" | "decimal" | "dec", [precision])) => numeric(*precision, 0)?,

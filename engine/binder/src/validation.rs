@@ -7,7 +7,7 @@ use crate::{Binder, BoundQuery, Environment};
 use proto::{ColumnId, Error, Result, TableId};
 use std::collections::HashMap;
 use tree::{
-    Body, Column, Comparison, Expr, ExprKind, FromItem, Grouping, Query, RelationName, Rows, Select, Source, Stored,
+    Body, Column, Comparison, Expr, ExprKind, FromEntry, FromItem, Grouping, Query, RelationName, Rows, Select, Stored,
     StoredRelation, Subquery, SubqueryKind, Test,
 };
 use types::PgType;
@@ -124,7 +124,8 @@ impl Binder<'_> {
         let columns = relation.columns.into_iter().map(|column| self.new_column(column.name, column.ty, Role::Input));
         let columns = columns.collect::<Vec<_>>();
         let by_id = Columns(ids.into_iter().zip(columns.iter().cloned()).collect());
-        let source = Source { name: format!("t{}", self.depth()), rows: Rows::Relation(name), columns, presence: None };
+        let source =
+            FromEntry { name: format!("t{}", self.depth()), rows: Rows::Relation(name), columns, presence: None };
         Ok((Select { from: Some(FromItem::Source(Box::new(source))), ..Select::default() }, by_id))
     }
 

@@ -55,7 +55,7 @@ impl Binder<'_> {
         match &written.kind {
             Form::Const(constant) => self.literal(constant),
             Form::ParamRef(number) => self.parameter(*number as usize),
-            Form::ColumnRef(name) => self.name(name.parts()),
+            Form::ColumnRef(name) => self.column_ref(name),
             Form::Star(Some(relation)) => self.row_of(relation),
             Form::Indirection { arg, path } => self.indirection(arg, path),
             Form::Op { left, op, right } => self.binary(left, op, right),

@@ -5,7 +5,7 @@ use crate::{Binder, Environment, errors, store_query};
 use proto::{Error, Result};
 use std::rc::Rc;
 use syntax::ast;
-use tree::{Body, Query, Reader, Rows, Source, StoredQuery};
+use tree::{Body, FromEntry, Query, Reader, Rows, StoredQuery};
 use types::PgType;
 
 /// The query with `written` as its last column. The expression can read the relations of its FROM as the select list can.
@@ -70,7 +70,7 @@ impl Binder<'_> {
     }
 
     /// Puts the names of a source that is bound already into the innermost level.
-    fn make_visible(&mut self, source: &Source) -> Result<()> {
+    fn make_visible(&mut self, source: &FromEntry) -> Result<()> {
         let mut columns = Vec::with_capacity(source.columns.len());
         for column in &source.columns {
             let (level, label) = (self.depth(), format!("{}.{}", source.name, column.name));

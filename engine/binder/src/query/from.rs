@@ -3,13 +3,15 @@
 use super::selection;
 use crate::coerce::common_of;
 use crate::expr::signed_number;
+use crate::folded_names::spelled_as_in;
 use crate::scope::{Clause, NamedColumn, NamedRelation, Namespace, Role, find_column};
 use crate::{Binder, Origin, Relation, RelationColumn, errors};
 use proto::{Error, Result, SqlState};
 use std::rc::Rc;
 use syntax::ast::{self, Alias, JoinQual, JoinType, TableRef};
 use tree::{
-    Column, Comparison, Expr, FromItem, Join, JoinKind, JoinSpelling, MergedColumn, RelationName, Rows, Select, Source,
+    Column, Comparison, Expr, FromEntry, FromItem, Join, JoinKind, JoinSpelling, MergedColumn, RelationName, Rows,
+    Select,
 };
 use types::PgType;
 
@@ -71,7 +73,10 @@ impl Binder<'_> {
             right.names.relations.iter_mut().for_each(|relation| relation.is_optional = true);
         }
         let keys: Vec<String> = match &written.qual {
-            JoinQual::Using { columns, .. } => columns.iter().map(|name| name.value.clone()).collect(),
+            JoinQual::Using { columns, .. } => {
+                let all = left.names.columns.iter().map(|own| own.name.as_str());
+                columns.iter().map(|name| spelled_as_in(all.clone(), &name.value)).collect()
+            }
             JoinQual::Natural => {
                 let is_common = |name: &String| right.names.columns.iter().any(|other| other.name == *name);
                 left.names.columns.iter().filter(|it| !it.hidden).map(|it| it.name.clone()).filter(is_common).collect()
@@ -239,7 +244,14 @@ impl Binder<'_> {
         if let Some(rows) = self.environment.variables.table(schema.as_deref(), &name).cloned() {
             return self.relation_source(rows, &name, alias);
         }
-        self.relation_source(RelationName::Written { schema, name: name.clone() }, &name, alias)
+        self.relation_source(self.relation_name(written)?, &name, alias)
+    }
+
+    fn relation_name(&self, written: &ast::QualifiedName) -> Result<RelationName> {
+        let catalog = self.environment.catalog;
+        let (schema, name) =
+            self.object_name(written, |schema, name| catalog.relation(&RelationName::written(schema, name)))?;
+        Ok(RelationName::Written { schema, name })
     }
 
     /// The time decides which columns the table has, so it must be known now.
@@ -248,9 +260,8 @@ impl Binder<'_> {
             Error::unsupported("FOR SYSTEM_TIME AS OF an expression")
                 .hint("Write a timestamp or a negative interval as a string, such as '-10 minutes'.")
         })?;
-        let (schema, name) = self.qualified(written.parts())?;
-        let table = Box::new(RelationName::Written { schema, name: name.clone() });
-        self.relation_source(RelationName::AsOf { table, time }, &name, alias)
+        let table = Box::new(self.relation_name(written)?);
+        self.relation_source(RelationName::AsOf { table, time }, &written.last().value, alias)
     }
 
     /// A relation of the catalog, which goes by `own_name` unless it has an alias.
@@ -334,7 +345,10 @@ impl Binder<'_> {
             self.ctids.insert(presence, ctid);
         }
         let name = if name.is_empty() { "subquery".to_owned() } else { name };
-        Ok(Item { from: FromItem::Source(Box::new(Source { name, rows, columns, presence: Some(presence) })), names })
+        Ok(Item {
+            from: FromItem::Source(Box::new(FromEntry { name, rows, columns, presence: Some(presence) })),
+            names,
+        })
     }
 
     /// `TABLESAMPLE BERNOULLI (10)` takes each row with a chance of a tenth. So does SYSTEM, which may choose as it likes.
@@ -354,7 +368,7 @@ impl Binder<'_> {
         item.names.relations[0].columns.retain(|column| !column.hidden);
         let FromItem::Source(mut source) = item.from else { unreachable!("a table is a source") };
         let inner = source.columns.iter().map(|column| self.new_column(&column.name, column.ty.clone(), Role::Output));
-        let inner = Source { columns: inner.collect(), presence: None, ..(*source).clone() };
+        let inner = FromEntry { columns: inner.collect(), presence: None, ..(*source).clone() };
         let (drawn, chance) =
             (self.call_by_name("random", Vec::new())?, self.read(&(percentage / 100.0).to_string(), &PgType::Float8)?);
         let filter = Some(self.compare(drawn, Comparison::Lt, chance)?);

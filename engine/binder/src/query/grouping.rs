@@ -7,7 +7,7 @@ use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
 use std::collections::HashSet;
 use syntax::ast::{Expr as Written, ExprKind as Form, GroupClause, GroupingSet};
-use tree::{ColumnRef, Computed, Expr, ExprKind, FromItem, Grouping, JoinKind, Rows, Select, Source};
+use tree::{ColumnRef, Computed, Expr, ExprKind, FromEntry, FromItem, Grouping, JoinKind, Rows, Select};
 
 /// PostgreSQL's limits.
 const SETS_MAX: usize = 4096;
@@ -126,7 +126,7 @@ impl Binder<'_> {
     }
 
     fn key_of_output(&mut self, groups: &mut Groups, outputs: &mut Outputs, at: usize) -> Result<usize> {
-        self.settle_output(&mut outputs.all[at])?;
+        self.type_output(&mut outputs.all[at])?;
         self.check_key(&outputs.all[at].value)?;
         Ok(groups.position(Key { value: outputs.all[at].value.clone(), output: Some(at) }))
     }
@@ -244,7 +244,7 @@ impl Binder<'_> {
             columns.iter().for_each(|column| self.facts_mut(column.id).role = Role::Input);
             let (name, rows) =
                 (calls[0].call.function.label().to_owned(), Rows::Functions { calls, ordinality: false });
-            let right = FromItem::Source(Box::new(Source { name, rows, columns, presence: None }));
+            let right = FromItem::Source(Box::new(FromEntry { name, rows, columns, presence: None }));
             select.from = Some(match select.from.take() {
                 Some(left) => FromItem::join(JoinKind::Inner, left, right, None),
                 None => right,

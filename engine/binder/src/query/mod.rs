@@ -21,7 +21,7 @@ use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
 use std::rc::Rc;
 use syntax::ast::{self, SelectClause};
-use tree::{Body, Column, Constant, Expr, FromItem, Query, Rows, Select, Source};
+use tree::{Body, Column, Constant, Expr, FromEntry, FromItem, Query, Rows, Select};
 use types::PgType;
 
 pub use added_column::add_grouped_column;
@@ -39,7 +39,7 @@ impl Binder<'_> {
     pub(crate) fn closed(&mut self, mut query: Query) -> Result<Query> {
         if let Body::Select(select) = &mut query.body {
             for (output, column) in select.outputs.iter_mut().zip(&mut query.columns) {
-                self.settle_output(output)?;
+                self.type_output(output)?;
                 column.ty = output.column.ty.clone();
             }
         }
@@ -167,11 +167,11 @@ impl Binder<'_> {
     }
 
     /// A query as the only source of the innermost level.
-    pub(crate) fn derived(&mut self, query: Query) -> Source {
+    pub(crate) fn derived(&mut self, query: Query) -> FromEntry {
         let columns = query.columns.iter().map(|column| self.new_column(&column.name, column.ty.clone(), Role::Input));
         let columns = columns.collect::<Vec<_>>();
         self.show_columns(&columns);
-        Source { name: "subquery".to_owned(), rows: Rows::Query(query), columns, presence: None }
+        FromEntry { name: "subquery".to_owned(), rows: Rows::Query(query), columns, presence: None }
     }
 
     fn show_columns(&mut self, columns: &[Column]) {

@@ -39,7 +39,7 @@ impl Binder<'_> {
                 })
             }
         };
-        self.settle_output(&mut outputs.all[at])?;
+        self.type_output(&mut outputs.all[at])?;
         Ok(outputs.all[at].column.clone())
     }
 
@@ -61,7 +61,7 @@ impl Binder<'_> {
                 return Err(errors::syntax("SELECT DISTINCT must have at least one column"));
             }
             Some(ast::DistinctClause::Rows) => {
-                outputs.all.iter_mut().try_for_each(|output| self.settle_output(output))?;
+                outputs.all.iter_mut().try_for_each(|output| self.type_output(output))?;
                 return Ok(Distinct::All);
             }
         };

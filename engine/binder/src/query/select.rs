@@ -162,7 +162,7 @@ impl Binder<'_> {
     }
 
     /// An output that is sorted, grouped or compared cannot wait for its type.
-    pub(crate) fn settle_output(&mut self, output: &mut Computed<Expr>) -> Result<()> {
+    pub(crate) fn type_output(&mut self, output: &mut Computed<Expr>) -> Result<()> {
         if output.value.ty == PgType::Unknown {
             output.value = self.typed(output.value.clone())?;
             output.column.ty = output.value.ty.clone();

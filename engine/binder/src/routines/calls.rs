@@ -128,7 +128,8 @@ impl Binder<'_> {
 
     /// `None` if a built-in function fits better, or nothing fits.
     pub(crate) fn chosen_routine(&self, written: &ast::QualifiedName, given: &[Given]) -> Result<Option<Choice>> {
-        let (schema, name) = self.qualified(written.parts())?;
+        let (schema, name) =
+            self.object_name(written, |schema, name| self.environment.catalog.routines(schema, name))?;
         let has_builtins = schema.as_deref().is_some_and(|schema| FUNCTION_SCHEMAS.contains(&schema));
         let mut found = match self.environment.catalog.routines(schema.as_deref(), &name) {
             Err(error) if has_builtins && error.code == SqlState::INVALID_SCHEMA_NAME => return Ok(None),

@@ -20,7 +20,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 use tree::program::{Step, Target};
-use tree::{Body, Call, Expr, ExprKind, Program, Query, Rows, Source, StoredRelation, Volatility};
+use tree::{Body, Call, Expr, ExprKind, FromEntry, Program, Query, Rows, StoredRelation, Volatility};
 
 /// Bodies within bodies. The session runs those that are deeper.
 const DEPTH_MAX: usize = 16;
@@ -138,7 +138,7 @@ impl<'a> Inliner<'a> {
         query.sources_mut().into_iter().try_for_each(|source| self.source(source))
     }
 
-    fn source(&mut self, source: &mut Source) -> Result<()> {
+    fn source(&mut self, source: &mut FromEntry) -> Result<()> {
         let set = match &mut source.rows {
             Rows::Query(query) => return self.set_calls(query),
             Rows::Functions { calls, ordinality: false } if calls.len() == 1 => &mut calls[0],

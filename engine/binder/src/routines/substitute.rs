@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use tree::signatures::Place;
 use tree::{
-    Body, Call, Case, Column, ColumnRef, Comparison, Computed, Constant, Expr, ExprKind, FromItem, Query, Rows, Select,
-    Source, Subquery, SubqueryKind, Test, Volatility,
+    Body, Call, Case, Column, ColumnRef, Comparison, Computed, Constant, Expr, ExprKind, FromEntry, FromItem, Query,
+    Rows, Select, Subquery, SubqueryKind, Test, Volatility,
 };
 use types::PgType;
 
@@ -127,7 +127,7 @@ impl Ids {
     pub fn filtered(&mut self, query: Query, filter: Option<Expr>) -> Query {
         let columns = query.columns.iter().map(|own| self.column_like(own)).collect::<Vec<_>>();
         let values = columns.iter().map(Column::read).collect();
-        let source = Source { name: "subquery".to_owned(), rows: Rows::Query(query), columns, presence: None };
+        let source = FromEntry { name: "subquery".to_owned(), rows: Rows::Query(query), columns, presence: None };
         self.select(values, Some(FromItem::Source(Box::new(source))), filter)
     }
 }

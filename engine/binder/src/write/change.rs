@@ -7,7 +7,7 @@ use crate::scope::{Clause, Role};
 use proto::Result;
 use std::convert::Infallible;
 use syntax::ast;
-use tree::{Action, Change, Column, Expr, FromItem, JoinKind, RelationName, Right, Rows, Select, Source, Write};
+use tree::{Action, Change, Column, Expr, FromEntry, FromItem, JoinKind, RelationName, Right, Rows, Select, Write};
 
 /// The clauses of either statement.
 struct Clauses<'a> {
@@ -103,7 +103,7 @@ impl Binder<'_> {
                 Select { from: Some(from), filter: Some(condition), is_barrier: true, outputs, ..Select::default() };
             columns = if number == last { own.clone() } else { copies(self) };
             let (name, rows) = (target.alias.clone(), Rows::Query(selection(select)));
-            from = FromItem::Source(Box::new(Source { name, rows, columns: columns.clone(), presence: None }));
+            from = FromItem::Source(Box::new(FromEntry { name, rows, columns: columns.clone(), presence: None }));
         }
         from
     }

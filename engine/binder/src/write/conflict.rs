@@ -1,6 +1,7 @@
 //! ON CONFLICT: which unique keys it means, and what DO UPDATE makes of a row.
 
 use super::target::{TableKey, Target, read_of};
+use crate::folded_names::spelled_as_in;
 use crate::scope::{Clause, NamedColumn, NamedRelation, Namespace};
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
@@ -70,7 +71,10 @@ impl Binder<'_> {
             for item in items {
                 // A name by itself is never a variable.
                 wanted.push(canonical(match item.as_name().filter(|_| !item.is_parenthesized) {
-                    Some(name) => binder.column(vec![name.to_owned()])?,
+                    Some(name) => {
+                        let all = target.relation.columns.iter().map(|own| own.name.as_str());
+                        binder.column(vec![spelled_as_in(all, name)])?
+                    }
                     None => binder.value(item)?,
                 }));
             }
@@ -104,7 +108,7 @@ impl Binder<'_> {
 }
 
 fn constraint(target: &Target, written: &ast::QualifiedName) -> Result<TableKey> {
-    let name = written.last().value.clone();
+    let name = spelled_as_in(target.table.keys.iter().map(|key| key.name.as_str()), &written.last().value);
     target.table.keys.iter().find(|key| key.is_constraint && key.name == name).cloned().ok_or_else(|| {
         let message = format!("constraint \"{name}\" for table \"{}\" does not exist", target.table.name);
         Error::new(SqlState::UNDEFINED_OBJECT, message)

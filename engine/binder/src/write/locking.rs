@@ -10,8 +10,8 @@ use crate::{Binder, BoundQuery, Environment, errors};
 use proto::{Error, Result, SqlState};
 use syntax::ast;
 use tree::{
-    Body, Column, Constant, Expr, ExprKind, LockStrength, LockWait, Query, RelationName, Right, RowLock, Rows, Select,
-    Source, Target,
+    Body, Column, Constant, Expr, ExprKind, FromEntry, LockStrength, LockWait, Query, RelationName, Right, RowLock,
+    Rows, Select, Target,
 };
 use types::PgType;
 
@@ -143,7 +143,7 @@ impl Binder<'_> {
     }
 
     /// Puts the query over a view's table in the place of the view, with the addresses as further columns.
-    fn read_through(&mut self, source: &mut Source, target: &super::target::Target) {
+    fn read_through(&mut self, source: &mut FromEntry, target: &super::target::Target) {
         let shown = target.relation.columns.iter().map(|column| column.value.clone());
         let values = shown.chain(target.bound.address.iter().map(Column::read));
         let outputs = values.map(|value| self.computed("locked", value)).collect();

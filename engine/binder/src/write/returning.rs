@@ -16,7 +16,7 @@ impl Binder<'_> {
             return Ok(None);
         }
         let mut outputs = self.in_clause(Clause::Returning, |binder| binder.select_list(items))?.all;
-        outputs.iter_mut().try_for_each(|output| self.settle_output(output))?;
+        outputs.iter_mut().try_for_each(|output| self.type_output(output))?;
         target.note_read(outputs.iter().map(|output| &output.value));
         let mut seen = target.bound.columns.iter().map(|column| column.id).collect::<HashSet<_>>();
         let mut carried = Vec::new();

@@ -81,6 +81,11 @@ impl Binder<'_> {
                 let value = self.assigned(value, &part_of(column, subscripts)?)?;
                 self.with_element(column, before, subscripts, value)?
             }
+            (false, Given::Written(written))
+                if is_default(written) && !target.bound.views.is_empty() && check_settable(column).is_ok() =>
+            {
+                self.default_of(&TableColumn { default: column.type_default.clone(), ..column.clone() })?
+            }
             (false, Given::Written(written)) => self.assigned(written, column)?,
             (_, Given::Bound(value)) => self.assign_to(value, column)?,
         };

@@ -1,5 +1,6 @@
 //! The table that a statement writes to: what the catalog says about it, its names, and the privileges that the statement takes.
 
+use crate::folded_names::position_of;
 use crate::scope::{NamedColumn, NamedRelation, Namespace, Role};
 use crate::{Binder, Origin, errors};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
@@ -32,6 +33,8 @@ pub struct TableColumn {
     pub name: String,
     pub ty: PgType,
     pub default: Option<Stored>,
+    /// That of its domain. The column of a view has no other default.
+    pub type_default: Option<Stored>,
     pub generation: Generation,
 }
 
@@ -84,8 +87,8 @@ impl Target {
 
     /// The position in the table of a column that is to get a value. `right` is INSERT or UPDATE.
     pub fn position(&self, name: &str, right: Right) -> Result<usize> {
-        let found = self.settable.iter().find(|(own, _)| own == name).ok_or_else(|| no_column(&self.name, name))?;
-        found.1.ok_or_else(|| {
+        let at = position_of(self.settable.iter().map(|(own, _)| own.as_str()), name);
+        self.settable[at.ok_or_else(|| no_column(&self.name, name))?].1.ok_or_else(|| {
             let verb = if right == Right::Insert { "insert into" } else { "update" };
             errors::not_allowed(format!("cannot {verb} column \"{name}\" of view \"{}\"", self.name))
                 .hint("Write to the columns that it is computed from.")
@@ -139,7 +142,7 @@ pub fn column_positions(relation: &str, all: &[&str], named: &[String]) -> Resul
     }
     let mut positions = Vec::with_capacity(named.len());
     for name in named {
-        let at = all.iter().position(|own| own == name).ok_or_else(|| no_column(relation, name))?;
+        let at = position_of(all.iter().copied(), name).ok_or_else(|| no_column(relation, name))?;
         if positions.contains(&at) {
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
         }
@@ -151,13 +154,15 @@ pub fn column_positions(relation: &str, all: &[&str], named: &[String]) -> Resul
 impl Binder<'_> {
     /// Its columns belong to the innermost level, which does not get its names yet. It needs no privilege so far.
     pub(crate) fn target(&mut self, written: &ast::RangeVar, command: &'static str) -> Result<Target> {
-        let (schema, name) = self.qualified(written.name.parts())?;
+        let writable =
+            |schema: Option<&str>, name: &str| self.environment.catalog.writable(&RelationName::written(schema, name));
+        let (schema, name) = self.object_name(&written.name, writable)?;
         if self.environment.variables.table(schema.as_deref(), &name).is_some() {
             return Err(errors::not_allowed(format!(
                 "relation \"{name}\" cannot be the target of a modifying statement"
             )).hint("A transition table can only be read. Write to the trigger's table, and join the transition table by its key."));
         }
-        let Some(found) = self.environment.catalog.writable(&RelationName::written(schema.as_deref(), &name))? else {
+        let Some(found) = writable(schema.as_deref(), &name)? else {
             let schema = schema.map(|schema| schema + ".").unwrap_or_default();
             let error = errors::undefined_table(format!("relation \"{schema}{name}\" does not exist"));
             return Err(errors::at_name(error, &written.name));

@@ -7,7 +7,7 @@ use crate::scope::{Level, Role};
 use crate::{Binder, BoundQuery, Environment, errors};
 use proto::{Error, Result};
 use syntax::ast::{self, Node, Statement};
-use tree::{Column, Cte, FromItem, Query, RelationName, Rows, Select, Source, Write};
+use tree::{Column, Cte, FromEntry, FromItem, Query, RelationName, Rows, Select, Write};
 use types::PgType;
 
 /// Each part takes all parameters of the statement.
@@ -126,7 +126,7 @@ impl Binder<'_> {
             let columns = columns.iter().map(|column| binder.new_column(&column.name, column.ty.clone(), Role::Input));
             let columns = columns.collect::<Vec<_>>();
             let outputs = columns.iter().map(|column| binder.computed(&column.name, column.read())).collect();
-            let from = FromItem::Source(Box::new(Source { name: name.to_owned(), rows, columns, presence: None }));
+            let from = FromItem::Source(Box::new(FromEntry { name: name.to_owned(), rows, columns, presence: None }));
             Ok(selection(Select { from: Some(from), outputs, ..Select::default() }))
         })
     }
