@@ -45,7 +45,7 @@ shortcuts! {
     PlanCache = "plan_cache",
     /// A cached plan also keeps its operators and fragments.
     PlanTemplates = "plan_templates",
-    /// A cached plan that has read few rows runs in one partition, and its answer comes in one message.
+    /// A cached plan that has read few rows runs in one stream, and its answer comes in one message.
     SmallQueries = "small_queries",
     /// Data nodes keep decoded fragments and compiled writes by key.
     NodeCache = "node_cache",
@@ -83,6 +83,10 @@ shortcuts! {
     Unnest = "unnest",
     /// Joins are reordered by statistics.
     JoinOrder = "join_order",
+    /// The smaller side of a join becomes its hash table, instead of the left one.
+    BuildSides = "build_sides",
+    /// Conditions move below joins, groups and subqueries even if no expression there can fail.
+    FilterPushDown = "filter_push_down",
     /// A large input is grouped before it is joined.
     EagerAggregation = "eager_aggregation",
     /// A query of a hypertable is answered from its continuous aggregates.

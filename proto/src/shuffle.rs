@@ -2,8 +2,8 @@
 //! publishes what, and who is to fetch it, the coordinator says in the fragments it sends; a node starts nothing by
 //! itself.
 //!
-//! Published rows lie in numbered partitions, each fetched once by one node. They are there as long as the fragment that
-//! publishes them runs: dropping its stream ends it, and with it every claim to its rows.
+//! Published rows lie in numbered streams, each fetched once by one node. They are there as long as the fragment that
+//! publishes them runs: dropping its answer ends it, and with it every claim to its rows.
 
 use crate::data_node::{FragmentStream, NodeIdentity};
 use crate::{CommitSeq, Result};
@@ -33,8 +33,8 @@ pub struct Shuffle {
 pub struct ShuffledInput {
     pub input: u32,
     pub exchange: u64,
-    /// For each of the leaf's own partitions, the published partition it reads.
-    pub partitions: Vec<u32>,
+    /// For each of the leaf's own streams, the published stream it reads.
+    pub streams: Vec<u32>,
     /// All who publish; empty when there is nothing for this node.
     pub sources: Vec<PublishingNode>,
 }
@@ -54,13 +54,13 @@ pub struct FetchRequest {
     /// The snapshot of the fragment that publishes them.
     pub snapshot: CommitSeq,
     pub exchange: u64,
-    pub partition: u32,
+    pub stream: u32,
 }
 
 /// A node as another node sees it.
 #[async_trait]
 pub trait Publisher: Send + Sync + 'static {
-    /// The rows of one partition as they come; behind the last a `FragmentMessage::Metrics`, which says that they were
+    /// The rows of one stream as they come; behind the last a `FragmentMessage::Metrics`, which says that they were
     /// all. Dropping the stream tells that no more are wanted.
     ///
     /// # Errors

@@ -33,9 +33,9 @@ impl SlotSet {
     pub const EMPTY: SlotSet = SlotSet([0; SLOTS_COUNT / 64]);
     pub const ALL: SlotSet = SlotSet([u64::MAX; SLOTS_COUNT / 64]);
 
-    /// Partition `index` of `count` equal, contiguous groups.
-    pub fn partition(index: usize, count: usize) -> SlotSet {
-        assert!(index < count && count <= SLOTS_COUNT, "partition {index} of {count}");
+    /// Hash slice `index` of `count` equal, contiguous groups.
+    pub fn hash_slice(index: usize, count: usize) -> SlotSet {
+        assert!(index < count && count <= SLOTS_COUNT, "hash slice {index} of {count}");
         let (start, end) = (index * SLOTS_COUNT / count, (index + 1) * SLOTS_COUNT / count);
         (start..end).map(|slot| slot as Slot).collect()
     }
@@ -70,11 +70,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn partitions_cover_all_slots_once() {
+    fn hash_slices_cover_all_slots_once() {
         for count in [1, 2, 3, 7, 256] {
             let mut seen = SlotSet::EMPTY;
             for index in 0..count {
-                let part = SlotSet::partition(index, count);
+                let part = SlotSet::hash_slice(index, count);
                 assert!(!part.overlaps(&seen));
                 part.iter().for_each(|slot| seen.insert(slot));
             }

@@ -164,7 +164,7 @@ pub struct FragmentRequest {
     /// The time zone rules of the coordinator, as in `NodeStatus`; 0: any will do.
     pub time_zones: u64,
     /// Parallel streams inside the node; at least 1.
-    pub partitions: u32,
+    pub parallelism: u32,
     /// The statement's `now()`.
     pub now_us: i64,
     pub shuffle: Shuffle,

@@ -263,7 +263,7 @@ pub(super) fn fragment_to(fragment: FragmentRequest) -> v1::FragmentRequest {
         time_zone: fragment.time_zone,
         styles: fragment.styles,
         time_zones: fragment.time_zones,
-        partitions: fragment.partitions,
+        parallelism: fragment.parallelism,
         now_us: fragment.now_us,
         quota: fragment.quota.map(|quota| v1::MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),
         takes_dictionaries: fragment.takes_dictionaries,
@@ -322,7 +322,7 @@ pub(super) fn fragment_from(fragment: v1::FragmentRequest) -> Result<FragmentReq
         time_zone: fragment.time_zone,
         styles: fragment.styles,
         time_zones: fragment.time_zones,
-        partitions: fragment.partitions,
+        parallelism: fragment.parallelism,
         now_us: fragment.now_us,
         shuffle: Shuffle {
             publishes: fragment.publishes,
@@ -336,14 +336,14 @@ pub(super) fn fragment_from(fragment: v1::FragmentRequest) -> Result<FragmentReq
 }
 
 fn input_to(input: ShuffledInput) -> v1::ShuffledInput {
-    let ShuffledInput { input, exchange, partitions, sources } = input;
-    v1::ShuffledInput { input, exchange, partitions, sources: sources.into_iter().map(source_to).collect() }
+    let ShuffledInput { input, exchange, streams, sources } = input;
+    v1::ShuffledInput { input, exchange, streams, sources: sources.into_iter().map(source_to).collect() }
 }
 
 fn input_from(input: v1::ShuffledInput) -> Result<ShuffledInput> {
-    let v1::ShuffledInput { input, exchange, partitions, sources } = input;
+    let v1::ShuffledInput { input, exchange, streams, sources } = input;
     let sources = sources.into_iter().map(source_from).collect::<Result<_>>()?;
-    Ok(ShuffledInput { input, exchange, partitions, sources })
+    Ok(ShuffledInput { input, exchange, streams, sources })
 }
 
 fn source_to(source: PublishingNode) -> v1::PublishingNode {
@@ -364,15 +364,15 @@ fn source_from(source: v1::PublishingNode) -> Result<PublishingNode> {
 }
 
 pub(super) fn fetch_to(request: FetchRequest) -> v1::FetchRequest {
-    let FetchRequest { from, snapshot, exchange, partition } = request;
+    let FetchRequest { from, snapshot, exchange, stream } = request;
     let cluster = from.cluster.0.to_vec().into();
-    v1::FetchRequest { cluster, name: from.name.0, snapshot: snapshot.0, exchange, partition }
+    v1::FetchRequest { cluster, name: from.name.0, snapshot: snapshot.0, exchange, stream }
 }
 
 pub(super) fn fetch_from(request: v1::FetchRequest) -> Result<FetchRequest> {
-    let v1::FetchRequest { cluster, name, snapshot, exchange, partition } = request;
+    let v1::FetchRequest { cluster, name, snapshot, exchange, stream } = request;
     let from = NodeIdentity { cluster: cluster_from(&cluster)?, name: NodeName(name) };
-    Ok(FetchRequest { from, snapshot: CommitSeq(snapshot), exchange, partition })
+    Ok(FetchRequest { from, snapshot: CommitSeq(snapshot), exchange, stream })
 }
 
 pub(super) fn chunks_to(chunks: Vec<ReplicaId>) -> Vec<u32> {
