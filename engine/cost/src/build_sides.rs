@@ -8,47 +8,30 @@ use datafusion::common::{Result, Statistics};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::join_selection::JoinSelection;
 use datafusion::physical_optimizer::{PhysicalOptimizerContext, PhysicalOptimizerRule};
-use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::statistics::StatisticsArgs;
 use exec::fragment::estimate::Estimate;
 use exec::fragment::scan::ChunkScan;
+use semantics::plans::Plan;
 use std::sync::Arc;
-
-type Plan = Arc<dyn ExecutionPlan>;
 
 /// Inputs of fewer rows are all alike, so that the plans of small tables do not change with every row.
 const FEW_ROWS: f64 = 1_000.0;
 
-/// Takes the place of DataFusion's rule of the same name.
-#[derive(Debug)]
-pub struct BuildSides;
-
-impl BuildSides {
-    /// The input with the lower weight is built. Rows on several nodes count twice: where they stay, all these nodes share the work.
-    pub fn weight(input: &Estimate) -> f64 {
-        match input.rows {
-            // A join without keys sends only a single row.
-            rows if rows <= 1.0 && !input.is_spread => rows,
-            rows => rows.max(FEW_ROWS) * if input.is_spread { 2.0 } else { 1.0 },
-        }
+/// The input with the lower weight is built. Rows on several nodes count twice: where they stay, all these nodes share the work.
+pub fn build_weight(input: &Estimate) -> f64 {
+    match input.rows {
+        // A join without keys sends only a single row.
+        rows if rows <= 1.0 && !input.is_spread => rows,
+        rows => rows.max(FEW_ROWS) * if input.is_spread { 2.0 } else { 1.0 },
     }
 }
 
-impl PhysicalOptimizerRule for BuildSides {
-    fn optimize(&self, plan: Plan, config: &ConfigOptions) -> Result<Plan> {
-        // DataFusion knows the exact sizes of rows in memory, such as those of the catalogs.
-        match plan.exists(|node| Ok(node.is::<ChunkScan>()))? {
-            true => JoinSelection::new().optimize_with_context(plan, &Weights(config)),
-            false => JoinSelection::new().optimize(plan, config),
-        }
-    }
-
-    fn name(&self) -> &str {
-        "join_selection"
-    }
-
-    fn schema_check(&self) -> bool {
-        true
+/// Takes the place of DataFusion's rule `join_selection`.
+pub fn choose_build_sides(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+    // DataFusion knows the exact sizes of rows in memory, such as those of the catalogs.
+    match plan.exists(|node| Ok(node.is::<ChunkScan>()))? {
+        true => JoinSelection::new().optimize_with_context(plan, &Weights(config)),
+        false => JoinSelection::new().optimize(plan, config),
     }
 }
 
@@ -60,7 +43,7 @@ impl PhysicalOptimizerContext for Weights<'_> {
     }
 
     fn compute_statistics(&self, plan: &Plan, _: &StatisticsArgs) -> Result<Arc<Statistics>> {
-        let weight = BuildSides::weight(&estimate(plan.as_ref(), &|_| None));
+        let weight = build_weight(&estimate(plan.as_ref(), &|_| None));
         Ok(Arc::new(Statistics::new_unknown(&plan.schema()).with_num_rows(Precision::Inexact(weight as usize))))
     }
 }

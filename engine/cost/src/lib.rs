@@ -4,7 +4,7 @@
 //! 2. That gives the estimate of a scan. `formulas` derive those of other operators, for `logical` and for `physical` plans.
 //! 3. [`optimized`] rewrites an optimized logical plan. `join_order` joins first what gives the fewest rows, and `eager` groups the
 //!    rows of a large input before they are joined.
-//! 4. [`BuildSides`] chooses the input of each join that becomes its hash table.
+//! 4. [`choose_build_sides`] chooses the input of each join that becomes its hash table.
 //!
 //! Invariants
 //! - No answer depends on an estimate, but for the order of rows and the rounding of sums of floats.
@@ -20,20 +20,21 @@ mod logical;
 mod physical;
 mod table;
 
-pub use build_sides::BuildSides;
+pub use build_sides::{build_weight, choose_build_sides};
 pub use cache::{Connect, Demand, Freshness, StatisticsCache};
 pub use logical::Scans;
 pub use physical::{OwnOperators, estimate};
 pub use table::TableStatistics;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::{OptimizerContext, OptimizerRule};
 use functions::effects::{Rewrite, may};
 use logical::Estimator;
 use proto::{Shortcut, Shortcuts};
+use semantics::plans::any_node;
 
 /// Inputs with fewer rows are joined within a fraction of a millisecond in any order.
 const ROWS_MIN: f64 = 10_000.0;
@@ -46,12 +47,7 @@ pub fn optimized(plan: &LogicalPlan, scans: &Scans<'_>, shortcuts: Shortcuts) ->
 }
 
 fn rewritten(plan: &LogicalPlan, estimator: &Estimator<'_>, shortcuts: Shortcuts) -> Result<Option<LogicalPlan>> {
-    let mut is_large = false;
-    plan.apply_with_subqueries(|node| {
-        is_large |= matches!(node, LogicalPlan::TableScan(_)) && estimator.of(node).rows >= ROWS_MIN;
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    if !is_large {
+    if !any_node(plan, |node| matches!(node, LogicalPlan::TableScan(_)) && estimator.of(node).rows >= ROWS_MIN) {
         return Ok(None);
     }
     let either = |new: Option<LogicalPlan>, old: LogicalPlan| new.map_or(Transformed::no(old), Transformed::yes);

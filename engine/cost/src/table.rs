@@ -220,5 +220,5 @@ fn concentration(table: &TableDef, column: ColumnId, allowed: &Allowed<'_>) -> f
     let space = table.hypertable.as_ref().and_then(|own| own.space.as_ref()).filter(|space| space.column == column);
     space
         .zip(allowed.values)
-        .map_or(1.0, |(space, values)| (f64::from(space.partitions) / values.len().max(1) as f64).max(1.0))
+        .map_or(1.0, |(space, values)| (f64::from(space.hash_slices) / values.len().max(1) as f64).max(1.0))
 }

@@ -1,4 +1,4 @@
-//! The operator above a scan of samples. It reads all partitions of its input side by side, and returns one stream of parts.
+//! The operator above a scan of samples. It reads all streams of its input side by side, and returns one stream of parts.
 //!
 //! It does not spill. If it runs out of memory, the planner reads the series again in smaller shares.
 
@@ -14,7 +14,7 @@ use datafusion::execution::TaskContext;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, ReplaceChildrenOptions};
-use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet, Time};
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, Time};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, Partitioning, PlanProperties,
@@ -22,15 +22,16 @@ use datafusion::physical_plan::{
 };
 use functions::error::{from_datafusion, to_datafusion};
 use futures::future::{BoxFuture, try_join_all};
-use futures::stream::BoxStream;
-use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
 use promql::{Budget, Leaf, Partial};
 use proto::{Error, SqlState};
+use semantics::operator_methods;
+use semantics::plans::Plan;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
 
-type Plan = Arc<dyn ExecutionPlan>;
 /// Results, and the memory that they hold.
 type Output = (Box<dyn Iterator<Item = Part> + Send>, Vec<Account>);
 
@@ -81,17 +82,7 @@ impl DisplayAs for SeriesExec {
 }
 
 impl ExecutionPlan for SeriesExec {
-    fn name(&self) -> &str {
-        "SeriesExec"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Plan> {
-        vec![&self.input]
-    }
+    operator_methods!(name("SeriesExec"), properties, input(input), metrics);
 
     fn benefits_from_input_partitioning(&self) -> Vec<bool> {
         vec![false]
@@ -108,19 +99,11 @@ impl ExecutionPlan for SeriesExec {
         Ok(SeriesExec::plan(children.swap_remove(0), Arc::clone(&self.task), self.mode))
     }
 
-    fn with_new_children(self: Arc<Self>, mut children: Vec<Plan>) -> Result<Plan> {
-        Ok(SeriesExec::plan(children.swap_remove(0), Arc::clone(&self.task), self.mode))
-    }
-
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
-    }
-
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let task =
             self.decoded_task().ok_or_else(|| to_datafusion(Error::internal("a scan of samples has no task")))?;
-        let partitions = 0..self.input.output_partitioning().partition_count();
-        let inputs = partitions.map(|own| self.input.execute(own, Arc::clone(&context))).collect::<Result<Vec<_>>>()?;
+        let streams = 0..self.input.output_partitioning().partition_count();
+        let inputs = streams.map(|own| self.input.execute(own, Arc::clone(&context))).collect::<Result<Vec<_>>>()?;
         let metrics = BaselineMetrics::new(&self.metrics, partition);
         let run = Arc::new(Run { task, mode: self.mode, context, busy: metrics.elapsed_compute().clone() });
         let outputs = match run.task.goal {

@@ -3,6 +3,8 @@
 //! `rules` has the general rules of analysis and optimization. Each other folder has one feature, with its rules and operators:
 //! `gapfill` makes rows for empty buckets, `as_of` joins by nearest time, `host` passes calls to the coordinator or the session,
 //! `security` keeps hidden rows hidden, and `continuous` has the states that continuous aggregates store.
+//! `registry` joins the functions of the crates `functions`, `aggregates` and `hyperfunctions`.
+//! `plans` has what all rules and operators are written with, also those of the crates above.
 //!
 //! It resolves no names and chooses no types: the binder does that. It knows no tables and no nodes. The planner puts the rules
 //! in their order.
@@ -14,5 +16,7 @@ pub mod as_of;
 pub mod continuous;
 pub mod gapfill;
 pub mod host;
+pub mod plans;
+pub mod registry;
 pub mod rules;
 pub mod security;

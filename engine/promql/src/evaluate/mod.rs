@@ -22,12 +22,12 @@ use vector::{Series, Vector, map};
 
 pub(crate) fn run(program: &Program, partials: Vec<Partial>, budget: &dyn Budget) -> Result<Answer> {
     let mut machine = Machine::new(program, partials, budget);
-    machine.settle()?;
+    machine.update_account()?;
     for (instruction, grid) in &program.instructions {
         let mut vector = machine.execute(instruction, *grid)?;
         vector.retain(|series| series.present().next().is_some());
         machine.stack.push(Operand::new(vector));
-        machine.settle()?;
+        machine.update_account()?;
     }
     let value = machine.output()?;
     let Context { warnings, infos, .. } = machine.context;
@@ -73,7 +73,7 @@ impl<'a> Machine<'a> {
     }
 
     /// Sets the account to what is held between two instructions.
-    fn settle(&mut self) -> Result<()> {
+    fn update_account(&mut self) -> Result<()> {
         let held = self.leaves.iter().chain(&self.stack).map(|operand| operand.size).fold(Size::default(), Size::plus);
         self.context.resize(held)
     }

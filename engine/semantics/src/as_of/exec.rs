@@ -1,19 +1,17 @@
 //! The operator. Wants each side as one stream in the order of time.
 
 use super::merge::Merge;
+use crate::operator_methods;
+use crate::plans::{Plan, unordered};
 use arrow::compute::SortOptions;
 use arrow::datatypes::Schema;
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::physical_expr::expressions::Column;
-use datafusion::physical_expr::{
-    Distribution, EquivalenceProperties, LexOrdering, OrderingRequirements, Partitioning, PhysicalExpr,
-    PhysicalSortExpr,
-};
-use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, ReplaceChildrenOptions};
-use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet};
+use datafusion::physical_expr::{Distribution, LexOrdering, OrderingRequirements, PhysicalExpr, PhysicalSortExpr};
+use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, EmptyRecordBatchStream, ExecutionPlan, InputDistributionRequirements, PlanProperties,
@@ -24,10 +22,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
 
-type Plan = Arc<dyn ExecutionPlan>;
-
 /// The first has all rows. The second stands for those of other nodes, so that what is above is planned in two steps.
-const PARTITIONS: usize = 2;
+const STREAMS: usize = 2;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Matching {
@@ -77,12 +73,7 @@ impl AsOfMergeExec {
                     .map(|field| field.as_ref().clone().with_nullable(may_lack || field.is_nullable())),
             );
         }
-        let properties = PlanProperties::new(
-            EquivalenceProperties::new(Arc::new(Schema::new(fields))),
-            Partitioning::UnknownPartitioning(PARTITIONS),
-            EmissionType::Incremental,
-            Boundedness::Bounded,
-        );
+        let properties = unordered(Arc::new(Schema::new(fields)), STREAMS);
         Ok(Arc::new(AsOfMergeExec {
             inputs: inputs.to_vec(),
             matching,
@@ -109,27 +100,10 @@ impl DisplayAs for AsOfMergeExec {
 }
 
 impl ExecutionPlan for AsOfMergeExec {
-    fn name(&self) -> &str {
-        "AsOfMergeExec"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
+    operator_methods!(name("AsOfMergeExec"), properties, no_expressions, metrics);
 
     fn children(&self) -> Vec<&Plan> {
         self.inputs.iter().collect()
-    }
-
-    fn apply_expressions(
-        &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
-    }
-
-    fn required_input_distribution(&self) -> Vec<Distribution> {
-        self.input_distribution_requirements().into_per_child()
     }
 
     fn input_distribution_requirements(&self) -> InputDistributionRequirements {
@@ -145,14 +119,6 @@ impl ExecutionPlan for AsOfMergeExec {
 
     fn replace_children(self: Arc<Self>, children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         AsOfMergeExec::over(&children, self.matching.clone())
-    }
-
-    fn with_new_children(self: Arc<Self>, children: Vec<Plan>) -> Result<Plan> {
-        AsOfMergeExec::over(&children, self.matching.clone())
-    }
-
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -6,7 +6,7 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
     AsOfJoin, AsOfMatch, BinaryExpr, Expr, Filter, Join, LogicalPlan, Operator, Projection,
 };
-use functions::as_of::{MARKER, NULL_WHEN};
+use functions::internal::as_of::{MARKER, NULL_WHEN};
 use functions::{call, raise};
 use proto::{Error, SqlState};
 use std::sync::Arc;

@@ -15,4 +15,4 @@ mod planner;
 
 pub use exec::{AsOfMergeExec, Columns, Matching};
 pub use logical::{is_marked, joined, marker};
-pub use planner::{AsOfPlanner, with_own_nodes};
+pub use planner::{physical, with_own_nodes};

@@ -1,27 +1,21 @@
 //! Behind the optimizer, DataFusion's as-of join becomes a node of ours, and that our operator.
 
 use super::exec::{AsOfMergeExec, Columns, Matching};
-use datafusion::catalog::Session;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
+use crate::plans::{Plan, any_node};
+use crate::{incomparable, node_methods};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{DFSchemaRef, Result};
-use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::{
     AsOfJoin, Expr, Extension, LogicalPlan, Operator, Projection, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
 };
-use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
 use std::borrow::Cow;
-use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
 /// # Errors
 /// None that analysis has not found.
 pub fn with_own_nodes(plan: &LogicalPlan) -> Result<Cow<'_, LogicalPlan>> {
-    let find = |node: &LogicalPlan| {
-        Ok(if matches!(node, LogicalPlan::AsOfJoin(_)) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-    };
-    if plan.apply_with_subqueries(find)? != TreeNodeRecursion::Stop {
+    if !any_node(plan, |node| matches!(node, LogicalPlan::AsOfJoin(_))) {
         return Ok(Cow::Borrowed(plan));
     }
     let replace = |node| match node {
@@ -67,27 +61,13 @@ fn side(input: Arc<LogicalPlan>, keys: Vec<Expr>, time: Expr) -> Result<(Logical
     Ok((LogicalPlan::Projection(Projection::try_new(all, input)?), columns))
 }
 
-impl PartialOrd for AsOfMerge {
-    fn partial_cmp(&self, other: &AsOfMerge) -> Option<Ordering> {
-        (self == other).then_some(Ordering::Equal)
-    }
-}
+incomparable!(AsOfMerge);
 
 impl UserDefinedLogicalNodeCore for AsOfMerge {
-    fn name(&self) -> &str {
-        "AsOfMerge"
-    }
+    node_methods!(name("AsOfMerge"), schema, no_expressions);
 
     fn inputs(&self) -> Vec<&LogicalPlan> {
         self.inputs.iter().collect()
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        &self.schema
-    }
-
-    fn expressions(&self) -> Vec<Expr> {
-        Vec::new()
     }
 
     fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -99,29 +79,8 @@ impl UserDefinedLogicalNodeCore for AsOfMerge {
     }
 }
 
-pub struct AsOfPlanner;
-
-impl ExtensionPlanner for AsOfPlanner {
-    fn plan_extension<'a, 'b, 'c, 'd, 'e, 'f, 'g, 'h, 'future>(
-        &'a self,
-        _: &'b dyn PhysicalPlanner,
-        node: &'c dyn UserDefinedLogicalNode,
-        _: &'d [&'e LogicalPlan],
-        inputs: &'f [Arc<dyn ExecutionPlan>],
-        _: &'g dyn Session,
-        _: &'h PhysicalPlanningContext,
-    ) -> futures::future::BoxFuture<'future, Result<Option<Arc<dyn ExecutionPlan>>>>
-    where
-        'a: 'future,
-        'b: 'future,
-        'c: 'future,
-        'd: 'future,
-        'e: 'future,
-        'f: 'future,
-        'g: 'future,
-        'h: 'future,
-    {
-        let join = node.as_any().downcast_ref::<AsOfMerge>();
-        Box::pin(std::future::ready(join.map(|join| AsOfMergeExec::over(inputs, join.matching.clone())).transpose()))
-    }
+/// The operator of `node`, if it is an as-of join.
+pub fn physical(node: &dyn UserDefinedLogicalNode, inputs: &[Plan]) -> Option<Result<Plan>> {
+    let join = node.as_any().downcast_ref::<AsOfMerge>()?;
+    Some(AsOfMergeExec::over(inputs, join.matching.clone()))
 }

@@ -2,6 +2,7 @@
 //! No statement can call them, and they travel with a description of the function that they stand for.
 
 use super::scalar_functions::ANY_ARGUMENTS;
+use crate::registry::FUNCTIONS;
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::compute::kernels::zip::zip;
 use arrow::compute::{SortOptions, cast, is_null, nullif};
@@ -12,7 +13,6 @@ use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Emit
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_expr::expressions::{Column, lit};
 use datafusion::physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr, PhysicalSortExpr};
-use functions::FUNCTIONS;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use types::PgType;

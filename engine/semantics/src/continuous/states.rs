@@ -11,16 +11,16 @@
 
 use super::scalar_functions::PartialsScalar;
 use super::state_functions::{Aggregation, StateAggregate};
+use crate::registry::FUNCTIONS;
+use aggregates::distinct_values::DISTINCT_VALUES;
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{AggregateUDF, Expr, ExprSchemable, ScalarUDF, cast, lit};
-use functions::FUNCTIONS;
-use functions::cast::cast_call;
-use functions::distinct_values::DISTINCT_VALUES;
+use functions::casts::cast::cast_call;
 use functions::error::to_datafusion;
-use functions::hyperfunctions::{Accuracy, ROLLUP, ROLLUP_OF_HISTORY, accuracy_of};
 use functions::types::NUMERIC;
+use hyperfunctions::{Accuracy, ROLLUP, ROLLUP_OF_HISTORY, accuracy_of};
 use proto::Error;
 use std::sync::Arc;
 use types::PgType;

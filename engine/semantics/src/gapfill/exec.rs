@@ -1,8 +1,10 @@
-//! The operator. Wants rows of one series in one partition, ordered by bucket; gives them back in that order.
+//! The operator. Wants rows of one series in one stream, ordered by bucket; gives them back in that order.
 
 use super::extent::Extent;
 use super::filler::Filler;
 use super::filling::{Filling, output};
+use crate::operator_methods;
+use crate::plans::Plan;
 use arrow::compute::SortOptions;
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -12,7 +14,7 @@ use datafusion::physical_expr::{
     Distribution, EquivalenceProperties, LexOrdering, OrderingRequirements, PhysicalExpr, PhysicalSortExpr,
 };
 use datafusion::physical_plan::execution_plan::{EmissionType, ReplaceChildrenOptions};
-use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet};
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, InputDistributionRequirements,
@@ -24,7 +26,7 @@ use std::sync::Arc;
 
 #[derive(Debug)]
 pub struct GapFillExec {
-    input: Arc<dyn ExecutionPlan>,
+    input: Plan,
     filling: Arc<Filling>,
     /// Gives start and finish in the place of `filling`, if they depend on subqueries.
     extent: Option<Arc<Extent>>,
@@ -37,7 +39,7 @@ pub struct GapFillExec {
 impl GapFillExec {
     /// # Errors
     /// When the filling names columns that `input` has not.
-    pub fn new(input: Arc<dyn ExecutionPlan>, filling: Filling) -> Result<GapFillExec> {
+    pub fn new(input: Plan, filling: Filling) -> Result<GapFillExec> {
         let columns = input.schema().fields().len();
         let named = filling.groups.iter().chain(filling.fills.iter().map(|fill| &fill.column)).chain([&filling.time]);
         if named.copied().any(|column| column >= columns) {
@@ -73,7 +75,7 @@ impl GapFillExec {
     }
 }
 
-fn column(input: &Arc<dyn ExecutionPlan>, index: usize) -> Arc<dyn PhysicalExpr> {
+fn column(input: &Plan, index: usize) -> Arc<dyn PhysicalExpr> {
     Arc::new(Column::new(input.schema().field(index).name(), index))
 }
 
@@ -84,17 +86,11 @@ impl DisplayAs for GapFillExec {
 }
 
 impl ExecutionPlan for GapFillExec {
+    operator_methods!(properties, input(input), metrics);
+
     fn name(&self) -> &str {
         // Operators travel to data nodes by their names, and an extent cannot travel.
         if self.extent.is_some() { "LocalGapFillExec" } else { "GapFillExec" }
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        vec![&self.input]
     }
 
     fn apply_expressions(
@@ -104,10 +100,6 @@ impl ExecutionPlan for GapFillExec {
         let edges = self.extent.iter().flat_map(|extent| extent.start.iter().chain(&extent.finish));
         let exprs = self.ordering.iter().map(|key| &key.expr).chain(edges.map(|edge| &edge.value));
         datafusion::physical_plan::apply_expression_roots(exprs, f)
-    }
-
-    fn required_input_distribution(&self) -> Vec<Distribution> {
-        self.input_distribution_requirements().into_per_child()
     }
 
     fn input_distribution_requirements(&self) -> InputDistributionRequirements {
@@ -125,26 +117,11 @@ impl ExecutionPlan for GapFillExec {
         vec![true]
     }
 
-    fn replace_children(
-        self: Arc<Self>,
-        mut children: Vec<Arc<dyn ExecutionPlan>>,
-        _: ReplaceChildrenOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
+    fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         assert_eq!(children.len(), 1, "gaps of one input are filled");
         Ok(Arc::new(
             GapFillExec::new(children.swap_remove(0), self.filling.as_ref().clone())?.within(self.extent.clone()),
         ))
-    }
-
-    fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
-        assert_eq!(children.len(), 1, "gaps of one input are filled");
-        Ok(Arc::new(
-            GapFillExec::new(children.swap_remove(0), self.filling.as_ref().clone())?.within(self.extent.clone()),
-        ))
-    }
-
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

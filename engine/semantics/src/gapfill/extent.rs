@@ -7,7 +7,7 @@ use arrow::datatypes::{DataType, Schema};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_expr::PhysicalExpr;
-use functions::cast::convert_scalar;
+use functions::casts::cast::convert_scalar;
 use functions::raise;
 use functions::scalar::{session_now, session_zone};
 use functions::types::{Class, class};

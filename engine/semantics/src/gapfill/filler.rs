@@ -9,8 +9,8 @@ use arrow::compute::{concat_batches, take_record_batch};
 use arrow::datatypes::SchemaRef;
 use arrow::row::{OwnedRow, RowConverter, Rows, SortField};
 use datafusion::common::Result;
-use functions::interpolation::as_numbers;
 use functions::raise;
+use functions::time::interpolation::as_numbers;
 use std::iter::Peekable;
 use std::sync::Arc;
 

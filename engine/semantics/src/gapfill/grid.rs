@@ -7,11 +7,11 @@
 
 use super::invalid;
 use definitions::continuous::Bucket;
-use functions::date_arithmetic::DAY_US;
 use proto::Error;
 use serde::{Deserialize, Serialize};
 use types::Zone;
 use types::bucket::{Width, bucket};
+use types::calendar::US_PER_DAY;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Grid {
@@ -72,7 +72,7 @@ impl Grid {
             return Err(invalid("bucket_width must be greater than 0"));
         }
         let spanned = match self {
-            Grid::Times { width: width @ Width::Us(us), zone: Some(name) } if *us < DAY_US => {
+            Grid::Times { width: width @ Width::Us(us), zone: Some(name) } if *us < US_PER_DAY => {
                 Some((*width, Bucket::in_zone(*width, name)))
             }
             _ => None,
@@ -90,7 +90,7 @@ impl Grid {
 }
 
 fn days_us(days: i64) -> Result<i64, Error> {
-    days.checked_mul(DAY_US).ok_or_else(|| invalid("date out of range"))
+    days.checked_mul(US_PER_DAY).ok_or_else(|| invalid("date out of range"))
 }
 
 impl Iterator for Starts {
@@ -105,7 +105,7 @@ impl Iterator for Starts {
                     buckets.span_at(self.zone, clock).map(|span| span.end()),
                 ),
                 (Grid::Integers { period }, _) => (clock, clock.checked_add(*period)),
-                (Grid::Days { width }, _) => (clock.div_euclid(DAY_US), width.end(clock)),
+                (Grid::Days { width }, _) => (clock.div_euclid(US_PER_DAY), width.end(clock)),
                 (Grid::Times { width, .. }, _) => (self.zone.to_utc(clock), width.end(clock)),
             };
             self.next = next;
@@ -140,13 +140,13 @@ mod tests {
         let expected = ["2024-01-01T00:00:00Z", "2024-02-01T00:00:00Z", "2024-03-01T00:00:00Z"].map(us);
         assert_eq!(first(&months, us("2024-01-31T10:00:00Z"), 3), expected);
         // Weeks start on Mondays; 2024-01-01 is one, day 19723 since 1970.
-        assert_eq!(first(&Grid::Days { width: Width::Us(7 * DAY_US) }, 19_725, 2), [19_723, 19_730]);
+        assert_eq!(first(&Grid::Days { width: Width::Us(7 * US_PER_DAY) }, 19_725, 2), [19_723, 19_730]);
     }
 
     /// PostgreSQL 15: `generate_series('2024-03-30', '2024-04-01', '1 day') AT TIME ZONE 'Europe/Berlin'`.
     #[test]
     fn days_of_a_zone_are_as_long_as_its_clocks_make_them() {
-        let days = Grid::Times { width: Width::Us(DAY_US), zone: Some("Europe/Berlin".into()) };
+        let days = Grid::Times { width: Width::Us(US_PER_DAY), zone: Some("Europe/Berlin".into()) };
         let expected = ["2024-03-29T23:00:00Z", "2024-03-30T23:00:00Z", "2024-03-31T22:00:00Z"].map(us);
         assert_eq!(first(&days, us("2024-03-30T12:00:00Z"), 3), expected);
         let hours = Grid::Times { width: Width::Us(HOUR_US), zone: Some("Europe/Berlin".into()) };

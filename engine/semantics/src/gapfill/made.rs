@@ -6,7 +6,7 @@ use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch, UIn
 use arrow::compute::{cast, take};
 use arrow::datatypes::{DataType, Int64Type, SchemaRef};
 use datafusion::common::Result;
-use functions::interpolation::{Samples, on_line};
+use functions::time::interpolation::{Samples, on_line};
 use std::sync::Arc;
 
 /// Rows are named by their place in the `Work` they were made from.

@@ -30,8 +30,8 @@ mod rewrite;
 mod tests;
 
 pub use exec::GapFillExec;
-pub use planner::GapFillPlanner;
-pub use rewrite::FillGaps;
+pub use planner::physical;
+pub use rewrite::fill_gaps;
 
 use proto::{Error, SqlState};
 

@@ -8,8 +8,8 @@ use super::rewrite::Wanted;
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::{Expr, ExprSchemable, ident, lit, when};
-use functions::interpolation::ON_LINE;
-use functions::row_text::ROW_FIELD;
+use functions::rows::ROW_FIELD;
+use functions::time::interpolation::ON_LINE;
 use functions::{call, raise};
 use proto::{Error, SqlState};
 

@@ -2,9 +2,9 @@
 //! expressions still, so that parameters and `now()` find their way into them.
 
 use super::filling::{Fill, output};
+use crate::{incomparable, node_methods};
 use datafusion::common::{DFSchema, DFSchemaRef, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
-use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -71,24 +71,10 @@ impl Hash for GapFill {
     }
 }
 
-impl PartialOrd for GapFill {
-    fn partial_cmp(&self, other: &GapFill) -> Option<Ordering> {
-        (self == other).then_some(Ordering::Equal)
-    }
-}
+incomparable!(GapFill);
 
 impl UserDefinedLogicalNodeCore for GapFill {
-    fn name(&self) -> &str {
-        "GapFill"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        &self.schema
-    }
+    node_methods!(name("GapFill"), input(input), schema);
 
     fn expressions(&self) -> Vec<Expr> {
         let bounds = self.start.iter().chain(&self.finish).map(|bound| &bound.value);

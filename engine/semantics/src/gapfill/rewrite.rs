@@ -5,6 +5,7 @@ use super::filling::{Fill, How};
 use super::node::{Bound, GapFill};
 use super::range::{bounds, column_of, is_bound, is_null, is_simple};
 use super::{RANGE_HINT, invalid, neighbors};
+use crate::plans::any_node;
 use crate::rules::with_schema_anew;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, Result, ScalarValue};
@@ -13,42 +14,30 @@ use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
     Aggregate, Expr, ExprSchemable, Extension, Filter, JoinType, LogicalPlan, Projection, Sort, Window, when,
 };
-use datafusion::optimizer::AnalyzerRule;
-use functions::gapfill::{BUCKET, INTERPOLATE, LOCF, zone_and_range};
+use functions::time::gapfill::{BUCKET, INTERPOLATE, LOCF, zone_and_range};
 use functions::{call, raise};
 use proto::{Error, SqlState};
 use std::sync::Arc;
 
-#[derive(Debug)]
-pub struct FillGaps;
-
-impl AnalyzerRule for FillGaps {
-    fn name(&self) -> &str {
-        "fill_gaps"
+pub fn fill_gaps(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+    let has_bucket = |node: &LogicalPlan| {
+        let LogicalPlan::Aggregate(aggregate) = node else { return false };
+        aggregate.group_expr.iter().chain(&aggregate.aggr_expr).any(|expr| calls(expr, is_bucket) > 0)
+    };
+    if !any_node(&plan, has_bucket) {
+        return Ok(plan);
     }
-
-    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        let mut any = false;
-        plan.apply_with_subqueries(|node| {
-            any |= matches!(node, LogicalPlan::Aggregate(aggregate)
-                if aggregate.group_expr.iter().chain(&aggregate.aggr_expr).any(|expr| calls(expr, is_bucket) > 0));
-            Ok(if any { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-        })?;
-        if !any {
-            return Ok(plan);
+    let mut filled = false;
+    plan.transform_up_with_subqueries(|node| {
+        let node = rewritten(node)?;
+        filled |= node.transformed;
+        // What could not be NULL can be in a gap.
+        match filled {
+            true => Ok(Transformed::yes(with_schema_anew(node.data)?)),
+            false => Ok(node),
         }
-        let mut filled = false;
-        plan.transform_up_with_subqueries(|node| {
-            let node = rewritten(node)?;
-            filled |= node.transformed;
-            // What could not be NULL can be in a gap.
-            match filled {
-                true => Ok(Transformed::yes(with_schema_anew(node.data)?)),
-                false => Ok(node),
-            }
-        })
-        .data()
-    }
+    })
+    .data()
 }
 
 fn is_bucket(call: &ScalarFunction) -> bool {

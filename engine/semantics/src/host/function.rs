@@ -12,7 +12,7 @@ use datafusion::logical_expr::{
     self, ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
 };
 use functions::raise;
-use functions::row_text::reshaped;
+use functions::rows::reshaped;
 use proto::Error;
 use std::any::Any;
 use std::hash::{Hash, Hasher};

@@ -31,7 +31,7 @@ mod waiting;
 
 pub use effects::Effects;
 pub use function::{HostFunction, Target, attach, calls_session, is_called};
-pub use rules::{KeepEffects, PlaceCalls};
+pub use rules::{keep_effects, place_calls};
 pub use waiting::{WAITING_MAX, blocking, wait, workers};
 
 use arrow::array::ArrayRef;

@@ -1,6 +1,7 @@
 //! Two analyzer rules for plans that call the session or use sequences. They leave all other plans as they are.
 
 use super::function::{HostFunction, calls, calls_session, is_called};
+use crate::plans::{any_expr, any_node};
 use crate::rules::order::in_order;
 use arrow::array::BooleanArray;
 use arrow::datatypes::{DataType, Field};
@@ -11,69 +12,50 @@ use datafusion::logical_expr::{
     Case, Expr, Filter, LogicalPlan, LogicalPlanBuilder, Operator, Projection, ScalarUDF, Values, Volatility, ident,
     lit, scalar_subquery,
 };
-use datafusion::optimizer::AnalyzerRule;
-use functions::column_type::typed_like;
+use functions::internal::column_type::typed_like;
 use functions::scalar::{Function, Overload};
 use functions::sequences::is_of_sequences;
 use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Moves calls to where they are made as often as they should be. It comes before sub-queries are lifted.
-#[derive(Debug)]
-pub struct PlaceCalls;
-
-/// Keeps calls with effects, and their order. It comes after sorts have been moved below such calls.
-#[derive(Debug)]
-pub struct KeepEffects;
-
-impl AnalyzerRule for PlaceCalls {
-    fn name(&self) -> &str {
-        "place_host_calls"
+pub fn place_calls(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+    if !has_call(&plan, needs_turn) {
+        return Ok(plan);
     }
-
-    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        if !has_call(&plan, needs_turn)? {
-            return Ok(plan);
+    let placed = plan.transform_up_with_subqueries(|node| match node {
+        LogicalPlan::Filter(_) => node.map_expressions(hoisted),
+        LogicalPlan::Values(values) if values.values.iter().flatten().any(needs_turn) => {
+            computed_by_row(values).map(Transformed::yes)
         }
-        let placed = plan.transform_up_with_subqueries(|node| match node {
-            LogicalPlan::Filter(_) => node.map_expressions(hoisted),
-            LogicalPlan::Values(values) if values.values.iter().flatten().any(needs_turn) => {
-                computed_by_row(values).map(Transformed::yes)
-            }
-            node => Ok(Transformed::no(node)),
-        });
-        placed.data()
-    }
+        node => Ok(Transformed::no(node)),
+    });
+    placed.data()
 }
 
-impl AnalyzerRule for KeepEffects {
-    fn name(&self) -> &str {
-        "keep_effects"
+/// Keeps calls with effects, and their order. It comes after sorts have been moved below such calls.
+pub fn keep_effects(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+    if !has_call(&plan, must_be_computed) {
+        return Ok(plan);
     }
-
-    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        if !has_call(&plan, must_be_computed)? {
-            return Ok(plan);
+    let needs_order = has_call(&plan, |expr| calls(expr, changes_session));
+    let ordered = plan.transform_up_with_subqueries(|node| match node {
+        LogicalPlan::Projection(projection) if needs_order => in_turn(projection).map(Transformed::yes),
+        node => Ok(Transformed::no(node)),
+    });
+    // Only the columns of a query in FROM can go unread.
+    let unread = ordered.data()?.transform_down_with_subqueries(|node| match node {
+        LogicalPlan::SubqueryAlias(_) => {
+            Ok(Transformed::new(node.transform_up(kept).data()?, true, TreeNodeRecursion::Jump))
         }
-        let needs_order = has_call(&plan, |expr| calls(expr, changes_session))?;
-        let ordered = plan.transform_up_with_subqueries(|node| match node {
-            LogicalPlan::Projection(projection) if needs_order => in_turn(projection).map(Transformed::yes),
-            node => Ok(Transformed::no(node)),
-        });
-        // Only the columns of a query in FROM can go unread.
-        let unread = ordered.data()?.transform_down_with_subqueries(|node| match node {
-            LogicalPlan::SubqueryAlias(_) => {
-                Ok(Transformed::new(node.transform_up(kept).data()?, true, TreeNodeRecursion::Jump))
-            }
-            node => Ok(Transformed::no(node)),
-        });
-        // The rows that OFFSET skips are computed too.
-        let skipped = unread.data()?.transform_up_with_subqueries(|node| match &node {
-            LogicalPlan::Limit(limit) if limit.skip.is_some() && limit.fetch.is_some() => node.map_children(kept),
-            _ => Ok(Transformed::no(node)),
-        });
-        skipped.data()
-    }
+        node => Ok(Transformed::no(node)),
+    });
+    // The rows that OFFSET skips are computed too.
+    let skipped = unread.data()?.transform_up_with_subqueries(|node| match &node {
+        LogicalPlan::Limit(limit) if limit.skip.is_some() && limit.fetch.is_some() => node.map_children(kept),
+        _ => Ok(Transformed::no(node)),
+    });
+    skipped.data()
 }
 
 fn changes_session(function: &HostFunction) -> bool {
@@ -94,13 +76,8 @@ fn must_be_computed(expr: &Expr) -> bool {
     uses_sequence(expr) || calls(expr, changes_session)
 }
 
-fn has_call(plan: &LogicalPlan, is_one: fn(&Expr) -> bool) -> Result<bool> {
-    let walk = plan.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| {
-            Ok(if is_one(expr) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-        })
-    });
-    Ok(walk? == TreeNodeRecursion::Stop)
+fn has_call(plan: &LogicalPlan, is_one: fn(&Expr) -> bool) -> bool {
+    any_node(plan, |node| any_expr(node, is_one))
 }
 
 /// The condition with a sub-query for each stable call that reads no row, unless the call may not be needed.

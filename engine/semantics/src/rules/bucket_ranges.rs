@@ -1,37 +1,27 @@
 //! `time_bucket(w, t) = x` also says something about `t` alone. This rule adds that to the filter, because chunks and row
-//! groups are pruned by conditions on bare columns.
+//! groups are pruned by conditions on bare columns. It is no shortcut, because gap filling also takes its range from them.
 
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
-use datafusion::optimizer::AnalyzerRule;
-use functions::bucket_ranges::{implied_range, plain_call};
-use functions::cast::{TIME_CASTS, convert_scalar};
+use functions::casts::cast::{TIME_CASTS, convert_scalar};
 use functions::scalar::{session_now, session_zone};
+use functions::time::bucket_ranges::{implied_range, plain_call};
 use types::Zone;
 
-#[derive(Debug)]
-pub struct BucketRanges;
-
-impl AnalyzerRule for BucketRanges {
-    fn name(&self) -> &str {
-        "bucket_ranges"
-    }
-
-    fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
-        let (zone, now_us) = (session_zone(config)?, session_now(config));
-        let with_ranges = |plan| {
-            let LogicalPlan::Filter(mut filter) = plan else { return Ok(Transformed::no(plan)) };
-            let conditions = split_conjunction(&filter.predicate).into_iter();
-            let implied: Vec<Expr> = conditions.filter_map(|condition| implied(condition, zone, now_us)).collect();
-            let changed = !implied.is_empty();
-            filter.predicate = implied.into_iter().fold(filter.predicate, Expr::and);
-            Ok(Transformed::new_transformed(LogicalPlan::Filter(filter), changed))
-        };
-        Ok(plan.transform_up_with_subqueries(with_ranges)?.data)
-    }
+pub fn bucket_ranges(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
+    let (zone, now_us) = (session_zone(config)?, session_now(config));
+    let with_ranges = |plan| {
+        let LogicalPlan::Filter(mut filter) = plan else { return Ok(Transformed::no(plan)) };
+        let conditions = split_conjunction(&filter.predicate).into_iter();
+        let implied: Vec<Expr> = conditions.filter_map(|condition| implied(condition, zone, now_us)).collect();
+        let changed = !implied.is_empty();
+        filter.predicate = implied.into_iter().fold(filter.predicate, Expr::and);
+        Ok(Transformed::new_transformed(LogicalPlan::Filter(filter), changed))
+    };
+    Ok(plan.transform_up_with_subqueries(with_ranges)?.data)
 }
 
 fn implied(condition: &Expr, zone: Zone, now_us: i64) -> Option<Expr> {

@@ -4,7 +4,7 @@
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{LogicalPlan, Union};
-use functions::cast::convert_scalar;
+use functions::casts::cast::convert_scalar;
 use functions::error::to_error;
 use functions::scalar::type_name;
 use functions::types::{Class, NUMERIC, class};

@@ -6,31 +6,17 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator};
-use datafusion::optimizer::optimizer::ApplyOrder;
-use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use datafusion::optimizer::OptimizerConfig;
 
-#[derive(Debug, Default)]
-pub struct CircularEqualities;
-
-impl OptimizerRule for CircularEqualities {
-    fn name(&self) -> &str {
-        "circular_equalities"
+pub fn circular_equalities(plan: LogicalPlan, _config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Filter(Filter { predicate, input, .. }) = &plan else { return Ok(Transformed::no(plan)) };
+    let conditions = split_conjunction_owned(predicate.clone());
+    if !conditions.iter().any(is_circular) {
+        return Ok(Transformed::no(plan));
     }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        Some(ApplyOrder::BottomUp)
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, _config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        let LogicalPlan::Filter(Filter { predicate, input, .. }) = &plan else { return Ok(Transformed::no(plan)) };
-        let conditions = split_conjunction_owned(predicate.clone());
-        if !conditions.iter().any(is_circular) {
-            return Ok(Transformed::no(plan));
-        }
-        let mute = |condition: Expr| if is_circular(&condition) { condition.is_true() } else { condition };
-        let predicate = conjunction(conditions.into_iter().map(mute)).expect("one of them is circular");
-        Ok(Transformed::yes(LogicalPlan::Filter(Filter::try_new(predicate, input.clone())?)))
-    }
+    let mute = |condition: Expr| if is_circular(&condition) { condition.is_true() } else { condition };
+    let predicate = conjunction(conditions.into_iter().map(mute)).expect("one of them is circular");
+    Ok(Transformed::yes(LogicalPlan::Filter(Filter::try_new(predicate, input.clone())?)))
 }
 
 fn is_circular(condition: &Expr) -> bool {

@@ -6,38 +6,24 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::expr::Alias;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan};
-use datafusion::optimizer::optimizer::ApplyOrder;
-use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
-use functions::padding::LONG_CONSTANT;
+use datafusion::optimizer::OptimizerConfig;
+use functions::text::padding::LONG_CONSTANT;
 use functions::{LARGE_BYTES, call};
 
-#[derive(Debug, Default)]
-pub struct LongConstants;
-
-impl OptimizerRule for LongConstants {
-    fn name(&self) -> &str {
-        "long_constants"
+pub fn long_constants(plan: LogicalPlan, _config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+    match &plan {
+        LogicalPlan::Projection(projection) if projection.expr.iter().any(is_long) => {}
+        LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.iter().any(takes_long) => {}
+        _ => return Ok(Transformed::no(plan)),
     }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        Some(ApplyOrder::BottomUp)
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, _config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        match &plan {
-            LogicalPlan::Projection(projection) if projection.expr.iter().any(is_long) => {}
-            LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.iter().any(takes_long) => {}
-            _ => return Ok(Transformed::no(plan)),
-        }
-        let names = NamePreserver::new(&plan);
-        plan.map_expressions(|expr| {
-            let name = names.save(&expr);
-            Ok(match is_long(&expr) || takes_long(&expr) {
-                true => Transformed::yes(name.restore(counted(expr))),
-                false => Transformed::no(expr),
-            })
+    let names = NamePreserver::new(&plan);
+    plan.map_expressions(|expr| {
+        let name = names.save(&expr);
+        Ok(match is_long(&expr) || takes_long(&expr) {
+            true => Transformed::yes(name.restore(counted(expr))),
+            false => Transformed::no(expr),
         })
-    }
+    })
 }
 
 fn is_long(expr: &Expr) -> bool {

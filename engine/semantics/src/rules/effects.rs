@@ -2,8 +2,8 @@
 //! makes none while it plans. Here only those count that are volatile in SQL.
 
 use crate::host::HostFunction;
+use crate::plans::{any_expr, any_node};
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDF};
 use functions::effects::{Effect, Rewrite, is_declared_volatile};
@@ -19,8 +19,7 @@ pub fn node_may(rewrite: Rewrite, node: &LogicalPlan) -> bool {
         [input] => Cow::Borrowed(input.schema().as_ref()),
         inputs => Cow::Owned(merge_schema(inputs)),
     };
-    let walk = node.apply_expressions(|expr| Ok(proceed_if(expr_may(rewrite, expr, &schema))));
-    matches!(walk, Ok(TreeNodeRecursion::Continue))
+    !any_expr(node, |expr| !expr_may(rewrite, expr, &schema))
 }
 
 pub fn plan_may(rewrite: Rewrite, plan: &LogicalPlan) -> bool {
@@ -51,11 +50,7 @@ fn column_may(rewrite: Rewrite, plan: &LogicalPlan, at: usize) -> bool {
 
 /// Whether `holds` is true of each operator, also in subqueries.
 pub fn all_nodes(plan: &LogicalPlan, mut holds: impl FnMut(&LogicalPlan) -> bool) -> bool {
-    matches!(plan.apply_with_subqueries(|node| Ok(proceed_if(holds(node)))), Ok(TreeNodeRecursion::Continue))
-}
-
-fn proceed_if(holds: bool) -> TreeNodeRecursion {
-    if holds { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop }
+    !any_node(plan, |node| !holds(node))
 }
 
 fn is_volatile(function: &ScalarUDF) -> bool {

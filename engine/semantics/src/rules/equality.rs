@@ -1,9 +1,11 @@
-//! Puts the keys of `functions::comparison` into sorts, groups, joins, windows and aggregates, also into those that earlier rules
+//! Puts the keys of `functions::keys::comparison` into sorts, groups, joins, windows and aggregates, also into those that earlier rules
 //! have made. A group shows the first of its values.
 //!
 //! Floats have two zeros. DataFusion compares and groups them as one, but sorts `-0` before `0`. That shows only where a later
 //! key orders the ties, or where ties are peers, and only there do floats get a key.
 
+use crate::registry::FUNCTIONS;
+use aggregates::distinct_values::DISTINCT_VALUES;
 use arrow::datatypes::Field;
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::metadata::FieldMetadata;
@@ -16,14 +18,12 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{
     Aggregate, Distinct, Expr, ExprSchemable, GroupingSet, LogicalPlan, Projection, lit, when,
 };
-use datafusion::optimizer::AnalyzerRule;
-use functions::canonical::{CANONICAL, has_intervals};
-use functions::column_type::typed_like;
-use functions::comparison::{Key, NUMERIC_KEY};
-use functions::distinct_values::DISTINCT_VALUES;
-use functions::hyperfunctions::accuracy_of;
+use functions::internal::column_type::typed_like;
+use functions::keys::canonical::{CANONICAL, has_intervals};
+use functions::keys::comparison::{Key, NUMERIC_KEY};
 use functions::types::{NUMERIC, TIMESTAMP, is_exact};
-use functions::{FUNCTIONS, call, finite_field_type};
+use functions::{call, finite_field_type};
+use hyperfunctions::accuracy_of;
 use std::sync::Arc;
 use types::PgType;
 
@@ -103,17 +103,8 @@ fn key_for_sorting(expr: &mut Expr, ties_count: bool, schema: &DFSchema) -> bool
     true
 }
 
-#[derive(Debug)]
-pub struct EqualValues;
-
-impl AnalyzerRule for EqualValues {
-    fn name(&self) -> &str {
-        "equal_values"
-    }
-
-    fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
-        Ok(plan.transform_up_with_subqueries(node)?.data)
-    }
+pub fn equal_values(plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
+    Ok(plan.transform_up_with_subqueries(node)?.data)
 }
 
 fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {

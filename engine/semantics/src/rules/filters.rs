@@ -3,60 +3,67 @@
 //! - `100 / a.id > 1` is not copied to the other side of a join on `id`, which may have a zero.
 //! - `OFFSET 0` holds back what can fail.
 
-use crate::security::{PastBarrier, fenced};
+use super::effects::{all_nodes, node_may};
+use crate::plans::rule::LogicalRule;
+use crate::security::{fenced, past_barrier};
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, FetchType, Filter, Join, LogicalPlan, SkipType};
-use datafusion::optimizer::eliminate_limit::EliminateLimit;
-use datafusion::optimizer::optimizer::ApplyOrder;
-use datafusion::optimizer::push_down_filter::PushDownFilter;
-use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use datafusion::optimizer::OptimizerConfig;
 use functions::effects::{Rewrite, may};
+use functions::options::shortcuts;
+use proto::Shortcut;
 use std::sync::Arc;
 
-#[derive(Debug, Default)]
-pub(super) struct PushDownFilters(PushDownFilter);
-
-impl OptimizerRule for PushDownFilters {
-    fn name(&self) -> &str {
-        self.0.name()
+pub(super) fn push_down_filters(
+    inner: &LogicalRule,
+    plan: LogicalPlan,
+    config: &dyn OptimizerConfig,
+) -> Result<Transformed<LogicalPlan>> {
+    let (mut conditions, mut input) = (Vec::new(), &plan);
+    while let LogicalPlan::Filter(filter) = input {
+        conditions.splice(..0, split_conjunction(&filter.predicate));
+        input = &filter.input;
     }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        self.0.apply_order()
+    let may_move =
+        matches!(plan, LogicalPlan::Filter(_) | LogicalPlan::Join(_)) && !matches!(input, LogicalPlan::TableScan(_));
+    if may_move && !shortcuts(&config.options()).takes_always(Shortcut::FilterPushDown) && takes_any_rows(&plan) {
+        return Ok(Transformed::no(plan));
     }
-
-    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        let (mut conditions, mut input) = (Vec::new(), &plan);
-        while let LogicalPlan::Filter(filter) = input {
-            conditions.splice(..0, split_conjunction(&filter.predicate));
-            input = &filter.input;
-        }
-        if let LogicalPlan::Join(join) = input
-            && join.filter.iter().flat_map(split_conjunction).any(|condition| stays_above(input, condition))
-        {
-            return Ok(Transformed::no(plan));
-        }
-        let (staying, others) = conditions.into_iter().partition::<Vec<_>, _>(|it| stays_above(input, it));
-        let Some(staying) = conjunction(staying.into_iter().cloned()) else {
-            let LogicalPlan::Join(join) = input else {
-                // So a condition passes any number of barriers in one round of the optimizer.
-                return self.0.rewrite(plan, config)?.transform_data(|plan| PastBarrier.rewrite(plan, config));
-            };
-            let written = others.into_iter().chain(join.filter.iter().flat_map(split_conjunction));
-            let fixed = written.filter(|it| !may(Rewrite::Move, it, &join.schema)).cloned().collect::<Vec<_>>();
-            if fixed.is_empty() {
-                return self.0.rewrite(plan, config);
-            }
-            let before = join.clone();
-            return self.0.rewrite(plan, config)?.map_data(|pushed| without_copies(pushed, &before, &fixed));
+    if let LogicalPlan::Join(join) = input
+        && join.filter.iter().flat_map(split_conjunction).any(|condition| stays_above(input, condition))
+    {
+        return Ok(Transformed::no(plan));
+    }
+    let (staying, others) = conditions.into_iter().partition::<Vec<_>, _>(|it| stays_above(input, it));
+    let Some(staying) = conjunction(staying.into_iter().cloned()) else {
+        let LogicalPlan::Join(join) = input else {
+            // So a condition passes any number of barriers in one round of the optimizer.
+            return inner.rewrite(plan, config)?.transform_data(|plan| past_barrier(plan, config));
         };
-        let Some(others) = conjunction(others.into_iter().cloned()) else { return Ok(Transformed::no(plan)) };
-        // This one is visited next.
-        let below = LogicalPlan::Filter(Filter::try_new(others, Arc::new(input.clone()))?);
-        Ok(Transformed::yes(LogicalPlan::Filter(Filter::try_new(staying, Arc::new(below))?)))
-    }
+        let written = others.into_iter().chain(join.filter.iter().flat_map(split_conjunction));
+        let fixed = written.filter(|it| !may(Rewrite::Move, it, &join.schema)).cloned().collect::<Vec<_>>();
+        if fixed.is_empty() {
+            return inner.rewrite(plan, config);
+        }
+        let before = join.clone();
+        return inner.rewrite(plan, config)?.map_data(|pushed| without_copies(pushed, &before, &fixed));
+    };
+    let Some(others) = conjunction(others.into_iter().cloned()) else { return Ok(Transformed::no(plan)) };
+    // This one is visited next.
+    let below = LogicalPlan::Filter(Filter::try_new(others, Arc::new(input.clone()))?);
+    Ok(Transformed::yes(LogicalPlan::Filter(Filter::try_new(staying, Arc::new(below))?)))
+}
+
+/// Whether nothing in the plan can fail or has an effect, so that only its speed depends on where its conditions are.
+fn takes_any_rows(plan: &LogicalPlan) -> bool {
+    all_nodes(plan, |node| match node {
+        // An aggregate can overflow, and our own nodes hide expressions and plans.
+        LogicalPlan::Aggregate(groups) if !groups.aggr_expr.is_empty() => false,
+        LogicalPlan::Window(_) | LogicalPlan::AsOfJoin(_) | LogicalPlan::Extension(_) => false,
+        _ => node_may(Rewrite::Speculate, node),
+    })
 }
 
 /// Takes out of the new filters below a join what was derived from the `written` conditions, and is unfit for further rows.
@@ -97,24 +104,15 @@ fn stays_above(input: &LogicalPlan, condition: &Expr) -> bool {
 }
 
 /// DataFusion's rule removes a limit that leaves all rows. This one puts a fence in its place.
-#[derive(Debug, Default)]
-pub(super) struct OffsetFences(EliminateLimit);
-
-impl OptimizerRule for OffsetFences {
-    fn name(&self) -> &str {
-        self.0.name()
+pub(super) fn offset_fences(
+    inner: &LogicalRule,
+    plan: LogicalPlan,
+    config: &dyn OptimizerConfig,
+) -> Result<Transformed<LogicalPlan>> {
+    if let LogicalPlan::Limit(limit) = &plan
+        && let (SkipType::Literal(0), FetchType::Literal(None)) = (limit.get_skip_type()?, limit.get_fetch_type()?)
+    {
+        return Ok(Transformed::yes(fenced(LogicalPlan::clone(&limit.input))));
     }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        self.0.apply_order()
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        if let LogicalPlan::Limit(limit) = &plan
-            && let (SkipType::Literal(0), FetchType::Literal(None)) = (limit.get_skip_type()?, limit.get_fetch_type()?)
-        {
-            return Ok(Transformed::yes(fenced(LogicalPlan::clone(&limit.input))));
-        }
-        self.0.rewrite(plan, config)
-    }
+    inner.rewrite(plan, config)
 }

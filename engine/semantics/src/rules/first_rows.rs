@@ -5,13 +5,12 @@
 //! Each column has a call of its own. An order by chance, as in `ORDER BY device, random()`, is drawn once for all of them:
 //! else they would come from different rows.
 
+use crate::registry::FUNCTIONS;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment, Sort};
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, Projection};
-use datafusion::optimizer::optimizer::ApplyOrder;
-use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
-use functions::FUNCTIONS;
+use datafusion::optimizer::OptimizerConfig;
 use functions::options::shortcuts;
 use proto::Shortcut;
 use std::sync::Arc;
@@ -19,35 +18,22 @@ use std::sync::Arc;
 /// Begins the names of columns that order by chance.
 const DRAWN: &str = "drawn once ";
 
-#[derive(Debug, Default)]
-pub struct FirstRows;
-
-impl OptimizerRule for FirstRows {
-    fn name(&self) -> &str {
-        "first_rows"
+pub fn first_rows(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
+    let drawn = drawn_once(aggregate)?;
+    let (mut changed, aggregate) = (drawn.is_some(), drawn.as_ref().unwrap_or(aggregate));
+    let mut calls = Vec::with_capacity(aggregate.aggr_expr.len());
+    for call in &aggregate.aggr_expr {
+        let simpler = || simpler(call, &aggregate.group_expr, aggregate.input.schema());
+        let simpler = shortcuts(&config.options()).try_attempt(Shortcut::OptimizerRules, simpler)?;
+        changed |= simpler.is_some();
+        calls.push(simpler.unwrap_or_else(|| call.clone()));
     }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        Some(ApplyOrder::BottomUp)
+    if !changed {
+        return Ok(Transformed::no(plan));
     }
-
-    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
-        let drawn = drawn_once(aggregate)?;
-        let (mut changed, aggregate) = (drawn.is_some(), drawn.as_ref().unwrap_or(aggregate));
-        let mut calls = Vec::with_capacity(aggregate.aggr_expr.len());
-        for call in &aggregate.aggr_expr {
-            let simpler = || simpler(call, &aggregate.group_expr, aggregate.input.schema());
-            let simpler = shortcuts(&config.options()).try_attempt(Shortcut::OptimizerRules, simpler)?;
-            changed |= simpler.is_some();
-            calls.push(simpler.unwrap_or_else(|| call.clone()));
-        }
-        if !changed {
-            return Ok(Transformed::no(plan));
-        }
-        let (input, groups) = (Arc::clone(&aggregate.input), aggregate.group_expr.clone());
-        Ok(Transformed::yes(LogicalPlan::Aggregate(Aggregate::try_new(input, groups, calls)?)))
-    }
+    let (input, groups) = (Arc::clone(&aggregate.input), aggregate.group_expr.clone());
+    Ok(Transformed::yes(LogicalPlan::Aggregate(Aggregate::try_new(input, groups, calls)?)))
 }
 
 /// The same with what is volatile in orders as columns of the input; `None` when nothing is.

@@ -1,17 +1,18 @@
 //! RANGE frames with a distance. Lowering leaves each distance as an interval or as the text of a number; here it is checked
-//! against the sort key. DataFusion is given a wider frame in its place, which holds the rows that `functions::ranged` needs.
+//! against the sort key. DataFusion is given a wider frame in its place, which holds the rows that `aggregates::windows::ranged` needs.
 
+use aggregates::windows::range_frame::{Bound, Distance, RangeFrame};
 use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::WindowFunctionParams;
 use datafusion::logical_expr::{ExprSchemable, WindowFrame, WindowFrameBound, WindowFrameUnits};
-use functions::date_arithmetic::DAY_US;
 use functions::options::SqlOptions;
-use functions::range_frame::{Bound, Distance, RangeFrame};
-use functions::scalar::{raise, session_zone, type_name};
+use functions::raise;
+use functions::scalar::{session_zone, type_name};
 use functions::types::{Class, class};
 use proto::{Error, SqlState};
+use types::calendar::US_PER_DAY;
 use types::numeric::Numeric;
 
 const UTC: &str = "UTC";
@@ -78,7 +79,7 @@ fn interval(length: IntervalMonthDayNano, key: &DataType, config: &ConfigOptions
     let IntervalMonthDayNano { months, days, nanoseconds } = length;
     // Between times of day, months and days do not count.
     let whole_days = if class(key) == Class::Time { 0 } else { i128::from(months) * 30 + i128::from(days) };
-    let length_us = whole_days * i128::from(DAY_US) + i128::from(nanoseconds / 1000);
+    let length_us = whole_days * i128::from(US_PER_DAY) + i128::from(nanoseconds / 1000);
     if length_us < 0 {
         return Err(raise(invalid_size()));
     }

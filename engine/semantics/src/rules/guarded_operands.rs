@@ -7,41 +7,27 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::expr::AggregateFunctionParams;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Projection, ident, when};
-use datafusion::optimizer::optimizer::ApplyOrder;
-use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
-use functions::column_type::typed_like;
+use datafusion::optimizer::OptimizerConfig;
 use functions::effects::{Rewrite, may};
+use functions::internal::column_type::typed_like;
 use std::sync::Arc;
 
-#[derive(Debug)]
-pub(super) struct GuardedOperands;
-
-impl OptimizerRule for GuardedOperands {
-    fn name(&self) -> &str {
-        "guarded_operands"
+pub(super) fn guarded_operands(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
+    let (schema, names) = (Arc::clone(aggregate.input.schema()), NamePreserver::new(&plan));
+    if !aggregate.group_expr.iter().chain(&aggregate.aggr_expr).any(|expr| has_guard(expr, &schema)) {
+        return Ok(Transformed::no(plan));
     }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        Some(ApplyOrder::BottomUp)
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
-        let (schema, names) = (Arc::clone(aggregate.input.schema()), NamePreserver::new(&plan));
-        if !aggregate.group_expr.iter().chain(&aggregate.aggr_expr).any(|expr| has_guard(expr, &schema)) {
-            return Ok(Transformed::no(plan));
-        }
-        let mut moved = Moved { schema: &schema, aliases: config.alias_generator(), operands: Vec::new() };
-        let plan = plan.map_expressions(|expr| {
-            let name = names.save(&expr);
-            Ok(moved.within(expr)?.update_data(|expr| name.restore(expr)))
-        })?;
-        let operands = moved.operands.into_iter().map(|(operand, name)| operand.alias(name));
-        let exprs = schema.columns().into_iter().map(Expr::Column).chain(operands).collect::<Vec<_>>();
-        plan.data.map_children(|input| {
-            Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(exprs.clone(), Arc::new(input))?)))
-        })
-    }
+    let mut moved = Moved { schema: &schema, aliases: config.alias_generator(), operands: Vec::new() };
+    let plan = plan.map_expressions(|expr| {
+        let name = names.save(&expr);
+        Ok(moved.within(expr)?.update_data(|expr| name.restore(expr)))
+    })?;
+    let operands = moved.operands.into_iter().map(|(operand, name)| operand.alias(name));
+    let exprs = schema.columns().into_iter().map(Expr::Column).chain(operands).collect::<Vec<_>>();
+    plan.data.map_children(|input| {
+        Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(exprs.clone(), Arc::new(input))?)))
+    })
 }
 
 fn can_fail(expr: &Expr, schema: &DFSchema) -> bool {

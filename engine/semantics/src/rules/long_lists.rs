@@ -1,4 +1,4 @@
-//! Long lists of constants become sets (`functions::in_set`), before any other rule of the optimizer copies or compares them.
+//! Long lists of constants become sets (`functions::internal::in_set`), before any other rule of the optimizer copies or compares them.
 
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result, ScalarValue};
@@ -7,52 +7,38 @@ use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan};
-use datafusion::optimizer::optimizer::ApplyOrder;
+use datafusion::optimizer::OptimizerConfig;
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
-use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
-use functions::in_set::{LIST_ITEMS_MAX, in_set};
+use functions::internal::in_set::{LIST_ITEMS_MAX, in_set};
 use std::sync::Arc;
 
-#[derive(Debug)]
-pub struct LongLists;
-
-impl OptimizerRule for LongLists {
-    fn name(&self) -> &str {
-        "long_lists"
+pub fn long_lists(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+    let mut found = false;
+    plan.apply_expressions(|expr| {
+        found |= expr.exists(|part| Ok(is_long(part)))?;
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    if !found {
+        return Ok(Transformed::no(plan));
     }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        Some(ApplyOrder::BottomUp)
+    let mut schema = merge_schema(&plan.inputs());
+    if let LogicalPlan::TableScan(scan) = &plan {
+        schema.merge(&DFSchema::try_from_qualified_schema(scan.table_name.clone(), &scan.source.schema())?);
     }
-
-    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        let mut found = false;
-        plan.apply_expressions(|expr| {
-            found |= expr.exists(|part| Ok(is_long(part)))?;
-            Ok(TreeNodeRecursion::Continue)
+    let context = SimplifyContext::builder()
+        .with_schema(Arc::new(schema))
+        .with_config_options(config.options())
+        .with_query_execution_start_time(config.query_execution_start_time());
+    let (simplifier, names) = (ExprSimplifier::new(context.build()), NamePreserver::new(&plan));
+    plan.map_expressions(|expr| {
+        let name = names.save(&expr);
+        let sets = expr.transform_up(|part| match is_long(&part) {
+            // This computes the items, and takes a cast from the operand where the items can have it instead.
+            true => as_set(simplifier.simplify(part)?),
+            false => Ok(Transformed::no(part)),
         })?;
-        if !found {
-            return Ok(Transformed::no(plan));
-        }
-        let mut schema = merge_schema(&plan.inputs());
-        if let LogicalPlan::TableScan(scan) = &plan {
-            schema.merge(&DFSchema::try_from_qualified_schema(scan.table_name.clone(), &scan.source.schema())?);
-        }
-        let context = SimplifyContext::builder()
-            .with_schema(Arc::new(schema))
-            .with_config_options(config.options())
-            .with_query_execution_start_time(config.query_execution_start_time());
-        let (simplifier, names) = (ExprSimplifier::new(context.build()), NamePreserver::new(&plan));
-        plan.map_expressions(|expr| {
-            let name = names.save(&expr);
-            let sets = expr.transform_up(|part| match is_long(&part) {
-                // This computes the items, and takes a cast from the operand where the items can have it instead.
-                true => as_set(simplifier.simplify(part)?),
-                false => Ok(Transformed::no(part)),
-            })?;
-            Ok(sets.update_data(|expr| name.restore(expr)))
-        })
-    }
+        Ok(sets.update_data(|expr| name.restore(expr)))
+    })
 }
 
 fn is_long(expr: &Expr) -> bool {

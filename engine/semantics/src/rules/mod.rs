@@ -11,7 +11,6 @@ mod filters;
 mod first_rows;
 mod frames;
 mod guarded_operands;
-pub mod interruptible;
 mod long_lists;
 mod numbers_after_sort;
 pub mod numerics;

@@ -8,8 +8,10 @@
 //! operations answer it with no. The exception is a UNION ALL whose rows go straight to the client or to a LIMIT.
 //!
 //! The operator of `InOrder` only asks for its input in one stream and in that order, which also has data nodes hand out
-//! rows instead of what is made of them. [`settled`] takes it out of a plan that was cut.
+//! rows instead of what is made of them. [`without_in_order`] takes it out of a plan that was cut.
 
+use crate::plans::Plan;
+use crate::{display_by_name, node_methods, operator_methods};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::config::ConfigOptions;
@@ -18,12 +20,10 @@ use datafusion::logical_expr::logical_plan::MaterializedCtePlan;
 use datafusion::logical_expr::{
     Distinct, Expr, Extension, LogicalPlan, Sort, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
 };
-use datafusion::optimizer::AnalyzerRule;
 use datafusion::physical_expr::{Distribution, LexOrdering, OrderingRequirements, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, InputDistributionRequirements,
-    PlanProperties, SendableRecordBatchStream,
+    ExecutionPlan, ExecutionPlanProperties, InputDistributionRequirements, PlanProperties, SendableRecordBatchStream,
 };
 use std::collections::HashSet;
 use std::fmt;
@@ -42,28 +42,19 @@ const COLLECTING: &[&str] = &[
     "nth_value",
 ];
 
-#[derive(Debug)]
-pub struct VisibleOrder;
-
-impl AnalyzerRule for VisibleOrder {
-    fn name(&self) -> &str {
-        "visible_order"
+pub fn visible_order(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+    let plan = super::sets_after_sort::moved(plan)?;
+    // Most statements have no other sort than their own.
+    let mut sorts = 0;
+    plan.apply_with_subqueries(|node| {
+        sorts += usize::from(matches!(node, LogicalPlan::Sort(_)));
+        Ok(if sorts > 1 { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    })?;
+    if sorts == 0 {
+        return Ok(plan);
     }
-
-    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        let plan = super::sets_after_sort::moved(plan)?;
-        // Most statements have no other sort than their own.
-        let mut sorts = 0;
-        plan.apply_with_subqueries(|node| {
-            sorts += usize::from(matches!(node, LogicalPlan::Sort(_)));
-            Ok(if sorts > 1 { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-        })?;
-        if sorts == 0 {
-            return Ok(plan);
-        }
-        let plan = super::numbers_after_sort::moved(plan)?;
-        if sorts == 1 && sorted_last(&plan) { Ok(plan) } else { seen_by(plan, Seen::Last) }
-    }
+    let plan = super::numbers_after_sort::moved(plan)?;
+    if sorts == 1 && sorted_last(&plan) { Ok(plan) } else { seen_by(plan, Seen::Last) }
 }
 
 /// Whether the plan's own sort is its last operator but for columns and LIMIT.
@@ -168,20 +159,10 @@ struct InOrder {
 }
 
 impl UserDefinedLogicalNodeCore for InOrder {
-    fn name(&self) -> &str {
-        "InOrder"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
+    node_methods!(name("InOrder"), input(input), no_expressions);
 
     fn schema(&self) -> &DFSchemaRef {
         self.input.schema()
-    }
-
-    fn expressions(&self) -> Vec<Expr> {
-        Vec::new()
     }
 
     /// A condition may go below: what is left has the same order.
@@ -207,17 +188,14 @@ impl UserDefinedLogicalNodeCore for InOrder {
     }
 }
 
-/// The operator of an [`InOrder`], whose input begins with its sort.
-pub(crate) fn physical(
-    node: &dyn UserDefinedLogicalNode,
-    inputs: &[Arc<dyn ExecutionPlan>],
-) -> Option<Arc<dyn ExecutionPlan>> {
+/// The operator of an `InOrder`, whose input begins with its sort.
+pub fn physical(node: &dyn UserDefinedLogicalNode, inputs: &[Plan]) -> Option<Plan> {
     let input = inputs.first().filter(|_| is_in_order(node))?;
     Some(Arc::new(InOrderExec { input: Arc::clone(input), order: input.output_ordering().cloned() }))
 }
 
 /// A finished plan without the operators that kept its sorts.
-pub fn settled(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+pub fn without_in_order(plan: Plan) -> Result<Plan> {
     plan.transform_up(|node| match node.downcast_ref::<InOrderExec>() {
         Some(kept) => Ok(Transformed::yes(Arc::clone(&kept.input))),
         None => Ok(Transformed::no(node)),
@@ -227,28 +205,18 @@ pub fn settled(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
 
 #[derive(Debug)]
 struct InOrderExec {
-    input: Arc<dyn ExecutionPlan>,
+    input: Plan,
     /// `None` when all keys are constant.
     order: Option<LexOrdering>,
 }
 
-impl DisplayAs for InOrderExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter) -> fmt::Result {
-        write!(f, "InOrderExec")
-    }
-}
+display_by_name!(InOrderExec);
 
 impl ExecutionPlan for InOrderExec {
-    fn name(&self) -> &str {
-        "InOrderExec"
-    }
+    operator_methods!(name("InOrderExec"), input(input));
 
     fn properties(&self) -> &Arc<PlanProperties> {
         self.input.properties()
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        vec![&self.input]
     }
 
     fn apply_expressions(
@@ -256,10 +224,6 @@ impl ExecutionPlan for InOrderExec {
         f: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
     ) -> Result<TreeNodeRecursion> {
         datafusion::physical_plan::apply_expression_roots(self.order.iter().flatten().map(|key| &key.expr), f)
-    }
-
-    fn required_input_distribution(&self) -> Vec<Distribution> {
-        self.input_distribution_requirements().into_per_child()
     }
 
     fn input_distribution_requirements(&self) -> InputDistributionRequirements {
@@ -278,17 +242,9 @@ impl ExecutionPlan for InOrderExec {
         vec![false]
     }
 
-    fn replace_children(
-        self: Arc<Self>,
-        mut children: Vec<Arc<dyn ExecutionPlan>>,
-        _: ReplaceChildrenOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
+    fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         assert_eq!(children.len(), 1, "rows of one input have an order");
         Ok(Arc::new(InOrderExec { input: children.swap_remove(0), order: self.order.clone() }))
-    }
-
-    fn with_new_children(self: Arc<Self>, children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
-        datafusion::physical_plan::replace_children_if_necessary(self, children)
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -2,17 +2,15 @@
 //! first, and each row's set follows in its own order. LIMIT then takes the first of them.
 
 use super::order::in_order;
+use crate::plans::any_node;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort, SortExpr, SubqueryAlias, Unnest};
 use std::sync::Arc;
 
 /// The plan with such sorts below the sets.
 pub(super) fn moved(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let has_sets = plan.apply_with_subqueries(|node| {
-        Ok(if matches!(node, LogicalPlan::Unnest(_)) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-    })?;
-    if has_sets != TreeNodeRecursion::Stop {
+    if !any_node(&plan, |node| matches!(node, LogicalPlan::Unnest(_))) {
         return Ok(plan);
     }
     plan.transform_up_with_subqueries(|node| match &node {

@@ -2,14 +2,15 @@
 //! other keys. But `0 = -0`, and `f::text` or `atan2(f, -1)` tells them apart. In a plan with such a call, this rule equates the
 //! canonical forms of floats, from which nothing follows for the floats themselves. Other types are always compared by their keys.
 
+use crate::plans::any_expr;
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
-use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use datafusion::optimizer::OptimizerConfig;
 use functions::call;
-use functions::canonical::CANONICAL;
+use functions::keys::canonical::CANONICAL;
 
 /// Common functions that give equal results for equal floats.
 #[rustfmt::skip]
@@ -32,25 +33,10 @@ pub fn may_show_sign(expr: &Expr, is_float: impl Fn(&Column) -> bool) -> bool {
 }
 
 /// It must come after expressions are simplified, and before conditions are moved or keys are dropped.
-#[derive(Debug)]
-pub(super) struct SignedZeros;
-
-impl OptimizerRule for SignedZeros {
-    fn name(&self) -> &str {
-        "signed_zeros"
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        let shows_sign = plan.exists(|node| {
-            let mut found = false;
-            node.apply_expressions(|expr| {
-                found |= may_show_sign(expr, |column| is_float(node, column));
-                Ok(TreeNodeRecursion::Continue)
-            })?;
-            Ok(found)
-        })?;
-        if shows_sign { plan.transform_up(with_canonical_forms) } else { Ok(Transformed::no(plan)) }
-    }
+pub(super) fn signed_zeros(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+    let shows_sign =
+        plan.exists(|node| Ok(any_expr(node, |expr| may_show_sign(expr, |column| is_float(node, column)))))?;
+    if shows_sign { plan.transform_up(with_canonical_forms) } else { Ok(Transformed::no(plan)) }
 }
 
 fn is_float(node: &LogicalPlan, column: &Column) -> bool {

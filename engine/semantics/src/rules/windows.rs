@@ -1,30 +1,20 @@
-//! The analyzer rule that wraps every call over a window; `functions::windowed` says why. A call over a RANGE frame with a
-//! distance becomes one of `functions::ranged`. Running the rule twice changes nothing.
+//! The analyzer rule that wraps every call over a window; `aggregates::windows::windowed` says why. A call over a RANGE frame with a
+//! distance becomes one of `aggregates::windows::ranged`. Running the rule twice changes nothing.
 
 use super::frames;
+use aggregates::windows::excluded::is_excluding;
+use aggregates::windows::ranged::{Ranged, RangedOptions};
+use aggregates::windows::windowed::{WindowedAggregate, WindowedFunction};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{DFSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{AggregateUDF, Expr, LogicalPlan, WindowFunctionDefinition, WindowUDF};
-use datafusion::optimizer::AnalyzerRule;
-use functions::excluded::is_excluding;
-use functions::ranged::{Ranged, RangedOptions};
-use functions::windowed::{WindowedAggregate, WindowedFunction};
 use std::sync::Arc;
 
-#[derive(Debug)]
-pub struct WindowCalls;
-
-impl AnalyzerRule for WindowCalls {
-    fn name(&self) -> &str {
-        "window_calls"
-    }
-
-    fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.transform_up_with_subqueries(|plan| node(plan, config)).data()
-    }
+pub fn window_calls(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
+    plan.transform_up_with_subqueries(|plan| node(plan, config)).data()
 }
 
 fn node(plan: LogicalPlan, config: &ConfigOptions) -> Result<Transformed<LogicalPlan>> {

@@ -5,31 +5,25 @@
 //!
 //! It stands in the logical and in the physical plan while they are optimized, and never runs.
 
+use crate::plans::Plan;
 use crate::rules::effects::{may_with_sources, plan_may};
-use datafusion::catalog::Session;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use crate::{display_by_name, node_methods, operator_methods};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
     Expr, Extension, Filter, LogicalPlan, Operator, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
 };
-use datafusion::optimizer::optimizer::ApplyOrder;
-use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
-use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
-use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
-use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
+use datafusion::optimizer::OptimizerConfig;
+use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
+use datafusion::physical_plan::{ExecutionPlan, PlanProperties};
 use functions::effects::Rewrite;
 use functions::raise;
 use functions::scalar::Function;
-use futures::future::{BoxFuture, ready};
 use proto::Error;
 use std::fmt;
 use std::sync::Arc;
-
-type Plan = Arc<dyn ExecutionPlan>;
 
 const NAME: &str = "SecurityBarrier";
 /// The functions that apply PromQL's matchers. They are leakproof, too.
@@ -68,20 +62,10 @@ pub fn is_barrier(node: &dyn UserDefinedLogicalNode) -> bool {
 
 /// By default no condition passes.
 impl UserDefinedLogicalNodeCore for Barrier {
-    fn name(&self) -> &str {
-        NAME
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.0]
-    }
+    node_methods!(name(NAME), input(0), no_expressions);
 
     fn schema(&self) -> &DFSchemaRef {
         self.0.schema()
-    }
-
-    fn expressions(&self) -> Vec<Expr> {
-        Vec::new()
     }
 
     fn fmt_for_explain(&self, f: &mut fmt::Formatter) -> fmt::Result {
@@ -102,36 +86,23 @@ impl UserDefinedLogicalNodeCore for Barrier {
 }
 
 /// Moves the conditions that may pass below a barrier.
-#[derive(Debug)]
-pub(crate) struct PastBarrier;
-
-impl OptimizerRule for PastBarrier {
-    fn name(&self) -> &str {
-        "past_barrier"
-    }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        Some(ApplyOrder::TopDown)
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        let LogicalPlan::Filter(filter) = &plan else { return Ok(Transformed::no(plan)) };
-        let LogicalPlan::Extension(own) = filter.input.as_ref() else { return Ok(Transformed::no(plan)) };
-        let Some(Barrier(hidden, kind)) = own.node.as_any().downcast_ref() else { return Ok(Transformed::no(plan)) };
-        let parts = split_conjunction(&filter.predicate).into_iter().cloned();
-        let (passing, staying) = parts.partition::<Vec<_>, _>(|part| match kind {
-            Passing::Leakproof => is_leakproof(part),
-            Passing::Movable => may_with_sources(Rewrite::Move, part, hidden),
-            Passing::None => false,
-        });
-        let Some(passing) = conjunction(passing) else { return Ok(Transformed::no(plan)) };
-        let filtered = |condition, input| Filter::try_new(condition, Arc::new(input)).map(LogicalPlan::Filter);
-        let barrier = Barrier(filtered(passing, hidden.clone())?, *kind).node();
-        Ok(Transformed::yes(match conjunction(staying) {
-            Some(staying) => filtered(staying, barrier)?,
-            None => barrier,
-        }))
-    }
+pub(crate) fn past_barrier(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Filter(filter) = &plan else { return Ok(Transformed::no(plan)) };
+    let LogicalPlan::Extension(own) = filter.input.as_ref() else { return Ok(Transformed::no(plan)) };
+    let Some(Barrier(hidden, kind)) = own.node.as_any().downcast_ref() else { return Ok(Transformed::no(plan)) };
+    let parts = split_conjunction(&filter.predicate).into_iter().cloned();
+    let (passing, staying) = parts.partition::<Vec<_>, _>(|part| match kind {
+        Passing::Leakproof => is_leakproof(part),
+        Passing::Movable => may_with_sources(Rewrite::Move, part, hidden),
+        Passing::None => false,
+    });
+    let Some(passing) = conjunction(passing) else { return Ok(Transformed::no(plan)) };
+    let filtered = |condition, input| Filter::try_new(condition, Arc::new(input)).map(LogicalPlan::Filter);
+    let barrier = Barrier(filtered(passing, hidden.clone())?, *kind).node();
+    Ok(Transformed::yes(match conjunction(staying) {
+        Some(staying) => filtered(staying, barrier)?,
+        None => barrier,
+    }))
 }
 
 /// Whether no value of a column makes it fail or has another effect.
@@ -151,31 +122,9 @@ fn is_leakproof(condition: &Expr) -> bool {
     matches!(leaks, Ok(false))
 }
 
-pub struct BarrierPlanner;
-
-impl ExtensionPlanner for BarrierPlanner {
-    fn plan_extension<'a, 'b, 'c, 'd, 'e, 'f, 'g, 'h, 'future>(
-        &'a self,
-        _: &'b dyn PhysicalPlanner,
-        node: &'c dyn UserDefinedLogicalNode,
-        _: &'d [&'e LogicalPlan],
-        inputs: &'f [Plan],
-        _: &'g dyn Session,
-        _: &'h PhysicalPlanningContext,
-    ) -> BoxFuture<'future, Result<Option<Plan>>>
-    where
-        'a: 'future,
-        'b: 'future,
-        'c: 'future,
-        'd: 'future,
-        'e: 'future,
-        'f: 'future,
-        'g: 'future,
-        'h: 'future,
-    {
-        let planned = is_barrier(node).then(|| Arc::new(BarrierExec(Arc::clone(&inputs[0]))) as Plan);
-        Box::pin(ready(Ok(planned)))
-    }
+/// The operator of `node`, if it is a barrier.
+pub fn physical(node: &dyn UserDefinedLogicalNode, inputs: &[Plan]) -> Option<Plan> {
+    is_barrier(node).then(|| Arc::new(BarrierExec(Arc::clone(&inputs[0]))) as Plan)
 }
 
 /// Of a plan that is optimized.
@@ -190,23 +139,13 @@ pub fn without_barriers(plan: Plan) -> Result<Plan> {
 #[derive(Debug)]
 struct BarrierExec(Plan);
 
-impl DisplayAs for BarrierExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(NAME)
-    }
-}
+display_by_name!(BarrierExec);
 
 impl ExecutionPlan for BarrierExec {
-    fn name(&self) -> &str {
-        NAME
-    }
+    operator_methods!(name(NAME), input(0), no_expressions);
 
     fn properties(&self) -> &Arc<PlanProperties> {
         self.0.properties()
-    }
-
-    fn children(&self) -> Vec<&Plan> {
-        vec![&self.0]
     }
 
     fn maintains_input_order(&self) -> Vec<bool> {
@@ -217,19 +156,8 @@ impl ExecutionPlan for BarrierExec {
         vec![false]
     }
 
-    fn apply_expressions(
-        &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
-    }
-
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         Ok(Arc::new(BarrierExec(children.swap_remove(0))))
-    }
-
-    fn with_new_children(self: Arc<Self>, children: Vec<Plan>) -> Result<Plan> {
-        self.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
     }
 
     fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -8,6 +8,6 @@
 mod barrier;
 mod columns;
 
-pub(crate) use barrier::PastBarrier;
-pub use barrier::{BarrierPlanner, SERIES_CONDITIONS, fenced, is_barrier, with_barrier, without_barriers};
+pub(crate) use barrier::past_barrier;
+pub use barrier::{SERIES_CONDITIONS, fenced, is_barrier, physical, with_barrier, without_barriers};
 pub use columns::{HiddenColumns, check_columns, with_nulls};

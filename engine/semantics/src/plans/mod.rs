@@ -1,0 +1,60 @@
+//! What all rules and operators need of DataFusion's plans: searches and constructors here, rules made of functions in [`rule`], and the
+//! `methods` that are the same in most operators.
+
+mod methods;
+pub mod rule;
+
+use arrow::datatypes::SchemaRef;
+use datafusion::common::Result;
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::logical_expr::utils::conjunction;
+use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Projection};
+use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
+use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
+use datafusion::physical_plan::{ExecutionPlan, Partitioning, PlanProperties};
+use std::sync::Arc;
+
+/// A physical plan.
+pub type Plan = Arc<dyn ExecutionPlan>;
+
+/// The properties of an operator that yields its rows as it goes, in no order, and in streams that mean nothing.
+pub fn unordered(schema: SchemaRef, streams: usize) -> PlanProperties {
+    let (columns, streams) = (EquivalenceProperties::new(schema), Partitioning::UnknownPartitioning(streams));
+    PlanProperties::new(columns, streams, EmissionType::Incremental, Boundedness::Bounded)
+}
+
+/// Whether `is` holds for a node of the plan or of its subqueries.
+pub fn any_node(plan: &LogicalPlan, mut is: impl FnMut(&LogicalPlan) -> bool) -> bool {
+    has_stopped(plan.apply_with_subqueries(|node| stop_if(is(node))))
+}
+
+/// Whether `is` holds for one of the node's own expressions. It is not asked about their parts.
+pub fn any_expr(node: &LogicalPlan, mut is: impl FnMut(&Expr) -> bool) -> bool {
+    has_stopped(node.apply_expressions(|expr| stop_if(is(expr))))
+}
+
+/// As [`any_expr`].
+pub fn any_physical_expr(node: &Plan, mut is: impl FnMut(&Arc<dyn PhysicalExpr>) -> bool) -> bool {
+    has_stopped(node.apply_expressions(&mut |expr| stop_if(is(expr))))
+}
+
+#[inline]
+fn stop_if(is_found: bool) -> Result<TreeNodeRecursion> {
+    Ok(if is_found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+}
+
+#[inline]
+fn has_stopped(walk: Result<TreeNodeRecursion>) -> bool {
+    !matches!(walk, Ok(TreeNodeRecursion::Continue))
+}
+
+pub fn projected(plan: LogicalPlan, exprs: Vec<Expr>) -> Result<LogicalPlan> {
+    Ok(LogicalPlan::Projection(Projection::try_new(exprs, Arc::new(plan))?))
+}
+
+pub fn filtered(plan: LogicalPlan, conditions: Vec<Expr>) -> Result<LogicalPlan> {
+    match conjunction(conditions) {
+        Some(condition) => Ok(LogicalPlan::Filter(Filter::try_new(condition, Arc::new(plan))?)),
+        None => Ok(plan),
+    }
+}
