@@ -87,7 +87,7 @@ fn table() -> TableDef {
             id: 1,
             time_column: ColumnId(1),
             slicing: TimeSlicing::new(7 * DAY_US).unwrap(),
-            space: Some(SpaceDimension { column: ColumnId(2), partitions: 2 }),
+            space: Some(SpaceDimension { column: ColumnId(2), hash_slices: 2 }),
             distributed: true,
             replication_factor: 1,
             data_nodes: NAMES.map(NodeName::from).to_vec(),
@@ -129,7 +129,7 @@ fn chunks(def: &TableDef) -> Vec<(ChunkDef, RecordBatch)> {
     let times = rows.column(0).as_any().downcast_ref::<TimestampMicrosecondArray>().unwrap();
     let mut parts: BTreeMap<(i64, usize), Vec<u64>> = BTreeMap::new();
     for (row, slot) in slots.iter().enumerate() {
-        let part = (0..2).find(|part| SlotSet::partition(*part, 2).contains(*slot)).unwrap();
+        let part = (0..2).find(|part| SlotSet::hash_slice(*part, 2).contains(*slot)).unwrap();
         parts.entry((hypertable.slicing.slice(times.value(row)).start(), part)).or_default().push(row as u64);
     }
     let numbered = parts.into_iter().zip(1..);
@@ -138,7 +138,7 @@ fn chunks(def: &TableDef) -> Vec<(ChunkDef, RecordBatch)> {
             id: ChunkId(id),
             table: def.id,
             time: hypertable.slicing.slice(start),
-            slots: SlotSet::partition(part, 2),
+            slots: SlotSet::hash_slice(part, 2),
             replicas: vec![definitions::Replica::new(NAMES[part].into(), proto::ReplicaId(id))],
             created_us: 0,
             compressed: false,
@@ -322,7 +322,7 @@ async fn a_fragment_that_is_no_plan_is_an_error() {
         time_zone: "UTC".into(),
         styles: 0,
         time_zones: 0,
-        partitions: 2,
+        parallelism: 2,
         now_us: 0,
         shuffle: Default::default(),
         is_brief: false,

@@ -1,10 +1,9 @@
-//! The node's side of a plan: `ChunkScan` leaves become scans over the store's chunks, which `cursor` reads. Partitions
+//! The node's side of a plan: `ChunkScan` leaves become scans over the store's chunks, which `cursor` reads. Streams
 //! share a queue of chunks, and the last of them piece by piece, so that one large chunk does not hold up the others.
 
 use crate::cursor::{ChunkQueue, Cursor, Reading, addresses, blocking, joined, may_wait, times, visit};
 use crate::fragment::parameter;
-use crate::fragment::scan::ChunkScan;
-use crate::fragment::scan::leaves_declare_no_hash;
+use crate::fragment::scan::{ChunkScan, leaves_declare_no_hash};
 use crate::fragment::shuffled_rows::ShuffledRows;
 use crate::fragment::time_limit::TimeLimit;
 use crate::operators::{self, Lead, SortBound, Verdict, Windows, coded_type, stretches, with_schema};
@@ -13,11 +12,9 @@ use crate::store::{ChunkRequest, ChunkStore, ScanColumn};
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::TaskContext;
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
-use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet};
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
@@ -30,6 +27,8 @@ use proto::{
     SqlState,
 };
 use resources::admission::Admission;
+use semantics::operator_methods;
+use semantics::plans::Plan;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
@@ -40,13 +39,13 @@ use std::sync::Arc;
 /// # Errors
 /// `PROTOCOL_VIOLATION` when the plan has a scan for which the request names no chunks.
 pub fn bind(
-    plan: &Arc<dyn ExecutionPlan>,
+    plan: &Plan,
     request: &FragmentRequest,
     store: &Arc<dyn ChunkStore>,
     clock: &Arc<dyn Clock>,
     admission: Option<&Arc<Admission>>,
     published: &Sources,
-) -> Result<Arc<dyn ExecutionPlan>> {
+) -> Result<Plan> {
     let values = parameter::decode(&request.values)?;
     let bound = parameter::instance_by(plan, &|node| operators::with_values(node, &values), &mut |leaf| {
         if let Some(rows) = leaf.downcast_ref::<ShuffledRows>() {
@@ -55,7 +54,7 @@ pub fn bind(
                 to_datafusion(Error::new(SqlState::PROTOCOL_VIOLATION, message))
             })?;
             let fetched = FetchExec::new(rows, input, request.snapshot, published.clone())?;
-            return Ok(Some(Arc::new(fetched) as Arc<dyn ExecutionPlan>));
+            return Ok(Some(Arc::new(fetched) as Plan));
         }
         let Some(scan) = leaf.downcast_ref::<ChunkScan>() else { return Ok(None) };
         let Some(chunks) = request.scans.iter().find(|chunks| chunks.scan == scan.scan) else {
@@ -67,7 +66,7 @@ pub fn bind(
         bound.order_for_last_point();
         bound.windows = scan.time_limit.as_ref().and_then(|time_limit| bound.windows(time_limit, chunks)).map(Arc::new);
         bound.admission = admission.cloned();
-        Ok(Some(Arc::new(bound) as Arc<dyn ExecutionPlan>))
+        Ok(Some(Arc::new(bound) as Plan))
     });
     let bound = bound?;
     leaves_declare_no_hash(bound.as_ref())?;
@@ -131,7 +130,7 @@ impl BoundScan {
             chunks: chunks.chunks.clone(),
             windows: None,
             counts: true,
-            queue: Arc::new(ChunkQueue::new(chunks.chunks.iter().copied(), scan.partitions())),
+            queue: Arc::new(ChunkQueue::new(chunks.chunks.iter().copied(), scan.streams())),
             shared: Arc::default(),
             tally: Arc::default(),
             // The same, so that operators above need not find out anew what they know of their rows.
@@ -176,7 +175,7 @@ impl BoundScan {
         let bounds = self.chunks.iter().map(|chunk| Some((*chunk, bounds(chunk)?))).collect::<Option<Vec<_>>>()?;
         let stretches = stretches(bounds, descending);
         let scan = |chunks: Vec<ReplicaId>| {
-            let queue = ChunkQueue::new(chunks.iter().copied(), self.queue.partitions);
+            let queue = ChunkQueue::new(chunks.iter().copied(), self.queue.streams);
             BoundScan { chunks, queue: Arc::new(queue), ..self.again() }
         };
         (stretches.len() > 1).then(|| stretches.into_iter().map(scan).collect())
@@ -203,7 +202,7 @@ impl BoundScan {
     }
 
     /// The same, but the store may leave out rows that fail `condition`. `None` if it would learn nothing new.
-    pub(crate) fn below_filter(&self, condition: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn ExecutionPlan>> {
+    pub(crate) fn below_filter(&self, condition: &Arc<dyn PhysicalExpr>) -> Option<Plan> {
         let more = self.shortcuts.attempt(Shortcut::ScanPredicates, || {
             let more = operators::scan_predicates(condition, &self.columns, &self.predicates);
             (self.limit.is_none() && !more.is_empty()).then_some(more)
@@ -219,7 +218,7 @@ impl BoundScan {
         (self.windows.is_none() && self.limit.is_none()).then(|| BoundScan { shared, ..self.again() })
     }
 
-    /// At least the rows of one chunk that have this value in the column at `at`, all in the first partition.
+    /// At least the rows of one chunk that have this value in the column at `at`, all in the first stream.
     pub(crate) fn with_value(&self, chunk: ReplicaId, at: usize, value: i64) -> BoundScan {
         let queue = Arc::new(ChunkQueue::new(std::iter::once(chunk), 1));
         let mut scan = BoundScan { queue, last_point: None, ..self.again() };
@@ -241,7 +240,7 @@ impl BoundScan {
 
     /// The same without windows.
     pub(crate) fn at_once(&self) -> BoundScan {
-        let queue = ChunkQueue::new(self.chunks.iter().copied(), self.queue.partitions);
+        let queue = ChunkQueue::new(self.chunks.iter().copied(), self.queue.streams);
         BoundScan { windows: None, queue: Arc::new(queue), ..self.again() }
     }
 
@@ -290,40 +289,7 @@ impl DisplayAs for BoundScan {
 }
 
 impl ExecutionPlan for BoundScan {
-    fn name(&self) -> &str {
-        "BoundScan"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        Vec::new()
-    }
-
-    fn apply_expressions(
-        &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
-    }
-
-    fn replace_children(
-        self: Arc<Self>,
-        _: Vec<Arc<dyn ExecutionPlan>>,
-        _: ReplaceChildrenOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(self)
-    }
-
-    fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(self)
-    }
-
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
-    }
+    operator_methods!(name("BoundScan"), properties, leaf, no_expressions, metrics);
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let rows = BaselineMetrics::new(&self.metrics, partition);

@@ -1,4 +1,4 @@
-//! Reading chunks, batch by batch, for one partition of a bound scan: where it is, what comes next, and on which thread.
+//! Reading chunks, batch by batch, for one stream of a bound scan: where it is, what comes next, and on which thread.
 
 use crate::operators::{SortBound, Verdict, Window, Windows};
 use crate::store::{ChunkRequest, ChunkRows, ChunkStore, ScanColumn};
@@ -25,10 +25,10 @@ const VISIT_TIME_SLOW: Duration = Duration::from_millis(3);
 /// Columns of which a scan waits for a chunk that is being sealed.
 const ADDRESSES: [ColumnId; 4] = [ColumnId::CTID, ColumnId::CHUNK, ColumnId::PART, ColumnId::ROW];
 
-/// What no partition has taken yet.
+/// What no stream has taken yet.
 pub(crate) struct ChunkQueue {
     work: Mutex<VecDeque<Work>>,
-    pub partitions: usize,
+    pub streams: usize,
 }
 
 enum Work {
@@ -38,8 +38,8 @@ enum Work {
 }
 
 impl ChunkQueue {
-    pub fn new(chunks: impl Iterator<Item = ReplicaId>, partitions: usize) -> ChunkQueue {
-        ChunkQueue { work: Mutex::new(chunks.map(Work::Chunk).collect()), partitions }
+    pub fn new(chunks: impl Iterator<Item = ReplicaId>, streams: usize) -> ChunkQueue {
+        ChunkQueue { work: Mutex::new(chunks.map(Work::Chunk).collect()), streams }
     }
 
     pub fn clear(&self) {
@@ -50,7 +50,7 @@ impl ChunkQueue {
         self.work.lock().extend(chunks.map(Work::Chunk));
     }
 
-    /// The next rows to be read. The last chunks are `shared`: cut into pieces, so that all partitions end at about the
+    /// The next rows to be read. The last chunks are `shared`: cut into pieces, so that all streams end at about the
     /// same time.
     fn take(&self, store: &dyn ChunkStore, template: &ChunkRequest, shared: bool) -> Result<Option<ChunkRows>> {
         let mut work = self.work.lock();
@@ -65,9 +65,9 @@ impl ChunkQueue {
             let at = at.map_err(|_| to_datafusion(Error::internal("a chunk is read without its tableoid")))?;
             column.missing = Some(Arc::new(arrow::array::UInt32Array::from(vec![template.table_oids[at].1])));
         }
-        let mut pieces = if shared && work.len() < self.partitions {
+        let mut pieces = if shared && work.len() < self.streams {
             // Nobody else is to find the queue empty while the chunk is opened.
-            let mut pieces = store.scan(request, self.partitions).map_err(to_datafusion)?;
+            let mut pieces = store.scan(request, self.streams).map_err(to_datafusion)?;
             work.extend(pieces.drain(1..).map(Work::Piece));
             pieces
         } else {
@@ -78,7 +78,7 @@ impl ChunkQueue {
     }
 }
 
-/// One partition's place in its chunks. Reads in place as long as the page cache answers, because going to another thread
+/// One stream's place in its chunks. Reads in place as long as the page cache answers, because going to another thread
 /// and back costs as much as reading a narrow batch; once a visit is slow, on a blocking thread, and on none while the
 /// consumer is busy: threads cannot run out because of slow consumers. Dropping it ends the scan.
 pub(crate) struct Cursor {
@@ -124,7 +124,7 @@ impl Cursor {
 }
 
 pub(crate) enum Reading {
-    /// Until the first partition has read its windows.
+    /// Until the first stream has read its windows.
     Waiting(watch::Receiver<Verdict>, Box<Cursor>),
     Idle(Box<Cursor>),
     Ahead(tokio::task::JoinHandle<Result<Visited>>),

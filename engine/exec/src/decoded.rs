@@ -4,14 +4,13 @@ use arrow::datatypes::Schema;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::Volatility;
 use datafusion::physical_expr::ScalarFunctionExpr;
-use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
-use functions::cast::TIME_CASTS;
+use functions::casts::cast::TIME_CASTS;
 use functions::types::{Class, class};
-use std::sync::Arc;
+use semantics::plans::Plan;
 
 /// Whether a decoded plan is the same whenever it is decoded, and may be run several times at once.
-pub(crate) fn is_lasting(plan: &Arc<dyn ExecutionPlan>) -> bool {
+pub(crate) fn is_lasting(plan: &Plan) -> bool {
     let mut lasting = true;
     let look = plan.apply(|node| {
         // Runs of one plan would share the results.
@@ -47,12 +46,13 @@ mod tests {
     use datafusion::physical_expr::expressions::col;
     use datafusion::physical_plan::empty::EmptyExec;
     use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
-    use functions::FUNCTIONS;
     use functions::types::TIMESTAMP;
+    use semantics::registry::FUNCTIONS;
+    use std::sync::Arc;
 
     #[test]
     fn a_plan_with_results_of_subqueries_is_not_kept() {
-        let empty: Arc<dyn ExecutionPlan> = Arc::new(EmptyExec::new(Arc::new(Schema::empty())));
+        let empty: Plan = Arc::new(EmptyExec::new(Arc::new(Schema::empty())));
         assert!(is_lasting(&empty));
         let subqueries = ScalarSubqueryExec::new(empty, Vec::new(), ScalarSubqueryResults::new(0));
         assert!(!is_lasting(&(Arc::new(subqueries) as _)));

@@ -17,11 +17,10 @@ use datafusion::execution::disk_manager::{DiskManager, DiskManagerBuilder, DiskM
 use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::{SpillFile, TaskContext, TempFileFactory};
-use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use datafusion::physical_plan::execute_stream;
 use datafusion::prelude::SessionConfig;
 use definitions::cache::Cache;
 use definitions::{Settings, Stage};
-use functions::FUNCTIONS;
 use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
 use futures::{Stream, StreamExt, stream};
@@ -36,6 +35,8 @@ use resources::memory::SharedMemory;
 use resources::quota::Quotas;
 use resources::spill::Spill;
 use resources::unread::{Unread, bytes_of};
+use semantics::plans::Plan;
+use semantics::registry::FUNCTIONS;
 use std::collections::HashMap;
 use std::sync::Arc;
 use types::{Styles, TimeZone};
@@ -61,7 +62,7 @@ const SPILL_FILE_BYTES: usize = 1;
 /// Larger plans are decoded for each run.
 const DECODED_BYTES_MAX: usize = 64 << 10;
 /// No process plans or runs wider than this, whatever it is asked.
-pub const PARTITIONS_MAX: usize = 64;
+pub const STREAMS_MAX: usize = 64;
 
 /// Limits of a process's query work.
 #[derive(Debug, Clone)]
@@ -129,11 +130,9 @@ pub struct Executor {
     runtime: Arc<RuntimeEnv>,
     quotas: Quotas,
     published: Sources,
-    /// By the bytes of a plan, and whether it runs in one partition.
+    /// By the bytes of a plan, and whether it runs in one stream.
     decoded: Cache<(Bytes, bool), Plan>,
 }
-
-type Plan = Arc<dyn ExecutionPlan>;
 
 impl Executor {
     pub fn new(store: Arc<dyn ChunkStore>, clock: Arc<dyn Clock>, options: &EngineOptions) -> Executor {
@@ -208,13 +207,13 @@ impl Executor {
         Ok(batches.chain(metrics).boxed())
     }
 
-    /// A partition of what a fragment publishes here. The work of that fragment happens where the stream is polled.
+    /// A stream of what a fragment publishes here. The work of that fragment happens where the stream is polled.
     ///
     /// # Errors
     /// When there is none (any more).
     pub fn fetch(&self, request: &FetchRequest) -> proto::Result<FragmentStream> {
-        let FetchRequest { snapshot, exchange, partition, .. } = *request;
-        let published = self.published.exchanges.take(snapshot, exchange, partition)?;
+        let FetchRequest { snapshot, exchange, stream, .. } = *request;
+        let published = self.published.exchanges.take(snapshot, exchange, stream)?;
         let end = FragmentMetrics { elapsed_us: 0, operators: Vec::new() };
         let end = stream::once(async move { Ok(FragmentMessage::Metrics(end.encode(), None)) });
         Ok(messages(published).chain(end).boxed())
@@ -245,7 +244,7 @@ impl Executor {
         runtime: &Arc<RuntimeEnv>,
     ) -> proto::Result<Plan> {
         // One that publishes ends in an exchange, which must stay.
-        let narrows = request.partitions == 1 && request.shuffle.publishes.is_none();
+        let narrows = request.parallelism == 1 && request.shuffle.publishes.is_none();
         let decode = || {
             let plan = codec::decode(&request.plan, &decoding(settings, runtime))?;
             let plan = crate::operators::operands_in_turn(plan).map_err(from_datafusion)?;
@@ -271,7 +270,7 @@ fn settings_of(request: &FragmentRequest) -> Settings {
         time_zone: request.time_zone.clone(),
         styles: Styles::from_code(request.styles),
         now_us: request.now_us,
-        partitions: (request.partitions as usize).clamp(1, PARTITIONS_MAX),
+        parallelism: (request.parallelism as usize).clamp(1, STREAMS_MAX),
         shortcuts: request.shortcuts,
         quota: request.quota.clone(),
         ..Settings::default()
@@ -282,8 +281,8 @@ fn settings_of(request: &FragmentRequest) -> Settings {
 fn decoding(settings: &Settings, runtime: &Arc<RuntimeEnv>) -> TaskContext {
     let mut config = config(settings);
     config.options_mut().extensions.insert(QueryMemory::of(runtime));
-    let (scalar, higher) = (FUNCTIONS.scalars_by_name().clone(), HashMap::new());
-    let (aggregate, window) = (FUNCTIONS.aggregates_by_name().clone(), FUNCTIONS.windows_by_name().clone());
+    let (scalar, higher) = (FUNCTIONS.scalars.by_name.clone(), HashMap::new());
+    let (aggregate, window) = (FUNCTIONS.aggregates.by_name.clone(), FUNCTIONS.windows.by_name.clone());
     TaskContext::new(None, String::new(), config, scalar, higher, aggregate, window, Arc::clone(runtime))
 }
 

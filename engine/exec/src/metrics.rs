@@ -5,7 +5,7 @@ use super::operators::SequenceExec;
 use crate::fragment::metrics::{FragmentMetrics, OperatorMetrics};
 use datafusion::physical_plan::ExecutionPlan;
 use resources::cooperative;
-use std::sync::Arc;
+use semantics::plans::Plan;
 
 pub(crate) fn fragment_metrics(plan: &dyn ExecutionPlan, elapsed_us: u64) -> FragmentMetrics {
     let mut operators = Vec::new();
@@ -27,7 +27,7 @@ pub fn operator_metrics(plan: &dyn ExecutionPlan) -> OperatorMetrics {
 
 fn visit(plan: &dyn ExecutionPlan, operators: &mut Vec<OperatorMetrics>) {
     if let Some(sequence) = plan.downcast_ref::<SequenceExec>() {
-        let of_sort = |sort: &Arc<dyn ExecutionPlan>| {
+        let of_sort = |sort: &Plan| {
             let mut operators = Vec::new();
             visit(sort.as_ref(), &mut operators);
             operators

@@ -4,7 +4,7 @@
 //! ```text
 //! "PLAN"  wire version, u32 little-endian  DataFusion's encoding     only for a node of that version
 //! "SCAN"  length, u32 little-endian        a leaf                    a bare scan
-//! "SCN1"  length, u32 little-endian        a leaf                    a bare scan whose partitions are merged
+//! "SCN1"  length, u32 little-endian        a leaf                    a bare scan whose streams are merged
 //! ```
 //! A bare scan names no operator and no function, so the previous and the next release read it too. Its header may only gain
 //! fields that they can ignore.
@@ -29,9 +29,8 @@ use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
 use datafusion::physical_expr::expressions::lit;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use datafusion::physical_expr_common::physical_expr::{
-    proto_decode::PhysicalExprDecodeCtx, proto_encode::PhysicalExprEncodeCtx,
-};
+use datafusion::physical_expr_common::physical_expr::proto_decode::PhysicalExprDecodeCtx;
+use datafusion::physical_expr_common::physical_expr::proto_encode::PhysicalExprEncodeCtx;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
@@ -45,6 +44,7 @@ use proto::{ColumnId, Error, LastPoint, SqlState, ipc, version};
 use samples::{Mode, SeriesExec};
 use semantics::as_of::AsOfMergeExec;
 use semantics::gapfill::GapFillExec;
+use semantics::plans::Plan;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ const MERGED_SCAN: [u8; 4] = *b"SCN1";
 
 /// # Errors
 /// When an operator or expression of the plan cannot travel.
-pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> proto::Result<Bytes> {
+pub fn encode(plan: &Plan) -> proto::Result<Bytes> {
     if let Some((kind, scan)) = bare_scan(plan) {
         let mut leaf = Vec::new();
         ScanCodec.try_encode(Arc::clone(scan), &mut leaf, &NamedTypes).map_err(from_datafusion)?;
@@ -74,7 +74,7 @@ pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> proto::Result<Bytes> {
     Ok(bytes.into())
 }
 
-fn bare_scan(plan: &Arc<dyn ExecutionPlan>) -> Option<([u8; 4], &Arc<dyn ExecutionPlan>)> {
+fn bare_scan(plan: &Plan) -> Option<([u8; 4], &Plan)> {
     let (kind, leaf) = match plan.downcast_ref::<CoalescePartitionsExec>() {
         Some(merge) if plan.fetch().is_none() => (MERGED_SCAN, merge.input()),
         _ => (SCAN, plan),
@@ -84,14 +84,14 @@ fn bare_scan(plan: &Arc<dyn ExecutionPlan>) -> Option<([u8; 4], &Arc<dyn Executi
 }
 
 /// DataFusion encodes a flag for each column of each grouping set. Without columns, the number of sets is lost.
-fn has_only_empty_grouping_sets(node: &Arc<dyn ExecutionPlan>) -> bool {
+fn has_only_empty_grouping_sets(node: &Plan) -> bool {
     let groups = node.downcast_ref::<AggregateExec>().map(AggregateExec::group_expr);
     groups.is_some_and(|groups| groups.has_grouping_set() && groups.expr().is_empty())
 }
 
 /// # Errors
 /// 40001 for a plan of another release, which was made before its coordinator knew this node's version.
-pub fn decode(bytes: &[u8], context: &TaskContext) -> proto::Result<Arc<dyn ExecutionPlan>> {
+pub fn decode(bytes: &[u8], context: &TaskContext) -> proto::Result<Plan> {
     let scan = |rest: &[u8]| match rest.split_first_chunk() {
         Some((length, leaf)) if u32::from_le_bytes(*length) as usize == leaf.len() => {
             ScanCodec.try_decode(leaf, &[], context, &NamedTypes).map_err(from_datafusion)
@@ -106,7 +106,7 @@ pub fn decode(bytes: &[u8], context: &TaskContext) -> proto::Result<Arc<dyn Exec
     }
 }
 
-fn decode_plan(bytes: &[u8], context: &TaskContext) -> proto::Result<Arc<dyn ExecutionPlan>> {
+fn decode_plan(bytes: &[u8], context: &TaskContext) -> proto::Result<Plan> {
     let Some(bytes) = bytes.strip_prefix(version::protocol().to_le_bytes().as_slice()) else {
         let text = "the statement was planned for another release of the data node";
         return Err(Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("Run the transaction again."));
@@ -120,19 +120,11 @@ fn decode_plan(bytes: &[u8], context: &TaskContext) -> proto::Result<Arc<dyn Exe
 struct NamedTypes;
 
 impl PhysicalProtoConverterExtension for NamedTypes {
-    fn proto_to_execution_plan(
-        &self,
-        node: &PhysicalPlanNode,
-        context: &PhysicalPlanDecodeContext,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
+    fn proto_to_execution_plan(&self, node: &PhysicalPlanNode, context: &PhysicalPlanDecodeContext) -> Result<Plan> {
         resorted(self.default_proto_to_execution_plan(node, context)?)
     }
 
-    fn execution_plan_to_proto(
-        &self,
-        plan: &Arc<dyn ExecutionPlan>,
-        codec: &dyn PhysicalExtensionCodec,
-    ) -> Result<PhysicalPlanNode> {
+    fn execution_plan_to_proto(&self, plan: &Plan, codec: &dyn PhysicalExtensionCodec) -> Result<PhysicalPlanNode> {
         DefaultPhysicalProtoConverter {}.execution_plan_to_proto(plan, codec)
     }
 
@@ -182,7 +174,7 @@ enum Text {
 #[derive(Serialize, Deserialize)]
 enum Leaf {
     Scan(Header),
-    Shuffled { input: u32, partitions: usize, nullable: Vec<bool> },
+    Shuffled { input: u32, streams: usize, nullable: Vec<bool> },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -194,7 +186,8 @@ struct Header {
     limit: Option<usize>,
     last_point: Option<LastPoint>,
     time_limit: Option<TimeLimit>,
-    partitions: usize,
+    #[serde(rename = "partitions")]
+    streams: usize,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -218,12 +211,7 @@ fn write_leaf(leaf: &Leaf, fields: Vec<Field>, values: Vec<ArrayRef>, buffer: &m
 }
 
 impl PhysicalExtensionCodec for ScanCodec {
-    fn try_encode(
-        &self,
-        plan: Arc<dyn ExecutionPlan>,
-        buffer: &mut Vec<u8>,
-        _: &dyn PhysicalProtoConverterExtension,
-    ) -> Result<()> {
+    fn try_encode(&self, plan: Plan, buffer: &mut Vec<u8>, _: &dyn PhysicalProtoConverterExtension) -> Result<()> {
         if let Some(gaps) = plan.downcast_ref::<GapFillExec>() {
             return serde_json::to_writer(buffer, &Unary::GapFill(gaps.filling())).map_err(damaged);
         }
@@ -244,7 +232,7 @@ impl PhysicalExtensionCodec for ScanCodec {
             let nullable = schema.fields().iter().map(|field| field.is_nullable()).collect();
             let fields = schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
             let nulls = schema.fields().iter().map(|field| new_null_array(field.data_type(), 1)).collect();
-            let leaf = Leaf::Shuffled { input: rows.input, partitions: rows.partitions(), nullable };
+            let leaf = Leaf::Shuffled { input: rows.input, streams: rows.streams(), nullable };
             return write_leaf(&leaf, fields.collect(), nulls, buffer);
         }
         let Some(scan) = plan.downcast_ref::<ChunkScan>() else {
@@ -261,7 +249,7 @@ impl PhysicalExtensionCodec for ScanCodec {
             limit: scan.limit,
             last_point: scan.last_point.clone(),
             time_limit: scan.time_limit.clone(),
-            partitions: scan.partitions(),
+            streams: scan.streams(),
         };
         let fields = scan.fields().map(|field| field.with_nullable(true)).collect();
         let values = scan.columns.iter().map(|c| c.missing.to_array()).collect::<Result<_>>()?;
@@ -271,10 +259,10 @@ impl PhysicalExtensionCodec for ScanCodec {
     fn try_decode(
         &self,
         buffer: &[u8],
-        inputs: &[Arc<dyn ExecutionPlan>],
+        inputs: &[Plan],
         _: &TaskContext,
         _: &dyn PhysicalProtoConverterExtension,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
+    ) -> Result<Plan> {
         if inputs.len() == 2 {
             return AsOfMergeExec::over(inputs, serde_json::from_slice(buffer).map_err(damaged)?);
         }
@@ -295,17 +283,17 @@ impl PhysicalExtensionCodec for ScanCodec {
         let row = ipc::decode_body(Bytes::copy_from_slice(body)).map_err(to_datafusion)?;
         let header: Header = match leaf {
             Leaf::Scan(header) => header,
-            Leaf::Shuffled { input, partitions, nullable } => {
-                if row.num_columns() != nullable.len() || partitions == 0 {
+            Leaf::Shuffled { input, streams, nullable } => {
+                if row.num_columns() != nullable.len() || streams == 0 {
                     return Err(damaged("columns do not match"));
                 }
                 let fields = row.schema_ref().fields().iter().zip(nullable);
                 let fields = fields.map(|(field, nullable)| field.as_ref().clone().with_nullable(nullable));
                 let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-                return Ok(Arc::new(ShuffledRows::new(input, schema, partitions, None)));
+                return Ok(Arc::new(ShuffledRows::new(input, schema, streams, None)));
             }
         };
-        if row.num_columns() != header.columns.len() || row.num_rows() != 1 || header.partitions == 0 {
+        if row.num_columns() != header.columns.len() || row.num_rows() != 1 || header.streams == 0 {
             return Err(damaged("columns do not match"));
         }
         let (mut fields, mut columns) = (Vec::new(), Vec::new());
@@ -314,8 +302,8 @@ impl PhysicalExtensionCodec for ScanCodec {
             columns.push(ScannedColumn { id: column.id, missing: ScalarValue::try_from_array(row.column(index), 0)? });
         }
         let schema = Arc::new(Schema::new(fields));
-        let Header { scan, limit, last_point, time_limit, partitions, table_oids, .. } = header;
-        let mut scan = ChunkScan::new(scan, schema, columns, Vec::new(), limit, partitions, None);
+        let Header { scan, limit, last_point, time_limit, streams, table_oids, .. } = header;
+        let mut scan = ChunkScan::new(scan, schema, columns, Vec::new(), limit, streams, None);
         scan.table_oids = table_oids.into();
         Ok(Arc::new(scan.with_last_point(last_point).with_time_limit(time_limit)))
     }

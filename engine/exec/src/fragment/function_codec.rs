@@ -2,16 +2,16 @@
 //! alone. One that holds more than a name has a definition beside it, as JSON.
 
 use super::codec::damaged;
+use aggregates::windows::ranged::{Ranged, RangedOptions};
+use aggregates::windows::windowed::{WindowedAggregate, WindowedFunction};
 use datafusion::common::Result;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowFunctionDefinition, WindowUDF};
-use functions::FUNCTIONS;
 use functions::error::to_datafusion;
-use functions::in_set::{self, InSet};
-use functions::ranged::{Ranged, RangedOptions};
-use functions::windowed::{WindowedAggregate, WindowedFunction};
+use functions::internal::in_set::{self, InSet};
 use lowering::routine::{self, RoutineFunction};
 use proto::Error;
 use semantics::continuous::{PartialsScalar, StateAggregate};
+use semantics::registry::FUNCTIONS;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tree::json;
@@ -121,7 +121,7 @@ fn aggregate(name: &str) -> Result<Arc<AggregateUDF>> {
 }
 
 fn window(name: &str) -> Result<Arc<WindowUDF>> {
-    let function = FUNCTIONS.windows_by_name().get(name).cloned();
+    let function = FUNCTIONS.windows.get(name).cloned();
     function.ok_or_else(|| damaged(format_args!("there is no window function {name}")))
 }
 

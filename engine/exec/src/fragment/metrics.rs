@@ -1,10 +1,9 @@
 //! What a fragment's run cost on its node, for EXPLAIN ANALYZE. Travels in postcard's format in the stream's last message.
 
 use bytes::Bytes;
-use datafusion::physical_plan::ExecutionPlan;
 use proto::{ScanTotals, Traffic};
+use semantics::plans::Plan;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 
 /// How a node answered, as the coordinator saw it.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,7 +34,7 @@ pub struct FragmentMetrics {
 pub struct OperatorMetrics {
     pub name: String,
     pub rows: Option<u64>,
-    /// Summed over partitions.
+    /// Summed over streams.
     pub busy_us: Option<u64>,
     /// What did not fit into memory.
     pub spilled_bytes: Option<u64>,
@@ -59,7 +58,7 @@ impl FragmentMetrics {
     }
 
     /// Without the operator that the plan was sent below, if it was: what is left matches `plan`.
-    pub fn of_plan(mut self, plan: &Arc<dyn ExecutionPlan>) -> FragmentMetrics {
+    pub fn of_plan(mut self, plan: &Plan) -> FragmentMetrics {
         if self.operators.first().is_some_and(|first| first.name != plan.name() && first.name == "ScalarSubqueryExec") {
             self.operators.remove(0);
         }

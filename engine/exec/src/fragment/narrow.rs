@@ -1,4 +1,4 @@
-//! Plans in one partition. For a few thousand rows, dividing the work among partitions costs more than the work itself.
+//! Plans in one stream. For a few thousand rows, dividing the work among streams costs more than the work itself.
 
 use super::scan::ChunkScan;
 use datafusion::common::Result;
@@ -7,15 +7,14 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
+use semantics::plans::Plan;
 use std::sync::Arc;
 
-type Plan = Arc<dyn ExecutionPlan>;
-
-/// The same in one partition.
+/// The same in one stream.
 pub fn narrow(plan: Plan) -> Result<Plan> {
     let narrowed = plan.transform_up(|node| {
         if let Some(scan) = node.downcast_ref::<ChunkScan>() {
-            return Ok(Transformed::yes(Arc::new(scan.clone().in_one_partition()) as Plan));
+            return Ok(Transformed::yes(Arc::new(scan.clone().in_one_stream()) as Plan));
         }
         let [input] = node.children()[..] else { return Ok(Transformed::no(node)) };
         let single = input.properties().partitioning.partition_count() == 1;

@@ -18,10 +18,10 @@ use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use functions::error::to_datafusion;
 use proto::{Error, Scalar, ipc};
 use samples::SeriesExec;
+use semantics::plans::Plan;
 use std::fmt;
 use std::sync::Arc;
 
-type Plan = Arc<dyn ExecutionPlan>;
 type Expr = Arc<dyn PhysicalExpr>;
 /// What replaces a part of an expression; `None`: it stays.
 type Replace<'a> = dyn Fn(&Expr) -> Result<Option<Expr>> + 'a;

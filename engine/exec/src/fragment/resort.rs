@@ -8,11 +8,12 @@ use datafusion::physical_expr::{LexOrdering, PhysicalSortExpr, PhysicalSortRequi
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
-use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, InputOrderMode, WindowExpr};
+use datafusion::physical_plan::{ExecutionPlanProperties, InputOrderMode, WindowExpr};
+use semantics::plans::Plan;
 use std::sync::Arc;
 
 /// A window function over sorted rows gets them sorted, unless its input says that they are.
-pub fn resorted(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+pub fn resorted(plan: Plan) -> Result<Plan> {
     let (input, windows) = if let Some(window) = plan.downcast_ref::<BoundedWindowAggExec>() {
         if window.input_order_mode != InputOrderMode::Sorted {
             return Ok(plan);
@@ -36,8 +37,8 @@ pub fn resorted(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> 
 
 const ASCENDING: SortOptions = SortOptions { descending: false, nulls_first: false };
 
-/// Rows of a partition follow each other, in the window's order.
+/// Rows of a window partition follow each other, in the window's order.
 fn wanted(window: &Arc<dyn WindowExpr>) -> impl Iterator<Item = PhysicalSortRequirement> {
-    let partitions = window.partition_by().iter().map(|expr| PhysicalSortRequirement::new(Arc::clone(expr), None));
-    partitions.chain(window.order_by().iter().cloned().map(PhysicalSortRequirement::from))
+    let keys = window.partition_by().iter().map(|expr| PhysicalSortRequirement::new(Arc::clone(expr), None));
+    keys.chain(window.order_by().iter().cloned().map(PhysicalSortRequirement::from))
 }

@@ -10,12 +10,10 @@ use crate::fragment::estimate::Estimate;
 use crate::fragment::time_limit::TimeLimit;
 use arrow::datatypes::{Field, SchemaRef};
 use datafusion::common::stats::Precision;
-use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result, Statistics};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::Expr;
-use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
-use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, ReplaceChildrenOptions, SchedulingType};
+use datafusion::physical_plan::execution_plan::SchedulingType;
 use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, EmptyRecordBatchStream, ExecutionPlan, ExecutionPlanProperties, Partitioning,
@@ -24,6 +22,8 @@ use datafusion::physical_plan::{
 use definitions::{ChunkDef, TableDef};
 use functions::error::to_datafusion;
 use proto::{ColumnId, ColumnPredicate, CommitSeq, Error, LastPoint, ReplicaId};
+use semantics::operator_methods;
+use semantics::plans::{Plan, unordered};
 use std::fmt;
 use std::sync::Arc;
 pub use tree::RelationName;
@@ -88,7 +88,7 @@ pub struct ChunkScan {
     pub columns: Vec<ScannedColumn>,
     /// They travel beside the plan.
     pub predicates: Vec<ColumnPredicate>,
-    /// No more rows than this are of use from each partition.
+    /// No more rows than this are of use from each stream.
     pub limit: Option<usize>,
     /// Only the last rows are of use.
     pub last_point: Option<LastPoint>,
@@ -108,11 +108,11 @@ impl ChunkScan {
         columns: Vec<ScannedColumn>,
         predicates: Vec<ColumnPredicate>,
         limit: Option<usize>,
-        partitions: usize,
+        streams: usize,
         source: Option<ScanSource>,
     ) -> ChunkScan {
         assert_eq!(schema.fields().len(), columns.len(), "a field per column");
-        let properties = Arc::new(scan_properties(schema, partitions));
+        let properties = Arc::new(scan_properties(schema, streams));
         let table_oids = source.as_ref().map(|source| source.table_oids(&columns)).unwrap_or_default();
         ChunkScan {
             scan,
@@ -139,12 +139,12 @@ impl ChunkScan {
         ChunkScan { time_limit, ..self }
     }
 
-    pub fn in_one_partition(self) -> ChunkScan {
+    pub fn in_one_stream(self) -> ChunkScan {
         let properties = Arc::new(scan_properties(self.schema(), 1));
         ChunkScan { properties, ..self }
     }
 
-    pub fn partitions(&self) -> usize {
+    pub fn streams(&self) -> usize {
         self.properties.partitioning.partition_count()
     }
 
@@ -154,16 +154,10 @@ impl ChunkScan {
     }
 }
 
-/// Of a scan of chunks, bound or not: rows in no order, in partitions that mean nothing. A scan yields between its reads, and says
+/// Of a scan of chunks, bound or not: rows in no order, in streams that mean nothing. A scan yields between its reads, and says
 /// so: DataFusion would otherwise put an operator between it and its filter.
-pub fn scan_properties(schema: SchemaRef, partitions: usize) -> PlanProperties {
-    PlanProperties::new(
-        EquivalenceProperties::new(schema),
-        Partitioning::UnknownPartitioning(partitions),
-        EmissionType::Incremental,
-        Boundedness::Bounded,
-    )
-    .with_scheduling_type(SchedulingType::Cooperative)
+pub fn scan_properties(schema: SchemaRef, streams: usize) -> PlanProperties {
+    unordered(schema, streams).with_scheduling_type(SchedulingType::Cooperative)
 }
 
 impl DisplayAs for ChunkScan {
@@ -177,36 +171,7 @@ impl DisplayAs for ChunkScan {
 }
 
 impl ExecutionPlan for ChunkScan {
-    fn name(&self) -> &str {
-        "ChunkScan"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        Vec::new()
-    }
-
-    fn apply_expressions(
-        &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
-    }
-
-    fn replace_children(
-        self: Arc<Self>,
-        _: Vec<Arc<dyn ExecutionPlan>>,
-        _: ReplaceChildrenOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(self)
-    }
-
-    fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(self)
-    }
+    operator_methods!(name("ChunkScan"), properties, leaf, no_expressions);
 
     fn statistics_from_inputs(&self, _: &[Arc<Statistics>], _: &StatisticsArgs) -> Result<Arc<Statistics>> {
         let mut statistics = Statistics::new_unknown(&self.schema());
@@ -220,7 +185,7 @@ impl ExecutionPlan for ChunkScan {
         false
     }
 
-    fn with_fetch(&self, limit: Option<usize>) -> Option<Arc<dyn ExecutionPlan>> {
+    fn with_fetch(&self, limit: Option<usize>) -> Option<Plan> {
         Some(Arc::new(ChunkScan { limit, ..self.clone() }))
     }
 

@@ -1,20 +1,20 @@
 //! The leaf of a fragment that stands for rows which other fragments publish. On the coordinator it knows those; on a node
 //! `bind` replaces it, and it cannot be executed itself.
 //!
-//! Invariant: its partitioning is unknown, as a scan's. What its partitions hold, `cut` knows.
+//! Invariant: its partitioning is unknown, as a scan's. What its streams hold, `cut` knows.
 
 use crate::fragment::shards::Shards;
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::execution::TaskContext;
-use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
 use functions::error::to_datafusion;
 use proto::Error;
+use semantics::operator_methods;
+use semantics::plans::Plan;
 use std::fmt;
 use std::sync::Arc;
 
@@ -31,30 +31,27 @@ pub struct ShuffledRows {
 #[derive(Debug, Clone)]
 pub struct ShuffledFrom {
     /// A `RemoteExec` whose fragment publishes.
-    pub producer: Arc<dyn ExecutionPlan>,
+    pub producer: Plan,
     /// Whom the rows go to.
     pub shards: Shards,
     /// It stands for DataFusion's exchange, too.
     pub exchanges: bool,
     /// A `CollectedExec` over the same rows: if it finds few, they are not shuffled.
-    pub few: Option<Arc<dyn ExecutionPlan>>,
+    pub few: Option<Plan>,
 }
 
 impl ShuffledRows {
-    pub fn new(input: u32, schema: SchemaRef, partitions: usize, from: Option<ShuffledFrom>) -> ShuffledRows {
-        let properties = crate::fragment::scan::scan_properties(schema, partitions);
+    pub fn new(input: u32, schema: SchemaRef, streams: usize, from: Option<ShuffledFrom>) -> ShuffledRows {
+        let properties = crate::fragment::scan::scan_properties(schema, streams);
         ShuffledRows { input, from, properties: Arc::new(properties) }
     }
 
-    pub fn partitions(&self) -> usize {
+    pub fn streams(&self) -> usize {
         self.properties.partitioning.partition_count()
     }
 
     /// `plan` with `leaf` in the places of its shuffled rows.
-    pub fn replaced(
-        plan: Arc<dyn ExecutionPlan>,
-        leaf: impl Fn(&ShuffledRows) -> Result<Arc<dyn ExecutionPlan>>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
+    pub fn replaced(plan: Plan, leaf: impl Fn(&ShuffledRows) -> Result<Plan>) -> Result<Plan> {
         let replaced = plan.transform_up(|node| match node.downcast_ref::<ShuffledRows>() {
             Some(rows) => Ok(Transformed::yes(leaf(rows)?)),
             None => Ok(Transformed::no(node)),
@@ -70,36 +67,7 @@ impl DisplayAs for ShuffledRows {
 }
 
 impl ExecutionPlan for ShuffledRows {
-    fn name(&self) -> &str {
-        "ShuffledRows"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        Vec::new()
-    }
-
-    fn apply_expressions(
-        &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
-    }
-
-    fn replace_children(
-        self: Arc<Self>,
-        _: Vec<Arc<dyn ExecutionPlan>>,
-        _: ReplaceChildrenOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(self)
-    }
-
-    fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(self)
-    }
+    operator_methods!(name("ShuffledRows"), properties, leaf, no_expressions);
 
     fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         Err(to_datafusion(Error::internal(format!(

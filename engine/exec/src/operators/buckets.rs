@@ -32,7 +32,7 @@ const ROW_BYTES: usize = 32;
 
 pub(super) type Batches = BoxStream<'static, Result<RecordBatch>>;
 
-/// The memory and the disk of one partition of an operator.
+/// The memory and the disk of one stream of an operator.
 #[derive(Clone)]
 pub(super) struct Workspace {
     pub context: Arc<TaskContext>,
@@ -81,7 +81,7 @@ impl Input {
 
 impl Workspace {
     pub fn new(run: &Run) -> Workspace {
-        Workspace { context: Arc::clone(&run.context), metrics: SpillMetrics::new(&run.all_metrics, run.partition) }
+        Workspace { context: Arc::clone(&run.context), metrics: SpillMetrics::new(&run.all_metrics, run.stream) }
     }
 
     /// Writes each row to the one of `count` buckets that `choose` gives it.

@@ -1,7 +1,6 @@
 //! Answers whose texts stay dictionary-encoded from the scan to the coordinator's client. The dictionary of a row group can be
 //! far larger than a batch, so each batch leaves with a dictionary of its own, which has only entries that its rows use.
 
-use super::Plan;
 use super::dictionary::{coded, is_coded};
 use arrow::array::{
     Array, ArrayRef, AsArray, DictionaryArray, NullBufferBuilder, RecordBatch, StringBuilder, UInt32Array,
@@ -16,6 +15,7 @@ use datafusion::physical_plan::{SendableRecordBatchStream, replace_children_if_n
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use proto::footprint::array_bytes;
+use semantics::plans::Plan;
 use std::sync::Arc;
 
 /// Small batches are gathered until they have so many rows, or are so many. Each may keep whole pages in memory.

@@ -7,7 +7,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, Operator};
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use functions::comparison::NUMERIC_KEY;
+use functions::keys::comparison::NUMERIC_KEY;
 use kernels::Kernels;
 use lowering::lazy;
 use std::fmt;

@@ -1,7 +1,8 @@
 //! Text columns stay dictionary-encoded from the scan to the groups. An expression over one text column is computed once for each
 //! dictionary entry, groups are found by numbers (`groups`), and a text is decoded only where it is needed.
 
-use super::{Plan, SieveExec, SubstituteExec};
+use super::filter::sieve::SieveExec;
+use super::substitute::SubstituteExec;
 use crate::bind::BoundScan;
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array,
@@ -23,13 +24,14 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use kernels::Kernels;
 use lowering::routine::RoutineFunction;
 use parking_lot::Mutex;
-use proto::verdicts::Verdicts;
+use proto::scan::verdicts::Verdicts;
+use semantics::plans::Plan;
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// Dictionaries whose answers are remembered: each partition is in another row group.
+/// Dictionaries whose answers are remembered: each stream is in another row group.
 const DICTIONARIES_MAX: usize = 16;
 
 /// All entries of a dictionary are answered once rows for one in so many have asked: a scan of most rows has more to come.

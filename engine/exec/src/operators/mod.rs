@@ -4,94 +4,74 @@
 //! Rows of a scan lie in runs: a segment is sorted by series and time, so the rows of one group mostly follow each other. No
 //! operator relies on that order.
 //!
-//! `substitute` puts an operator into another's place · `aggregate` groups rows, with `keys`, `groups`, `formula` and `states` · `sort` ·
-//! `join` · `buckets` are the spill files of joins, and of aggregates in `overflow` and `distinct` · `feed` hands rows to DataFusion's
-//! operators · `ungrouped` · `grouping_sets` · `window_functions` with `window_aggregates` · `projection` · `dictionary` texts by their places in a
-//! dictionary · `sieve` filters, `in_turn` and `comparisons` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
-//! time, `top_rows` less and less of what a sort with a limit leaves out.
-//! `steps` computes a function of time once for each hour, day or bucket.
-//! `scan_predicates` passes the conditions of a filter to the store, and `from_metadata` aggregates rows without reading them.
-//! `quotients` divides numerics for `formula`, and `first_values` keeps the value that each group shows.
-//! `coded_answer` sends texts with their dictionaries.
+//! `substitute` puts an operator into another's place: an `aggregate`, a `filter`, a `projection`, a `sort` or a `window`. A `join`
+//! spills, and `recursion` compares rows by their keys. `time_windows` reads from one end of time.
+//!
+//! They share the hash tables in `groups`, the spill files in `buckets`, and `feed`, which hands rows to DataFusion's operators.
+//! In their expressions, `comparisons` use vector instructions, `steps` computes a function of time once for each hour, day or bucket,
+//! and `dictionary` a function of a text once for each entry. `coded_answer` sends texts with their dictionaries.
 
 mod aggregate;
 mod buckets;
 mod coded_answer;
 mod comparisons;
 mod dictionary;
-mod distinct;
 mod feed;
-mod first_of_group;
-mod first_values;
-mod formula;
-mod from_metadata;
-mod grouping_sets;
+mod filter;
 mod groups;
-mod in_turn;
 mod join;
-mod keys;
-mod overflow;
 mod projection;
-mod quotients;
 mod recursion;
-mod scan_predicates;
-mod sequence;
-mod sieve;
 mod sort;
-mod states;
 mod steps;
 mod substitute;
-mod top_rows;
-mod ungrouped;
-mod window_aggregates;
-mod window_functions;
-mod windows;
+mod time_windows;
+mod window;
 
 pub(crate) use coded_answer::{coded_batches, has_codes};
 pub(crate) use dictionary::coded_type;
-pub use in_turn::conditions_in_turn;
-pub(crate) use in_turn::operands_in_turn;
-pub(crate) use scan_predicates::scan_predicates;
-pub(crate) use sequence::{SequenceExec, stretches};
-pub(crate) use sieve::with_schema;
+pub use filter::in_turn::conditions_in_turn;
+pub(crate) use filter::in_turn::operands_in_turn;
+pub(crate) use filter::scan_predicates::scan_predicates;
+pub(crate) use filter::sieve::with_schema;
+pub(crate) use sort::sequence::{SequenceExec, stretches};
+pub(crate) use sort::top_rows::SortBound;
 pub use substitute::SubstituteExec;
-pub(crate) use top_rows::SortBound;
-pub(crate) use windows::{Lead, Verdict, Window, Windows};
+pub(crate) use time_windows::{Lead, Verdict, Window, Windows};
 
 use crate::bind::BoundScan;
 use crate::fragment::parameter::{self, Values};
-use aggregate::Aggregation;
+use aggregate::distinct::has_lists;
+use aggregate::from_metadata::FromMetadata;
+use aggregate::grouping_sets::GroupingSets;
+use aggregate::hashed::Aggregation;
+use aggregate::ungrouped::Ungrouped;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::replace_children_if_necessary;
 use datafusion::physical_plan::sorts::sort::SortExec;
-use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use dictionary::coded;
-use distinct::has_lists;
-use first_of_group::FirstOfGroup;
-use from_metadata::FromMetadata;
-use grouping_sets::GroupingSets;
+use filter::first_of_group::FirstOfGroup;
+use filter::sieve::{Sieve, SieveExec};
 use join::SpillingJoinExec;
 use projection::Projection;
 use proto::{Shortcut, Shortcuts};
 use resources::cooperative::interruptible;
 use samples::SeriesExec;
-use sieve::{Sieve, SieveExec};
-use sort::Sort;
+use semantics::plans::Plan;
+use sort::in_memory::Sort;
 use std::sync::Arc;
-use ungrouped::Ungrouped;
-use window_functions::WindowFunctions;
-
-type Plan = Arc<dyn ExecutionPlan>;
+use window::functions::WindowFunctions;
 
 /// One operator of a fragment with the values of this run. What DataFusion knows of its rows is not worked out anew: it holds for
 /// any values.
 pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
     if let Some(filter) = node.downcast_ref::<FilterExec>() {
         let predicate = parameter::with_values(filter.predicate(), &filter.input().schema(), values)?;
-        let scan = scan_predicates::filtered(filter.input(), &predicate, values);
+        let scan = filter::scan_predicates::filtered(filter.input(), &predicate, values);
         return Ok(match SieveExec::of(filter, Arc::clone(&predicate)) {
             Some(sieve) if let Some(scan) = &scan => Arc::new(sieve.over(Arc::clone(scan))),
             Some(sieve) => Arc::new(sieve),
@@ -115,7 +95,7 @@ pub(crate) fn on_node(plan: Plan, takes_dictionaries: bool, shortcuts: Shortcuts
         let Some(sort) = node.downcast_ref::<SortExec>() else { return Ok(Transformed::no(node)) };
         let sort = shortcuts.try_attempt(Shortcut::OwnSorts, || match SequenceExec::in_place_of(sort)? {
             Some(sequence) => Ok(Some(Arc::new(sequence) as Plan)),
-            None => top_rows::bounded(sort),
+            None => sort::top_rows::bounded(sort),
         })?;
         Ok(sort.map_or(Transformed::no(node), Transformed::yes))
     });

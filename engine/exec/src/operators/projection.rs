@@ -1,7 +1,6 @@
 //! A projection with this run's constants, over codes, or with step functions. Making a `ProjectionExec` anew takes longer than
 //! computing a few rows.
 
-use super::Plan;
 use super::dictionary::{coded, computes_on_texts, over_codes};
 use super::steps::{has_steps, with_steps};
 use super::substitute::{Operator, Run, SubstituteExec};
@@ -12,6 +11,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::StreamExt;
+use semantics::plans::Plan;
 use std::sync::Arc;
 
 pub(super) struct Projection(pub Arc<[Arc<dyn PhysicalExpr>]>);

@@ -1,7 +1,6 @@
 //! A recursive UNION of values that are compared by keys. DataFusion's would tell `1.0` from `1.00`. Here it runs as a UNION ALL,
 //! whose two terms leave out the rows with known keys.
 
-use super::Plan;
 use super::buckets::with_columns;
 use super::substitute::{Operator, Run, SubstituteExec};
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, StructArray};
@@ -12,13 +11,15 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
-use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet};
+use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::recursive_query::RecursiveQueryExec;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
-use functions::comparison::Key;
-use functions::nested_keys::key_bytes;
+use functions::keys::comparison::Key;
+use functions::keys::nested_keys::key_bytes;
 use futures::StreamExt;
+use semantics::operator_methods;
+use semantics::plans::Plan;
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::{Arc, Mutex};
@@ -53,6 +54,8 @@ impl DisplayAs for KeyedRecursionExec {
 }
 
 impl ExecutionPlan for KeyedRecursionExec {
+    operator_methods!(metrics);
+
     fn name(&self) -> &str {
         self.original.name()
     }
@@ -75,14 +78,6 @@ impl ExecutionPlan for KeyedRecursionExec {
     fn replace_children(self: Arc<Self>, children: Vec<Plan>, options: ReplaceChildrenOptions) -> Result<Plan> {
         let original = Arc::clone(&self.original).replace_children(children, options)?;
         Ok(KeyedRecursionExec::plan(original, &self.work_table, self.row.clone()))
-    }
-
-    fn with_new_children(self: Arc<Self>, children: Vec<Plan>) -> Result<Plan> {
-        self.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
-    }
-
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -1,17 +1,18 @@
 //! An operator of ours in the place of one of DataFusion's with one input. To the rest of the plan and to EXPLAIN it is the
 //! original, also when it is downcast: only the work and its metrics are ours.
 
-use super::Plan;
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
-use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet};
+use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use functions::options::shortcuts;
 use proto::Shortcut;
+use semantics::operator_methods;
+use semantics::plans::Plan;
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
@@ -21,9 +22,9 @@ pub(super) trait Operator: Send + Sync {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream>;
 }
 
-/// What one partition of an operator works with.
+/// What one stream of an operator works with.
 pub(super) struct Run {
-    pub partition: usize,
+    pub stream: usize,
     /// Of the output.
     pub schema: SchemaRef,
     pub context: Arc<TaskContext>,
@@ -35,11 +36,11 @@ impl Run {
     pub fn new(
         plan: &dyn ExecutionPlan,
         all_metrics: &ExecutionPlanMetricsSet,
-        partition: usize,
+        stream: usize,
         context: Arc<TaskContext>,
     ) -> Run {
-        let metrics = BaselineMetrics::new(all_metrics, partition);
-        Run { partition, schema: plan.schema(), context, metrics, all_metrics: all_metrics.clone() }
+        let metrics = BaselineMetrics::new(all_metrics, stream);
+        Run { stream, schema: plan.schema(), context, metrics, all_metrics: all_metrics.clone() }
     }
 
     pub fn takes_own_expressions(&self) -> bool {
@@ -84,6 +85,8 @@ impl DisplayAs for SubstituteExec {
 }
 
 impl ExecutionPlan for SubstituteExec {
+    operator_methods!(input(input), metrics);
+
     fn name(&self) -> &str {
         self.original.name()
     }
@@ -100,10 +103,6 @@ impl ExecutionPlan for SubstituteExec {
         self.original.fetch()
     }
 
-    fn children(&self) -> Vec<&Plan> {
-        vec![&self.input]
-    }
-
     fn apply_expressions(
         &self,
         look: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
@@ -115,14 +114,6 @@ impl ExecutionPlan for SubstituteExec {
         let (original, operator) = (Arc::clone(&self.original), Arc::clone(&self.operator));
         let input = children.pop().expect("it has one input");
         Ok(Arc::new(SubstituteExec { original, input, operator, metrics: ExecutionPlanMetricsSet::new() }))
-    }
-
-    fn with_new_children(self: Arc<Self>, children: Vec<Plan>) -> Result<Plan> {
-        self.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
-    }
-
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -8,12 +8,9 @@ use crate::fragment::shuffled_rows::ShuffledRows;
 use crate::shuffle::publish::{Exchanges, Rows};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::TaskContext;
-use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
-use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet};
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
@@ -22,9 +19,10 @@ use functions::error::to_datafusion;
 use futures::stream::{self, select_all};
 use futures::{StreamExt, TryStreamExt};
 use proto::{
-    CommitSeq, Error, FetchRequest, FragmentMessage, FragmentStream, NodeAddress, Publisher, Publishers, ShuffledInput,
-    Source, SqlState,
+    CommitSeq, Error, FetchRequest, FragmentMessage, FragmentStream, NodeAddress, Publisher, Publishers,
+    PublishingNode, ShuffledInput, SqlState,
 };
+use semantics::operator_methods;
 use std::fmt;
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -51,23 +49,23 @@ impl Publishers for Nobody {
     }
 }
 
-/// The published partition behind one partition of a leaf.
+/// The published stream behind one stream of a leaf.
 #[derive(Clone)]
 struct Wanted {
     sources: Sources,
-    from: Vec<Source>,
+    from: Vec<PublishingNode>,
     snapshot: CommitSeq,
     exchange: u64,
-    partition: u32,
+    stream: u32,
 }
 
 impl Wanted {
-    async fn stream(&self, source: &Source, schema: &SchemaRef) -> Result<Rows> {
+    async fn stream(&self, source: &PublishingNode, schema: &SchemaRef) -> Result<Rows> {
         match source {
-            Source::Here => {
-                self.sources.exchanges.take(self.snapshot, self.exchange, self.partition).map_err(to_datafusion)
+            PublishingNode::Here => {
+                self.sources.exchanges.take(self.snapshot, self.exchange, self.stream).map_err(to_datafusion)
             }
-            Source::Peer(node) => {
+            PublishingNode::Peer(node) => {
                 let name = node.identity.name.clone();
                 let failed = move |error: Error| to_datafusion(error.on_node(&name));
                 let messages = self.fetch(node).await.map_err(&failed)?;
@@ -78,16 +76,16 @@ impl Wanted {
 
     async fn fetch(&self, node: &NodeAddress) -> proto::Result<FragmentStream> {
         let publisher = self.sources.publishers.publisher(node)?;
-        let Wanted { snapshot, exchange, partition, .. } = *self;
-        publisher.fetch(FetchRequest { from: node.identity.clone(), snapshot, exchange, partition }).await
+        let Wanted { snapshot, exchange, stream, .. } = *self;
+        publisher.fetch(FetchRequest { from: node.identity.clone(), snapshot, exchange, stream }).await
     }
 
     /// Takes the rows, to drop them.
     async fn decline(self) {
         for source in &self.from {
             match source {
-                Source::Here => drop(self.sources.exchanges.take(self.snapshot, self.exchange, self.partition)),
-                Source::Peer(node) => drop(self.fetch(node).await),
+                PublishingNode::Here => drop(self.sources.exchanges.take(self.snapshot, self.exchange, self.stream)),
+                PublishingNode::Peer(node) => drop(self.fetch(node).await),
             }
         }
     }
@@ -144,9 +142,8 @@ impl FetchExec {
     /// # Errors
     /// When the input is not one for the leaf.
     pub fn new(leaf: &ShuffledRows, input: &ShuffledInput, snapshot: CommitSeq, sources: Sources) -> Result<FetchExec> {
-        if input.partitions.len() != leaf.partitions() && !input.sources.is_empty() {
-            let text =
-                format!("{} partitions for the {} of input {}", input.partitions.len(), leaf.partitions(), input.input);
+        if input.streams.len() != leaf.streams() && !input.sources.is_empty() {
+            let text = format!("{} streams for the {} of input {}", input.streams.len(), leaf.streams(), input.input);
             return Err(to_datafusion(Error::new(SqlState::PROTOCOL_VIOLATION, text)));
         }
         let (input, properties) = (input.clone(), Arc::clone(leaf.properties()));
@@ -167,44 +164,11 @@ impl DisplayAs for FetchExec {
 }
 
 impl ExecutionPlan for FetchExec {
-    fn name(&self) -> &str {
-        "FetchExec"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        Vec::new()
-    }
-
-    fn apply_expressions(
-        &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
-    }
-
-    fn replace_children(
-        self: Arc<Self>,
-        _: Vec<Arc<dyn ExecutionPlan>>,
-        _: ReplaceChildrenOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(self)
-    }
-
-    fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(self)
-    }
-
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
-    }
+    operator_methods!(name("FetchExec"), properties, leaf, no_expressions, metrics);
 
     fn execute(&self, partition: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let schema = self.schema();
-        let Some(published) = self.input.partitions.get(partition).filter(|_| !self.input.sources.is_empty()) else {
+        let Some(published) = self.input.streams.get(partition).filter(|_| !self.input.sources.is_empty()) else {
             return Ok(Box::pin(RecordBatchStreamAdapter::new(schema, stream::empty())));
         };
         let claim = Claim(Some(Wanted {
@@ -212,7 +176,7 @@ impl ExecutionPlan for FetchExec {
             from: self.input.sources.clone(),
             snapshot: self.snapshot,
             exchange: self.input.exchange,
-            partition: *published,
+            stream: *published,
         }));
         let counted = BaselineMetrics::new(&self.metrics, partition);
         let rows = stream::once(claim.open(Arc::clone(&schema))).try_flatten();

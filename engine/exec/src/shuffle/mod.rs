@@ -1,5 +1,5 @@
-//! Rows that nodes send each other, as `planner::shuffle` describes it: `publish` spreads the rows of a fragment over numbered
-//! partitions and holds them, `fetch` reads a partition from all who publish.
+//! Rows that nodes send each other, as `planner::exchange::shuffle` describes it: `publish` spreads the rows of a fragment over numbered
+//! streams and holds them, `fetch` reads a stream from all who publish.
 
 mod fetch;
 mod publish;

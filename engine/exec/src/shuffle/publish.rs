@@ -1,16 +1,17 @@
-//! Rows a node holds for others: the output of fragments that publish, partition by partition, until it is fetched.
+//! Rows a node holds for others: the output of fragments that publish, stream by stream, until it is fetched.
 
 use arrow::array::RecordBatch;
 use datafusion::common::Result;
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
-use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, SendableRecordBatchStream};
+use datafusion::physical_plan::{ExecutionPlanProperties, SendableRecordBatchStream};
 use functions::error::to_datafusion;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use proto::{CommitSeq, Error, SqlState};
+use semantics::plans::Plan;
 use std::collections::HashMap;
 use std::future::Future;
 use std::sync::Arc;
@@ -19,16 +20,16 @@ use tokio::sync::{mpsc, watch};
 /// Everything that is published at the moment.
 #[derive(Default)]
 pub struct Exchanges {
-    open: Mutex<HashMap<Key, Partitions>>,
+    open: Mutex<HashMap<Key, Streams>>,
 }
 
 /// Numbers of coordinators of different epochs are different ones.
 type Key = (u64, u64);
 
 /// Those nobody has fetched.
-type Partitions = HashMap<u32, Published>;
+type Streams = HashMap<u32, Published>;
 
-/// One partition. Nothing is computed before the first of all partitions is polled.
+/// One stream. Nothing is computed before the first of all streams is polled.
 struct Published {
     rows: SendableRecordBatchStream,
     /// Dropped with the rows; whoever publishes waits for all of them.
@@ -65,14 +66,14 @@ impl Published {
 }
 
 impl Exchanges {
-    /// Takes a partition; it can be taken once. The rows of all partitions are computed on the caller's runtime, if this
+    /// Takes a stream; it can be taken once. The rows of all streams are computed on the caller's runtime, if this
     /// is the first.
     ///
     /// # Errors
     /// When it is not here (any more).
-    pub fn take(&self, snapshot: CommitSeq, exchange: u64, partition: u32) -> proto::Result<Rows> {
+    pub fn take(&self, snapshot: CommitSeq, exchange: u64, stream: u32) -> proto::Result<Rows> {
         let mut open = self.open.lock();
-        let found = open.get_mut(&(snapshot.epoch(), exchange)).and_then(|partitions| partitions.remove(&partition));
+        let found = open.get_mut(&(snapshot.epoch(), exchange)).and_then(|streams| streams.remove(&stream));
         drop(open);
         found
             .map(Published::begun)
@@ -94,20 +95,20 @@ struct Open {
 
 impl Drop for Open {
     fn drop(&mut self) {
-        let partitions = self.exchanges.open.lock().remove(&self.key);
+        let streams = self.exchanges.open.lock().remove(&self.key);
         // Outside the lock: dropping streams ends work.
-        drop(partitions);
+        drop(streams);
     }
 }
 
-/// Publishes the output of `plan`, an exchange. The returned future ends when all partitions were fetched and read, or
+/// Publishes the output of `plan`, an exchange. The returned future ends when all streams were fetched and read, or
 /// dropped; dropping it takes back those that were not fetched.
 ///
 /// # Errors
 /// When the plan is none that publishes, or the number is taken.
 pub(crate) fn publish(
     exchanges: &Arc<Exchanges>,
-    plan: &Arc<dyn ExecutionPlan>,
+    plan: &Plan,
     (snapshot, number): (CommitSeq, u64),
     context: &Arc<TaskContext>,
 ) -> Result<impl Future<Output = ()> + Send + use<>> {
@@ -121,17 +122,17 @@ pub(crate) fn publish(
     }
     let (taken, mut all_taken) = mpsc::channel(1);
     let (_open, open) = watch::channel(());
-    let mut partitions = Partitions::new();
-    for (number, partition) in (0..).zip(0..plan.output_partitioning().partition_count()) {
-        let rows = plan.execute(partition, Arc::clone(context))?;
-        partitions.insert(number, Published { rows, taken: taken.clone(), open: open.clone() });
+    let mut streams = Streams::new();
+    for (number, stream) in (0..).zip(0..plan.output_partitioning().partition_count()) {
+        let rows = plan.execute(stream, Arc::clone(context))?;
+        streams.insert(number, Published { rows, taken: taken.clone(), open: open.clone() });
     }
     let key = (snapshot.epoch(), number);
     let mut all = exchanges.open.lock();
     if all.contains_key(&key) {
         return Err(to_datafusion(Error::internal(format!("exchange {number} is published already"))));
     }
-    all.insert(key, partitions);
+    all.insert(key, streams);
     drop(all);
     let open = Open { exchanges: Arc::clone(exchanges), key, _open };
     Ok(async move {

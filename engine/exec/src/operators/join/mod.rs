@@ -7,7 +7,6 @@
 mod grace;
 mod order;
 
-use super::Plan;
 use super::buckets::{Batches, Block, Input, Workspace, deferred, keeping, listed, with_columns};
 use super::feed::Feed;
 use super::substitute::Run;
@@ -18,7 +17,7 @@ use datafusion::execution::memory_pool::{MemoryReservation, UnboundedMemoryPool}
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
-use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
+use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::joins::{HashJoinExec, PartitionMode};
 use datafusion::physical_plan::limit::LimitStream;
 use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricsSet};
@@ -27,6 +26,8 @@ use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt, StreamExt};
 use grace::{Grace, Side};
 use parking_lot::Mutex;
+use semantics::operator_methods;
+use semantics::plans::Plan;
 use std::any::Any;
 use std::collections::HashMap;
 use std::fmt;
@@ -36,11 +37,11 @@ type Building = Shared<BoxFuture<'static, Result<Arc<Build>, Arc<DataFusionError
 
 pub(super) struct SpillingJoinExec {
     join: Arc<Join>,
-    /// The build side, if all partitions share one.
+    /// The build side, if all streams share one.
     shared: Mutex<Option<Building>>,
 }
 
-/// What the partitions of one run have in common.
+/// What the streams of one run have in common.
 struct Join {
     /// It is never executed.
     planned: HashJoinExec,
@@ -48,7 +49,7 @@ struct Join {
     in_memory: HashJoinExec,
     left: Arc<Feed>,
     right: Arc<Feed>,
-    /// The spilled probe sides of the partitions that have left their work to the last one.
+    /// The spilled probe sides of the streams that have left their work to the last one.
     probes: Mutex<Vec<Side>>,
     metrics: ExecutionPlanMetricsSet,
 }
@@ -83,14 +84,14 @@ impl SpillingJoinExec {
         Ok(Arc::new(SpillingJoinExec { join, shared: Mutex::default() }))
     }
 
-    fn building(&self, partition: usize, context: &Arc<TaskContext>) -> Result<Building> {
-        let start = |partition: usize| -> Result<Building> {
-            let rows = self.join.planned.left.execute(partition, Arc::clone(context))?;
-            let build = Arc::clone(&self.join).build(rows, partition, Arc::clone(context));
+    fn building(&self, stream: usize, context: &Arc<TaskContext>) -> Result<Building> {
+        let start = |stream: usize| -> Result<Building> {
+            let rows = self.join.planned.left.execute(stream, Arc::clone(context))?;
+            let build = Arc::clone(&self.join).build(rows, stream, Arc::clone(context));
             Ok(build.map(|build| build.map(Arc::new).map_err(Arc::new)).boxed().shared())
         };
         if !self.join.shares_build() {
-            return start(partition);
+            return start(stream);
         }
         let mut shared = self.shared.lock();
         let building = shared.clone().map_or_else(|| start(0), Ok)?;
@@ -107,17 +108,17 @@ impl Join {
     async fn build(
         self: Arc<Self>,
         rows: SendableRecordBatchStream,
-        partition: usize,
+        stream: usize,
         context: Arc<TaskContext>,
     ) -> Result<Build> {
         let schema = self.planned.left.schema();
         let Block { batches, memory, rest } = Block::read(Input::new(rows), &context).await?;
         let Some(rest) = rest else {
-            self.left.put(partition, with_columns(schema, listed(batches)));
+            self.left.put(stream, with_columns(schema, listed(batches)));
             return Ok(Build::InMemory { _memory: memory });
         };
         let rows = with_columns(schema, keeping(listed(batches), memory).chain(rest.batches()));
-        let run = Run::new(&self.planned, &self.metrics, partition, context);
+        let run = Run::new(&self.planned, &self.metrics, stream, context);
         let grace = Grace::new(&self.planned, Workspace::new(&run));
         Ok(Build::Spilled(grace.scatter_left(rows, 0).await?))
     }
@@ -126,17 +127,17 @@ impl Join {
         self: Arc<Self>,
         building: Building,
         rows: SendableRecordBatchStream,
-        partition: usize,
+        stream: usize,
         context: Arc<TaskContext>,
     ) -> Result<Batches> {
         let build = building.await.map_err(DataFusionError::Shared)?;
         if let Build::Spilled(left) = &*build {
-            let run = Run::new(&self.planned, &self.metrics, partition, context);
+            let run = Run::new(&self.planned, &self.metrics, stream, context);
             let joined = self.spilled(left.clone(), rows, Workspace::new(&run)).await?;
             return Ok(LimitStream::new(with_columns(run.schema, joined), 0, self.planned.fetch(), run.metrics).boxed());
         }
-        self.right.put(partition, rows);
-        Ok(keeping(self.in_memory.execute(partition, unmetered(&context))?.boxed(), build))
+        self.right.put(stream, rows);
+        Ok(keeping(self.in_memory.execute(stream, unmetered(&context))?.boxed(), build))
     }
 
     async fn spilled(&self, left: Side, rows: SendableRecordBatchStream, workspace: Workspace) -> Result<Batches> {
@@ -148,7 +149,7 @@ impl Join {
         }
         let grace = Grace::new(&self.planned, workspace);
         let mut right = grace.scatter_right(rows, 0).await?;
-        // Whether a row of the build side has a match depends on all partitions.
+        // Whether a row of the build side has a match depends on all streams.
         if self.shares_build() && !follows_probe {
             let mut probes = self.probes.lock();
             if probes.len() + 1 < self.planned.right.output_partitioning().partition_count() {
@@ -161,7 +162,7 @@ impl Join {
     }
 }
 
-/// A single partition may be sorted by columns that a projection has dropped since, here or on a node.
+/// A single stream may be sorted by columns that a projection has dropped since, here or on a node.
 fn may_be_ordered(plan: &Plan) -> Result<bool> {
     match plan.output_partitioning().partition_count() {
         1 => plan.exists(|node| Ok(node.output_ordering().is_some() || node.name() == "RemoteExec")),
@@ -191,6 +192,8 @@ impl DisplayAs for SpillingJoinExec {
 }
 
 impl ExecutionPlan for SpillingJoinExec {
+    operator_methods!();
+
     fn name(&self) -> &str {
         self.join.planned.name()
     }
@@ -220,10 +223,6 @@ impl ExecutionPlan for SpillingJoinExec {
 
     fn replace_children(self: Arc<Self>, children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         SpillingJoinExec::plan(self.join.planned.builder().with_new_children(children)?.build()?)
-    }
-
-    fn with_new_children(self: Arc<Self>, children: Vec<Plan>) -> Result<Plan> {
-        self.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
     }
 
     fn reset_state(self: Arc<Self>) -> Result<Plan> {

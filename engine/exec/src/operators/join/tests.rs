@@ -18,29 +18,30 @@ use datafusion::prelude::SessionConfig;
 use proto::SystemClock;
 use resources::Spill;
 use resources::cooperative::Scheduling;
+use semantics::plans::Plan;
 
 fn column(name: &str, at: usize) -> Arc<dyn PhysicalExpr> {
     Arc::new(Column::new(name, at))
 }
 
-/// The columns are the key, the number of the row, and a text of `width` bytes. A single partition declares its order.
-fn table(keys: &[Option<i64>], width: usize, partitions_count: usize) -> Plan {
+/// The columns are the key, the number of the row, and a text of `width` bytes. A single stream declares its order.
+fn table(keys: &[Option<i64>], width: usize, streams_count: usize) -> Plan {
     let columns: [(&str, ArrayRef, bool); 3] = [
         ("k", Arc::new(Int64Array::from(keys.to_vec())), true),
         ("n", Arc::new(Int64Array::from_iter_values(0..keys.len() as i64)), false),
         ("t", Arc::new(StringArray::from(vec!["x".repeat(width); keys.len()])), false),
     ];
     let all = RecordBatch::try_from_iter_with_nullable(columns).unwrap();
-    let mut partitions = vec![Vec::new(); partitions_count];
-    (0..keys.len() / 10).for_each(|at| partitions[at % partitions_count].push(all.slice(at * 10, 10)));
-    let order = LexOrdering::new([PhysicalSortExpr::new_default(column("n", 1))]).filter(|_| partitions_count == 1);
-    let source = MemorySourceConfig::try_new(&partitions, all.schema(), None).unwrap();
+    let mut streams = vec![Vec::new(); streams_count];
+    (0..keys.len() / 10).for_each(|at| streams[at % streams_count].push(all.slice(at * 10, 10)));
+    let order = LexOrdering::new([PhysicalSortExpr::new_default(column("n", 1))]).filter(|_| streams_count == 1);
+    let source = MemorySourceConfig::try_new(&streams, all.schema(), None).unwrap();
     let source = source.try_with_sort_information(order.into_iter().collect()).unwrap();
     datafusion::datasource::source::DataSourceExec::from_data_source(source)
 }
 
 /// The rows with the key 0 are more than one block.
-fn join(kind: JoinType, has_null: bool, right: &[Option<i64>], partitions_count: usize) -> HashJoinExecBuilder {
+fn join(kind: JoinType, has_null: bool, right: &[Option<i64>], streams_count: usize) -> HashJoinExecBuilder {
     let left = (0..100).map(|n| (n != 50 || !has_null).then_some(if n % 10 == 1 { n } else { 0 })).collect::<Vec<_>>();
     let projection = match kind {
         JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full => vec![4, 1],
@@ -48,7 +49,7 @@ fn join(kind: JoinType, has_null: bool, right: &[Option<i64>], partitions_count:
         _ => vec![1],
     };
     let on = vec![(column("k", 0), column("k", 0))];
-    HashJoinExecBuilder::new(table(&left, 5000, 1), table(right, 1, partitions_count), on, kind)
+    HashJoinExecBuilder::new(table(&left, 5000, 1), table(right, 1, streams_count), on, kind)
         .with_partition_mode(PartitionMode::CollectLeft)
         .with_projection(Some(projection))
 }

@@ -6,7 +6,7 @@
 //! monotonic or changes at most once in a cell.
 
 use super::Expr;
-use crate::operators::scan_predicates::needs_filter;
+use crate::operators::filter::scan_predicates::needs_filter;
 use arrow::datatypes::{DataType, Schema, TimeUnit};
 use datafusion::common::ScalarValue;
 use datafusion::physical_expr::ScalarFunctionExpr;

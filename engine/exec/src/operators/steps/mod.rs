@@ -32,7 +32,7 @@ const DISTANCE_US_MAX: u64 = 1 << 57;
 
 type Expr = Arc<dyn PhysicalExpr>;
 
-/// `expr` with a table for each step function in it. The result is meant for one partition of one run.
+/// `expr` with a table for each step function in it. The result is meant for one stream of one run.
 pub(super) fn with_steps(expr: &Expr, input: &Schema) -> Expr {
     let replaced = Arc::clone(expr).transform_down(|part| {
         Ok(match StepFunction::of(&part, input) {

@@ -7,9 +7,9 @@
 //! Only comparisons of a column with a constant, and `IS NOT NULL`, can be proved. Any other filter, such as most policies of row
 //! security, leaves the plan as it is.
 
-use super::substitute::{Operator, Run};
-use super::{Plan, SieveExec, SubstituteExec};
 use crate::bind::BoundScan;
+use crate::operators::filter::sieve::SieveExec;
+use crate::operators::substitute::{Operator, Run, SubstituteExec};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};
 use arrow::compute::{cast, filter, filter_record_batch};
 use arrow::datatypes::{DataType, Int64Type, TimeUnit};
@@ -27,10 +27,11 @@ use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream, replac
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
 use proto::{MetadataSink, PartsMetadata, ReplicaId};
+use semantics::plans::Plan;
 use std::sync::Arc;
 
 #[derive(Clone)]
-pub(super) struct FromMetadata {
+pub(crate) struct FromMetadata {
     aggregate: Arc<AggregateExec>,
     /// The scan without the sink.
     scan: Arc<BoundScan>,
@@ -79,7 +80,7 @@ enum Contribution {
 
 impl FromMetadata {
     /// `None` unless `node` is such an aggregate, and its `input` a scan with filters.
-    pub(super) fn in_place_of(node: &Plan, input: &Plan) -> Option<Plan> {
+    pub(crate) fn in_place_of(node: &Plan, input: &Plan) -> Option<Plan> {
         let aggregate = node.downcast_ref::<AggregateExec>().filter(|_| !SubstituteExec::is(node))?;
         if !aggregate.group_expr().is_true_no_grouping()
             || aggregate.mode().input_mode() == AggregateInputMode::Partial
@@ -107,7 +108,7 @@ impl FromMetadata {
                 accumulator.update_batch(&arguments.collect::<Result<Vec<_>>>()?)?;
             }
         }
-        // A part is offered before the input of some partition ends, so that partition or an earlier one finds it here.
+        // A part is offered before the input of some stream ends, so that stream or an earlier one finds it here.
         let taken = std::mem::take(&mut *self.sink.taken.lock());
         let mut keys = vec![Vec::new(); accumulators.len()];
         for (at, contribution) in taken {

@@ -1,8 +1,8 @@
 //! `count`, `sum` and `avg` of DISTINCT values. The state of a group is the list of its values, so a single state can outgrow the
 //! memory, or a message. Here such states are taken apart, and `overflow` puts the results together.
 
-use super::aggregate::{accumulator, add_empty_groups};
-use super::buckets::{Batches, listed, with_columns};
+use super::hashed::{accumulator, add_empty_groups};
+use crate::operators::buckets::{Batches, listed, with_columns};
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, UInt32Array};
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::{interleave, take};
@@ -13,9 +13,9 @@ use datafusion::logical_expr::{Accumulator, EmitTo};
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::aggregates::AggregateExec;
-use functions::FUNCTIONS;
-use functions::nested_keys::keys;
+use functions::keys::nested_keys::keys;
 use futures::{StreamExt, TryStreamExt, stream};
+use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 use types::PgType;
 use types::numeric::FREE as NUMERIC;
@@ -61,7 +61,7 @@ pub(super) fn any_value(rows: SchemaRef, column: usize) -> Result<Arc<AggregateF
     Ok(Arc::new(call.schema(rows).alias("min").build()?))
 }
 
-pub(super) fn has_lists(aggregate: &AggregateExec) -> bool {
+pub(crate) fn has_lists(aggregate: &AggregateExec) -> bool {
     aggregate.aggr_expr().iter().any(|function| listed_value(function).is_some())
 }
 

@@ -1,10 +1,10 @@
 //! The partial stage of `ROLLUP`, `CUBE` and `GROUPING SETS`. Rows are grouped once, by all keys, and each state then leaves once for
 //! each set. DataFusion looks up every row once for each set.
 
-use super::aggregate::Aggregation;
-use super::buckets::with_columns;
 use super::distinct::empty_states;
-use super::substitute::{Operator, Run};
+use super::hashed::Aggregation;
+use crate::operators::buckets::with_columns;
+use crate::operators::substitute::{Operator, Run};
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
@@ -15,7 +15,7 @@ use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode, Physic
 use futures::{StreamExt, TryStreamExt, stream};
 use std::sync::Arc;
 
-pub(super) struct GroupingSets {
+pub(crate) struct GroupingSets {
     by_all_keys: Aggregation,
     states_schema: SchemaRef,
     /// The sets, over the columns of the states.

@@ -1,16 +1,14 @@
 //! `ORDER BY time` without a limit: chunks are sorted one after the other in the order of their times, so that the first
-//! rows leave when the first chunk is read, and no more than a chunk for each partition is in memory (of more than 64 chunks,
+//! rows leave when the first chunk is read, and no more than a chunk for each stream is in memory (of more than 64 chunks,
 //! some together). A chunk that is dropped while a slow reader is before it ends the query with an error. In place of `SortExec`, which returns
 //! nothing before it has read everything.
 
-use super::SieveExec;
 use crate::bind::BoundScan;
+use crate::operators::filter::sieve::SieveExec;
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::TaskContext;
-use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
-use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
+use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -20,13 +18,13 @@ use datafusion::physical_plan::{
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::ReplicaId;
+use semantics::operator_methods;
+use semantics::plans::Plan;
 use std::fmt;
 use std::sync::Arc;
 
 /// Each is a sort of its own in the plan.
 const STRETCHES_MAX: usize = 64;
-
-type Plan = Arc<dyn ExecutionPlan>;
 
 /// One sort for each stretch of time; the stretches do not overlap.
 #[derive(Debug)]
@@ -79,7 +77,7 @@ pub(crate) fn stretches(mut bounds: Vec<(ReplicaId, (i64, i64))>, descending: bo
 }
 
 /// The scan whose column `at`, of the scan, is column `at` of `plan`.
-pub(super) fn source(plan: &Plan, at: usize) -> Option<(&BoundScan, usize)> {
+pub(crate) fn source(plan: &Plan, at: usize) -> Option<(&BoundScan, usize)> {
     if let Some(scan) = plan.downcast_ref::<BoundScan>() {
         return Some((scan, at));
     }
@@ -92,7 +90,7 @@ pub(super) fn source(plan: &Plan, at: usize) -> Option<(&BoundScan, usize)> {
 }
 
 /// `plan` over another scan.
-pub(super) fn over(plan: &Plan, scan: Plan) -> Result<Plan> {
+pub(crate) fn over(plan: &Plan, scan: Plan) -> Result<Plan> {
     match plan.children()[..] {
         [input] => {
             let below = vec![over(input, scan)?];
@@ -109,13 +107,7 @@ impl DisplayAs for SequenceExec {
 }
 
 impl ExecutionPlan for SequenceExec {
-    fn name(&self) -> &str {
-        "SequenceExec"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
+    operator_methods!(name("SequenceExec"), properties, no_expressions);
 
     fn children(&self) -> Vec<&Plan> {
         self.sorts.iter().collect()
@@ -125,19 +117,8 @@ impl ExecutionPlan for SequenceExec {
         vec![true; self.sorts.len()]
     }
 
-    fn apply_expressions(
-        &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
-    }
-
     fn replace_children(self: Arc<Self>, sorts: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         Ok(Arc::new(SequenceExec { sorts, properties: Arc::clone(&self.properties) }))
-    }
-
-    fn with_new_children(self: Arc<Self>, sorts: Vec<Plan>) -> Result<Plan> {
-        self.replace_children(sorts, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -1,8 +1,9 @@
-//! Aggregates over the two commonest kinds of frames, for `window_functions`: from the start of the partition to the current row or
+//! Aggregates over the two commonest kinds of frames, for `functions`: from the start of the window partition to the current row or
 //! its last peer, and a few rows around the current one. Floats are added in the order of their rows, as PostgreSQL does.
 //!
 //! No call has a FILTER here, because lowering moves that into the argument.
 
+use aggregates::sums::float_sums::{Measure, Total};
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, Float64Builder, RecordBatch};
 use arrow::datatypes::{DataType, Float64Type};
 use datafusion::common::{Result, ScalarValue};
@@ -10,7 +11,6 @@ use datafusion::logical_expr::{Accumulator, WindowFrameBound, WindowFrameUnits};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::window::{PlainAggregateWindowExpr, SlidingAggregateWindowExpr, WindowExpr};
-use functions::float_sums::{Measure, Total};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(super) struct WindowAggregate {
 #[derive(Clone)]
 pub(super) enum Frame {
     UpToRow,
-    /// Peers are equal in these keys, which include those of the partition.
+    /// Peers are equal in these keys, which include those of the window partition.
     UpToLastPeer(Vec<Arc<dyn PhysicalExpr>>),
     Moving {
         before: usize,
@@ -83,7 +83,7 @@ impl WindowAggregate {
         Some(WindowAggregate { function: Arc::new(function.clone()), frame, of_floats })
     }
 
-    /// The values of the `ready` rows, whose frames end within `rows`. `begins` marks the first row of each partition, and `peers`
+    /// The values of the `ready` rows, whose frames end within `rows`. `begins` marks the first row of each window partition, and `peers`
     /// that of each set of peers if the frame needs them.
     pub fn computed(
         &self,

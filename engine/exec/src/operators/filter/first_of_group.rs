@@ -1,8 +1,8 @@
 //! Leaves out rows that cannot be among the first of their group: as many as are wanted came before them in the order. What is left
 //! holds the first rows of each group, and others that were met early.
 
-use super::dictionary::values_or_codes;
-use super::groups::Groups;
+use crate::operators::dictionary::values_or_codes;
+use crate::operators::groups::Groups;
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::SortOptions;
@@ -13,7 +13,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use functions::first_of_group::{BEFORE_KEYS, FIRST_OF_GROUP};
+use functions::internal::first_of_group::{BEFORE_KEYS, FIRST_OF_GROUP};
 use parking_lot::Mutex;
 use std::collections::BinaryHeap;
 use std::fmt;
@@ -26,8 +26,8 @@ const KEYS_MAX: usize = 256 << 10;
 /// After so many rows it gives up if it has let more than half of them pass.
 const TRIAL_ROWS: usize = 64 << 10;
 
-/// A filter's condition, for one run of one partition. Each batch is held against it once.
-pub(super) struct FirstOfGroup {
+/// A filter's condition, for one run of one stream. Each batch is held against it once.
+pub(crate) struct FirstOfGroup {
     call: Arc<dyn PhysicalExpr>,
     limit: usize,
     group: Vec<Arc<dyn PhysicalExpr>>,
@@ -37,7 +37,7 @@ pub(super) struct FirstOfGroup {
 
 impl FirstOfGroup {
     /// In place of a call that says so; `None` when there is nothing to be gained.
-    pub(super) fn of(condition: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalExpr>> {
+    pub(crate) fn of(condition: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalExpr>> {
         let call = condition.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == FIRST_OF_GROUP)?;
         let value = |at: usize| Some(call.args().get(at)?.downcast_ref::<Literal>()?.value().clone());
         let text = |at| match value(at)? {

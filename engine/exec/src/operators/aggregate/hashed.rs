@@ -1,18 +1,18 @@
 //! Hash aggregation in all its stages. Over raw rows it looks a group up once per run of rows, and gives the accumulators whole
 //! runs. Stands for an `AggregateExec`, of which it has groups, accumulators, schema and states.
 
-use super::buckets::{HELD_BYTES_MIN, deferred, with_columns};
-use super::comparisons::vectorized;
-use super::dictionary::{is_coded, over_codes, takes_codes};
 use super::distinct::{has_lists, with_short_lists};
 use super::first_values::FirstValues;
 use super::formula::Formula;
-use super::groups::Groups;
 use super::keys::{Grouped, Keys};
 use super::overflow::{merged, states_schema};
 use super::states::{Fold, Runs, fold, masked};
-use super::steps::with_steps;
-use super::substitute::{Operator, Run};
+use crate::operators::buckets::{HELD_BYTES_MIN, deferred, with_columns};
+use crate::operators::comparisons::vectorized;
+use crate::operators::dictionary::{is_coded, over_codes, takes_codes};
+use crate::operators::groups::Groups;
+use crate::operators::steps::with_steps;
+use crate::operators::substitute::{Operator, Run};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
@@ -37,7 +37,7 @@ use std::sync::Arc;
 const GROUPS_MAX: usize = 1 << 30;
 
 /// Its input has the columns of the aggregate's own; texts may be codes.
-pub(super) struct Aggregation(Arc<AggregateExec>);
+pub(crate) struct Aggregation(Arc<AggregateExec>);
 
 impl Aggregation {
     pub fn of(aggregate: &AggregateExec) -> Option<Aggregation> {
@@ -55,7 +55,7 @@ impl Operator for Aggregation {
         let (aggregate, schema) = (Arc::clone(&self.0), Arc::clone(&run.schema));
         let options = &run.context.session_config().options().execution;
         // It does not spill itself, but gives its memory back when there is no more.
-        let consumer = MemoryConsumer::new(format!("Aggregate[{}]", run.partition)).with_can_spill(true);
+        let consumer = MemoryConsumer::new(format!("Aggregate[{}]", run.stream)).with_can_spill(true);
         let mut work = Work {
             table: Table::new(&aggregate, &input.schema())?,
             input: Some(input),
@@ -86,7 +86,7 @@ impl Operator for Aggregation {
     }
 }
 
-/// One partition at work.
+/// One stream at work.
 struct Work {
     table: Table,
     /// `None` once it has ended.
@@ -399,7 +399,7 @@ pub(super) fn add_empty_groups(
     groups.update_batch(&nulls.collect::<Result<Vec<_>>>()?, &[0], Some(&BooleanArray::from(vec![false])), groups_count)
 }
 
-pub(super) fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAccumulator>> {
+pub(crate) fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAccumulator>> {
     if let Some(values) = FirstValues::of(function) {
         return Ok(Box::new(values));
     }

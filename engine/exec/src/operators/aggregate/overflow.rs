@@ -4,14 +4,14 @@
 //! A list of DISTINCT values is never merged. Its values are grouped in the same way, together with their keys, which removes the
 //! duplicates. The same function without DISTINCT then takes them.
 
-use super::aggregate::{accumulator, add_empty_groups};
-use super::buckets::{
+use super::distinct::{any_value, has_lists, listed_value, unnested, without_distinct};
+use super::hashed::{accumulator, add_empty_groups};
+use crate::operators::buckets::{
     BUCKETS_COUNT, Batches, Bucket, DEPTH_MAX, HELD_BYTES_MIN, Workspace, by_hash, chained, deferred, keeping, taken,
     with_columns,
 };
-use super::distinct::{any_value, has_lists, listed_value, unnested, without_distinct};
-use super::groups::Groups;
-use super::substitute::Run;
+use crate::operators::groups::Groups;
+use crate::operators::substitute::Run;
 use arrow::array::RecordBatch;
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::SchemaRef;
@@ -38,7 +38,7 @@ pub(super) fn states_schema(aggregate: &AggregateExec) -> Result<SchemaRef> {
 }
 
 /// The groups whose `states` these are; of one group there may be several.
-pub(super) fn merged(aggregate: &Arc<AggregateExec>, states: SendableRecordBatchStream, run: &Run) -> Batches {
+pub(crate) fn merged(aggregate: &Arc<AggregateExec>, states: SendableRecordBatchStream, run: &Run) -> Batches {
     let merge = Merge {
         keys_count: aggregate.group_expr().num_group_exprs(),
         functions: Vec::new(),
@@ -52,13 +52,13 @@ pub(super) fn merged(aggregate: &Arc<AggregateExec>, states: SendableRecordBatch
 #[derive(Clone)]
 struct Merge {
     keys_count: usize,
-    functions: Vec<(Arc<AggregateFunctionExpr>, Source)>,
+    functions: Vec<(Arc<AggregateFunctionExpr>, MergedColumns)>,
     schema: SchemaRef,
     workspace: Workspace,
 }
 
 #[derive(Clone)]
-enum Source {
+enum MergedColumns {
     /// These columns of the first input.
     States(Range<usize>),
     /// The last column of this input, as the only column of this schema.
@@ -80,9 +80,9 @@ impl Merge {
             if let (Some(all), Some(element)) = (&stored, listed_value(function)) {
                 inputs.push(self.without_duplicates(unnested(all.read(), self.keys_count, column, &element))?);
                 let (plain, value) = without_distinct(function, &element, &aggregate.input_schema())?;
-                self.functions.push((plain, Source::Values(inputs.len(), value)));
+                self.functions.push((plain, MergedColumns::Values(inputs.len(), value)));
             } else {
-                self.functions.push((Arc::clone(function), Source::States(kept.len()..kept.len() + width)));
+                self.functions.push((Arc::clone(function), MergedColumns::States(kept.len()..kept.len() + width)));
                 kept.extend(column..column + width);
             }
             column += width;
@@ -96,7 +96,7 @@ impl Merge {
     fn without_duplicates(&self, rows: SendableRecordBatchStream) -> Result<SendableRecordBatchStream> {
         let (keys_count, mut functions) = (self.keys_count + 1, Vec::new());
         if keys_count < rows.schema().fields().len() {
-            functions.push((any_value(rows.schema(), keys_count)?, Source::States(keys_count..keys_count + 1)));
+            functions.push((any_value(rows.schema(), keys_count)?, MergedColumns::States(keys_count..keys_count + 1)));
         }
         let merge = Merge { keys_count, functions, schema: rows.schema(), ..self.clone() };
         Ok(with_columns(rows.schema(), merge.by_buckets(vec![rows], 0)))
@@ -180,7 +180,7 @@ impl Table {
     fn begin_input(&mut self, merge: &Merge, input: usize) -> Result<()> {
         let groups_count = self.groups_count();
         for (accumulator, (function, source)) in self.accumulators.iter_mut().zip(&merge.functions) {
-            if let Source::Values(own, value) = source
+            if let MergedColumns::Values(own, value) = source
                 && *own == input
             {
                 add_empty_groups(accumulator.as_mut(), function, value, groups_count)?;
@@ -198,10 +198,10 @@ impl Table {
         let groups_count = self.groups_count();
         for (accumulator, (_, source)) in self.accumulators.iter_mut().zip(&merge.functions) {
             match source {
-                Source::States(columns) if input == 0 => {
+                MergedColumns::States(columns) if input == 0 => {
                     accumulator.merge_batch(&batch.columns()[columns.clone()], &found, groups_count)?;
                 }
-                Source::Values(own, value) if *own == input => {
+                MergedColumns::Values(own, value) if *own == input => {
                     // A sum keeps its values in a wider type.
                     let strict = CastOptions { safe: false, ..CastOptions::default() };
                     let values =
@@ -258,7 +258,7 @@ mod tests {
         let sums = vec![Arc::new(sum.alias("sum").build().unwrap())];
         let aggregate = AggregateExec::try_new(AggregateMode::Single, groups, sums, vec![None], input, schema);
         let aggregate =
-            super::super::on_coordinator(Arc::new(aggregate.unwrap()), proto::Shortcuts::default()).unwrap();
+            crate::operators::on_coordinator(Arc::new(aggregate.unwrap()), proto::Shortcuts::default()).unwrap();
 
         let dir = tempfile::tempdir().unwrap();
         let spill = Spill::open(dir.path(), 1 << 30).unwrap();

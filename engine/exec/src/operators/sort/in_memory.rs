@@ -2,8 +2,8 @@
 //! the first eight of these as a number, those that are equal there by the next eight, and so on. Equal rows keep their order.
 //! What does not fit into memory is left to DataFusion's sort, which spills.
 
-use super::feed::Feed;
-use super::substitute::{Operator, Run};
+use crate::operators::feed::Feed;
+use crate::operators::substitute::{Operator, Run};
 use arrow::array::RecordBatch;
 use arrow::compute::interleave_record_batch;
 use arrow::row::{RowConverter, Rows, SortField};
@@ -25,7 +25,7 @@ const ROWS_MAX: usize = 8 << 20;
 const FEW_ROWS: usize = 8;
 const WORD_BYTES: usize = size_of::<u64>();
 
-pub(super) struct Sort {
+pub(crate) struct Sort {
     order: LexOrdering,
     fields: Vec<SortField>,
 }
@@ -67,7 +67,7 @@ async fn sorted(
     mut input: SendableRecordBatchStream,
     run: Run,
 ) -> Result<SendableRecordBatchStream> {
-    let memory = MemoryConsumer::new(format!("Sort[{}]", run.partition)).with_can_spill(true);
+    let memory = MemoryConsumer::new(format!("Sort[{}]", run.stream)).with_can_spill(true);
     let memory = memory.register(run.context.memory_pool());
     let (mut batches, mut keys, mut rows) = (Vec::new(), Vec::new(), 0);
     while let Some(batch) = input.try_next().await? {

@@ -4,8 +4,8 @@
 //! This works for a batch in which each column has one scale and every result fits. Other batches, and so all errors, are left to
 //! the ordinary expression.
 
-use super::dictionary::over_codes;
 use super::quotients::by_constant;
+use crate::operators::dictionary::over_codes;
 use arrow::array::{Array, ArrayRef, AsArray, Decimal128Array, RecordBatch};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::cast;
@@ -15,8 +15,8 @@ use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, CastExpr, Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use functions::digits::{of_numerics, with_scales};
-use functions::float_digits::{ROUND_FLOAT, significant_digits};
+use functions::numbers::digits::{of_numerics, with_scales};
+use functions::numbers::float_digits::{ROUND_FLOAT, significant_digits};
 use kernels::UNREAD;
 use proto::numeric::POWERS;
 use std::sync::Arc;

@@ -1,13 +1,13 @@
 //! Reading from one end of time: window by window, each larger than the one before, until enough rows have passed the
-//! filters above the scan (`TimeLimit`). The first windows are read by one partition, while the others wait: it will mostly
-//! have enough. What is left after some windows is read at once, by all partitions.
+//! filters above the scan (`TimeLimit`). The first windows are read by one stream, while the others wait: it will mostly
+//! have enough. What is left after some windows is read at once, by all streams.
 //!
 //! Windows lie next to each other and have no gap, so that every row belongs to one. Where rows lie is only used to choose
 //! how large they are, and which chunks have rows in them.
 
 use crate::cursor::{ChunkQueue, Cursor};
 use crate::fragment::time_limit::{Enough, TimeLimit};
-use functions::bucket_ranges::Buckets;
+use functions::time::bucket_ranges::Buckets;
 use parking_lot::Mutex;
 use proto::{ColumnPredicate, PredicateKind, ReplicaId, Scalar};
 use std::cmp::Reverse;
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Windows that one partition reads by itself.
+/// Windows that one stream reads by itself.
 const WINDOWS_MAX: u32 = 4;
 /// How much larger each is than the one before.
 const GROWTH: i64 = 8;
@@ -38,13 +38,13 @@ impl Window {
     }
 }
 
-/// What the partitions that wait are to do.
+/// What the streams that wait are to do.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Verdict {
     Open,
     /// Nothing is left to be read.
     Enough,
-    /// All partitions share this one.
+    /// All streams share this one.
     Rest(Window),
 }
 
@@ -132,7 +132,7 @@ impl Windows {
         }
     }
 
-    /// The window to be read after those before were: by the first partition alone, until there is a verdict. Its chunks
+    /// The window to be read after those before were: by the first stream alone, until there is a verdict. Its chunks
     /// are put into the cursor's queue.
     pub fn next(&self, cursor: &Cursor) -> Option<Window> {
         let queue = &cursor.queue;
@@ -201,7 +201,7 @@ impl Windows {
         Window { min: a.min(b), max: a.max(b) }
     }
 
-    /// Waits for the first partition.
+    /// Waits for the first stream.
     pub fn verdict(&self) -> watch::Receiver<Verdict> {
         self.verdict.subscribe()
     }
@@ -228,7 +228,7 @@ fn rank(time_limit: &TimeLimit, us: i64) -> i64 {
     if time_limit.descending { us } else { !us }
 }
 
-/// The partition that reads the windows. When it goes, nobody waits for it.
+/// The stream that reads the windows. When it goes, nobody waits for it.
 pub(crate) struct Lead(pub Arc<Windows>);
 
 impl Drop for Lead {

@@ -3,7 +3,6 @@
 //!
 //! This is done for filters, joins and projections. Aggregates, windows and sorts get such operands from a projection.
 
-use super::Plan;
 use super::sieve::Sieve;
 use arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
@@ -19,6 +18,7 @@ use datafusion::physical_plan::joins::utils::JoinFilter;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, NestedLoopJoinExecBuilder};
 use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
 use lowering::lazy::{self, needs_guard};
+use semantics::plans::Plan;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
@@ -103,7 +103,7 @@ pub(super) fn ordered_parts(condition: &Expr) -> Vec<&Expr> {
 }
 
 /// `condition` with its parts in turn. Nobody rewrites it from here on.
-pub(super) fn in_turn(condition: &Expr) -> Expr {
+pub(crate) fn in_turn(condition: &Expr) -> Expr {
     let mut parts = ordered_parts(condition);
     let is_needed = parts.len() > 1 && (is_volatile(parts[0]) || parts[1..].iter().copied().any(needs_guard));
     if !is_needed || parts.iter().any(|part| part.is::<InTurn>()) {

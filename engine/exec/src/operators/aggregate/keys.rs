@@ -1,8 +1,8 @@
 //! The group keys of a batch: which rows follow each other with equal keys, and the keys of each such run. Rows of one run
 //! agree in every key; neighbouring runs may agree too, so that a comparison may err on the side of more runs.
 
-use super::dictionary::{is_each_once, texts};
-use super::steps::{key_values, with_steps};
+use crate::operators::dictionary::{is_each_once, texts};
+use crate::operators::steps::{key_values, with_steps};
 use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, PrimitiveArray, RecordBatch, TimestampMicrosecondArray, UInt32Array,
     downcast_primitive_array,
@@ -13,8 +13,8 @@ use arrow::datatypes::{ArrowNativeTypeOp, DataType, Schema, TimeUnit, TimestampM
 use datafusion::common::Result;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use functions::bucket_ranges::Buckets;
 use functions::error::to_datafusion;
+use functions::time::bucket_ranges::Buckets;
 use std::sync::Arc;
 
 /// Batches with shorter runs, on average, are better looked up row by row.

@@ -1,9 +1,9 @@
 //! `ORDER BY value LIMIT n`: once a sort has n rows, only those matter that come before the last of them. The scan below is told
 //! so while it reads, and decodes the other columns of few rows.
 
-use super::comparisons::{below_key, compare_numerics};
 use super::sequence::{over, source};
 use crate::fragment::parameter;
+use crate::operators::comparisons::{below_key, compare_numerics};
 use arrow::array::{ArrayRef, AsArray};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::kernels::cmp::{gt_eq, lt_eq};
@@ -15,9 +15,10 @@ use datafusion::physical_expr::expressions::{BinaryExpr, Column, DynamicFilterPh
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
-use functions::canonical::original;
+use functions::keys::canonical::original;
 use parking_lot::Mutex;
 use proto::{ColumnId, MovingBound, PredicateKind, Scalar, ValueTest};
+use semantics::plans::Plan;
 use std::sync::Arc;
 
 /// What a sort with a limit says of its first column.
@@ -103,7 +104,7 @@ impl ValueTest for NumericBound {
 ///
 /// # Errors
 /// None that a plan which can be executed would cause.
-pub(super) fn bounded(sort: &SortExec) -> Result<Option<Arc<dyn ExecutionPlan>>> {
+pub(crate) fn bounded(sort: &SortExec) -> Result<Option<Plan>> {
     let first = sort.expr().first();
     let column = original(&first.expr)
         .downcast_ref::<Column>()

@@ -1,14 +1,13 @@
 //! A filter that copies no batch which passes whole, as most do: their predicates were held against them already where the store
 //! could. In place of `FilterExec`, which gathers all its output into full batches, and is slow to make for each run of a plan.
 
-use super::Plan;
-use super::comparisons::vectorized;
-use super::dictionary::{is_coded, over_codes, texts};
 use super::first_of_group::FirstOfGroup;
 use super::in_turn::{in_turn, ordered_parts};
-use super::steps::with_steps;
-use super::substitute::{Operator, Run, SubstituteExec};
-use super::windows::Windows;
+use crate::operators::comparisons::vectorized;
+use crate::operators::dictionary::{is_coded, over_codes, texts};
+use crate::operators::steps::with_steps;
+use crate::operators::substitute::{Operator, Run, SubstituteExec};
+use crate::operators::time_windows::Windows;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::{concat_batches, filter_record_batch, prep_null_mask_filter};
 use arrow::datatypes::{DataType, FieldRef, SchemaRef, TimestampMicrosecondType};
@@ -17,14 +16,16 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::TaskContext;
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr, conjunction};
-use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
+use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::filter::FilterExec;
-use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricsSet};
+use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
 use futures::{StreamExt, TryStreamExt, stream};
+use semantics::operator_methods;
+use semantics::plans::Plan;
 use std::fmt;
 use std::sync::Arc;
 
@@ -32,7 +33,7 @@ use std::sync::Arc;
 const GATHERED_PART: usize = 8;
 
 #[derive(Clone)]
-pub(super) struct Sieve {
+pub(crate) struct Sieve {
     predicate: Arc<dyn PhysicalExpr>,
     /// Places of the input's columns that are passed on.
     projection: Option<Arc<[usize]>>,
@@ -67,8 +68,8 @@ impl Operator for Sieve {
         });
         let (projection, schema) = (self.projection.clone(), Arc::clone(&run.schema));
         let rows_min = if self.gathers { (run.batch_rows() / GATHERED_PART).max(1) } else { 1 };
-        // The first partition reads what counts.
-        let counted = self.counted.clone().filter(|_| run.partition == 0);
+        // The first stream reads what counts.
+        let counted = self.counted.clone().filter(|_| run.stream == 0);
         let mut wanted = self.rows_max;
         let batches = input.map(move |batch| -> Result<RecordBatch> {
             let (batch, _busy) = (batch?, run.metrics.elapsed_compute().timer());
@@ -98,7 +99,7 @@ impl Operator for Sieve {
 
 pub(crate) struct SieveExec {
     sieve: Sieve,
-    input: Arc<dyn ExecutionPlan>,
+    input: Plan,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
 }
@@ -116,7 +117,7 @@ impl SieveExec {
     }
 
     /// The same over another input.
-    pub fn over(&self, input: Arc<dyn ExecutionPlan>) -> SieveExec {
+    pub fn over(&self, input: Plan) -> SieveExec {
         let (sieve, properties) = (self.sieve.clone(), Arc::clone(&self.properties));
         SieveExec { sieve, input, properties, metrics: ExecutionPlanMetricsSet::new() }
     }
@@ -134,7 +135,7 @@ impl SieveExec {
     }
 
     /// The same over an input that has codes in place of texts; they are passed on, batch by batch.
-    pub fn over_codes(&self, input: Arc<dyn ExecutionPlan>) -> Result<SieveExec> {
+    pub fn over_codes(&self, input: Plan) -> Result<SieveExec> {
         let schema = input.schema();
         let mut coded = self.in_texts(input)?.streaming();
         let schema = match &self.sieve.projection {
@@ -146,7 +147,7 @@ impl SieveExec {
     }
 
     /// The same over an input that has codes in place of texts; texts are made of the rows that pass.
-    pub fn in_texts(&self, input: Arc<dyn ExecutionPlan>) -> Result<SieveExec> {
+    pub fn in_texts(&self, input: Plan) -> Result<SieveExec> {
         let mut coded = self.over(input);
         // Each part stays apart, so that it can be kept from the rows that an earlier one rules out.
         let parts = ordered_parts(&self.sieve.predicate).into_iter();
@@ -159,7 +160,7 @@ impl SieveExec {
         &self.sieve.predicate
     }
 
-    pub fn input(&self) -> &Arc<dyn ExecutionPlan> {
+    pub fn input(&self) -> &Plan {
         &self.input
     }
 
@@ -225,17 +226,7 @@ impl DisplayAs for SieveExec {
 }
 
 impl ExecutionPlan for SieveExec {
-    fn name(&self) -> &str {
-        "SieveExec"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        vec![&self.input]
-    }
+    operator_methods!(name("SieveExec"), properties, input(input), metrics);
 
     fn apply_expressions(
         &self,
@@ -244,20 +235,8 @@ impl ExecutionPlan for SieveExec {
         look(&self.sieve.predicate)
     }
 
-    fn replace_children(
-        self: Arc<Self>,
-        mut children: Vec<Arc<dyn ExecutionPlan>>,
-        _: ReplaceChildrenOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
+    fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         Ok(Arc::new(self.over(children.pop().expect("a filter has one input"))))
-    }
-
-    fn with_new_children(self: Arc<Self>, children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
-        self.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
-    }
-
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -4,7 +4,6 @@
 //! The filter stays, and it alone reports errors: the store also has values that the statement does not see. Only the filter right
 //! above the scan is used, so a query's own conditions never pass the filter of a row-level policy.
 
-use super::Plan;
 use crate::bind::BoundScan;
 use crate::fragment::parameter::{self, Values};
 use crate::store::ScanColumn;
@@ -20,12 +19,13 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::replace_children_if_necessary;
-use functions::first_of_group::FIRST_OF_GROUP;
-use functions::padding::WITHOUT_BLANKS;
+use functions::internal::first_of_group::FIRST_OF_GROUP;
+use functions::text::padding::WITHOUT_BLANKS;
 use lowering::routine::RoutineFunction;
 use proto::{ColumnPredicate, JsonCondition, PredicateKind, Scalar, SeriesSelector, ValueTest};
 use samples::Compiled;
 use samples::conditions::KEY_MATCHES;
+use semantics::plans::Plan;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -38,7 +38,7 @@ const PAUSE_FACTOR: usize = 16;
 
 /// The input of a filter, with a scan that knows the condition. `None` if nothing changes. A projection may lie between them: it
 /// computes what the condition uses several times.
-pub(super) fn filtered(input: &Plan, condition: &Expr, values: &dyn Values) -> Option<Plan> {
+pub(crate) fn filtered(input: &Plan, condition: &Expr, values: &dyn Values) -> Option<Plan> {
     let Some(projection) = input.downcast_ref::<ProjectionExec>() else {
         return input.downcast_ref::<BoundScan>()?.below_filter(condition);
     };
@@ -141,7 +141,7 @@ impl Condition {
 }
 
 /// Whether only the filter may evaluate it. PL/pgSQL could loop for ever on the value of a removed row.
-pub(super) fn needs_filter(part: &Expr) -> bool {
+pub(crate) fn needs_filter(part: &Expr) -> bool {
     let call = part.downcast_ref::<ScalarFunctionExpr>();
     part.is_volatile_node()
         || part.is::<DynamicFilterPhysicalExpr>()
@@ -158,7 +158,7 @@ impl ValueTest for Condition {
     }
 
     fn matches_rows(&self, values: &ArrayRef) -> Option<BooleanBuffer> {
-        // Partitions may overwrite each other's count, which only moves the end of a pause.
+        // Streams may overwrite each other's count, which only moves the end of a pause.
         if let Some(left) = self.pause_rows.load(Ordering::Relaxed).checked_sub(values.len()) {
             self.pause_rows.store(left, Ordering::Relaxed);
             return None;

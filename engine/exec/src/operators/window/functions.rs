@@ -1,8 +1,8 @@
-//! `row_number`, `rank`, `dense_rank`, `lag`, `lead` and the `window_aggregates` over sorted rows, a batch at a time, however many
-//! partitions it has. DataFusion keeps a state for each partition, which costs microseconds: as much as hundreds of rows.
+//! `row_number`, `rank`, `dense_rank`, `lag`, `lead` and the `aggregates` over sorted rows, a batch at a time, however many
+//! window partitions it has. DataFusion keeps a state for each partition, which costs microseconds: as much as hundreds of rows.
 
-use super::substitute::{Operator, Run};
-use super::window_aggregates::{Frame, Running, WindowAggregate};
+use super::aggregates::{Frame, Running, WindowAggregate};
+use crate::operators::substitute::{Operator, Run};
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, Scalar, UInt32Array, UInt64Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::kernels::zip::zip;
@@ -28,7 +28,7 @@ const OFFSET_MAX: usize = 1024;
 type Expr = Arc<dyn PhysicalExpr>;
 
 #[derive(Clone)]
-pub(super) struct WindowFunctions {
+pub(crate) struct WindowFunctions {
     partition_by: Vec<Expr>,
     functions: Vec<Function>,
 }
@@ -41,7 +41,7 @@ enum Function {
         order_by: Vec<Expr>,
         is_dense: bool,
     },
-    /// The value so many rows later, or earlier; the default where the partition has no such row.
+    /// The value so many rows later, or earlier; the default where the window partition has no such row.
     Shift {
         value: Expr,
         rows: isize,
@@ -50,7 +50,7 @@ enum Function {
 }
 
 impl WindowFunctions {
-    /// `None` unless it has only these functions, over rows that are sorted by their partition.
+    /// `None` unless it has only these functions, over rows that are sorted by their window partition.
     pub fn of(window: &BoundedWindowAggExec) -> Option<WindowFunctions> {
         let partition_by = window.window_expr().first()?.partition_by().to_vec();
         let is_plain = |function: &Arc<dyn WindowExpr>| {

@@ -2,6 +2,7 @@
 //! consecutive values. Accumulators merge these as they merge states of other nodes, and stay what they are: DataFusion's,
 //! and ours over them. Functions without such a loop get their rows.
 
+use aggregates::sums::float_sums::signed;
 use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, Int64Array, NullBufferBuilder, PrimitiveArray, UInt64Array,
 };
@@ -12,7 +13,6 @@ use arrow::datatypes::{
 };
 use datafusion::common::Result;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use functions::float_sums::signed;
 use kernels::Kernels;
 use proto::numeric::ViewMaker;
 use std::ops::Range;
@@ -292,7 +292,7 @@ mod tests {
     use datafusion::logical_expr::EmitTo;
     use datafusion::physical_expr::aggregate::AggregateExprBuilder;
     use datafusion::physical_expr::expressions::col;
-    use functions::FUNCTIONS;
+    use semantics::registry::FUNCTIONS;
 
     struct Chance(u64);
 

@@ -1,15 +1,14 @@
 //! An aggregate without GROUP BY. Unlike DataFusion's, it takes codes for texts, and passes its states on when it runs out of memory.
 
-use super::Plan;
-use super::buckets::{HELD_BYTES_MIN, deferred, listed, with_columns};
-use super::comparisons::vectorized;
-use super::dictionary::{coded, computes_on_texts, over_codes, takes_codes};
 use super::distinct::{state_of, with_short_lists};
 use super::formula::Formula;
 use super::overflow::{merged, states_schema};
 use super::states::{Fold, Runs, fold};
-use super::steps::{has_steps, with_steps};
-use super::substitute::{Operator, Run};
+use crate::operators::buckets::{HELD_BYTES_MIN, deferred, listed, with_columns};
+use crate::operators::comparisons::vectorized;
+use crate::operators::dictionary::{coded, computes_on_texts, over_codes, takes_codes};
+use crate::operators::steps::{has_steps, with_steps};
+use crate::operators::substitute::{Operator, Run};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
@@ -23,10 +22,11 @@ use datafusion::physical_plan::aggregates::{
 };
 use datafusion::physical_plan::metrics::BaselineMetrics;
 use futures::{StreamExt, TryStreamExt, stream};
+use semantics::plans::Plan;
 use std::sync::Arc;
 use types::numeric::FREE;
 
-pub(super) struct Ungrouped(pub Arc<AggregateExec>);
+pub(crate) struct Ungrouped(pub Arc<AggregateExec>);
 
 impl Ungrouped {
     /// Whether it has a quicker way than DataFusion for a function of numerics.
@@ -86,7 +86,7 @@ fn extremes(aggregate: &AggregateExec) -> Vec<Option<Fold>> {
 impl Operator for Ungrouped {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
         let (aggregate, schema, metrics) = (Arc::clone(&self.0), Arc::clone(&run.schema), run.metrics.clone());
-        let consumer = MemoryConsumer::new(format!("Aggregate[{}]", run.partition)).with_can_spill(true);
+        let consumer = MemoryConsumer::new(format!("Aggregate[{}]", run.stream)).with_can_spill(true);
         let (given, merges) = (input.schema(), aggregate.mode().input_mode() == AggregateInputMode::Partial);
         let arguments = aggregate_expressions(aggregate.aggr_expr(), aggregate.mode(), 0)?;
         let arguments = arguments.iter().zip(aggregate.aggr_expr());

@@ -1,0 +1,7 @@
+//! Filters. The `sieve` computes its conditions `in_turn`, and those on a rank by `first_of_group`. `scan_predicates` passes
+//! conditions on to the store.
+
+pub(super) mod first_of_group;
+pub(super) mod in_turn;
+pub(super) mod scan_predicates;
+pub(super) mod sieve;

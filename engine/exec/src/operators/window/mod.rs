@@ -1,0 +1,4 @@
+//! Window `functions` and `aggregates` over sorted rows, a batch at a time.
+
+mod aggregates;
+pub(super) mod functions;
