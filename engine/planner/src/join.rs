@@ -2,9 +2,9 @@
 
 use datafusion::common::{JoinType, NullEquality};
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec};
 use exec::fragment::shards::{Shards, column, plain};
+use semantics::plans::Plan;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -37,14 +37,14 @@ pub(crate) struct Join {
     pub nulls_match: bool,
     /// There is a condition beside the pairs.
     filtered: bool,
-    left: Arc<dyn ExecutionPlan>,
-    right: Arc<dyn ExecutionPlan>,
+    left: Plan,
+    right: Plan,
     /// Columns of the output, when not all.
     projection: Option<Vec<usize>>,
 }
 
 impl Join {
-    pub fn of(plan: &Arc<dyn ExecutionPlan>) -> Option<Join> {
+    pub fn of(plan: &Plan) -> Option<Join> {
         if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
             return Some(Join {
                 kind: join.join_type,
@@ -116,7 +116,7 @@ impl Join {
         Ok(Shards { spaces, keys: Vec::new(), ..all })
     }
 
-    pub fn input(&self, side: Side) -> &Arc<dyn ExecutionPlan> {
+    pub fn input(&self, side: Side) -> &Plan {
         match side {
             Side::Left => &self.left,
             Side::Right => &self.right,

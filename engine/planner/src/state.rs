@@ -2,45 +2,38 @@
 //!
 //! It has no file formats, no table factories and no object stores: no statement can reach a file or an address.
 
-use crate::guarded_joins::GuardedJoins;
-use crate::missed_order::MissedOrder;
-use crate::prometheus::PromqlPlanner;
-use crate::statistics::Needs;
-use crate::subquery::{ApplyPlanner, Lift, Seal, with_buffers};
-use crate::union_in_turn::UnionsInTurn;
+use crate::physical_planner::OperatorPlanner;
+use crate::rules::guarded_joins::guarded_joins;
+use crate::rules::missed_order::missed_order;
+use crate::rules::union_in_turn::unions_in_turn;
+use crate::scans::provider::scanned_table;
 use chrono::DateTime;
-use cost::BuildSides;
-use datafusion::catalog::Session;
+use cost::choose_build_sides;
 use datafusion::common::Result;
-use datafusion::config::ConfigOptions;
-use datafusion::execution::context::QueryPlanner;
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::session_state::{SessionState, SessionStateBuilder};
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::optimizer::AnalyzerRule;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
-use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::optimizer::{Analyzer, AnalyzerRule};
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
-use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner};
 use definitions::Settings;
-use functions::FUNCTIONS;
 use functions::options::{QueryMemory, base_config, config};
 use functions::sequences::{SequenceAccess, Sequences};
-use futures::future::BoxFuture;
 use proto::Shortcut;
-use semantics::as_of::{AsOfPlanner, with_own_nodes};
-use semantics::gapfill::{FillGaps, GapFillPlanner};
-use semantics::host::{Host, KeepEffects, PlaceCalls, attach};
-use semantics::rules::bucket_ranges::BucketRanges;
-use semantics::rules::equality::EqualValues;
-use semantics::rules::interruptible;
+use semantics::gapfill::fill_gaps;
+use semantics::host::{Host, attach, keep_effects, place_calls};
+use semantics::plans::rule;
+use semantics::registry::FUNCTIONS;
+use semantics::rules::bucket_ranges::bucket_ranges;
+use semantics::rules::equality::equal_values;
 use semantics::rules::optimizer::optimizer_rules;
-use semantics::rules::order::VisibleOrder;
-use semantics::rules::windows::WindowCalls;
-use semantics::security::{BarrierPlanner, without_barriers};
+use semantics::rules::order::visible_order;
+use semantics::rules::windows::window_calls;
 use std::sync::{Arc, LazyLock};
+use subqueries::{lift_subqueries, seal_subqueries};
+
+const SEAL_RULE: &str = "seal_subqueries";
 
 static BASE: LazyLock<SessionState> = LazyLock::new(|| base(&[]));
 static PLAIN: LazyLock<SessionState> = LazyLock::new(|| base(OPTIONAL_RULES));
@@ -50,6 +43,7 @@ static PLAIN: LazyLock<SessionState> = LazyLock::new(|| base(OPTIONAL_RULES));
 const OPTIONAL_RULES: &[&str] = &[
     "common_sub_expression_eliminate",
     "eliminate_aggregate_distinct",
+    "eliminate_duplicated_expr",
     "eliminate_group_by_constant",
     "eliminate_join",
     "eliminate_outer_join",
@@ -61,10 +55,14 @@ const OPTIONAL_RULES: &[&str] = &[
     "single_distinct_aggregation_to_group_by",
     "unions_to_filter",
     "aggregate_statistics",
+    "CombinePartialFinalAggregate",
     "EliminateConstantJoin",
+    "FilterPushdown",
+    "FilterPushdown(Post)",
     "LimitAggregation",
     "LimitedDistinctAggregation",
     "LimitPushPastWindows",
+    "OptimizeAggregateOrder",
     "PushdownSort",
     "TopKRepartition",
     "WindowTopN",
@@ -96,38 +94,35 @@ pub fn with_session(state: &mut SessionState, sequences: Option<Arc<dyn Sequence
     props.query_execution_start_time = started;
 }
 
-/// `plan` with the types that analysis gives its columns.
-///
-/// # Errors
-/// When there are none.
-pub fn coerced(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
-    let rules: [&dyn AnalyzerRule; 2] = [&WindowCalls, &TypeCoercion::new()];
-    rules.into_iter().try_fold(plan, |plan, rule| rule.analyze(plan, config))
+/// Analyzed, and with the inner plans of sub-queries still in sight.
+pub fn unsealed(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+    let rules = state.analyzer().rules.iter().filter(|rule| rule.name() != SEAL_RULE);
+    Analyzer::with_rules(rules.cloned().collect()).execute_and_check(plan, state.config_options(), |_, _| {})
 }
 
 fn base(omitted_rules: &[&str]) -> SessionState {
-    let analyzer: Vec<Arc<dyn AnalyzerRule + Send + Sync>> = vec![
-        Arc::new(PlaceCalls),
-        Arc::new(Lift),
-        Arc::new(WindowCalls),
-        Arc::new(EqualValues),
-        Arc::new(TypeCoercion::new()),
-        Arc::new(BucketRanges),
-        Arc::new(FillGaps),
-        Arc::new(VisibleOrder),
-        Arc::new(KeepEffects),
-        Arc::new(Seal),
+    let analyzer = vec![
+        rule::analyzer("place_host_calls", place_calls),
+        rule::analyzer("lift_subqueries", |plan, config| lift_subqueries(plan, config, scanned_table)),
+        rule::analyzer("window_calls", window_calls),
+        rule::analyzer("equal_values", equal_values),
+        rule::analyzer("type_coercion", |plan, config| TypeCoercion::new().analyze(plan, config)),
+        rule::analyzer("bucket_ranges", bucket_ranges),
+        rule::analyzer("fill_gaps", fill_gaps),
+        rule::analyzer("visible_order", visible_order),
+        rule::analyzer("keep_effects", keep_effects),
+        rule::analyzer(SEAL_RULE, seal_subqueries),
     ];
     let mut physical = PhysicalOptimizer::new().rules;
-    let mended: [Arc<dyn PhysicalOptimizerRule + Send + Sync>; 2] =
-        [Arc::new(BuildSides), Arc::new(GuardedJoins::default())];
-    for ours in mended {
+    for ours in
+        [rule::physical("join_selection", choose_build_sides), rule::physical("ProjectionPushdown", guarded_joins)]
+    {
         physical.iter_mut().filter(|rule| rule.name() == ours.name()).for_each(|rule| *rule = Arc::clone(&ours));
     }
     let pushdown =
         physical.iter().position(|rule| rule.name() == "ProjectionPushdown").expect("DataFusion has this rule");
-    physical.insert(pushdown + 1, Arc::new(MissedOrder));
-    physical.insert(0, Arc::new(UnionsInTurn));
+    physical.insert(pushdown + 1, rule::physical("missed_order", missed_order));
+    physical.insert(0, rule::physical("UnionsInTurn", unions_in_turn));
     let mut logical = optimizer_rules();
     let rules_count = logical.len() + physical.len();
     logical.retain(|rule| !omitted_rules.contains(&rule.name()));
@@ -136,13 +131,13 @@ fn base(omitted_rules: &[&str]) -> SessionState {
     SessionStateBuilder::new()
         .with_config(base_config())
         .with_runtime_env(runtime())
-        .with_analyzer_rules(interruptible::analyzer_rules(analyzer))
-        .with_optimizer_rules(interruptible::optimizer_rules(logical))
+        .with_analyzer_rules(analyzer)
+        .with_optimizer_rules(logical)
         .with_physical_optimizer_rules(physical)
-        .with_query_planner(Arc::new(Planner))
-        .with_scalar_functions(FUNCTIONS.scalars())
-        .with_aggregate_functions(FUNCTIONS.aggregates())
-        .with_window_functions(FUNCTIONS.windows())
+        .with_query_planner(Arc::new(OperatorPlanner))
+        .with_scalar_functions(FUNCTIONS.scalars.in_order.clone())
+        .with_aggregate_functions(FUNCTIONS.aggregates.in_order.clone())
+        .with_window_functions(FUNCTIONS.windows.in_order.clone())
         .build()
 }
 
@@ -152,43 +147,4 @@ fn runtime() -> Arc<RuntimeEnv> {
     let files = ObjectStoreUrl::local_filesystem();
     runtime.deregister_object_store(files.as_ref()).expect("the default registry has a file store");
     Arc::new(runtime)
-}
-
-/// DataFusion's planner, with our nodes.
-#[derive(Debug)]
-struct Planner;
-
-impl QueryPlanner for Planner {
-    fn create_physical_plan<'a, 'b, 'c, 'future>(
-        &'a self,
-        plan: &'b LogicalPlan,
-        session: &'c dyn Session,
-    ) -> BoxFuture<'future, Result<Arc<dyn ExecutionPlan>>>
-    where
-        'a: 'future,
-        'b: 'future,
-        'c: 'future,
-    {
-        planned(plan, session)
-    }
-}
-
-fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session) -> BoxFuture<'a, Result<Arc<dyn ExecutionPlan>>> {
-    Box::pin(async move {
-        let needs = Needs::of(plan, session)?;
-        if let Some(needs) = &needs {
-            needs.gather().await;
-        }
-        let cheaper = needs.and_then(|needs| needs.optimized(plan, session));
-        let plan = cheaper.as_ref().unwrap_or(plan);
-        let buffered = with_buffers(plan)?;
-        let planner = DefaultPhysicalPlanner::with_extension_planners(vec![
-            Arc::new(GapFillPlanner),
-            Arc::new(ApplyPlanner),
-            Arc::new(AsOfPlanner),
-            Arc::new(BarrierPlanner),
-            Arc::new(PromqlPlanner),
-        ]);
-        without_barriers(planner.create_physical_plan(with_own_nodes(&buffered)?.as_ref(), session).await?)
-    })
 }

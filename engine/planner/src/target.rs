@@ -6,7 +6,7 @@ use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::ScalarValue;
 use datafusion::functions_aggregate::min_max::{MaxAccumulator, MinAccumulator};
 use datafusion::logical_expr::{Accumulator, Expr, ident, lit};
-use functions::comparison::Key;
+use functions::keys::comparison::Key;
 use proto::ColumnId;
 use proto::data_node::FIELD_ID;
 use types::PgType;

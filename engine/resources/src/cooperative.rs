@@ -9,7 +9,7 @@
 //!   all rows of the other before it looks up. That side is given to it in slices so small that one takes milliseconds.
 //!
 //! When the other side does not fit into memory, DataFusion's nested-loop join would read that side again. Here most
-//! inputs can be read once only (a scan's partitions share a queue, an exchange its channels), and its outer joins would
+//! inputs can be read once only (a scan's streams share a queue, an exchange its channels), and its outer joins would
 //! count rows twice: such a join fails with `OUT_OF_MEMORY` instead.
 
 use crate::admission::Admission;

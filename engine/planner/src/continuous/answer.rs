@@ -9,21 +9,18 @@
 
 use super::calls::StoredCall;
 use super::collected::unnested;
-use super::grouping::{Grouping, SOURCE, Step, replaced};
+use super::grouping::{Grouping, SOURCE, Step, paired, replaced};
 use super::layout::Layout;
 use super::matching::Match;
-use super::{Freshness, Rewriter};
-use crate::Relation;
-use crate::provider::HypertableProvider;
-use crate::references::{name_of, reference};
+use super::rewriter::{Freshness, Rewriter};
+use crate::context::Relation;
+use crate::scans::provider::HypertableProvider;
+use crate::scans::references::{name_of, reference};
 use datafusion::common::Result;
 use datafusion::common::metadata::FieldMetadata;
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::expr::Alias;
-use datafusion::logical_expr::utils::conjunction;
-use datafusion::logical_expr::{
-    Aggregate, Expr, Filter, LogicalPlan, LogicalPlanBuilder, Projection, Union, ident, not,
-};
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, Union, ident, not};
 use definitions::continuous::ContinuousDef;
 use definitions::{ChunkDef, TableDef};
 use functions::error::to_datafusion;
@@ -31,6 +28,7 @@ use functions::scalar::cast_to;
 use lowering::lower::numbered_name;
 use proto::{ChunkId, Error, TimeRanges};
 use semantics::continuous::in_ranges;
+use semantics::plans::{filtered, projected};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tree::RelationName;
@@ -204,10 +202,6 @@ fn table(relation: Option<Relation>) -> Result<Table> {
     }
 }
 
-pub(super) fn paired(pairs: &[(Expr, Expr)], first: &Expr) -> Option<Expr> {
-    pairs.iter().find(|(own, _)| own == first).map(|(_, second)| second.clone())
-}
-
 /// Under names that no column of a user's has.
 pub(super) fn numbered(stem: &str, exprs: impl IntoIterator<Item = Expr>) -> Vec<Expr> {
     exprs
@@ -215,17 +209,6 @@ pub(super) fn numbered(stem: &str, exprs: impl IntoIterator<Item = Expr>) -> Vec
         .enumerate()
         .map(|(at, expr)| expr.alias(numbered_name(&format!("{stem}_{}", at + 1), 0)))
         .collect()
-}
-
-pub(super) fn projected(plan: LogicalPlan, columns: Vec<Expr>) -> Result<LogicalPlan> {
-    Ok(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(plan))?))
-}
-
-pub(super) fn filtered(plan: LogicalPlan, conditions: Vec<Expr>) -> Result<LogicalPlan> {
-    match conjunction(conditions) {
-        Some(condition) => Ok(LogicalPlan::Filter(Filter::try_new(condition, Arc::new(plan))?)),
-        None => Ok(plan),
-    }
 }
 
 /// Its columns are `numbered`.

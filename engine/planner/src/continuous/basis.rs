@@ -1,7 +1,7 @@
 //! What a cached plan has assumed of continuous aggregates. A plan that reads partials holds the ranges of time that were dirty, so it
 //! is right only until a write, a refresh or a new chunk changes them.
 
-use super::{candidates, matching};
+use super::matching;
 use crate::context::{Relation, Scope};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
@@ -98,4 +98,10 @@ fn statuses(scope: &Scope) -> Vec<Status> {
 
 fn table(id: TableId, scope: &Scope) -> Option<Relation> {
     scope.context.relations.aggregates()?.unchecked(&RelationName::unchecked(id))
+}
+
+/// The aggregates that a statement over the relations of `scope` may read.
+pub(super) fn candidates(scope: &Scope) -> impl Iterator<Item = &Arc<ContinuousDef>> {
+    let all = scope.context.relations.aggregates().into_iter().flat_map(|aggregates| aggregates.all().values());
+    all.filter(|aggregate| scope.reads(aggregate.hypertable))
 }

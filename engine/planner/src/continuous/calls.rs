@@ -11,16 +11,15 @@
 //! This is a format on disk: a call must keep its way in every later version.
 
 use super::collected::Collected;
-use super::grouping::{Grouping, is_of_source, replaced};
+use super::grouping::{Grouping, inputs, invalid, is_of_source, replaced};
 use super::joined;
-use super::layout::stored_type;
 use datafusion::common::{DFSchema, Result, internal_err};
 use datafusion::logical_expr::expr::{AggregateFunction, ScalarFunction};
 use datafusion::logical_expr::{Expr, ExprSchemable, lit};
-use functions::canonical::CANONICAL;
-use functions::comparison::Key;
-use functions::hyperfunctions::Accuracy;
-use functions::nested_keys::NESTED_KEY;
+use functions::keys::canonical::CANONICAL;
+use functions::keys::comparison::Key;
+use functions::keys::nested_keys::NESTED_KEY;
+use hyperfunctions::Accuracy;
 use semantics::continuous::States;
 use types::PgType;
 
@@ -79,11 +78,6 @@ impl StoredCall {
     }
 }
 
-/// The arguments and the sort keys.
-pub(super) fn inputs(call: &AggregateFunction) -> impl Iterator<Item = &Expr> {
-    call.params.args.iter().chain(call.params.order_by.iter().map(|key| &key.expr))
-}
-
 /// The first row of a group is the first among the first rows of its partials.
 fn first_of_firsts(call: &AggregateFunction, schema: &DFSchema) -> Option<AggregateFunction> {
     if call.func.name() != "first_value" || call.params.null_treatment.is_some() {
@@ -111,4 +105,15 @@ fn is_sort_key(call: &ScalarFunction, schema: &DFSchema) -> bool {
     let key = call.args.first().and_then(|value| Key::of(&PgType::from_field(&value.to_field(schema).ok()?.1)?));
     [CANONICAL, NESTED_KEY].contains(&call.name())
         || key.is_some_and(|key| key.orders_only && key.function == call.name())
+}
+
+pub(super) fn stored_type(expr: &Expr, schema: &DFSchema) -> Result<PgType> {
+    let (_, field) = expr.to_field(schema)?;
+    let is_storable = |ty: &PgType| match ty {
+        PgType::Array(element) if matches!(element.unlimited(), PgType::Array(_) | PgType::Interval) => false,
+        _ => !ty.has_fields(),
+    };
+    PgType::from_field(&field)
+        .filter(is_storable)
+        .ok_or_else(|| invalid(format!("Values of type {} cannot be stored.", field.data_type())))
 }

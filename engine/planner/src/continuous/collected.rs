@@ -5,17 +5,17 @@
 //! - The lists of one call have their rows in the same order, because one operator collects them all.
 //! - The other states of a partial go with the first of its rows. They are NULL in the rest, which is the state of no rows.
 
-use super::answer::{paired, projected};
 use super::calls::StoredCall;
-use super::grouping::{reads_source, replaced};
+use super::grouping::{paired, reads_source, replaced};
 use super::joined::SplitFilter;
 use datafusion::common::{Column, DFSchema, NullHandling, Result, UnnestOptions};
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, ScalarUDF, Unnest, ident, lit};
-use functions::column_type::COLUMN_TYPE;
+use functions::internal::column_type::COLUMN_TYPE;
 use lowering::lower::numbered_name;
 use semantics::continuous::PartialsScalar;
+use semantics::plans::projected;
 use std::sync::Arc;
 use types::PG_TYPE;
 
@@ -32,7 +32,7 @@ impl Collected {
     pub fn of(call: &AggregateFunction) -> Collected {
         let (filter, mut call, mut columns) = (SplitFilter::of(call), call.clone(), Vec::new());
         call.params.filter = conjunction(filter.rest.clone()).map(Box::new);
-        for input in super::calls::inputs(&call).chain(&filter.rest) {
+        for input in super::grouping::inputs(&call).chain(&filter.rest) {
             replaced(input.clone(), |part| {
                 if matches!(part, Expr::Column(_)) && reads_source(part) && !columns.contains(part) {
                     columns.push(part.clone());

@@ -5,12 +5,16 @@
 
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, DFSchemaRef, JoinType, NullEquality, Result, TableReference};
+use datafusion::error::DataFusionError;
 use datafusion::execution::SessionState;
+use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Aggregate, Between, Expr, Join, LogicalPlan, Projection, ident};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
+use functions::error::to_datafusion;
 use lowering::lower::numbered_name;
+use proto::{Error, SqlState};
 use std::sync::Arc;
 
 /// The relation of the source's columns. Those of joined tables have none.
@@ -231,4 +235,17 @@ fn folded(expr: Expr, simplifier: &ExprSimplifier) -> Expr {
         (is_computed && !part.any_column_refs() && is_of_source(part))
             .then(|| simplifier.simplify(part.clone()).ok())?
     })
+}
+
+pub(super) fn invalid(detail: impl Into<String>) -> DataFusionError {
+    to_datafusion(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query").hint("Group the hypertable by time_bucket() with plain aggregates, and compute the rest in a view on top of the aggregate.").detail(detail))
+}
+
+pub(super) fn paired(pairs: &[(Expr, Expr)], first: &Expr) -> Option<Expr> {
+    pairs.iter().find(|(own, _)| own == first).map(|(_, second)| second.clone())
+}
+
+/// The arguments and the sort keys.
+pub(super) fn inputs(call: &AggregateFunction) -> impl Iterator<Item = &Expr> {
+    call.params.args.iter().chain(call.params.order_by.iter().map(|key| &key.expr))
 }

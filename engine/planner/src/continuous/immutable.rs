@@ -62,7 +62,7 @@ fn ignores_session(call: &Expr, name: &str, arguments: &[Expr], classes: &[Class
         _ => {
             OF_ANY_ZONE.contains(&name)
                 || bucket_of(call, &DataType::Null).is_some()
-                || functions::hyperfunctions::is_accessor(name)
+                || hyperfunctions::is_accessor(name)
         }
     }
 }

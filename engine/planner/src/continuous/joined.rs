@@ -3,17 +3,16 @@
 //! All rows of a partial meet the same joined rows. So over one such pair, `sum(kwh * price)` is `sum(kwh) * price`, and `sum(price)`
 //! is `count(*) * price`. These are states like any others, and merge as those do.
 
-use super::calls::inputs;
-use super::grouping::{is_of_source, reads_source};
+use super::grouping::{inputs, is_of_source, reads_source};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator, lit, when};
-use functions::FUNCTIONS;
 use functions::scalar::cast_to;
 use functions::types::NUMERIC;
 use semantics::continuous::States;
+use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
 /// A repeated row does not change their results.

@@ -1,22 +1,23 @@
 //! The queries of a refresh. What becomes of their rows is the coordinator's business.
 
-use super::Rewriter;
-use super::answer::{filtered, grouped, numbered, projected};
-use super::layout::{Layout, derive_in};
+use super::answer::{grouped, numbered};
+use super::derivation::derive_in;
+use super::layout::Layout;
+use super::rewriter::Rewriter;
 use super::series::Series;
 use crate::context::Scope;
-use crate::provider::HypertableProvider;
-use crate::subquery::Seal;
+use crate::scans::provider::HypertableProvider;
 use crate::target::ADDRESS;
 use datafusion::common::{Result, internal_err};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, ident};
-use datafusion::optimizer::AnalyzerRule;
 use definitions::continuous::ContinuousDef;
 use functions::scalar::cast_to;
 use proto::{ChunkId, TimeRanges};
 use semantics::continuous::{in_ranges, span_start};
+use semantics::plans::{filtered, projected};
 use std::collections::BTreeSet;
+use subqueries::seal_subqueries;
 
 pub enum Maintenance {
     /// New partials, with all their columns and then the number of their rows.
@@ -57,7 +58,7 @@ impl Maintenance {
                     false => source,
                 };
                 let rows = filtered(rewriter.source(&source, chunks.as_ref())?, conditions)?;
-                Seal.analyze(computed(rows, &layout, late)?, state.config_options())
+                seal_subqueries(computed(rows, &layout, late)?, state.config_options())
             }
             Maintenance::Locate { live, history } => {
                 let mut partials =

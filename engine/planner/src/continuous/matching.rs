@@ -3,7 +3,7 @@
 use super::calls::StoredCall;
 use super::grouping::{Grouping, is_of_source, replaced};
 use super::layout::Layout;
-use crate::plan_cache::with_values;
+use crate::parameters::with_values;
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::{Column, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, ident};

@@ -1,16 +1,15 @@
 //! The key of an aggregate by which a refresh can be limited to some series.
 
-use super::Rewriter;
 use super::layout::Layout;
-use crate::QueryContext;
-use crate::context::Scope;
+use super::rewriter::Rewriter;
+use crate::context::{QueryContext, Scope};
 use crate::state::session_state;
 use datafusion::common::{Result, ScalarValue, internal_err};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use definitions::TableDef;
 use definitions::continuous::ContinuousDef;
 use functions::error::from_datafusion;
-use functions::in_set::in_set;
+use functions::internal::in_set::in_set;
 use functions::options::QueryMemory;
 use proto::statistics::ScalarKind;
 use proto::{ColumnId, Scalar};

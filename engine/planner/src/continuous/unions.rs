@@ -6,10 +6,9 @@ use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::union::UnionExec;
-use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, replace_children_if_necessary};
+use datafusion::physical_plan::{ExecutionPlanProperties, replace_children_if_necessary};
+use semantics::plans::Plan;
 use std::sync::Arc;
-
-type Plan = Arc<dyn ExecutionPlan>;
 
 pub(crate) fn aggregated_apart(plan: Plan) -> Result<Plan> {
     plan.transform_up(|node| {

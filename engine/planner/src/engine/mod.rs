@@ -3,35 +3,40 @@
 mod planning;
 mod prepared;
 mod preparing;
+mod session_calls;
+mod statement_memory;
 
 pub use prepared::Prepared;
+pub use statement_memory::Memory;
 
-use crate::context::{QueryContext, Scope};
+use crate::context::{QueryContext, Scope, StatisticsAccess};
 use crate::continuous::Maintenance;
-use crate::direct::{Direct, TextForm};
+use crate::exchange::direct::{Direct, TextForm};
 use crate::explain::{self, Analyzed, ExplainOptions, Explained};
-use crate::output::{OutputColumn, with_record_fields};
-use crate::prometheus::{Scans, show_scans};
-use crate::row_by_row::{only_calls_first, waits_for_session};
-use crate::statement_memory::{Memory, StatementMemory};
-use crate::statistics::Source;
+use crate::prepare::{OutputColumn, with_record_fields};
+use crate::prometheus::{Scan, show_scans};
 use arrow::array::RecordBatch;
 use cost::StatisticsCache;
 use datafusion::common::ScalarValue;
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::runtime_env::RuntimeEnv;
+use definitions::Stage;
+use definitions::cache::Cache;
 use definitions::continuous::ContinuousDef;
 use exec::executor::{EngineOptions, runtime, with_pool};
 use functions::error::from_datafusion;
 use functions::options::QueryMemory;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use lowering::Surroundings;
 use planning::state;
-use proto::{Clock, MemoryQuota, Result};
+use proto::{Clock, MemoryQuota, Result, Shortcut};
 use resources::cooperative::Scheduling;
 use resources::quota::Quotas;
 use resources::workers::{Rows, Workers};
 use semantics::host;
+use session_calls::{only_calls_first, waits_for_session};
+use statement_memory::StatementMemory;
 use std::sync::Arc;
 use tree::stack::{with_large_stack, with_large_stack_async};
 
@@ -52,8 +57,9 @@ pub struct Engine {
     runtime: Arc<RuntimeEnv>,
     quotas: Arc<Quotas>,
     statements: Arc<StatementMemory>,
-    statistics: Source,
-    pub(crate) scans: Arc<Scans>,
+    statistics: StatisticsAccess,
+    /// The prepared scans of PromQL. A role uses about eight in a database.
+    scans: Arc<Cache<Scan, Arc<Prepared>>>,
     clock: Arc<dyn Clock>,
     /// `None`: queries are computed where their rows are asked for.
     workers: Option<Arc<Workers>>,
@@ -63,13 +69,14 @@ impl Engine {
     pub fn new(options: &EngineOptions, clock: Arc<dyn Clock>) -> Engine {
         let statements = Arc::new(StatementMemory::new(options.memory_bytes));
         let runtime = runtime(options);
-        let statistics = Source { cache: Arc::new(StatisticsCache::new(Arc::clone(&clock))), is_for_explain: false };
+        let statistics =
+            StatisticsAccess { cache: Arc::new(StatisticsCache::new(Arc::clone(&clock))), is_for_explain: false };
         Engine {
             quotas: Arc::new(Quotas::new(&runtime.memory_pool)),
             runtime,
             statements,
             statistics,
-            scans: Arc::default(),
+            scans: Arc::new(Cache::new(Shortcut::StatementCache, Stage::Binding)),
             clock,
             workers: None,
         }
@@ -134,7 +141,7 @@ impl Engine {
     ) -> Result<QueryResult> {
         let engine = self.limited(context.settings.quota.as_ref());
         let planned = engine.planned(prepared, params, context).await?;
-        if crate::row_by_row::waits_for_session(&planned.plan) {
+        if waits_for_session(&planned.plan) {
             let only_calls_first = only_calls_first(&planned.plan);
             let stream = host::workers()?.carry(planned.interruptible()?.rows(), &engine.runtime.memory_pool);
             let stream = with_record_fields(stream, &prepared.columns);
@@ -169,7 +176,18 @@ impl Engine {
         }
     }
 
-    pub(crate) fn query_memory(&self) -> QueryMemory {
+    /// For expressions that the statement computes without a plan. The host answers for as long as the caller keeps `context`.
+    pub fn surroundings(&self, context: &QueryContext) -> Surroundings {
+        let QueryContext { settings, relations, .. } = context;
+        Surroundings::new(
+            settings,
+            self.limited(settings.quota.as_ref()).query_memory(),
+            relations.sequences(),
+            relations.host(),
+        )
+    }
+
+    fn query_memory(&self) -> QueryMemory {
         QueryMemory::of(&self.runtime)
     }
 

@@ -1,23 +1,24 @@
 //! From a prepared statement to the cut plan of one run: through the plan cache, or with the run's values as literals.
 
 use super::{Engine, Prepared};
-use crate::context::{QueryContext, Relation, Scope};
+use crate::context::{Dependencies, QueryContext, Relation, Scope};
+use crate::continuous;
 use crate::cut::fragment;
-use crate::dependencies::Dependencies;
-use crate::output::OutputColumn;
-use crate::plan_cache::{Evaluator, GenericPlan, Instance, Template, TemplateValues};
-use crate::prepare::Planner;
+use crate::parameters::TemplateValues;
+use crate::plan_cache::{Evaluator, GenericPlan, Instance, Template};
+use crate::prepare::{OutputColumn, Planner};
+use crate::prometheus::{Scan, ScanRunner};
+use crate::rules::{last_point, newest_samples, ranked_rows, time_limit};
 use crate::state::{session_state, with_session};
-use crate::{continuous, last_point, ranked_rows, time_limit};
 use datafusion::common::metadata::ScalarAndMetadata;
 use datafusion::common::{ParamValues, ScalarValue};
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{SessionState, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use datafusion::physical_plan::execute_stream;
 use datafusion::prelude::SessionConfig;
 use definitions::DateParsingContext;
-use exec::executor::{PARTITIONS_MAX, task};
+use exec::executor::{STREAMS_MAX, task};
 use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config, shortcuts};
@@ -26,10 +27,9 @@ use futures::{StreamExt, TryStreamExt};
 use proto::{Error, Result, Shortcut};
 use resources::workers::Rows;
 use semantics::host;
+use semantics::plans::Plan;
 use std::sync::Arc;
 use tree::stack::with_large_stack_async;
-
-type Plan = Arc<dyn ExecutionPlan>;
 
 /// Statements with more expressions are planned for each run, so that cached plans take little memory.
 const CACHED_EXPRESSIONS_MAX: usize = 4_000;
@@ -104,24 +104,6 @@ impl Engine {
         with_large_stack_async(self.plan(prepared, params, context)).await
     }
 
-    /// The plan and the rows of a statement that an operator of another one runs. EXPLAIN needs a plan `with_literals`.
-    pub(crate) fn nested<'a>(
-        &'a self,
-        prepared: &'a Prepared,
-        params: &'a [ScalarValue],
-        context: &'a QueryContext,
-        with_literals: bool,
-    ) -> BoxFuture<'a, Result<(Plan, Rows)>> {
-        Box::pin(async move {
-            let planned = match with_literals {
-                true => with_large_stack_async(Box::pin(self.plan(prepared, params, context))).await?,
-                false => self.planned(prepared, params, context).await?,
-            };
-            let planned = planned.interruptible()?;
-            Ok((Arc::clone(&planned.plan), planned.rows()))
-        })
-    }
-
     /// A plan for these values alone.
     pub(super) async fn plan(
         &self,
@@ -136,7 +118,7 @@ impl Engine {
         let Lowered { mut plan, dependencies, .. } = lowered(prepared, &params, &state, &scope)?;
         fit_to_relations(&mut state, &dependencies, &scope);
         if !params.is_empty() {
-            plan = crate::plan_cache::with_literals(plan, &ParamValues::List(params)).map_err(from_datafusion)?;
+            plan = crate::parameters::with_literals(plan, &ParamValues::List(params)).map_err(from_datafusion)?;
         }
         match continuous::rewritten(&plan, &[], &state, &scope).map_err(from_datafusion)? {
             Some(rewritten) => self.over_partials(rewritten.plan, &state, &scope).await,
@@ -203,7 +185,7 @@ impl Engine {
 
     fn scope(&self, prepared: &Prepared, context: &QueryContext) -> Arc<Scope> {
         let scope = prepared.scope(context);
-        scope.statistics.source.get_or_init(|| self.statistics.clone());
+        scope.statistics.access.get_or_init(|| self.statistics.clone());
         scope
     }
 
@@ -213,8 +195,28 @@ impl Engine {
     }
 
     fn ready(&self, Instance { plan, small }: Instance, mut config: SessionConfig) -> Planned {
-        config.set_extension(Arc::new(self.clone()));
+        config.set_extension::<Box<dyn ScanRunner>>(Arc::new(Box::new(self.clone())));
         Planned { plan, task: task(config, &self.runtime, self.scheduling()), small }
+    }
+}
+
+impl ScanRunner for Engine {
+    fn scan<'a>(
+        &'a self,
+        scan: Scan,
+        params: &'a [ScalarValue],
+        context: &'a QueryContext,
+        with_literals: bool,
+    ) -> BoxFuture<'a, Result<(Plan, Rows)>> {
+        Box::pin(async move {
+            let prepared = self.prepare_scan(scan, context)?;
+            let planned = match with_literals {
+                true => with_large_stack_async(Box::pin(self.plan(&prepared, params, context))).await?,
+                false => self.planned(&prepared, params, context).await?,
+            };
+            let planned = planned.interruptible()?;
+            Ok((Arc::clone(&planned.plan), planned.rows()))
+        })
     }
 }
 
@@ -251,8 +253,7 @@ async fn physical(optimized: &LogicalPlan, reads_partials: bool, state: &Session
 /// Tells scans and nodes which rows they may leave out.
 fn marked(plan: Plan, state: &SessionState, scope: &Scope) -> datafusion::common::Result<Plan> {
     let plan = scope.rewritten(Shortcut::RankedRows, plan, |plan| ranked_rows::mark(plan, state.config_options()))?;
-    let plan =
-        scope.rewritten(Shortcut::LastPoints, plan, |plan| crate::prometheus::mark_newest(last_point::mark(plan)?))?;
+    let plan = scope.rewritten(Shortcut::LastPoints, plan, |plan| newest_samples::mark(last_point::mark(plan)?))?;
     scope.rewritten(Shortcut::TimeLimits, plan, time_limit::mark)
 }
 
@@ -283,9 +284,10 @@ fn configured(mut config: SessionConfig, scope: &Arc<Scope>) -> SessionConfig {
     config.set_extension(Arc::clone(scope));
     let options = config.options_mut();
     // At least two, or there would be no exchanges to cut at.
-    options.execution.target_partitions = settings.partitions.clamp(2, PARTITIONS_MAX);
+    options.execution.target_partitions = settings.parallelism.clamp(2, STREAMS_MAX);
     options.optimizer.prefer_existing_union = true;
-    // Partitions share the hash table of a side that may be broadcast, so that the other side need not be partitioned.
+    options.optimizer.join_reordering = settings.shortcuts.takes_always(Shortcut::BuildSides);
+    // Streams share the hash table of a side that may be broadcast, so that the other side need not be spread by hash.
     options.optimizer.hash_join_single_partition_threshold_rows = crate::join::SENT_ROWS_MAX;
     // They are filled in while the plan runs, in one process.
     options.optimizer.enable_dynamic_filter_pushdown = false;

@@ -1,19 +1,18 @@
 //! A prepared statement: its lowered plan, what that depends on, and its cached plans.
 
 use crate::bindable::Bindable;
-use crate::context::{QueryContext, Scope};
-use crate::dependencies::Dependencies;
-use crate::output::OutputColumn;
+use crate::context::{Dependencies, QueryContext, Scope};
 use crate::plan_cache::PlanCache;
+use crate::prepare::OutputColumn;
 use datafusion::common::ScalarValue;
 use datafusion::common::metadata::{FieldMetadata, ScalarAndMetadata};
-use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::LogicalPlan;
 use definitions::{Settings, SettingsKey};
-use functions::cast::convert_scalar;
+use functions::casts::cast::convert_scalar;
 use functions::error::from_datafusion;
 use proto::{Error, Result, SqlState};
 use semantics::host;
+use semantics::plans::{any_expr, any_node};
 use std::sync::Arc;
 use types::{PgType, Zone};
 
@@ -57,12 +56,7 @@ impl Prepared {
 
     /// Whether it calls a function that the session's task must answer.
     pub fn calls_session(&self) -> bool {
-        let mut found = false;
-        let _ = self.plan.apply_with_subqueries(|node| {
-            found |= node.expressions().iter().any(host::calls_session) || crate::prometheus::calls_session(node);
-            Ok(TreeNodeRecursion::Continue)
-        });
-        found
+        any_node(&self.plan, |node| any_expr(node, host::calls_session) || crate::prometheus::calls_session(node))
     }
 
     pub fn dependencies(&self) -> &Dependencies {

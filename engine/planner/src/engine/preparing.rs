@@ -1,10 +1,11 @@
 //! Binding and preparing: all that the engine does with a statement before it has values and a snapshot.
 
-use super::{Engine, Prepared, state};
+use super::planning::state;
+use super::{Engine, Prepared};
 use crate::bindable::{Bindable, Written};
-use crate::context::{QueryContext, Scope};
-use crate::dependencies::Dependencies;
+use crate::context::{Dependencies, QueryContext, Scope};
 use crate::prepare::Planner;
+use crate::prometheus::Scan;
 use binder::Environment;
 use definitions::Stage;
 use proto::Result;
@@ -55,6 +56,16 @@ impl Engine {
                 expressions_count,
             })
         })
+    }
+
+    pub(super) fn prepare_scan(&self, scan: Scan, context: &QueryContext) -> Result<Arc<Prepared>> {
+        let key = self.scans.key(scan.clone(), &context.settings);
+        if let Some(known) = self.scans.get(&key).filter(|known| known.is_current(context)) {
+            return Ok(known);
+        }
+        let prepared = Arc::new(self.prepare_bindable(Arc::new(scan), context)?.shared());
+        self.scans.put(key, Arc::clone(&prepared));
+        Ok(prepared)
     }
 
     /// Calls the binder with the context's catalog.

@@ -2,9 +2,10 @@
 
 use super::*;
 use crate::cut::fragment;
-use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use datafusion::physical_plan::execute_stream;
 use exec::executor::task;
 use futures::TryStreamExt;
+use semantics::plans::Plan;
 
 /// Runs a statement without parameters whose hash joins all collect their build side, which is the planner's choice for
 /// small ones only. Also gives the cut plan.
@@ -12,7 +13,7 @@ pub(crate) async fn run_collecting_builds(
     engine: &Engine,
     prepared: &Prepared,
     context: &QueryContext,
-) -> Result<(Arc<dyn ExecutionPlan>, Vec<RecordBatch>)> {
+) -> Result<(Plan, Vec<RecordBatch>)> {
     let scope = prepared.scope(context);
     let mut state = state(&scope, &engine.runtime);
     let optimizer = &mut state.config_mut().options_mut().optimizer;
@@ -30,11 +31,7 @@ pub(crate) async fn run_collecting_builds(
 }
 
 /// The cut plan of a statement without parameters.
-pub(crate) async fn physical_plan(
-    engine: &Engine,
-    prepared: &Prepared,
-    context: &QueryContext,
-) -> Arc<dyn ExecutionPlan> {
+pub(crate) async fn physical_plan(engine: &Engine, prepared: &Prepared, context: &QueryContext) -> Plan {
     engine.plan(prepared, &[], context).await.expect("a test's statement can be planned").plan
 }
 

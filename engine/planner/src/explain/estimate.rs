@@ -1,7 +1,7 @@
 //! Cost, rows and width in the style of PostgreSQL.
 
-use crate::exchange::{NodePart, RemoteExec};
-use crate::statistics::{estimate, of_exchange};
+use crate::exchange::estimate::{estimate, of_exchange};
+use crate::exchange::remote::{NodePart, RemoteExec};
 use datafusion::physical_plan::ExecutionPlan;
 use exec::fragment::estimate::Estimate as Rows;
 use exec::fragment::scan::ChunkScan;

@@ -2,7 +2,8 @@
 //! milliseconds, sizes in bytes.
 
 use super::ExplainOptions;
-use super::tree::{Explained, PlanNode, Title, Value};
+use super::tree::{Explained, PlanNode, Value};
+use crate::titles::Title;
 use std::time::Duration;
 
 impl Explained {

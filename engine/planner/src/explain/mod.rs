@@ -1,7 +1,7 @@
 //! EXPLAIN in the words PostgreSQL and TimescaleDB users know: which node runs what over which chunks, why the rest runs on
 //! the access node, and with ANALYZE what it cost.
 //!
-//! `walk` goes through a plan that was cut and makes a [`PlanNode`] of each operator; `words` has their names, `estimate`
+//! `walk` goes through a plan that was cut and makes a [`PlanNode`] of each operator; `words` has their details, `estimate`
 //! and `spent` the numbers. `tree` is what comes out, `text` and `json` print it.
 //!
 //! Times of EXPLAIN ANALYZE include what is below, as PostgreSQL's do: for an operator the work of all threads, for a
@@ -15,8 +15,7 @@ mod tree;
 mod walk;
 mod words;
 
-pub use tree::{Explained, PlanNode, Title, Value};
-pub(crate) use words::operator;
+pub use tree::{Explained, PlanNode, Value};
 
 use datafusion::physical_plan::ExecutionPlan;
 use std::time::Duration;

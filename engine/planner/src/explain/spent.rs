@@ -1,7 +1,7 @@
 //! Where time and rows went, out of what operators measured.
 
 use super::tree::Value;
-use crate::exchange::RemoteExec;
+use crate::exchange::remote::RemoteExec;
 use datafusion::physical_plan::ExecutionPlan;
 use exec::fragment::metrics::{Answer, FragmentMetrics, OperatorMetrics};
 use exec::metrics::operator_metrics;

@@ -83,8 +83,8 @@ fn bytes(count: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tree::Title;
     use super::*;
+    use crate::titles::Title;
 
     #[test]
     fn bytes_are_told_in_units_a_human_knows() {

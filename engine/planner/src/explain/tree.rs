@@ -1,7 +1,7 @@
 //! A plan as EXPLAIN shows it, whatever the format.
 
 use super::estimate::Estimate;
-use std::fmt;
+use crate::titles::Title;
 use std::time::Duration;
 
 /// A plan and what it took as a whole.
@@ -24,15 +24,6 @@ pub struct PlanNode {
     pub(crate) children: Vec<PlanNode>,
 }
 
-/// What an operator is called: `name (detail) on relation`.
-#[derive(Debug, Clone)]
-pub struct Title {
-    pub(crate) name: String,
-    /// What the detail tells, for formats in which everything has a name.
-    pub(crate) detail: Option<(&'static str, String)>,
-    pub(crate) relation: Option<String>,
-}
-
 #[derive(Debug, Clone)]
 pub(crate) struct Actual {
     /// `None`: nobody measured it, or nobody wants to know.
@@ -52,35 +43,6 @@ pub enum Value {
     Bytes(u64),
     Time(Duration),
     Parts(Vec<(&'static str, Value)>),
-}
-
-impl Title {
-    pub fn new(name: impl Into<String>) -> Title {
-        Title { name: name.into(), detail: None, relation: None }
-    }
-
-    pub fn on(self, relation: impl Into<String>) -> Title {
-        Title { relation: Some(relation.into()), ..self }
-    }
-
-    pub(crate) fn with(self, what: &'static str, detail: impl Into<String>) -> Title {
-        Title { detail: Some((what, detail.into())), ..self }
-    }
-
-    /// An operator that PostgreSQL leaves to an extension.
-    pub(crate) fn custom(provider: &str) -> Title {
-        Title::new("Custom Scan").with("Custom Plan Provider", provider)
-    }
-}
-
-impl fmt::Display for Title {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)?;
-        if let Some((_, detail)) = &self.detail {
-            write!(f, " ({detail})")?;
-        }
-        self.relation.as_ref().map_or(Ok(()), |relation| write!(f, " on {relation}"))
-    }
 }
 
 impl PlanNode {

@@ -4,15 +4,15 @@
 use super::ExplainOptions;
 use super::estimate::Estimate;
 use super::spent::{input_rows, input_rows_of, size, subtotal, times, traffic, with_below};
-use super::tree::{Actual, PlanNode, Title, Value};
-use super::words::{details, operator, plumbing, rows_of, shown, silent, unwrapped};
-use crate::broadcast::SentRows;
-use crate::build_side::{BYTES_MAX, CollectedExec, Seen};
-use crate::exchange::{NodePart, RemoteExec};
+use super::tree::{Actual, PlanNode, Value};
+use super::words::{details, plumbing, rows_of, shown, silent, unwrapped};
+use crate::exchange::broadcast::SentRows;
+use crate::exchange::build_side::{BYTES_MAX, CollectedExec, Seen};
+use crate::exchange::remote::{NodePart, RemoteExec};
+use crate::exchange::runtime_inputs::Outcome;
+use crate::exchange::shuffle::ExchangeInput;
 use crate::prometheus::PromqlExec;
-use crate::runtime_inputs::Outcome;
-use crate::shuffle::ExchangeInput;
-use crate::subquery::{ApplyExec, OuterRowExec};
+use crate::titles::{Title, operator};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
@@ -24,6 +24,7 @@ use exec::fragment::shuffled_rows::ShuffledRows;
 use proto::{PredicateKind, ScanTotals};
 use resources::cooperative;
 use std::time::Duration;
+use subqueries::{ApplyExec, OuterRowExec};
 
 pub(crate) struct Walk<'a> {
     pub options: &'a ExplainOptions,
@@ -117,7 +118,7 @@ impl Walk<'_> {
 
     fn remote(&self, remote: &RemoteExec) -> PlanNode {
         let measured = self.analyzed.then(|| with_below(remote));
-        if let Some(Outcome::Instead(plan)) = remote.settled() {
+        if let Some(Outcome::Instead(plan)) = remote.outcome() {
             let mut node = self.node(Title::new("Gather"), remote, measured.as_ref());
             let (name, why) = instead(remote, plan.as_ref());
             node.tell_text(name, why);
@@ -372,7 +373,7 @@ fn removed(plan: &dyn ExecutionPlan, input: u64, output: u64) -> Option<(&'stati
 fn learnt(scan: &ChunkScan, remote: &RemoteExec, node: &mut PlanNode) {
     let runtime = &remote.fragment.runtime;
     let name = |id| scan.columns.iter().position(|c| c.id == id).map(|at| scan.schema().field(at).name().clone());
-    if let Some(Outcome::Sent(learnt)) = remote.settled() {
+    if let Some(Outcome::Sent(learnt)) = remote.outcome() {
         for learnt in learnt.iter().filter(|learnt| learnt.scan == scan.scan) {
             let column = name(learnt.predicate.column).unwrap_or_default();
             let values = match &learnt.predicate.kind {

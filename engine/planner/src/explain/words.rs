@@ -1,14 +1,13 @@
-//! What operators and what they do are called.
+//! Which operators are shown, and the words for what they do.
 
-use super::tree::{Title, Value};
-use crate::exchange::RemoteExec;
+use super::tree::Value;
+use crate::exchange::remote::RemoteExec;
 use chrono::DateTime;
-use datafusion::common::JoinType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
+use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::joins::HashJoinExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
@@ -16,9 +15,10 @@ use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMerge
 use datafusion::scalar::ScalarValue;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::plain;
-use functions::canonical::original;
+use functions::keys::canonical::original;
 use lowering::lower::without_numbers;
 use resources::cooperative;
+use samples::{Goal, SeriesExec};
 use std::sync::Arc;
 
 /// What only brings rows from here to there.
@@ -37,59 +37,6 @@ pub(crate) fn silent(name: &str) -> bool {
             | "RepartitionExec"
             | "ProjectionExec"
     )
-}
-
-/// The operator as PostgreSQL would call it.
-pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
-    if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
-        let kind = match aggregate.group_expr().is_empty() {
-            true => "Aggregate",
-            false => "HashAggregate",
-        };
-        let step = match aggregate.mode() {
-            AggregateMode::Partial => "partial",
-            AggregateMode::PartialReduce => "partial, per data node",
-            AggregateMode::Final | AggregateMode::FinalPartitioned => "final",
-            AggregateMode::Single | AggregateMode::SinglePartitioned => "complete",
-        };
-        return Title::new(kind).with("Partial Mode", step);
-    }
-    if let Some(scan) = plan.downcast_ref::<ChunkScan>() {
-        let table = scan.source.as_ref().map_or("?", |source| &source.table.name);
-        return Title::new("Seq Scan").on(table);
-    }
-    if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
-        return match join.join_type() {
-            JoinType::Inner => Title::new("Hash Join"),
-            other => Title::new(format!("Hash {other} Join")),
-        };
-    }
-    if plan.downcast_ref::<SortExec>().is_some_and(|sort| sort.fetch().is_some()) {
-        return Title::new("Sort").with("Sort Method", "top-N");
-    }
-    Title::new(match plan.name() {
-        "BoundedWindowAggExec" | "WindowAggExec" => "WindowAgg",
-        "CoalescePartitionsExec" => "Gather",
-        "AsOfMergeExec" => "As-Of Join",
-        "CrossJoinExec" | "NestedLoopJoinExec" => "Nested Loop",
-        "DataSourceExec" => "Values Scan",
-        "LazyMemoryExec" | "StreamingTableExec" => "Function Scan",
-        "RecursiveQueryExec" => "Recursive Union",
-        "UnnestExec" => "ProjectSet",
-        "WorkTableExec" => "WorkTable Scan",
-        "PromqlExec" => return Title::custom("PromQL"),
-        "SeriesExec" => return Title::custom("Series"),
-        "ApplyExec" => return Title::custom("Apply"),
-        "GapFillExec" | "LocalGapFillExec" => return Title::custom("GapFill"),
-        "GlobalLimitExec" | "LocalLimitExec" => "Limit",
-        "ScalarSubqueryExec" => "InitPlan",
-        "SentRows" => "Broadcast Scan",
-        "ShuffledRows" => "Shuffle Scan",
-        "SortPreservingMergeExec" => "Merge Append",
-        "InterleaveExec" | "UnionExec" | "UnionInTurnExec" => "Append",
-        "PlaceholderRowExec" | "EmptyExec" => "Result",
-        other => other.strip_suffix("Exec").unwrap_or(other),
-    })
 }
 
 /// What the operator does in particular.
@@ -125,7 +72,7 @@ pub(crate) fn details(plan: &dyn ExecutionPlan) -> Vec<(&'static str, Value)> {
         });
         details.push(("Sort Key", Value::List(keys.collect())));
     }
-    details.extend(plan.downcast_ref().and_then(crate::prometheus::details));
+    details.extend(plan.downcast_ref().and_then(series_details));
     if let Some(rows) = plan.fetch() {
         details.push(("Limit", Value::Count(rows as u64)));
     }
@@ -194,4 +141,13 @@ pub(crate) fn unwrapped(name: &str) -> String {
         }
     }
     text
+}
+
+/// How much of a PromQL selector's work the nodes do.
+fn series_details(series: &SeriesExec) -> Option<(&'static str, Value)> {
+    let Goal::Leaf(leaf) = series.decoded_task()?.goal else { return None };
+    Some(match series.mode.has_whole_series {
+        true => ("Computes", Value::Text(leaf.to_string())),
+        false => ("Not pushed down", Value::Text("samples of one series may lie on several data nodes".to_owned())),
+    })
 }

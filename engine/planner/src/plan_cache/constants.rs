@@ -3,8 +3,7 @@
 //!
 //! Invariant: the optimizer can compute nothing of a lifted plan that another run would compute differently.
 
-use super::parameters::{map_expressions, parameter};
-use crate::prepare::position;
+use crate::parameters::{map_expressions, parameter, position};
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::metadata::ScalarAndMetadata;
@@ -16,12 +15,12 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Volatility, binary_expr, cast};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use functions::LARGE_BYTES;
-use functions::arrays::innermost;
-use functions::cast::TIME_CASTS;
+use functions::casts::cast::TIME_CASTS;
 use functions::error::to_datafusion;
-use functions::gapfill::BUCKET;
-use functions::in_set::LIST_ITEMS_MAX;
+use functions::internal::in_set::LIST_ITEMS_MAX;
+use functions::lists::innermost;
 use functions::scalar::{Function, Overload};
+use functions::time::gapfill::BUCKET;
 use functions::types::{Class, class};
 use proto::Error;
 use std::sync::Arc;

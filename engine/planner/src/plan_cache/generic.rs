@@ -1,25 +1,26 @@
 //! A generic plan: an optimized logical plan with parameters, and all that must be the same for another run to use it.
 
 use super::constants::{Constant, Evaluator, Keys, is_stable_call, lift, released};
-use super::join_conditions::AcrossJoins;
-use super::parameters::{filled_in, map_expressions, map_inner, with_opaque_calls};
+use super::join_conditions::across_joins;
 use super::template::Template;
-use crate::context::Scope;
+use crate::context::{Dependencies, Scope};
 use crate::continuous::{self, Basis, Rewritten, Window};
-use crate::dependencies::Dependencies;
-use crate::subquery::Apply;
-use datafusion::common::tree_node::{TransformedResult, TreeNode, TreeNodeRecursion};
+use crate::parameters::{filled_in, map_expressions, map_inner, with_opaque_calls};
+use datafusion::common::tree_node::{TransformedResult, TreeNode};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan};
-use datafusion::optimizer::{Optimizer, OptimizerRule};
+use datafusion::optimizer::Optimizer;
 use definitions::{Settings, SettingsKey, Stage};
 use functions::error::to_datafusion;
 use parking_lot::Mutex;
 use proto::{Error, Shortcut};
 use semantics::host::{self, HostFunction};
+use semantics::plans::rule::around;
+use semantics::plans::{any_expr, any_node};
 use std::sync::Arc;
+use subqueries::Apply;
 
 pub(crate) struct GenericPlan {
     /// Its template and its cuts have no other key.
@@ -61,7 +62,7 @@ impl GenericPlan {
         let (Analyzed { plan, constants, windows }, aggregates) =
             Basis::of(scope, || analyzed(lowered, evaluator, state, scope))?;
         let rules = state.optimizers().iter().cloned().map(|rule| match rule.name() {
-            "push_down_filter" => Arc::new(AcrossJoins(rule)) as Arc<dyn OptimizerRule + Send + Sync>,
+            "push_down_filter" => around(&rule, across_joins),
             _ => rule,
         });
         let plan = optimized(plan, &Optimizer::with_rules(rules.collect()), state)?;
@@ -155,11 +156,7 @@ fn optimized(analyzed: LogicalPlan, optimizer: &Optimizer, state: &SessionState)
 /// Whether a physical plan would hold something of one run: a value that its planner computes, or a call with that run's clock,
 /// session and sequences.
 fn needs_its_run(plan: &LogicalPlan) -> bool {
-    let applies = plan.apply_with_subqueries(|node| match node {
-        LogicalPlan::Extension(own) if own.node.as_any().is::<Apply>() => Ok(TreeNodeRecursion::Stop),
-        _ => Ok(TreeNodeRecursion::Continue),
-    });
-    !matches!(applies, Ok(TreeNodeRecursion::Continue))
+    any_node(plan, |node| Apply::of(node).is_some())
         || any_part(plan, |node, part, schema| match (node, part) {
             // The filter above has the same expressions.
             (LogicalPlan::TableScan(_), _) => false,
@@ -175,13 +172,8 @@ fn is_stable_host_call(_: &LogicalPlan, part: &Expr, _: &DFSchema) -> bool {
 
 /// Whether `is` holds for a part of an expression, with its node and the columns that it may read.
 fn any_part(plan: &LogicalPlan, is: impl Fn(&LogicalPlan, &Expr, &DFSchema) -> bool) -> bool {
-    let walk = plan.apply_with_subqueries(|node| {
+    any_node(plan, |node| {
         let schema = merge_schema(&node.inputs());
-        node.apply_expressions(|expr| {
-            expr.apply(|part| {
-                Ok(if is(node, part, &schema) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-            })
-        })
-    });
-    !matches!(walk, Ok(TreeNodeRecursion::Continue))
+        any_expr(node, |expr| !matches!(expr.exists(|part| Ok(is(node, part, &schema))), Ok(false)))
+    })
 }

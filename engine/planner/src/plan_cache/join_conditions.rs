@@ -5,27 +5,19 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::common::{JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Filter, Join, LogicalPlan, Operator, binary_expr};
-use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
+use datafusion::optimizer::OptimizerConfig;
+use semantics::plans::rule::LogicalRule;
 use std::sync::Arc;
 
 /// Wraps the rule that pushes filters down, because a filter stands right above a join only on its way there.
-#[derive(Debug)]
-pub(super) struct AcrossJoins(pub Arc<dyn OptimizerRule + Send + Sync>);
-
-impl OptimizerRule for AcrossJoins {
-    fn name(&self) -> &str {
-        self.0.name()
-    }
-
-    fn apply_order(&self) -> Option<ApplyOrder> {
-        self.0.apply_order()
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        match with_inferred(&plan, Vec::new())? {
-            Some(plan) => Ok(Transformed::yes(self.0.rewrite(plan, config)?.data)),
-            None => self.0.rewrite(plan, config),
-        }
+pub(super) fn across_joins(
+    inner: &LogicalRule,
+    plan: LogicalPlan,
+    config: &dyn OptimizerConfig,
+) -> Result<Transformed<LogicalPlan>> {
+    match with_inferred(&plan, Vec::new())? {
+        Some(plan) => Ok(Transformed::yes(inner.rewrite(plan, config)?.data)),
+        None => inner.rewrite(plan, config),
     }
 }
 

@@ -11,12 +11,10 @@
 mod constants;
 mod generic;
 mod join_conditions;
-mod parameters;
 mod template;
 
 pub(super) use constants::Evaluator;
 pub(super) use generic::GenericPlan;
-pub(super) use parameters::{TemplateValues, with_literals, with_values};
 pub(super) use template::{Instance, Template};
 
 use crate::context::Scope;

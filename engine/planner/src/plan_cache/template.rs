@@ -4,15 +4,16 @@
 //! The cut and its encoded fragments are kept while the same chunks are left, unless the fragments wait for rows or results of their
 //! run. Then each run is cut anew, and so decides again between sending a join's side along and shuffling.
 
-use super::parameters::slot_for;
-use crate::build_side::CollectedExec;
 use crate::context::Scope;
-use crate::cut::{can_travel, fragment, ids_on};
-use crate::exchange::{RemoteExec, Run};
+use crate::cut::placement::can_travel;
+use crate::cut::{fragment, ids_on};
+use crate::exchange::build_side::CollectedExec;
+use crate::exchange::remote::{RemoteExec, Run};
+use crate::exchange::small_query::Load;
 use crate::join::Join;
-use crate::provider::{Located, narrowed};
-use crate::rows_scan::RowsScan;
-use crate::small_query::Load;
+use crate::parameters::slot_for;
+use crate::scans::provider::{Located, narrowed};
+use crate::scans::rows_scan::RowsScan;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
@@ -28,11 +29,10 @@ use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::home;
 use parking_lot::Mutex;
 use proto::{NodeName, ScanChunks, Shortcut};
+use semantics::plans::Plan;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tree::stack::with_large_stack;
-
-type Plan = Arc<dyn ExecutionPlan>;
 
 /// Of one template, for other sets of chunks.
 const CUTS_MAX: usize = 3;
@@ -60,7 +60,7 @@ struct Cut {
     places: Places,
     /// `None` when each run needs a cut of its own.
     plan: Option<Plan>,
-    /// The same in one partition.
+    /// The same in one stream.
     narrow: OnceLock<Plan>,
     /// What its last runs have read.
     load: Arc<Load>,
@@ -77,7 +77,7 @@ enum Places {
 /// A plan to be run once.
 pub(crate) struct Instance {
     pub plan: Plan,
-    /// It is expected to read little, and has one partition.
+    /// It is expected to read little, and has one stream.
     pub small: bool,
 }
 
@@ -168,7 +168,7 @@ impl Template {
             let sizes = if let Some(scan) = leaf.downcast_ref::<ChunkScan>() {
                 let planned = scan.source.as_ref().expect("the coordinator's scans know their chunks");
                 if self.has_joins {
-                    crate::statistics::recall(&planned.relation, scope);
+                    crate::scans::statistics::recall(&planned.relation, scope);
                 }
                 let table = Located::of(&planned.relation, &scan.schema(), &planned.filters, values, scope)?;
                 if self.has_joins && planned.estimate.is_some() != table.source.estimate.is_some() {

@@ -1,20 +1,17 @@
 //! PromQL in a plan: the function `promql`, and `promql_request`, which serves the HTTP API.
 //!
-//! 1. While the statement is planned, `table` looks up the table of samples. That checks the role's privileges, and makes the plan
+//! 1. While the statement is planned, `prepare::promql` looks up the table of samples. That checks the role's privileges, and makes the plan
 //!    depend on the table. The call becomes a `node` above the row of its arguments.
 //! 2. When that row comes, the `operator` parses the query. Its text is therefore a value like any other, and no part of a plan.
 //! 3. `reading` runs a `scan` for each selector, at the statement's snapshot. A scan is a prepared statement whose parameters are
 //!    the times, the matchers and the work for each series, so a few cached plans serve all queries.
-//! 4. The nodes compute what `push_down` allows. Their results are merged, and the rest of the query is evaluated here.
+//! 4. The nodes compute the series that they have in full. Their results are merged, and the rest of the query is evaluated here.
 
 mod node;
 mod operator;
-mod push_down;
 mod reading;
 mod scan;
-mod table;
 
-pub(crate) use node::{PromqlPlanner, calls_session, is_own};
+pub(crate) use node::{Node, Operation, calls_session, is_own, physical};
 pub(crate) use operator::{PromqlExec, show_scans};
-pub(crate) use push_down::{details, mark_newest, placed};
-pub(crate) use scan::Scans;
+pub(crate) use scan::{Scan, ScanRunner, Table};

@@ -1,25 +1,21 @@
 //! The logical node of both operators. The optimizer moves no condition on its columns through it, and keeps all of its input.
 
 use super::operator::PromqlExec;
-use super::table::Table;
-use datafusion::catalog::Session;
+use super::scan::Table;
 use datafusion::common::{DFSchema, DFSchemaRef, Result};
 use datafusion::logical_expr::execution_props::ExecutionProps;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore};
 use datafusion::physical_expr::create_physical_expr;
-use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
-use futures::future::{BoxFuture, ready};
 use samples::{Mode, SeriesExec, parts_schema, points_schema};
-use std::cmp::Ordering;
+use semantics::plans::Plan;
+use semantics::{incomparable, node_methods};
 use std::fmt;
 use std::sync::Arc;
-
-type Plan = Arc<dyn ExecutionPlan>;
+use subqueries::PROMQL_NODE;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum Operation {
+pub(crate) enum Operation {
     /// Its input is the row of the function's arguments.
     Call { table: Option<Table>, is_request: bool },
     /// Its input is samples, and its one expression is the task.
@@ -27,7 +23,7 @@ pub(super) enum Operation {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(super) struct Node {
+pub(crate) struct Node {
     operation: Operation,
     input: LogicalPlan,
     exprs: Vec<Expr>,
@@ -63,24 +59,10 @@ impl Node {
     }
 }
 
-impl PartialOrd for Node {
-    fn partial_cmp(&self, other: &Node) -> Option<Ordering> {
-        (self == other).then_some(Ordering::Equal)
-    }
-}
+incomparable!(Node);
 
 impl UserDefinedLogicalNodeCore for Node {
-    fn name(&self) -> &str {
-        "PromQL"
-    }
-
-    fn inputs(&self) -> Vec<&LogicalPlan> {
-        vec![&self.input]
-    }
-
-    fn schema(&self) -> &DFSchemaRef {
-        &self.schema
-    }
+    node_methods!(name(PROMQL_NODE), input(input), schema);
 
     fn expressions(&self) -> Vec<Expr> {
         self.exprs.clone()
@@ -100,29 +82,11 @@ impl UserDefinedLogicalNodeCore for Node {
     }
 }
 
-pub(crate) struct PromqlPlanner;
-
-impl ExtensionPlanner for PromqlPlanner {
-    fn plan_extension<'a, 'b, 'c, 'd, 'e, 'f, 'g, 'h, 'future>(
-        &'a self,
-        _: &'b dyn PhysicalPlanner,
-        node: &'c dyn UserDefinedLogicalNode,
-        _: &'d [&'e LogicalPlan],
-        inputs: &'f [Plan],
-        _: &'g dyn Session,
-        context: &'h PhysicalPlanningContext,
-    ) -> BoxFuture<'future, Result<Option<Plan>>>
-    where
-        'a: 'future,
-        'b: 'future,
-        'c: 'future,
-        'd: 'future,
-        'e: 'future,
-        'f: 'future,
-        'g: 'future,
-        'h: 'future,
-    {
-        let planned = node.as_any().downcast_ref::<Node>().map(|own| own.operator(Arc::clone(&inputs[0]), context));
-        Box::pin(ready(planned.transpose()))
-    }
+/// The operator of `node`, if it is one of PromQL.
+pub(crate) fn physical(
+    node: &dyn UserDefinedLogicalNode,
+    inputs: &[Plan],
+    context: &PhysicalPlanningContext,
+) -> Option<Result<Plan>> {
+    node.as_any().downcast_ref::<Node>().map(|own| own.operator(Arc::clone(&inputs[0]), context))
 }

@@ -1,20 +1,19 @@
 //! The operator of a call. It answers each row of arguments that its input gives, which is one at most.
 
 use super::reading::{Reading, Shown, holding};
-use super::table::Table;
+use super::scan::Table;
 use arrow::array::RecordBatch;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
+use datafusion::physical_expr::EquivalenceProperties;
 use datafusion::physical_expr::expressions::Literal;
-use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, ReplaceChildrenOptions};
-use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet};
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream,
-    execute_stream,
+    ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream, execute_stream,
 };
 use functions::error::{from_datafusion, to_datafusion};
 use futures::future::BoxFuture;
@@ -23,10 +22,9 @@ use promql::{Budget, Filter, Grid, Query, When};
 use proto::{Error, SqlState};
 use resources::workers::Rows;
 use samples::{Account, PartWriter, PointRows, Request, parts_schema, points_schema, write_answer};
-use std::fmt;
+use semantics::plans::Plan;
+use semantics::{display_by_name, operator_methods};
 use std::sync::Arc;
-
-type Plan = Arc<dyn ExecutionPlan>;
 
 const DAY_MS: i64 = 86_400_000;
 /// What a request takes for each byte of its text, once it is decoded and has become the parameters of scans.
@@ -164,46 +162,17 @@ fn query_of(arguments: &[ScalarValue]) -> proto::Result<Option<Query>> {
     arguments[0].try_as_str().flatten().map(|text| Query::parse(text, when)).transpose()
 }
 
-impl DisplayAs for PromqlExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("PromqlExec")
-    }
-}
+display_by_name!(PromqlExec);
 
 impl ExecutionPlan for PromqlExec {
-    fn name(&self) -> &str {
-        "PromqlExec"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Plan> {
-        vec![&self.arguments]
-    }
+    operator_methods!(name("PromqlExec"), properties, input(arguments), no_expressions, metrics);
 
     fn benefits_from_input_partitioning(&self) -> Vec<bool> {
         vec![false]
     }
 
-    fn apply_expressions(
-        &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
-    }
-
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         Ok(PromqlExec::plan(children.swap_remove(0), self.table.clone(), self.is_request))
-    }
-
-    fn with_new_children(self: Arc<Self>, mut children: Vec<Plan>) -> Result<Plan> {
-        Ok(PromqlExec::plan(children.swap_remove(0), self.table.clone(), self.is_request))
-    }
-
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -3,12 +3,9 @@
 //! A scan starts again in two cases. If it meets a key that remote write did not make, series are identified by their metric and
 //! labels instead. If its samples do not fit into memory, the series are read in shares, one after another.
 
-use super::scan::Scan;
-use super::table::Table;
+use super::scan::{Scan, ScanRunner, Table};
 use crate::context::Scope;
-use crate::engine::Engine;
 use datafusion::execution::TaskContext;
-use datafusion::physical_plan::ExecutionPlan;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
@@ -17,6 +14,7 @@ use proto::{Error, Result, SqlState};
 use resources::interrupt;
 use resources::workers::Rows;
 use samples::{Account, Collector, Compiled, Goal, Identity, Listing, Part, Selection, Share, Task, read_parts};
+use semantics::plans::Plan;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -30,7 +28,7 @@ const QUICK_BYTES_MAX: usize = 4 << 20;
 const SHOWN_MAX: usize = 32;
 
 /// The plans of the scans so far. `None` unless EXPLAIN wants them.
-pub(super) type Shown = Arc<Mutex<Option<Vec<Arc<dyn ExecutionPlan>>>>>;
+pub(super) type Shown = Arc<Mutex<Option<Vec<Plan>>>>;
 
 pub(super) struct Reading {
     pub table: Option<Table>,
@@ -132,12 +130,11 @@ impl Reading {
         let Some(table) = &self.table else { return Ok(stream::empty().boxed()) };
         let config = self.context.session_config();
         let scope = config.get_extension::<Scope>().expect("the engine executes with its scope in the config");
-        let engine = config.get_extension::<Engine>().expect("the engine puts itself into the config");
+        let engine = config.get_extension::<Box<dyn ScanRunner>>().expect("the engine puts itself into the config");
         let compiled = Compiled::of(&task.selection.encode())?;
         let (scan, params) = Scan::new(&table.name, identity, task, &compiled, times_ms);
-        let prepared = engine.scans.prepared(scan, &engine, &scope.context)?;
         let is_shown = self.shown.lock().as_ref().is_some_and(|shown| shown.len() < SHOWN_MAX);
-        let (plan, parts) = engine.nested(&prepared, &params, &scope.context, is_shown).await?;
+        let (plan, parts) = engine.scan(scan, &params, &scope.context, is_shown).await?;
         if is_shown {
             self.shown.lock().get_or_insert_default().push(plan);
         }

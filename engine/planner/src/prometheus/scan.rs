@@ -9,18 +9,18 @@
 use super::node::{Node, Operation};
 use crate::bindable::Bindable;
 use crate::context::QueryContext;
-use crate::engine::{Engine, Prepared};
 use binder::{BoundQuery, Environment};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
-use definitions::Stage;
-use definitions::cache::Cache;
 use functions::error::from_datafusion;
+use futures::future::BoxFuture;
 use promql::{Comparison, NAME};
-use proto::{Error, Result, Shortcut, SqlState};
+use proto::{Error, Result, SqlState};
+use resources::workers::Rows;
 use samples::conditions::{self, KEY_MATCHES, LABELS_MATCH, METRIC_MATCHES};
 use samples::{Compiled, Identity, KEY, LABELS, METRIC, Mode, TIME, Task, VALUE};
+use semantics::plans::Plan;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use tree::{Body, Builder, Coercion, Computed, ExprKind, FromItem, Query, RelationName, Select};
@@ -33,8 +33,20 @@ const SHORT_MS_MAX: i64 = 30 * 60_000;
 const PARAMETERS: [PgType; 6] =
     [PgType::Timestamptz, PgType::Timestamptz, PgType::Text, PgType::Text, PgType::Text, PgType::Text];
 
+/// The table of samples, as the role of a statement may read it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Table {
+    pub name: RelationName,
+    /// The fastest that the table and the role's privileges allow.
+    pub identity: Identity,
+    /// It has the columns for the constraint on its key, but not the constraint.
+    pub lacks_constraint: bool,
+    /// A row-level policy calls a function that the session runs.
+    pub calls_session: bool,
+}
+
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) struct Scan {
+pub(crate) struct Scan {
     table: RelationName,
     mode: Mode,
     /// The names of the metrics give a range.
@@ -129,24 +141,14 @@ impl Bindable for Scan {
     }
 }
 
-/// The prepared scans of a process. A role uses about eight in a database.
-pub(crate) struct Scans(Cache<Scan, Arc<Prepared>>);
-
-impl Default for Scans {
-    fn default() -> Scans {
-        Scans(Cache::new(Shortcut::StatementCache, Stage::Binding))
-    }
-}
-
-impl Scans {
-    pub(super) fn prepared(&self, scan: Scan, engine: &Engine, context: &QueryContext) -> Result<Arc<Prepared>> {
-        let key = self.0.key(scan.clone(), &context.settings);
-        if let Some(known) = self.0.get(&key).filter(|known| known.is_current(context)) {
-            return Ok(known);
-        }
-        let prepared = engine.prepare_bindable(Arc::new(scan), context)?;
-        let prepared = Arc::new(prepared.shared());
-        self.0.put(key, Arc::clone(&prepared));
-        Ok(prepared)
-    }
+/// Whoever runs a statement also runs the scans of its calls, and puts itself into the statement's config as a `Box<dyn ScanRunner>`.
+pub(crate) trait ScanRunner: Send + Sync {
+    /// The plan and the rows of a scan. EXPLAIN needs a plan `with_literals`.
+    fn scan<'a>(
+        &'a self,
+        scan: Scan,
+        params: &'a [ScalarValue],
+        context: &'a QueryContext,
+        with_literals: bool,
+    ) -> BoxFuture<'a, Result<(Plan, Rows)>>;
 }

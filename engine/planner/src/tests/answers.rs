@@ -8,7 +8,7 @@ use crate::{Engine, Nodes, OutputColumn, QueryContext, Relation, Relations};
 use arrow::array::{ArrayRef, AsArray, RecordBatch};
 use definitions::Settings;
 use exec::EngineOptions;
-use functions::text_form;
+use functions::casts::text_form;
 use futures::TryStreamExt;
 use proto::{CommitSeq, Error, NodeName, NodeQueries, QueryId, SystemClock};
 use std::fmt::Write;

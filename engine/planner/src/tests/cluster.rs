@@ -1,18 +1,22 @@
 //! Two tables over a few nodes that keep chunks as record batches.
 
+use crate::engine::tests::physical_plan;
+use crate::exchange::remote::RemoteExec;
 use crate::target::Narrowing;
 use crate::{Engine, ExplainOptions, Explained, Nodes, QueryContext, Relation, Relations};
 use arrow::array::{
     Array, ArrayRef, Float64Array, Int32Array, Int64Array, RecordBatch, RecordBatchOptions, StringArray,
+    TimestampMicrosecondArray, UInt64Array,
 };
-use arrow::array::{TimestampMicrosecondArray, UInt64Array};
 use arrow::compute::{cast, concat_batches, take_record_batch};
 use arrow::datatypes::{DataType, Schema};
 use arrow::util::pretty::pretty_format_batches;
 use async_trait::async_trait;
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use definitions::placement::slots_of;
 use definitions::view::ViewQuery;
 use definitions::{ChunkDef, ColumnDef, ColumnSource, Hypertable, Settings, Shuffling, SpaceDimension, TableDef};
+use exec::fragment::scan::ChunkScan;
 use exec::{ChunkRequest, ChunkRows, ChunkStore, EngineOptions, Executor};
 use futures::TryStreamExt;
 use parking_lot::Mutex;
@@ -253,7 +257,7 @@ pub fn hypertable(id: u32, name: &str, nodes: &[&str], days: i64) -> TableDef {
             id,
             time_column: ColumnId(1),
             slicing: TimeSlicing::new(days * DAY_US).unwrap(),
-            space: Some(SpaceDimension { column: ColumnId(2), partitions: nodes.len() as u16 }),
+            space: Some(SpaceDimension { column: ColumnId(2), hash_slices: nodes.len() as u16 }),
             distributed: true,
             replication_factor: 1,
             data_nodes: nodes.iter().map(|n| NodeName::from(*n)).collect(),
@@ -324,7 +328,7 @@ impl Cluster {
         }
     }
 
-    /// Cuts `rows` into chunks of `def` and places them as TimescaleDB would: one space partition per node.
+    /// Cuts `rows` into chunks of `def` and places them as TimescaleDB would: one hash slice per node.
     pub fn load(&self, def: TableDef, rows: &RecordBatch) {
         let hypertable = def.hypertable.clone().unwrap();
         let names = &hypertable.data_nodes;
@@ -333,7 +337,7 @@ impl Cluster {
         let mut parts: BTreeMap<(i64, usize), Vec<u64>> = BTreeMap::new();
         for (row, slot) in slots.iter().enumerate() {
             let slice = hypertable.slicing.slice(times.value(row));
-            let part = (0..names.len()).find(|p| SlotSet::partition(*p, names.len()).contains(*slot)).unwrap();
+            let part = (0..names.len()).find(|p| SlotSet::hash_slice(*p, names.len()).contains(*slot)).unwrap();
             parts.entry((slice.start(), part)).or_default().push(row as u64);
         }
         let mut chunks = Vec::new();
@@ -345,7 +349,7 @@ impl Cluster {
                 id: proto::ChunkId(id.0),
                 table: def.id,
                 time: hypertable.slicing.slice(start),
-                slots: SlotSet::partition(part, names.len()),
+                slots: SlotSet::hash_slice(part, names.len()),
                 replicas: vec![definitions::Replica::new(names[part].clone(), id)],
                 created_us: 0,
                 compressed: false,
@@ -451,4 +455,21 @@ pub fn text(batch: &RecordBatch, in_order: bool) -> Vec<String> {
         lines[1..].sort();
     }
     lines
+}
+
+/// The scans that travel to nodes.
+pub async fn sent_scans(cluster: &Arc<Cluster>, sql: &str) -> Vec<ChunkScan> {
+    let context = cluster.context(true);
+    let prepared = cluster.engine.prepare(&statement(sql), &[], &context).unwrap();
+    let plan = physical_plan(&cluster.engine, &prepared, &context).await;
+    let mut found = Vec::new();
+    plan.apply(|node| {
+        let Some(remote) = node.downcast_ref::<RemoteExec>() else { return Ok(TreeNodeRecursion::Continue) };
+        remote.fragment.plan.apply(|node| {
+            found.extend(node.downcast_ref::<ChunkScan>().cloned());
+            Ok(TreeNodeRecursion::Continue)
+        })
+    })
+    .unwrap();
+    found
 }

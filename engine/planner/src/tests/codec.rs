@@ -8,6 +8,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use exec::fragment::codec::{decode, encode};
 use exec::fragment::scan::{ChunkScan, ScannedColumn};
 use proto::ColumnId;
+use semantics::plans::Plan;
 use std::sync::Arc;
 use types::PgType;
 
@@ -22,17 +23,17 @@ fn a_scan_keeps_everything_but_its_chunks_and_predicates() {
         ScannedColumn { id: ColumnId(9), missing: ScalarValue::Utf8(Some("x".into())) },
     ];
     let scan = ChunkScan::new(3, schema.clone(), columns.clone(), vec![], Some(10), 4, None);
-    let plan: Arc<dyn ExecutionPlan> = Arc::new(scan);
+    let plan: Plan = Arc::new(scan);
     let back = decode(&encode(&plan).unwrap(), &TaskContext::default()).unwrap();
     let back = back.downcast_ref::<ChunkScan>().unwrap();
-    assert_eq!((back.scan, back.limit, back.partitions()), (3, Some(10), 4));
+    assert_eq!((back.scan, back.limit, back.streams()), (3, Some(10), 4));
     assert_eq!((&back.columns, back.schema()), (&columns, schema));
 }
 
 #[test]
 fn a_scan_without_columns_travels() {
     let scan = ChunkScan::new(0, Arc::new(Schema::empty()), vec![], vec![], None, 2, None);
-    let plan: Arc<dyn ExecutionPlan> = Arc::new(scan);
+    let plan: Plan = Arc::new(scan);
     let back = decode(&encode(&plan).unwrap(), &TaskContext::default()).unwrap();
     assert_eq!(back.schema().fields().len(), 0);
 }
@@ -40,7 +41,7 @@ fn a_scan_without_columns_travels() {
 #[test]
 fn damaged_bytes_are_an_error() {
     let scan = ChunkScan::new(0, Arc::new(Schema::empty()), vec![], vec![], None, 2, None);
-    let plan: Arc<dyn ExecutionPlan> = Arc::new(scan);
+    let plan: Plan = Arc::new(scan);
     let bytes = encode(&plan).unwrap();
     for length in 1..bytes.len() {
         let cut = decode(&bytes[..length], &TaskContext::default());

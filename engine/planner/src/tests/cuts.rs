@@ -3,17 +3,18 @@
 use super::cluster::{Cluster, hypertable, rows, statement};
 use crate::context::Scope;
 use crate::engine::tests::physical_plan;
-use crate::exchange::RemoteExec;
+use crate::exchange::remote::RemoteExec;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::physical_optimizer::sanity_checker::check_plan_tree_sanity;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, Partitioning};
 use definitions::Shuffling;
 use exec::fragment::scan::ChunkScan;
+use semantics::plans::Plan;
 use std::sync::Arc;
 
 /// Names of the operators, aggregates with their mode; top-down.
-fn operators(plan: &Arc<dyn ExecutionPlan>) -> Vec<String> {
+fn operators(plan: &Plan) -> Vec<String> {
     let mut names = Vec::new();
     plan.apply(|node| {
         names.push(match node.downcast_ref::<AggregateExec>() {
@@ -216,7 +217,7 @@ async fn no_leaf_declares_hash_partitioning() {
             check_leaves(&plan);
         }
     }
-    fn check_leaves(plan: &Arc<dyn ExecutionPlan>) {
+    fn check_leaves(plan: &Plan) {
         if plan.children().is_empty() {
             assert!(!matches!(plan.output_partitioning(), Partitioning::Hash(..)), "{}", plan.name());
         }

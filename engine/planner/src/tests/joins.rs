@@ -2,8 +2,8 @@
 
 use super::cluster::{Cluster, WAYS, hypertable, rows, statement, text};
 use crate::engine::tests::run_collecting_builds;
-use crate::exchange::RemoteExec;
-use crate::runtime_inputs::values;
+use crate::exchange::remote::RemoteExec;
+use crate::exchange::runtime_inputs::values;
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::datatypes::{Float64Type, Int32Type, TimestampMicrosecondType};

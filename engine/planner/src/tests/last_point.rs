@@ -1,27 +1,15 @@
 //! Which statements need last rows only.
 
-use super::cluster::{Cluster, statement};
-use crate::engine::tests::physical_plan;
-use crate::exchange::RemoteExec;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use exec::fragment::scan::ChunkScan;
+use super::cluster::{Cluster, sent_scans};
 use std::sync::Arc;
 
 /// For each scan that travels, how many columns tell its series apart, if only their last rows are wanted.
 async fn last_point(cluster: &Arc<Cluster>, sql: &str) -> Vec<Option<usize>> {
-    let context = cluster.context(true);
-    let prepared = cluster.engine.prepare(&statement(sql), &[], &context).unwrap();
-    let plan = physical_plan(&cluster.engine, &prepared, &context).await;
-    let mut found = Vec::new();
-    plan.apply(|node| {
-        let Some(remote) = node.downcast_ref::<RemoteExec>() else { return Ok(TreeNodeRecursion::Continue) };
-        remote.fragment.plan.apply(|node| {
-            found.extend(node.downcast_ref::<ChunkScan>().map(|scan| scan.last_point.as_ref().map(|l| l.of.len())));
-            Ok(TreeNodeRecursion::Continue)
-        })
-    })
-    .unwrap();
-    found
+    sent_scans(cluster, sql)
+        .await
+        .into_iter()
+        .map(|scan| scan.last_point.map(|last_point| last_point.of.len()))
+        .collect()
 }
 
 #[tokio::test]
@@ -56,7 +44,6 @@ async fn scans_under_last_points_are_told_and_no_others() {
 #[tokio::test]
 async fn scans_joined_to_last_times_are_told_and_no_others() {
     let cluster = Cluster::new(&["dn1", "dn2"]);
-    let context = cluster.context(true);
     let last = "SELECT device, max(time) AS t FROM conditions GROUP BY device";
     for (sql, expected) in [
         (format!("SELECT * FROM conditions WHERE (device, time) IN ({last})"), true),
@@ -73,18 +60,7 @@ async fn scans_joined_to_last_times_are_told_and_no_others() {
         (format!("SELECT * FROM conditions WHERE (device, time) NOT IN ({last})"), false),
         (format!("SELECT * FROM conditions c LEFT JOIN ({last}) l ON c.device = l.device AND c.time = l.t"), false),
     ] {
-        let prepared = cluster.engine.prepare(&statement(&sql), &[], &context).unwrap();
-        let plan = physical_plan(&cluster.engine, &prepared, &context).await;
-        let mut told = false;
-        plan.apply(|node| {
-            let Some(remote) = node.downcast_ref::<RemoteExec>() else { return Ok(TreeNodeRecursion::Continue) };
-            remote.fragment.plan.apply(|node| {
-                let last_point = node.downcast_ref::<ChunkScan>().and_then(|scan| scan.last_point.as_ref());
-                told |= last_point.is_some_and(|last_point| last_point.ties);
-                Ok(TreeNodeRecursion::Continue)
-            })
-        })
-        .unwrap();
-        assert_eq!(told, expected, "{sql}");
+        let told = sent_scans(&cluster, &sql).await.into_iter().filter_map(|scan| scan.last_point).any(|it| it.ties);
+assert_eq!(told, expected, "{sql}");
     }
 }

@@ -16,6 +16,7 @@ mod round_trip;
 mod run;
 mod runs;
 mod sequence;
+mod shortcuts;
 mod shuffle;
 mod spilled;
 mod subqueries;

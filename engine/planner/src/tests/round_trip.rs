@@ -4,7 +4,7 @@
 use super::cluster::{Cluster, statement, text};
 use crate::bindable::Written;
 use crate::context::Scope;
-use crate::cut::TRAVELLING;
+use crate::cut::placement::TRAVELLING;
 use crate::prepare::Planner;
 use crate::state::session_state;
 use arrow::compute::{SortOptions, concat_batches};
@@ -22,17 +22,16 @@ use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
 use datafusion::physical_plan::union::UnionExec;
-use datafusion::physical_plan::{ExecutionPlan, Partitioning, collect, displayable};
+use datafusion::physical_plan::{Partitioning, collect, displayable};
 use definitions::Settings;
 use exec::fragment::codec::{decode, encode};
 use functions::options::QueryMemory;
 use samples::{Goal, Identity, Listing, Mode, Selection, SeriesExec, Task};
 use semantics::as_of::{AsOfMergeExec, Columns, Matching};
+use semantics::plans::Plan;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tree::stack::{with_large_stack, with_large_stack_async};
-
-type Plan = Arc<dyn ExecutionPlan>;
 
 const ROWS: &str = "(VALUES (1, 1, 10, 'a'), (2, 2, NULL, 'B'), (3, 1, 40, NULL), (4, NULL, 20, 'b'), (6, 1, NULL, 'c'), \
                     (7, 2, 70, 'a')) AS given (t, k, v, s)";

@@ -3,24 +3,24 @@
 
 use super::cluster::{Chance, Cluster, DAY_US, START_US, column, hypertable, statement, text};
 use crate::engine::tests::physical_plan;
-use crate::exchange::RemoteExec;
+use crate::exchange::remote::RemoteExec;
 use crate::tests::cluster::Stored;
-use arrow::array::AsArray;
 use arrow::array::{
-    ArrayRef, BooleanArray, Date32Array, Decimal128Array, Float32Array, Float64Array, Int32Array, Int64Array,
+    ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, Float32Array, Float64Array, Int32Array, Int64Array,
     RecordBatch, StringArray, TimestampMicrosecondArray,
 };
 use arrow::datatypes::Int64Type;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::execution::TaskContext;
-use datafusion::physical_plan::{ExecutionPlan, collect};
+use datafusion::physical_plan::collect;
 use exec::bind::bind;
 use exec::executor::runtime;
 use exec::fragment::codec::decode;
 use exec::shuffle::Sources;
 use exec::{ChunkStore, EngineOptions};
-use functions::FUNCTIONS;
 use proto::{Clock, CommitSeq, FragmentRequest, NodeName, QueryId, SystemClock};
+use semantics::plans::Plan;
+use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 use types::PgType;
 
@@ -191,7 +191,7 @@ fn cluster(count: usize, order: Order, seed: u64) -> Arc<Cluster> {
 #[test]
 fn every_aggregate_function_is_tried() {
     let tried = |name: &str| CALLS.iter().any(|(call, _)| *call == name) || NOT_CALLED.contains(&name);
-    let missing = FUNCTIONS.aggregates().into_iter().filter(|function| !tried(function.name()));
+    let missing = FUNCTIONS.aggregates.in_order.iter().filter(|function| !tried(function.name()));
     assert_eq!(missing.map(|function| function.name().to_owned()).collect::<Vec<_>>(), Vec::<String>::new());
 }
 
@@ -242,7 +242,7 @@ async fn runs_change_no_answer() {
 }
 
 /// The lowest aggregate in what the first node runs for `sql`, if it is ours.
-async fn on_first_node(cluster: &Arc<Cluster>, sql: &str) -> Option<Arc<dyn ExecutionPlan>> {
+async fn on_first_node(cluster: &Arc<Cluster>, sql: &str) -> Option<Plan> {
     let context = cluster.context(true);
     let prepared = cluster.engine.prepare(&statement(sql), &[], &context).unwrap();
     let plan = physical_plan(&cluster.engine, &prepared, &context).await;
@@ -261,7 +261,7 @@ async fn on_first_node(cluster: &Arc<Cluster>, sql: &str) -> Option<Arc<dyn Exec
             time_zone: "UTC".into(),
             styles: 0,
             time_zones: 0,
-            partitions: 2,
+            parallelism: 2,
             now_us: START_US,
             shuffle: Default::default(),
             is_brief: false,

@@ -179,7 +179,7 @@ async fn a_side_that_turns_out_to_be_small_is_gathered() {
 
 /// The danger: rows of the small side in one stream, those they meet in many.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_side_that_turns_out_to_be_small_meets_partitions_made_for_a_shuffle() {
+async fn a_side_that_turns_out_to_be_small_meets_streams_made_for_a_shuffle() {
     let cluster = cluster(&["dn1", "dn2"]);
     *cluster.shuffle.lock() = Shuffling::Auto;
     for (id, name, days) in [(7, "many", 3), (8, "more", 2)] {

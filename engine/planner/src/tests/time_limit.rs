@@ -1,11 +1,7 @@
 //! Rows and buckets at one end of time: which statements ask for them, and that reading from that end on changes no answer.
 
-use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, statement, text};
-use crate::engine::tests::physical_plan;
-use crate::exchange::RemoteExec;
+use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, sent_scans, text};
 use arrow::array::{Int32Array, RecordBatch, TimestampMicrosecondArray};
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use exec::fragment::scan::ChunkScan;
 use exec::fragment::time_limit::{Enough, TimeLimit};
 use proto::ColumnId;
 use std::sync::Arc;
@@ -28,19 +24,7 @@ fn cluster(count: usize, seed: u64) -> Arc<Cluster> {
 }
 
 async fn time_limit(cluster: &Arc<Cluster>, sql: &str) -> Vec<Option<TimeLimit>> {
-    let context = cluster.context(true);
-    let prepared = cluster.engine.prepare(&statement(sql), &[], &context).unwrap();
-    let plan = physical_plan(&cluster.engine, &prepared, &context).await;
-    let mut found = Vec::new();
-    plan.apply(|node| {
-        let Some(remote) = node.downcast_ref::<RemoteExec>() else { return Ok(TreeNodeRecursion::Continue) };
-        remote.fragment.plan.apply(|node| {
-            found.extend(node.downcast_ref::<ChunkScan>().map(|scan| scan.time_limit.clone()));
-            Ok(TreeNodeRecursion::Continue)
-        })
-    })
-    .unwrap();
-    found
+    sent_scans(cluster, sql).await.into_iter().map(|scan| scan.time_limit).collect()
 }
 
 #[tokio::test]

@@ -1,0 +1,116 @@
+//! What a prepared statement depends on, and whether that has changed: its relations and other objects.
+
+use super::relations::{QueryContext, Relation, session_catalog};
+use super::restricted::Restricted;
+use super::scope::{Answer, Scope};
+use arrow::datatypes::SchemaRef;
+use definitions::TableDef;
+use definitions::view::ViewQuery;
+use proto::TableId;
+use std::sync::Arc;
+use tree::RelationName;
+
+/// What was looked up while something was bound or planned.
+#[derive(Clone)]
+pub struct Dependencies {
+    relations: Vec<(RelationName, Used)>,
+    answers: Vec<Answer>,
+    /// The tables and views that inlined volatile functions read.
+    pub volatile_reads: Vec<TableId>,
+}
+
+impl Dependencies {
+    pub(crate) fn of(scope: &Scope) -> Dependencies {
+        Dependencies {
+            relations: scope.used().into_iter().map(used).collect(),
+            answers: scope.answers(),
+            volatile_reads: scope.volatile_reads.lock().clone(),
+        }
+    }
+
+    /// Whether all names mean to this statement what they meant then. Relations that a write brings along are not looked for.
+    pub fn hold(&self, context: &QueryContext) -> bool {
+        let scope = Scope::new(context);
+        let is_stored = |name: &RelationName| {
+            use RelationName::{AsOf, Id, Locked, Written};
+            matches!(name, Written { .. } | Id { .. } | AsOf { .. } | Locked(_))
+        };
+        let mut stored = self.relations.iter().filter(|(name, _)| is_stored(name));
+        stored.all(|used| is_unchanged(used, &scope)) && self.has_same_answers(context)
+    }
+
+    pub(crate) fn hold_in(&self, scope: &Scope) -> bool {
+        self.relations.iter().all(|used| is_unchanged(used, scope)) && self.has_same_answers(&scope.context)
+    }
+
+    fn has_same_answers(&self, context: &QueryContext) -> bool {
+        let catalog = session_catalog(&*context.relations);
+        self.answers.iter().all(|is_same| is_same(catalog))
+    }
+
+    /// Whether the table is read, also by a view, a policy or an inlined function.
+    pub fn has_table(&self, table: TableId) -> bool {
+        self.tables().any(|id| id == table)
+    }
+
+    pub fn tables(&self) -> impl Iterator<Item = TableId> {
+        self.relations.iter().filter_map(|(_, used)| if let Used::Table(def) = used { Some(def.id) } else { None })
+    }
+
+    /// Whether the plan itself locks rows.
+    pub fn locks_rows(&self) -> bool {
+        self.relations.iter().any(|(name, _)| matches!(name, RelationName::Locked(_)))
+    }
+
+    pub(crate) fn has_changed_rows(&self) -> bool {
+        self.relations.iter().any(|(_, used)| matches!(used, Used::Changed(_)))
+    }
+}
+
+/// What of a relation a plan depends on.
+#[derive(Clone)]
+enum Used {
+    Table(Arc<TableDef>),
+    Target(Arc<TableDef>),
+    Changed(SchemaRef),
+    View(TableId, ViewQuery),
+    Restricted(Arc<Restricted>),
+    Rows(SchemaRef),
+    Catalog(SchemaRef),
+}
+
+fn used((name, relation): (RelationName, Relation)) -> (RelationName, Used) {
+    let used = match relation {
+        Relation::Table { def, .. } | Relation::Past { def, .. } => Used::Table(def),
+        Relation::Target { def, .. } => Used::Target(def),
+        Relation::Changed { schema, .. } => Used::Changed(schema),
+        Relation::View { id, query } => Used::View(id, query),
+        Relation::Restricted(part) => Used::Restricted(part),
+        Relation::Catalog(table) => Used::Catalog(table.schema()),
+        Relation::Spooled { schema, .. } => Used::Rows(schema),
+        Relation::Rows(rows) => Used::Rows(rows.schema()),
+    };
+    (name, used)
+}
+
+fn is_unchanged((name, before): &(RelationName, Used), scope: &Scope) -> bool {
+    let same_table = |a: &Arc<TableDef>, b: &Arc<TableDef>| {
+        Arc::ptr_eq(a, b)
+            || (a.id == b.id
+                && a.columns == b.columns
+                && a.keys == b.keys
+                && a.partition == b.partition
+                && a.series_key() == b.series_key())
+    };
+    match (before, scope.relation(name)) {
+        (Used::Table(a), Some(Relation::Table { def: b, .. } | Relation::Past { def: b, .. })) => same_table(a, &b),
+        (Used::Target(a), Some(Relation::Target { def: b, .. })) => same_table(a, &b),
+        (Used::Changed(a), Some(Relation::Changed { schema: b, .. })) => *a == b,
+        (Used::View(view, a), Some(Relation::View { id, query: b })) => *view == id && *a == b,
+        (Used::Restricted(a), Some(Relation::Restricted(b))) => *a == b,
+        (Used::Catalog(a), Some(Relation::Catalog(b))) => Arc::ptr_eq(a, &b.schema()),
+        (Used::Rows(a), Some(Relation::Spooled { schema: b, .. })) => *a == b,
+        (Used::Rows(a), Some(Relation::Rows(b))) => *a == b.schema(),
+        _ => false,
+    }
+}

@@ -1,0 +1,198 @@
+//! What a statement needs from the outside: relations by name, nodes by name, a snapshot. The coordinator's session
+//! implements the traits; nothing here keeps a catalog.
+
+use super::restricted::Restricted;
+use crate::target::Narrowing;
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+use binder::Catalog;
+use datafusion::common::ScalarValue;
+use definitions::continuous::ContinuousDef;
+use definitions::{ChunkDef, Settings, TableDef};
+use functions::sequences::Sequences;
+use proto::{CommitSeq, NodeAddress, NodeName, NodeQueries, OwnChanges, QueryId, Result, TableId, TimeRanges};
+use resources::Spool;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tree::RelationName;
+use types::PgType;
+
+/// The coordinator's registry of data nodes.
+pub trait Nodes: Send + Sync {
+    /// # Errors
+    /// When there is no such node, or it is known to be unreachable.
+    fn node(&self, name: &NodeName) -> Result<Arc<dyn NodeQueries>>;
+
+    /// That of the leadership. Nodes refuse a fragment whose snapshot is of an earlier one.
+    fn epoch(&self) -> u64 {
+        0
+    }
+
+    /// Whether a node runs another release than this process, which is why push-down is off.
+    fn have_other_release(&self) -> bool {
+        false
+    }
+
+    /// Where these nodes find each other, in this order; `None` when they cannot.
+    fn addresses(&self, names: &[NodeName]) -> Option<Vec<NodeAddress>> {
+        _ = names;
+        None
+    }
+}
+
+/// Finds a relation as a statement names it; without a schema, along the session's search path.
+pub trait Relations: Send + Sync {
+    fn relation(&self, name: &RelationName) -> Option<Relation>;
+
+    /// What `RelationName::AsOf` means. `None` where no past is kept, or if there was no such table.
+    ///
+    /// # Errors
+    /// When the time is outside of the history, or the role may not read the table.
+    fn past(&self, table: &RelationName, time: &str) -> Result<Option<Relation>> {
+        _ = (table, time);
+        Ok(None)
+    }
+
+    /// The session's types, routines and other objects. Its `relation` is not asked.
+    fn catalog(&self) -> Option<&dyn Catalog> {
+        None
+    }
+
+    /// Those of the session that asks; `None` where there are none.
+    fn sequences(&self) -> Option<Arc<dyn Sequences>> {
+        None
+    }
+
+    /// Who answers the calls that the engine cannot compute. The implementation keeps it alive.
+    fn host(&self) -> Option<Arc<dyn semantics::host::Host>> {
+        None
+    }
+
+    fn aggregates(&self) -> Option<&dyn Aggregates> {
+        None
+    }
+}
+
+/// The continuous aggregates as one statement sees them.
+pub trait Aggregates {
+    /// By their views.
+    fn all(&self) -> &BTreeMap<TableId, Arc<ContinuousDef>>;
+
+    /// The name that users know.
+    fn name(&self, relation: TableId) -> String;
+
+    /// As `Relations::relation`, for a statement that needs no right to it.
+    fn unchecked(&self, name: &RelationName) -> Option<Relation>;
+
+    /// At the statement's snapshot, with its transaction's own changes.
+    fn dirty(&self, aggregate: &ContinuousDef) -> TimeRanges;
+}
+
+pub trait CatalogTable: Send + Sync {
+    /// The columns, and after them the system columns.
+    fn schema(&self) -> SchemaRef;
+
+    /// How many of the last columns are system columns such as `tableoid`, which `*` leaves out.
+    fn system_columns_count(&self) -> usize;
+
+    /// Whether it has no rows in any state of the catalog. Joins and sub-queries over it are then not planned at all.
+    fn is_always_empty(&self) -> bool;
+
+    /// The `columns` of at least those rows that all `keys` allow.
+    ///
+    /// # Errors
+    /// `42501` when the reader may not read it.
+    fn rows(&self, columns: &[usize], keys: &[Key]) -> proto::Result<Vec<RecordBatch>>;
+}
+
+/// The only values that a scan wants in one column.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Key {
+    pub column: usize,
+    pub values: Vec<ScalarValue>,
+}
+
+#[derive(Clone)]
+pub enum Relation {
+    /// `chunks` must hold every chunk with rows visible at the statement's snapshot.
+    Table {
+        def: Arc<TableDef>,
+        chunks: Arc<Vec<Arc<ChunkDef>>>,
+    },
+    /// A table with the definition and the rows that it had at an earlier snapshot.
+    Past {
+        def: Arc<TableDef>,
+        chunks: Arc<Vec<Arc<ChunkDef>>>,
+        snapshot: CommitSeq,
+    },
+    View {
+        id: TableId,
+        query: definitions::view::ViewQuery,
+    },
+    /// A table or view of which the reader may see a part.
+    Restricted(Arc<Restricted>),
+    /// Rows that the caller has.
+    Rows(RecordBatch),
+    /// The same for any number of rows. All batches have the schema.
+    Spooled {
+        schema: SchemaRef,
+        rows: Arc<Spool>,
+    },
+    Catalog(Arc<dyn CatalogTable>),
+    /// A table whose rows are to be changed: like `Table`, with the addresses of its rows (`target::ADDRESS`).
+    Target {
+        def: Arc<TableDef>,
+        chunks: Arc<Vec<Arc<ChunkDef>>>,
+        /// Only these rows are wanted.
+        only: Arc<Vec<Narrowing>>,
+    },
+    /// Rows of `def` that were changed, for RETURNING (`RelationName::CHANGED`). They begin with the table's columns.
+    Changed {
+        def: Arc<TableDef>,
+        schema: SchemaRef,
+        rows: Arc<Spool>,
+    },
+}
+
+impl Relation {
+    /// The table it is or stands for.
+    pub fn table(&self) -> Option<&Arc<TableDef>> {
+        match self {
+            Relation::Table { def, .. }
+            | Relation::Past { def, .. }
+            | Relation::Target { def, .. }
+            | Relation::Changed { def, .. } => Some(def),
+            Relation::Restricted(part) => part.table.as_ref(),
+            Relation::View { .. } | Relation::Rows(_) | Relation::Spooled { .. } | Relation::Catalog(_) => None,
+        }
+    }
+}
+
+/// One statement's view of the world.
+#[derive(Clone)]
+pub struct QueryContext {
+    pub settings: Settings,
+    pub relations: Arc<dyn Relations>,
+    pub nodes: Arc<dyn Nodes>,
+    pub snapshot: CommitSeq,
+    /// What the session's transaction had written when the statement began.
+    pub txn: Option<OwnChanges>,
+    pub query: QueryId,
+}
+
+pub(crate) fn session_catalog(relations: &dyn Relations) -> &dyn Catalog {
+    relations.catalog().unwrap_or(&Empty)
+}
+
+/// The catalog where there is no session.
+struct Empty;
+
+impl Catalog for Empty {
+    fn relation(&self, _: &RelationName) -> Result<Option<binder::Relation>> {
+        Ok(None)
+    }
+
+    fn user_type(&self, _: Option<&str>, _: &str) -> Result<Option<PgType>> {
+        Ok(None)
+    }
+}

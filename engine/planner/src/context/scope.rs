@@ -1,0 +1,155 @@
+//! What one statement has looked up and learned so far.
+
+use super::relations::{QueryContext, Relation};
+use super::restricted::Restricted;
+use cost::{StatisticsCache, TableStatistics};
+use parking_lot::Mutex;
+use proto::{Result, Shortcut, Shortcuts, TableId};
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
+use tree::RelationName;
+
+/// Whether a catalog still gives the answer that the binder got to one question.
+pub(crate) type Answer = Arc<dyn Fn(&dyn binder::Catalog) -> bool + Send + Sync>;
+
+/// Rides in DataFusion's session config, so that a table provider and a `RemoteExec` reach their statement.
+pub(crate) struct Scope {
+    pub context: QueryContext,
+    pub statistics: Statistics,
+    relations: Mutex<HashMap<RelationName, Option<Relation>>>,
+    /// What the binder has asked the session's catalog, by a key for each question.
+    answers: Mutex<HashMap<String, Answer>>,
+    /// The relations that inlined volatile functions read.
+    pub volatile_reads: Mutex<Vec<TableId>>,
+    /// Set if the answers of the only fragment go to a reader that takes dictionaries.
+    pub takes_dictionaries: AtomicBool,
+    next_scan: AtomicU32,
+    /// What EXPLAIN says of continuous aggregates.
+    notes: Mutex<Vec<String>>,
+}
+
+impl Scope {
+    pub fn new(context: &QueryContext) -> Scope {
+        Scope {
+            context: context.clone(),
+            statistics: Statistics::default(),
+            relations: Mutex::default(),
+            answers: Mutex::default(),
+            volatile_reads: Mutex::default(),
+            takes_dictionaries: AtomicBool::new(false),
+            next_scan: AtomicU32::new(0),
+            notes: Mutex::default(),
+        }
+    }
+
+    pub fn shortcuts(&self) -> Shortcuts {
+        self.context.settings.shortcuts
+    }
+
+    /// Applies a rewrite if its shortcut is allowed. The rewrite declines by returning the plan that it was given.
+    pub fn rewritten<P: ?Sized, E>(
+        &self,
+        shortcut: Shortcut,
+        plan: Arc<P>,
+        rewrite: impl FnOnce(Arc<P>) -> Result<Arc<P>, E>,
+    ) -> Result<Arc<P>, E> {
+        let changed = || rewrite(Arc::clone(&plan)).map(|new| (!Arc::ptr_eq(&new, &plan)).then_some(new));
+        Ok(self.shortcuts().try_attempt(shortcut, changed)?.unwrap_or(plan))
+    }
+
+    /// What was looked up already stays so; everything else is the new context's.
+    pub fn continued(&self, context: &QueryContext) -> Scope {
+        Scope { relations: Mutex::new(self.relations.lock().clone()), ..Scope::new(context) }
+    }
+
+    /// Looks a relation up once per statement, so that its parts cannot disagree about what a name means.
+    pub fn relation(&self, name: &RelationName) -> Option<Relation> {
+        if let RelationName::WithCtid(table) = name {
+            return Some(match self.relation(table)? {
+                Relation::Restricted(part) => {
+                    let source = RelationName::WithCtid(Box::new(part.source.clone()));
+                    Relation::Restricted(Arc::new(Restricted { source, ..Restricted::clone(&part) }))
+                }
+                whole => whole,
+            });
+        }
+        let mut relations = self.relations.lock();
+        let found = relations.entry(name.clone());
+        let look_up = || match name {
+            // Without it no plan holds, and binding again reports the error.
+            RelationName::AsOf { table, time } => self.context.relations.past(table, time).ok().flatten(),
+            _ => self.context.relations.relation(name),
+        };
+        found.or_insert_with(look_up).clone()
+    }
+
+    /// A relation that the planner itself has named.
+    pub fn bring(&self, name: RelationName, relation: Relation) {
+        self.relations.lock().insert(name, Some(relation));
+    }
+
+    /// Whether the statement has asked for the table so far.
+    pub fn reads(&self, table: TableId) -> bool {
+        self.relations
+            .lock()
+            .values()
+            .any(|found| matches!(found, Some(Relation::Table { def, .. }) if def.id == table))
+    }
+
+    /// Whether the statement has asked for a relation of which it may see only some rows.
+    pub fn hides_rows(&self) -> bool {
+        self.relations.lock().values().any(|found| matches!(found, Some(Relation::Restricted(part)) if part.hides_rows))
+    }
+
+    pub fn note(&self, text: String) {
+        self.notes.lock().push(text);
+    }
+
+    pub fn notes(&self) -> Vec<String> {
+        self.notes.lock().clone()
+    }
+
+    /// Names and meanings of all relations the statement asked for so far.
+    pub fn used(&self) -> Vec<(RelationName, Relation)> {
+        let relations = self.relations.lock();
+        relations.iter().filter_map(|(name, found)| Some((name.clone(), found.clone()?))).collect()
+    }
+
+    pub fn note_answer(&self, key: String, answer: impl FnOnce() -> Answer) {
+        self.answers.lock().entry(key).or_insert_with(answer);
+    }
+
+    pub fn answers(&self) -> Vec<Answer> {
+        self.answers.lock().values().cloned().collect()
+    }
+
+    /// Numbers the scans of a plan, and what else its fragments read.
+    pub fn next_scan(&self) -> u32 {
+        self.next_scan.fetch_add(1, Ordering::Relaxed)
+    }
+}
+
+/// The way to a server's statistics.
+#[derive(Clone)]
+pub(crate) struct StatisticsAccess {
+    pub cache: Arc<StatisticsCache>,
+    pub is_for_explain: bool,
+}
+
+/// The statistics of one statement.
+#[derive(Default)]
+pub(crate) struct Statistics {
+    pub access: OnceLock<StatisticsAccess>,
+    tables: Mutex<HashMap<TableId, Arc<TableStatistics>>>,
+}
+
+impl Statistics {
+    pub fn of(&self, table: TableId) -> Option<Arc<TableStatistics>> {
+        self.tables.lock().get(&table).cloned()
+    }
+
+    pub fn take(&self, access: &StatisticsAccess, table: TableId) {
+        self.tables.lock().extend(access.cache.known(table).map(|known| (table, known)));
+    }
+}

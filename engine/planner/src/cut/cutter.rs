@@ -1,0 +1,332 @@
+//! Cuts a physical plan into the fragments that data nodes run and the rest that the coordinator runs.
+//!
+//! DataFusion planned for many streams in one process and put an exchange wherever rows of several streams must
+//! meet. The streams of all nodes together are just more streams, so everything between two exchanges may run on
+//! the nodes as it is; an exchange either stays inside each node (the rows that must meet are on one node) or becomes a
+//! gather. Joins have their own rules (`joins`). Nothing here relies on an operator it does not know: unknown ones run on
+//! the coordinator.
+
+use super::check::scans_declare_no_hash;
+use super::placement::{Piece, cannot_travel, judge, whole};
+use super::row_by_row::row_by_row;
+use crate::context::Scope;
+use crate::exchange::broadcast::SentRows;
+use crate::exchange::remote::{Fragment, NodePart, RemoteExec};
+use crate::exchange::runtime_inputs::{KeyFilter, RuntimeInputs};
+use crate::exchange::shuffle::ExchangeInput;
+use crate::exchange::subquery_results;
+use crate::join::Join;
+use bytes::Bytes;
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::config::ConfigOptions;
+use datafusion::physical_expr::expressions::col;
+use datafusion::physical_optimizer::sanity_checker::check_plan_tree_sanity;
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
+use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
+use datafusion::physical_plan::repartition::RepartitionExec;
+use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
+use datafusion::physical_plan::{Distribution, ExecutionPlanProperties, replace_children_if_necessary};
+use definitions::ChunkDef;
+use exec::fragment::codec;
+use exec::fragment::scan::ChunkScan;
+use exec::fragment::shards::{Shards, home};
+use exec::fragment::shuffled_rows::ShuffledRows;
+use functions::error::from_datafusion;
+use proto::{NodeName, ReplicaId, ScanChunks, Shortcut};
+use samples::{KEY, Mode, SeriesExec};
+use semantics::plans::Plan;
+use semantics::rules::order::without_in_order;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Turns a plan with `ChunkScan` leaves into one the coordinator can execute. With push-down off, nodes return bare
+/// rows.
+///
+/// # Errors
+/// When not even the scans can be sent, or DataFusion refuses the cut plan.
+pub(crate) fn fragment(plan: Plan, scope: &Scope, options: &ConfigOptions) -> Result<Plan> {
+    if !scope.shortcuts().takes_always(Shortcut::PushDown) {
+        let why = match scope.context.nodes.have_other_release() {
+            true => "a data node runs another release",
+            false => "push-down is off",
+        };
+        return cut(plan, Some(why.to_owned()), scope, options);
+    }
+    // A plan that cannot be encoded in part is run with bare scans; both ways give the same rows.
+    cut(plan.clone(), None, scope, options).or_else(|error| {
+        tracing::debug!(%error, "push-down given up");
+        let error = from_datafusion(error).message;
+        cut(plan, Some(format!("part of the plan cannot be sent ({error})")), scope, options)
+    })
+}
+
+/// `bare`: why nodes are to return bare rows.
+fn cut(plan: Plan, bare: Option<String>, scope: &Scope, options: &ConfigOptions) -> Result<Plan> {
+    let mut cutter = Cutter::new(bare, options.execution.target_partitions, scope);
+    let plan = match whole(&plan).filter(|_| cutter.bare.is_none()) {
+        Some(shards) => cutter.gather(plan, &shards, false, "")?,
+        // Had the statement asked for an order, the plan would end in a merge.
+        None => cutter.placed(plan)?,
+    };
+    scans_declare_no_hash(plan.as_ref())?;
+    check_plan_tree_sanity(&plan, &options.optimizer)?;
+    // Sorts that are seen were gathered as one stream.
+    row_by_row(without_in_order(plan)?)
+}
+
+/// Cuts a fragment's plan anew after it was learnt which of its inputs stay on the coordinator; in one stream.
+///
+/// # Errors
+/// As of cutting.
+pub(crate) fn recut(plan: Plan, parallelism: usize, scope: &Scope) -> Result<Plan> {
+    let plan = Cutter::new(None, parallelism, scope).placed(plan)?;
+    scans_declare_no_hash(plan.as_ref())?;
+    Ok(one_stream(plan, true))
+}
+
+pub(crate) struct Cutter<'a> {
+    pub scope: &'a Scope,
+    /// Why nodes are to return bare rows; `None`: they do all they can.
+    pub bare: Option<String>,
+    pub parallelism: usize,
+    fragments: u32,
+    /// Sides of joins that fragments take along.
+    pub sides: Vec<Plan>,
+    /// What scans will be told.
+    pub filters: Vec<KeyFilter>,
+}
+
+impl<'a> Cutter<'a> {
+    fn new(bare: Option<String>, parallelism: usize, scope: &'a Scope) -> Cutter<'a> {
+        Cutter { scope, bare, parallelism, fragments: 0, sides: Vec::new(), filters: Vec::new() }
+    }
+
+    /// The whole of `plan` as the coordinator runs it.
+    fn placed(mut self, plan: Plan) -> Result<Plan> {
+        let plan = match self.place(plan)? {
+            Piece { plan, shards: Some(shards) } => self.gather(plan, &shards, false, "")?,
+            Piece { plan, shards: None } => plan,
+        };
+        if self.filters.is_empty() {
+            return Ok(plan);
+        }
+        let told = plan.transform_up(|node| {
+            let told = node.downcast_ref::<RemoteExec>().and_then(|remote| remote.with_filters(&self.filters));
+            Ok(match told {
+                Some(remote) => Transformed::yes(Arc::new(remote) as Plan),
+                None => Transformed::no(node),
+            })
+        });
+        Ok(told?.data)
+    }
+
+    pub fn place(&mut self, plan: Plan) -> Result<Piece> {
+        if let Some(scan) = plan.downcast_ref::<ChunkScan>() {
+            return self.place_scan(&plan, scan);
+        }
+        if let Some(join) = Join::of(&plan) {
+            return self.place_join(&plan, &join);
+        }
+        if let Some(join) = plan.downcast_ref() {
+            return self.place_as_of(&plan, &Join::as_of(join));
+        }
+        if let Some(series) = plan.downcast_ref::<SeriesExec>() {
+            return Ok(place_series(series, self.place(Arc::clone(&series.input))?));
+        }
+        if let Some(rows) = plan.downcast_ref::<ShuffledRows>() {
+            let shards = rows.from.as_ref().map(|from| from.shards.clone());
+            return Ok(Piece { plan, shards });
+        }
+        let pieces = plan.children().into_iter().cloned().map(|child| self.place(child)).collect::<Result<Vec<_>>>()?;
+        if pieces.iter().all(|piece| piece.shards.is_none()) {
+            let children = pieces.into_iter().map(|piece| piece.plan).collect();
+            return Ok(Piece::local(replace_children_if_necessary(plan, children)?));
+        }
+        match judge(&plan, &pieces) {
+            Ok(shards) => {
+                let children = pieces.into_iter().map(|piece| piece.plan).collect();
+                Ok(Piece { plan: replace_children_if_necessary(plan, children)?, shards: Some(shards) })
+            }
+            Err(why) => Ok(Piece::local(self.split(plan, pieces, &why)?)),
+        }
+    }
+
+    fn place_scan(&mut self, plan: &Plan, scan: &ChunkScan) -> Result<Piece> {
+        let source = scan.source.as_ref().expect("the coordinator's scans know their chunks");
+        let Some(shards) = Shards::of(scan, source) else {
+            // No chunks are left: it has no rows, wherever it is.
+            return Ok(Piece::local(plan.clone()));
+        };
+        match self.bare.clone() {
+            None => Ok(Piece { plan: plan.clone(), shards: Some(shards) }),
+            Some(why) => Ok(Piece::local(self.gather(plan.clone(), &shards, false, &why)?)),
+        }
+    }
+
+    /// `plan` runs on the coordinator; what can be done of it on the nodes is left there.
+    pub fn split(&mut self, plan: Plan, mut pieces: Vec<Piece>, why: &str) -> Result<Plan> {
+        if pieces.len() == 1 && cannot_travel(&plan).is_none() {
+            let Piece { plan: input, shards: Some(shards) } = pieces.swap_remove(0) else {
+                unreachable!("a plan without shards is not split");
+            };
+            return self.split_exchange(plan, input, &shards, why);
+        }
+        let ordered = ordered_inputs(&plan);
+        let wanted = plan.input_distribution_requirements().into_per_child();
+        let mut children = Vec::with_capacity(pieces.len());
+        for ((piece, wanted), ordered) in pieces.into_iter().zip(wanted).zip(ordered) {
+            let Some(shards) = piece.shards else {
+                children.push(piece.plan);
+                continue;
+            };
+            let remote = self.gather(piece.plan, &shards, ordered, why)?;
+            children.push(self.redistributed(remote, wanted)?);
+        }
+        replace_children_if_necessary(plan, children)
+    }
+
+    /// An exchange over several nodes: the same inside each node, then once more over what they return.
+    fn split_exchange(&mut self, plan: Plan, input: Plan, shards: &Shards, why: &str) -> Result<Plan> {
+        if let Some(merge) = plan.downcast_ref::<SortPreservingMergeExec>() {
+            let merged = |input| SortPreservingMergeExec::new(merge.expr().clone(), input).with_fetch(merge.fetch());
+            let remote = self.gather(Arc::new(merged(input)), shards, true, why)?;
+            return Ok(Arc::new(merged(remote)));
+        }
+        if plan.is::<CoalescePartitionsExec>() {
+            let merged = |input| CoalescePartitionsExec::new(input).with_fetch(plan.fetch());
+            let remote = self.gather(Arc::new(merged(input)), shards, true, why)?;
+            return Ok(Arc::new(merged(remote)));
+        }
+        if let Some(exchange) = plan.downcast_ref::<RepartitionExec>() {
+            let shipped = match exchange.preserve_order() {
+                true => input,
+                false => reduced(exchange, input)?,
+            };
+            let remote = self.gather(shipped, shards, exchange.preserve_order(), why)?;
+            let again = RepartitionExec::try_new(remote, exchange.partitioning().clone())?;
+            return Ok(match exchange.preserve_order() {
+                true => Arc::new(again.with_preserve_order()),
+                false => Arc::new(again),
+            });
+        }
+        let wanted = plan.input_distribution_requirements().into_per_child().swap_remove(0);
+        let remote = self.gather(input, shards, ordered_inputs(&plan)[0], why)?;
+        let child = self.redistributed(remote, wanted)?;
+        replace_children_if_necessary(plan, vec![child])
+    }
+
+    /// Gives `remote` the distribution its consumer relies on, and keeps its order.
+    pub fn redistributed(&self, remote: Plan, wanted: Distribution) -> Result<Plan> {
+        let ordering = remote.output_ordering().cloned();
+        match wanted {
+            Distribution::UnspecifiedDistribution => Ok(remote),
+            Distribution::SinglePartition => Ok(match ordering {
+                _ if remote.output_partitioning().partition_count() == 1 => remote,
+                Some(ordering) => Arc::new(SortPreservingMergeExec::new(ordering, remote)),
+                None => Arc::new(CoalescePartitionsExec::new(remote)),
+            }),
+            keyed => {
+                let exchange = RepartitionExec::try_new(remote, keyed.create_partitioning(self.parallelism))?;
+                Ok(match ordering {
+                    Some(_) => Arc::new(exchange.with_preserve_order()),
+                    None => Arc::new(exchange),
+                })
+            }
+        }
+    }
+
+    /// Ships `plan` to the nodes of `shards`; each returns one stream, `ordered` if those of the plan are.
+    pub fn gather(&mut self, plan: Plan, shards: &Shards, ordered: bool, why: &str) -> Result<Plan> {
+        Ok(Arc::new(self.ship(one_stream(plan, ordered), &shards.nodes, why)?))
+    }
+
+    /// Ships `plan` as it is.
+    pub fn ship(&mut self, plan: Plan, nodes: &BTreeSet<NodeName>, why: &str) -> Result<RemoteExec> {
+        let mut parts: Vec<NodePart> =
+            nodes.iter().map(|node| NodePart { node: node.clone(), scans: Vec::new() }).collect();
+        let results = subquery_results::results_used(&plan)?;
+        let mut runtime = RuntimeInputs { parallelism: self.parallelism, results, ..RuntimeInputs::default() };
+        plan.apply(|node| {
+            if let Some(scan) = node.downcast_ref::<ChunkScan>() {
+                parts.iter_mut().for_each(|part| part.scans.push(chunks_on(scan, &part.node)));
+            }
+            if let Some(sent) = node.downcast_ref::<SentRows>() {
+                runtime.sides.push((sent.side, self.sides[sent.side as usize].clone()));
+            }
+            runtime.inputs.extend(node.downcast_ref().and_then(ExchangeInput::of));
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        let (bytes, values) = (Cutter::encoded(&plan, &runtime)?, Bytes::new());
+        let (number, why) = (self.next_fragment(), why.to_owned());
+        Ok(RemoteExec::new(Fragment { number, plan, bytes, values, parts, why, runtime, narrow: false }))
+    }
+
+    pub fn next_fragment(&mut self) -> u32 {
+        self.fragments += 1;
+        self.fragments
+    }
+
+    pub fn encoded(plan: &Plan, runtime: &RuntimeInputs) -> Result<Bytes> {
+        // With sides that are empty as yet: whether it can travel must be known now.
+        let travelling = match runtime.sides.is_empty() {
+            true => plan.clone(),
+            false => SentRows::replaced(plan.clone(), |sent| sent.filled(Vec::new()))?,
+        };
+        codec::encode(&travelling).map_err(functions::error::to_datafusion)
+    }
+}
+
+/// Which inputs of `plan` must keep their order: it needs it, or passes it on to somebody who may.
+pub(crate) fn ordered_inputs(plan: &Plan) -> Vec<bool> {
+    let required = plan.required_input_ordering().into_iter().map(|order| order.is_some());
+    required.zip(plan.maintains_input_order()).map(|(required, passed_on)| required || passed_on).collect()
+}
+
+fn chunks_on(scan: &ChunkScan, node: &NodeName) -> ScanChunks {
+    let chunks = scan.source.as_ref().map_or(&[][..], |source| &source.chunks);
+    let as_of = scan.source.as_ref().and_then(|source| source.as_of);
+    ScanChunks { scan: scan.scan, as_of, chunks: ids_on(chunks, node), predicates: scan.predicates.clone() }
+}
+
+/// Those that the node reads.
+pub(crate) fn ids_on(chunks: &[Arc<ChunkDef>], node: &NodeName) -> Vec<ReplicaId> {
+    chunks.iter().filter(|chunk| home(chunk) == node).map(|chunk| chunk.preferred().id).collect()
+}
+
+pub(crate) fn one_stream(plan: Plan, ordered: bool) -> Plan {
+    // Spreading rows over streams just before they are merged is of no use.
+    if let Some(exchange) = plan.downcast_ref::<RepartitionExec>() {
+        return one_stream(exchange.input().clone(), ordered);
+    }
+    match plan.output_ordering().filter(|_| ordered) {
+        _ if plan.output_partitioning().partition_count() == 1 => plan,
+        Some(ordering) => Arc::new(SortPreservingMergeExec::new(ordering.clone(), plan)),
+        None => Arc::new(CoalescePartitionsExec::new(plan)),
+    }
+}
+
+/// Below a hash exchange, the groups of a partial aggregate are united inside each node: one state row per group and
+/// node crosses the wire, not one per group and stream.
+fn reduced(exchange: &RepartitionExec, input: Plan) -> Result<Plan> {
+    let Some(partial) = input.downcast_ref::<AggregateExec>() else { return Ok(input) };
+    let states_only = *partial.mode() == AggregateMode::Partial;
+    let ordered = partial.aggr_expr().iter().any(|aggregate| !aggregate.order_bys().is_empty());
+    if !states_only || ordered || partial.group_expr().is_empty() {
+        return Ok(input);
+    }
+    let groups = partial.group_expr().as_final();
+    let (aggregates, schema) = (partial.aggr_expr().to_vec(), partial.input_schema());
+    let filters = vec![None; aggregates.len()];
+    let spread = Arc::new(RepartitionExec::try_new(input.clone(), exchange.partitioning().clone())?);
+    let mode = AggregateMode::PartialReduce;
+    Ok(Arc::new(AggregateExec::try_new(mode, groups, aggregates, filters, spread, schema)?))
+}
+
+/// The operator runs wherever its input is. It is the root of its plan, so nothing relies on its having one stream.
+fn place_series(series: &SeriesExec, Piece { plan, shards }: Piece) -> Piece {
+    let schema = plan.schema();
+    let is_by_key = |shards: &Shards| col(KEY, &schema).is_ok_and(|key| shards.together(&[key], &schema).is_ok());
+    let has_whole_series = shards.as_ref().is_none_or(|shards| shards.nodes.len() == 1 || is_by_key(shards));
+    Piece { plan: SeriesExec::plan(plan, Arc::clone(&series.task), Mode { has_whole_series, ..series.mode }), shards }
+}

@@ -1,0 +1,15 @@
+//! Divides a physical plan between the data nodes and the coordinator.
+//!
+//! The `cutter` encodes what `placement` allows to run where the rows are, and replaces it with a `RemoteExec`. `joins` and `shuffles`
+//! bring the sides of a join together. Then `check` refuses what would join wrongly, and `row_by_row` feeds the operators that call the
+//! session.
+
+pub(crate) mod check;
+mod cutter;
+mod joins;
+pub(crate) mod placement;
+mod row_by_row;
+mod shuffles;
+
+pub(crate) use cutter::{fragment, ids_on, recut};
+pub(crate) use row_by_row::makes_call;

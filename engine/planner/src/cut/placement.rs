@@ -1,0 +1,178 @@
+//! Which operators can run on data nodes, and over which inputs. It decides, and changes no plan.
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::physical_expr::ScalarFunctionExpr;
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
+use datafusion::physical_plan::repartition::RepartitionExec;
+use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
+use datafusion::physical_plan::{ExecutionPlanProperties, Partitioning};
+use exec::fragment::scan::ChunkScan;
+use exec::fragment::shards::Shards;
+use functions::sequences::is_of_sequences;
+use semantics::gapfill::GapFillExec;
+use semantics::host::HostFunction;
+use semantics::plans::Plan;
+
+/// Part of the plan, and where its rows are: `None` is the coordinator.
+pub(crate) struct Piece {
+    pub plan: Plan,
+    pub shards: Option<Shards>,
+}
+
+impl Piece {
+    pub fn local(plan: Plan) -> Piece {
+        Piece { plan, shards: None }
+    }
+}
+
+/// The shards of a plan that can go to one node as it stands.
+pub(crate) fn whole(plan: &Plan) -> Option<Shards> {
+    let mut scans = Vec::new();
+    let mut travels = true;
+    plan.apply(|node| {
+        match node.downcast_ref::<ChunkScan>() {
+            Some(scan) => scans.extend(scan.source.as_ref().and_then(|source| Shards::of(scan, source))),
+            None => {
+                travels &= can_travel(node.name()) || node.name() == "ScalarSubqueryExec";
+                travels &= calls_coordinator(node).is_none();
+            }
+        }
+        Ok(if travels { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
+    })
+    .ok()?;
+    let shards = Shards::union(&scans.iter().collect::<Vec<_>>());
+    (travels && shards.nodes.len() == 1).then_some(shards)
+}
+
+/// Operators whose encoding keeps their meaning, beside our leaves. `tests::round_trip` fails for one that it does not try.
+pub(crate) const TRAVELLING: &[&str] = &[
+    "AggregateExec",
+    "AsOfMergeExec",
+    "BoundedWindowAggExec",
+    "CoalescePartitionsExec",
+    "CooperativeExec",
+    "CrossJoinExec",
+    "EmptyExec",
+    "FilterExec",
+    "GapFillExec",
+    "GlobalLimitExec",
+    "HashJoinExec",
+    "LocalLimitExec",
+    "NestedLoopJoinExec",
+    "PlaceholderRowExec",
+    "ProjectionExec",
+    "RepartitionExec",
+    "SeriesExec",
+    "SortExec",
+    "SortPreservingMergeExec",
+    "UnionExec",
+    "UnnestExec",
+    "WindowAggExec",
+];
+
+pub(crate) fn can_travel(name: &str) -> bool {
+    // A sort with a limit calls itself `SortExec(TopK)`.
+    TRAVELLING.contains(&name.split('(').next().unwrap_or(name))
+}
+
+/// Whether `plan` stops after some rows and nothing above it will count again.
+pub(crate) fn limits_all(plan: &Plan) -> bool {
+    plan.fetch().is_some() && plan.output_partitioning().partition_count() == 1
+}
+
+/// Why an operator must stay on the coordinator whatever its inputs are.
+pub(crate) fn cannot_travel(plan: &Plan) -> Option<String> {
+    if !can_travel(plan.name()) {
+        return Some(format!("{} runs on the access node only", crate::titles::operator(plan.as_ref())));
+    }
+    calls_coordinator(plan)
+}
+
+/// Why the operator's expressions cannot be computed on a node.
+fn calls_coordinator(plan: &Plan) -> Option<String> {
+    let mut why = None;
+    let looked = plan.apply_expressions(&mut |expr| {
+        expr.apply(|part| {
+            why = match part.downcast_ref::<ScalarFunctionExpr>() {
+                Some(call) if HostFunction::of(call.fun()).is_some() => {
+                    Some(format!("{} runs on the access node only", call.name()))
+                }
+                Some(call) if is_of_sequences(call.name()) => {
+                    Some("the access node gives the numbers of sequences".to_owned())
+                }
+                _ => return Ok(TreeNodeRecursion::Continue),
+            };
+            Ok(TreeNodeRecursion::Stop)
+        })
+    });
+    why.or_else(|| looked.err().map(|_| "its expressions are not known".to_owned()))
+}
+
+/// Whether `plan` can run on the nodes over the pieces as they lie.
+pub(super) fn judge(plan: &Plan, pieces: &[Piece]) -> Result<Shards, String> {
+    if let Some(why) = cannot_travel(plan) {
+        return Err(why);
+    }
+    let inputs = pieces.iter().map(|piece| piece.shards.as_ref()).collect::<Option<Vec<_>>>();
+    let inputs = inputs.ok_or("not all of its inputs are on data nodes")?;
+    let all = Shards::union(&inputs);
+    if plan.name() == "UnionExec" {
+        return Ok(all);
+    }
+    if all.nodes.len() == 1 {
+        return Ok(match inputs[..] {
+            [input] => input.after(plan.as_ref()),
+            _ => Shards { spaces: Default::default(), keys: Vec::new(), ..all },
+        });
+    }
+    let [input] = inputs[..] else {
+        return Err("joined rows lie on several data nodes".to_owned());
+    };
+    judge_unary(plan, input)?;
+    Ok(input.after(plan.as_ref()))
+}
+
+/// One input on several nodes.
+fn judge_unary(plan: &Plan, input: &Shards) -> Result<(), String> {
+    let below = plan.children()[0].schema();
+    if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
+        return match aggregate.mode() {
+            AggregateMode::Partial => Ok(()),
+            AggregateMode::FinalPartitioned => input.together(&aggregate.output_group_expr(), &below),
+            AggregateMode::SinglePartitioned => input.together(&aggregate.group_expr().input_exprs(), &below),
+            _ => Err("one result over all data nodes is wanted".to_owned()),
+        };
+    }
+    if let Some(exchange) = plan.downcast_ref::<RepartitionExec>() {
+        return match exchange.partitioning() {
+            Partitioning::Hash(keys, _) => input.together(keys, &below),
+            Partitioning::RoundRobinBatch(_) => Ok(()),
+            _ => Err("its distribution is not known on data nodes".to_owned()),
+        };
+    }
+    if let Some(window) = plan.downcast_ref::<WindowAggExec>() {
+        return input.together(&window.partition_keys(), &below);
+    }
+    if let Some(window) = plan.downcast_ref::<BoundedWindowAggExec>() {
+        return input.together(&window.partition_keys(), &below);
+    }
+    if let Some(gaps) = plan.downcast_ref::<GapFillExec>() {
+        let keys = gaps.keys();
+        return match keys.is_empty() {
+            true => Err("one series over all data nodes is wanted".to_owned()),
+            false => input.together(&keys, &below),
+        };
+    }
+    if let Some(sort) = plan.downcast_ref::<SortExec>() {
+        let parted = sort.preserve_partitioning();
+        return parted.then_some(()).ok_or_else(|| "one order over all data nodes is wanted".to_owned());
+    }
+    match plan.name() {
+        // With one stream, a limit is taken for one over all rows.
+        _ if limits_all(plan) => Err("one limit over all data nodes is wanted".to_owned()),
+        "CooperativeExec" | "FilterExec" | "LocalLimitExec" | "ProjectionExec" | "UnnestExec" => Ok(()),
+        _ => Err("rows of all data nodes are wanted together".to_owned()),
+    }
+}

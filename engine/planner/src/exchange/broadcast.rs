@@ -1,0 +1,62 @@
+//! The leaf of a fragment that stands for rows which the coordinator sends along. It is put in when the plan is cut, and
+//! gives way to the rows when the fragment leaves; it never travels and cannot be executed.
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+use datafusion::catalog::memory::MemorySourceConfig;
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::execution::TaskContext;
+use datafusion::physical_plan::{
+    DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
+};
+use exec::fragment::estimate::Estimate;
+use functions::error::to_datafusion;
+use proto::Error;
+use semantics::operator_methods;
+use semantics::plans::{Plan, unordered};
+use std::fmt;
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub(crate) struct SentRows {
+    /// Which of the fragment's sides.
+    pub side: u32,
+    pub estimate: Estimate,
+    properties: Arc<PlanProperties>,
+}
+
+impl SentRows {
+    pub fn new(side: u32, schema: SchemaRef, estimate: Estimate) -> SentRows {
+        let properties = unordered(schema, 1);
+        SentRows { side, estimate, properties: Arc::new(properties) }
+    }
+
+    /// `plan` with `leaf` in the places of its sent rows.
+    pub fn replaced(plan: Plan, leaf: impl Fn(&SentRows) -> Result<Plan>) -> Result<Plan> {
+        let replaced = plan.transform_up(|node| match node.downcast_ref::<SentRows>() {
+            Some(sent) => Ok(Transformed::yes(leaf(sent)?)),
+            None => Ok(Transformed::no(node)),
+        });
+        Ok(replaced?.data)
+    }
+
+    /// The leaf that holds the rows themselves; its encoding is DataFusion's.
+    pub fn filled(&self, rows: Vec<RecordBatch>) -> Result<Plan> {
+        Ok(MemorySourceConfig::try_new_exec(&[rows], self.schema(), None)?)
+    }
+}
+
+impl DisplayAs for SentRows {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SentRows: side={}", self.side)
+    }
+}
+
+impl ExecutionPlan for SentRows {
+    operator_methods!(name("SentRows"), properties, leaf, no_expressions);
+
+    fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        Err(to_datafusion(Error::internal(format!("the rows of side {} were not sent along", self.side))))
+    }
+}

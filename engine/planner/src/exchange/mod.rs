@@ -1,0 +1,18 @@
+//! The coordinator's side of running fragments.
+//!
+//! `remote` sends a fragment and gathers the answers, unless a client fetches them (`direct`). First the fragment waits for its
+//! `runtime_inputs`: a `build_side` that takes the place of a `broadcast` leaf, `subquery_results`, the values that a scan can skip
+//! (`runtime_filter`), and the nodes that publish for a `shuffle`. If these show that the cut was a bad one, that part is cut again.
+//!
+//! `small_query` learns from the answers which plans read little, and `estimate` looks through the exchanges.
+
+pub(crate) mod broadcast;
+pub(crate) mod build_side;
+pub(crate) mod direct;
+pub(crate) mod estimate;
+pub(crate) mod remote;
+pub(crate) mod runtime_filter;
+pub(crate) mod runtime_inputs;
+pub(crate) mod shuffle;
+pub(crate) mod small_query;
+pub(crate) mod subquery_results;

@@ -1,0 +1,365 @@
+//! The gather: the operator of the coordinator's plan whose streams are the answers of the data nodes, one each, in the
+//! order the fragment gives them. Dropping a stream drops the node's answer, which cancels the work there.
+//!
+//! Mostly a leaf. A fragment that takes rows along has below it the plans that yield them; it waits for them, and if they
+//! are too many it does not leave: the coordinator does its work in its place ([`runtime`](super::runtime_inputs)). One that reads
+//! what others publish has those below it; they are started before it leaves, and are never executed as operators.
+
+use super::runtime_inputs::{Dispatch, KeyFilter, Outcome, RuntimeInputs, resolve_inputs};
+use super::shuffle::ExchangeInput;
+use super::small_query::Load;
+use crate::context::Scope;
+use bytes::Bytes;
+use datafusion::common::{DataFusionError, Result};
+use datafusion::execution::TaskContext;
+use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, Time};
+use datafusion::physical_plan::stream::RecordBatchReceiverStream;
+use datafusion::physical_plan::{
+    DisplayAs, DisplayFormatType, EmptyRecordBatchStream, ExecutionPlan, Partitioning, PlanProperties,
+    SendableRecordBatchStream, execute_stream,
+};
+use definitions::Settings;
+use exec::fragment::answer::{conformed, conformed_with_codes, cut_short};
+use exec::fragment::metrics::{Answer, FragmentMetrics};
+use functions::error::to_datafusion;
+use futures::future::{BoxFuture, Shared, WeakShared};
+use futures::{FutureExt, StreamExt, TryStreamExt};
+use parking_lot::Mutex;
+use proto::{CommitSeq, Error, FragmentMessage, FragmentRequest, NodeName, ScanChunks, Shuffle, Traffic};
+use resources::unread::{Unread, bytes_of};
+use semantics::operator_methods;
+use semantics::plans::Plan;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use types::TimeZone;
+
+/// Batches of one node that may wait for their consumer, if they are small.
+const BATCHES_AHEAD: usize = 4;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Fragment {
+    /// Counts from 1 within its plan.
+    pub number: u32,
+    pub plan: Plan,
+    pub bytes: Bytes,
+    /// Of the plan's parameters.
+    pub values: Bytes,
+    pub parts: Vec<NodePart>,
+    /// Why the operator above was not shipped too; empty when there is none.
+    pub why: String,
+    /// What is known only when it leaves. `bytes` and `parts` are without it.
+    pub runtime: RuntimeInputs,
+    /// Nodes run it in one stream, whatever the statement's settings are.
+    pub narrow: bool,
+}
+
+/// What one node reads for a fragment.
+#[derive(Debug, Clone)]
+pub(crate) struct NodePart {
+    pub node: NodeName,
+    pub scans: Vec<ScanChunks>,
+}
+
+impl NodePart {
+    pub fn chunks_count(&self) -> usize {
+        self.scans.iter().map(|scan| scan.chunks.len()).sum()
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct RemoteExec {
+    pub fragment: Arc<Fragment>,
+    /// What each node reported at its end.
+    answers: Arc<Mutex<Vec<Option<Answer>>>>,
+    state: Arc<DispatchState>,
+    /// Of the plan it is an instance of.
+    load: Option<Arc<Load>>,
+    properties: Arc<PlanProperties>,
+    metrics: ExecutionPlanMetricsSet,
+}
+
+impl RemoteExec {
+    pub fn new(fragment: Fragment) -> RemoteExec {
+        let partitioning = Partitioning::UnknownPartitioning(fragment.parts.len());
+        let properties = PlanProperties::clone(fragment.plan.properties()).with_partitioning(partitioning);
+        let answers = Arc::new(Mutex::new(vec![None; fragment.parts.len()]));
+        RemoteExec {
+            fragment: Arc::new(fragment),
+            answers,
+            state: Arc::default(),
+            load: None,
+            properties: Arc::new(properties),
+            metrics: ExecutionPlanMetricsSet::new(),
+        }
+    }
+
+    /// The same with other runtime inputs.
+    pub fn with_runtime(&self, runtime: RuntimeInputs) -> RemoteExec {
+        RemoteExec::new(Fragment { runtime, ..self.fragment.as_ref().clone() })
+    }
+
+    /// The same with those of `filters` that are about its scans; `None` when none is.
+    pub fn with_filters(&self, filters: &[KeyFilter]) -> Option<RemoteExec> {
+        let scans = &self.fragment.parts.first()?.scans;
+        let own = |filter: &&KeyFilter| scans.iter().any(|chunks| chunks.scan == filter.scanned.scan);
+        let filters = filters.iter().filter(own).cloned().collect::<Vec<_>>();
+        (!filters.is_empty()).then(|| self.with_runtime(RuntimeInputs { filters, ..self.fragment.runtime.clone() }))
+    }
+
+    /// How it left, once it has.
+    pub fn outcome(&self) -> Option<Outcome> {
+        self.state.done.lock().clone()
+    }
+
+    /// What one node's run has cost.
+    pub fn answered(&self, part: usize, metrics: &Bytes, waited_us: u64, traffic: Option<Traffic>) {
+        let metrics = FragmentMetrics::decode(metrics);
+        if let (Some(load), Some(metrics)) = (&self.load, &metrics) {
+            load.answered(
+                metrics,
+                self.fragment.parts[part].chunks_count(),
+                traffic.map_or(0, |traffic| traffic.answer_bytes),
+            );
+        }
+        let metrics = metrics.map(|metrics| metrics.of_plan(&self.fragment.plan));
+        self.answers.lock()[part] = metrics.map(|metrics| Answer { metrics, waited_us, traffic });
+    }
+
+    /// Waits for what the fragment needs; once, for all streams.
+    pub fn wait_for_inputs(&self, context: &Arc<TaskContext>) -> Shared<Work> {
+        let mut work = self.state.work.lock();
+        if let Some(shuffled) = self.state.shuffled.lock().clone() {
+            return async move { Ok(shuffled) }.boxed().shared();
+        }
+        if let Some(under_way) = work.as_ref().and_then(WeakShared::upgrade) {
+            return under_way;
+        }
+        let (fragment, state, context) = (self.fragment.clone(), self.state.clone(), Arc::clone(context));
+        let resolving = async move {
+            let dispatch = resolve_inputs(&fragment, &context).await.map_err(Arc::new)?;
+            *state.done.lock() = Some(dispatch.outcome());
+            let dispatch = Arc::new(dispatch);
+            if matches!(&*dispatch, Dispatch::Sent { inputs, .. } if !inputs.is_empty()) {
+                *state.shuffled.lock() = Some(Arc::clone(&dispatch));
+            }
+            Ok(dispatch)
+        };
+        let shared = resolving.boxed().shared();
+        *work = shared.downgrade();
+        shared
+    }
+
+    /// For another run.
+    pub fn again(&self, run: &Run<'_>) -> RemoteExec {
+        let (values, narrow) = (run.values.clone(), run.narrow);
+        let mut fragment = Fragment { values, narrow, ..self.fragment.as_ref().clone() };
+        for part in &mut fragment.parts {
+            part.scans.iter_mut().for_each(|scan| *scan = (run.chunks)(scan.scan, &part.node));
+        }
+        let answers = Arc::new(Mutex::new(vec![None; fragment.parts.len()]));
+        let (properties, metrics) = (Arc::clone(&self.properties), ExecutionPlanMetricsSet::new());
+        let (fragment, load) = (Arc::new(fragment), Some(Arc::clone(run.load)));
+        RemoteExec { fragment, answers, state: Arc::default(), load, properties, metrics }
+    }
+
+    /// How one node answered, once its answer is complete.
+    pub fn answer(&self, part: usize) -> Option<Answer> {
+        self.answers.lock()[part].clone()
+    }
+}
+
+/// What differs from one run of a plan to the next.
+pub(crate) struct Run<'a> {
+    pub values: &'a Bytes,
+    /// What a node reads for a scan.
+    pub chunks: &'a dyn Fn(u32, &NodeName) -> ScanChunks,
+    pub narrow: bool,
+    pub load: &'a Arc<Load>,
+}
+
+/// How a fragment with runtime inputs left, for all streams and for EXPLAIN.
+#[derive(Default)]
+struct DispatchState {
+    /// Held by the streams that wait.
+    work: Mutex<Option<WeakShared<Work>>>,
+    done: Mutex<Option<Outcome>>,
+    /// What it reads of others was published for all of its streams, also for one that asks when all that waited are
+    /// gone.
+    shuffled: Mutex<Option<Arc<Dispatch>>>,
+}
+
+pub(crate) type Work = BoxFuture<'static, std::result::Result<Arc<Dispatch>, Arc<DataFusionError>>>;
+
+impl fmt::Debug for DispatchState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("DispatchState").field(&self.done).finish()
+    }
+}
+
+pub(crate) fn request(
+    plan: Bytes,
+    values: Bytes,
+    mut scans: Vec<ScanChunks>,
+    shuffle: Shuffle,
+    scope: &Scope,
+) -> FragmentRequest {
+    let context = &scope.context;
+    // A transaction in the past may read a snapshot of an earlier leader, and the fragment's own must show who leads now.
+    let snapshot = context.snapshot.max(CommitSeq::before(context.nodes.epoch()));
+    if snapshot != context.snapshot {
+        scans.iter_mut().for_each(|scan| scan.as_of = scan.as_of.or(Some(context.snapshot)));
+    }
+    // There is no `..`: a new setting that nodes read must be sent, or they would compute and cache with its default.
+    let Settings {
+        time_zone,
+        styles,
+        now_us,
+        shortcuts,
+        parallelism,
+        quota,
+        user: _,
+        database: _,
+        search_path: _,
+        row_security: _,
+        is_replica: _,
+        decimal_extract: _,
+        shuffle: _,
+        aggregates: _,
+    } = &context.settings;
+    FragmentRequest {
+        query: context.query,
+        plan,
+        values,
+        scans,
+        snapshot,
+        txn: context.txn,
+        time_zone: time_zone.clone(),
+        styles: styles.code(),
+        time_zones: TimeZone::digest(),
+        parallelism: u32::try_from(*parallelism).unwrap_or(u32::MAX).max(1),
+        now_us: *now_us,
+        shortcuts: *shortcuts,
+        shuffle,
+        is_brief: false,
+        takes_dictionaries: false,
+        quota: quota.clone(),
+    }
+}
+
+impl DisplayAs for RemoteExec {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let nodes = self.fragment.parts.iter().map(|part| part.node.as_str()).collect::<Vec<_>>();
+        write!(f, "RemoteExec: fragment={}, nodes=[{}]", self.fragment.number, nodes.join(", "))
+    }
+}
+
+impl ExecutionPlan for RemoteExec {
+    operator_methods!(name("RemoteExec"), properties, no_expressions, metrics);
+
+    fn children(&self) -> Vec<&Plan> {
+        let runtime = &self.fragment.runtime;
+        let few = runtime.inputs.iter().filter_map(|input| input.few.as_ref());
+        let producers = runtime.inputs.iter().map(|input| &input.producer);
+        runtime.sides.iter().map(|(_, side)| side).chain(producers).chain(few).collect()
+    }
+
+    fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
+        let runtime = self.fragment.runtime.clone();
+        let mut producers = children.split_off(runtime.sides.len());
+        let mut few = producers.split_off(runtime.inputs.len()).into_iter();
+        let sides = runtime.sides.iter().map(|(number, _)| *number).zip(children).collect();
+        let inputs = runtime.inputs.into_iter().zip(producers);
+        let inputs = inputs.map(|(input, producer)| {
+            let few = input.few.as_ref().and_then(|_| few.next());
+            ExchangeInput { producer, few, ..input }
+        });
+        let inputs = inputs.collect();
+        Ok(Arc::new(self.with_runtime(RuntimeInputs { sides, inputs, ..runtime })))
+    }
+
+    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let scope = context.session_config().get_extension::<Scope>();
+        let scope = scope.expect("the engine executes with its scope in the config");
+        // A stream that comes when all others are through.
+        if partition > 0 && matches!(self.outcome(), Some(Outcome::Instead(_))) {
+            return Ok(Box::pin(EmptyRecordBatchStream::new(self.schema())));
+        }
+        let resolving = (!self.fragment.runtime.is_empty()).then(|| self.wait_for_inputs(&context));
+        let (fragment, schema, remote) = (self.fragment.clone(), self.schema(), self.clone());
+        let rows = BaselineMetrics::new(&self.metrics, partition);
+        let waited = Time::new();
+
+        // The request leaves at once, not when the first batch is asked for: all nodes work at the same time.
+        let mut stream = RecordBatchReceiverStream::builder(self.schema(), BATCHES_AHEAD);
+        let batches = stream.tx();
+        let unread = Unread::new(context.memory_pool());
+        let waiting = Arc::clone(&unread);
+        stream.spawn(async move {
+            let name = &fragment.parts[partition].node;
+            let failed = |error: Error| to_datafusion(error.on_node(name));
+            let dispatch = match resolving {
+                Some(resolving) => Some(resolving.await.map_err(DataFusionError::Shared)?),
+                None => None,
+            };
+            let (bytes, parts, inputs) = match dispatch.as_deref() {
+                None => (&fragment.bytes, &fragment.parts, Vec::new()),
+                Some(Dispatch::Sent { bytes, parts, inputs, .. }) => {
+                    (bytes, parts, inputs.iter().map(|input| input.for_node(name)).collect())
+                }
+                Some(Dispatch::Instead { .. }) if partition > 0 => return Ok(()),
+                Some(Dispatch::Instead { plan, .. }) => {
+                    let mut instead = execute_stream(Arc::clone(plan), context)?;
+                    while let Some(batch) = instead.try_next().await? {
+                        rows.record_output(batch.num_rows());
+                        waiting.enter(bytes_of(&batch)).await;
+                        if batches.send(Ok(batch)).await.is_err() {
+                            break;
+                        }
+                    }
+                    return Ok(());
+                }
+            };
+            let shuffle = Shuffle { publishes: None, inputs };
+            let scans = parts[partition].scans.clone();
+            let mut request = request(bytes.clone(), fragment.values.clone(), scans, shuffle, &scope);
+            if fragment.narrow {
+                request.parallelism = 1;
+                request.is_brief =
+                    !schema.fields().is_empty() && remote.load.as_ref().is_some_and(|load| load.is_brief());
+            }
+            request.takes_dictionaries = !request.is_brief && scope.takes_dictionaries.load(Ordering::Relaxed);
+            let conform = if request.takes_dictionaries { conformed_with_codes } else { conformed };
+            let node = scope.context.nodes.node(name).map_err(failed)?;
+            let mut messages = timed(&waited, node.execute(request)).await.map_err(failed)?;
+            let mut complete = false;
+            while let Some(message) = timed(&waited, messages.next()).await {
+                match message.map_err(failed)? {
+                    FragmentMessage::Batch(batch) => {
+                        let batch = conform(batch, &schema).map_err(failed)?;
+                        rows.record_output(batch.num_rows());
+                        waiting.enter(bytes_of(&batch)).await;
+                        if batches.send(Ok(batch)).await.is_err() {
+                            return Ok(());
+                        }
+                    }
+                    FragmentMessage::Metrics(bytes, traffic) => {
+                        complete = true;
+                        let waited_us = waited.value() as u64 / 1_000;
+                        remote.answered(partition, &bytes, waited_us, traffic);
+                    }
+                }
+            }
+            // A stream that just stops must not pass for a shorter result.
+            complete.then_some(()).ok_or_else(|| failed(cut_short()))
+        });
+        Ok(unread.taken(stream.build()))
+    }
+}
+
+/// Adds the time until `wanted` is there.
+async fn timed<T>(waited: &Time, wanted: impl Future<Output = T>) -> T {
+    let _waiting = waited.timer();
+    wanted.await
+}

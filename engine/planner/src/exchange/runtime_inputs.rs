@@ -1,0 +1,295 @@
+//! What a fragment learns while its statement runs, just before it leaves: rows of a join's other side that go along, results
+//! of subqueries, and which values can match in its scans.
+
+use super::broadcast::SentRows;
+use super::build_side::{Collected, CollectedExec, Head, Seen, Work};
+use super::remote::{Fragment, NodePart};
+use super::runtime_filter::Traced;
+use super::shuffle::{self, ExchangeInput, Started};
+use super::subquery_results;
+use crate::context::Scope;
+use crate::scans::bounds;
+use arrow::array::{Array, ArrayRef};
+use bytes::Bytes;
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::{DataFusionError, Result, ScalarValue};
+use datafusion::execution::TaskContext;
+use datafusion::functions_aggregate::min_max::{MaxAccumulator, MinAccumulator};
+use datafusion::logical_expr::Accumulator;
+use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
+use datafusion::physical_plan::Partitioning;
+use datafusion::physical_plan::repartition::RepartitionExec;
+use exec::fragment::codec;
+use exec::fragment::scan::ChunkScan;
+use exec::fragment::shuffled_rows::ShuffledRows;
+use exec::operators::{conditions_in_turn, runnable};
+use futures::future::Shared;
+use proto::{ColumnPredicate, PredicateKind, ReplicaId, Scalar, Shortcut};
+use semantics::plans::Plan;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
+
+/// More distinct values than this say only between what they lie.
+const VALUES_MAX: usize = 1_000;
+/// A scan that finds series by their keys gets more values, while they are a small share of its series and of its rows.
+const SERIES_MAX: usize = 10_000;
+const SERIES_SHARE_MAX: f64 = 0.25;
+const ROWS_PER_VALUE_MIN: f64 = 1_000.0;
+const FLOATS_MAX: usize = 16;
+/// Of all sides together: a request must stay well below `proto::MESSAGE_BYTES_MAX`.
+const SIDES_BYTES_MAX: usize = 24 << 20;
+
+/// "Only values that are in this column of those rows can match."
+#[derive(Debug, Clone)]
+pub(crate) struct KeyFilter {
+    pub rows: Arc<Collected>,
+    pub key: usize,
+    pub scanned: Traced,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RuntimeInputs {
+    /// Rows that go along, by the number their [`SentRows`] has.
+    pub sides: Vec<(u32, Plan)>,
+    pub filters: Vec<KeyFilter>,
+    /// Results of scalar subqueries the plan uses.
+    pub results: Option<ScalarSubqueryResults>,
+    /// What it reads of other fragments, which are to publish it.
+    pub inputs: Vec<ExchangeInput>,
+    /// How wide the coordinator runs what it has to do itself after all.
+    pub parallelism: usize,
+}
+
+/// How a fragment leaves.
+pub(crate) enum Dispatch {
+    /// To its nodes, with these bytes and chunks.
+    Sent { bytes: Bytes, parts: Vec<NodePart>, learnt: Vec<Learnt>, inputs: Vec<Started> },
+    /// Not at all: a side has too many rows, of this fragment or of one that was to publish for it, or rows that were to be
+    /// shuffled are few; and the coordinator runs this in one stream instead. Where the plan still takes the rows that are in hand, they are kept here until
+    /// then.
+    Instead { plan: Plan, _in_hand: Vec<Shared<Work>> },
+}
+
+/// How a fragment left, without what it took along: for EXPLAIN.
+#[derive(Debug, Clone)]
+pub(crate) enum Outcome {
+    Sent(Vec<Learnt>),
+    Instead(Plan),
+}
+
+impl Dispatch {
+    pub fn outcome(&self) -> Outcome {
+        match self {
+            Dispatch::Sent { learnt, .. } => Outcome::Sent(learnt.clone()),
+            Dispatch::Instead { plan, .. } => Outcome::Instead(Arc::clone(plan)),
+        }
+    }
+}
+
+/// What a scan was told.
+#[derive(Debug, Clone)]
+pub(crate) struct Learnt {
+    pub predicate: ColumnPredicate,
+    pub scan: u32,
+    pub chunks_left: usize,
+}
+
+impl RuntimeInputs {
+    pub fn is_empty(&self) -> bool {
+        self.is_known() && self.inputs.is_empty()
+    }
+
+    /// Whether plan and chunks are as they were encoded.
+    fn is_known(&self) -> bool {
+        self.sides.is_empty() && self.filters.is_empty() && self.results.is_none()
+    }
+
+    fn side(&self, number: u32) -> &CollectedExec {
+        let side = self.sides.iter().find(|(known, _)| *known == number);
+        let (_, side) = side.expect("a fragment has all the sides its plan names");
+        side.downcast_ref().expect("sides are collected")
+    }
+}
+
+/// Waits for what the fragment needs.
+///
+/// # Errors
+/// Of the sides' execution.
+pub(crate) async fn resolve_inputs(fragment: &Fragment, context: &Arc<TaskContext>) -> Result<Dispatch> {
+    let runtime = &fragment.runtime;
+    // All sides are worked out at the same time.
+    let refused = runtime.sides.iter().any(|(number, _)| runtime.side(*number).is_refused());
+    let in_hand = runtime.sides.iter().filter(|_| !refused);
+    let in_hand = in_hand.map(|(number, _)| runtime.side(*number).head(Arc::clone(context))).collect::<Vec<_>>();
+    let heads = futures::future::try_join_all(in_hand.iter().cloned()).await.map_err(DataFusionError::Shared)?;
+    let heads = runtime.sides.iter().map(|(number, _)| *number).zip(heads).collect::<BTreeMap<_, _>>();
+    let sizes = heads.iter().map(|(number, head)| (head.bytes_count(), *number));
+    if sizes.clone().map(|(bytes, _)| bytes).sum::<usize>() > SIDES_BYTES_MAX {
+        let (_, largest) = sizes.max().expect("no sides have no bytes");
+        runtime.side(largest).collected.refuse();
+    }
+    let mut stays = runtime.sides.iter().any(|(number, _)| runtime.side(*number).is_refused());
+    let mut below = Vec::new();
+    if !stays {
+        let few = runtime.inputs.iter().filter_map(ExchangeInput::few).filter(|few| !few.is_refused());
+        let few = few.map(|few| few.head(Arc::clone(context)));
+        let heads = futures::future::try_join_all(few).await.map_err(DataFusionError::Shared)?;
+        stays = heads.iter().any(|head| matches!(head.seen, Seen::All(_)));
+    }
+    if !stays {
+        let resolving = runtime.inputs.iter().map(|input| input.producer().wait_for_inputs(context));
+        below = futures::future::try_join_all(resolving).await.map_err(DataFusionError::Shared)?;
+        stays = below.iter().any(|dispatch| matches!(**dispatch, Dispatch::Instead { .. }));
+    }
+    let scope = context.session_config().get_extension::<Scope>();
+    let scope = scope.expect("the engine executes with its scope in the config");
+    if stays {
+        drop(below);
+        let plan = whole(Arc::clone(&fragment.plan), runtime)?;
+        let plan =
+            runnable(conditions_in_turn(crate::cut::recut(plan, runtime.parallelism, &scope)?)?, scope.shortcuts())?;
+        let sides = runtime.sides.iter().map(|(number, _)| runtime.side(*number));
+        let _in_hand = sides.zip(in_hand).filter(|(side, _)| side.is_in(&plan)).map(|(_, rows)| rows).collect();
+        return Ok(Dispatch::Instead { plan, _in_hand });
+    }
+    let (bytes, parts, learnt) = match runtime.is_known() {
+        true => (fragment.bytes.clone(), fragment.parts.clone(), Vec::new()),
+        false => completed(fragment, &heads, &scope).await?,
+    };
+    let started = runtime.inputs.iter().zip(below).map(|(input, dispatch)| shuffle::start(input, dispatch, &scope));
+    let inputs = futures::future::try_join_all(started).await?;
+    Ok(Dispatch::Sent { bytes, parts, learnt, inputs })
+}
+
+/// The plan of a fragment that does not leave, with all that it was to be sent or to read from others below it.
+fn whole(plan: Plan, runtime: &RuntimeInputs) -> Result<Plan> {
+    let plan = SentRows::replaced(plan, |sent| {
+        let side = runtime.sides.iter().find(|(number, _)| *number == sent.side);
+        Ok(Arc::clone(&side.expect("a fragment has all the sides its plan names").1))
+    })?;
+    ShuffledRows::replaced(plan, |rows| {
+        let input = runtime.inputs.iter().find(|input| input.number == rows.input);
+        let input = input.expect("a fragment has all the inputs its plan names");
+        let published = &input.producer().fragment;
+        let exchange = published.plan.downcast_ref::<RepartitionExec>().expect("what is published ends in an exchange");
+        let below = match input.is_few() {
+            true => Arc::clone(input.few.as_ref().expect("it was collected")),
+            false => whole(Arc::clone(exchange.input()), &published.runtime)?,
+        };
+        match exchange.partitioning() {
+            // Gathered rows are spread over as many streams as the rows that they meet.
+            Partitioning::Hash(keys, _) if input.exchanges || (input.is_few() && rows.streams() > 1) => {
+                let again = Partitioning::Hash(keys.clone(), rows.streams());
+                Ok(Arc::new(RepartitionExec::try_new(below, again)?))
+            }
+            _ => Ok(below),
+        }
+    })
+}
+
+/// The fragment with what it has waited for.
+async fn completed(
+    fragment: &Fragment,
+    heads: &BTreeMap<u32, Head>,
+    scope: &Scope,
+) -> Result<(Bytes, Vec<NodePart>, Vec<Learnt>)> {
+    let runtime = &fragment.runtime;
+    let plan = SentRows::replaced(Arc::clone(&fragment.plan), |sent| match &heads[&sent.side].seen {
+        Seen::All(rows) => sent.filled(vec![rows.clone()]),
+        Seen::TooMany => unreachable!("too many rows are refused"),
+    })?;
+    let mut predicates: BTreeMap<u32, Vec<ColumnPredicate>> = BTreeMap::new();
+    for filter in &runtime.filters {
+        let Seen::All(rows) = filter.rows.seen().await else { continue };
+        if let Some(kind) = values(rows.column(filter.key), values_max(&plan, filter.scanned)) {
+            let predicate = ColumnPredicate { column: filter.scanned.column, kind };
+            predicates.entry(filter.scanned.scan).or_default().push(predicate);
+        }
+    }
+    if runtime.results.is_some() && scope.shortcuts().allows(Shortcut::RuntimeFilters) {
+        for (scanned, predicate) in subquery_results::predicates(&plan)? {
+            predicates.entry(scanned.scan).or_default().push(predicate);
+        }
+    }
+    let (mut parts, mut learnt) = (fragment.parts.clone(), Vec::new());
+    narrow(&plan, &mut parts, &mut learnt, &predicates)?;
+    let plan = match &runtime.results {
+        Some(results) => subquery_results::with_results(plan, results)?,
+        None => plan,
+    };
+    let bytes = codec::encode(&plan).map_err(functions::error::to_datafusion)?;
+    Ok((bytes, parts, learnt))
+}
+
+/// Tells the scans of `plan` their `predicates`, and leaves in `parts` the chunks that may match.
+fn narrow(
+    plan: &Plan,
+    parts: &mut [NodePart],
+    learnt: &mut Vec<Learnt>,
+    predicates: &BTreeMap<u32, Vec<ColumnPredicate>>,
+) -> Result<()> {
+    let mut left: BTreeMap<u32, BTreeSet<ReplicaId>> = BTreeMap::new();
+    plan.apply(|node| {
+        let scan = node.downcast_ref::<ChunkScan>();
+        let told = scan.and_then(|scan| Some((scan, predicates.get(&scan.scan)?, scan.source.as_ref()?)));
+        if let Some((scan, more, source)) = told {
+            let surviving = bounds::surviving(&source.table, &source.chunks, more);
+            let told = more.iter().map(|predicate| Learnt {
+                predicate: predicate.clone(),
+                scan: scan.scan,
+                chunks_left: surviving.len(),
+            });
+            learnt.extend(told);
+            left.insert(scan.scan, surviving.iter().map(|chunk| chunk.preferred().id).collect());
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    for chunks in parts.iter_mut().flat_map(|part| &mut part.scans) {
+        if let Some(left) = left.get(&chunks.scan) {
+            chunks.chunks.retain(|chunk| left.contains(chunk));
+        }
+        chunks.predicates.extend(predicates.get(&chunks.scan).into_iter().flatten().cloned());
+    }
+    Ok(())
+}
+
+/// How many values are worth telling the scan.
+fn values_max(plan: &Plan, scanned: Traced) -> usize {
+    let own = plan.downcast_ref::<ChunkScan>().filter(|scan| scan.scan == scanned.scan).and_then(|scan| {
+        let estimate = scan.source.as_ref()?.estimate.as_ref()?;
+        let column = estimate.columns.get(scan.columns.iter().position(|column| column.id == scanned.column)?)?;
+        column
+            .is_clustered
+            .then(|| (column.distinct * SERIES_SHARE_MAX).min(estimate.rows / ROWS_PER_VALUE_MIN) as usize)
+    });
+    let below = plan.children().into_iter().map(|child| values_max(child, scanned));
+    below.chain(own).fold(VALUES_MAX, usize::max).min(SERIES_MAX)
+}
+
+/// What is equal to one of `keys`: themselves when they are few, else all between the least and the greatest. NULL
+/// equals nothing. `None` when their type has no order that scans know.
+pub(crate) fn values(keys: &ArrayRef, values_max: usize) -> Option<PredicateKind> {
+    // Scans compare a float with each of them.
+    let values_max = if keys.data_type().is_floating() { FLOATS_MAX } else { values_max };
+    let mut distinct = HashSet::new();
+    for row in 0..keys.len() {
+        if keys.is_valid(row) {
+            distinct.insert(ScalarValue::try_from_array(keys, row).ok()?);
+        }
+        if distinct.len() > values_max {
+            let min = extreme(MinAccumulator::try_new(keys.data_type()).ok()?, keys)?;
+            let max = extreme(MaxAccumulator::try_new(keys.data_type()).ok()?, keys)?;
+            return Some(PredicateKind::Range { min: Some(min), max: Some(max) });
+        }
+    }
+    let mut values =
+        distinct.iter().map(|value| bounds::scalar(value, &value.data_type())).collect::<Option<Vec<_>>>()?;
+    values.sort_unstable_by(|a, b| a.partial_cmp(b).unwrap_or(std::cmp::Ordering::Equal));
+    Some(PredicateKind::OneOf(values))
+}
+
+fn extreme(mut of: impl Accumulator, keys: &ArrayRef) -> Option<Scalar> {
+    of.update_batch(std::slice::from_ref(keys)).ok()?;
+    let value = of.evaluate().ok()?;
+    bounds::scalar(&value, &value.data_type())
+}

@@ -1,0 +1,140 @@
+//! The [`Planner`] as the binder's catalog. It knows relations itself, and asks the session's catalog for everything else.
+
+use super::planner::Planner;
+use crate::context::{Relation, session_catalog};
+use binder::{Catalog, RelationColumn, Writable};
+use proto::Result;
+use resources::interrupt;
+use std::sync::Arc;
+use tree::{RelationName, StoredRelation};
+use types::{PgType, UserType};
+
+impl Planner<'_> {
+    fn session(&self) -> &dyn Catalog {
+        session_catalog(&*self.scope.context.relations)
+    }
+
+    /// Asks the session's catalog. The plan is good only while the question gets the same answer. `key` tells questions apart.
+    pub(crate) fn asked<T, Q>(&self, key: String, question: Q) -> T
+    where
+        T: Clone + PartialEq + Send + Sync + 'static,
+        Q: Fn(&dyn Catalog) -> T + Send + Sync + 'static,
+    {
+        let answer = question(self.session());
+        self.scope.note_answer(key, || {
+            let answer = answer.clone();
+            Arc::new(move |catalog: &dyn Catalog| question(catalog) == answer)
+        });
+        answer
+    }
+}
+
+impl Catalog for Planner<'_> {
+    fn relation(&self, name: &RelationName) -> Result<Option<binder::Relation>> {
+        let Some(relation) = self.scope.relation(name) else {
+            if let RelationName::AsOf { table, time } = name {
+                self.scope.context.relations.past(table, time)?;
+            }
+            return Ok(None);
+        };
+        let source = self.source(name)?;
+        let shown_count = match (name, &relation) {
+            (_, Relation::Catalog(table)) => source.columns.len() - table.system_columns_count(),
+            (RelationName::Target(_), _) => source.columns.len() - crate::target::ADDRESS.len(),
+            _ => source.columns.len(),
+        };
+        let column = |(at, (name, ty)): (usize, &(String, PgType))| RelationColumn {
+            name: name.clone(),
+            ty: ty.clone(),
+            hidden: at >= shown_count,
+        };
+        let columns = source.columns.iter().enumerate().map(column).collect();
+        let primary_key = relation.table().and_then(|table| {
+            let position = |id: &proto::ColumnId| table.columns.iter().position(|column| column.id == *id);
+            table.primary_key()?.columns.iter().map(position).collect::<Option<Vec<_>>>()
+        });
+        let has_ctid = relation.table().is_some() && !matches!(relation, Relation::Changed { .. });
+        let schema = relation.table().map(|table| match &table.hypertable {
+            Some(hypertable) if self.is_chunk(name) => hypertable.chunk_schema.clone(),
+            _ => table.schema.clone(),
+        });
+        Ok(Some(binder::Relation { schema, columns, primary_key: primary_key.unwrap_or_default(), has_ctid }))
+    }
+
+    fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {
+        let (schema, name) = (schema.map(str::to_owned), name.to_owned());
+        self.asked(format!("type {schema:?} {name}"), move |catalog| catalog.user_type(schema.as_deref(), &name))
+    }
+
+    fn domain(&self, schema: Option<&str>, name: &str) -> Result<Option<binder::Domain>> {
+        let (schema, name) = (schema.map(str::to_owned), name.to_owned());
+        self.asked(format!("domain {schema:?} {name}"), move |catalog| catalog.domain(schema.as_deref(), &name))
+    }
+
+    fn domain_by_oid(&self, oid: u32) -> Option<binder::Domain> {
+        self.asked(format!("domain {oid}"), move |catalog| catalog.domain_by_oid(oid))
+    }
+
+    fn object(&self, ty: &PgType, name: &str) -> Result<u32> {
+        let (ty, name) = (ty.clone(), name.to_owned());
+        self.asked(format!("object {ty} {name}"), move |catalog| catalog.object(&ty, &name))
+    }
+
+    fn type_by_oid(&self, oid: u32) -> Option<UserType> {
+        self.asked(format!("enum {oid}"), move |catalog| catalog.type_by_oid(oid))
+    }
+
+    fn routines(&self, schema: Option<&str>, name: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {
+        let (schema, name) = (schema.map(str::to_owned), name.to_owned());
+        self.asked(format!("routines {schema:?} {name}"), move |catalog| catalog.routines(schema.as_deref(), &name))
+    }
+
+    fn would_escalate(&self, routine: u32) -> bool {
+        self.asked(format!("escalates {routine}"), move |catalog| catalog.would_escalate(routine))
+    }
+
+    fn check_trusted(&self, name: &RelationName) -> Result<()> {
+        let name = name.clone();
+        self.asked(format!("trusted {name:?}"), move |catalog| catalog.check_trusted(&name))
+    }
+
+    fn routine(&self, oid: u32) -> Result<Arc<binder::Routine>> {
+        self.asked(format!("routine {oid}"), move |catalog| catalog.routine(oid))
+    }
+
+    fn routine_body(&self, oid: u32, environment: &binder::Environment) -> Result<binder::RoutineBody> {
+        self.session().routine_body(oid, environment)
+    }
+
+    fn has_own_rows(&self, name: &RelationName) -> bool {
+        let name = name.clone();
+        self.asked(format!("own rows {name:?}"), move |catalog| catalog.has_own_rows(&name))
+    }
+
+    fn is_chunk(&self, name: &RelationName) -> bool {
+        self.session().is_chunk(name)
+    }
+
+    fn stored_relation(&self, name: &RelationName) -> Option<StoredRelation> {
+        self.session().stored_relation(name)
+    }
+
+    /// The plan depends on what the name means. The session compares the definitions of the table once it has the lock.
+    fn writable(&self, name: &RelationName) -> Result<Option<Writable>> {
+        let own = name.clone();
+        self.asked(format!("target {name:?}"), move |catalog| catalog.stored_relation(&own));
+        self.session().writable(name)
+    }
+
+    fn note_volatile_read(&self, relation: proto::TableId) {
+        self.scope.volatile_reads.lock().push(relation);
+    }
+
+    fn view(&self, id: proto::TableId) -> Result<binder::View> {
+        self.asked(format!("view {id:?}"), move |catalog| catalog.view(id))
+    }
+
+    fn check_interrupt(&self) -> Result<()> {
+        interrupt::check()
+    }
+}

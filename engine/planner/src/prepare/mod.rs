@@ -1,0 +1,12 @@
+//! Binding and lowering.
+//!
+//! The `planner` calls both, and answers the binder's `lookups`. `promql` finds the table of samples, and `output` describes the result.
+
+mod lookups;
+mod output;
+mod planner;
+mod promql;
+
+pub use output::OutputColumn;
+pub(crate) use output::with_record_fields;
+pub(crate) use planner::Planner;

@@ -1,0 +1,286 @@
+//! What filters say about single columns: a conservative extraction of ranges and value lists from logical
+//! expressions, and the chunks they exclude. Whatever is not understood says nothing.
+
+use super::calendar_bounds;
+use arrow::array::ArrayRef;
+use arrow::datatypes::DataType;
+use datafusion::common::ScalarValue;
+use datafusion::logical_expr::expr::InList;
+use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator};
+use definitions::placement::slot_of_value;
+use definitions::{ChunkDef, Hypertable, TableDef};
+use exec::fragment::parameter;
+use functions::internal::in_set;
+use functions::time::uuid_v7;
+use proto::{ColumnPredicate, PredicateKind, Scalar, SlotSet, TimeRange, TimeRanges};
+use semantics::continuous::{bucket_of, compared_times, ranges_of};
+use std::sync::Arc;
+use types::{PgType, uuid_time};
+
+const DAY_US: i64 = 86_400_000_000;
+/// Longer lists say nothing: deciding would cost more than it saves.
+const LIST_MAX: usize = 10_000;
+
+/// The conjunctive bounds on columns of `table` that `filters` imply in the session's `zone`.
+pub(crate) fn predicates(table: &TableDef, zone: &str, filters: &[Expr]) -> Vec<ColumnPredicate> {
+    let mut found = Vec::new();
+    filters.iter().for_each(|filter| collect(table, zone, filter, &mut found));
+    found
+}
+
+fn collect(table: &TableDef, zone: &str, filter: &Expr, found: &mut Vec<ColumnPredicate>) {
+    match filter {
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => {
+            collect(table, zone, left, found);
+            collect(table, zone, right, found);
+        }
+        Expr::BinaryExpr(BinaryExpr { op: Operator::Or, .. }) => found.extend(one_of_several(table, zone, filter)),
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) => match (literal(left), literal(right)) {
+            (None, Some(value)) => found.extend(comparison(table, zone, left, *op, value)),
+            (Some(value), None) => found.extend(op.swap().and_then(|op| comparison(table, zone, right, op, value))),
+            _ => {}
+        },
+        Expr::Between(Between { expr, negated: false, low, high }) => {
+            found.extend(literal(low).and_then(|low| comparison(table, zone, expr, Operator::GtEq, low)));
+            found.extend(literal(high).and_then(|high| comparison(table, zone, expr, Operator::LtEq, high)));
+        }
+        Expr::InList(InList { expr, list, negated: false }) if list.len() <= LIST_MAX => {
+            found.extend(in_list(table, expr, list));
+        }
+        _ if let Some((expr, values)) = in_set::parts(filter) => found.extend(of_set(table, expr, values)),
+        _ => found.extend(ranges_of(filter).and_then(|(time, ranges)| within(table, time, ranges))),
+    }
+}
+
+/// As [`bucket_of`]. Bounds follow only from buckets of a column and of its buckets, which all have the column's type.
+fn bucket_in<'a>(table: &TableDef, expr: &'a Expr) -> Option<(definitions::continuous::Bucket, &'a Expr)> {
+    let Expr::ScalarFunction(_) = expr else { return None };
+    bucket_of(expr, &table.column(&expr.column_refs().into_iter().next()?.name)?.ty.arrow())
+}
+
+/// A time, or its bucket, lies in these ranges.
+fn within(table: &TableDef, expr: &Expr, ranges: &TimeRanges) -> Option<ColumnPredicate> {
+    if let Some((bucket, time)) = bucket_in(table, expr) {
+        // Of a bucket's bucket it is the same column.
+        let column = table.column(&time.column_refs().into_iter().next()?.name)?;
+        let ty = if column.ty == PgType::Uuid { &PgType::Timestamptz } else { &column.ty };
+        return bucket.suits(&ty.arrow()).then(|| within(table, time, &bucket.times_of(ranges)))?;
+    }
+    if let Some(uuid) = uuid_v7::source_of(expr) {
+        let column = table.column(&uuid.try_as_col()?.name).filter(|column| column.ty == PgType::Uuid)?;
+        let min = Some(Scalar::Text(uuid_time::lowest(ranges.iter().next()?.start())));
+        let max = Some(Scalar::Text(uuid_time::highest(ranges.iter().next_back()?.end() - 1)));
+        return Some(ColumnPredicate { column: column.id, kind: PredicateKind::Range { min, max } });
+    }
+    let column = table.column(&expr.try_as_col()?.name)?;
+    let stored = |us: i64| match column.ty.arrow() {
+        DataType::Date32 if types::is_finite(us) => (us - 1).div_euclid(DAY_US) + 1,
+        _ => us,
+    };
+    let ranges = ranges.iter().filter_map(|range| TimeRange::new(stored(range.start()), stored(range.end())));
+    Some(ColumnPredicate { column: column.id, kind: PredicateKind::Within(ranges.collect()) })
+}
+
+fn literal(expr: &Expr) -> Option<&ScalarValue> {
+    match expr {
+        Expr::Literal(value, _) => Some(value),
+        Expr::Alias(alias) => literal(&alias.expr),
+        _ => None,
+    }
+}
+
+/// The column behind `expr`, and the type it has there. A cast of a date to a timestamp is looked through.
+fn column<'t>(table: &'t TableDef, expr: &Expr) -> Option<(&'t definitions::ColumnDef, Exactness)> {
+    match expr {
+        Expr::Column(column) => Some((table.column(&column.name)?, Exactness::AsIs)),
+        Expr::Cast(cast) if matches!(cast.field.data_type(), DataType::Timestamp(..)) => date_column(table, &cast.expr),
+        Expr::ScalarFunction(call) => match call.args.as_slice() {
+            [date] if matches!(call.func.name(), "cast_timestamp" | "cast_timestamptz") => date_column(table, date),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+fn date_column<'t>(table: &'t TableDef, expr: &Expr) -> Option<(&'t definitions::ColumnDef, Exactness)> {
+    let Expr::Column(inner) = expr else { return None };
+    let column = table.column(&inner.name)?;
+    (column.ty.arrow() == DataType::Date32).then_some((column, Exactness::DateAsTimestamp))
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Exactness {
+    AsIs,
+    /// Midnight of the date, in whatever zone the session has: bounds are widened by a day.
+    DateAsTimestamp,
+}
+
+fn comparison(table: &TableDef, zone: &str, expr: &Expr, op: Operator, value: &ScalarValue) -> Option<ColumnPredicate> {
+    if bucket_in(table, expr).is_some() || uuid_v7::source_of(expr).is_some() {
+        return within(table, expr, &compared_times(op, value)?);
+    }
+    let Some((column, exactness)) = column(table, expr) else {
+        return calendar_bounds::implied(table, expr, op, value, zone);
+    };
+    let kind = match exactness {
+        Exactness::AsIs => compared(op, scalar(value, &column.ty.arrow())?)?,
+        Exactness::DateAsTimestamp => {
+            let Scalar::Int(us) = timestamp_us(value)? else { return None };
+            let day = us.div_euclid(DAY_US);
+            let (before, after) = (Scalar::Int(day.saturating_sub(1)), Scalar::Int(day.saturating_add(2)));
+            match op {
+                Operator::Eq => PredicateKind::Range { min: Some(before), max: Some(after) },
+                Operator::Gt | Operator::GtEq => PredicateKind::Range { min: Some(before), max: None },
+                Operator::Lt | Operator::LtEq => PredicateKind::Range { min: None, max: Some(after) },
+                _ => return None,
+            }
+        }
+    };
+    Some(ColumnPredicate { column: column.id, kind })
+}
+
+pub(crate) fn compared(op: Operator, value: Scalar) -> Option<PredicateKind> {
+    let step = |by: i64| match &value {
+        Scalar::Int(v) => Scalar::Int(v.saturating_add(by)),
+        Scalar::Float(v) => Scalar::Float(if by > 0 { v.next_up() } else { v.next_down() }),
+        other => other.clone(),
+    };
+    Some(match op {
+        Operator::Eq => PredicateKind::OneOf(vec![value]),
+        Operator::Gt => PredicateKind::Range { min: Some(step(1)), max: None },
+        Operator::GtEq => PredicateKind::Range { min: Some(value), max: None },
+        Operator::Lt => PredicateKind::Range { min: None, max: Some(step(-1)) },
+        Operator::LtEq => PredicateKind::Range { min: None, max: Some(value) },
+        _ => return None,
+    })
+}
+
+fn in_list(table: &TableDef, expr: &Expr, list: &[Expr]) -> Option<ColumnPredicate> {
+    let (column, Exactness::AsIs) = column(table, expr)? else { return None };
+    let ty = column.ty.arrow();
+    let values = list.iter().map(literal).collect::<Option<Vec<_>>>()?;
+    let values = values.into_iter().filter(|value| !value.is_null()).map(|value| scalar(value, &ty));
+    Some(ColumnPredicate { column: column.id, kind: PredicateKind::OneOf(values.collect::<Option<_>>()?) })
+}
+
+fn of_set(table: &TableDef, expr: &Expr, values: &ArrayRef) -> Option<ColumnPredicate> {
+    if values.len() > LIST_MAX {
+        return None;
+    }
+    // An array of `bigint` beside an `integer` column has widened the column. Values that it cannot hold match no row.
+    let (expr, values) = match expr {
+        Expr::Cast(widened) if values.data_type().is_integer() => {
+            let ty = table.column(&widened.expr.try_as_col()?.name)?.ty.arrow();
+            (&*widened.expr, ty.is_integer().then(|| arrow::compute::cast(values, &ty).ok())??)
+        }
+        _ => (expr, Arc::clone(values)),
+    };
+    let item = |at| ScalarValue::try_from_array(&values, at).ok().map(|value| Expr::Literal(value, None));
+    in_list(table, expr, &(0..values.len()).map(item).collect::<Option<Vec<_>>>()?)
+}
+
+/// `a = 1 OR a = 2 OR a IN (3, 4)`.
+fn one_of_several(table: &TableDef, zone: &str, filter: &Expr) -> Option<ColumnPredicate> {
+    let mut terms = vec![filter];
+    let mut values = Vec::new();
+    let mut of = None;
+    while let Some(term) = terms.pop() {
+        if let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) = term {
+            terms.extend([&**left, &**right]);
+            continue;
+        }
+        let mut found = Vec::new();
+        match term {
+            Expr::BinaryExpr(BinaryExpr { op: Operator::Eq, .. }) | Expr::InList(_) => {
+                collect(table, zone, term, &mut found);
+            }
+            _ => return None,
+        }
+        let Some(ColumnPredicate { column, kind: PredicateKind::OneOf(more) }) = found.pop() else { return None };
+        if *of.get_or_insert(column) != column || values.len() + more.len() > LIST_MAX {
+            return None;
+        }
+        values.extend(more);
+    }
+    Some(ColumnPredicate { column: of?, kind: PredicateKind::OneOf(values) })
+}
+
+/// A literal of exactly the column's type. NULL and NaN say nothing here; a list of nothing but NULL is empty.
+pub(crate) fn scalar(value: &ScalarValue, ty: &DataType) -> Option<Scalar> {
+    let same_kind = match (ty, value.data_type()) {
+        (DataType::Timestamp(unit, zone), DataType::Timestamp(other_unit, other_zone)) => {
+            *unit == other_unit && zone.is_some() == other_zone.is_some()
+        }
+        (DataType::Utf8, other) => matches!(other, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View),
+        (ty, other) => *ty == other,
+    };
+    let is_nan = |scalar: &Scalar| matches!(scalar, Scalar::Float(v) if v.is_nan());
+    same_kind.then(|| parameter::scalar(value))?.filter(|scalar| !is_nan(scalar))
+}
+
+fn timestamp_us(value: &ScalarValue) -> Option<Scalar> {
+    Some(Scalar::Int(match value {
+        ScalarValue::TimestampSecond(Some(v), _) => v.saturating_mul(1_000_000),
+        ScalarValue::TimestampMillisecond(Some(v), _) => v.saturating_mul(1_000),
+        ScalarValue::TimestampMicrosecond(Some(v), _) => *v,
+        ScalarValue::TimestampNanosecond(Some(v), _) => v.div_euclid(1_000),
+        _ => return None,
+    }))
+}
+
+/// The chunks that may hold rows satisfying all `predicates`.
+pub(crate) fn surviving(
+    table: &TableDef,
+    chunks: &[Arc<ChunkDef>],
+    predicates: &[ColumnPredicate],
+) -> Vec<Arc<ChunkDef>> {
+    if let Some(scheme) = table.partition.scheme.as_ref().filter(|_| !predicates.is_empty()) {
+        let partitions = scheme.surviving(table, predicates);
+        return chunks.iter().filter(|chunk| partitions.contains(&chunk.table)).cloned().collect();
+    }
+    let Some(hypertable) = &table.hypertable else { return chunks.to_vec() };
+    let times = time_bounds(table, hypertable, predicates);
+    let slots = slot_bounds(hypertable, predicates);
+    let survives = |chunk: &&Arc<ChunkDef>| {
+        times.iter().all(|times| times.has_any_of(chunk.time.start(), chunk.time.end() - 1))
+            && slots.iter().all(|set| set.overlaps(&chunk.slots))
+    };
+    chunks.iter().filter(survives).cloned().collect()
+}
+
+/// Bounds on the time dimension, in the units of chunk ranges.
+fn time_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPredicate]) -> Vec<TimeRanges> {
+    let inclusive = |min: i64, max: i64| TimeRanges::between(min.min(i64::MAX - 1), max.saturating_add(1));
+    let days = table.column_by_id(hypertable.time_column).is_some_and(|c| c.ty.arrow() == DataType::Date32);
+    let units = |value: &Scalar| match value {
+        Scalar::Int(v) if days => Some(v.saturating_mul(DAY_US)),
+        Scalar::Int(v) => Some(*v),
+        Scalar::Text(uuid) => uuid_time::prefix_us(uuid),
+        _ => None,
+    };
+    let bound = |predicate: &ColumnPredicate| match &predicate.kind {
+        PredicateKind::Range { min, max } => {
+            Some(inclusive(min.as_ref().map_or(Some(i64::MIN), units)?, max.as_ref().map_or(Some(i64::MAX), units)?))
+        }
+        PredicateKind::OneOf(values) => {
+            let values = values.iter().map(units).collect::<Option<Vec<_>>>()?;
+            // An empty list is satisfied by nothing: an empty bound.
+            Some(inclusive(values.iter().min().copied().unwrap_or(1), values.iter().max().copied().unwrap_or(0)))
+        }
+        PredicateKind::Test(_) => None,
+        PredicateKind::Within(ranges) => {
+            let units = |time| units(&Scalar::Int(time));
+            ranges.iter().map(|range| TimeRange::new(units(range.start())?, units(range.end())?)).collect()
+        }
+    };
+    predicates.iter().filter(|p| p.column == hypertable.time_column).filter_map(bound).collect()
+}
+
+fn slot_bounds(hypertable: &Hypertable, predicates: &[ColumnPredicate]) -> Vec<SlotSet> {
+    let Some(space) = &hypertable.space else { return Vec::new() };
+    let slots = |predicate: &ColumnPredicate| match &predicate.kind {
+        PredicateKind::OneOf(values) => Some(values.iter().map(slot_of_value).collect()),
+        PredicateKind::Range { .. } | PredicateKind::Within(_) | PredicateKind::Test(_) => None,
+    };
+    predicates.iter().filter(|p| p.column == space.column).filter_map(slots).collect()
+}

@@ -1,0 +1,258 @@
+//! Relations as DataFusion sees them. A table's chunks and a relation's rows are looked up when the plan is made
+//! for execution, not when the statement is prepared, so a prepared statement sees chunks made since.
+//!
+//! Where a trait of DataFusion wants an asynchronous method that is given expressions or plans, it is written out here and in
+//! other planners, so that its future holds none of them: the compiler would need ten seconds for each to prove that all
+//! kinds of plans may change threads.
+
+use super::bounds;
+use super::catalog_table::CatalogProvider;
+use super::rows_scan::RowsScan;
+use crate::context::{Relation, Scope};
+use crate::parameters::{TemplateValues, with_values};
+use crate::target::{ADDRESS, system_field};
+use arrow::datatypes::{Schema, SchemaRef};
+use async_trait::async_trait;
+use datafusion::catalog::{Session, TableProvider};
+use datafusion::common::{DFSchema, Result, ScalarValue};
+use datafusion::datasource::source_as_provider;
+use datafusion::logical_expr::execution_props::ExecutionProps;
+use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
+use datafusion::logical_expr::utils::conjunction;
+use datafusion::logical_expr::{Expr, LogicalPlan, TableProviderFilterPushDown, TableScan, TableType};
+use datafusion::physical_expr::create_physical_expr;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::filter::FilterExec;
+use definitions::TableDef;
+use exec::fragment::scan::{ChunkScan, RelationName, ScanSource, ScannedColumn};
+use functions::error::to_datafusion;
+use futures::future::{BoxFuture, ready};
+use proto::{ColumnId, ColumnPredicate, Error, Shortcut};
+use semantics::plans::{Plan, any_node};
+use std::sync::Arc;
+use types::PgType;
+
+/// The error PostgreSQL gives when a prepared statement's relation changed shape under it.
+pub(crate) fn changed() -> datafusion::error::DataFusionError {
+    to_datafusion(Error::result_changed())
+}
+
+pub(crate) fn scope(state: &dyn Session) -> Arc<Scope> {
+    state.config().get_extension::<Scope>().expect("the engine plans with its scope in the config")
+}
+
+#[derive(Debug)]
+pub(crate) struct HypertableProvider {
+    name: RelationName,
+    table: Arc<TableDef>,
+    /// The table's columns, and behind them the system columns.
+    schema: SchemaRef,
+    system_columns: Vec<ColumnId>,
+}
+
+/// The stored table that `scan` reads.
+pub(crate) fn scanned_table(scan: &TableScan) -> Option<Arc<TableDef>> {
+    let provider = source_as_provider(&scan.source).ok()?;
+    provider.downcast_ref::<HypertableProvider>().map(|own| Arc::clone(&own.table))
+}
+
+/// The name of the stored table that `scan` reads.
+pub(crate) fn scanned_relation(scan: &TableScan) -> Option<RelationName> {
+    let provider = source_as_provider(&scan.source).ok()?;
+    provider.downcast_ref::<HypertableProvider>().map(|own| own.name.clone())
+}
+
+/// Whether a plan holds rows that were made as it was planned, such as those of `generate_series`.
+pub(crate) fn holds_rows(plan: &LogicalPlan) -> bool {
+    let is_looked_up = |provider: Arc<dyn TableProvider>| {
+        provider.is::<HypertableProvider>() || provider.is::<RowsProvider>() || provider.is::<CatalogProvider>()
+    };
+    any_node(
+        plan,
+        |node| matches!(node, LogicalPlan::TableScan(scan) if !source_as_provider(&scan.source).is_ok_and(is_looked_up)),
+    )
+}
+
+impl HypertableProvider {
+    pub fn new(name: RelationName, table: Arc<TableDef>) -> HypertableProvider {
+        HypertableProvider::with(name, table, &[])
+    }
+
+    pub fn with_addresses(name: RelationName, table: Arc<TableDef>) -> HypertableProvider {
+        HypertableProvider::with(name, table, &ADDRESS)
+    }
+
+    fn with(name: RelationName, table: Arc<TableDef>, address: &[(&str, ColumnId)]) -> HypertableProvider {
+        let address = address.iter().map(|(name, id)| (*name, PgType::Int8, *id));
+        let system = address
+            .chain(crate::target::SYSTEM_COLUMNS.into_iter().filter(|_| matches!(name, RelationName::WithCtid(_))))
+            .collect::<Vec<_>>();
+        let columns = table
+            .columns
+            .iter()
+            .map(definitions::ColumnDef::field)
+            .chain(system.iter().map(|(name, ty, id)| system_field(name, ty, *id)));
+        let schema =
+            if system.is_empty() { table.schema() } else { Arc::new(Schema::new(columns.collect::<Vec<_>>())) };
+        HypertableProvider { name, table, schema, system_columns: system.iter().map(|(.., id)| *id).collect() }
+    }
+
+    fn column(&self, index: usize) -> Result<ScannedColumn> {
+        let Some(column) = self.table.columns.get(index) else {
+            let missing = ScalarValue::try_from(self.schema.field(index).data_type())?;
+            return Ok(ScannedColumn { id: self.system_columns[index - self.table.columns.len()], missing });
+        };
+        let missing = match column.missing_value().map_err(to_datafusion)? {
+            Some(value) => ScalarValue::try_from_array(&value, 0)?,
+            None => ScalarValue::try_from(&column.ty.arrow())?,
+        };
+        Ok(ScannedColumn { id: column.id, missing })
+    }
+}
+
+impl TableProvider for HypertableProvider {
+    fn schema(&self) -> SchemaRef {
+        self.schema.clone()
+    }
+
+    fn table_type(&self) -> TableType {
+        TableType::Base
+    }
+
+    /// Bounds only skip chunks and blocks; the filter itself stays in the plan.
+    fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
+        Ok(vec![TableProviderFilterPushDown::Inexact; filters.len()])
+    }
+
+    fn scan<'a, 'b, 'c, 'd, 'future>(
+        &'a self,
+        state: &'b dyn Session,
+        projection: Option<&'c [usize]>,
+        filters: &'d [Expr],
+        limit: Option<usize>,
+    ) -> BoxFuture<'future, Result<Plan>>
+    where
+        'a: 'future,
+        'b: 'future,
+        'c: 'future,
+        'd: 'future,
+    {
+        Box::pin(ready(self.planned(state, projection, filters, limit)))
+    }
+}
+
+impl HypertableProvider {
+    fn planned(
+        &self,
+        state: &dyn Session,
+        projection: Option<&[usize]>,
+        filters: &[Expr],
+        limit: Option<usize>,
+    ) -> Result<Plan> {
+        let scope = scope(state);
+        let relation = scope.relation(&self.name).ok_or_else(changed)?;
+        if relation.table().is_none_or(|def| def.id != self.table.id || def.columns != self.table.columns) {
+            return Err(changed());
+        }
+        let indices = projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
+        let columns = indices.iter().map(|index| self.column(*index)).collect::<Result<Vec<_>>>()?;
+        let schema = Arc::new(self.schema.project(&indices)?);
+        let template = TemplateValues::of(state);
+        let values = template.as_ref().map_or(&[][..], |template| &template.0);
+        let Located { source, predicates, narrowing } = Located::of(&self.name, &schema, filters, values, &scope)?;
+        // At least two, so that DataFusion plans every exchange the fragmenter may have to cut at.
+        let streams = state.config().target_partitions().max(2);
+        let scan = ChunkScan::new(scope.next_scan(), schema, columns, predicates, limit, streams, Some(source));
+        narrowed(scan, narrowing.filter(|_| template.is_none()).as_ref())
+    }
+}
+
+/// What a scan of a table reads in one run.
+pub(crate) struct Located {
+    pub source: ScanSource,
+    pub predicates: Vec<ColumnPredicate>,
+    /// The only rows that are wanted of a target.
+    pub narrowing: Option<Expr>,
+}
+
+impl Located {
+    /// `values` are those of the parameters in `filters`.
+    pub fn of(
+        name: &RelationName,
+        schema: &Schema,
+        filters: &[Expr],
+        values: &[ScalarValue],
+        scope: &Scope,
+    ) -> Result<Located> {
+        let (table, chunks, narrowing, as_of) = match scope.relation(name) {
+            Some(Relation::Table { def, chunks }) => (def, chunks, None, None),
+            Some(Relation::Past { def, chunks, snapshot }) => (def, chunks, None, Some(snapshot)),
+            Some(Relation::Target { def, chunks, only }) => {
+                (def, chunks, conjunction(only.iter().filter_map(|only| only.condition(schema))), None)
+            }
+            _ => return Err(changed()),
+        };
+        let mut conditions = with_values(filters, values)?;
+        conditions.extend(narrowing.clone());
+        let zone = &scope.context.settings.time_zone;
+        let mut predicates = bounds::predicates(&table, zone, &conditions);
+        let excludes = scope.shortcuts().takes(Shortcut::ChunkExclusion, !predicates.is_empty());
+        let excluding = if excludes { &predicates[..] } else { &[] };
+        let (chunks_total, chunks) = (chunks.len(), bounds::surviving(&table, &chunks, excluding));
+        let (relation, filters) = (name.clone(), filters.to_vec());
+        let mut source = ScanSource { table, chunks, chunks_total, relation, filters, as_of, estimate: None };
+        if let Some(statistics) = scope.statistics.of(source.table.id) {
+            conditions.retain(|condition| {
+                bounds::predicates(&source.table, zone, std::slice::from_ref(condition)).is_empty()
+            });
+            let now_us = scope.context.settings.now_us;
+            source.estimate = statistics.scan(&source, schema, &predicates, &conditions, now_us).map(Arc::new);
+        }
+        if !scope.shortcuts().allows(Shortcut::ScanPredicates) {
+            predicates.clear();
+        }
+        Ok(Located { source, predicates, narrowing })
+    }
+}
+
+/// The rows of `scan` that [`Located::narrowing`] allows.
+pub(crate) fn narrowed(scan: ChunkScan, narrowing: Option<&Expr>) -> Result<Plan> {
+    let Some(narrowing) = narrowing else { return Ok(Arc::new(scan)) };
+    let (schema, props) = (DFSchema::try_from(scan.schema())?, ExecutionProps::new());
+    let condition = create_physical_expr(narrowing, &schema, &props, &PhysicalPlanningContext::default())?;
+    Ok(Arc::new(FilterExec::try_new(condition, Arc::new(scan))?))
+}
+
+/// Rows that the caller has: a sequence's, or what a statement brings along.
+#[derive(Debug)]
+pub(crate) struct RowsProvider {
+    name: RelationName,
+    schema: SchemaRef,
+}
+
+impl RowsProvider {
+    pub fn new(name: RelationName, schema: SchemaRef) -> RowsProvider {
+        RowsProvider { name, schema }
+    }
+}
+
+#[async_trait]
+impl TableProvider for RowsProvider {
+    fn schema(&self) -> SchemaRef {
+        self.schema.clone()
+    }
+
+    fn table_type(&self) -> TableType {
+        TableType::Temporary
+    }
+
+    async fn scan(
+        &self,
+        state: &dyn Session,
+        projection: Option<&[usize]>,
+        _: &[Expr],
+        _: Option<usize>,
+    ) -> Result<Plan> {
+        RowsScan::planned(&self.name, &self.schema, projection, &[], state)
+    }
+}

@@ -1,0 +1,144 @@
+//! Which statistics a statement uses, and how long it waits for them.
+//!
+//! Only joins and EXPLAIN need any. A statement that finds a cached plan or looks a row up by a key takes what the server knows,
+//! and others wait briefly for recent counts. A statement from which rows are hidden gets none, because its plan would tell about them.
+
+use super::provider::{Located, scanned_relation, scanned_table};
+use crate::context::{Relation, Scope, StatisticsAccess};
+use crate::parameters::TemplateValues;
+use cost::{Demand, Freshness};
+use datafusion::catalog::Session;
+use datafusion::common::Result;
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, TableScan};
+use proto::NodeName;
+use semantics::plans::any_node;
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use subqueries::unique_keys;
+use tree::RelationName;
+
+/// What a plan needs to know about its tables.
+pub(crate) struct Needs {
+    scope: Arc<Scope>,
+    access: StatisticsAccess,
+    demands: Vec<Demand>,
+}
+
+impl Needs {
+    /// `plan` is optimized. `None` if it gets no statistics.
+    pub fn of(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<Needs>> {
+        let Some(scope) = session.config().get_extension::<Scope>() else { return Ok(None) };
+        let Some(access) = access_of(&scope).cloned() else { return Ok(None) };
+        if !any_node(plan, |node| matches!(node, LogicalPlan::Join(_))) && !access.is_for_explain {
+            return Ok(None);
+        }
+        let (mut names, mut relations, mut has_lookup) = (HashSet::new(), Vec::new(), false);
+        plan.apply_with_subqueries(|node| {
+            note_deciding_columns(node, &mut names);
+            if let LogicalPlan::TableScan(scan) = node {
+                relations.extend(scanned_relation(scan));
+                has_lookup |= is_lookup(scan);
+            }
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        let freshness = match (access.is_for_explain, has_lookup) {
+            (true, _) => Freshness::Current,
+            (false, true) => Freshness::Known,
+            (false, false) => Freshness::Recent,
+        };
+        let demands = relations.iter().filter_map(|relation| demand(relation, &names, freshness, &scope));
+        let demands =
+            demands.map(|demand| (demand.table.id, demand)).collect::<BTreeMap<_, _>>().into_values().collect();
+        Ok(Some(Needs { scope, access, demands }))
+    }
+
+    /// Puts the statistics into the statement's scope. All tables are refreshed at the same time.
+    pub async fn gather(&self) {
+        // A refresh that was already running may lack something, and a second one then follows it.
+        for _ in 0..2 {
+            let mut is_served = true;
+            for demand in &self.demands {
+                is_served &= request(&self.access, demand, &self.scope);
+            }
+            for demand in &self.demands {
+                self.access.cache.wait(demand).await;
+                self.scope.statistics.take(&self.access, demand.table.id);
+            }
+            if is_served {
+                break;
+            }
+        }
+    }
+
+    /// `cost::optimized`, by what was gathered.
+    pub fn optimized(&self, plan: &LogicalPlan, session: &dyn Session) -> Option<LogicalPlan> {
+        let template = TemplateValues::of(session);
+        let values = template.as_ref().map_or(&[][..], |template| &template.0);
+        let estimate = |scan: &TableScan| {
+            let (name, schema) = (scanned_relation(scan)?, scan.projected_schema.as_arrow());
+            Located::of(&name, schema, &scan.filters, values, &self.scope)
+                .ok()?
+                .source
+                .estimate
+                .map(Arc::unwrap_or_clone)
+        };
+        cost::optimized(plan, &estimate, self.scope.shortcuts())
+    }
+}
+
+/// For a run of a cached plan: puts what the server knows of a table into the scope.
+pub(crate) fn recall(relation: &RelationName, scope: &Scope) {
+    if let Some(access) = access_of(scope)
+        && let Some(demand) = demand(relation, &HashSet::new(), Freshness::Known, scope)
+        && scope.statistics.of(demand.table.id).is_none()
+    {
+        request(access, &demand, scope);
+        scope.statistics.take(access, demand.table.id);
+    }
+}
+
+fn access_of(scope: &Scope) -> Option<&StatisticsAccess> {
+    scope.statistics.access.get().filter(|_| !scope.hides_rows())
+}
+
+fn demand(relation: &RelationName, names: &HashSet<String>, freshness: Freshness, scope: &Scope) -> Option<Demand> {
+    let (Relation::Table { def, chunks } | Relation::Target { def, chunks, .. } | Relation::Past { def, chunks, .. }) =
+        scope.relation(relation)?
+    else {
+        return None;
+    };
+    let columns = def.columns.iter().filter(|column| names.contains(&column.name)).map(|column| column.id).collect();
+    Some(Demand { table: def, chunks, columns, snapshot: scope.context.snapshot, freshness })
+}
+
+fn request(access: &StatisticsAccess, demand: &Demand, scope: &Scope) -> bool {
+    let nodes = &scope.context.nodes;
+    // A node of the previous release does not know the call.
+    access.cache.request(demand, &|name: &NodeName| nodes.node(name).ok().filter(|_| !nodes.have_other_release()))
+}
+
+/// Adds the names of the columns whose values decide how many rows there are. The nodes above have been visited.
+fn note_deciding_columns(node: &LogicalPlan, names: &mut HashSet<String>) {
+    let exprs = match node {
+        LogicalPlan::Join(_) | LogicalPlan::Filter(_) => node.expressions(),
+        LogicalPlan::Aggregate(groups) => groups.group_expr.clone(),
+        LogicalPlan::Projection(own) => {
+            let wanted = own.expr.iter().zip(own.schema.fields()).filter(|(_, field)| names.contains(field.name()));
+            wanted.map(|(expr, _)| expr.clone()).collect()
+        }
+        _ => return,
+    };
+    names.extend(exprs.iter().flat_map(Expr::column_refs).map(|column| column.name.clone()));
+}
+
+/// Whether the scan wants one value of a unique key.
+fn is_lookup(scan: &TableScan) -> bool {
+    let is_fixed = |name: &String| {
+        scan.filters.iter().any(|filter| {
+            let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = filter else { return false };
+            left.try_as_col().is_some_and(|column| column.name == *name) && !right.any_column_refs()
+        })
+    };
+    scanned_table(scan).is_some_and(|table| unique_keys(&table).iter().any(|key| key.iter().all(is_fixed)))
+}

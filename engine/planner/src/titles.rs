@@ -1,0 +1,100 @@
+//! What operators are called, in the lines of EXPLAIN and in the reasons that the cut gives.
+
+use datafusion::common::JoinType;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
+use datafusion::physical_plan::joins::HashJoinExec;
+use datafusion::physical_plan::sorts::sort::SortExec;
+use exec::fragment::scan::ChunkScan;
+use std::fmt;
+
+/// What an operator is called: `name (detail) on relation`.
+#[derive(Debug, Clone)]
+pub struct Title {
+    pub(crate) name: String,
+    /// What the detail tells, for formats in which everything has a name.
+    pub(crate) detail: Option<(&'static str, String)>,
+    pub(crate) relation: Option<String>,
+}
+
+impl Title {
+    pub fn new(name: impl Into<String>) -> Title {
+        Title { name: name.into(), detail: None, relation: None }
+    }
+
+    pub fn on(self, relation: impl Into<String>) -> Title {
+        Title { relation: Some(relation.into()), ..self }
+    }
+
+    pub(crate) fn with(self, what: &'static str, detail: impl Into<String>) -> Title {
+        Title { detail: Some((what, detail.into())), ..self }
+    }
+
+    /// An operator that PostgreSQL leaves to an extension.
+    pub(crate) fn custom(provider: &str) -> Title {
+        Title::new("Custom Scan").with("Custom Plan Provider", provider)
+    }
+}
+
+impl fmt::Display for Title {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)?;
+        if let Some((_, detail)) = &self.detail {
+            write!(f, " ({detail})")?;
+        }
+        self.relation.as_ref().map_or(Ok(()), |relation| write!(f, " on {relation}"))
+    }
+}
+
+/// The operator as PostgreSQL would call it.
+pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
+    if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
+        let kind = match aggregate.group_expr().is_empty() {
+            true => "Aggregate",
+            false => "HashAggregate",
+        };
+        let step = match aggregate.mode() {
+            AggregateMode::Partial => "partial",
+            AggregateMode::PartialReduce => "partial, per data node",
+            AggregateMode::Final | AggregateMode::FinalPartitioned => "final",
+            AggregateMode::Single | AggregateMode::SinglePartitioned => "complete",
+        };
+        return Title::new(kind).with("Partial Mode", step);
+    }
+    if let Some(scan) = plan.downcast_ref::<ChunkScan>() {
+        let table = scan.source.as_ref().map_or("?", |source| &source.table.name);
+        return Title::new("Seq Scan").on(table);
+    }
+    if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
+        return match join.join_type() {
+            JoinType::Inner => Title::new("Hash Join"),
+            other => Title::new(format!("Hash {other} Join")),
+        };
+    }
+    if plan.downcast_ref::<SortExec>().is_some_and(|sort| sort.fetch().is_some()) {
+        return Title::new("Sort").with("Sort Method", "top-N");
+    }
+    Title::new(match plan.name() {
+        "BoundedWindowAggExec" | "WindowAggExec" => "WindowAgg",
+        "CoalescePartitionsExec" => "Gather",
+        "AsOfMergeExec" => "As-Of Join",
+        "CrossJoinExec" | "NestedLoopJoinExec" => "Nested Loop",
+        "DataSourceExec" => "Values Scan",
+        "LazyMemoryExec" | "StreamingTableExec" => "Function Scan",
+        "RecursiveQueryExec" => "Recursive Union",
+        "UnnestExec" => "ProjectSet",
+        "WorkTableExec" => "WorkTable Scan",
+        "PromqlExec" => return Title::custom("PromQL"),
+        "SeriesExec" => return Title::custom("Series"),
+        "ApplyExec" => return Title::custom("Apply"),
+        "GapFillExec" | "LocalGapFillExec" => return Title::custom("GapFill"),
+        "GlobalLimitExec" | "LocalLimitExec" => "Limit",
+        "ScalarSubqueryExec" => "InitPlan",
+        "SentRows" => "Broadcast Scan",
+        "ShuffledRows" => "Shuffle Scan",
+        "SortPreservingMergeExec" => "Merge Append",
+        "InterleaveExec" | "UnionExec" | "UnionInTurnExec" => "Append",
+        "PlaceholderRowExec" | "EmptyExec" => "Result",
+        other => other.strip_suffix("Exec").unwrap_or(other),
+    })
+}
