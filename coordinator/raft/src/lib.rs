@@ -4,11 +4,11 @@
 //! `configuration` changes its members one at a time, and a `survivor` gives up all the others at once.
 //!
 //! `core` decides: messages, ticks and proposals in; what to persist, to send and to apply out, in that order (`step`) →
-//! `disk` persists: one record of `wal::Log` per step (`record`), a snapshot now and then, all of it read back at
+//! `disk` persists: one record of `wal::Log` per step (`disk::record`), a snapshot now and then, all of it read back at
 //! start into `entries`, the log as the algorithm sees it. `driver` owns both in a thread, and gives who leads a `Leadership`,
 //! the right to propose. `simulation/` runs a group in one thread, on a disk, a network and a clock that fail.
-//! `elections` has the rules that keep a member with an old or empty directory from electing a leader that lacks
-//! entries. `divergence` refuses a member whose committed entries contradict the own ones.
+//! `core::elections` has the rules that keep a member with an old or empty directory from electing a leader that lacks
+//! entries. `core::divergence` refuses a member whose committed entries contradict the own ones.
 //!
 //! Invariants
 //! - `Core` has no I/O, no clock and no chance of its own: the same inputs give the same outputs.
@@ -20,24 +20,20 @@
 mod configuration;
 mod core;
 mod disk;
-mod divergence;
 mod driver;
-mod elections;
 mod entries;
 #[cfg(test)]
 mod golden;
 #[doc(hidden)]
 pub mod injected;
-mod record;
 #[cfg(test)]
 pub mod simulation;
 mod step;
 mod survivor;
 
-pub use self::core::{Core, ELECTION_TICKS, Options};
+pub use self::core::{Core, DIVERGENCE_REMEDY, ELECTION_TICKS, Options};
 pub use configuration::{Configuration, MemberChange};
 pub use disk::{Disk, Durable, FORMAT, Genesis, SNAPSHOT_FILE, read_only};
-pub use divergence::DIVERGENCE_REMEDY;
 #[cfg(feature = "testing")]
 #[doc(hidden)]
 pub use driver::stepped;

@@ -12,6 +12,7 @@
 //!   before it, or starts behind it, is refused.
 //! - The newest term, vote and commit index are in the last record, or in CATALOG when none counts.
 
+mod record;
 mod snapshot;
 #[cfg(test)]
 mod tests;
@@ -19,7 +20,6 @@ mod tests;
 use super::configuration::Configuration;
 use super::entries::Entries;
 use super::injected::{InjectedBug, InjectedBugs};
-use super::record;
 use super::step::Persist;
 use bytes::Bytes;
 use proto::failpoint;

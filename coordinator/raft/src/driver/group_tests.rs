@@ -167,12 +167,12 @@ async fn who_has_to_step_down_does_not_lead_again_in_its_term() {
 async fn a_leader_that_hears_nobody_is_not_sure_of_itself_before_it_is_replaced() {
     let group = Group::new();
     let (first, leadership, _) = group.leader(&[1, 2, 3]).await;
-    leadership.wait_for_lease().await.unwrap();
+    leadership.confirm().await.unwrap();
     group.part(first);
     let (_, next, _) = group.leader(&group.others(first)).await;
     // Whether or not it knows by now that it was replaced.
-    assert!(leadership.wait_for_lease().await.is_err());
-    next.wait_for_lease().await.unwrap();
+    assert!(leadership.confirm().await.is_err());
+    next.confirm().await.unwrap();
 }
 
 #[tokio::test]

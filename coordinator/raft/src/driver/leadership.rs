@@ -35,7 +35,7 @@ pub(super) struct LeadershipEnd {
 pub(super) struct Progress {
     /// All proposals up to this one are committed and applied.
     pub(super) committed: u64,
-    /// On the leader's clock: until then nobody else leads. See `lease`.
+    /// On the leader's clock: until then nobody else leads. See `assurance`.
     pub(super) assured_until: Duration,
     /// The leadership is over: nothing more will be known here.
     pub(super) end: Option<Error>,
@@ -112,7 +112,7 @@ impl Leadership {
     ///
     /// # Errors
     /// What ended the leadership. It ends soon if that cannot be had.
-    pub async fn wait_for_lease(&self) -> Result<()> {
+    pub async fn confirm(&self) -> Result<()> {
         let is_assured = |progress: &Progress| progress.end.is_some() || self.clock.elapsed() < progress.assured_until;
         let known = |progress: &Progress| progress.end.clone().map_or(Ok(()), Err);
         {

@@ -14,13 +14,13 @@
 //!
 //! Disk full: the write waits and is tried again, new proposals are refused. Any other failure of the disk ends the
 //! thread; what was not answered by then is undecided until the next start. In a group nobody waits for the disk longer
-//! than the others wait for their leader (`lease`), and nobody at all once the process is to stop (`Driver::abandon`).
+//! than the others wait for their leader (`assurance`), and nobody at all once the process is to stop (`Driver::abandon`).
 
+mod assurance;
 #[cfg(test)]
 mod group_tests;
 mod joined;
 mod leadership;
-mod lease;
 mod rounds;
 #[cfg(feature = "testing")]
 pub mod stepped;
@@ -217,7 +217,7 @@ impl<M: StateMachine> Driver<M> {
         }
         driver.thread = Some(spawn("raft", move || rounds.run_all())?);
         let (shared, tick) = (Arc::clone(&driver.shared), options.tick);
-        let watch = move || lease::watch(&shared, &standing, clock.as_ref(), tick);
+        let watch = move || assurance::watch(&shared, &standing, clock.as_ref(), tick);
         driver.watchdog = Some(spawn("raft watchdog", watch)?);
         Ok(driver)
     }
@@ -275,7 +275,7 @@ impl<M: StateMachine> Driver<M> {
     }
 
     /// Whether the disks of a majority are slow. Members are then silent during their writes, and another leader would do no
-    /// better, so this member waits several times as long before it gives up on one. Leases stay as they are.
+    /// better, so this member waits several times as long before it gives up on one. Assurances stay as they are.
     pub fn be_patient(&self, is_patient: bool) {
         self.shared.waiting.lock().is_patient = is_patient;
     }

@@ -1,8 +1,8 @@
 //! The thread's work: what has come in, one round of the core after the other, what they say of proposals and leaderships.
 
+use super::assurance::{self, Heard};
 use super::joined::joined;
 use super::leadership::{Leadership, LeadershipEnd, Progress, leadership_lost};
-use super::lease::{self, Heard};
 use super::{Handover, Outbox, PATIENCE, Shared, Standing, StateMachine, shutting_down};
 use crate::core::Core;
 use crate::disk::{Disk, Durable};
@@ -22,8 +22,8 @@ use wal::Reserve;
 const FULL_DISK_INTERVAL: Duration = Duration::from_millis(100);
 /// Ticks that are made up for after a pause: enough that a leader nobody answered in the meantime steps down.
 const TICKS_MAX: usize = 25;
-/// Nobody can replace a sole voter, so its lease need not end while its disk is slow.
-const SOLE_LEASE_END: Duration = Duration::from_secs(u64::MAX / 2);
+/// Nobody can replace a sole voter, so its assurance need not end while its disk is slow.
+const SOLE_ASSURANCE_END: Duration = Duration::from_secs(u64::MAX / 2);
 
 pub(super) struct Rounds<M> {
     core: Core,
@@ -186,8 +186,8 @@ impl<M: StateMachine> Rounds<M> {
         if is_patient && !matches!(self.core.role(), Role::Leader { .. }) {
             ticks = self.ticks.stretch(ticks);
         }
-        if messages.iter().any(lease::is_leaders) && !matches!(self.core.role(), Role::Leader { .. }) {
-            // They were due before the leader's word is heard, and must not count as silence behind it: see `lease`.
+        if messages.iter().any(assurance::is_leaders) && !matches!(self.core.role(), Role::Leader { .. }) {
+            // They were due before the leader's word is heard, and must not count as silence behind it: see `assurance`.
             ticks = 0;
         }
         self.renew(&messages);
@@ -208,7 +208,7 @@ impl<M: StateMachine> Rounds<M> {
         )
     }
 
-    /// The leadership's lease, by the answers to heartbeats.
+    /// The leadership's assurance, by the answers to heartbeats.
     fn renew(&mut self, messages: &[Message]) {
         let Some(leadership) = &self.leadership else { return };
         let voters = self.core.entries().voters();
@@ -218,7 +218,7 @@ impl<M: StateMachine> Rounds<M> {
                 && voters.contains(&message.from)
         };
         messages.iter().filter(is_answer).for_each(|answer| self.heard.note(answer, self.ticks.interval));
-        let Some(end) = self.heard.lease_end(voters.len()) else { return };
+        let Some(end) = self.heard.assurance_end(voters.len()) else { return };
         leadership.progress.send_if_modified(|progress| {
             let longer = end > progress.assured_until;
             progress.assured_until = end.max(progress.assured_until);
@@ -265,12 +265,12 @@ impl<M: StateMachine> Rounds<M> {
         self.heard.keep_only(&configuration.voters);
         if let Some(leadership) = &self.leadership {
             tracing::info!(voters = ?configuration.voters, learners = ?configuration.learners, "the group has changed");
-            // A former sole voter may keep one ordinary lease, because the second voter cannot be elected without it.
-            let longest = self.ticks.clock.elapsed() + self.ticks.interval * lease::LEASE_TICKS;
+            // A former sole voter may keep one ordinary assurance, because the second voter cannot be elected without it.
+            let longest = self.ticks.clock.elapsed() + self.ticks.interval * assurance::ASSURANCE_TICKS;
             let is_sole_voter = self.core.is_sole_voter();
             leadership.progress.send_modify(|progress| {
                 progress.assured_until =
-                    if is_sole_voter { SOLE_LEASE_END } else { progress.assured_until.min(longest) };
+                    if is_sole_voter { SOLE_ASSURANCE_END } else { progress.assured_until.min(longest) };
             });
         }
         if !self.is_alone()
@@ -292,7 +292,7 @@ impl<M: StateMachine> Rounds<M> {
 
     fn send(&self, messages: Vec<Message>) -> Result<()> {
         for mut message in messages {
-            lease::stamp(&mut message, self.ticks.clock.elapsed(), self.ticks.interval);
+            assurance::stamp(&mut message, self.ticks.clock.elapsed(), self.ticks.interval);
             let bytes = message.write_to_bytes();
             let bytes = bytes.map_err(|e| Error::internal(format!("a message cannot be written: {e}")))?;
             let outbox = self.outbox.as_ref().expect("who is alone has nobody to send to");
@@ -403,7 +403,7 @@ impl<M: StateMachine> Rounds<M> {
         }
         let clock = Arc::clone(&self.ticks.clock);
         // Not assured yet: it begins with the first answer.
-        let assured_until = if self.core.is_sole_voter() { SOLE_LEASE_END } else { clock.elapsed() };
+        let assured_until = if self.core.is_sole_voter() { SOLE_ASSURANCE_END } else { clock.elapsed() };
         let progress = Arc::new(watch::Sender::new(Progress { assured_until, ..Progress::default() }));
         self.heard = Heard::default();
         let machine = Handover::new(self.machine.read().clone());
@@ -460,7 +460,7 @@ impl<M: StateMachine> super::stepped::Steps for Rounds<M> {
 
     fn watch(&self) {
         let Ticks { clock, interval, .. } = &self.ticks;
-        lease::end_lapsed(&mut self.shared.waiting.lock(), &self.standing, clock.as_ref(), *interval);
+        assurance::end_lapsed(&mut self.shared.waiting.lock(), &self.standing, clock.as_ref(), *interval);
     }
 }
 

@@ -12,7 +12,7 @@ pub trait Steps: Send {
     /// Does the work that is due. `false`: the member has ended.
     fn round(&mut self) -> bool;
 
-    /// Ends a leadership whose lease has not been renewed for too long.
+    /// Ends a leadership whose assurance has not been renewed for too long.
     fn watch(&self);
 }
 

@@ -2,8 +2,16 @@
 
 use std::collections::BTreeMap;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Event {
+/// Declares the events together with their list, so that none can be left out of it.
+macro_rules! events {
+    ($($name:ident,)*) => {
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Event { $($name),* }
+        pub const EVENTS: &[Event] = &[$(Event::$name),*];
+    };
+}
+
+events! {
     // Faults of the network.
     MessageLost,
     MessageDuplicated,
@@ -35,39 +43,6 @@ pub enum Event {
     ProposalUnknown,
     ProposalsGrouped,
 }
-
-pub const EVENTS: [Event; 27] = {
-    use Event::*;
-    [
-        MessageLost,
-        MessageDuplicated,
-        MessageOvertaken,
-        MessageCutOff,
-        MemberIsolated,
-        LinkCut,
-        LinkCutOneWay,
-        LinkSlowed,
-        ProcessKilled,
-        PowerLost,
-        PowerLostInWrite,
-        PowerLostInRecovery,
-        TailTorn,
-        SyncFailed,
-        DiskFull,
-        MemberPaused,
-        ClockSkewed,
-        QuorumGone,
-        LeaderElected,
-        LeadershipLost,
-        EntriesReplaced,
-        SnapshotTaken,
-        SnapshotInstalled,
-        ProposalAcknowledged,
-        ProposalRefused,
-        ProposalUnknown,
-        ProposalsGrouped,
-    ]
-};
 
 #[derive(Default)]
 pub struct Tally(BTreeMap<Event, u64>);

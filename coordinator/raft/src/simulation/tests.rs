@@ -45,10 +45,10 @@ fn promises_hold_whatever_fails() {
         tally.add(&world.tally);
     }
     println!("{SEEDS} seeds, {} simulated seconds", simulated_ms / 1000);
-    for event in EVENTS {
+    for &event in EVENTS {
         println!("{:>9} {event:?}", tally.of(event));
     }
-    let never = EVENTS.into_iter().filter(|event| tally.of(*event) == 0).collect::<Vec<_>>();
+    let never = EVENTS.iter().copied().filter(|event| tally.of(*event) == 0).collect::<Vec<_>>();
     assert!(first > 0 || never.is_empty(), "never happened: {never:?}");
 }
 

@@ -1,8 +1,9 @@
-//! For how long who leads may take itself for the only one, and who ends its leadership when that is over.
+//! A leader's assurance: the time for which it may take itself for the only leader. Papers call it a leader lease. A
+//! watchdog ends the leadership when it has not been renewed for too long.
 //!
 //! A heartbeat carries the leader's clock, and its answer brings it back. Who answered votes for nobody else until an
 //! election timeout later; when a majority did, nobody else leads for so long. Time counts from when the heartbeat was
-//! sent, on the leader's clock, however long the answer took. It is what catalogs may be read on (`Leadership::wait_for_lease`);
+//! sent, on the leader's clock, however long the answer took. It is what catalogs may be read on (`Leadership::confirm`);
 //! rows need none of it, because nodes refuse who was replaced. Election timeouts may differ, so an answer also says for how
 //! long its member keeps that promise, and the shorter time counts.
 //!
@@ -22,9 +23,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Less than an election timeout: a member's first tick may come at once, and its clock may be the faster one.
-pub(super) const LEASE_TICKS: u32 = ELECTION_TICKS - 2;
-/// Behind the end of a lease, until the leadership ends: by then the others have elected another, if they can.
-const SILENCE_TICKS: u32 = 2 * ELECTION_TICKS - LEASE_TICKS;
+pub(super) const ASSURANCE_TICKS: u32 = ELECTION_TICKS - 2;
+/// Behind the end of an assurance, until the leadership ends: by then the others have elected another, if they can.
+const SILENCE_TICKS: u32 = 2 * ELECTION_TICKS - ASSURANCE_TICKS;
 
 /// Until when each member votes for nobody else, on the leader's clock.
 #[derive(Default)]
@@ -35,7 +36,7 @@ impl Heard {
     pub(super) fn note(&mut self, answer: &Message, tick: Duration) {
         let sent = <[u8; 8]>::try_from(&answer.context[..]).map(u64::from_le_bytes).map(Duration::from_nanos);
         let Ok(sent) = sent else { return };
-        let own = tick * LEASE_TICKS;
+        let own = tick * ASSURANCE_TICKS;
         // The previous release names no time.
         let promised = if answer.reject_hint == 0 { own } else { own.min(Duration::from_nanos(answer.reject_hint)) };
         let until = self.0.entry(answer.from).or_default();
@@ -47,7 +48,7 @@ impl Heard {
     }
 
     /// Until when nobody else leads.
-    pub(super) fn lease_end(&self, voters: usize) -> Option<Duration> {
+    pub(super) fn assurance_end(&self, voters: usize) -> Option<Duration> {
         let mut ends = self.0.values().copied().collect::<Vec<_>>();
         ends.sort_unstable();
         // So many others are a majority with us.
@@ -56,7 +57,7 @@ impl Heard {
     }
 }
 
-/// Has a heartbeat say when it was sent, and its answer for how long a lease may count on it.
+/// Has a heartbeat say when it was sent, and its answer for how long an assurance may count on it.
 pub(super) fn stamp(message: &mut Message, now: Duration, tick: Duration) {
     match message.get_msg_type() {
         MessageType::MsgHeartbeat => {
@@ -65,7 +66,7 @@ pub(super) fn stamp(message: &mut Message, now: Duration, tick: Duration) {
         }
         // The algorithm does not use this field in such an answer.
         MessageType::MsgHeartbeatResponse => {
-            message.reject_hint = u64::try_from((tick * LEASE_TICKS).as_nanos()).unwrap_or(u64::MAX);
+            message.reject_hint = u64::try_from((tick * ASSURANCE_TICKS).as_nanos()).unwrap_or(u64::MAX);
         }
         _ => {}
     }
@@ -77,7 +78,7 @@ pub(super) fn is_leaders(message: &Message) -> bool {
     matches!(message.get_msg_type(), MsgHeartbeat | MsgAppend | MsgSnapshot)
 }
 
-/// Ends leaderships whose lease was not renewed for too long, until the member has ended.
+/// Ends leaderships whose assurance was not renewed for too long, until the member has ended.
 pub(super) fn watch<M>(shared: &Shared, standing: &watch::Sender<Standing<M>>, clock: &dyn Clock, tick: Duration) {
     let mut waiting = shared.waiting.lock();
     while !waiting.ended {
@@ -116,26 +117,26 @@ mod tests {
     const TICK: Duration = Duration::from_millis(100);
 
     #[test]
-    fn a_lease_counts_from_the_oldest_word_that_a_majority_has_answered() {
+    fn an_assurance_counts_from_the_oldest_word_that_a_majority_has_answered() {
         let mut heard = Heard::default();
-        let lease = Duration::from_millis(800);
-        assert_eq!(heard.lease_end(3), None, "nobody has answered");
+        let assurance = Duration::from_millis(800);
+        assert_eq!(heard.assurance_end(3), None, "nobody has answered");
         let mut answer = |member, ms| {
             let mut message = Message { from: member, ..Message::default() };
             message.set_msg_type(MessageType::MsgHeartbeat);
             stamp(&mut message, Duration::from_millis(ms), TICK);
             heard.note(&message, TICK);
-            (heard.lease_end(3), heard.lease_end(5))
+            (heard.assurance_end(3), heard.assurance_end(5))
         };
-        assert_eq!(answer(2, 500), (Some(Duration::from_millis(500) + lease), None));
-        assert_eq!(answer(2, 300).0, Some(Duration::from_millis(500) + lease), "an answer that came late");
+        assert_eq!(answer(2, 500), (Some(Duration::from_millis(500) + assurance), None));
+        assert_eq!(answer(2, 300).0, Some(Duration::from_millis(500) + assurance), "an answer that came late");
         let (of_three, of_five) = answer(3, 700);
-        assert_eq!(of_three, Some(Duration::from_millis(700) + lease), "one of the others is enough");
-        assert_eq!(of_five, Some(Duration::from_millis(500) + lease), "two must have answered");
+        assert_eq!(of_three, Some(Duration::from_millis(700) + assurance), "one of the others is enough");
+        assert_eq!(of_five, Some(Duration::from_millis(500) + assurance), "two must have answered");
     }
 
     #[test]
-    fn a_lease_is_no_longer_than_the_election_timeout_of_either_member() {
+    fn an_assurance_is_no_longer_than_the_election_timeout_of_either_member() {
         let sent = Duration::from_secs(7);
         for (leader_tick, follower_tick) in [(4 * TICK, TICK), (TICK, 4 * TICK)] {
             let (mut heard, mut message) = (Heard::default(), Message { from: 2, ..Message::default() });
@@ -144,7 +145,7 @@ mod tests {
             message.set_msg_type(MessageType::MsgHeartbeatResponse);
             stamp(&mut message, Duration::ZERO, follower_tick);
             heard.note(&message, leader_tick);
-            assert_eq!(heard.lease_end(3), Some(sent + Duration::from_millis(800)));
+            assert_eq!(heard.assurance_end(3), Some(sent + Duration::from_millis(800)));
         }
     }
 }

@@ -15,8 +15,8 @@
 //!
 //! A member may also be told to stand back, as one with a wrong clock is.
 
-use super::core::ELECTION_TICKS;
-use super::entries::Entries;
+use super::options::ELECTION_TICKS;
+use crate::entries::Entries;
 use proto::peer::{EntryId, LogState};
 use raft::{INVALID_ID, Raft, StateRole};
 use std::collections::BTreeMap;
@@ -83,7 +83,7 @@ impl Candidacy {
 }
 
 /// Ends the leadership of `term`. The successor with the longest log campaigns at once, and the others vote although they have
-/// just heard a leader. That is safe for leases, because this member never leads in that term again.
+/// just heard a leader. That breaks no assurance, because this member never leads in that term again.
 pub(super) fn step_down(raft: &mut Raft<Entries>, term: u64, successors: &[u64]) {
     if raft.state != StateRole::Leader || raft.term != term {
         return;

@@ -7,7 +7,7 @@
 //!
 //! Limit: an entry that a snapshot has replaced here can be compared only by the order of terms.
 
-use super::entries::Entries;
+use crate::entries::Entries;
 use proto::peer::LogState;
 use std::collections::BTreeMap;
 

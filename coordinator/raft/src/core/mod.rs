@@ -9,17 +9,26 @@
 //!                 persist → Disk::write → Durable → persisted → send, apply, decided
 //! ```
 
-use super::configuration::{Configuration, Followers};
-use super::disk::Durable;
-use super::divergence::Divergence;
-use super::elections::{Candidacy, Reports, step_down};
-use super::entries::Entries;
-use super::injected::{InjectedBug, InjectedBugs};
-use super::step::{After, Apply, Decided, Input, Persist, Proposal, Refusal, Role, Step};
+mod divergence;
+mod elections;
+mod options;
+mod reconfiguration;
+
+pub use divergence::DIVERGENCE_REMEDY;
+pub use options::{ELECTION_TICKS, Options};
+
+use crate::configuration::Configuration;
+use crate::disk::Durable;
+use crate::entries::Entries;
+use crate::injected::{InjectedBug, InjectedBugs};
+use crate::step::{After, Apply, Decided, Input, Persist, Proposal, Refusal, Role, Step};
 use bytes::Bytes;
+use divergence::Divergence;
+use elections::{Candidacy, Reports, step_down};
 use proto::peer::{EntryId, LogState};
 use raft::prelude::{Config, Entry, Message, MessageType, RawNode, Ready};
 use raft::{INVALID_ID, ProgressState, SnapshotStatus, StateRole};
+use reconfiguration::Followers;
 use std::collections::BTreeMap;
 
 /// Longest entry; its record must fit into the log.
@@ -32,38 +41,6 @@ const MESSAGES_IN_FLIGHT_MAX: usize = 64;
 const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 /// Entries handed out for application by one round.
 const APPLIED_BYTES_MAX: u64 = 16 << 20;
-
-#[derive(Debug, Clone)]
-pub struct Options {
-    /// This member, from 1.
-    pub member: u64,
-    /// Without word from a leader for this long, and up to twice as long, a member asks for an election.
-    pub election_ticks: usize,
-    pub heartbeat_ticks: usize,
-    /// A snapshot that was sent and not acknowledged for this long counts as lost.
-    pub snapshot_ticks: u32,
-    /// What a member's election timeouts are drawn from; no two members should have the same.
-    pub seed: u64,
-    /// Members report their logs to each other (`Input::Report`), and none trusts its own directory. See `elections`.
-    pub has_reports: bool,
-}
-
-/// See `Options::election_ticks`.
-pub const ELECTION_TICKS: u32 = 10;
-
-impl Options {
-    /// For a tick of 100 milliseconds: elections after one to two seconds of silence.
-    pub fn new(member: u64, seed: u64) -> Options {
-        Options {
-            member,
-            election_ticks: ELECTION_TICKS as usize,
-            heartbeat_ticks: 2,
-            snapshot_ticks: 30,
-            seed,
-            has_reports: false,
-        }
-    }
-}
 
 /// The algorithm draws election timeouts from the thread's own chance. Ours come from the seed, one for each term and
 /// for each change between leading and not, and are put over its own after each input.
