@@ -3,54 +3,19 @@
 //! They are checked before a commit is decided, and are not logged. Applying a record therefore never depends on them, and the
 //! logs of earlier releases replay as they were written.
 
-use super::change::CatalogChange;
-use super::claims::{Aspect, Claims, Subject};
-use super::dependents::Object;
-use super::domains::DomainDef;
-use super::errors;
-use super::expressions::expressions_mut;
-use super::functions::FunctionDef;
-use super::grants::Grants;
-use super::jobs::Job;
-use super::sequences::{SequenceDef, SequencePosition};
-use super::state::{CatalogState, Relation};
-use super::user_types::TypeDef;
-use super::view::ViewDef;
-use definitions::{ChunkDef, ColumnDef, Hypertable, Replica, TableDef};
+use crate::change::{Aspect, Fact};
+use crate::schema::expressions_mut;
+use crate::{
+    Assumption, CatalogChange, CatalogState, Claims, FunctionDef, Grants, Object, Relation, SequenceDef,
+    SequencePosition, Subject, errors,
+};
+use definitions::{ChunkDef, ColumnDef, Replica, TableDef};
 use proto::failpoint::has_bug;
-use proto::{ColumnId, NodeName, ReplicaId, Result, TableId};
-use serde::{Deserialize, Serialize};
+use proto::{NodeName, ReplicaId, Result, TableId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tree::{Dependencies, replace_type};
 use types::{PgType, UserType};
-
-/// One aspect of one object, as a transaction saw it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Assumption {
-    subject: Subject,
-    aspect: Aspect,
-    fact: Fact,
-}
-
-/// The value of an aspect. A definition lacks the parts that others may change meanwhile without harm.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-enum Fact {
-    Oid(u32),
-    Columns(String, Vec<(ColumnId, String, PgType)>),
-    Table(Box<TableDef>),
-    Placement(Option<Box<Hypertable>>),
-    View(Arc<ViewDef>),
-    Sequence(Box<SequenceDef>),
-    Type(Arc<TypeDef>),
-    Domain(Arc<DomainDef>),
-    Function(Box<FunctionDef>),
-    Job(Arc<Job>),
-    /// There may be more of them later.
-    Keys(BTreeSet<u32>),
-    /// There may be fewer of them later.
-    Dependents(BTreeSet<String>),
-}
 
 impl CatalogState {
     /// What the claims assume of this catalog. An object that it lacks is the transaction's own, which nobody else can change.
@@ -252,7 +217,7 @@ fn own_parts(catalog: &CatalogState, table: &TableDef) -> TableDef {
     if let Some(hypertable) = &mut own.hypertable {
         hypertable.data_nodes.clear();
         hypertable.replication_factor = 0;
-        hypertable.space.iter_mut().for_each(|space| space.partitions = 0);
+        hypertable.space.iter_mut().for_each(|space| space.hash_slices = 0);
     }
     own
 }

@@ -3,40 +3,17 @@
 //! `ddl` turns the first into locks, so that other changes wait. `assumptions` checks the second, which also stops a transaction
 //! that decided on an old snapshot, or that took no lock.
 
-use super::alterations::{CommentTarget, SettingScope};
-use super::change::CatalogChange;
-use super::expressions::expressions;
-use super::functions::FunctionDef;
-use super::grants::Securable;
-use super::objects::Grantee;
-use super::partitions::PartitionChange;
-use super::sequences::SequenceDef;
-use super::state::{CatalogState, FIRST_USER_OID};
-use super::user_types::TypeDef;
-use super::view::ViewDef;
+use crate::change::Aspect;
+use crate::{
+    CatalogChange, CatalogState, CommentTarget, FIRST_USER_OID, FunctionDef, Grantee, PartitionChange, Securable,
+    SequenceDef, SettingScope, Subject, TypeDef, ViewDef, expressions,
+};
 use definitions::{ColumnDef, ColumnSource, IndexItem};
 use proto::TableId;
 use proto::failpoint::has_bug;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use tree::{Dependencies, Stored};
 use types::PgType;
-
-/// An object that a change depends on.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Subject {
-    Database(String),
-    Schema {
-        database: String,
-        name: String,
-    },
-    Role(String),
-    Relation(TableId),
-    /// An enum, a range type or a domain.
-    Type(u32),
-    Routine(u32),
-    Job(u32),
-}
 
 /// What a change does to an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,28 +28,10 @@ pub enum Access {
     Redefine,
 }
 
-/// The part of an object that a change assumes to be as its transaction saw it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) enum Aspect {
-    /// It exists, and is not another object of the same name.
-    Identity,
-    /// A relation has the same name and columns.
-    Columns,
-    Definition,
-    /// A hypertable has the same dimensions and data nodes.
-    Placement,
-    /// A table has lost no unique key.
-    Keys,
-    /// Nothing new depends on it.
-    Dependents,
-    /// No new continuous aggregate calls the function.
-    Aggregates,
-}
-
 #[derive(Debug, Default)]
 pub struct Claims {
     pub accesses: BTreeSet<(Subject, Access)>,
-    pub(super) assumed: BTreeSet<(Subject, Aspect)>,
+    pub(crate) assumed: BTreeSet<(Subject, Aspect)>,
 }
 
 impl CatalogState {
@@ -99,7 +58,7 @@ impl CatalogState {
     }
 
     /// `None` if there is no such object.
-    pub(super) fn oid_of(&self, subject: &Subject) -> Option<u32> {
+    pub(crate) fn oid_of(&self, subject: &Subject) -> Option<u32> {
         match subject {
             Subject::Database(name) => Some(self.databases.get(name)?.oid),
             Subject::Schema { database, name } => Some(self.databases.get(database)?.schemas.get(name)?.oid),
@@ -273,7 +232,7 @@ impl Claims {
             | C::DropIndex { table, .. }
             | C::ForgetDefaultIndexes(table) => self.claim(Relation(*table), Amend, &[Definition]),
             C::SetDataNodes { table, .. }
-            | C::SetPartitions { table, .. }
+            | C::SetHashSlices { table, .. }
             | C::SetReplicationFactor { table: Some(table), .. } => self.claim(Relation(*table), Amend, &[Placement]),
             C::Partition(table, change) => {
                 self.claim(Relation(*table), Amend, &[Definition]);

@@ -4,7 +4,14 @@
 //! the same changes in the same order give the same state on every coordinator and at every restart. A change therefore
 //! carries all it needs (ids, times, verifiers): no clock, no chance, no look at a node.
 //!
-//! It is not a store: `cluster::txn` makes changes durable and orders them, and the session checks who may make them.
+//! It is not a store: `sequencer` makes changes durable and orders them, and the session checks who may make them.
+//!
+//! From the bottom up:
+//! - `objects/` has the definitions, `state` one version of all of them, and `change/` what can happen to that.
+//! - `schema/`, `access/` and `placement/` have the rules of one subject each. `apply/` routes a change to them.
+//! - `claims` and `assumptions` keep concurrent changes apart, and `publish` shows the newest state.
+//! - `restore` and `extract/` take over the catalog of a backup, or a part of it.
+//! - [`search_path`], [`temporary`] and [`row_security`] say what names and policies mean to a session.
 //!
 //! Invariants
 //! - Oids, hypertable numbers, chunk and replica ids are never given twice.
@@ -14,40 +21,20 @@
 //! - Dropped replicas stay in `garbage` until their nodes have removed the files. No new commit lists one again.
 //! - No new commit has a change whose `assumptions` have stopped holding. `claims` says what each change assumes.
 
-mod alterations;
+mod access;
 mod apply;
-mod apply_constraints;
-mod apply_jobs;
-mod apply_tables;
 mod assumptions;
 mod change;
-mod chunks;
 mod claims;
-mod continuous;
-mod dependents;
-mod domains;
 pub mod errors;
-mod expressions;
 mod extract;
-mod functions;
-mod grants;
-mod hints;
-mod job_routines;
-mod jobs;
-mod later_rights;
-mod loss;
 mod objects;
-mod partitions;
-mod policies;
+mod placement;
 mod publish;
-mod renumber;
-mod replicas;
 mod restore;
-mod rights;
 pub mod row_security;
+mod schema;
 pub mod search_path;
-mod sequences;
-mod servers;
 mod state;
 pub mod temporary;
 #[cfg(any(test, feature = "testing"))]
@@ -55,33 +42,21 @@ pub mod temporary;
 pub mod testing;
 #[cfg(test)]
 mod tests;
-mod trust;
-mod user_types;
-mod view;
 
-pub use alterations::{ColumnAlteration, CommentTarget, NodeAlteration, RoleAlteration, SettingScope};
-pub use assumptions::Assumption;
-pub use change::CatalogChange;
-pub use chunks::{ChunkIndex, ChunkKey, Slice};
-pub use claims::{Access, Claims, Subject};
-pub use continuous::SIMPLE_CASE_VERSION;
-pub use dependents::{Dependent, Object};
-pub use domains::DomainDef;
-pub use expressions::{Part, expressions};
-pub use extract::{Numbers, Restored, SelectedTable, Selection};
-pub use functions::{ArgumentDef, FunctionDef, row_fields};
-pub use grants::{Grant, Grants, Securable};
-pub use hints::{HintPlace, Hints};
-pub use jobs::{Action, Age, BackupPolicy, Call, FIRST_USER_JOB, Job, JobRun, JobRuns, Span};
-pub use loss::{Loss, VACANT};
-pub use objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Privilege, Role, Schema};
-pub use partitions::{PartitionChange, inherited_column};
+pub use change::{
+    Assumption, CatalogChange, ColumnAlteration, CommentTarget, NodeAlteration, Part, PartitionChange, ReplicaChange,
+    Restored, RoleAlteration, ServerChange, SettingScope, Subject,
+};
+pub use claims::{Access, Claims};
+pub use extract::{Numbers, SelectedTable, Selection};
+pub use objects::{
+    Action, Age, ArgumentDef, BackupId, BackupPolicy, Call, ChunkIndex, ChunkKey, ColumnNames, DATABASE_OWNER,
+    Database, DefaultGrant, DomainDef, Extension, FIRST_USER_JOB, FunctionDef, Grant, Grantee, Grants, HintPlace,
+    Hints, Job, JobRun, JobRuns, NodeDef, Privilege, Restorer, Right, Rights, Role, Schema, Securable, SequenceDef,
+    SequencePosition, ServerDef, Servers, Slice, Span, TypeDef, ViewDef, everybody, node_of_member, predefined,
+    sequence_of,
+};
+pub use placement::{Loss, Placement, VACANT, is_second_copy};
 pub use publish::Catalog;
-pub use replicas::{Placement, ReplicaChange, is_second_copy};
-pub use restore::{BackupId, Restorer};
-pub use rights::{DATABASE_OWNER, DefaultGrant, Right, Rights, everybody, predefined};
-pub use sequences::{SequenceDef, SequencePosition, sequence_of};
-pub use servers::{ServerChange, ServerDef, Servers, node_of_member};
+pub use schema::{Dependent, Object, SIMPLE_CASE_VERSION, expressions, inherited_column, row_fields};
 pub use state::{CatalogState, FIRST_USER_OID, KEY_CONSTRAINT_BITS, Relation};
-pub use user_types::TypeDef;
-pub use view::ViewDef;

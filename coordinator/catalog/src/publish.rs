@@ -1,6 +1,6 @@
 //! The catalog everybody reads: the newest durable state.
 
-use super::state::CatalogState;
+use crate::CatalogState;
 use parking_lot::RwLock;
 use std::sync::Arc;
 

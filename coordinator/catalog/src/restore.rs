@@ -1,29 +1,14 @@
 //! The backups that a cluster remembers, and the catalog of a backup in another cluster: its databases, roles, definitions and
 //! chunks on this cluster's nodes.
 
-use super::chunks::ChunkIndex;
-use super::state::CatalogState;
+use crate::{BackupId, CatalogState, ChunkIndex, Restorer, errors};
 use definitions::{Hypertable, Replica};
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A backup cannot build on one that the cluster has forgotten: it writes everything again.
 const BACKUPS_MAX: usize = 1024;
-
-/// A random number that names one backup. It is committed to the catalog after the backup's snapshot was taken, so a cluster
-/// that knows it has every commit of that backup. The cluster's id and a commit sequence prove no such thing: data directories
-/// that are put back from a copy give out the same sequences again.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct BackupId(pub u64);
-
-/// The session that runs a restore. No session outlives its leadership.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Restorer {
-    pub epoch: u64,
-    pub pid: i32,
-}
 
 impl CatalogState {
     /// The latest backups of this cluster's own history.
@@ -36,7 +21,7 @@ impl CatalogState {
         self.last_backup_us
     }
 
-    pub(super) fn note_backup(&mut self, id: BackupId) {
+    pub(crate) fn note_backup(&mut self, id: BackupId) {
         let backups = Arc::make_mut(&mut self.backups);
         if backups.len() == BACKUPS_MAX {
             backups.remove(0);
@@ -51,7 +36,7 @@ impl CatalogState {
 
     /// # Errors
     /// 55000 unless it is.
-    pub(super) fn check_restoring(&self) -> Result<()> {
+    pub(crate) fn check_restoring(&self) -> Result<()> {
         let none = || Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "no restore is under way");
         self.restoring.then_some(()).ok_or_else(none)
     }
@@ -129,7 +114,7 @@ impl CatalogState {
 
     /// # Errors
     /// TS170 when there is none.
-    pub(super) fn nodes_for_restore(&self) -> Result<Vec<NodeName>> {
+    pub(crate) fn nodes_for_restore(&self) -> Result<Vec<NodeName>> {
         let nodes = self.nodes().filter(|node| !node.draining).map(|node| node.name.clone()).collect::<Vec<_>>();
         if nodes.is_empty() {
             let error = Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes");
@@ -138,7 +123,7 @@ impl CatalogState {
         Ok(nodes)
     }
 
-    pub(super) fn fit_hypertable(&self, hypertable: &mut Hypertable, nodes: &[NodeName]) {
+    pub(crate) fn fit_hypertable(&self, hypertable: &mut Hypertable, nodes: &[NodeName]) {
         let nodes = if hypertable.distributed { nodes } else { &nodes[..1] };
         hypertable.data_nodes = nodes.to_vec();
         hypertable.replication_factor = self.fitting_factor(hypertable.replication_factor, nodes);
@@ -149,7 +134,7 @@ impl CatalogState {
     }
 
     /// A restore that was cut short gives way to the next.
-    pub(super) fn begin_restore(&mut self, backup: &CatalogState) -> Result<()> {
+    pub(crate) fn begin_restore(&mut self, backup: &CatalogState) -> Result<()> {
         let new = CatalogState::new(self.cluster);
         let is_new = self.next_chunk == new.next_chunk
             && self.tables.len() + self.views.len() + self.sequences.len() + self.functions.len() == 0
@@ -162,7 +147,7 @@ impl CatalogState {
             ));
         }
         if !backup.nodes().map(|node| node.incarnation).eq(self.nodes().map(|node| node.incarnation)) {
-            return Err(super::errors::changed_meanwhile("the list of data nodes"));
+            return Err(errors::changed_meanwhile("the list of data nodes"));
         }
         let former = std::mem::replace(self, backup.clone());
         (self.cluster, self.seq, self.rewound, self.restoring) = (former.cluster, former.seq, former.seq, true);

@@ -1,17 +1,10 @@
 //! One version of the catalog. Cloning is cheap (shared maps), so that every transaction has its own to change.
 
-use super::chunks::ChunkIndex;
-use super::domains::DomainDef;
-use super::errors;
-use super::functions::FunctionDef;
-use super::grants::Grants;
-use super::jobs::{FIRST_USER_JOB, Job, JobRuns};
-use super::objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Role, Settings};
-use super::restore::{BackupId, Restorer};
-use super::rights::predefined_role;
-use super::sequences::SequenceDef;
-use super::user_types::TypeDef;
-use super::view::ViewDef;
+use crate::objects::{Settings, predefined_role};
+use crate::{
+    BackupId, ChunkIndex, ColumnNames, Database, DomainDef, Extension, FIRST_USER_JOB, FunctionDef, Grantee, Grants,
+    Hints, Job, JobRun, JobRuns, NodeDef, Restorer, Role, SequenceDef, Servers, TypeDef, ViewDef, errors,
+};
 use definitions::TableDef;
 use proto::{ClusterId, CommitSeq, NodeName, ReplicaId, Result, TableId};
 use serde::{Deserialize, Serialize};
@@ -25,82 +18,82 @@ pub const KEY_CONSTRAINT_BITS: u32 = 0x5000_0000;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CatalogState {
-    pub(super) cluster: ClusterId,
+    pub(crate) cluster: ClusterId,
     #[serde(default)]
-    pub(super) cluster_version: u32,
-    pub(super) seq: CommitSeq,
-    pub(super) next_oid: u32,
-    pub(super) next_hypertable: u32,
-    pub(super) next_chunk: u32,
+    pub(crate) cluster_version: u32,
+    pub(crate) seq: CommitSeq,
+    pub(crate) next_oid: u32,
+    pub(crate) next_hypertable: u32,
+    pub(crate) next_chunk: u32,
     #[serde(default)]
-    pub(super) next_replica: u32,
+    pub(crate) next_replica: u32,
     /// Of tables that have none of their own, and of new hypertables; `None`: 1.
     #[serde(default)]
-    pub(super) replication_factor: Option<u16>,
+    pub(crate) replication_factor: Option<u16>,
     /// It is that of a backup whose rows are not all there yet.
     #[serde(default)]
-    pub(super) restoring: bool,
+    pub(crate) restoring: bool,
     /// The session that began the last restore.
     #[serde(default)]
-    pub(super) restorer: Option<Restorer>,
+    pub(crate) restorer: Option<Restorer>,
     /// The latest backups that were made of this cluster, the oldest first.
     #[serde(default)]
-    pub(super) backups: Arc<Vec<BackupId>>,
+    pub(crate) backups: Arc<Vec<BackupId>>,
     /// When the last backup with all chunks was completed.
     #[serde(default)]
-    pub(super) last_backup_us: Option<i64>,
+    pub(crate) last_backup_us: Option<i64>,
     /// From it, all servers derive the same salt for a role that does not exist.
     #[serde(default)]
-    pub(super) mock_secret: Option<[u8; 32]>,
+    pub(crate) mock_secret: Option<[u8; 32]>,
     /// When a chunk last lost commits, by `ReplicaChange::Rewind`.
     #[serde(default)]
-    pub(super) rewound: CommitSeq,
+    pub(crate) rewound: CommitSeq,
     /// `ALTER SYSTEM SET`.
-    pub(super) settings: Arc<Settings>,
-    pub(super) databases: Arc<BTreeMap<String, Arc<Database>>>,
-    pub(super) roles: Arc<BTreeMap<String, Arc<Role>>>,
-    pub(super) nodes: Arc<BTreeMap<NodeName, Arc<NodeDef>>>,
-    pub(super) tables: Arc<BTreeMap<TableId, Arc<TableDef>>>,
-    pub(super) views: Arc<BTreeMap<TableId, Arc<ViewDef>>>,
-    pub(super) grants: Arc<BTreeMap<TableId, Arc<Grants>>>,
-    pub(super) chunks: Arc<BTreeMap<TableId, Arc<ChunkIndex>>>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) databases: Arc<BTreeMap<String, Arc<Database>>>,
+    pub(crate) roles: Arc<BTreeMap<String, Arc<Role>>>,
+    pub(crate) nodes: Arc<BTreeMap<NodeName, Arc<NodeDef>>>,
+    pub(crate) tables: Arc<BTreeMap<TableId, Arc<TableDef>>>,
+    pub(crate) views: Arc<BTreeMap<TableId, Arc<ViewDef>>>,
+    pub(crate) grants: Arc<BTreeMap<TableId, Arc<Grants>>>,
+    pub(crate) chunks: Arc<BTreeMap<TableId, Arc<ChunkIndex>>>,
     /// Dropped chunks whose files a node still has, with the commit that dropped them.
-    pub(super) garbage: Arc<BTreeMap<NodeName, BTreeMap<ReplicaId, CommitSeq>>>,
+    pub(crate) garbage: Arc<BTreeMap<NodeName, BTreeMap<ReplicaId, CommitSeq>>>,
     /// The oid of the database that each of them was in, where that is known.
     #[serde(default)]
-    pub(super) garbage_databases: Arc<BTreeMap<ReplicaId, u32>>,
+    pub(crate) garbage_databases: Arc<BTreeMap<ReplicaId, u32>>,
     #[serde(default)]
-    pub(super) hints: Arc<BTreeMap<proto::ChunkId, super::Hints>>,
+    pub(crate) hints: Arc<BTreeMap<proto::ChunkId, Hints>>,
     #[serde(default)]
-    pub(super) sequences: Arc<BTreeMap<TableId, Arc<SequenceDef>>>,
+    pub(crate) sequences: Arc<BTreeMap<TableId, Arc<SequenceDef>>>,
     #[serde(default)]
-    pub(super) enums: Arc<BTreeMap<u32, Arc<TypeDef>>>,
+    pub(crate) enums: Arc<BTreeMap<u32, Arc<TypeDef>>>,
     #[serde(default)]
-    pub(super) domains: Arc<BTreeMap<u32, Arc<DomainDef>>>,
+    pub(crate) domains: Arc<BTreeMap<u32, Arc<DomainDef>>>,
     /// Of what does not keep its own: class, oid and part, with the text.
     #[serde(default)]
-    pub(super) comments: Arc<BTreeMap<String, String>>,
+    pub(crate) comments: Arc<BTreeMap<String, String>>,
     #[serde(default)]
-    pub(super) functions: Arc<BTreeMap<u32, Arc<FunctionDef>>>,
+    pub(crate) functions: Arc<BTreeMap<u32, Arc<FunctionDef>>>,
     #[serde(default)]
-    pub(super) jobs: Arc<BTreeMap<u32, Arc<Job>>>,
+    pub(crate) jobs: Arc<BTreeMap<u32, Arc<Job>>>,
     #[serde(default)]
-    pub(super) next_job: u32,
+    pub(crate) next_job: u32,
     /// Of the jobs that ran.
     #[serde(default)]
-    pub(super) job_runs: Arc<BTreeMap<u32, JobRuns>>,
+    pub(crate) job_runs: Arc<BTreeMap<u32, JobRuns>>,
     /// Their last runs, the oldest first.
     #[serde(default)]
-    pub(super) job_logs: Arc<BTreeMap<u32, Arc<Vec<super::JobRun>>>>,
+    pub(crate) job_logs: Arc<BTreeMap<u32, Arc<Vec<JobRun>>>>,
     #[serde(default)]
-    pub(super) aggregates: Arc<BTreeMap<TableId, Arc<definitions::continuous::ContinuousDef>>>,
+    pub(crate) aggregates: Arc<BTreeMap<TableId, Arc<definitions::continuous::ContinuousDef>>>,
     #[serde(default)]
-    pub(super) rewritten: CommitSeq,
+    pub(crate) rewritten: CommitSeq,
     #[serde(default)]
-    pub(super) servers: Arc<super::Servers>,
+    pub(crate) servers: Arc<Servers>,
     /// After `with_rights_of`: the tables whose later policies read something that this catalog lacks.
     #[serde(skip)]
-    pub(super) outdated_policies: BTreeSet<TableId>,
+    pub(crate) outdated_policies: BTreeSet<TableId>,
 }
 
 /// What a relation's name stands for.
@@ -162,6 +155,14 @@ impl<'a> Relation<'a> {
             Relation::Sequence(_) => return ColumnNames::new(),
         };
         columns.iter().map(|column| (column.id, column.name.clone())).collect()
+    }
+
+    /// The role with whose rights a view reads its relations. `None` is the current role, even below another view.
+    pub fn definer(self) -> Option<&'a str> {
+        match self {
+            Relation::View(view) if view.is_invoker => None,
+            other => Some(other.owner()),
+        }
     }
 }
 
@@ -283,10 +284,6 @@ impl CatalogState {
 
     pub fn next_job(&self) -> u32 {
         self.next_job.max(FIRST_USER_JOB)
-    }
-
-    pub fn system_settings(&self) -> &Settings {
-        &self.settings
     }
 
     pub fn databases(&self) -> impl Iterator<Item = &Arc<Database>> {
@@ -430,7 +427,7 @@ impl CatalogState {
         &self.job_runs
     }
 
-    pub fn job_log(&self, job: u32) -> Arc<Vec<super::JobRun>> {
+    pub fn job_log(&self, job: u32) -> Arc<Vec<JobRun>> {
         self.job_logs.get(&job).cloned().unwrap_or_default()
     }
 

@@ -39,7 +39,7 @@ pub fn conditions(oid: u32, nodes: &[&str]) -> TableDef {
             id: 1,
             time_column: ColumnId(1),
             slicing: TimeSlicing::new(WEEK_US).expect("a week is positive"),
-            space: Some(SpaceDimension { column: ColumnId(2), partitions: nodes.len() as u16 }),
+            space: Some(SpaceDimension { column: ColumnId(2), hash_slices: nodes.len() as u16 }),
             distributed: true,
             replication_factor: 1,
             data_nodes: nodes.iter().map(|name| NodeName::from(*name)).collect(),

@@ -23,12 +23,12 @@ fn node(name: &str) -> NodeDef {
     }
 }
 
-fn chunk(id: u32, start: i64, partition: usize) -> Arc<ChunkDef> {
+fn chunk(id: u32, start: i64, hash_slice: usize) -> Arc<ChunkDef> {
     Arc::new(ChunkDef {
         id: ChunkId(id),
         table: TableId(20_000),
         time: TimeRange::new(start, start + WEEK_US).unwrap(),
-        slots: SlotSet::partition(partition, 2),
+        slots: SlotSet::hash_slice(hash_slice, 2),
         replicas: vec![definitions::Replica::new("dn1".into(), proto::ReplicaId(id))],
         created_us: 0,
         compressed: false,
@@ -313,7 +313,7 @@ fn rights_come_from_ownership_grants_and_membership() {
 #[test]
 fn an_index_finds_what_a_walk_over_all_chunks_finds() {
     let mut index = ChunkIndex::default();
-    // A gap between the second and the third slice; partition 1 of the third is missing.
+    // A gap between the second and the third slice; hash slice 1 of the third is missing.
     let chunks = [chunk(1, 0, 0), chunk(2, 0, 1), chunk(4, WEEK_US, 1), chunk(3, WEEK_US, 0), chunk(5, 5 * WEEK_US, 0)];
     chunks.iter().for_each(|chunk| index.insert(Arc::clone(chunk)));
     index.insert(Arc::clone(&chunks[0]));
@@ -388,7 +388,7 @@ fn without_a_word_on_series_the_definition_tells_them_apart() {
     let by_time = Ordering { column: ColumnId(1), descending: true, nulls_first: true };
     let hypertable = table.hypertable.as_mut().unwrap();
     hypertable.compression = Some(Compression { segment_by: Vec::new(), order_by: vec![by_time] });
-    hypertable.space = Some(SpaceDimension { column: ColumnId(2), partitions: 2 });
+    hypertable.space = Some(SpaceDimension { column: ColumnId(2), hash_slices: 2 });
     assert_eq!(table.layout().sort, [ColumnId(2), ColumnId(1)]);
     table.hypertable.as_mut().unwrap().space = None;
     let columns = vec![ColumnId(1), ColumnId(3)];

@@ -2,8 +2,10 @@
 
 use super::Extraction;
 use crate::temporary::is_temporary;
-use crate::{CatalogChange, CatalogState, Database, Grant, Grantee, Grants, Right, Rights, Role, Schema};
-use crate::{Securable, SettingScope, errors};
+use crate::{
+    CatalogChange, CatalogState, DATABASE_OWNER, Database, Grant, Grantee, Grants, Right, Rights, Role, Schema,
+    Securable, SettingScope, errors,
+};
 use definitions::TableDef;
 use proto::Result;
 use std::collections::{BTreeMap, BTreeSet};
@@ -128,7 +130,7 @@ fn admitted(catalog: &CatalogState, database: &str, schema: &str) -> [BTreeSet<G
     let Ok(database) = catalog.database(database) else { return Default::default() };
     let holders = |owner: &str, rights: &Option<Rights>, wanted: Right| {
         let Some(rights) = rights else { return BTreeSet::from([Grantee::Public]) };
-        let owner = if owner == crate::DATABASE_OWNER { database.owner.clone() } else { owner.to_owned() };
+        let owner = if owner == DATABASE_OWNER { database.owner.clone() } else { owner.to_owned() };
         let granted = rights.iter().filter(|(_, right)| *right == wanted).map(|(grantee, _)| grantee.clone());
         granted.chain([Grantee::Role(owner)]).collect()
     };

@@ -1,10 +1,10 @@
 //! Copies the objects that are restored, with their new oids, names and nodes.
 
-use super::{Extraction, NAME_BYTES_MAX, Restored};
-use crate::expressions::expressions_mut;
+use super::{Extraction, NAME_BYTES_MAX};
+use crate::schema::expressions_mut;
 use crate::{
-    Action, CatalogChange, CommentTarget, DomainDef, FunctionDef, Job, KEY_CONSTRAINT_BITS, Securable, SequenceDef,
-    TypeDef, ViewDef,
+    Action, CatalogChange, CommentTarget, DomainDef, FunctionDef, Job, KEY_CONSTRAINT_BITS, Restored, Securable,
+    SequenceDef, TypeDef, ViewDef,
 };
 use definitions::continuous::{ContinuousDef, Coverage};
 use definitions::partition::{Partition, Scheme};

@@ -14,10 +14,8 @@ mod copies;
 mod needs;
 mod restored;
 
-pub use restored::Restored;
-
 use crate::temporary::is_temporary;
-use crate::{CatalogChange, CatalogState, FIRST_USER_OID, Relation};
+use crate::{CatalogChange, CatalogState, FIRST_USER_OID, Relation, errors};
 use definitions::TableDef;
 use proto::{Error, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
@@ -118,16 +116,14 @@ impl Selection {
             return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
         }
         let taken = match &self.table {
-            None if target.database(name).is_ok() => {
-                crate::errors::exists(SqlState::DUPLICATE_DATABASE, "database", name)
-            }
+            None if target.database(name).is_ok() => errors::exists(SqlState::DUPLICATE_DATABASE, "database", name),
             Some(table) if is_temporary(&table.new_schema) => {
                 return Err(
                     Error::unsupported("restoring into a temporary schema").hint("Name another schema with --as.")
                 );
             }
             Some(table) if target.has_name(&self.new_database, &table.new_schema, name) => {
-                crate::errors::relation_exists(name)
+                errors::relation_exists(name)
             }
             _ => return Ok(()),
         };

@@ -3,7 +3,7 @@
 
 use super::Extraction;
 use crate::temporary::is_temporary;
-use crate::{FunctionDef, Relation, expressions};
+use crate::{FunctionDef, Object, Relation, expressions};
 use definitions::{ColumnDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::collections::BTreeSet;
@@ -62,7 +62,7 @@ impl<'a> Extraction<'a> {
                 self.notes.push(format!("foreign key {} of table {name} is not restored", key.name));
             }
         }
-        for view in backup.dependent_views(crate::Object::Relation(table.id)) {
+        for view in backup.dependent_views(Object::Relation(table.id)) {
             self.notes.push(format!("{} {}, which read table {name}, is not restored", view.kind(), view.name()));
         }
     }
@@ -129,12 +129,12 @@ impl<'a> Extraction<'a> {
         named.relations.iter().try_for_each(|(id, columns)| self.need_relation(*id, columns))
     }
 
-    fn is_settled(&self, oid: u32) -> bool {
+    fn is_decided(&self, oid: u32) -> bool {
         self.taken.contains(&oid) || self.new.oids.contains_key(&oid)
     }
 
     fn need_type(&mut self, oid: u32) -> Result<()> {
-        let Some(then) = self.backup.type_by_oid(oid).filter(|_| !self.is_settled(oid)) else { return Ok(()) };
+        let Some(then) = self.backup.type_by_oid(oid).filter(|_| !self.is_decided(oid)) else { return Ok(()) };
         let (schema, name) = (&then.schema, &then.ty.name);
         let Some(now) = self.target.find_user_type(&self.selection.new_database, schema, name) else {
             self.taken.extend([oid, then.ty.array_oid]);
@@ -154,7 +154,7 @@ impl<'a> Extraction<'a> {
     }
 
     fn need_domain(&mut self, oid: u32) -> Result<()> {
-        let Some(then) = self.backup.domains.get(&oid).filter(|_| !self.is_settled(oid)) else { return Ok(()) };
+        let Some(then) = self.backup.domains.get(&oid).filter(|_| !self.is_decided(oid)) else { return Ok(()) };
         let (schema, name) = (&then.schema, &then.name);
         let Some(now) = self.target.find_domain(&self.selection.new_database, schema, name) else {
             self.taken.extend(then.checks.iter().map(|check| check.oid).chain([oid]));
@@ -172,7 +172,7 @@ impl<'a> Extraction<'a> {
     }
 
     fn need_function(&mut self, oid: u32) -> Result<()> {
-        let Some(then) = self.backup.function(oid).filter(|_| !self.is_settled(oid)) else { return Ok(()) };
+        let Some(then) = self.backup.function(oid).filter(|_| !self.is_decided(oid)) else { return Ok(()) };
         let (schema, signature) = (&then.schema, then.signature());
         let mut named = Dependencies::default();
         then.arguments.iter().for_each(|argument| named.note_type(&argument.ty));

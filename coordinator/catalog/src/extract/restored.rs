@@ -2,36 +2,11 @@
 //! apply to them.
 
 use super::needs::column_of;
-use crate::{CatalogState, Grants, Relation, SequenceDef, ViewDef, errors, expressions};
+use crate::{CatalogState, Relation, Restored, errors, expressions};
 use definitions::TableDef;
-use definitions::continuous::ContinuousDef;
-use proto::{Result, TableId};
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use proto::Result;
 use std::sync::Arc;
 use tree::Dependencies;
-use types::UserType;
-
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Restored {
-    pub(super) tables: Vec<TableDef>,
-    pub(super) views: Vec<ViewDef>,
-    pub(super) sequences: Vec<SequenceDef>,
-    pub(super) aggregates: Vec<ContinuousDef>,
-    pub(super) grants: BTreeMap<TableId, Grants>,
-    /// The types that the relations have copies of. They must still be the same.
-    pub(super) types: Vec<UserType>,
-    /// They must still exist.
-    pub(super) roles: BTreeSet<String>,
-    /// Above all oids that the restore has given.
-    pub(super) next_oid: u32,
-    /// The ids of the tables, by those that they have in the backup.
-    #[serde(skip)]
-    pub new_ids: BTreeMap<TableId, TableId>,
-    /// Tells the operator what came along, and what differs from the backup.
-    #[serde(skip)]
-    pub notes: Vec<String>,
-}
 
 impl CatalogState {
     /// Whether a relation or an index has this name.

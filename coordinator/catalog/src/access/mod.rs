@@ -1,0 +1,7 @@
+//! What a role may do, and how that is granted and revoked.
+
+mod grants;
+mod later_rights;
+mod policies;
+mod rights;
+mod trust;

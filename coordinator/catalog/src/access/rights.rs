@@ -1,0 +1,207 @@
+//! What roles may do with databases and schemas, and what relations are granted when they are made.
+//!
+//! A database or schema that was made before these rights were kept has none: everybody may do everything with it, as then,
+//! until somebody grants or revokes.
+
+use crate::objects::predefined_role;
+use crate::{
+    CatalogState, DATABASE_OWNER, DefaultGrant, Grant, Grantee, Grants, Privilege, Right, Rights, errors, everybody,
+};
+use proto::{Result, TableId};
+use std::borrow::Cow;
+use std::sync::Arc;
+
+impl CatalogState {
+    /// Whether the role with this name is the one with this oid, and no earlier or later one.
+    pub fn has_role(&self, name: &str, oid: u32) -> bool {
+        self.roles.get(name).or_else(|| predefined_role(name)).is_some_and(|role| role.oid == oid)
+    }
+
+    /// The name by which rights are looked up for somebody who became this role earlier. If the role has been dropped, it is a
+    /// reserved name that no role can get, and that so has only the rights of everybody.
+    pub fn name_of_held<'a>(&self, name: &'a str, oid: u32) -> Cow<'a, str> {
+        if self.has_role(name, oid) { Cow::Borrowed(name) } else { Cow::Owned(format!("pg_dropped_role_{oid}")) }
+    }
+
+    /// As [`CatalogState::inherited`], with [`crate::DATABASE_OWNER`] for those who inherit from the owner of this database.
+    pub fn inherited_in(&self, role: &str, database: &str) -> Vec<String> {
+        let mut held = self.inherited(role);
+        let owner = self.databases.get(database).and_then(|database| self.roles.get(&database.owner));
+        if owner.is_some_and(|owner| owner.inherit && held.contains(&owner.name)) {
+            held.push(DATABASE_OWNER.to_owned());
+        }
+        held
+    }
+
+    fn holds(&self, role: &str, owner: &str, database: &str, rights: Option<&Rights>, wanted: Right) -> bool {
+        let Some(rights) = rights else { return true };
+        if rights.contains(&(Grantee::Public, wanted)) || self.role(role).is_ok_and(|role| role.superuser) {
+            return true;
+        }
+        let held = self.inherited_in(role, database);
+        self.is_owner(&held, owner, database)
+            || held.iter().any(|role| rights.contains(&(Grantee::Role(role.clone()), wanted)))
+    }
+
+    fn is_owner(&self, held: &[String], owner: &str, database: &str) -> bool {
+        let owner = match owner {
+            DATABASE_OWNER => self.databases.get(database).map_or(owner, |database| database.owner.as_str()),
+            owner => owner,
+        };
+        held.iter().any(|role| role == owner)
+    }
+
+    /// Whether a role may do this with a database; not so with one that is not there.
+    pub fn may_in_database(&self, role: &str, database: &str, wanted: Right) -> bool {
+        let Ok(found) = self.database(database) else { return false };
+        self.holds(role, &found.owner, database, found.rights.as_ref(), wanted)
+    }
+
+    /// Whether a role may do this with a schema. One that is not there keeps nobody out.
+    pub fn may_in_schema(&self, role: &str, database: &str, schema: &str, wanted: Right) -> bool {
+        let found = self.databases.get(database).and_then(|database| database.schemas.get(schema));
+        let Some(found) = found else { return true };
+        let reads_all = || {
+            let held = self.inherited(role);
+            wanted == Right::Usage
+                && held.iter().any(|role| matches!(role.as_str(), "pg_read_all_data" | "pg_write_all_data"))
+        };
+        self.holds(role, &found.owner, database, found.rights.as_ref(), wanted) || reads_all()
+    }
+
+    /// # Errors
+    /// `42501` unless the role may look up names in the schema.
+    pub fn check_usage(&self, role: &str, database: &str, schema: &str) -> proto::Result<()> {
+        if self.may_in_schema(role, database, schema, Right::Usage) {
+            return Ok(());
+        }
+        Err(proto::Error::new(
+            proto::SqlState::INSUFFICIENT_PRIVILEGE,
+            format!("permission denied for schema {schema}"),
+        ))
+    }
+
+    /// A search path without the schemas that the role may not use.
+    pub fn usable_path(&self, role: &str, database: &str, mut path: Vec<String>) -> Vec<String> {
+        path.retain(|schema| self.may_in_schema(role, database, schema, Right::Usage));
+        path
+    }
+
+    /// Whether a role may use the schema that a relation is in.
+    pub fn may_reach(&self, role: &str, relation: TableId) -> bool {
+        let Some(found) = self.relation_by_id(relation) else { return true };
+        let (database, schema, _) = found.place();
+        self.may_in_schema(role, database, schema, Right::Usage)
+    }
+
+    /// Whether a role may grant and revoke there.
+    pub fn owns_schema(&self, role: &str, database: &str, schema: &str) -> bool {
+        let found = self.databases.get(database).and_then(|database| database.schemas.get(schema));
+        let held = self.inherited(role);
+        found.is_some_and(|schema| self.is_owner(&held, &schema.owner, database))
+            || self.role(role).is_ok_and(|role| role.superuser)
+    }
+
+    fn rights_of(&mut self, database: &str, schema: Option<&str>) -> Result<&mut Rights> {
+        let found = self.edit_database(database)?;
+        Ok(match schema {
+            None => found.rights.get_or_insert_with(|| everybody([Right::Connect, Right::Temporary, Right::Create])),
+            Some(name) => {
+                let schema = found.schemas.get_mut(name).ok_or_else(|| errors::no_schema(name))?;
+                schema.rights.get_or_insert_with(|| everybody([Right::Usage, Right::Create]))
+            }
+        })
+    }
+
+    pub(crate) fn grant_right(
+        &mut self,
+        (database, schema): (&str, Option<&str>),
+        grantee: &Grantee,
+        right: Right,
+        held: bool,
+    ) -> Result<()> {
+        self.check_grantee(grantee)?;
+        let rights = self.rights_of(database, schema)?;
+        match held {
+            true => rights.insert((grantee.clone(), right)),
+            false => rights.remove(&(grantee.clone(), right)),
+        };
+        Ok(())
+    }
+
+    pub(crate) fn set_default_grant(&mut self, database: &str, grant: &DefaultGrant, held: bool) -> Result<()> {
+        self.role(&grant.maker)?;
+        self.check_grantee(&grant.grantee)?;
+        let found = self.edit_database(database)?;
+        if (grant.privilege, &grant.grantee, &grant.schema) == (Privilege::Execute, &Grantee::Public, &None) {
+            match held {
+                true => found.private_makers.remove(&grant.maker),
+                false => found.private_makers.insert(grant.maker.clone()),
+            };
+            return Ok(());
+        }
+        let defaults = &mut found.default_grants;
+        match held {
+            true => defaults.insert(grant.clone()),
+            false => defaults.remove(grant),
+        };
+        Ok(())
+    }
+
+    /// What a relation that was just made is granted.
+    pub(crate) fn grant_defaults(&mut self, relation: TableId, of_sequences: bool) {
+        let Some(found) = self.relation_by_id(relation) else { return };
+        let ((database, schema, _), owner) = (found.place(), found.owner());
+        let Some(database) = self.databases.get(database) else { return };
+        let is_meant = |grant: &&DefaultGrant| {
+            grant.maker == owner
+                && grant.of_sequences == of_sequences
+                && grant.privilege != Privilege::Execute
+                && grant.schema.as_deref().is_none_or(|name| name == schema)
+        };
+        let granted = database.default_grants.iter().filter(is_meant);
+        let granted = granted.map(|grant| Grant::plain(grant.grantee.clone(), grant.privilege)).collect::<Vec<_>>();
+        if !granted.is_empty() {
+            let grants = Arc::make_mut(&mut self.grants).entry(relation).or_default();
+            Arc::make_mut(grants).0.extend(granted);
+        }
+    }
+
+    /// What a function that the role makes there is granted.
+    pub fn function_defaults(&self, database: &str, schema: &str, maker: &str) -> Result<Grants> {
+        let database = self.database(database)?;
+        let is_meant = |grant: &&DefaultGrant| {
+            (grant.maker.as_str(), grant.privilege) == (maker, Privilege::Execute)
+                && grant.schema.as_deref().is_none_or(|name| name == schema)
+        };
+        let grantees = database.default_grants.iter().filter(is_meant).map(|grant| grant.grantee.clone());
+        let everybody = (!database.private_makers.contains(maker)).then_some(Grantee::Public);
+        Ok(Grants(grantees.chain(everybody).map(|grantee| Grant::plain(grantee, Privilege::Execute)).collect()))
+    }
+
+    /// What keeps a role from being dropped: what it was granted here, or promised.
+    pub(crate) fn rights_held(&self, role: &str) -> Vec<String> {
+        let grantee = Grantee::Role(role.to_owned());
+        let has = |rights: &Option<Rights>| rights.iter().flatten().any(|(held_by, _)| *held_by == grantee);
+        let mut held = Vec::new();
+        for database in self.databases.values() {
+            if has(&database.rights) {
+                held.push(format!("privileges for database {}", database.name));
+            }
+            let schemas = database.schemas.iter().filter(|(_, schema)| has(&schema.rights));
+            held.extend(schemas.map(|(name, _)| format!("privileges for schema {name}")));
+            if database.private_makers.contains(role)
+                || database.default_grants.iter().any(|grant| grant.maker == role || grant.grantee == grantee)
+            {
+                held.push(format!("default privileges in database {}", database.name));
+            }
+            let granted = self.granted(&database.name).filter(|object| self.grants(*object).names(role));
+            held.extend(granted.map(|object| format!("privileges for {}", self.described(object))));
+        }
+        let policies = self.policies().filter(|(_, policy)| policy.roles.iter().any(|name| name == role));
+        held.extend(
+            policies.map(|(table, policy)| format!("target of policy {} on table {}", policy.name, table.name)),
+        );
+        held
+    }
+}

@@ -1,0 +1,489 @@
+//! `CatalogState::apply` for tables, views, their rights and chunks.
+
+use super::constraints::check_partitioned;
+use crate::{
+    CatalogChange, CatalogState, ColumnAlteration, CommentTarget, Grant, Object, Relation, Securable, ViewDef, errors,
+    expressions,
+};
+use definitions::{ChunkDef, ColumnDef, Compression, Hypertable, IndexItem, TableDef};
+use proto::{ChunkId, ColumnId, Error, Result, SqlState, TableId};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// PostgreSQL's limit.
+const COLUMNS_MAX: usize = 1600;
+
+impl CatalogState {
+    pub(crate) fn apply_to_relations(&mut self, change: &CatalogChange) -> Result<()> {
+        use CatalogChange as C;
+        match change {
+            C::CreateTable(table) => {
+                self.create_table(table)?;
+                self.grant_defaults(table.id, false);
+                Ok(())
+            }
+            C::DropTable(id) => {
+                let table = Relation::Table(self.existing_table(*id)?);
+                self.check_no_dependents(*id, &format!("{} {}", table.kind(), table.name()))?;
+                self.forget_table(*id);
+                Ok(())
+            }
+            C::Truncate(id) => {
+                self.existing_table(*id)?;
+                self.discard_chunks(*id);
+                self.rewritten = self.seq;
+                Ok(())
+            }
+            C::AddColumn { table, column } => self.add_column(*table, column),
+            C::DropColumn { table, column } => self.drop_column(*table, *column),
+            C::RenameColumn { table, column, name } => {
+                let of_table = self.existing_table(*table)?;
+                if of_table.column(name).is_some() {
+                    return Err(errors::column_exists(name, &of_table.name));
+                }
+                self.edit_column(*table, *column)?.name.clone_from(name);
+                self.follow_columns(*table)
+            }
+            C::AlterColumn { table, column, alteration } => self.alter_column(*table, *column, alteration),
+            C::SetColumnSource { table, column, source } => {
+                self.edit_column(*table, *column)?.source.clone_from(source);
+                Ok(())
+            }
+            C::ReplaceExpression { table, part, former, expression } => {
+                self.replace_expression(*table, *part, former, expression)
+            }
+            C::SetQuery { table, query } => {
+                let known = self.edit_table(*table)?.query.as_mut();
+                known.ok_or_else(|| errors::changed_meanwhile("the materialized view"))?.query = query.clone();
+                Ok(())
+            }
+            C::MakeHypertable { table, hypertable } => self.make_hypertable(*table, hypertable),
+            C::SetSlicing { table, slicing } => {
+                self.edit_hypertable(*table)?.slicing = *slicing;
+                Ok(())
+            }
+            C::SetHashSlices { table, hash_slices } => {
+                let space = self.edit_hypertable(*table)?.space.as_mut();
+                let space = space.ok_or_else(|| errors::changed_meanwhile("the hypertable"))?;
+                space.hash_slices = *hash_slices;
+                Ok(())
+            }
+            C::SetFurtherDimension { table, dimension } => self.set_further_dimension(*table, *dimension),
+            C::SetDataNodes { table, nodes } => {
+                nodes.iter().try_for_each(|node| self.node(node).map(drop))?;
+                self.assign_nodes(*table, nodes)
+            }
+            C::ForgetDefaultIndexes(table) => self.edit_hypertable(*table).map(|own| own.default_indexes = false),
+            C::SetCompression { table, compression } => self.set_compression(*table, compression),
+            C::MarkPopulated { table, is_populated } => {
+                let query = self.edit_table(*table)?.query.as_mut();
+                query.ok_or_else(|| errors::changed_meanwhile("the materialized view"))?.is_populated = *is_populated;
+                Ok(())
+            }
+            C::CreateView(view) => {
+                self.create_view(view)?;
+                self.grant_defaults(view.id, false);
+                Ok(())
+            }
+            C::ReplaceView(view) => self.replace_view(view),
+            C::DropView(id) => {
+                let view = self.views.get(id).ok_or_else(|| errors::no_relation(*id))?;
+                self.check_no_dependents(*id, &format!("view {}", view.name))?;
+                self.forget_view(*id);
+                Ok(())
+            }
+            C::RenameRelation { relation, name } => self.move_relation(*relation, None, Some(name)),
+            C::SetSchema { relation, schema } => self.move_relation(*relation, Some(schema), None),
+            C::SetOwner { relation, owner } => {
+                self.role(owner)?;
+                match self.relation_by_id(*relation) {
+                    Some(Relation::View(_)) => self.edit_view(*relation)?.owner.clone_from(owner),
+                    Some(Relation::Sequence(_)) => self.edit_sequence(*relation)?.owner.clone_from(owner),
+                    _ => self.edit_table(*relation)?.owner.clone_from(owner),
+                }
+                for owned in self.owned_sequences(*relation, None) {
+                    self.edit_sequence(owned.id)?.owner.clone_from(owner);
+                }
+                Ok(())
+            }
+            C::Grant { relation, grantee, privilege } => {
+                self.add_grant(Securable::Relation(*relation), &Grant::plain(grantee.clone(), *privilege))
+            }
+            C::Revoke { relation, grantee, privilege } => {
+                self.remove_grant(Securable::Relation(*relation), &Grant::plain(grantee.clone(), *privilege), true)
+            }
+            C::PutPolicy { table, policy } => self.put_policy(*table, policy),
+            C::DropPolicy { table, policy } => {
+                self.edit_table(*table).map(|table| table.security.policies.retain(|other| other.oid != *policy))
+            }
+            C::SetRowSecurity { table, is_enabled, is_forced } => {
+                let security = &mut self.edit_table(*table)?.security;
+                security.is_enabled = is_enabled.unwrap_or(security.is_enabled);
+                security.is_forced = is_forced.unwrap_or(security.is_forced);
+                Ok(())
+            }
+            C::SetComment { target, text } => self.set_comment(target, text),
+            C::AddChunk(chunk) => self.add_chunk(chunk),
+            C::DropChunk { table, chunk } => self.drop_chunk(*table, *chunk),
+            C::RetireChunk { table, chunk } => {
+                self.drop_chunk(*table, *chunk)?;
+                self.rewritten = self.seq;
+                Ok(())
+            }
+            C::MarkChunk { table, chunk, compressed } => self.mark_chunk(*table, *chunk, *compressed),
+            C::Assume(assumptions) => self.check_assumptions(assumptions),
+            _ => self.apply_to_constraints(change),
+        }
+    }
+
+    pub(crate) fn existing_table(&self, id: TableId) -> Result<&Arc<TableDef>> {
+        self.tables.get(&id).ok_or_else(|| errors::no_relation(id))
+    }
+
+    pub(crate) fn edit_table(&mut self, id: TableId) -> Result<&mut TableDef> {
+        let table = Arc::make_mut(&mut self.tables).get_mut(&id);
+        table.map(Arc::make_mut).ok_or_else(|| errors::no_relation(id))
+    }
+
+    fn edit_view(&mut self, id: TableId) -> Result<&mut ViewDef> {
+        let view = Arc::make_mut(&mut self.views).get_mut(&id);
+        view.map(Arc::make_mut).ok_or_else(|| errors::no_relation(id))
+    }
+
+    pub(crate) fn edit_hypertable(&mut self, id: TableId) -> Result<&mut Hypertable> {
+        let table = self.edit_table(id)?;
+        let text = format!("table \"{}\" is not a hypertable", table.name);
+        table.hypertable.as_mut().ok_or_else(|| Error::new(SqlState::HYPERTABLE_NOT_EXIST, text))
+    }
+
+    fn edit_column(&mut self, table: TableId, column: ColumnId) -> Result<&mut ColumnDef> {
+        let columns = &mut self.edit_table(table)?.columns;
+        let column = columns.iter_mut().find(|other| other.id == column);
+        column.ok_or_else(|| errors::changed_meanwhile("the table"))
+    }
+
+    pub(crate) fn add_relation(&mut self, database: &str, schema: &str, name: &str, id: TableId) -> Result<()> {
+        let of_database = self.database(database)?;
+        let of_schema = of_database.schemas.get(schema).ok_or_else(|| errors::no_schema(schema))?;
+        if of_schema.relations.contains_key(name) || self.has_key(database, schema, name) {
+            return Err(errors::relation_exists(name));
+        }
+        let schemas = &mut self.edit_database(database)?.schemas;
+        schemas.get_mut(schema).expect("found above").relations.insert(name.to_owned(), id);
+        Ok(())
+    }
+
+    /// Indexes share the name space of relations.
+    pub fn has_key(&self, database: &str, schema: &str, name: &str) -> bool {
+        let mut tables = self.tables.values().filter(|table| table.database == database && table.schema == schema);
+        tables.any(|table| table.key(name).is_some() || table.indexes.iter().any(|index| index.name == name))
+    }
+
+    pub(crate) fn remove_relation(&mut self, database: &str, schema: &str, name: &str) {
+        let Ok(database) = self.edit_database(database) else { return };
+        if let Some(schema) = database.schemas.get_mut(schema) {
+            schema.relations.remove(name);
+        }
+    }
+
+    fn create_table(&mut self, table: &TableDef) -> Result<()> {
+        check_columns(&table.columns)?;
+        assert!(self.relation_by_id(table.id).is_none(), "oid {} was given twice", table.id);
+        self.role(&table.owner)?;
+        self.check_there(table.query.iter().flat_map(|query| query.query.reads()))?;
+        let mut names = BTreeSet::from([&table.name]);
+        for key in &table.keys {
+            self.check_key(table, key)?;
+            if !names.insert(&key.name) {
+                return Err(errors::relation_exists(&key.name));
+            }
+        }
+        self.add_relation(&table.database, &table.schema, &table.name, table.id)?;
+        Arc::make_mut(&mut self.tables).insert(table.id, Arc::new(table.clone()));
+        let oids = table.keys.iter().map(|key| key.oid).chain(table.checks.iter().map(|check| check.oid));
+        self.oid_taken(oids.chain(table.indexes.iter().map(|index| index.oid)).fold(table.id.0, u32::max));
+        if let Some(hypertable) = &table.hypertable {
+            self.next_hypertable = self.next_hypertable.max(hypertable.id + 1);
+        }
+        Ok(())
+    }
+
+    fn check_no_dependents(&self, id: TableId, what: &str) -> Result<()> {
+        let mut constraints = Vec::new();
+        let others =
+            self.tables.get(&id).into_iter().flat_map(|table| &table.referenced_by).filter(|other| **other != id);
+        for other in others.filter_map(|other| self.tables.get(other)) {
+            let keys = other.foreign_keys.iter().filter(|key| key.references == id);
+            constraints.extend(keys.map(|key| format!("constraint {} on table {}", key.name, other.name)));
+        }
+        self.check_unused(Object::Relation(id), what, constraints)
+    }
+
+    pub(crate) fn forget_table(&mut self, id: TableId) {
+        self.forget_partitions(id);
+        self.discard_chunks(id);
+        self.forget_foreign_keys(id, |_| true);
+        Arc::make_mut(&mut self.grants).remove(&id);
+        self.forget_jobs(id);
+        self.owned_sequences(id, None).iter().for_each(|sequence| self.forget_sequence(sequence.id));
+        if let Some(table) = Arc::make_mut(&mut self.tables).remove(&id) {
+            self.remove_relation(&table.database, &table.schema, &table.name);
+        }
+    }
+
+    pub(crate) fn forget_view(&mut self, id: TableId) {
+        self.forget_aggregate(id);
+        Arc::make_mut(&mut self.grants).remove(&id);
+        if let Some(view) = Arc::make_mut(&mut self.views).remove(&id) {
+            self.remove_relation(&view.database, &view.schema, &view.name);
+        }
+    }
+
+    fn discard_chunks(&mut self, id: TableId) {
+        let Some(chunks) = Arc::make_mut(&mut self.chunks).remove(&id) else { return };
+        chunks.iter().for_each(|chunk| self.add_garbage_of(chunk.table, &chunk.replicas));
+    }
+
+    fn add_column(&mut self, id: TableId, column: &ColumnDef) -> Result<()> {
+        let table = self.existing_table(id)?;
+        if table.column(&column.name).is_some() {
+            return Err(errors::column_exists(&column.name, &table.name));
+        }
+        if column.id < table.next_column {
+            return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
+        }
+        if table.columns.len() == COLUMNS_MAX {
+            return Err(too_many_columns());
+        }
+        let table = self.edit_table(id)?;
+        table.next_column = ColumnId(column.id.0 + 1);
+        table.columns.push(column.clone());
+        self.follow_columns(id)
+    }
+
+    fn drop_column(&mut self, id: TableId, column: ColumnId) -> Result<()> {
+        let table = self.existing_table(id)?;
+        let of_table = table.column_by_id(column).ok_or_else(|| errors::changed_meanwhile("the table"))?;
+        if let Some(hypertable) = &table.hypertable {
+            if hypertable.partitioning_of(column).is_some() {
+                let text = format!("cannot drop column named in partition key: \"{}\"", of_table.name);
+                return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, text));
+            }
+            if hypertable.compression.iter().flat_map(Compression::columns).any(|other| other == column) {
+                let text = "cannot drop orderby or segmentby column from a hypertable with compression enabled";
+                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+                    .hint("Take the column out of timescaledb.segmentby and timescaledb.orderby first."));
+            }
+        }
+        if expressions(table).iter().any(|(_, stored)| stored.names(column)) {
+            return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
+        }
+        self.forget_foreign_keys(id, |key| key.columns.contains(&column));
+        self.edit_grants(Securable::Relation(id))?.0.retain(|grant| grant.column != Some(column));
+        self.owned_sequences(id, Some(column)).iter().for_each(|sequence| self.forget_sequence(sequence.id));
+        let table = self.edit_table(id)?;
+        table.columns.retain(|other| other.id != column);
+        table.keys.retain(|key| !key.reads(column));
+        let is_of = |item: &IndexItem| matches!(item, IndexItem::Column { column: other, .. } if *other == column);
+        table.indexes.retain(|index| !index.items.iter().any(is_of));
+        self.follow_columns(id)
+    }
+
+    fn alter_column(&mut self, table: TableId, column: ColumnId, alteration: &ColumnAlteration) -> Result<()> {
+        let has_rows = alteration.ty.is_some() && self.has_chunks(self.root_of(table));
+        let column = self.edit_column(table, column)?;
+        column.nullable = alteration.nullable.unwrap_or(column.nullable);
+        column.domain = alteration.domain.unwrap_or(column.domain);
+        if let Some(default) = &alteration.default {
+            column.default.clone_from(default);
+        }
+        if let Some(ty) = &alteration.ty {
+            column.ty = ty.clone();
+            // All rows were written again.
+            column.missing = column.missing.take().filter(|_| has_rows);
+        }
+        self.follow_columns(table)
+    }
+
+    fn make_hypertable(&mut self, id: TableId, hypertable: &Hypertable) -> Result<()> {
+        let table = self.existing_table(id)?;
+        let gains_dimension =
+            |before: &Hypertable| before.id == hypertable.id && before.space.is_none() && hypertable.space.is_some();
+        if table.hypertable.as_ref().is_some_and(|before| !gains_dimension(before)) {
+            let text = format!("table \"{}\" is already a hypertable", table.name);
+            return Err(Error::new(SqlState::HYPERTABLE_EXISTS, text));
+        }
+        if !table.referenced_by.is_empty() {
+            let text = format!("cannot have FOREIGN KEY constraints to hypertable \"{}\"", table.name);
+            let hint = "Remove all FOREIGN KEY constraints to the table before it becomes a hypertable.";
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(hint));
+        }
+        if !self.chunks(id).is_empty() {
+            return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
+        }
+        if hypertable.declared().any(|dimension| table.column_by_id(dimension.column).is_none()) {
+            return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
+        }
+        table.keys.iter().try_for_each(|key| check_partitioned(table, key, hypertable))?;
+        if hypertable.data_nodes.iter().any(|node| self.node(node).is_err()) {
+            return Err(errors::changed_meanwhile("the list of data nodes"));
+        }
+        self.edit_table(id)?.hypertable = Some(hypertable.clone());
+        self.edit_column(id, hypertable.time_column)?.nullable = false;
+        self.next_hypertable = self.next_hypertable.max(hypertable.id + 1);
+        Ok(())
+    }
+
+    fn create_view(&mut self, view: &ViewDef) -> Result<()> {
+        assert!(self.relation_by_id(view.id).is_none(), "oid {} was given twice", view.id);
+        self.role(&view.owner)?;
+        self.check_there(view.query.reads())?;
+        self.add_relation(&view.database, &view.schema, &view.name, view.id)?;
+        Arc::make_mut(&mut self.views).insert(view.id, Arc::new(view.clone()));
+        self.oid_taken(view.id.0);
+        Ok(())
+    }
+
+    fn replace_view(&mut self, view: &ViewDef) -> Result<()> {
+        let earlier = self.views.get(&view.id).ok_or_else(|| errors::no_relation(view.id))?;
+        let key = |view: &ViewDef| (view.database.clone(), view.schema.clone(), view.name.clone());
+        if key(earlier) != key(view) {
+            return Err(errors::changed_meanwhile(&format!("view \"{}\"", view.name)));
+        }
+        self.check_there(view.query.reads())?;
+        *self.edit_view(view.id)? = view.clone();
+        Ok(())
+    }
+
+    fn check_there(&self, relations: impl IntoIterator<Item = TableId>) -> Result<()> {
+        let gone = relations.into_iter().find(|id| self.relation_by_id(*id).is_none());
+        gone.map_or(Ok(()), |id| Err(errors::no_relation(id)))
+    }
+
+    /// In the relation alone: its schema lists it already.
+    pub(crate) fn set_schema_name(&mut self, id: TableId, schema: &str) -> Result<()> {
+        let own = match self.relation_by_id(id) {
+            Some(Relation::View(_)) => &mut self.edit_view(id)?.schema,
+            Some(Relation::Sequence(_)) => &mut self.edit_sequence(id)?.schema,
+            _ => &mut self.edit_table(id)?.schema,
+        };
+        schema.clone_into(own);
+        Ok(())
+    }
+
+    fn move_relation(&mut self, id: TableId, schema: Option<&String>, name: Option<&String>) -> Result<()> {
+        let found = self.relation_by_id(id).ok_or_else(|| errors::no_relation(id))?;
+        let (database, old_schema, old_name) = found.place();
+        let (database, old_schema, old_name) = (database.to_owned(), old_schema.to_owned(), old_name.to_owned());
+        let (schema, name) = (schema.unwrap_or(&old_schema), name.unwrap_or(&old_name));
+        self.add_relation(&database, schema, name, id)?;
+        self.remove_relation(&database, &old_schema, &old_name);
+        match self.relation_by_id(id) {
+            Some(Relation::View(_)) => {
+                let view = self.edit_view(id)?;
+                (view.schema, view.name) = (schema.clone(), name.clone());
+            }
+            Some(Relation::Sequence(_)) => {
+                let sequence = self.edit_sequence(id)?;
+                (sequence.schema, sequence.name) = (schema.clone(), name.clone());
+            }
+            _ => {
+                let table = self.edit_table(id)?;
+                (table.schema, table.name) = (schema.clone(), name.clone());
+            }
+        }
+        // They stay beside their table.
+        if *schema != old_schema {
+            for owned in self.owned_sequences(id, None) {
+                self.move_relation(owned.id, Some(schema), None)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn set_comment(&mut self, target: &CommentTarget, text: &Option<String>) -> Result<()> {
+        let comment = match target {
+            CommentTarget::Object { class, oid, part } => {
+                let (comments, key) = (Arc::make_mut(&mut self.comments), format!("{class} {oid} {part}"));
+                match text {
+                    Some(text) => comments.insert(key, text.clone()),
+                    None => comments.remove(&key),
+                };
+                return Ok(());
+            }
+            CommentTarget::Database(name) => &mut self.edit_database(name)?.comment,
+            CommentTarget::Schema { database, name } => {
+                let schema = self.edit_database(database)?.schemas.get_mut(name);
+                &mut schema.ok_or_else(|| errors::no_schema(name))?.comment
+            }
+            CommentTarget::Role(name) => &mut self.edit_role(name)?.comment,
+            CommentTarget::Relation(id) if self.views.contains_key(id) => &mut self.edit_view(*id)?.comment,
+            CommentTarget::Relation(id) if self.sequences.contains_key(id) => &mut self.edit_sequence(*id)?.comment,
+            CommentTarget::Relation(id) => &mut self.edit_table(*id)?.comment,
+            CommentTarget::Column { table, column } => &mut self.edit_column(*table, *column)?.comment,
+        };
+        comment.clone_from(text);
+        Ok(())
+    }
+
+    fn add_chunk(&mut self, chunk: &Arc<ChunkDef>) -> Result<()> {
+        self.existing_table(chunk.table)?;
+        if let Some(conflict) = self.chunks(chunk.table).conflict(chunk) {
+            return Err(errors::changed_meanwhile("the table's partitioning").detail(conflict));
+        }
+        let chunks = Arc::make_mut(&mut self.chunks).entry(chunk.table).or_default();
+        Arc::make_mut(chunks).insert(Arc::clone(chunk));
+        self.next_chunk = self.next_chunk.max(chunk.id.0 + 1);
+        self.replica_ids_taken(&chunk.replicas);
+        Ok(())
+    }
+
+    fn drop_chunk(&mut self, table: TableId, id: ChunkId) -> Result<()> {
+        let chunks = Arc::make_mut(&mut self.chunks).get_mut(&table);
+        let chunk = chunks.and_then(|chunks| Arc::make_mut(chunks).remove(id));
+        let chunk = chunk.ok_or_else(|| errors::changed_meanwhile(&format!("chunk {id}")))?;
+        self.follow_dropped_chunk(&chunk);
+        self.add_garbage_of(chunk.table, &chunk.replicas);
+        Ok(())
+    }
+
+    fn mark_chunk(&mut self, table: TableId, id: ChunkId, compressed: bool) -> Result<()> {
+        let known = self.chunks(table).get(id).map(|chunk| ChunkDef { compressed, ..ChunkDef::clone(chunk) });
+        let marked = known.ok_or_else(|| errors::changed_meanwhile(&format!("chunk {id}")))?;
+        self.replace_chunk(marked);
+        Ok(())
+    }
+
+    fn set_compression(&mut self, id: TableId, compression: &Option<Compression>) -> Result<()> {
+        let table = self.existing_table(id)?;
+        let gone = |column: &ColumnId| table.column_by_id(*column).is_none();
+        if compression.iter().flat_map(Compression::columns).any(|column| gone(&column)) {
+            return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
+        }
+        if compression.is_none() && self.chunks(id).iter().any(|chunk| chunk.compressed) {
+            let text = "cannot disable compression on hypertable with compressed chunks";
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+                .hint("Call decompress_chunk for each compressed chunk first."));
+        }
+        self.edit_hypertable(id)?.compression.clone_from(compression);
+        Ok(())
+    }
+}
+
+fn too_many_columns() -> Error {
+    Error::new(SqlState::new("54011"), format!("tables can have at most {COLUMNS_MAX} columns"))
+}
+
+fn check_columns(columns: &[ColumnDef]) -> Result<()> {
+    if columns.len() > COLUMNS_MAX {
+        return Err(too_many_columns());
+    }
+    let mut names = BTreeSet::new();
+    match columns.iter().find(|column| !names.insert(&column.name)) {
+        None => Ok(()),
+        Some(twice) => {
+            let text = format!("column \"{}\" specified more than once", twice.name);
+            Err(Error::new(SqlState::DUPLICATE_COLUMN, text))
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! The things that a catalog holds besides tables, which are in `definitions`. They are plain data, and know neither the
+//! catalog nor its changes.
+
+mod backups;
+mod chunks;
+mod databases;
+mod functions;
+mod jobs;
+mod machines;
+mod privileges;
+mod roles;
+mod sequences;
+mod user_types;
+mod view;
+
+pub use backups::{BackupId, Restorer};
+pub use chunks::{ChunkIndex, ChunkKey, HintPlace, Hints, Slice};
+pub use databases::{Database, Extension, Schema};
+pub use functions::{ArgumentDef, FunctionDef};
+pub use jobs::{Action, Age, BackupPolicy, Call, FIRST_USER_JOB, Job, JobRun, JobRuns, Span};
+pub use machines::{NodeDef, ServerDef, Servers, node_of_member};
+pub use privileges::{DefaultGrant, Grant, Grantee, Grants, Privilege, Right, Rights, Securable, everybody};
+pub use roles::{DATABASE_OWNER, Role, predefined};
+pub(crate) use roles::{Settings, predefined_role};
+pub use sequences::{SequenceDef, SequencePosition, sequence_of};
+pub use user_types::{DomainDef, TypeDef};
+pub use view::{ColumnNames, ViewDef};

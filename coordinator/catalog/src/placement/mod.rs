@@ -1,0 +1,11 @@
+//! Which nodes store the rows of a table, and how that changes when servers come, go or are lost.
+
+mod hints;
+mod late_tables;
+mod loss;
+mod replicas;
+mod servers;
+
+pub use loss::{Loss, VACANT};
+pub use replicas::{Placement, is_second_copy};
+pub(crate) use servers::refused;

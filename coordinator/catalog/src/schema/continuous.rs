@@ -1,0 +1,205 @@
+//! Continuous aggregates in the catalog: a view, a hypertable of partials, and what these cover (`definitions::continuous`).
+//!
+//! No schema lists the table of partials, so that no statement can write to it or change it. It follows the view's owner and the
+//! placement of the hypertable.
+
+use crate::{CatalogChange, CatalogState, ChunkKey, errors};
+use definitions::continuous::{ContinuousDef, Coverage};
+use definitions::{ChunkDef, TableDef};
+use proto::{CommitSeq, Result, TableId, TimeRanges};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tree::ExprKind;
+
+/// The first cluster version whose servers all change the case of letters one by one.
+pub const SIMPLE_CASE_VERSION: u32 = 24;
+/// The functions and operators to which earlier releases gave other results for a few values.
+const CHANGED_FUNCTIONS: [&str; 6] = ["upper", "lower", "initcap", "~~*", "!~~*", "sign"];
+
+impl CatalogState {
+    /// By their views. One comes after the one that it is built on.
+    pub fn aggregates(&self) -> &BTreeMap<TableId, Arc<ContinuousDef>> {
+        &self.aggregates
+    }
+
+    /// # Errors
+    /// `40001` when the view is none any more.
+    pub fn aggregate(&self, view: TableId) -> Result<&Arc<ContinuousDef>> {
+        self.aggregates.get(&view).ok_or_else(|| errors::changed_meanwhile("the continuous aggregate"))
+    }
+
+    /// Those over the hypertable, and those over these.
+    pub fn aggregates_over(&self, hypertable: TableId) -> impl Iterator<Item = &Arc<ContinuousDef>> {
+        self.aggregates.values().filter(move |aggregate| aggregate.hypertable == hypertable)
+    }
+
+    /// The one whose partials the table holds.
+    pub fn aggregate_in(&self, partials: TableId) -> Option<&Arc<ContinuousDef>> {
+        self.aggregates.values().find(|aggregate| aggregate.partials == partials)
+    }
+
+    pub fn partials_of(&self, aggregate: &ContinuousDef) -> &Arc<TableDef> {
+        &self.tables[&aggregate.partials]
+    }
+
+    /// Whether dropping chunks of the table is any aggregate's concern.
+    pub fn is_aggregated(&self, table: TableId) -> bool {
+        self.aggregates.values().any(|aggregate| [aggregate.hypertable, aggregate.partials].contains(&table))
+    }
+
+    /// The spans in which the aggregate's source may have rows.
+    pub fn extent(&self, aggregate: &ContinuousDef) -> TimeRanges {
+        aggregate.bucket.spans_around(&match self.aggregates.get(&aggregate.source) {
+            Some(lower) => lower.bucket.starts_of(&self.extent(lower).union(&lower.coverage.archived)),
+            None => self.chunks(aggregate.hypertable).slices().map(|slice| slice.time).collect(),
+        })
+    }
+
+    /// Whether an earlier release may have stored other partials than this one would, and may still do so. Real-time readers then
+    /// take all live partials as dirty. A user-defined function may call anything.
+    pub fn has_former_partials(&self, aggregate: &ContinuousDef) -> bool {
+        if self.cluster_version() >= SIMPLE_CASE_VERSION {
+            return false;
+        }
+        let mut found = self.aggregates.get(&aggregate.source).is_some_and(|lower| self.has_former_partials(lower));
+        if let Some(stored) = self.views.get(&aggregate.view).and_then(|view| view.query.bound().ok()) {
+            tree::stack::with_large_stack(|| {
+                stored.query.visit(&mut |part| {
+                    let ExprKind::Call(call) = &part.kind else { return };
+                    found |= call.function.routine().is_some() || CHANGED_FUNCTIONS.contains(&call.function.name);
+                })
+            });
+        }
+        found
+    }
+
+    /// Before the cluster version is raised: the next refresh computes such partials again.
+    pub(crate) fn forget_former_partials(&mut self) {
+        let views =
+            self.aggregates.values().filter(|it| self.has_former_partials(it)).map(|it| it.view).collect::<Vec<_>>();
+        self.edit_coverages(
+            |aggregate| views.contains(&aggregate.view),
+            |aggregate| Coverage { refreshed: CommitSeq::ZERO, ..aggregate.coverage.clone() },
+        );
+    }
+
+    /// The last commit whose changes of the catalog make sense only together with its rows: who reads by this catalog must see it.
+    pub fn rewritten(&self) -> CommitSeq {
+        self.rewritten
+    }
+
+    pub(crate) fn put_aggregate(
+        &mut self,
+        aggregate: &ContinuousDef,
+        partials: &TableDef,
+        chunks: &[ChunkKey],
+    ) -> Result<()> {
+        let version = self.aggregates.get(&aggregate.view).map_or(0, |former| former.coverage.version + 1);
+        if !self.views.contains_key(&aggregate.view)
+            || version != aggregate.coverage.version
+            || chunks.iter().any(|key| self.chunk(*key).is_none())
+        {
+            return Err(errors::changed_meanwhile("the continuous aggregate or its hypertable"));
+        }
+        Arc::make_mut(&mut self.tables).insert(partials.id, Arc::new(partials.clone()));
+        Arc::make_mut(&mut self.aggregates).insert(aggregate.view, Arc::new(aggregate.clone()));
+        self.oid_taken(partials.id.0);
+        self.next_hypertable = partials.hypertable.iter().fold(self.next_hypertable, |next, own| next.max(own.id + 1));
+        Ok(())
+    }
+
+    pub(crate) fn set_coverage(&mut self, view: TableId, coverage: &Coverage) -> Result<()> {
+        if self.aggregate(view)?.coverage.version != coverage.version {
+            return Err(errors::changed_meanwhile("the continuous aggregate"));
+        }
+        let erased = self.aggregate(view)?.coverage.archived.without(&coverage.archived).intersection(&coverage.kept());
+        self.edit_coverages(|aggregate| aggregate.view == view, |_| coverage.clone());
+        self.follow_erased_history(view, erased);
+        self.rewritten = self.seq;
+        Ok(())
+    }
+
+    /// The aggregates that are built on the view have counted its history in these spans. No change of a chunk tells them.
+    fn follow_erased_history(&mut self, view: TableId, spans: TimeRanges) {
+        if spans.is_empty() {
+            return;
+        }
+        let mut changed = BTreeMap::from([(view, spans)]);
+        for upper in self.aggregates.values() {
+            if let Some((lower, spans)) = self.aggregates.get(&upper.source).zip(changed.get(&upper.source)) {
+                let spans = upper.bucket.spans_around(&lower.bucket.starts_of(spans));
+                changed.insert(upper.view, spans);
+            }
+        }
+        self.edit_coverages(
+            |upper| changed.contains_key(&upper.source),
+            |upper| Coverage { stale: upper.coverage.stale.union(&changed[&upper.view]), ..upper.coverage.clone() },
+        );
+    }
+
+    /// Each gets the next version.
+    fn edit_coverages(&mut self, which: impl Fn(&ContinuousDef) -> bool, edited: impl Fn(&ContinuousDef) -> Coverage) {
+        for aggregate in Arc::make_mut(&mut self.aggregates).values_mut().filter(|aggregate| which(aggregate)) {
+            let coverage = Coverage { version: aggregate.coverage.version + 1, ..edited(aggregate) };
+            Arc::make_mut(aggregate).coverage = coverage;
+        }
+    }
+
+    /// What was made of its rows goes with them, unless the same transaction says that it is history now.
+    pub(crate) fn follow_dropped_chunk(&mut self, chunk: &ChunkDef) {
+        self.edit_coverages(
+            |aggregate| [aggregate.hypertable, aggregate.partials].contains(&chunk.table),
+            |aggregate| Coverage {
+                stale: aggregate.coverage.stale.union(&aggregate.spans_of(&chunk.time.into())),
+                ..aggregate.coverage.clone()
+            },
+        );
+    }
+
+    /// Commits of another cluster mean nothing here: all is computed again, but for history.
+    pub(crate) fn forget_refresh_points(&mut self) {
+        self.edit_coverages(
+            |_| true,
+            |aggregate| Coverage { refreshed: CommitSeq::ZERO, ..aggregate.coverage.clone() },
+        );
+    }
+
+    pub(crate) fn forget_aggregate(&mut self, view: TableId) {
+        if let Some(aggregate) = Arc::make_mut(&mut self.aggregates).remove(&view) {
+            self.forget_table(aggregate.partials);
+        }
+    }
+
+    /// Behind a change that was applied: the same for the partials that depend on what it changed.
+    pub(crate) fn follow_in_partials(&mut self, change: &CatalogChange) -> Result<()> {
+        use CatalogChange as C;
+        for aggregate in Arc::clone(&self.aggregates).values() {
+            let (source, table) = (aggregate.hypertable, aggregate.partials);
+            let has_space = || self.partials_of(aggregate).hypertable.iter().any(|own| own.space.is_some());
+            let same = match change {
+                C::SetOwner { relation, owner } if *relation == aggregate.view => {
+                    C::SetOwner { relation: table, owner: owner.clone() }
+                }
+                C::SetDataNodes { table: of, nodes } if *of == source => {
+                    C::SetDataNodes { table, nodes: nodes.clone() }
+                }
+                C::SetHashSlices { table: of, hash_slices } if *of == source && has_space() => {
+                    C::SetHashSlices { table, hash_slices: *hash_slices }
+                }
+                C::SetReplicationFactor { table: of, factor } if *of == Some(source) => {
+                    C::SetReplicationFactor { table: Some(table), factor: *factor }
+                }
+                C::SetIntegerNow { table: of, function } if *of == source => {
+                    C::SetIntegerNow { table, function: function.clone() }
+                }
+                C::Truncate(of) if *of == source => {
+                    self.edit_coverages(|other| other.view == aggregate.view, |_| Coverage::default());
+                    C::Truncate(table)
+                }
+                _ => continue,
+            };
+            self.apply(&same)?;
+        }
+        Ok(())
+    }
+}

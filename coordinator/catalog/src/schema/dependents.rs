@@ -1,0 +1,173 @@
+//! What depends on an object, so that it either keeps the object from being dropped, or goes with it.
+
+use super::expressions::expressions;
+use crate::{CatalogChange, CatalogState, ColumnAlteration, DomainDef, FunctionDef, Part, Relation, errors};
+use definitions::TableDef;
+use proto::{ColumnId, Result, TableId};
+use tree::{Dependencies, Stored};
+use types::PgType;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Object {
+    /// A table, a view or a sequence.
+    Relation(TableId),
+    Column(TableId, ColumnId),
+    PrimaryKey(TableId),
+    /// An enum.
+    Type(u32),
+    Routine(u32),
+}
+
+/// A part of a table or of a domain, or a function.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Dependent {
+    /// As PostgreSQL's messages name it.
+    pub described: String,
+    /// It goes with the object even without CASCADE, as a check does with its column.
+    pub is_automatic: bool,
+    pub removal: CatalogChange,
+}
+
+impl Object {
+    pub fn is_among(self, dependencies: &Dependencies) -> bool {
+        match self {
+            Object::Relation(id) => dependencies.has_relation(id),
+            Object::Column(table, column) => dependencies.has_column(table, column),
+            Object::PrimaryKey(table) => dependencies.primary_keys.contains(&table),
+            Object::Type(oid) => dependencies.types.contains(&oid),
+            Object::Routine(oid) => dependencies.routines.contains(&oid),
+        }
+    }
+
+    /// The parts of one table that use it.
+    pub fn dependents_in(self, table: &TableDef) -> Vec<Dependent> {
+        let dependent = |part: Part| Dependent {
+            described: part.described(table),
+            is_automatic: matches!((self, part), (Object::Column(..), Part::Check(_) | Part::Index(_) | Part::Key(_))),
+            removal: removal(table, part),
+        };
+        parts_using(table, self).into_iter().map(dependent).collect()
+    }
+
+    /// Whether an expression of this table uses it.
+    pub fn is_used_by(self, table: &TableDef, stored: &Stored) -> bool {
+        self.is_among(stored.dependencies())
+            || matches!(self, Object::Column(of, column) if of == table.id && stored.names(column))
+    }
+}
+
+impl CatalogState {
+    /// The parts of tables and of domains that use the object. A relation's own parts are not among them.
+    pub fn dependent_parts(&self, object: Object) -> Vec<Dependent> {
+        let tables = self.tables.values().filter(|table| object != Object::Relation(table.id));
+        let parts = tables.flat_map(|table| object.dependents_in(table));
+        let domains = self.domains.values().filter_map(|domain| of_domain(domain, object));
+        parts.chain(domains).chain(self.functions_of_rows(object)).collect()
+    }
+
+    /// The functions that take or return rows of a relation. None of them keeps a temporary one beyond its session.
+    fn functions_of_rows(&self, object: Object) -> Vec<Dependent> {
+        let Object::Relation(id) = object else { return Vec::new() };
+        if self.relation_by_id(id).is_none_or(|relation| relation.place().1.starts_with("pg_temp_")) {
+            return Vec::new();
+        }
+
+        self.functions.values().filter(|def| def.row_types().any(|own| own == id)).map(|def| of_function(def)).collect()
+    }
+
+    /// The functions and domains that are declared with a type. They have a copy of it, and the logs of earlier releases drop
+    /// enums that such objects use, so applying a change does not look for them.
+    pub fn declared_with(&self, oid: u32) -> Vec<Dependent> {
+        let is_it = |ty: &PgType| ty.innermost().0.as_user_type().is_some_and(|own| own.oid == oid);
+        let functions = self.functions.values().filter(|def| {
+            let mut arguments = def.arguments.iter().map(|argument| &argument.ty);
+            arguments.any(is_it)
+                || def.domains().flatten().any(|domain| domain.oid == oid)
+                || (def.row_of.is_none() && def.columns.iter().any(|(_, ty)| is_it(ty)))
+        });
+        let domains = self.domains.values().filter(|domain| is_it(&domain.ty)).map(|domain| Dependent {
+            described: format!("type {}", domain.name),
+            is_automatic: false,
+            removal: CatalogChange::DropDomain(domain.oid),
+        });
+        functions.map(|def| of_function(def)).chain(domains).collect()
+    }
+
+    /// The other views and materialized views that use the object.
+    pub fn dependent_views(&self, object: Object) -> Vec<Relation<'_>> {
+        let views = self.views.values().map(|view| (Relation::View(view), &view.query));
+        let materialized = self.tables.values().filter_map(|it| Some((Relation::Table(it), &it.query.as_ref()?.query)));
+        let using = views.chain(materialized).filter(|(_, query)| object.is_among(query.dependencies()));
+        using.map(|(view, _)| view).filter(|view| object != Object::Relation(view.id())).collect()
+    }
+
+    /// `what` is the object as messages name it, and `others` are dependents of further kinds.
+    ///
+    /// # Errors
+    /// `2BP01` when something depends on it.
+    pub fn check_unused(&self, object: Object, what: &str, others: Vec<String>) -> Result<()> {
+        let parts = self.dependent_parts(object).into_iter().filter(|part| !part.is_automatic);
+        let views = self.dependent_views(object).into_iter().map(|view| format!("{} {}", view.kind(), view.name()));
+        let all = views.chain(others).chain(parts.map(|part| part.described));
+        let lines = all.map(|dependent| format!("{dependent} depends on {what}")).collect::<Vec<_>>();
+        if lines.is_empty() {
+            return Ok(());
+        }
+        Err(errors::still_needed(what, lines.join("\n"))
+            .hint("Use DROP ... CASCADE to drop the dependent objects too."))
+    }
+}
+
+fn of_function(def: &FunctionDef) -> Dependent {
+    let described = format!("{} {}", def.kind(), def.signature());
+    Dependent { described, is_automatic: false, removal: CatalogChange::DropFunction(def.oid) }
+}
+
+fn parts_using(table: &TableDef, object: Object) -> Vec<Part> {
+    let using = expressions(table).into_iter().filter(|(_, stored)| object.is_used_by(table, stored));
+    let mut parts = using.map(|(part, _)| part).collect::<Vec<_>>();
+    parts.dedup();
+    for trigger in &table.triggers {
+        let uses = match object {
+            Object::Routine(oid) => trigger.function == oid,
+            Object::Column(of, column) => of == table.id && trigger.columns.contains(&column),
+            Object::Relation(_) | Object::PrimaryKey(_) | Object::Type(_) => false,
+        };
+        if uses && !parts.contains(&Part::Trigger(trigger.oid)) {
+            parts.push(Part::Trigger(trigger.oid));
+        }
+    }
+    parts
+}
+
+fn removal(table: &TableDef, part: Part) -> CatalogChange {
+    let (name, table) = (part.name(table).to_owned(), table.id);
+    match part {
+        Part::Default(column) => {
+            let alteration = ColumnAlteration { default: Some(None), ..ColumnAlteration::default() };
+            CatalogChange::AlterColumn { table, column, alteration }
+        }
+        Part::Generated(column) => CatalogChange::DropColumn { table, column },
+        Part::Check(_) => CatalogChange::DropCheck { table, check: name },
+        Part::Index(_) => CatalogChange::DropIndex { table, index: name },
+        Part::Key(_) => CatalogChange::DropKey { table, key: name },
+        Part::Trigger(_) => CatalogChange::DropTrigger { table, trigger: name },
+        Part::Policy(policy) => CatalogChange::DropPolicy { table, policy },
+    }
+}
+
+/// The first of its checks that uses the object, or else the whole domain if its default does.
+fn of_domain(domain: &DomainDef, object: Object) -> Option<Dependent> {
+    let uses = |stored: &Stored| object.is_among(stored.dependencies());
+    let (described, removal) = match domain.checks.iter().position(|check| uses(&check.condition)) {
+        Some(at) => {
+            let mut without = domain.clone();
+            (format!("constraint {}", without.checks.remove(at).name), CatalogChange::PutDomain(without))
+        }
+        None if domain.default.iter().any(uses) => {
+            (format!("type {}", domain.name), CatalogChange::DropDomain(domain.oid))
+        }
+        None => return None,
+    };
+    Some(Dependent { described, is_automatic: false, removal })
+}

@@ -1,0 +1,47 @@
+//! Domains: types with constraints. A column that is declared with one has copies of its type, default and
+//! constraints, which stay when the domain is dropped.
+
+use super::dependents::Object;
+use crate::{CatalogState, DomainDef, errors};
+use proto::{Result, SqlState};
+use std::sync::Arc;
+
+impl CatalogState {
+    pub fn domains<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<DomainDef>> {
+        self.domains.values().filter(move |own| own.database == database)
+    }
+
+    pub fn domain(&self, oid: u32) -> Option<&Arc<DomainDef>> {
+        self.domains.get(&oid)
+    }
+
+    pub fn find_domain(&self, database: &str, schema: &str, name: &str) -> Option<&Arc<DomainDef>> {
+        self.domains.values().find(|own| own.database == database && own.schema == schema && own.name == name)
+    }
+
+    /// Makes it, or makes it anew under its oid.
+    pub(crate) fn put_domain(&mut self, def: &DomainDef) -> Result<()> {
+        self.role(&def.owner)?;
+        if !self.database(&def.database)?.schemas.contains_key(&def.schema) {
+            return Err(errors::missing(SqlState::INVALID_SCHEMA_NAME, "schema", &def.schema));
+        }
+        let namesake = self.find_domain(&def.database, &def.schema, &def.name);
+        let is_taken = namesake.is_some_and(|other| other.oid != def.oid);
+        if is_taken || self.find_user_type(&def.database, &def.schema, &def.name).is_some() {
+            return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.name));
+        }
+        Arc::make_mut(&mut self.domains).insert(def.oid, Arc::new(def.clone()));
+        def.checks.iter().map(|check| check.oid).chain([def.oid]).for_each(|oid| self.oid_taken(oid));
+        Ok(())
+    }
+
+    pub(crate) fn drop_domain(&mut self, oid: u32) -> Result<()> {
+        if let Some(domain) = self.domains.get(&oid) {
+            let functions = self.declared_with(oid).into_iter().map(|function| function.described).collect();
+            let unused = self.check_unused(Object::Type(oid), &format!("type {}", domain.name), functions);
+            unused.map_err(|error| error.hint("Drop these functions first."))?;
+        }
+        let found = Arc::make_mut(&mut self.domains).remove(&oid);
+        found.map(drop).ok_or_else(|| errors::changed_meanwhile("the domain"))
+    }
+}

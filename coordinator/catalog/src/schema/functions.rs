@@ -1,0 +1,93 @@
+//! How functions and procedures are found, created and dropped.
+
+use super::dependents::Object;
+use crate::{CatalogState, FunctionDef, Relation, errors};
+use proto::{Result, SqlState};
+use std::sync::Arc;
+use tree::{Dependencies, replace_type};
+use types::PgType;
+
+/// The fields of a row of a table or a view.
+pub fn row_fields(relation: Relation) -> Option<Vec<(String, PgType)>> {
+    let columns = match relation {
+        Relation::Table(table) => &table.columns,
+        Relation::View(view) => &view.columns,
+        Relation::Sequence(_) => return None,
+    };
+    Some(columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect())
+}
+
+impl CatalogState {
+    pub fn functions<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<FunctionDef>> {
+        self.functions.values().filter(move |own| own.database == database)
+    }
+
+    pub fn function(&self, oid: u32) -> Option<&Arc<FunctionDef>> {
+        self.functions.get(&oid)
+    }
+
+    /// The function with the labels that its enums have now, and with the present columns of the table whose rows it returns.
+    pub fn current_function(&self, def: &Arc<FunctionDef>) -> Arc<FunctionDef> {
+        let mut named = Dependencies::default();
+        def.arguments
+            .iter()
+            .map(|own| &own.ty)
+            .chain(def.columns.iter().map(|(_, ty)| ty))
+            .for_each(|ty| named.note_type(ty));
+        if named.types.is_empty() && def.row_types().next().is_none() {
+            return Arc::clone(def);
+        }
+        let mut current = FunctionDef::clone(def);
+        if let Some(fields) = def.row_of.and_then(|id| self.relation_by_id(id)).and_then(row_fields) {
+            current.columns = fields;
+        }
+        for argument in &mut current.arguments {
+            if let Some(fields) = argument.row_of.and_then(|id| self.relation_by_id(id)).and_then(row_fields) {
+                argument.ty = PgType::Composite(fields);
+            }
+        }
+        for own in named.types.into_iter().filter_map(|oid| self.type_by_oid(oid)) {
+            current.arguments.iter_mut().for_each(|argument| replace_type(&mut argument.ty, &own.ty));
+            current.columns.iter_mut().for_each(|(_, ty)| replace_type(ty, &own.ty));
+        }
+        Arc::new(current)
+    }
+
+    pub fn functions_named<'a>(
+        &'a self,
+        database: &'a str,
+        schema: &'a str,
+        name: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<FunctionDef>> {
+        self.functions(database).filter(move |own| own.schema == schema && own.name == name)
+    }
+
+    pub(crate) fn create_function(&mut self, def: &FunctionDef) -> Result<()> {
+        self.role(&def.owner)?;
+        if !self.database(&def.database)?.schemas.contains_key(&def.schema) {
+            return Err(errors::no_schema(&def.schema));
+        }
+        let types = || def.arguments.iter().map(|argument| &argument.ty);
+        let is_same = |other: &Arc<FunctionDef>| other.oid != def.oid && other.has_types(types());
+        if self.functions_named(&def.database, &def.schema, &def.name).any(is_same) {
+            let text = format!("function \"{}\" already exists with same argument types", def.name);
+            return Err(proto::Error::new(SqlState::new("42723"), text));
+        }
+        Arc::make_mut(&mut self.functions).insert(def.oid, Arc::new(def.clone()));
+        self.oid_taken(def.oid);
+        Ok(())
+    }
+
+    pub(crate) fn alter_function(&mut self, def: &FunctionDef) -> Result<()> {
+        let known = self.functions.get(&def.oid).ok_or_else(|| errors::changed_meanwhile("the function"))?;
+        self.create_function(&FunctionDef { grants: known.grants.clone(), ..def.clone() })
+    }
+
+    pub(crate) fn drop_function(&mut self, oid: u32) -> Result<()> {
+        if let Some(def) = self.functions.get(&oid) {
+            self.check_unused(Object::Routine(oid), &format!("function {}", def.signature()), Vec::new())?;
+        }
+        let gone = Arc::make_mut(&mut self.functions).remove(&oid);
+        gone.map(drop).ok_or_else(|| errors::changed_meanwhile("the function"))
+    }
+}

@@ -1,0 +1,19 @@
+//! The lookups and changes for each kind of object in a schema. `expressions` and `dependents` find what refers to an object.
+
+mod continuous;
+mod dependents;
+mod domains;
+mod expressions;
+mod functions;
+mod job_routines;
+mod partitions;
+mod renumber;
+mod sequences;
+mod user_types;
+
+pub use continuous::SIMPLE_CASE_VERSION;
+pub use dependents::{Dependent, Object};
+pub use expressions::expressions;
+pub(crate) use expressions::expressions_mut;
+pub use functions::row_fields;
+pub use partitions::inherited_column;
