@@ -1,13 +1,51 @@
-//! Writes and commits across nodes. [`ingest`] routes rows to chunks and nodes; [`txn`] commits them, recovers, and keeps
-//! replicas equal. The two import each other.
+//! What the two sides of a transaction share. The crate `gateway` runs on every server, stages rows and collects votes. The
+//! crate `sequencer` runs on the leader and decides commits. Neither depends on the other.
 //!
-//! It neither plans nor runs SQL, and stores no rows: nodes do, behind `proto::DataNode`. Its log is kept by `consensus`, and
-//! its definitions by `catalog`.
+//! It knows no SQL and stores no rows: nodes do, behind `proto::DataNode`.
+//!
+//! - The two sides meet in [`leader::Leader`]. Its requests speak of [`locks`], of the [`cells`] and `reads` that a gateway
+//!   notes and the leader checks, and of the [`admin`] work and the [`status`] that operators ask for.
+//! - Both read a [`Mirror`]. It has the snapshot (`sequence`), the catalog, a `link` to each of the `nodes`, the last
+//!   `removals` of keys, the [`running`] transactions, the [`clocks`] of the group and the [`tasks`] of the process.
+//! - Both plan new chunks by [`placement`], run with the same `options`, and give the same [`errors`].
+//! - The simulation takes over the [`runtime`], and must find the bugs that are `injected`.
 //!
 //! Invariants
-//! - A commit is answered only after its record in the two-phase log is committed, or its only participant has fsynced.
-//! - Only `txn` changes the catalog, and only `txn` tells nodes how a transaction ended. It lists more invariants.
+//! - A transaction has happened if and only if its `Commit` record is durable or, when it has one participant and
+//!   changes no catalog, that participant committed it. No record: it did not happen (presumed abort).
+//! - Snapshots lie below every commit that a node which is up does not know yet.
+//! - A statement's snapshot comes from a request that left after the statement arrived, and that was answered by a
+//!   leader who was certain to lead after that.
+//! - While a lease lives, no snapshot of its gateway is below the horizon.
 
-pub mod ingest;
+pub mod admin;
+pub mod cells;
+pub mod clocks;
+pub mod errors;
+mod injected;
+pub mod leader;
+mod link;
+pub mod locks;
+mod mirror;
+mod nodes;
+mod options;
+pub mod placement;
+mod reads;
+mod removals;
+pub mod running;
 pub mod runtime;
-pub mod txn;
+mod sequence;
+pub mod status;
+pub mod tasks;
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub mod testing;
+
+#[doc(hidden)]
+pub use injected::InjectedBug;
+pub use link::{Acknowledged, DISK_CHECK_INTERVAL, DISK_REMEDY, DISK_STALL_TIMEOUTS, Link, within};
+pub use mirror::Mirror;
+pub use nodes::{NodeConnector, Nodes};
+pub use options::{ClusterOptions, ReplicaOptions, Timeouts};
+pub use reads::{ReadSet, Reads};
+pub use sequence::{Sequence, Snapshot};

@@ -1,62 +1,33 @@
-//! What the sessions of one server share with those of the others, and what lets them outlive a leader. It runs no SQL.
+//! The transactions of one server's sessions. A gateway reads a mirror, calls the nodes itself, and asks the leader for
+//! everything that needs one order. It neither plans nor runs SQL.
 //!
-//! `lease` has the server's current `Cluster`, and fetches its mail from the leader. [`failover`] turns the end of a lease into
-//! one error. `sessions` lists the open sessions, `requests` lists and stops those of other servers, and `notifications` has
-//! LISTEN and NOTIFY.
+//! The life of a transaction:
+//! 1. A [`Cluster`] (`handle`) lives as long as a lease, and begins a [`Transaction`] (`transaction/`).
+//! 2. [`ingest`] checks its rows and routes them to chunks, and `staging/` sends them to the nodes.
+//! 3. `locks/` reaches the leader's lock table, and the `key_cache` saves the queries of foreign keys.
+//! 4. At the commit, [`voting`] decides without I/O whom to ask, and when the leader takes over.
+//!
+//! `admin` has the requests of operators. `backup/` gives one snapshot away, and takes the catalog of another cluster.
 //!
 //! Invariants
-//! - A server has at most one living lease, and its mailbox is open before any client uses that lease.
-//! - A session is listed as long as its [`Presence`] lives.
-//! - Servers reach each other only through the leader.
+//! - It reaches the leader only through `cluster::leader::Leader`, so every server runs the same code.
+//! - It never opens a commit sequence, and never tells a node to commit.
+//! - A client hears "committed" only of what is visible everywhere, and "aborted" only of what can never commit.
 
-pub mod failover;
-mod lease;
-mod notifications;
-mod requests;
-mod sessions;
+mod admin;
+mod backup;
+mod handle;
+pub mod ingest;
+mod key_cache;
+mod locks;
+mod staging;
+mod transaction;
+pub mod voting;
 
-pub use notifications::{ChannelChanges, ChannelMark, Subscription};
-pub use requests::{Collected, Signal};
-pub use sessions::{Activity, ActivityDetails, ListedTls, OpenSession, Presence};
-
-use cluster::txn::Cluster;
-use parking_lot::Mutex;
-use proto::Error;
-use service::Cancels;
-use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
-use tokio::sync::watch;
-use tokio::task::JoinSet;
-
-/// It lives as long as the process.
-pub struct Gateway {
-    server: u64,
-    cancels: Arc<Cancels>,
-    /// That of the latest lease, which may have ended.
-    cluster: watch::Sender<Option<Arc<Cluster>>>,
-    /// Says why there is no lease.
-    refusal: OnceLock<Box<dyn Fn() -> Error + Send + Sync>>,
-    mail_task: Mutex<JoinSet<()>>,
-    /// How much of this lease's mail has been handled.
-    delivered_count: watch::Sender<u64>,
-    /// By pid.
-    sessions: Mutex<BTreeMap<i32, OpenSession>>,
-    channels: Mutex<notifications::Channels>,
-}
-
-impl Gateway {
-    /// From now on, the pids that `cancels` gives out contain the number `server`.
-    pub fn new(server: u64, cancels: Arc<Cancels>) -> Arc<Gateway> {
-        cancels.set_server(server);
-        Arc::new(Gateway {
-            server,
-            cancels,
-            cluster: watch::Sender::new(None),
-            refusal: OnceLock::new(),
-            mail_task: Mutex::default(),
-            delivered_count: watch::Sender::new(0),
-            sessions: Mutex::default(),
-            channels: Mutex::default(),
-        })
-    }
-}
+pub use backup::{CatalogBackup, PartialRestore};
+pub use handle::{BackupDestination, Cluster, Succession};
+pub use locks::{Locks, RowName, RowTurn};
+pub use transaction::{
+    ChangeView, ExportedSnapshot, KeyUse, KeyedChange, ReplicaChoice, Savepoint, SequenceUser, StatementLinks,
+    Transaction, Watch, Watched, redefined,
+};

@@ -2,8 +2,8 @@
 
 use super::{History, due_chunks};
 use catalog::{Action, Age, CatalogChange, Job};
-use cluster::txn::Cluster;
 use futures::future::BoxFuture;
+use gateway::Cluster;
 use proto::{Clock, Error, Result, SqlState};
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -2,10 +2,11 @@
 
 use super::*;
 use catalog::{Action, Age, Call, CatalogChange, Job, Span};
-use cluster::txn::Cluster;
-use cluster::txn::testing::{NEW_YEAR_US, WEEK_US, World, readings};
+use cluster::testing::{NEW_YEAR_US, WEEK_US, readings};
 use definitions::{Compression, TableDef};
 use futures::future::BoxFuture;
+use gateway::Cluster;
+use lease::testing::World;
 use proto::{Clock, Result};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -148,12 +149,12 @@ async fn compression_marks_old_chunks_and_is_tried_again_after_a_node_was_away()
     let compression = job(1000, &table, Action::Compression(weeks(3)));
     scheduler.cluster.change(vec![settings, CatalogChange::AddJob(compression)]).await.unwrap();
     world.dn1.kill();
-    scheduler.cluster.tick().await;
+    world.sequencer().tick().await;
     scheduler.run_due().await;
     let history = scheduler.history(1000).unwrap();
     assert_eq!((history.ended.last_succeeded, history.ended.failures_count), (Some(false), 1));
     world.dn1.restart();
-    scheduler.cluster.tick().await;
+    world.sequencer().tick().await;
     scheduler.run_due().await;
     assert_eq!(scheduler.history(1000).unwrap().runs_count(), 1, "not before the retry period is over");
     clock.advance(5 * MINUTE_US);
@@ -271,7 +272,7 @@ async fn four_jobs_run_at_once_and_the_next_leader_retries_those_that_were_cut_s
     calls.started.subscribe().wait_for(|started| started.len() >= 5).await.unwrap();
     stop.cancel();
     running.await.unwrap();
-    cluster.close().await;
+    world.sequencer().close().await;
     drop((cluster, calls, scheduler.runner));
     world.vfs.kill_process();
 

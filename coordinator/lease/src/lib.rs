@@ -1,8 +1,9 @@
-//! Leases between processes: how a gateway finds the leader, and how its calls get there and back.
+//! Leases: how a gateway finds the leader, and how its calls get there and back.
 //!
-//! It does not know what a request means. That is up to `cluster`, on both sides.
+//! It does not know what a request means. That is up to `gateway` and `sequencer`. This crate joins the two, so its
+//! `tests/` run whole transactions. In the leader's own process a lease is a direct call ([`HeldLease::own`]).
 //!
-//! The life of a lease:
+//! The life of a lease between processes:
 //! 1. [`Leases::renew`] (`renewal`) opens a stream to every voter. The [`Grantor`] (`grantor`) of the one that leads makes an
 //!    offer, the gateway accepts it, and the leader sends the whole catalog.
 //! 2. `remote` collects the gateway's calls, and sends those that are ready in one frame (`messages`).
@@ -21,8 +22,11 @@ mod remote;
 mod renewal;
 mod serving;
 mod silence;
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 
 pub use grantor::Grantor;
-pub use renewal::{Dialer, Leases, OverGrpc};
+pub use renewal::{Dialer, HeldLease, Leases, OverGrpc};

@@ -11,7 +11,7 @@
 //! After the offer, everything is in postcard's format, and an empty frame is only a sign of life. That format has no names.
 //! So a release may append variants, to be used once its upgrade is finalized, but may not change the existing ones.
 
-use cluster::txn::leader::{Answer, Notice, Request};
+use cluster::leader::{Answer, Notice, Request};
 use proto::{Error, Result, SqlState};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -2,10 +2,10 @@
 
 use crate::messages::{ToGateway, ToLeader, append, take};
 use crate::silence::{SILENCE_MAX, receive, with_heartbeats};
+use cluster::InjectedBug;
+use cluster::Mirror;
+use cluster::leader::{Answer, Leader, Notice, Request, Update};
 use cluster::runtime::spawn;
-use cluster::txn::InjectedBug;
-use cluster::txn::Mirror;
-use cluster::txn::leader::{Answer, Leader, Notice, Request, Update};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::frames::{FramePipe, FrameReceiver, FrameSender};

@@ -4,16 +4,19 @@ use crate::messages::{Offer, malformed, take};
 use crate::remote::{RemoteLeader, lost};
 use crate::silence::{JOINING_SILENCE_MAX, SILENCE_MAX, no_answer, receive};
 use bytes::Bytes;
+use cluster::errors::lease_ended;
+use cluster::leader::Welcome;
 use cluster::runtime::{sleep, spawn, timeout};
-use cluster::txn::leader::Welcome;
-use cluster::txn::{Cluster, Coordinator, Succession};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use gateway::{Cluster, Succession};
+use membership::Coordinator;
 use proto::frames::FramePipe;
 use proto::metrics::METRICS;
 use proto::tls::Encryption;
 use proto::{Error, PeerIdentity, Result, SqlState};
+use sequencer::Sequencer;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,12 +39,40 @@ impl Dialer for OverGrpc {
     }
 }
 
+/// A lease that this process has.
+#[derive(Clone)]
+pub struct HeldLease {
+    pub cluster: Arc<Cluster>,
+    /// `None` if the leader is in another process.
+    pub sequencer: Option<Arc<Sequencer>>,
+}
+
+impl HeldLease {
+    /// That of the leader's own process, whose gateway reads the leader's mirror. There must be only one.
+    pub fn own(sequencer: Arc<Sequencer>) -> HeldLease {
+        HeldLease {
+            cluster: Cluster::new(Arc::clone(&sequencer.mirror), sequencer.own_lease()),
+            sequencer: Some(sequencer),
+        }
+    }
+
+    /// Waits for commits and aborts under way, and gives up the lease. In the leader's process it closes the leader too.
+    async fn close(self) {
+        if let Some(sequencer) = &self.sequencer {
+            return sequencer.close().await;
+        }
+        self.cluster.stop.cancel();
+        self.cluster.all_tasks().await;
+        self.cluster.end(lease_ended());
+    }
+}
+
 pub struct Leases {
     search: Search,
     succession: Arc<Succession>,
     /// It outlives each call, because a leadership that has half begun cannot be dropped.
-    leading: BoxFuture<'static, Result<Arc<Cluster>>>,
-    current: Option<Arc<Cluster>>,
+    leading: BoxFuture<'static, Result<Arc<Sequencer>>>,
+    current: Option<HeldLease>,
 }
 
 impl Leases {
@@ -50,46 +81,44 @@ impl Leases {
         Leases { search: Search { coordinator, dialer }, succession: Arc::default(), leading, current: None }
     }
 
-    /// Waits until the present lease has ended, if there is one, and gives the cluster of the next. That has a sequencer if
-    /// this process leads. The former cluster is closed in the background.
+    /// Waits until the present lease has ended, if there is one, and gives the next. The former one is closed in the background.
     ///
     /// # Errors
     /// What has ended this coordinator for good.
-    pub async fn renew(&mut self) -> Result<Arc<Cluster>> {
+    pub async fn renew(&mut self) -> Result<HeldLease> {
         let (current, search) = (&self.current, &self.search);
         let following = async move {
             if let Some(current) = current {
-                current.ended().await;
-                let ended = Arc::clone(current);
-                spawn(async move { ended.close().await });
+                current.cluster.ended().await;
+                spawn(current.clone().close());
             }
             search.join().await
         };
-        let cluster = tokio::select! {
+        let next = tokio::select! {
             biased;
-            cluster = following => cluster,
+            cluster = following => HeldLease { cluster, sequencer: None },
             own = &mut self.leading => {
                 self.leading = lead(&search.coordinator);
-                own?
+                HeldLease::own(own?)
             }
         };
-        if let Some(former) = self.current.replace(Arc::clone(&cluster)).filter(|former| former.check().is_ok()) {
-            former.end(lost("this server was elected"));
-            spawn(async move { former.close().await });
+        if let Some(former) = self.current.replace(next.clone()).filter(|former| former.cluster.check().is_ok()) {
+            former.cluster.end(lost("this server was elected"));
+            spawn(former.close());
         }
-        self.succession.publish(&cluster);
-        Ok(cluster)
+        self.succession.publish(&next.cluster);
+        Ok(next)
     }
 
     /// For a process that stops: waits for the commits and aborts that are under way.
     pub async fn close(self) {
-        if let Some(cluster) = self.current {
-            cluster.close().await;
+        if let Some(current) = self.current {
+            current.close().await;
         }
     }
 }
 
-fn lead(coordinator: &Arc<Coordinator>) -> BoxFuture<'static, Result<Arc<Cluster>>> {
+fn lead(coordinator: &Arc<Coordinator>) -> BoxFuture<'static, Result<Arc<Sequencer>>> {
     let coordinator = Arc::clone(coordinator);
     Box::pin(async move { coordinator.lead().await })
 }

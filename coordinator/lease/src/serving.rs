@@ -2,16 +2,16 @@
 
 use crate::messages::{ToGateway, ToLeader, append, take};
 use crate::silence::{JOINING_SILENCE_MAX, SILENCE_MAX, receive, with_heartbeats};
+use cluster::InjectedBug;
+use cluster::leader::{Answer, Leader, Notice, Request};
 use cluster::runtime::task;
-use cluster::txn::InjectedBug;
-use cluster::txn::Lease;
-use cluster::txn::leader::{Answer, Leader, Notice, Request};
 use futures::future::{AbortHandle, BoxFuture, abortable};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use proto::frames::{FramePipe, FrameReceiver, FrameSender};
 use proto::metrics::METRICS;
 use proto::{Error, Result, SqlState};
+use sequencer::Lease;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::pin::pin;

@@ -5,9 +5,10 @@ use crate::history::{Attempt, Read, View};
 use crate::session::{Session, scan};
 use crate::tables::{self, Key, REPLICATED, Row, RowId, SINGLE};
 use catalog::testing::WEEK_US;
-use cluster::ingest::Addresses;
-use cluster::txn::locks::{AdvisoryKey, Mode, Object, Term, Wanted};
-use cluster::txn::{Cluster, InjectedBug, Transaction};
+use cluster::InjectedBug;
+use cluster::locks::{AdvisoryKey, Mode, Object, Term, Wanted};
+use gateway::ingest::Addresses;
+use gateway::{Cluster, Transaction};
 use proto::{CommitSeq, Result, SqlState, TableId, WriteKind};
 use std::sync::Arc;
 
@@ -146,10 +147,7 @@ async fn statements(session: &Session, cluster: &Arc<Cluster>, txn: &mut Transac
         sleep_ms(0..80).await;
     }
     let was_aborted = session.world.history.lock().aborted.contains(&txn.id());
-    assert!(
-        !was_aborted || cluster.wait_for_lease().await.is_err(),
-        "the sweep has aborted a transaction that is running"
-    );
+    assert!(!was_aborted || cluster.sync().await.is_err(), "the sweep has aborted a transaction that is running");
     Ok(number)
 }
 
@@ -219,7 +217,7 @@ async fn lock_oldest_row(txn: &mut Transaction) -> Result<Option<RowId>> {
     let Some((id, row)) = rows.into_iter().min_by_key(|(id, _)| *id) else { return Ok(None) };
     txn.claim(&table, &Addresses::of(&row)?, WriteKind::Lock).await?;
     txn.flush().await?;
-    Arc::clone(txn.cluster()).wait_for_lease().await?;
+    Arc::clone(txn.cluster()).sync().await?;
     txn.refresh()?;
     Ok(Some(id))
 }

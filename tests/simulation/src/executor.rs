@@ -294,7 +294,7 @@ pub fn one_of<T: Clone>(choices: &[T]) -> T {
 
 /// What a correct wall clock shows at this moment.
 pub fn true_time_us(moment: Duration) -> i64 {
-    cluster::txn::testing::NEW_YEAR_US + moment.as_micros() as i64
+    cluster::testing::NEW_YEAR_US + moment.as_micros() as i64
 }
 
 pub fn set_clock_error(host: Host, error_us: i64) {

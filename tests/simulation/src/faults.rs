@@ -88,7 +88,7 @@ impl Scenario {
         let others = machines.iter().copied().filter(|index| *index != leader).collect::<Vec<_>>();
         let gateway = Host::Server(if others.is_empty() { leader + 1 } else { one_of(&others) });
         let (leader, node) = (Host::Server(leader), Host::Node(any));
-        // A server that restarts within a leader's lease may vote at once, which the lease does not cover.
+        // A server that restarts within a leader's assurance may vote at once, which that does not cover.
         let (host, length_ms): (Host, Range<u64>) = match (victim, self) {
             _ if matches!(fault, Fault::CutPower) => (node, 1000..1500),
             (_, Self::Delays | Self::Streams) => (if let Victim::Node = victim { node } else { gateway }, 500..1500),

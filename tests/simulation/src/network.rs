@@ -1,8 +1,8 @@
 //! The lines between hosts, and the streams of leases over them.
 
 use crate::executor::{Host, between, now, percent, sleep, sleep_ms, spawn};
+use cluster::InjectedBug;
 use cluster::runtime::timeout;
-use cluster::txn::InjectedBug;
 use futures::FutureExt;
 use parking_lot::Mutex;
 use proto::frames::{FramePipe, FrameReceiver, FrameSender};

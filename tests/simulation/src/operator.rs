@@ -7,7 +7,7 @@ use crate::session::Session;
 use crate::tables::UPDATED;
 use crate::updates;
 use catalog::{CatalogChange, ReplicaChange, ServerChange};
-use cluster::txn::Cluster;
+use gateway::Cluster;
 use proto::{Clock, Result, SqlState};
 use std::sync::Arc;
 use std::time::Duration;

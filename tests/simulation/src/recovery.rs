@@ -3,8 +3,8 @@
 use crate::tables::{self, Rows};
 use crate::world::World;
 use catalog::{CatalogState, node_of_member};
-use cluster::txn::Cluster;
 use definitions::Replica;
+use gateway::Cluster;
 use proto::CommitSeq;
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ use crate::tables::{self, Key, Row, UPDATED};
 use crate::updates;
 use crate::workload::Workload;
 use crate::world::World;
-use cluster::txn::Cluster;
+use gateway::Cluster;
 use proto::Result;
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,8 +7,10 @@ use crate::session::{EXTRA_SESSION, Session};
 use crate::world::{MACHINES_MAX, Stage, World};
 use crate::{recovery, server, tables};
 use catalog::node_of_member;
+use cluster::InjectedBug;
+use cluster::admin::NewNode;
 use cluster::runtime::timeout;
-use cluster::txn::{Cluster, InjectedBug, NewNode};
+use gateway::Cluster;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -8,15 +8,16 @@ use crate::workload::Activity;
 use crate::world::{Server, Stage, World};
 use crate::{appends, backup, node, operator, updates};
 use catalog::node_of_member;
+use cluster::admin::DEFAULT_NODE_PORT;
 use cluster::runtime::timeout;
-use cluster::txn::{
-    Cluster, Coordinator, DEFAULT_NODE_PORT, Group, JoinRequest, Peers, Seat, ServerIdentity, ServerSeat,
-};
 use consensus::stepped::{Steps, without_threads};
-use lease::{Grantor, Leases};
+use gateway::Cluster;
+use lease::{Grantor, HeldLease, Leases};
+use membership::{Coordinator, Group, JoinRequest, Peers, Seat, ServerIdentity, ServerSeat};
 use parking_lot::Mutex;
 use proto::health::DiskHealth;
 use proto::{CommitSeq, Result};
+use sequencer::Sequencer;
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
@@ -72,12 +73,11 @@ async fn run(world: &Arc<World>, index: usize) -> Result<Infallible> {
         spawn(host, run_session(Session::new(world, index, number), *activity));
     }
     loop {
-        let cluster = leases.renew().await?;
+        let HeldLease { cluster, sequencer } = leases.renew().await?;
         world.count("lease");
-        if cluster.is_remote() {
-            *server.cluster.lock() = Arc::downgrade(&cluster);
-        } else {
-            lead(world, host, &server, &cluster).await;
+        match &sequencer {
+            Some(sequencer) => lead(world, host, &server, &cluster, sequencer).await,
+            None => *server.cluster.lock() = Arc::downgrade(&cluster),
         }
     }
 }
@@ -113,8 +113,8 @@ async fn announce(coordinator: Arc<Coordinator>, lines: Arc<Lines>, index: usize
 }
 
 /// Returns when the leadership has ended.
-async fn lead(world: &World, host: Host, server: &Server, cluster: &Arc<Cluster>) {
-    let (coordinator, sequencer, over) = (&server.coordinator, cluster.sequencer().unwrap(), CancellationToken::new());
+async fn lead(world: &World, host: Host, server: &Server, cluster: &Arc<Cluster>, sequencer: &Arc<Sequencer>) {
+    let (coordinator, over) = (&server.coordinator, CancellationToken::new());
     while coordinator.prepare_servers(sequencer).await.is_err() {
         if cluster.has_ended() {
             return;

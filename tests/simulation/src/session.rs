@@ -5,9 +5,9 @@ use crate::tables;
 use crate::world::World;
 use arrow::array::RecordBatch;
 use catalog::node_of_member;
-use cluster::txn::locks::{Mode, Object, Owner, Term, Wanted};
-use cluster::txn::{Cluster, Transaction};
+use cluster::locks::{Mode, Object, Owner, Term, Wanted};
 use definitions::ChunkDef;
+use gateway::{Cluster, Transaction};
 use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId};
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ impl Session {
 
     pub async fn begin(&self, cluster: &Arc<Cluster>) -> Result<Transaction> {
         let known = self.world.history.lock().known;
-        cluster.wait_for_lease().await?;
+        cluster.sync().await?;
         let txn = cluster.begin_for(self.owner);
         assert!(
             txn.snapshot().seq() >= known,
@@ -109,7 +109,7 @@ pub async fn scan(
         let link = choice.links().link(&chunk.preferred().node)?;
         let batches = tables::fetch(&link, cluster.next_query(), chunk.preferred().id, snapshot, own).await;
         if batches.as_ref().is_err_and(|error| error.code == SqlState::SNAPSHOT_TOO_OLD) {
-            assert!(cluster.wait_for_lease().await.is_err(), "the horizon has passed a snapshot whose lease is alive");
+            assert!(cluster.sync().await.is_err(), "the horizon has passed a snapshot whose lease is alive");
         }
         all.extend(batches?.into_iter().map(|batch| (chunk.id, batch)));
     }

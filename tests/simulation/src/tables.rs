@@ -4,10 +4,10 @@ use arrow::array::{ArrayRef, AsArray, Int32Array, Int64Array, RecordBatch, Times
 use arrow::datatypes::{Field, Int32Type, Int64Type, TimestampMicrosecondType};
 use bytes::Bytes;
 use catalog::{CatalogChange, CatalogState, CommentTarget};
-use cluster::txn::Cluster;
 use definitions::continuous::{Bucket, ContinuousDef, Coverage};
 use definitions::{ColumnDef, KeyDef, KeyKind, TableDef};
 use futures::TryStreamExt;
+use gateway::Cluster;
 use proto::data_node::FIELD_ID;
 use proto::slots::slot_of_i64;
 use proto::{
@@ -79,7 +79,7 @@ pub fn is_updated(table: TableId) -> bool {
 
 /// With three nodes, each device has its own chunks.
 pub fn device(number: usize) -> i32 {
-    let slots = SlotSet::partition(number, DEVICES_COUNT);
+    let slots = SlotSet::hash_slice(number, DEVICES_COUNT);
     (0..1000).find(|device| slots.contains(slot_of_i64(i64::from(*device)))).unwrap()
 }
 
@@ -171,7 +171,7 @@ pub async fn fetch(
         time_zone: String::new(),
         styles: 0,
         time_zones: 0,
-        partitions: 1,
+        parallelism: 1,
         now_us: 0,
         shuffle: Default::default(),
         is_brief: true,

@@ -8,7 +8,7 @@ use crate::executor;
 use crate::faults::Scenario;
 use crate::workload::Workload;
 use crate::world::{Counts, World};
-use cluster::txn::InjectedBug;
+use cluster::InjectedBug;
 use std::fmt::{self, Debug};
 use std::ops::Range;
 use std::process::Command;
@@ -87,7 +87,7 @@ const BUGS: [(Scenario, &[InjectedBug]); 6] = {
             ],
         ),
         (Scenario::Gateways, &[SweepPreparedOnly]),
-        (Scenario::Leaders, &[NoLeaderLease, TellBeforeDurable, AbortUndecided, PresumeCommit, ForgetUndone]),
+        (Scenario::Leaders, &[UnconfirmedLeader, TellBeforeDurable, AbortUndecided, PresumeCommit, ForgetUndone]),
         (
             Scenario::Nodes,
             &[NoBarrier, CommitWithoutVote, LostIsNo, AbortDecided, UpBeforeTold, ForgetDecision, ForgetPrepared],

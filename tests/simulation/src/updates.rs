@@ -8,10 +8,10 @@ use crate::session::{Session, scan};
 use crate::tables::{self, Key, Row, Rows, UPDATED};
 use catalog::CatalogChange;
 use catalog::testing::WEEK_US;
-use cluster::ingest::Addresses;
-use cluster::txn::locks::Mode;
-use cluster::txn::{Cluster, KeyedChange, Transaction, redefined};
+use cluster::locks::Mode;
 use definitions::TableDef;
+use gateway::ingest::Addresses;
+use gateway::{Cluster, KeyedChange, Transaction, redefined};
 use proto::upsert::{ColumnRule, Overwrite};
 use proto::{Error, Result, SqlState, TableId};
 use std::sync::Arc;
@@ -120,7 +120,7 @@ impl Block<'_> {
 
     /// Begins a statement on the table. Queries take no lock.
     async fn open(&mut self, id: TableId, mode: Mode) -> Result<Arc<TableDef>> {
-        self.txn.cluster().wait_for_lease().await?;
+        self.txn.cluster().sync().await?;
         if mode != Mode::AccessShare {
             self.session.lock(&mut self.txn, id, mode).await?;
         }

@@ -9,8 +9,10 @@ use crate::workload::Workload;
 use bytes::Bytes;
 use catalog::CatalogState;
 use cluster::runtime::timeout;
-use cluster::txn::{Cluster, ClusterOptions, Coordinator, ReplicaOptions};
+use cluster::{ClusterOptions, ReplicaOptions};
+use gateway::Cluster;
 use lease::Grantor;
+use membership::Coordinator;
 use parking_lot::Mutex;
 use proto::{ChunkId, CommitSeq, Error};
 use std::collections::{BTreeMap, BTreeSet};
@@ -161,7 +163,8 @@ impl World {
 
     /// The latest of the servers that believe they lead.
     pub fn leader(&self) -> Option<usize> {
-        let leaders = (0..MACHINES_MAX).filter_map(|index| Some((self.cluster(index)?.sequencer()?.epoch(), index)));
+        let leaders = (0..MACHINES_MAX)
+            .filter_map(|index| Some((self.cluster(index).filter(|it| !it.is_remote())?.epoch(), index)));
         leaders.max().map(|(_, index)| index)
     }
 

@@ -1,4 +1,4 @@
-//! The timers and tasks of this crate. They are tokio's, unless a simulation has taken over the thread.
+//! The timers and tasks of this crate and of those that build on it. They are tokio's, unless a simulation has taken over the thread.
 //!
 //! `tests/simulation` repeats a run exactly from its seed. For that, all timers and tasks come from here, and every
 //! `select!` is `biased`.

@@ -1,0 +1,114 @@
+//! Requests to the leader that are not part of a transaction: administration, monitoring, and the mail between servers.
+//!
+//! Requests and answers travel as JSON, so a field can be added without a new version of the wire.
+
+use catalog::ChunkKey;
+use proto::{Digest, NodeName, ReplicaId, Result};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Where `seriatim node` listens unless told otherwise.
+pub const DEFAULT_NODE_PORT: u16 = 5435;
+
+/// Each is made by one method of `Cluster`, which describes it and knows the type of its answer.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum AdminRequest {
+    AddNode(NewNode),
+    RestoreStaleNode { node: NodeName, accept_data_loss: bool },
+    Verify(ChunkKey),
+    Replicas { database: String },
+    HasReached(ReplicaGoal),
+    Status { asking_pid: Option<i32> },
+    Waits,
+    TimeZones { digest: u64 },
+    OpenMailbox { server: u64 },
+    ReceiveMail(Vec<Backlog>),
+    Subscribe { database: String },
+    UnreadBytes { database: String, channels: BTreeSet<String> },
+    Notify(Notifications),
+    Ask { server: Option<u64>, body: String },
+    Reply { id: u64, body: String },
+}
+
+/// JSON text.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct AdminAnswer(pub String);
+
+/// The arguments of `add_data_node`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct NewNode {
+    pub name: NodeName,
+    pub host: String,
+    /// `None`: `DEFAULT_NODE_PORT`.
+    pub port: Option<i32>,
+    pub database: String,
+    pub owner: String,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ListedReplica {
+    pub state: String,
+    pub node_up: bool,
+    /// In this try; `None` unless it is behind.
+    pub copied_bytes: Option<u64>,
+    /// Why its last try failed.
+    pub error: Option<String>,
+    /// The node whose hints have what it lacks.
+    pub hints_on: Option<NodeName>,
+}
+
+/// What a statement waits for. The work goes on without the statement.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum ReplicaGoal {
+    /// It is in sync, and what it replaces has left.
+    Arrived(ChunkKey, ReplicaId),
+    /// It has no replicas.
+    Drained(NodeName),
+    /// This server has left the cluster.
+    Removed(u64),
+    /// These servers vote, and no others. Ascending.
+    Voters(Vec<u64>),
+}
+
+/// The replicas of a chunk that are in sync, at one snapshot.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Verified {
+    pub digests: Vec<(NodeName, Result<Digest>)>,
+    /// Those that could be read do not all have the same rows.
+    pub differ: bool,
+}
+
+/// What one transaction sends with NOTIFY.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Notifications {
+    pub database: String,
+    pub pid: i32,
+    /// Channels and payloads.
+    pub sent: Vec<(String, String)>,
+}
+
+/// What the slowest of a server's listeners to a channel has not read yet.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Backlog {
+    pub database: String,
+    pub channel: String,
+    pub bytes: usize,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Mail {
+    Notifications(Arc<Notifications>),
+    Question { id: u64, body: String },
+}
+
+impl Mail {
+    pub fn bytes(&self) -> usize {
+        match self {
+            Mail::Notifications(all) => {
+                all.sent.iter().map(|sent| size_of_val(sent) + sent.0.len() + sent.1.len()).sum()
+            }
+            Mail::Question { body, .. } => body.len(),
+        }
+    }
+}

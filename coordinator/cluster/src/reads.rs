@@ -1,0 +1,88 @@
+//! SERIALIZABLE: a transaction may commit when nobody has changed what it read since its snapshot. It is then as if it had run
+//! alone at that moment, for commits have one order, that of the commit lock.
+//!
+//! What was read and what was changed is known by chunks. Another row of the same chunk is therefore enough to refuse a
+//! transaction, which may be tried again; a change that matters is never missed.
+
+use catalog::CatalogState;
+use definitions::ChunkDef;
+use parking_lot::Mutex;
+use proto::{ChunkId, CommitSeq, ReplicaId, TableId};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+/// What a transaction has read, on whatever thread.
+#[derive(Default)]
+pub struct Reads(Mutex<Read>);
+
+#[derive(Default)]
+struct Read {
+    chunks: BTreeSet<ChunkId>,
+    /// Of the replicas that it may read.
+    chunk_of: HashMap<ReplicaId, ChunkId>,
+    /// For chunks that were not there.
+    tables: BTreeSet<TableId>,
+}
+
+impl Reads {
+    /// A statement may read these, each from the replica that it prefers.
+    pub fn note_choice(&self, chunks: &[Arc<ChunkDef>]) {
+        self.0.lock().chunk_of.extend(chunks.iter().map(|chunk| (chunk.preferred().id, chunk.id)));
+    }
+
+    /// A node reads these.
+    pub fn note_replicas(&self, replicas: impl IntoIterator<Item = ReplicaId>) {
+        let Read { chunks, chunk_of, .. } = &mut *self.0.lock();
+        chunks.extend(replicas.into_iter().map(|replica| chunk_of[&replica]));
+    }
+
+    /// What was made of their rows is read.
+    pub fn note_chunks(&self, chunks: impl Iterator<Item = ChunkId>) {
+        self.0.lock().chunks.extend(chunks);
+    }
+
+    pub fn note_table(&self, table: TableId) {
+        self.0.lock().tables.insert(table);
+    }
+
+    /// `base` is the catalog of the transaction's snapshot.
+    pub fn at(&self, snapshot: CommitSeq, base: &CatalogState) -> ReadSet {
+        let read = self.0.lock();
+        let tables = read.tables.iter().map(|table| (*table, chunk_ids(base, *table))).collect();
+        ReadSet { snapshot, chunks: read.chunks.clone(), tables }
+    }
+}
+
+/// What a transaction has read, as the leader checks it.
+#[derive(Serialize, Deserialize)]
+pub struct ReadSet {
+    pub snapshot: CommitSeq,
+    pub chunks: BTreeSet<ChunkId>,
+    /// Each with the chunks that it had.
+    tables: Vec<(TableId, BTreeSet<ChunkId>)>,
+}
+
+impl ReadSet {
+    /// One chunk, as this snapshot shows it.
+    pub fn of_chunk(chunk: ChunkId, snapshot: CommitSeq) -> ReadSet {
+        ReadSet { snapshot, chunks: BTreeSet::from([chunk]), tables: Vec::new() }
+    }
+
+    /// Whether one of its tables has gained or lost a chunk.
+    pub fn has_other_chunks_in(&self, newest: &CatalogState) -> bool {
+        self.tables.iter().any(|(table, before)| *before != chunk_ids(newest, *table))
+    }
+
+    /// What it has of these tables and their partitions. None of them is a partition itself.
+    pub fn within(mut self, roots: &BTreeSet<TableId>, base: &CatalogState) -> ReadSet {
+        let chunks = roots.iter().flat_map(|root| chunk_ids(base, *root)).collect::<BTreeSet<_>>();
+        self.chunks.retain(|chunk| chunks.contains(chunk));
+        self.tables.retain(|(table, _)| roots.contains(&base.root_of(*table)));
+        self
+    }
+}
+
+fn chunk_ids(catalog: &CatalogState, table: TableId) -> BTreeSet<ChunkId> {
+    catalog.chunks_in(table).map(|chunk| chunk.id).collect()
+}

@@ -1,0 +1,89 @@
+//! The state of the cluster for operators. `seriatim status` and the metrics both show a [`ClusterStatus`].
+//!
+//! It is made of what the coordinator knows already. Nobody is asked, so there is an answer while a disk or a node hangs.
+//! `roster` has the members of the group, which a follower knows too. `gauges` gives the figures to Prometheus.
+//!
+//! The JSON form is read by users' scripts: a field may be added, but not renamed.
+
+mod gauges;
+mod roster;
+
+pub use gauges::gauges;
+pub use roster::{MemberReport, Roster};
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ClusterStatus {
+    pub cluster: String,
+    /// The wire version in use, which `seriatim.finalize_upgrade()` raises.
+    #[serde(default)]
+    pub cluster_version: u32,
+    /// The number of the member that leads.
+    pub leader: u64,
+    pub commit_sequence: u64,
+    pub members: Vec<MemberReport>,
+    pub nodes: Vec<NodeReport>,
+    pub replicas: ReplicaReport,
+    pub oldest_transaction: Option<OldestTransaction>,
+    pub failing_jobs: Vec<FailingJob>,
+    /// `None` before the first backup.
+    pub backup_age_seconds: Option<f64>,
+}
+
+/// The figures are `None` while the node is down.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct NodeReport {
+    pub name: String,
+    pub address: String,
+    pub up: bool,
+    /// Why it is down.
+    pub error: Option<String>,
+    /// Why its disk is slow or takes no writes, although the node is up.
+    pub disk_problem: Option<String>,
+    /// Some chunks could not be used without it.
+    pub has_only_replicas: bool,
+    pub version: Option<String>,
+    pub wire_version: Option<u32>,
+    pub disk_bytes: Option<u64>,
+    pub disk_free_bytes: Option<u64>,
+    pub log_bytes: Option<u64>,
+    pub write_memory_bytes: Option<u64>,
+    pub write_memory_limit_bytes: Option<u64>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct OldestTransaction {
+    /// `None` if it belongs to no session.
+    pub pid: Option<i32>,
+    pub age_seconds: f64,
+}
+
+/// A job whose last run failed. The error's message is left out, because it may quote rows.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct FailingJob {
+    pub id: u32,
+    pub database: Option<String>,
+    pub sqlstate: Option<String>,
+}
+
+/// The replicas of all databases. A healthy one is in sync, undamaged, not garbage, and on a node that is up.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ReplicaReport {
+    pub chunks: usize,
+    /// They have fewer healthy replicas than their table wants.
+    pub chunks_under_replicated: usize,
+    /// They have no healthy replica.
+    pub chunks_unavailable: usize,
+    pub chunks_diverged: usize,
+    /// Their table is replicated, but their new commits go to one disk.
+    #[serde(default)]
+    pub chunks_single_copy: usize,
+    #[serde(default)]
+    pub chunks_hinted: usize,
+    #[serde(default)]
+    pub hint_bytes: u64,
+    pub behind: usize,
+    /// The longest time for which a replica has been behind in this leadership.
+    pub behind_seconds: f64,
+}

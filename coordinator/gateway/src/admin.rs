@@ -1,0 +1,127 @@
+//! The gateway's side of `cluster::admin`. Besides the errors that it names, each call fails when the lease ends.
+
+use crate::Cluster;
+use catalog::{ChunkKey, NodeDef};
+use cluster::admin::{AdminRequest, Backlog, ListedReplica, Mail, NewNode, Notifications, ReplicaGoal, Verified};
+use cluster::errors::wrong_answer;
+use cluster::leader::{Answer, Request};
+use cluster::status::ClusterStatus;
+use proto::{Error, ReplicaId, Result, SqlState};
+use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::{TimeZone, ZoneFiles};
+
+impl Cluster {
+    pub(crate) async fn admin<T: DeserializeOwned>(&self, request: AdminRequest) -> Result<T> {
+        let Answer::Admin(answer) = self.leader.call(Request::Admin(Box::new(request))).await? else {
+            return Err(wrong_answer());
+        };
+        serde_json::from_str(&answer.0).map_err(|error| wrong_answer().detail(error.to_string()))
+    }
+
+    /// For a request that has an effect. If the lease ends before the answer, the error is `08007`.
+    pub(crate) async fn admin_with_effect<T: DeserializeOwned>(&self, request: AdminRequest) -> Result<T> {
+        self.check()?;
+        let text = "the leader was lost before it answered, so the statement may or may not have taken effect";
+        let unknown = || Error::new(SqlState::TRANSACTION_RESOLUTION_UNKNOWN, text);
+        self.admin(request).await.map_err(|error| if self.has_ended() { unknown() } else { error })
+    }
+
+    /// Whether the lease has ended.
+    pub fn has_ended(&self) -> bool {
+        self.check().is_err()
+    }
+
+    /// Binds the node to this cluster and puts it into the catalog. Durable on return.
+    ///
+    /// # Errors
+    /// When the name is taken, or the node does not answer or belongs to another cluster.
+    pub async fn add_node(&self, new: NewNode) -> Result<Arc<NodeDef>> {
+        self.admin_with_effect(AdminRequest::AddNode(new)).await
+    }
+
+    /// Returns the number of chunks that may have lost commits.
+    ///
+    /// # Errors
+    /// 55000 unless the node is stale, and any loss is accepted.
+    pub async fn restore_stale_node(&self, def: &NodeDef, accept_data_loss: bool) -> Result<usize> {
+        self.admin_with_effect(AdminRequest::RestoreStaleNode { node: def.name.clone(), accept_data_loss }).await
+    }
+
+    /// Compares the replicas of a chunk.
+    pub async fn verify(&self, chunk: ChunkKey) -> Result<Verified> {
+        let (digests, differ) = self.admin(AdminRequest::Verify(chunk)).await?;
+        Ok(Verified { digests, differ })
+    }
+
+    /// The committed replicas of a database.
+    pub async fn replicas(&self, database: &str) -> Result<BTreeMap<ReplicaId, ListedReplica>> {
+        let request = AdminRequest::Replicas { database: database.to_owned() };
+        Ok(self.admin::<Vec<(ReplicaId, ListedReplica)>>(request).await?.into_iter().collect())
+    }
+
+    /// # Errors
+    /// Why the goal will not be reached for the time being.
+    pub async fn has_reached(&self, goal: &ReplicaGoal) -> Result<bool> {
+        self.admin(AdminRequest::HasReached(goal.clone())).await
+    }
+
+    /// The transaction of the session `asking_pid` is left out.
+    pub async fn status(&self, asking_pid: Option<i32>) -> Result<ClusterStatus> {
+        self.report();
+        self.admin(AdminRequest::Status { asking_pid }).await
+    }
+
+    /// The `wait_event_type` and `wait_event` of each session that waits in the cluster, by its pid.
+    pub async fn waits(&self) -> Result<BTreeMap<i32, (String, String)>> {
+        self.report();
+        self.admin(AdminRequest::Waits).await
+    }
+
+    /// Has this process compute with the leader's time zone rules, as the data nodes do.
+    pub async fn adopt_time_zones(&self) -> Result<()> {
+        let request = AdminRequest::TimeZones { digest: TimeZone::digest() };
+        if let Some(rules) = self.admin::<Option<Vec<u8>>>(request).await? {
+            let files = ZoneFiles::decode(&rules)?;
+            tracing::info!(version = files.version, "computing with the leader's time zone rules");
+            files.install();
+        }
+        Ok(())
+    }
+
+    /// From now on, other servers' questions wait for `receive_mail`.
+    pub async fn open_mailbox(&self, server: u64) -> Result<()> {
+        self.admin(AdminRequest::OpenMailbox { server }).await
+    }
+
+    /// Waits up to a second for mail. Only one call may be under way, and a dropped future may lose mail.
+    pub async fn receive_mail(&self, backlog: Vec<Backlog>) -> Result<Vec<Mail>> {
+        self.admin(AdminRequest::ReceiveMail(backlog)).await
+    }
+
+    /// Has the mailbox take a database's notifications. Returns how much mail was posted to it so far.
+    pub async fn subscribe(&self, database: &str) -> Result<u64> {
+        self.admin(AdminRequest::Subscribe { database: database.to_owned() }).await
+    }
+
+    /// The most that a listener of another server has yet to read, among those of these channels.
+    pub async fn unread_bytes(&self, database: &str, channels: BTreeSet<String>) -> Result<usize> {
+        self.admin(AdminRequest::UnreadBytes { database: database.to_owned(), channels }).await
+    }
+
+    /// Sends the notifications of a transaction that has nothing else to commit.
+    pub async fn notify(&self, notifications: Notifications) -> Result<()> {
+        self.admin_with_effect(AdminRequest::Notify(notifications)).await
+    }
+
+    /// Asks one other server, or all that have a lease. Returns their numbers and replies: `None` after a second of silence.
+    pub async fn ask_servers(&self, server: Option<u64>, body: String) -> Result<Vec<(u64, Option<String>)>> {
+        self.admin(AdminRequest::Ask { server, body }).await
+    }
+
+    /// Replies to a [`Mail::Question`].
+    pub async fn reply(&self, id: u64, body: String) -> Result<()> {
+        self.admin(AdminRequest::Reply { id, body }).await
+    }
+}

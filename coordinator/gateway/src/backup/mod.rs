@@ -1,0 +1,151 @@
+//! The cluster's side of a backup: the catalog and the chunks of one snapshot, each chunk as a catch-up would get it. And of a
+//! restore: another cluster's catalog, whose rows then come as any others do. Where it all is kept, the client knows.
+
+mod job;
+mod partial_restore;
+
+pub use partial_restore::PartialRestore;
+
+use crate::{Cluster, Transaction};
+use catalog::{BackupId, CatalogChange, CatalogState, ChunkKey, Restorer, errors};
+use cluster::errors::{is_node_failure, refused};
+use consensus::FORMAT;
+use definitions::ChunkDef;
+use futures::{FutureExt, StreamExt, TryStreamExt};
+use proto::failpoint::has_bug;
+use proto::{
+    ChunkId, CommitSeq, Error, FrameStream, NodeChunks, NodeName, NodeReplicas, ReplicaId, Result, SqlState, TableId,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Serialize, Deserialize)]
+pub struct CatalogBackup {
+    /// That of a coordinator's directory.
+    format: u32,
+    pub time_us: i64,
+    pub snapshot: CommitSeq,
+    pub catalog: Arc<CatalogState>,
+    /// The backups that the cluster knew when this one was made. With `AS OF`, some may be younger than `snapshot`.
+    #[serde(default)]
+    pub known: Vec<BackupId>,
+}
+
+impl CatalogBackup {
+    pub fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("the log keeps a catalog in the same way")
+    }
+
+    /// # Errors
+    /// 22023 for other bytes, and for those of a later version, of which something would be lost.
+    pub fn decode(bytes: &[u8]) -> Result<CatalogBackup> {
+        let unreadable = |why: String| {
+            Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("cannot read the backup's catalog: {why}"))
+        };
+        let backup = serde_json::from_slice::<CatalogBackup>(bytes).map_err(|error| unreadable(error.to_string()))?;
+        let newest = FORMAT.newest();
+        match backup.format > newest {
+            true => {
+                Err(unreadable(format!("it has format version {}, this build reads version {newest}", backup.format)))
+            }
+            false => Ok(backup),
+        }
+    }
+}
+
+impl Transaction {
+    /// # Errors
+    /// 55000 unless it has gone back to a moment, which may be now: only then are its catalog and its snapshot of one.
+    pub fn catalog_backup(&self) -> Result<CatalogBackup> {
+        let text = "a backup needs a transaction AS OF SYSTEM TIME, of a cluster that is not being restored";
+        let time_us = self.as_of_us.filter(|_| !self.base.is_restoring());
+        let time_us = time_us.ok_or_else(|| refused(text))?;
+        let (catalog, known) = (Arc::clone(&self.base), self.cluster.catalog().backups().to_vec());
+        let format = FORMAT.at(self.cluster.catalog().cluster_version());
+        Ok(CatalogBackup { format, time_us, snapshot: self.snapshot().seq(), catalog, known })
+    }
+
+    /// The ids of the chunks that have no commit after an earlier backup's snapshot, as a JSON array. It takes one call to each
+    /// node. The chunks of a node that does not answer are not among them.
+    ///
+    /// # Errors
+    /// As `catalog_backup`.
+    pub async fn unchanged_chunks(&mut self, after: CommitSeq) -> Result<Vec<u8>> {
+        let CatalogBackup { snapshot, catalog, .. } = self.catalog_backup()?;
+        let mut chunks = Arc::new(catalog.all_chunks().cloned().collect::<Vec<_>>());
+        self.replica_choice().await?.apply(None, &mut chunks);
+        let mut by_node = BTreeMap::<NodeName, (Vec<ChunkId>, Vec<ReplicaId>)>::new();
+        if (self.followed.rewound()..=snapshot).contains(&after) {
+            for chunk in chunks.iter() {
+                by_node.entry(chunk.preferred().node.clone()).or_default().extend([(chunk.id, chunk.preferred().id)]);
+            }
+        }
+        let (mut unchanged, after) =
+            (Vec::new(), if has_bug("changed-chunk-not-backed-up") { snapshot } else { after });
+        for (node, (ids, replicas)) in by_node {
+            let Ok(link) = self.cluster.nodes.link(&node) else { continue };
+            let lasts = link.last_commits(replicas).await.unwrap_or_default();
+            unchanged.extend(ids.into_iter().zip(lasts).filter(|(_, last)| *last <= after).map(|(id, _)| id));
+        }
+        Ok(serde_json::to_vec(&unchanged).expect("ids are numbers"))
+    }
+
+    /// The chunk's commits from an earlier backup's snapshot to this one's, or all of them: see `NodeReplicas::export`.
+    ///
+    /// # Errors
+    /// Here or among the frames: 40001 when its node fails and another attempt may succeed, 08006 when no replica is left.
+    pub async fn chunk_backup(&mut self, table: TableId, chunk: ChunkId, after: CommitSeq) -> Result<FrameStream> {
+        let CatalogBackup { snapshot, catalog, .. } = self.catalog_backup()?;
+        let chunk = catalog.chunks(table).get(chunk).ok_or_else(|| errors::changed_meanwhile("the chunk"))?;
+        let mut chosen = Arc::new(vec![Arc::clone(chunk)]);
+        self.replica_choice().await?.apply(None, &mut chosen);
+        let after = if (self.followed.rewound()..=snapshot).contains(&after) { after } else { CommitSeq::ZERO };
+        let replica = chosen[0].preferred();
+        let (cluster, chunk) = (Arc::clone(&self.cluster), Arc::clone(chunk));
+        let link = cluster.nodes.link(&replica.node)?;
+        let failure = move |error: Error| Arc::clone(&cluster).export_failure(Arc::clone(&chunk), error);
+        match link.export(replica.id, after, snapshot, self.cluster.epoch).await {
+            Ok(frames) => Ok(frames.or_else(move |error| failure(error).map(Err)).boxed()),
+            Err(error) => Err(failure(error).await),
+        }
+    }
+}
+
+impl Cluster {
+    /// Finds out whether the chunk still has a replica to read.
+    async fn export_failure(self: Arc<Self>, chunk: Arc<ChunkDef>, error: Error) -> Error {
+        if !is_node_failure(&error) && error.code != SqlState::ADMIN_SHUTDOWN {
+            return error;
+        }
+        self.nodes.probe().await;
+        let catalog = self.catalog();
+        let listed = catalog.chunk(ChunkKey::of(&chunk)).unwrap_or(&chunk);
+        let has_replica =
+            listed.in_sync().any(|replica| self.nodes.is_sound(replica) && !catalog.is_lost_garbage(replica));
+        Error {
+            code: if has_replica { SqlState::SERIALIZATION_FAILURE } else { SqlState::CONNECTION_FAILURE },
+            ..error
+        }
+    }
+
+    /// Records that a backup with all chunks is in its destination.
+    ///
+    /// # Errors
+    /// Of the commit.
+    pub async fn complete_backup(self: &Arc<Self>) -> Result<()> {
+        self.change(vec![CatalogChange::SetLastBackup(self.clock.now_us())]).await
+    }
+
+    /// The session with this process number, as the catalog names it.
+    pub fn restorer(&self, pid: i32) -> Restorer {
+        Restorer { epoch: self.epoch, pid }
+    }
+
+    /// # Errors
+    /// 55000 unless this cluster is new, or was left in the middle of a restore.
+    pub async fn begin_restore(self: &Arc<Self>, backup: CatalogBackup, restorer: Restorer) -> Result<()> {
+        let fitted = self.catalog().fitted(Arc::unwrap_or_clone(backup.catalog), restorer, || self.new_replica_id())?;
+        self.change(vec![CatalogChange::BeginRestore(Box::new(fitted))]).await
+    }
+}

@@ -1,0 +1,108 @@
+//! Makes larger batches of rows that are scattered over time.
+//!
+//! Each chunk's part of a batch is one write, which costs about 1 KiB on the wire and in the log, and 3 KiB in write memory. A batch
+//! that spans hundreds of chunks has only a few rows for each. Rows in order of time pass without delay.
+
+use arrow::array::RecordBatch;
+use arrow::compute::concat_batches;
+use definitions::TableDef;
+use definitions::continuous::times_of;
+use futures::stream;
+use futures::stream::{BoxStream, StreamExt};
+use proto::budget::Buffered;
+use proto::{Error, Result, TimeSlicing, budget};
+use std::collections::HashSet;
+
+/// Rows of a batch whose time slices are counted.
+const SAMPLED_ROWS: usize = 256;
+/// A batch with fewer time slices is not scattered.
+const SLICES_MIN: usize = 8;
+/// With so much for each time slice, the cost of a write no longer matters.
+const SLICE_BYTES: usize = 128 << 10;
+
+/// The batches have all columns of the table, in its order. Their rows keep their order.
+pub struct ScatteredRows {
+    /// The position of the time column, and its slices. `None` for a plain table.
+    time: Option<(usize, TimeSlicing)>,
+    held: Vec<(RecordBatch, Buffered)>,
+    held_bytes: usize,
+}
+
+impl ScatteredRows {
+    pub fn new(table: &TableDef) -> ScatteredRows {
+        let time = table.time_column().zip(table.hypertable.as_ref());
+        ScatteredRows {
+            time: time.map(|((at, _), hypertable)| (at, hypertable.slicing)),
+            held: Vec::new(),
+            held_bytes: 0,
+        }
+    }
+
+    /// Gives the batches that are to be written now.
+    pub fn push(&mut self, batch: RecordBatch) -> Vec<Result<RecordBatch>> {
+        let mut ready = Vec::new();
+        let (wanted_bytes, bytes) = (self.wanted_bytes(&batch), batch.get_array_memory_size());
+        if self.held.last().is_some_and(|(last, _)| last.schema_ref() != batch.schema_ref()) {
+            ready.extend(self.take());
+        }
+        self.held.push((batch, Buffered::new(bytes)));
+        self.held_bytes += bytes;
+        if self.held_bytes >= wanted_bytes || !Buffered::has_room() {
+            ready.extend(self.take());
+        }
+        ready
+    }
+
+    /// All rows that are held.
+    pub fn take(&mut self) -> Option<Result<RecordBatch>> {
+        self.held_bytes = 0;
+        let mut held = std::mem::take(&mut self.held);
+        if held.len() < 2 {
+            return held.pop().map(|(batch, _)| Ok(batch));
+        }
+        let all = concat_batches(held[0].0.schema_ref(), held.iter().map(|(batch, _)| batch));
+        Some(all.map_err(|error| Error::internal(error.to_string())))
+    }
+
+    /// The rows of the stream in larger batches. An error comes after the rows that preceded it.
+    pub fn gather(mut self, rows: BoxStream<'static, Result<RecordBatch>>) -> BoxStream<'static, Result<RecordBatch>> {
+        let with_end = rows.map(Some).chain(stream::iter([None]));
+        let ready = with_end.flat_map(move |next| {
+            stream::iter(match next {
+                Some(Ok(batch)) => self.push(batch),
+                last => self.take().into_iter().chain(last).collect::<Vec<_>>(),
+            })
+        });
+        ready.boxed()
+    }
+
+    /// How large batches of such rows should be.
+    fn wanted_bytes(&self, batch: &RecordBatch) -> usize {
+        let Some((at, slicing)) = self.time.filter(|_| batch.num_rows() >= SLICES_MIN) else { return 0 };
+        // Routing reports bad times.
+        let Ok(times) = times_of(&batch.column(at).slice(0, batch.num_rows().min(SAMPLED_ROWS))) else { return 0 };
+        match times.iter().flatten().map(|time| slicing.slice(time).start()).collect::<HashSet<_>>().len() {
+            ..SLICES_MIN => 0,
+            slices_count => budget::share(64, 4 << 20..=16 << 20).min(slices_count * SLICE_BYTES),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use catalog::testing::conditions;
+    use cluster::testing::{NEW_YEAR_US, WEEK_US, readings};
+
+    #[tokio::test]
+    async fn only_scattered_rows_are_held_and_an_error_does_not_overtake_them() {
+        let table = conditions(20_000, &["dn1", "dn2"]);
+        let batch =
+            |step_us: i64| readings(&table, &(0..20).map(|at| (NEW_YEAR_US + at * step_us, 1)).collect::<Vec<_>>());
+        let given = [1, 1, WEEK_US, WEEK_US, WEEK_US].map(|step_us| Ok(batch(step_us)));
+        let given = stream::iter(given).chain(stream::iter([Err(Error::internal("failed"))]));
+        let found =
+            ScatteredRows::new(&table).gather(given.boxed()).map(|batch| batch.ok().map(|batch| batch.num_rows()));
+        assert_eq!(found.collect::<Vec<_>>().await, [Some(20), Some(20), Some(60), None]);
+    }
+}

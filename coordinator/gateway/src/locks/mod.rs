@@ -1,0 +1,241 @@
+//! A gateway's access to the leader's lock table. It remembers what is held, so that the leader hears nothing of
+//! transactions and sessions that hold nothing.
+//!
+//! When a lock is granted, the mirror shows what its previous holder has committed.
+
+mod row_queues;
+
+pub use row_queues::{RowName, RowTurn};
+
+use cluster::errors::wrong_answer;
+use cluster::leader::{Answer, Leader, Notice, Request, wait};
+use cluster::locks::{Mode, Object, Owner, Term, Wanted};
+use cluster::running::{OpenTransaction, first_number};
+use cluster::{Mirror, ReadSet};
+use futures::future::try_join_all;
+use parking_lot::Mutex;
+use proto::{CommitSeq, Result};
+use row_queues::RowQueues;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+/// Owners that are no session.
+const NAMELESS: u64 = 1 << 32;
+
+pub struct Locks {
+    mirror: Arc<Mirror>,
+    leader: Arc<dyn Leader>,
+    next_nameless: AtomicU64,
+    /// The latest known time of the lock table's clock. If it is outdated, a wait ends early and is repeated.
+    clock: AtomicU64,
+    /// Sessions that may hold locks of their own.
+    sessions: Mutex<BTreeSet<Owner>>,
+    pub row_queues: Arc<RowQueues>,
+}
+
+impl Locks {
+    pub(crate) fn new(mirror: Arc<Mirror>, leader: Arc<dyn Leader>) -> Locks {
+        let next_nameless = AtomicU64::new(first_number(mirror.lease) + NAMELESS);
+        Locks {
+            mirror,
+            leader,
+            next_nameless,
+            clock: AtomicU64::new(0),
+            sessions: Mutex::default(),
+            row_queues: Arc::default(),
+        }
+    }
+
+    /// An owner for a transaction without a session.
+    pub fn nameless(&self) -> Owner {
+        Owner(self.next_nameless.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Takes the lock, waiting for it if it must.
+    ///
+    /// # Errors
+    /// 40P01 when its holder waits for the owner, 55P03 when the time is over, 53200 when there are too many.
+    pub async fn acquire(&self, wanted: Wanted, limit: Option<Duration>) -> Result<()> {
+        self.lock(wanted, None, limit).await
+    }
+
+    /// As [`Locks::acquire`], but at first others queue behind it for at most `patience`.
+    ///
+    /// # Errors
+    /// As [`Locks::acquire`].
+    pub async fn acquire_with_backoff(
+        &self,
+        wanted: Wanted,
+        patience: Duration,
+        limit: Option<Duration>,
+    ) -> Result<()> {
+        self.lock(wanted, Some(patience), limit).await
+    }
+
+    async fn lock(&self, wanted: Wanted, patience: Option<Duration>, limit: Option<Duration>) -> Result<()> {
+        if self.holds(&wanted) {
+            return self.mirror.check();
+        }
+        self.note_holder(&wanted);
+        self.leader.call(Request::Lock { wanted: wanted.clone(), patience, limit }).await?;
+        self.with_held_locks(&wanted, BTreeSet::insert);
+        Ok(())
+    }
+
+    /// Whether it is a table lock or an advisory lock that its transaction is known to have.
+    pub fn holds(&self, wanted: &Wanted) -> bool {
+        self.with_held_locks(wanted, |held, lock| held.contains(&lock))
+    }
+
+    /// Takes all of them, in one round trip if they are free. While it waits for one it holds no later one, so two callers with the
+    /// same order do not deadlock.
+    ///
+    /// # Errors
+    /// As [`Locks::acquire`].
+    pub(crate) async fn acquire_all(&self, wanted: &[Wanted], limit: Option<Duration>) -> Result<()> {
+        for lock in &wanted[self.try_all(wanted).await?..] {
+            self.acquire(lock.clone(), limit).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes them up to the first that is not free, in one round trip. Returns how many it has taken.
+    pub(crate) async fn try_all(&self, wanted: &[Wanted]) -> Result<usize> {
+        let mut tries = Vec::new();
+        for lock in wanted {
+            self.note_holder(lock);
+            tries.push(self.leader.call(Request::TryLock(lock.clone())));
+        }
+        let answers = try_join_all(tries).await?;
+        let are_taken = answers.into_iter().map(|answer| matches!(answer, Answer::Flag(true))).collect::<Vec<_>>();
+        let first = are_taken.iter().take_while(|is_taken| **is_taken).count();
+        for (lock, _) in wanted.iter().zip(are_taken).skip(first).filter(|(_, is_taken)| *is_taken) {
+            self.leader.notify(Notice::Unlock(lock.clone()));
+        }
+        Ok(first)
+    }
+
+    /// Whether the lock was free, and is now taken.
+    ///
+    /// # Errors
+    /// 53200 when there are too many.
+    pub fn try_acquire(&self, wanted: &Wanted) -> Result<bool> {
+        self.note_holder(wanted);
+        Ok(matches!(wait(self.leader.call(Request::TryLock(wanted.clone())))?, Answer::Flag(true)))
+    }
+
+    /// As `Cluster::sync`, and the same request takes this table lock if it is free.
+    ///
+    /// # Errors
+    /// The lease has ended; 53200 when there are too many locks.
+    pub async fn sync_and_try(&self, wanted: Wanted) -> Result<()> {
+        if self.holds(&wanted) {
+            return self.leader.sync().await;
+        }
+        self.note_holder(&wanted);
+        if matches!(self.leader.call(Request::TryLock(wanted.clone())).await?, Answer::Flag(true)) {
+            self.with_held_locks(&wanted, BTreeSet::insert);
+        }
+        Ok(())
+    }
+
+    /// Gives back one that was taken; `false`: there was none.
+    pub fn release(&self, owner: Owner, object: &Object, mode: Mode, term: Term) -> bool {
+        let held = Wanted { owner, object: object.clone(), mode, term };
+        self.with_held_locks(&held, |held, lock| held.remove(&lock));
+        matches!(wait(self.leader.call(Request::Unlock(held))), Ok(Answer::Flag(true)))
+    }
+
+    /// Gives back what a session has taken for itself, without waiting for the leader. If the session has left a commit
+    /// running, that transaction keeps the locks until it is visible.
+    pub fn release_session(&self, owner: Owner) {
+        if !self.sessions.lock().remove(&owner) {
+            return;
+        }
+        let commits = |open: &OpenTransaction| open.progress.owner == owner && open.progress.phase.is_in_commit();
+        let committing = self.mirror.running.lock().open.iter().rfind(|(_, open)| commits(open)).map(|(txn, _)| *txn);
+        self.leader.notify(Notice::UnlockSession { owner, committing });
+    }
+
+    /// The sessions that this one waits for. 0 stands for a transaction without a session.
+    pub fn blocking_pids(&self, pid: i32) -> Result<Vec<i32>> {
+        let Answer::Pids(pids) = wait(self.leader.call(Request::BlockingPids(pid)))? else {
+            return Err(wrong_answer());
+        };
+        Ok(pids)
+    }
+
+    /// For `pg_locks`: what is held (`true`), and what is waited for.
+    pub fn everything(&self) -> Result<Vec<(Wanted, bool)>> {
+        let Answer::Locks(locks) = wait(self.leader.call(Request::ListLocks))? else { return Err(wrong_answer()) };
+        Ok(locks)
+    }
+
+    /// Must precede everything that the transaction holds on the leader or on a node.
+    pub(crate) fn announce(&self, txn: u64) {
+        let mut running = self.mirror.running.lock();
+        if let Some(open) = running.open.get_mut(&txn).filter(|open| !open.is_announced) {
+            open.is_announced = true;
+            self.leader.notify(Notice::Begin { txn, owner: open.progress.owner });
+        }
+    }
+
+    pub(crate) fn clock(&self) -> u64 {
+        self.clock.load(Ordering::Relaxed)
+    }
+
+    /// See [`Request::WaitForRows`]. `false` if the leader does not know the blocker.
+    pub(crate) async fn wait_for_rows(
+        &self,
+        owner: Owner,
+        blocker: u64,
+        since: u64,
+        turn: Option<Wanted>,
+        limit: Option<Duration>,
+    ) -> Result<bool> {
+        let request = Request::WaitForRows { owner, blocker, since, turn, limit };
+        let Answer::Waited(clock) = self.leader.call(request).await? else { return Err(wrong_answer()) };
+        self.clock.fetch_max(clock.unwrap_or(0), Ordering::Relaxed);
+        Ok(clock.is_some())
+    }
+
+    /// On return the mirror shows this commit.
+    pub(crate) async fn await_visible(&self, seq: CommitSeq) -> Result<()> {
+        if self.mirror.sequence.snapshot() >= seq {
+            return Ok(());
+        }
+        self.leader.call(Request::AwaitVisible(seq)).await.map(drop)
+    }
+
+    /// # Errors
+    /// `40001` if something that was read has changed.
+    pub(crate) async fn check_reads(&self, reads: ReadSet) -> Result<()> {
+        self.leader.call(Request::CheckReads(reads)).await.map(drop)
+    }
+
+    fn note_holder(&self, wanted: &Wanted) {
+        match wanted.term {
+            Term::Transaction(txn) => self.announce(txn),
+            Term::Session => drop(self.sessions.lock().insert(wanted.owner)),
+        }
+    }
+
+    /// `false` unless it is a table lock or an advisory lock for an open transaction.
+    fn with_held_locks(
+        &self,
+        wanted: &Wanted,
+        work: impl FnOnce(&mut BTreeSet<(Object, Mode)>, (Object, Mode)) -> bool,
+    ) -> bool {
+        let (Object::Table(_) | Object::Advisory { .. }, Term::Transaction(txn)) = (&wanted.object, wanted.term) else {
+            return false;
+        };
+        self.mirror
+            .running
+            .lock()
+            .open
+            .get_mut(&txn)
+            .is_some_and(|open| work(&mut open.held_locks, (wanted.object.clone(), wanted.mode)))
+    }
+}

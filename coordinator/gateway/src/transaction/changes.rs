@@ -1,0 +1,139 @@
+//! Which times of a hypertable have changed, for continuous aggregates: by the leader's change maps, and by the
+//! transaction's own writes. If the leader does not answer, everything counts as changed.
+
+use super::state::Transaction;
+use crate::Cluster;
+use catalog::{CatalogChange, CatalogState};
+use cluster::cells::{Cells, Written, cell_range, cell_width, set_bits};
+use cluster::leader::{Answer, Request, wait};
+use definitions::ChunkDef;
+use definitions::continuous::{ContinuousDef, RANGES_MAX};
+use proto::failpoint::has_bug;
+use proto::{ChunkId, CommitSeq, Result, TableId, TimeRanges};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What has changed, for the statements of one transaction.
+pub struct ChangeView {
+    cluster: Arc<Cluster>,
+    own: Arc<Written>,
+}
+
+impl ChangeView {
+    /// The spans whose partials may not be those of the rows that the transaction sees now.
+    pub fn dirty(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> TimeRanges {
+        let coverage = &aggregate.coverage;
+        if coverage.refreshed == CommitSeq::ZERO || coverage.refreshed < catalog.rewound() {
+            return catalog.extent(aggregate).union(&coverage.stale);
+        }
+        let committed = wait(self.cluster.changed(catalog, aggregate));
+        let own = self.own_times(catalog, aggregate);
+        let changed = committed.values().flat_map(TimeRanges::iter).chain(own.iter()).collect();
+        let spans = if has_bug("cells-for-buckets") { changed } else { aggregate.spans_of(&changed) };
+        spans.union(&coverage.stale).coarsened(RANGES_MAX)
+    }
+
+    /// The times at which the transaction itself has changed the aggregate's hypertable.
+    pub fn own_times(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> TimeRanges {
+        let mut changed = Vec::new();
+        for chunk in catalog.chunks(aggregate.hypertable).iter() {
+            match self.own.get(&chunk.id).filter(|_| !has_bug("own-rows-missed")) {
+                None => {}
+                Some(Cells::All) => changed.push(chunk.time),
+                Some(Cells::Some(words)) => {
+                    changed.extend(set_bits(&words[..]).filter_map(|cell| cell_range(chunk.time, cell)))
+                }
+            }
+        }
+        changed.into_iter().collect()
+    }
+}
+
+impl Transaction {
+    pub fn change_view(&self) -> ChangeView {
+        ChangeView { cluster: Arc::clone(&self.cluster), own: Arc::clone(&self.written) }
+    }
+
+    /// Rows of the chunk come or go at these times; `None`: at any.
+    pub(crate) fn note_written(&mut self, chunk: &ChunkDef, times: Option<&[i64]>) {
+        let written = Arc::make_mut(&mut self.written);
+        let Some(times) = times else { return drop(written.insert(chunk.id, Cells::All)) };
+        let Cells::Some(words) = written.entry(chunk.id).or_insert_with(|| Cells::Some(Box::default())) else { return };
+        let (width, mut last) = (cell_width(chunk.time), 0..0);
+        for time in times {
+            let offset = time.abs_diff(chunk.time.start()).min(chunk.time.length() - 1);
+            if !last.contains(&offset) {
+                let cell = offset / width;
+                words[cell as usize / 64] |= 1 << (cell % 64);
+                last = cell * width..(cell + 1).saturating_mul(width);
+            }
+        }
+    }
+
+    /// The rows that these chunks have at its snapshot become history: it must not drop them if they get others.
+    pub fn note_archived(&mut self, chunks: impl Iterator<Item = ChunkId>) {
+        let seen = self.snapshot().seq();
+        self.archived.extend(chunks.map(|chunk| (chunk, seen)));
+    }
+
+    /// Whether a chunk that it drops has got rows since they became history, so that it could not commit.
+    pub fn has_missed_late_rows(&self) -> bool {
+        !matches!(wait(self.cluster.leader.call(Request::HasLateRows(self.archived_drops()))), Ok(Answer::Flag(false)))
+    }
+
+    /// The chunks that it drops and whose rows it has made history, each with the snapshot that showed those rows.
+    pub(crate) fn archived_drops(&self) -> Vec<(ChunkId, CommitSeq)> {
+        let drops = self.changes.iter().filter_map(|change| match change {
+            CatalogChange::DropChunk { chunk, .. } => Some((*chunk, *self.archived.get(chunk)?)),
+            _ => None,
+        });
+        drops.collect()
+    }
+
+    /// Whether another transaction has merged, split, truncated or dropped chunks of the table that this one still sees.
+    pub fn sees_replaced_chunks(&self, table: TableId) -> bool {
+        let newest = self.cluster.catalog();
+        if Arc::ptr_eq(&newest, &self.base) {
+            return false;
+        }
+        self.base.chunks_in(table).any(|chunk| !newest.chunks(chunk.table).contains(chunk))
+    }
+
+    /// Before a refresh: its snapshot's commits become durable, for a crash must not take back rows that partials count.
+    /// Returns the chunks that have changed, each preferring the replica to read.
+    ///
+    /// # Errors
+    /// Of the nodes that have changed chunks.
+    pub async fn secure_changes(&mut self, aggregate: &ContinuousDef) -> Result<Vec<Arc<ChunkDef>>> {
+        let times = self.cluster.changed(&self.base, aggregate).await;
+        let has_changed = |chunk: &&Arc<ChunkDef>| times.contains_key(&chunk.id);
+        let mut changed =
+            Arc::new(self.base.chunks(aggregate.hypertable).iter().filter(has_changed).cloned().collect::<Vec<_>>());
+        self.replica_choice().await?.apply(None, &mut changed);
+        self.cluster.leader.call(Request::SecureChanges(changed.to_vec())).await?;
+        Ok(Arc::unwrap_or_clone(changed))
+    }
+}
+
+impl Cluster {
+    /// Whether rows of the chunk have changed in the last minutes.
+    pub fn is_being_written(&self, chunk: ChunkId) -> bool {
+        !matches!(wait(self.leader.call(Request::IsBeingWritten(chunk))), Ok(Answer::Flag(false)))
+    }
+
+    /// The times that may have changed since the aggregate's refresh, for those chunks of `catalog` that have any.
+    pub async fn changed(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> BTreeMap<ChunkId, TimeRanges> {
+        let (table, before) = (aggregate.hypertable, self.catalog());
+        let mut answer = self.leader.call(Request::Changed { table, after: aggregate.coverage.refreshed }).await;
+        // The leader has answered for the chunks of some catalog between these two.
+        let bounds = [before, self.catalog()];
+        let was_seen = |chunk: &ChunkDef| {
+            bounds.iter().all(|bound| std::ptr::eq(&**bound, catalog) || bound.chunks(table).contains(chunk))
+        };
+        let changed = catalog.chunks(table).iter().filter_map(|chunk| match &mut answer {
+            Ok(Answer::Changed(changed)) if was_seen(chunk) => changed.remove_entry(&chunk.id),
+            _ => Some((chunk.id, TimeRanges::from(chunk.time))),
+        });
+        changed.collect()
+    }
+}

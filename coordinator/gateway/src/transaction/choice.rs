@@ -1,0 +1,141 @@
+//! Which replica of each chunk a statement reads: the first that is in sync, sound and up, and that has the rows of the
+//! statement's own transaction. The order of a chunk's replicas outlasts failures, so that a node that is back gets its share
+//! of the load again, and the rows of one device are read on one node.
+
+use super::journal::Noted;
+use super::state::Transaction;
+use crate::Cluster;
+use catalog::{CatalogState, ChunkKey};
+use cluster::Link;
+use cluster::errors::replicas_changed;
+use cluster::leader::Touched;
+use definitions::{ChunkDef, Replica};
+use proto::failpoint::has_bug;
+use proto::{NodeName, OwnChanges, Result, SubTxn};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+pub struct ReplicaChoice {
+    cluster: Arc<Cluster>,
+    /// No older than the statement's snapshot. Any replica that is in sync there has that snapshot, too.
+    catalog: Arc<CatalogState>,
+    touched: Arc<Touched>,
+    left_out: Vec<NodeName>,
+    has_alternatives: AtomicBool,
+}
+
+/// The nodes as one statement reads them.
+pub struct StatementLinks {
+    cluster: Arc<Cluster>,
+    left_out: Vec<NodeName>,
+}
+
+impl StatementLinks {
+    /// A node that was left out may still have changes that the transaction has rolled back since. It is read only for chunks
+    /// that the transaction has not changed, so it shows committed rows alone.
+    ///
+    /// # Errors
+    /// `40001` for a node that was removed.
+    pub fn link(&self, node: &NodeName) -> Result<Link> {
+        let is_left_out = self.left_out.contains(node) && !has_bug("left-out-node-shows-own-changes");
+        Ok(self.cluster.nodes.link(node)?.hiding_own_changes(is_left_out))
+    }
+}
+
+impl Transaction {
+    /// For a statement at the transaction's snapshot.
+    ///
+    /// # Errors
+    /// When no replica of some chunk has the transaction's own rows any more.
+    pub async fn replica_choice(&mut self) -> Result<ReplicaChoice> {
+        self.replica_choice_showing(None).await
+    }
+
+    /// For a statement that has fixed which of the transaction's changes it sees.
+    ///
+    /// # Errors
+    /// As `replica_choice`; `40001` when a chunk with such changes has moved away since.
+    pub async fn replica_choice_showing(&mut self, own: Option<OwnChanges>) -> Result<ReplicaChoice> {
+        self.follow_replicas().await?;
+        let touched = match own {
+            Some(own) => self.holders_since(own.until)?,
+            None => Arc::clone(&self.touched),
+        };
+        Ok(ReplicaChoice {
+            cluster: Arc::clone(&self.cluster),
+            catalog: Arc::clone(&self.followed),
+            touched,
+            left_out: self.staging.left_out().keys().cloned().collect(),
+            has_alternatives: AtomicBool::new(false),
+        })
+    }
+
+    /// The holders, without those that were handed a chunk in this sub-transaction or later. They have the earlier changes under
+    /// the number of the hand-over, so that a reader of the sub-transactions before `sub` would see none of them.
+    fn holders_since(&self, sub: SubTxn) -> Result<Arc<Touched>> {
+        let (mut touched, notes) = (Arc::clone(&self.touched), self.journal.since(sub));
+        if !notes.iter().any(|(_, noted)| matches!(noted, Noted::Touched(_, Some(_)))) {
+            return Ok(touched);
+        }
+        let mut seen = BTreeSet::new();
+        for (_, noted) in notes {
+            let Noted::Touched(chunk, former) = noted else { continue };
+            // The first note of a chunk has its holders at that time.
+            let (true, Some(former)) = (seen.insert(*chunk), former) else { continue };
+            let held = &self.touched[chunk];
+            let has_stayed = |holder: &&Replica| former.replica(holder.id).is_some() && self.takes_part(&holder.node);
+            let holders = held.replicas.iter().filter(has_stayed).cloned().collect::<Vec<_>>();
+            if holders.is_empty() {
+                return Err(replicas_changed());
+            }
+            Arc::make_mut(&mut touched).insert(*chunk, Arc::new(held.with(holders)));
+        }
+        Ok(touched)
+    }
+}
+
+impl ReplicaChoice {
+    /// The chunks, each preferring the replica to read as the nodes are now. Knowing the catalog that they are `listed_in` may save
+    /// looking them up.
+    pub fn apply(&self, listed_in: Option<&Arc<CatalogState>>, chunks: &mut Arc<Vec<Arc<ChunkDef>>>) {
+        let is_newest = listed_in.is_some_and(|catalog| Arc::ptr_eq(catalog, &self.catalog));
+        for at in 0..chunks.len() {
+            let chunk = &chunks[at];
+            let listed = if is_newest { chunk } else { self.catalog.chunk(ChunkKey::of(chunk)).unwrap_or(chunk) };
+            let chosen = self.choose(listed);
+            if chosen.id != chunk.preferred().id {
+                let chosen = Arc::new(chunk.with(vec![chosen.clone()]));
+                Arc::make_mut(chunks)[at] = chosen;
+            }
+        }
+    }
+
+    fn choose<'a>(&'a self, listed: &'a ChunkDef) -> &'a Replica {
+        let held = self.touched.get(&listed.id);
+        let candidates = held.map_or(listed, Arc::as_ref);
+        if let [only] = &candidates.replicas[..] {
+            return only;
+        }
+        if has_bug("replica-behind-is-read") {
+            return &candidates.replicas[0];
+        }
+        self.has_alternatives.store(true, Ordering::Relaxed);
+        let (nodes, is_left_out) = (&self.cluster.nodes, |replica: &Replica| self.left_out.contains(&replica.node));
+        let mut candidates = candidates.in_sync().filter(|replica| held.is_none() || !is_left_out(replica));
+        let stored = candidates.clone().filter(|replica| !self.catalog.is_lost_garbage(replica));
+        let mut sound = stored.clone().filter(|replica| nodes.is_sound(replica) && !is_left_out(replica));
+        let best = sound.clone().find(|replica| !nodes.is_avoided(&replica.node)).or_else(|| sound.next());
+        let up = || stored.clone().min_by_key(|replica| !nodes.is_up(&replica.node));
+        best.or_else(up).or_else(|| candidates.next()).expect("a chunk has a replica in sync, and a holder")
+    }
+
+    pub fn links(&self) -> StatementLinks {
+        StatementLinks { cluster: Arc::clone(&self.cluster), left_out: self.left_out.clone() }
+    }
+
+    /// Whether a chunk was chosen for that has another replica.
+    pub fn has_alternatives(&self) -> bool {
+        self.has_alternatives.load(Ordering::Relaxed)
+    }
+}

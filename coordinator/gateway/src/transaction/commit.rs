@@ -1,0 +1,336 @@
+//! The gateway's half of a commit.
+//!
+//! 1. All rows are on their nodes, but for a few that the next call takes along (`Transaction::enter`).
+//! 2. Every participant votes, unless there is only one and no record is needed. After a no, or no answer, the gateway
+//!    aborts everywhere. A node that fails is left out instead if other replicas have its rows.
+//! 3. The leader gets a `CommitRequest`, and from then on only the leader may end the transaction.
+//! 4. If its answer is lost, the gateway asks for the outcome under its next lease.
+//!
+//! `voting` decides which of these comes next, and this file carries it out.
+
+use super::state::Transaction;
+use crate::Cluster;
+use crate::voting::{Input, Output, Voting};
+use catalog::CatalogChange;
+use chrono::DateTime;
+use cluster::errors::{cut_short, not_decided, wrong_answer};
+use cluster::leader::{Answer, CommitRequest, Protocol, Request, Stage, Verdict};
+use cluster::running::Phase;
+use cluster::tasks::the_living;
+use cluster::{InjectedBug, Link};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use futures::stream::{FuturesUnordered, StreamExt};
+use proto::{ChunkId, CommitSeq, Error, NodeName, NodeTransactions, Result, Shortcut, SqlState, TableId, failpoint};
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use types::PgType;
+
+/// More rows than this do not travel through a leader in another process.
+const RELAYED_BYTES_MAX: usize = 4 << 10;
+
+/// What the gateway knows of a commit's end under its own lease.
+enum Ended {
+    Answered(Result<CommitSeq>),
+    InDoubt(Error),
+}
+
+impl Transaction {
+    /// On return the transaction has happened, durably and on all nodes, and the next snapshot shows it. Goes on when
+    /// the future is dropped.
+    ///
+    /// # Errors
+    /// Nothing happened; except under 08007, where it is not known.
+    pub async fn commit(mut self) -> Result<CommitSeq> {
+        if !self.unchecked.is_empty() {
+            return Err(Error::internal("rows were not checked against an exclusion constraint"));
+        }
+        self.note_new_sequences()?;
+        self.note_own_positions()?;
+        if !self.has_changes() {
+            let snapshot = self.snapshot.seq();
+            // Nodes that hold nothing of it any more are to forget it.
+            self.abort().await;
+            return Ok(snapshot);
+        }
+        if !self.changes.is_empty()
+            && let Err(error) = self.check_assumptions(&self.changes, &self.cluster.catalog())
+        {
+            Box::pin(self.abort()).await;
+            return Err(error);
+        }
+        let (cluster, id, before) = (Arc::clone(&self.cluster), self.id, self.cluster.snapshot());
+        let ended = cluster.mirror.see_through(AssertUnwindSafe(run(self)).catch_unwind());
+        match ended.await.map_err(|_| cut_short())? {
+            Ended::Answered(answer) => answer,
+            Ended::InDoubt(error) => Box::pin(cluster.ask_outcome(id, before)).await.unwrap_or(Err(error)),
+        }
+    }
+
+    /// Forgets everything, here and on the nodes.
+    pub async fn abort(mut self) {
+        abort(&mut self).await;
+    }
+
+    /// Once it has committed. Rows that retention has removed leave no other trace.
+    fn log_dropped_chunks(&self) {
+        let job = self.changes.iter().find_map(|change| match change {
+            CatalogChange::EndRun { job, .. } => Some(*job),
+            _ => None,
+        });
+        let mut dropped = BTreeMap::<TableId, BTreeSet<ChunkId>>::new();
+        for change in &self.changes {
+            if let CatalogChange::DropChunk { table, chunk } = change {
+                dropped.entry(*table).or_default().insert(*chunk);
+            }
+        }
+        for (id, ids) in dropped {
+            let Some(table) = self.base.table_by_id(id) else { continue };
+            let Some(hypertable) = &table.hypertable else { continue };
+            let is_time = table.column_by_id(hypertable.time_column).is_some_and(|column| {
+                matches!(column.ty.unlimited(), PgType::Timestamptz | PgType::Timestamp | PgType::Date | PgType::Uuid)
+            });
+            let shown = |bound: i64| match DateTime::from_timestamp_micros(bound) {
+                Some(time) if is_time => time.to_rfc3339(),
+                _ => bound.to_string(),
+            };
+            for chunk in self.base.chunks(id).iter().filter(|chunk| ids.contains(&chunk.id)) {
+                let (name, start, end) = (chunk.name(hypertable), shown(chunk.time.start()), shown(chunk.time.end()));
+                tracing::info!(table = %table.name, chunk = %name, %start, %end, job, "dropped a chunk");
+            }
+        }
+    }
+}
+
+impl Drop for Transaction {
+    fn drop(&mut self) {
+        if self.ended {
+            return;
+        }
+        if self.dropped || self.staging.is_empty() || tokio::runtime::Handle::try_current().is_err() {
+            self.end(Vec::new());
+            return;
+        }
+        // The same transaction again, so that it stays among the running until the nodes were told.
+        let mut rest = Transaction::at(Arc::clone(&self.cluster), self.id, self.owner, Arc::clone(&self.snapshot));
+        std::mem::swap(&mut rest.staging, &mut self.staging);
+        rest.dropped = true;
+        self.cluster.spawn(async move { abort(&mut rest).await });
+    }
+}
+
+async fn run(mut txn: Transaction) -> Ended {
+    txn.staging.close();
+    txn.announce();
+    txn.set_phase(Phase::Preparing);
+    let ended = Ending::new(&mut txn).carry_out(Rows::ToCommit).await;
+    failpoint::soon("c8");
+    ended
+}
+
+/// Tells all participants to forget the transaction. One that cannot be told now is told by the leader.
+async fn abort(txn: &mut Transaction) {
+    txn.staging.give_up_waiting();
+    txn.staging.forget_unsent();
+    if txn.staging.is_empty() {
+        return end(txn, Vec::new()).await;
+    }
+    Box::pin(Ending::new(txn).carry_out(Rows::ToAbort)).await;
+}
+
+/// On return the leader has released its locks, so that its client finds them free on any server.
+async fn end(txn: &mut Transaction, untold: Vec<NodeName>) {
+    if txn.end(untold) && txn.cluster.is_remote() {
+        // The end of the lease releases them too.
+        let _ = txn.cluster.leader.sync().await;
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Rows {
+    /// Those that were sent.
+    ToAbort,
+    /// Those that were sent, on every replica that is to vote.
+    ToCommit,
+    All,
+}
+
+/// Waits until the rows are on their nodes, and tells whether the commit needs a record.
+async fn send_rows(txn: &mut Transaction, rows: Rows) -> Result<bool> {
+    if rows == Rows::ToAbort {
+        txn.staging.arrived().await?;
+        return Err(Error::new(SqlState::SERIALIZATION_FAILURE, "the transaction was aborted"));
+    }
+    let needs_record = !txn.shortcuts.takes(Shortcut::OnePhaseCommits, txn.changes.is_empty() && txn.key.is_none());
+    let is_too_large = !needs_record && txn.cluster.is_remote() && txn.staging.sole_unsent_bytes() > RELAYED_BYTES_MAX;
+    if rows == Rows::All || is_too_large || !txn.shortcuts.allows(Shortcut::RowsWithCommit) {
+        txn.staging.flush().await?;
+    }
+    Ok(txn.enter().await?
+        || needs_record
+        || txn.cluster.is_handing_over.load(Ordering::Relaxed) && !txn.staging.is_empty())
+}
+
+struct Ending<'a> {
+    core: Voting,
+    txn: &'a mut Transaction,
+    cluster: Arc<Cluster>,
+    links: BTreeMap<NodeName, Link>,
+    calls: FuturesUnordered<BoxFuture<'static, Input>>,
+}
+
+impl<'a> Ending<'a> {
+    fn new(txn: &'a mut Transaction) -> Ending<'a> {
+        let (core, cluster) = (Voting::begin(txn.asynchronous), Arc::clone(&txn.cluster));
+        Ending { core, txn, cluster, links: BTreeMap::new(), calls: FuturesUnordered::new() }
+    }
+
+    async fn carry_out(mut self, rows: Rows) -> Ended {
+        let mut next = Some(self.flush(rows).await);
+        let ended = 'steps: loop {
+            let input = match next.take() {
+                Some(input) => input,
+                None => self.next_answer().await,
+            };
+            for output in self.core.step(input) {
+                match output {
+                    Output::Flush => next = Some(Box::pin(self.flush(Rows::All)).await),
+                    Output::Prepare(node) => self.prepare(node),
+                    Output::Abort(node) => {
+                        let (link, id) = (self.links[&node].clone(), self.txn.id);
+                        self.txn.set_phase(Phase::Aborting);
+                        self.calls.push(Box::pin(async move { Input::Aborted(node, link.abort(id).await) }));
+                    }
+                    Output::Send(protocol) => next = Some(self.send(protocol).await),
+                    Output::End(untold) => end(self.txn, untold).await,
+                    Output::Answer(answer) => break 'steps Ended::Answered(answer),
+                    Output::AskOutcome(error) => break 'steps Ended::InDoubt(error),
+                }
+            }
+        };
+        self.txn.forget();
+        ended
+    }
+
+    async fn flush(&mut self, rows: Rows) -> Input {
+        let needs_record = tokio::select! {
+            biased;
+            sent = send_rows(self.txn, rows) => sent,
+            () = self.cluster.ended.cancelled() => return Input::LeaseEnded,
+        };
+        if self.cluster.check().is_err() {
+            return Input::LeaseEnded;
+        }
+        self.links = self.txn.staging.links().into_iter().map(|link| (link.name().clone(), link)).collect();
+        failpoint::pass("g1");
+        Input::Flushed { participants: self.links.keys().cloned().collect(), needs_record }
+    }
+
+    fn prepare(&mut self, node: NodeName) {
+        let (link, unsent, id) = (self.links[&node].clone(), self.txn.staging.unsent(&node), self.txn.id);
+        let (cluster, touched) = (Arc::clone(&self.cluster), Arc::clone(&self.txn.touched));
+        let left_out = self.txn.staging.left_out().clone();
+        self.calls.push(Box::pin(async move {
+            failpoint::pass("c3");
+            the_living().await;
+            failpoint::soon("c4");
+            let vote = match unsent {
+                Some(Stage { sub, writes }) => link.stage_and_prepare(id, sub, writes),
+                None => link.prepare(id),
+            };
+            // A node with a sick disk stays up if another table needs it. This commit may not.
+            let passed_over = async {
+                let error = link.until_passed_over().await;
+                let stands_in = |other: &NodeName| {
+                    *other != node && !left_out.contains_key(other) && !cluster.nodes.is_avoided(other)
+                };
+                touched.values().all(|held| held.nodes().any(stands_in)).then_some(error)
+            };
+            let vote = tokio::select! {
+                biased;
+                vote = vote => vote,
+                Some(error) = passed_over => Err(error),
+            };
+            Input::Voted(node, vote)
+        }));
+    }
+
+    async fn next_answer(&mut self) -> Input {
+        let input = tokio::select! {
+            biased;
+            input = self.calls.next() => input.expect("until it answers, the core waits for something"),
+            () = self.cluster.ended.cancelled() => Input::LeaseEnded,
+        };
+        let Input::Voted(node, no @ Err(_)) = input else { return input };
+        if let no @ Err(_) = self.txn.staging.tolerate(&node, no) {
+            return Input::Voted(node, no);
+        }
+        self.links.remove(&node);
+        Input::LeftOut(node)
+    }
+
+    async fn send(&mut self, protocol: Protocol) -> Input {
+        failpoint::pass("g2");
+        if self.cluster.check().is_err() {
+            return Input::Answered(Verdict::Ended(Err(not_decided())));
+        }
+        let request = Request::Commit(Box::new(self.request(protocol)));
+        // Nobody here may abort it any more, not even a panic.
+        self.txn.ended = true;
+        let answer = self.cluster.leader.call(request);
+        failpoint::soon("g3");
+        let verdict = match answer.await {
+            Ok(Answer::Verdict(verdict)) => verdict,
+            other => {
+                // Only the end of the lease makes sure that the request is not taken later.
+                self.cluster.end(other.err().unwrap_or_else(wrong_answer));
+                if InjectedBug::GatewayAbortsLate.is_on() {
+                    for link in self.links.values() {
+                        let _ = link.abort(self.txn.id).await;
+                    }
+                }
+                return Input::LeaseEnded;
+            }
+        };
+        failpoint::pass("g4");
+        match &verdict {
+            Verdict::Declined | Verdict::NeedsVotes => self.txn.ended = false,
+            Verdict::Ended(Ok(seq)) => {
+                self.txn.share_keys(*seq);
+                self.txn.log_dropped_chunks();
+            }
+            Verdict::Ended(Err(_)) | Verdict::Repeated(_) => {}
+        }
+        Input::Answered(verdict)
+    }
+
+    fn request(&self, protocol: Protocol) -> CommitRequest {
+        let txn = &*self.txn;
+        let incarnation = |node: &NodeName| txn.followed.node(node).map_or(0, |node| node.incarnation);
+        CommitRequest {
+            txn: txn.id.number,
+            participants: self.links.keys().map(|node| (node.clone(), incarnation(node))).collect(),
+            protocol,
+            rows: self
+                .links
+                .keys()
+                .next()
+                .filter(|_| protocol != Protocol::TwoPhase)
+                .and_then(|node| txn.staging.unsent(node)),
+            holders: txn.holders(),
+            unreached: if self.cluster.is_remote() { self.cluster.nodes.unreached() } else { Vec::new() },
+            changes: txn.changes_to_commit(),
+            private: txn.private.clone(),
+            keys: txn.keys.clone(),
+            removals: txn.own_keys.removals.clone(),
+            written: Arc::clone(&txn.written),
+            archived: txn.archived_drops(),
+            reads: txn.reads.as_ref().map(|reads| reads.at(txn.snapshot.seq(), &txn.base)),
+            key: txn.key.clone(),
+            is_client_write: txn.is_client_write,
+            notifications: txn.notifications.clone(),
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! A write of one row by its key. The primary replica finds and changes the row, and the others get what it has staged.
+
+use super::state::Transaction;
+use crate::ingest::Blocks;
+use bytes::Bytes;
+use catalog::ChunkKey;
+use definitions::{ChunkDef, TableDef};
+use proto::failpoint::has_bug;
+use proto::metrics::METRICS;
+use proto::{Changed, ChunkWrite, Result, Slot, WriteKind};
+use std::sync::Arc;
+
+/// A write by key, and its place.
+pub struct KeyedChange<'a> {
+    pub table: &'a TableDef,
+    /// As [`Transaction::chunk_of_key`] gave it.
+    pub chunk: Arc<ChunkDef>,
+    pub time: i64,
+    /// The row gets no successor.
+    pub is_delete: bool,
+    /// That of a `WriteKind::Change`. With several replicas it must ask for the row's identity.
+    pub body: Bytes,
+}
+
+impl KeyedChange<'_> {
+    fn write(&self) -> ChunkWrite {
+        let (chunk, layout) = (self.chunk.replicas[0].id, self.table.layout());
+        ChunkWrite { chunk, layout, kind: WriteKind::Change, body: self.body.clone() }
+    }
+}
+
+impl Transaction {
+    /// The chunk of a key, with the replicas to write to. `None`: the statement needs its query.
+    ///
+    /// # Errors
+    /// As `write`.
+    pub async fn chunk_of_key(&mut self, table: &TableDef, time: i64, slot: Slot) -> Result<Option<Arc<ChunkDef>>> {
+        let sub = self.staging.sub();
+        self.follow_replicas().await?;
+        // A hand-over has come after the statement fixed its own changes, so the primary may not show them.
+        if self.staging.sub() != sub {
+            return Ok(None);
+        }
+        let has_all_columns = self.view.table_by_id(table.id).is_some_and(|now| now.next_column == table.next_column);
+        let Some(chunk) = self.view.chunks(table.id).find(time, slot).cloned() else { return Ok(None) };
+        // Cursors follow rows by their addresses.
+        if !has_all_columns || !self.watches.is_empty() || self.followed.chunk(ChunkKey::of(&chunk)).is_none() {
+            return Ok(None);
+        }
+        let held = self.touched.get(&chunk.id).cloned().unwrap_or_else(|| self.first_holders(&chunk));
+        let primary = &held.replicas[0];
+        Ok((self.can_write_to(&primary.node) && self.cluster.nodes.is_sound(primary)).then_some(held))
+    }
+
+    /// Makes the change, and ends its statement as `flush` does. `None`: nothing has happened, and the statement needs its query.
+    ///
+    /// # Errors
+    /// As `replace`.
+    pub async fn change_by_key(&mut self, change: &KeyedChange<'_>) -> Result<Option<Changed>> {
+        let replicas = &change.chunk.replicas;
+        let primary = self.cluster.nodes.link(&replicas[0].node)?;
+        self.announce();
+        let changed = match self.staging.change(primary.clone(), change.write(), replicas.len() > 1).await {
+            Ok(changed) => changed,
+            Err(error) => {
+                self.lend_reads();
+                return Err(Box::pin(self.staging.waiter().refused(&primary, &[change.write()], error)).await);
+            }
+        };
+        if let Some(changed) = changed.as_ref().filter(|changed| !changed.writes.is_empty()) {
+            self.note_change(change)?;
+            let mut blocks = Blocks::default();
+            for (rank, replica) in replicas.iter().skip(1).enumerate() {
+                for write in changed.writes.iter().filter(|_| !has_bug("change-stays-on-primary")) {
+                    blocks.add(&change.chunk, rank, &replica.node, ChunkWrite { chunk: replica.id, ..write.clone() });
+                }
+            }
+            self.send(blocks.finish()).await?;
+        }
+        self.flush().await?;
+        Ok(changed)
+    }
+
+    /// Leaves the change to the commit, if that comes next and a single node has the chunk. The commit then fails with `40001`
+    /// unless one row is changed. `false`: nothing has happened.
+    ///
+    /// # Errors
+    /// As `write`.
+    pub async fn change_at_commit(&mut self, change: &KeyedChange<'_>) -> Result<bool> {
+        let ([only], true) = (&change.chunk.replicas[..], self.staging.commits_next_block()) else { return Ok(false) };
+        self.note_change(change)?;
+        let mut blocks = Blocks::default();
+        blocks.add(&change.chunk, 0, &only.node, change.write());
+        self.send(blocks.finish()).await.map(|()| true)
+    }
+
+    fn note_change(&mut self, change: &KeyedChange<'_>) -> Result<()> {
+        let KeyedChange { table, chunk, time, is_delete, .. } = change;
+        // A node may have come or gone during the call.
+        if self.touch(chunk)?.replicas != chunk.replicas {
+            self.set_holders(Arc::clone(chunk));
+        }
+        METRICS.rows_written.add(u64::from(!is_delete));
+        match table.hypertable {
+            Some(_) if *is_delete && has_bug("removals-unmarked") => {}
+            Some(_) => self.note_written(chunk, self.has_aggregates(table).then_some(std::slice::from_ref(time))),
+            None if *is_delete => self.own_keys.note_removal(table.id),
+            None => {}
+        }
+        Ok(())
+    }
+}

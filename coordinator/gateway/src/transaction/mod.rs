@@ -1,0 +1,37 @@
+//! One transaction. `state` has its fields, and each other file one thing that it can do.
+//!
+//! `writes` stages its rows, in the `chunks` that they belong to and on their `holders`. `keyed` has a node change one row by
+//! its key. `savepoint` rolls some of that back by the `journal`, and `commit` ends it. `choice` picks the replicas that a
+//! statement reads, and `assumptions` checks its changes of the catalog against those of others.
+//!
+//! `unchecked` has the rows that exclusion constraints have yet to admit, `cached_keys` and `key_locks` serve foreign keys, and
+//! `watch` follows the rows of cursors. `numbers`, `changes` and `snapshots` fetch ids, changed times and older snapshots.
+
+mod assumptions;
+mod cached_keys;
+mod changes;
+mod choice;
+mod chunks;
+mod commit;
+mod holders;
+mod journal;
+mod key_locks;
+mod keyed;
+mod numbers;
+mod savepoint;
+mod snapshots;
+mod state;
+mod unchecked;
+mod watch;
+mod writes;
+
+pub use changes::ChangeView;
+pub use choice::{ReplicaChoice, StatementLinks};
+pub use key_locks::KeyUse;
+pub use keyed::KeyedChange;
+pub use numbers::SequenceUser;
+pub use savepoint::Savepoint;
+pub use snapshots::ExportedSnapshot;
+pub use state::Transaction;
+pub use watch::{Watch, Watched};
+pub use writes::redefined;

@@ -1,0 +1,389 @@
+//! A transaction as a session holds it: a snapshot, the catalog with its own changes, rows staged on nodes.
+
+use super::journal::{Journal, UncheckedWrite};
+use super::watch::Watches;
+use crate::key_cache::OwnKeys;
+use crate::staging::{Staging, Waiter};
+use crate::{Cluster, RowName, RowTurn};
+use catalog::{CatalogChange, CatalogState};
+use cluster::admin::Notifications;
+use cluster::cells::Written;
+use cluster::leader::{Notice, Request, Touched, wait};
+use cluster::locks::Owner;
+use cluster::running::Phase;
+use cluster::{Reads, Snapshot};
+use definitions::{KeyDef, TableDef};
+use proto::failpoint::has_bug;
+use proto::{ChunkId, CommitSeq, Error, NodeName, OwnChanges, Result, Shortcuts, SqlState, TableId, TxnId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Queues are for transactions of few rows.
+const TURNS_MAX: usize = 64;
+/// Of an idempotency key, without the names of its database and role.
+const KEY_BYTES_MAX: usize = 64;
+
+/// Dropping it aborts it in the background.
+pub struct Transaction {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) id: TxnId,
+    /// Who takes locks for it.
+    pub(crate) owner: Owner,
+    pub(crate) snapshot: Arc<Snapshot>,
+    pub(crate) exports_count: usize,
+    /// The newest when the snapshot was taken.
+    pub(crate) base: Arc<CatalogState>,
+    /// `base` and the transaction's own changes.
+    pub(crate) view: Arc<CatalogState>,
+    pub(crate) changes: Vec<CatalogChange>,
+    pub(crate) touched: Arc<Touched>,
+    /// Of hypertables. What a savepoint has taken back stays.
+    pub(crate) written: Arc<Written>,
+    /// Chunks whose rows it has made history, with the snapshot that showed them.
+    pub(crate) archived: BTreeMap<ChunkId, CommitSeq>,
+    /// The catalog by which replicas are chosen: no older than `base` once `follow_replicas` has run.
+    pub(crate) followed: Arc<CatalogState>,
+    /// That of its first write. Kept so that a replica that leaves is not removed while it has rows of this transaction.
+    pub(crate) first_snapshot: Option<Arc<Snapshot>>,
+    /// `touched` may not agree with `followed`.
+    pub(crate) must_follow: bool,
+    /// The time that it has gone back to.
+    pub(crate) as_of_us: Option<i64>,
+    /// The keys that rows were checked against, of tables that others know.
+    pub(crate) keys: BTreeMap<TableId, Vec<KeyDef>>,
+    /// Its part of the key cache.
+    pub(crate) own_keys: OwnKeys,
+    /// Chunks of `touched` that only this transaction knows.
+    pub(crate) private: BTreeSet<ChunkId>,
+    /// New chunks that concurrent transactions may write to as well.
+    pub(crate) shared: BTreeSet<(TableId, ChunkId)>,
+    /// What of the above goes when the transaction is taken back to a savepoint.
+    pub(crate) journal: Journal,
+    pub(crate) staging: Staging,
+    /// In the queues at rows that it holds. They are released with its locks.
+    pub(crate) turns: Vec<RowTurn>,
+    pub(crate) watches: Watches,
+    /// Its writes to tables with exclusion constraints.
+    pub(crate) unchecked: Vec<UncheckedWrite>,
+    pub(crate) notifications: Option<Notifications>,
+    /// It need not be durable when `commit` returns.
+    pub(crate) asynchronous: bool,
+    /// Those that its commit may take.
+    pub shortcuts: Shortcuts,
+    /// It has a client's writes, which must not commit during a restore. The cluster's own upkeep may.
+    pub(crate) is_client_write: bool,
+    /// What it has read; `None` when that may change before it commits.
+    pub(crate) reads: Option<Arc<Reads>>,
+    /// Under which it happens once, however often it is tried.
+    pub(crate) key: Option<String>,
+    pub(crate) ended: bool,
+    /// It was dropped and is being aborted. When that is cut short (the runtime ends), nothing more is tried.
+    pub(super) dropped: bool,
+}
+
+impl Transaction {
+    pub(crate) fn begin(cluster: Arc<Cluster>, owner: Owner) -> Transaction {
+        let id = cluster.txn_id(cluster.running.lock().begin(owner, cluster.clock.now_us()));
+        let snapshot = cluster.sequence.read();
+        Transaction::at(cluster, id, owner, snapshot)
+    }
+
+    pub(super) fn at(cluster: Arc<Cluster>, id: TxnId, owner: Owner, snapshot: Arc<Snapshot>) -> Transaction {
+        let waiter = Waiter::new(Arc::clone(&cluster.locks), cluster.epoch, owner);
+        // After the snapshot: the catalog must have every chunk that the snapshot shows.
+        let base = cluster.catalog.current();
+        Transaction {
+            id,
+            owner,
+            snapshot,
+            followed: Arc::clone(&base),
+            view: Arc::clone(&base),
+            base,
+            changes: Vec::new(),
+            touched: Arc::default(),
+            written: Arc::default(),
+            archived: BTreeMap::new(),
+            first_snapshot: None,
+            must_follow: false,
+            as_of_us: None,
+            exports_count: 0,
+            keys: BTreeMap::new(),
+            private: BTreeSet::new(),
+            own_keys: OwnKeys::default(),
+            shared: BTreeSet::new(),
+            journal: Journal::default(),
+            staging: Staging::new(id, waiter),
+            turns: Vec::new(),
+            watches: Default::default(),
+            asynchronous: has_bug("every-commit-asynchronous"),
+            is_client_write: false,
+            shortcuts: Shortcuts::default(),
+            reads: None,
+            key: None,
+            ended: false,
+            unchecked: Vec::new(),
+            notifications: None,
+            dropped: false,
+            cluster,
+        }
+    }
+
+    /// It reads no other database, so it does not keep their dropped chunks. `go_back` lifts that.
+    pub fn confined_to(mut self, database: &str) -> Transaction {
+        if let Ok(database) = self.base.database(database) {
+            self.snapshot = self.snapshot.confined(database.oid);
+        }
+        self
+    }
+
+    /// From now on it is SERIALIZABLE: what it reads is to be noted here, and must be unchanged when it commits.
+    pub fn reads(&mut self) -> Arc<Reads> {
+        Arc::clone(self.reads.get_or_insert_default())
+    }
+
+    /// Its commit then fails with `55000` during a restore, because running the restore again would undo it.
+    pub fn set_client_write(&mut self) {
+        self.is_client_write = true;
+    }
+
+    pub fn id(&self) -> TxnId {
+        self.id
+    }
+
+    /// The catalog as this transaction sees it: with its own changes and new chunks.
+    pub fn catalog(&self) -> &Arc<CatalogState> {
+        &self.view
+    }
+
+    /// What it reads; whoever goes on reading behind its next statement keeps it.
+    pub fn snapshot(&self) -> &Arc<Snapshot> {
+        &self.snapshot
+    }
+
+    pub fn cluster(&self) -> &Arc<Cluster> {
+        &self.cluster
+    }
+
+    /// How long it waits for another transaction that changes the same rows; `None`: till that ends.
+    pub fn set_lock_timeout(&mut self, limit: Option<Duration>) {
+        self.staging.set_wait_limit(limit);
+    }
+
+    /// Its statement has failed: what is on its way waits for nobody any more.
+    pub fn give_up_waiting(&mut self) {
+        self.staging.give_up_waiting();
+    }
+
+    pub fn has_turn(&self, row: RowName) -> bool {
+        self.turns.iter().any(|turn| turn.row == row)
+    }
+
+    /// Keeps the turns at rows that it has changed or locked, or some of them.
+    pub fn keep_turns(&mut self, turns: impl IntoIterator<Item = RowTurn>) {
+        self.turns.extend(turns.into_iter().take(TURNS_MAX - self.turns.len()));
+    }
+
+    /// Whether there is anything to commit.
+    pub fn has_changes(&self) -> bool {
+        !self.changes.is_empty() || self.staging.holds_changes()
+    }
+
+    /// Whether it has only read, and has taken no lock.
+    pub fn holds_nothing(&self) -> bool {
+        let running = self.cluster.running.lock();
+        !self.has_changes() && running.open.get(&self.id.number).is_some_and(|open| !open.is_announced)
+    }
+
+    /// A new snapshot and catalog, for the next statement of a READ COMMITTED transaction.
+    ///
+    /// # Errors
+    /// When another transaction committed what makes this one's changes impossible.
+    pub fn refresh(&mut self) -> Result<()> {
+        let snapshot = self.cluster.sequence.read_again(&self.snapshot);
+        let base = self.cluster.catalog.current();
+        if !Arc::ptr_eq(&base, &self.base) {
+            self.view = self.view_over(&base)?;
+            self.base = base;
+        }
+        self.snapshot = snapshot;
+        Ok(())
+    }
+
+    /// As `refresh`, at any isolation level, for the checks that come just before the commit.
+    ///
+    /// # Errors
+    /// Also `40001` if what it has read has changed, which the commit could not tell from the new snapshot.
+    pub fn refresh_for_commit(&mut self) -> Result<()> {
+        let (snapshot, base) = (Arc::clone(&self.snapshot), Arc::clone(&self.base));
+        self.refresh()?;
+        let Some(reads) = &self.reads else { return Ok(()) };
+        wait(self.cluster.leader.call(Request::CheckReads(reads.at(snapshot.seq(), &base)))).map(drop)
+    }
+
+    /// The snapshot and the catalog that `refresh` would give it. It keeps its own.
+    ///
+    /// # Errors
+    /// As `refresh`.
+    pub fn newest(&self) -> Result<(Arc<Snapshot>, Arc<CatalogState>)> {
+        let snapshot = self.cluster.sequence.read_again(&self.snapshot);
+        let base = self.cluster.catalog.current();
+        Ok((snapshot, if Arc::ptr_eq(&base, &self.base) { Arc::clone(&self.view) } else { self.view_over(&base)? }))
+    }
+
+    fn view_over(&self, base: &Arc<CatalogState>) -> Result<Arc<CatalogState>> {
+        if self.changes.is_empty() {
+            return Ok(Arc::clone(base));
+        }
+        self.check_assumptions(&self.changes, base)?;
+        let mut view = CatalogState::clone(base);
+        view.apply_commit(base.seq(), &self.changes)?;
+        Ok(Arc::new(view))
+    }
+
+    /// The table as this transaction found it and as it is now, if another has changed it since.
+    pub fn redefined(&self, table: TableId) -> Option<(Arc<TableDef>, Arc<TableDef>)> {
+        let newest = self.cluster.catalog.current();
+        let (known, newest) = (self.base.table_by_id(table)?, newest.table_by_id(table)?);
+        (!Arc::ptr_eq(known, newest) && known != newest).then(|| (Arc::clone(known), Arc::clone(newest)))
+    }
+
+    /// Whether another transaction has dropped the table, or changed the tree of partitions that it is part of, or is now.
+    pub fn has_outdated_tree(&self, table: TableId) -> bool {
+        let newest = self.cluster.catalog.current();
+        let is_in_tree = |catalog: &CatalogState| catalog.table_by_id(table).is_some_and(|it| !it.partition.is_empty());
+        if Arc::ptr_eq(&newest, &self.base) {
+            return false;
+        }
+        if !is_in_tree(&newest) && !is_in_tree(&self.base) {
+            return self.base.table_by_id(table).is_some() && newest.table_by_id(table).is_none();
+        }
+        let (known, now) = (self.base.tree(self.base.root_of(table)), newest.tree(newest.root_of(table)));
+        known.len() != now.len()
+            || known.into_iter().zip(now).any(|(known, now)| !Arc::ptr_eq(known, now) && known != now)
+    }
+
+    /// Before it reads rows. A commit shows in the catalog a moment before it does in snapshots: in between, a table that it has filled
+    /// anew would seem empty, and partials older than they are said to be.
+    ///
+    /// # Errors
+    /// When that commit will not show here any more.
+    pub async fn align_snapshot(&mut self) -> Result<()> {
+        let rewritten = self.base.rewritten();
+        if self.snapshot.seq() < rewritten {
+            self.cluster.leader.call(Request::AwaitVisible(rewritten)).await?;
+            self.snapshot = self.snapshot.later(rewritten);
+        }
+        Ok(())
+    }
+
+    /// Changes the catalog as this transaction sees it; everybody else sees it after the commit.
+    ///
+    /// # Errors
+    /// The change is refused and not recorded; the transaction may go on.
+    pub fn change(&mut self, change: CatalogChange) -> Result<()> {
+        Arc::make_mut(&mut self.view).apply(&change)?;
+        self.changes.push(change);
+        Ok(())
+    }
+
+    /// Whether rows were written, so that reads see more than others do.
+    pub fn has_rows(&self) -> bool {
+        self.staging.holds_changes()
+    }
+
+    /// Waits until the nodes have everything that was written so far, and have found nothing wrong with it. Behind the last
+    /// statement `commit` may find that out, too.
+    pub async fn flush(&mut self) -> Result<()> {
+        self.staging.end_statement().await?;
+        self.check_holders()
+    }
+
+    /// Nothing but `commit` comes behind the next statement, which can be repeated: what another transaction has against it,
+    /// `commit` may be the first to find out. It does not wait then, but fails.
+    pub fn set_last_statement(&mut self) {
+        self.staging.set_last_statement();
+    }
+
+    /// What it has written so far, and nothing that it writes later; `None` when that is nothing. Waits for rows on their way.
+    pub async fn own_changes(&mut self) -> Result<Option<OwnChanges>> {
+        self.staging.flush().await?;
+        // What a new holder is given must lie below `until`.
+        self.follow_replicas().await?;
+        let until = self.staging.close_sub()?;
+        Ok(self.has_rows().then_some(OwnChanges { txn: self.id, until }))
+    }
+
+    /// A crash of its node just after the commit may undo it, as a whole. Only where a single node decides: what several
+    /// must agree on, and every change of the catalog, is durable all the same.
+    pub fn set_asynchronous(&mut self) {
+        self.asynchronous = true;
+    }
+
+    /// A transaction with this key happens once within the scope (names of whoever chose the key): when one was committed before, `commit` applies nothing and is right all
+    /// the same. Costs the way of several participants even for one.
+    ///
+    /// # Errors
+    /// 54000 for a key that is too long to be remembered.
+    pub fn set_key(&mut self, scope: &[&str], key: &str) -> Result<()> {
+        if key.len() > KEY_BYTES_MAX {
+            let text = format!("an idempotency key of {} bytes is longer than the {KEY_BYTES_MAX} allowed", key.len());
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
+        }
+        // No name has a zero byte.
+        self.key = Some([scope, &[key]].concat().join("\0"));
+        Ok(())
+    }
+
+    /// The leader sends them when the commit is visible, if the transaction has changes.
+    pub fn set_notifications(&mut self, notifications: Notifications) {
+        self.notifications = Some(notifications);
+    }
+
+    /// See `Locks::announce`.
+    pub(crate) fn announce(&self) {
+        self.cluster.locks.announce(self.id.number);
+    }
+
+    pub(crate) fn set_phase(&self, phase: Phase) {
+        self.cluster.running.lock().set_phase(self.id.number, phase);
+    }
+
+    /// Ends it without a commit. The `untold` nodes may still have its rows. Returns whether the leader had to be told.
+    pub(crate) fn end(&mut self, mut untold: Vec<NodeName>) -> bool {
+        let was_announced = self.forget();
+        if was_announced {
+            untold.extend(self.staging.left_out().keys().cloned());
+            self.cluster.leader.notify(Notice::End { txn: self.id.number, untold });
+        }
+        was_announced
+    }
+
+    /// Removes it from the gateway's own tables. Returns whether it was announced.
+    pub(crate) fn forget(&mut self) -> bool {
+        self.ended = true;
+        self.turns.clear();
+        self.cluster.running.lock().open.remove(&self.id.number).is_some_and(|open| open.is_announced)
+    }
+}
+
+impl Cluster {
+    pub fn begin(self: &Arc<Self>) -> Transaction {
+        self.begin_for(self.locks.nameless())
+    }
+
+    /// A transaction of a session that may hold locks, too.
+    pub fn begin_for(self: &Arc<Self>, owner: Owner) -> Transaction {
+        Transaction::begin(Arc::clone(self), owner)
+    }
+
+    /// Changes the catalog in a transaction of its own.
+    ///
+    /// # Errors
+    /// As `Transaction::change` and `Transaction::commit`.
+    pub async fn change(self: &Arc<Self>, changes: Vec<CatalogChange>) -> Result<()> {
+        let mut transaction = self.begin();
+        changes.into_iter().try_for_each(|change| transaction.change(change))?;
+        transaction.commit().await.map(drop)
+    }
+}

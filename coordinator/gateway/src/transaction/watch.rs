@@ -1,0 +1,179 @@
+//! Tells an open cursor which of the rows and tables that it depends on its own transaction has changed since.
+//!
+//! Rows are watched by address. But a row may have moved into a new segment, or be read from another replica, before it is removed.
+//! So a removal from a part that the cursor has not seen is noted by its replica identity, which the cursor's rows are compared with.
+
+use super::state::Transaction;
+use crate::Cluster;
+use crate::ingest::Addresses;
+use arrow::array::UInt32Array;
+use definitions::TableDef;
+use parking_lot::Mutex;
+use proto::{ChunkLayout, ChunkWrite, Error, NodeName, NodeTransactions, Result, SubTxn, TableId, TxnId, WriteKind};
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Weak};
+
+/// The identities that a watch keeps beyond one for each of its rows.
+const SPARE_IDENTITIES_MAX: usize = 100_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Watched {
+    /// Any of its rows.
+    Table(TableId),
+    /// By its address: replica, part and row.
+    Row((i64, i64, i64)),
+}
+
+pub struct Watch {
+    cluster: Arc<Cluster>,
+    txn: TxnId,
+    /// Those of the watched rows, by replica.
+    parts: HashMap<i64, HashSet<i64>>,
+    state: Mutex<State>,
+}
+
+/// The rows that were removed from a watched replica's chunk under addresses that the watch does not know.
+struct Moved {
+    node: NodeName,
+    layout: ChunkLayout,
+    has_key: bool,
+    identities: HashMap<u128, SubTxn>,
+    /// There were too many to keep.
+    is_incomplete: bool,
+}
+
+#[derive(Default)]
+struct State {
+    is_changed: HashMap<Watched, bool>,
+    moved: HashMap<i64, Moved>,
+    /// The first change of each, in their order.
+    changes: Vec<(SubTxn, Watched)>,
+}
+
+/// Those of one transaction. A watch ends when its cursor drops it.
+#[derive(Default)]
+pub(crate) struct Watches(Vec<Weak<Watch>>);
+
+impl Watch {
+    /// Whether the transaction has updated or deleted the row that had this address.
+    ///
+    /// # Errors
+    /// `0A000` or `40001` if the row may have moved and cannot be recognized.
+    pub async fn is_removed(&self, address: (i64, i64, i64)) -> Result<bool> {
+        let (node, writes) = {
+            let state = self.state.lock();
+            if state.is_changed.get(&Watched::Row(address)) == Some(&true) {
+                return Ok(true);
+            }
+            let Some(moved) = state.moved.get(&address.0) else { return Ok(false) };
+            (moved.node.clone(), Addresses::one(address).writes(&moved.layout, WriteKind::Lock)?)
+        };
+        let own = self.identities(&node, writes).await?;
+        let state = self.state.lock();
+        let moved = &state.moved[&address.0];
+        match own.iter().any(|identity| moved.identities.contains_key(identity)) {
+            // Without a key, the row that was removed may be a duplicate of this one.
+            true if moved.has_key => Ok(true),
+            false if !moved.is_incomplete => Ok(false),
+            _ => Err(Error::unsupported("fetching a locked row that its transaction may have changed after it moved")
+                .hint("Fetch the rows before you change the table, or declare the cursor without FOR UPDATE.")),
+        }
+    }
+
+    pub fn has_changes(&self) -> bool {
+        let state = self.state.lock();
+        !state.changes.is_empty() || !state.moved.is_empty()
+    }
+
+    /// Whether a watched row may have got this address. Within a replica, rows move only into segments, whose parts are positive.
+    fn may_be_moved(&self, (replica, part, _): (i64, i64, i64)) -> bool {
+        self.parts.get(&replica).map_or(!self.parts.is_empty(), |parts| part > 0 && !parts.contains(&part))
+    }
+
+    async fn identities(&self, node: &NodeName, writes: Vec<ChunkWrite>) -> Result<Vec<u128>> {
+        let mut all = Vec::new();
+        for body in self.cluster.nodes.link(node)?.identify(self.txn, writes).await? {
+            all.extend(replication::identity::decode(&body)?.into_iter().flat_map(|group| group.rows));
+        }
+        Ok(all)
+    }
+}
+
+impl Watches {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn note(&self, sub: SubTxn, changed: impl IntoIterator<Item = Watched> + Clone) {
+        for watch in self.0.iter().filter_map(Weak::upgrade) {
+            let mut state = watch.state.lock();
+            for watched in changed.clone() {
+                if state.is_changed.get(&watched) == Some(&false) {
+                    state.is_changed.insert(watched, true);
+                    state.changes.push((sub, watched));
+                }
+            }
+        }
+    }
+
+    pub(crate) fn rollback_to(&self, sub: SubTxn) {
+        for watch in self.0.iter().filter_map(Weak::upgrade) {
+            let mut state = watch.state.lock();
+            state.moved.values_mut().for_each(|moved| moved.identities.retain(|_, own| *own < sub));
+            while let Some((_, watched)) = state.changes.pop_if(|(own, _)| *own >= sub) {
+                state.is_changed.insert(watched, false);
+            }
+        }
+    }
+}
+
+impl Transaction {
+    /// Records which of these the transaction changes from now on.
+    pub fn watch(&mut self, all: Vec<Watched>) -> Arc<Watch> {
+        let mut parts = HashMap::<i64, HashSet<i64>>::new();
+        for watched in &all {
+            if let Watched::Row((replica, part, _)) = *watched {
+                parts.entry(replica).or_default().insert(part);
+            }
+        }
+        let is_changed = all.into_iter().map(|watched| (watched, false)).collect();
+        let state = Mutex::new(State { is_changed, ..State::default() });
+        let watch = Arc::new(Watch { cluster: Arc::clone(&self.cluster), txn: self.id, parts, state });
+        self.watches.0.retain(|other| other.strong_count() > 0);
+        self.watches.0.push(Arc::downgrade(&watch));
+        watch
+    }
+
+    /// Notes the identities of those among the `removed` rows that may be watched under another address.
+    pub(crate) async fn note_moved(&mut self, table: &TableDef, removed: &Addresses) -> Result<()> {
+        let watches = self.watches.0.iter().filter_map(Weak::upgrade).collect::<Vec<_>>();
+        for watch in watches {
+            let unknown = (0..removed.len() as u32)
+                .filter(|row| watch.may_be_moved(removed.get(*row as usize)))
+                .collect::<Vec<_>>();
+            let writes = removed.chosen(&UInt32Array::from(unknown))?.writes(&table.layout(), WriteKind::Delete)?;
+            let read = self.chunks_of(table, &writes);
+            for write in writes {
+                let Some((chunk, read_at)) = read.get(&write.chunk) else { continue };
+                let watched = chunk.replicas.iter().find(|replica| watch.parts.contains_key(&i64::from(replica.id.0)));
+                let Some(replica) = watched else { continue };
+                let identities = watch.identities(read_at, vec![write]).await?;
+                let mut state = watch.state.lock();
+                let kept_count = state.moved.values().map(|moved| moved.identities.len()).sum::<usize>();
+                let fits = kept_count + identities.len() <= state.is_changed.len() + SPARE_IDENTITIES_MAX;
+                let moved = state.moved.entry(i64::from(replica.id.0)).or_insert_with(|| Moved {
+                    node: replica.node.clone(),
+                    layout: table.layout(),
+                    has_key: table.primary_key().is_some(),
+                    identities: HashMap::new(),
+                    is_incomplete: false,
+                });
+                moved.is_incomplete |= !fits;
+                for identity in identities.into_iter().filter(|_| fits) {
+                    moved.identities.entry(identity).or_insert(self.staging.sub());
+                }
+            }
+        }
+        Ok(())
+    }
+}

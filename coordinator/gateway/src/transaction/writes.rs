@@ -1,0 +1,357 @@
+//! A transaction's rows, removals and locks on their way to the replicas of their chunks.
+//!
+//! Each replica judges unique keys and conflicting removals by itself. Where there is something to judge, they are asked one
+//! after the other, the primary first, so that two writers do not each win on one.
+
+use super::journal::Noted;
+use super::state::Transaction;
+use super::watch::Watched;
+use crate::ingest;
+use crate::ingest::{Addresses, Block, Blocks};
+use arrow::array::RecordBatch;
+use catalog::{CatalogChange, CatalogState};
+use cluster::errors::is_node_failure;
+use definitions::{ChunkDef, TableDef};
+use proto::metrics::METRICS;
+use proto::upsert::Overwrite;
+use proto::{ChunkWrite, Error, NodeName, NodeTransactions, Reaction, ReplicaId, Result, SqlState, WriteKind};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use types::PgType;
+
+/// Chunks one transaction may write to. More is a wrong chunk interval, and would exhaust nodes and catalog.
+const CHUNKS_MAX: usize = 10_000;
+/// The first cluster version whose nodes store arrays of intervals.
+const INTERVAL_ARRAYS_VERSION: u32 = 24;
+
+impl Transaction {
+    /// Rows for `table`, whose columns the batch has in order. Some may still be on their way to the nodes on return;
+    /// how many is bounded, so that a fast client waits for slow nodes. Returns the number of rows.
+    ///
+    /// # Errors
+    /// 23502 for NULL where none may be, the nodes' errors. After one, go back to a savepoint or abort.
+    pub async fn write(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
+        self.follow_replicas().await?;
+        let rows = batch.num_rows() as u64;
+        let blocks = self.routed(table, batch, table.checks_keys()).await?;
+        self.send(blocks).await?;
+        Ok(rows)
+    }
+
+    /// Whether `upsert` may be called. Cursors follow rows by their addresses, which it does not learn.
+    pub fn can_upsert(&self, table: &TableDef) -> bool {
+        self.watches.is_empty()
+            && self.view.table_by_id(table.id).is_some_and(|now| now.next_column == table.next_column)
+    }
+
+    /// As `write`, but the rows replace the committed rows that have their keys.
+    ///
+    /// # Errors
+    /// As `write` and `remove`. 23505 for a row that a node has not replaced.
+    pub async fn upsert(&mut self, table: &TableDef, batch: RecordBatch, overwrite: &Overwrite) -> Result<u64> {
+        self.follow_replicas().await?;
+        let rows = batch.num_rows() as u64;
+        let mut blocks = self.routed(table, batch, true).await?;
+        for write in blocks.iter_mut().flat_map(|block| &mut block.writes) {
+            write.kind = WriteKind::Upsert;
+            write.body = overwrite.encode(std::mem::take(&mut write.body));
+        }
+        self.send(blocks).await.map(|()| rows)
+    }
+
+    async fn routed(&mut self, table: &TableDef, batch: RecordBatch, ranked: bool) -> Result<Vec<Block>> {
+        let has_intervals =
+            |ty: &PgType| matches!(ty, PgType::Array(_)) && *ty.innermost().0.unlimited() == PgType::Interval;
+        if table.columns.iter().any(|column| has_intervals(&column.ty)) {
+            self.view.check_version(INTERVAL_ARRAYS_VERSION, "storing an array of intervals")?;
+        }
+        METRICS.rows_written.add(batch.num_rows() as u64);
+        let mut blocks = Blocks::default();
+        if table.partition.is_empty() {
+            self.route_to_chunks(table, batch, ranked, &mut blocks).await?;
+        } else {
+            let parts = self.cluster.router(&self.view, table)?.split(&batch)?;
+            for (partition, rows) in parts {
+                self.route_to_chunks(&partition, rows, ranked, &mut blocks).await?;
+            }
+        }
+        Ok(blocks.finish())
+    }
+
+    async fn route_to_chunks(
+        &mut self,
+        table: &TableDef,
+        batch: RecordBatch,
+        ranked: bool,
+        blocks: &mut Blocks,
+    ) -> Result<()> {
+        let batch = ingest::check(table, batch)?;
+        self.note_unchecked(table, &batch);
+        self.watches.note(self.staging.sub(), [Watched::Table(table.id)]);
+        let batch = self.cluster.with_computed_keys(table, batch).await?;
+        let referenced = (!table.referenced_by.is_empty()).then(|| batch.clone());
+        let routed = self.route(table, batch).await?;
+        if let Some(rows) = referenced {
+            self.cache_written_keys(table, &rows);
+        }
+        if let Some((at, _)) = table.time_column() {
+            for (chunk, rows) in &routed {
+                let times = self
+                    .has_aggregates(table)
+                    .then(|| definitions::continuous::times_of(rows.column(at)))
+                    .transpose()?;
+                self.note_written(chunk, times.as_ref().map(|times| &times.values()[..]));
+            }
+        }
+        blocks.add_rows(&table.layout(), routed, ranked)
+    }
+
+    /// Only then is it worth knowing at which times rows change.
+    pub(super) fn has_aggregates(&self, table: &TableDef) -> bool {
+        self.view.aggregates_over(table.id).next().is_some()
+    }
+
+    /// Lets the waiter judge a duplicate key by what the transaction has read.
+    pub(super) fn lend_reads(&mut self) {
+        if let Some(reads) = &self.reads {
+            self.staging.waiter().reads = Some((Arc::clone(reads), self.snapshot.seq(), Arc::clone(&self.base)));
+        }
+    }
+
+    /// Rank by rank.
+    pub(super) async fn send(&mut self, blocks: Vec<Block>) -> Result<()> {
+        self.lend_reads();
+        let mut rank = 0;
+        for block in blocks {
+            if std::mem::replace(&mut rank, block.rank) < block.rank {
+                self.staging.flush().await?;
+            }
+            self.staging.send(self.cluster.nodes.link(&block.node)?, block).await?;
+        }
+        self.check_holders()
+    }
+
+    /// Removes rows and writes their successors: in one call to each replica where a single node has both, else all removals
+    /// first, so that keys are free when the new rows come.
+    ///
+    /// # Errors
+    /// As `remove` and `write`.
+    pub async fn replace(&mut self, table: &TableDef, rows: &Addresses, new: RecordBatch) -> Result<()> {
+        let mut removals = self.claims(table, rows, WriteKind::Delete).await?;
+        let blocks = self.routed(table, new, true).await?;
+        let go_together = |(rank, (removal, block)): (usize, (&Block, &Block))| {
+            [removal.rank, block.rank] == [rank; 2] && removal.node == block.node && block.has_room_for(&removal.writes)
+        };
+        if removals.len() == blocks.len() && removals.iter().zip(&blocks).enumerate().all(go_together) {
+            for (removal, block) in removals.iter_mut().zip(blocks) {
+                removal.is_replicated &= block.is_replicated;
+                removal.writes.extend(block.writes);
+            }
+            return self.send(removals).await;
+        }
+        self.send_claims(removals).await?;
+        self.staging.flush().await?;
+        self.send(blocks).await
+    }
+
+    /// Removes rows of `table`, none of them named twice: one node after the other, so that two who want the same rows do not
+    /// wait for each other. Those of a single node may still be on their way on return, as with `write`.
+    ///
+    /// # Errors
+    /// 40001 when a row was changed or moved since it was read. After one, go back to a savepoint or abort.
+    pub async fn remove(&mut self, table: &TableDef, rows: &Addresses) -> Result<()> {
+        self.claim(table, rows, WriteKind::Delete).await
+    }
+
+    /// Removes rows, or locks them until the transaction ends.
+    ///
+    /// # Errors
+    /// As `remove`.
+    pub async fn claim(&mut self, table: &TableDef, rows: &Addresses, kind: WriteKind) -> Result<()> {
+        let claims = self.claims(table, rows, kind).await?;
+        self.send_claims(claims).await
+    }
+
+    /// Waits for the open transactions that remove or update these rows, and takes no lock. Returns whether all rows are still at
+    /// their addresses. If they are not, the newest snapshot shows what has become of them.
+    ///
+    /// # Errors
+    /// Those of waiting for a lock; 40001 when the replica that was read is gone.
+    pub async fn outlast_removers(&mut self, table: &TableDef, rows: &Addresses) -> Result<bool> {
+        let writes = rows.writes(&table.layout(), WriteKind::Delete)?;
+        let (mut read, mut by_node) = (self.chunks_of(table, &writes), BTreeMap::<NodeName, Vec<ChunkWrite>>::new());
+        for write in writes {
+            let (chunk, node) = read.remove(&write.chunk).ok_or_else(replica_gone)?;
+            self.check_not_dropped(&chunk)?;
+            by_node.entry(node).or_default().push(write);
+        }
+        let (txn, waiter, mut are_unchanged) = (self.id, self.staging.waiter().clone(), true);
+        for (node, writes) in by_node {
+            let link = self.cluster.nodes.link(&node)?;
+            let check = || {
+                let (link, writes) = (link.clone(), writes.clone());
+                async move { link.check_unremoved(txn, writes).await }
+            };
+            let checked = match waiter.repeat(None, check).await {
+                Err(error) if error.code == SqlState::SERIALIZATION_FAILURE => {
+                    are_unchanged = false;
+                    waiter.await_changes(&link, &writes).await
+                }
+                checked => checked,
+            };
+            checked.map_err(gone_if_failed)?;
+        }
+        Ok(are_unchanged)
+    }
+
+    /// An address means something only to the replica that was read. The others get what that one says of the row.
+    async fn claims(&mut self, table: &TableDef, rows: &Addresses, kind: WriteKind) -> Result<Vec<Block>> {
+        // A successor would lack the values of columns that the statement does not know.
+        if self.view.table_by_id(table.id).is_some_and(|now| now.next_column > table.next_column) {
+            return Err(redefined(&table.name));
+        }
+        self.follow_replicas().await?;
+        let mut blocks = Blocks::default();
+        if kind == WriteKind::Delete {
+            let removed = (0..rows.len()).map(|row| Watched::Row(rows.get(row)));
+            self.watches.note(self.staging.sub(), removed.chain([Watched::Table(table.id)]));
+            if !self.watches.is_empty() {
+                Box::pin(self.note_moved(table, rows)).await?;
+            }
+        }
+        let mut to_identify = BTreeMap::<NodeName, (Vec<Arc<ChunkDef>>, Vec<ChunkWrite>)>::new();
+        let times = if self.has_aggregates(table) { rows.times_by_replica() } else { BTreeMap::new() };
+        let writes = rows.writes(&table.layout(), kind)?;
+        let mut read = self.chunks_of(table, &writes);
+        for mut write in writes {
+            let (chunk, read_at) = read.remove(&write.chunk).ok_or_else(replica_gone)?;
+            if chunk.table != table.id {
+                write.layout = self.view.table_by_id(chunk.table).ok_or_else(replica_gone)?.layout();
+            }
+            let held = self.touch(&chunk)?;
+            if kind == WriteKind::Delete && table.hypertable.is_none() && !rows.keeps_keys {
+                self.own_keys.note_removal(chunk.table);
+            }
+            if kind == WriteKind::Delete
+                && table.hypertable.is_some()
+                && !proto::failpoint::has_bug("removals-unmarked")
+            {
+                self.note_written(&chunk, times.get(&write.chunk).map(Vec::as_slice));
+            }
+            match &held.replicas[..] {
+                [only] if only.id == write.chunk => blocks.add(&held, 0, &read_at, write),
+                _ => to_identify.entry(read_at).or_default().extend([(held, write)]),
+            }
+        }
+        for (node, (chunks, writes)) in to_identify {
+            let bodies = self.cluster.nodes.link(&node)?.identify(self.id, writes.clone()).await;
+            let bodies = bodies.map_err(gone_if_failed)?;
+            for ((held, write), identities) in chunks.iter().zip(writes).zip(bodies) {
+                for (rank, replica) in held.replicas.iter().enumerate() {
+                    let body = if replica.id == write.chunk { write.body.clone() } else { identities.clone() };
+                    blocks.add(held, rank, &replica.node, ChunkWrite { chunk: replica.id, body, ..write.clone() });
+                }
+            }
+        }
+        Ok(blocks.finish())
+    }
+
+    /// The chunk that each write's replica belongs to, or did when the statement began, and the replica's node. The writes are
+    /// sorted by replica.
+    pub(crate) fn chunks_of(
+        &self,
+        table: &TableDef,
+        writes: &[ChunkWrite],
+    ) -> BTreeMap<ReplicaId, (Arc<ChunkDef>, NodeName)> {
+        let mut found = BTreeMap::new();
+        for chunk in [&self.view, &self.followed].into_iter().flat_map(|catalog| catalog.chunks_in(table.id)) {
+            for replica in &chunk.replicas {
+                if writes.binary_search_by_key(&replica.id, |write| write.chunk).is_ok() {
+                    found.entry(replica.id).or_insert_with(|| (Arc::clone(chunk), replica.node.clone()));
+                }
+            }
+            if found.len() == writes.len() {
+                break;
+            }
+        }
+        found
+    }
+
+    async fn send_claims(&mut self, claims: Vec<Block>) -> Result<()> {
+        let several = claims.len() > 1;
+        for block in claims {
+            self.staging.send(self.cluster.nodes.link(&block.node)?, block).await?;
+            if several {
+                self.staging.flush().await?;
+            }
+        }
+        self.check_holders()
+    }
+
+    /// Adds a chunk for this range of time, with the age and the mark of the `former` one. The hypertable has no space dimension,
+    /// the caller has excluded its other writers, and rows must follow.
+    ///
+    /// # Errors
+    /// `40001` if the range is not free; as `write` if no node can take the chunk.
+    pub async fn add_successor(&mut self, table: &TableDef, time: proto::TimeRange, former: &ChunkDef) -> Result<()> {
+        self.follow_replicas().await?;
+        let placed = self.private_chunk(table, (time.start(), proto::slots::NULL_SLOT), former.created_us)?;
+        let chunk = Arc::new(ChunkDef { time, compressed: former.compressed, ..placed });
+        self.touch(&chunk)?;
+        self.change(CatalogChange::AddChunk(chunk))
+    }
+
+    /// Notes that the chunk is written to, and against which keys its rows are checked. Gives it with the replicas to write to.
+    pub(crate) fn touch(&mut self, chunk: &Arc<ChunkDef>) -> Result<Arc<ChunkDef>> {
+        let sub = self.staging.sub();
+        if !self.touched.contains_key(&chunk.id) {
+            if self.touched.len() == CHUNKS_MAX && self.restored().is_none() {
+                let text = format!("a transaction cannot write to more than {CHUNKS_MAX} chunks");
+                let hint = "Use a longer chunk time interval, or several transactions.";
+                return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text).hint(hint));
+            }
+            self.check_not_dropped(chunk)?;
+            if self.first_snapshot.is_none() {
+                self.announce();
+                self.first_snapshot = Some(Arc::clone(self.snapshot()));
+            }
+            self.set_holders(self.first_holders(chunk));
+        }
+        if let Some(table) = self.base.table_by_id(chunk.table) {
+            self.keys.entry(chunk.table).or_insert_with(|| {
+                self.journal.push(sub, Noted::Keys(chunk.table));
+                table.keys.clone()
+            });
+        }
+        Ok(Arc::clone(&self.touched[&chunk.id]))
+    }
+
+    /// The snapshot still shows the rows of a chunk that was dropped since, but they must not be locked or count as duplicates.
+    fn check_not_dropped(&self, chunk: &ChunkDef) -> Result<()> {
+        let has_chunk = |catalog: &CatalogState| catalog.chunks(chunk.table).contains(chunk);
+        if has_chunk(&self.cluster.catalog()) || !has_chunk(&self.base) {
+            return Ok(());
+        }
+        Err(Error::new(
+            SqlState::SERIALIZATION_FAILURE,
+            "could not serialize access due to a concurrent drop of chunks",
+        ))
+    }
+}
+
+/// For a statement that was planned for the table as it was before.
+pub fn redefined(table: &str) -> Error {
+    let text = format!("could not serialize access due to a concurrent change of table \"{table}\"");
+    Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("The transaction might succeed if retried.")
+}
+
+/// For an error of the replica that was read.
+fn gone_if_failed(error: Error) -> Error {
+    if is_node_failure(&error) { replica_gone().detail(error.message) } else { error }
+}
+
+/// The statement can run again, and reads another one then.
+fn replica_gone() -> Error {
+    let text = "could not serialize access: the replica that was read has moved or is not available";
+    Error::new(SqlState::SERIALIZATION_FAILURE, text).reaction(Reaction::Abort)
+}

@@ -1,0 +1,75 @@
+//! Answers from the change maps, and fills them with what only the nodes know.
+
+use crate::Sequencer;
+use cluster::InjectedBug;
+use cluster::cells::MINUTE_US;
+use definitions::ChunkDef;
+use futures::future::join_all;
+use proto::failpoint::has_bug;
+use proto::{ChunkId, CommitSeq, NodeChunks, NodeName, Result, TableId, TimeRanges};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// For so long after a write, a chunk is expected to get another.
+const ACTIVE_US: u64 = 10 * MINUTE_US;
+
+impl Sequencer {
+    /// The times of each of the table's chunks that may have changed after this commit. Unchanged chunks are left out.
+    pub(crate) fn changed(&self, table: TableId, after: CommitSeq) -> BTreeMap<ChunkId, TimeRanges> {
+        let (catalog, maps) = (self.catalog(), self.change_maps.read());
+        let changed =
+            catalog.chunks(table).iter().map(|chunk| (chunk.id, TimeRanges::from_iter(maps.changed(chunk, after))));
+        let is_missed = |chunk: &ChunkId| {
+            InjectedBug::StaleChangeMaps.is_on() && maps.newest(*chunk).is_some_and(|(seq, _)| seq >= self.snapshot())
+        };
+        changed.filter(|(chunk, times)| !times.is_empty() && !is_missed(chunk)).collect()
+    }
+
+    /// Whether rows of the chunk have changed in the last minutes.
+    pub fn is_being_written(&self, chunk: ChunkId) -> bool {
+        let newest = self.change_maps.read().newest(chunk);
+        newest.is_some_and(|(_, then)| self.clock.now_us().abs_diff(then) < ACTIVE_US) && !has_bug("late-rows-dropped")
+    }
+
+    /// Of the replicas that the chunks prefer.
+    pub(crate) async fn ask_last_commits(&self, chunks: &[Arc<ChunkDef>]) -> Result<()> {
+        let mut by_node = BTreeMap::<&NodeName, Vec<&ChunkDef>>::new();
+        chunks.iter().for_each(|chunk| by_node.entry(&chunk.preferred().node).or_default().push(chunk));
+        let mut calls = Vec::new();
+        for (node, chunks) in by_node {
+            calls.push(async move {
+                let replicas = chunks.iter().map(|chunk| chunk.preferred().id).collect();
+                let lasts = self.nodes.link(node)?.last_commits(replicas).await?;
+                let mut maps = self.change_maps.write();
+                chunks.iter().zip(lasts).for_each(|(chunk, last)| maps.learn(chunk.id, last));
+                Ok(())
+            });
+        }
+        join_all(calls).await.into_iter().collect()
+    }
+
+    /// As long as the cluster is there.
+    pub(crate) fn keep_change_maps(self: &Arc<Self>) {
+        let mut pruned = CommitSeq::ZERO;
+        self.repeat(self.options.check_interval, move |sequencer| {
+            let tip = sequencer.tip.lock();
+            if std::mem::replace(&mut pruned, tip.catalog.seq()) < tip.catalog.seq() {
+                sequencer.change_maps.write().prune(&tip.catalog);
+            }
+            drop(tip);
+            let catalog = sequencer.catalog();
+            let tables = catalog.tables().filter(|table| catalog.aggregates_over(table.id).next().is_some());
+            let unknown = tables
+                .flat_map(|table| catalog.chunks(table.id).iter())
+                .filter(|chunk| !sequencer.change_maps.read().is_known(chunk.id));
+            let at_sound = |chunk: &Arc<ChunkDef>| {
+                Some(Arc::new(
+                    chunk.with(vec![chunk.in_sync().find(|replica| sequencer.nodes.is_sound(replica))?.clone()]),
+                ))
+            };
+            let unknown = unknown.filter_map(at_sound).collect::<Vec<_>>();
+            // A node that does not answer is asked again.
+            async move { drop(sequencer.ask_last_commits(&unknown).await) }
+        });
+    }
+}

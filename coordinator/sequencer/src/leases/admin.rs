@@ -1,0 +1,67 @@
+//! The leader's answers to the requests of `cluster::admin`.
+
+use crate::Sequencer;
+use cluster::admin::{AdminAnswer, AdminRequest};
+use proto::Result;
+use serde::Serialize;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+use types::{TimeZone, ZoneFiles};
+
+impl Sequencer {
+    /// `ended` fires at the end of the caller's lease.
+    pub(crate) async fn admin(
+        self: &Arc<Self>,
+        lease: u32,
+        ended: CancellationToken,
+        request: AdminRequest,
+    ) -> Result<AdminAnswer> {
+        let mailboxes = &self.mailboxes;
+        match request {
+            AdminRequest::AddNode(new) => answer(self.add_node(new).await),
+            AdminRequest::RestoreStaleNode { node, accept_data_loss } => {
+                let catalog = self.catalog();
+                answer(self.restore_stale_node(catalog.node(&node)?, accept_data_loss).await)
+            }
+            AdminRequest::Verify(chunk) => {
+                let verified = self.verify(chunk).await;
+                answer(Ok((verified.digests, verified.differ)))
+            }
+            AdminRequest::Replicas { database } => {
+                let (catalog, mut listed) = (self.catalog(), Vec::new());
+                for table in catalog.tables().filter(|table| table.database == database) {
+                    for chunk in catalog.chunks(table.id).iter() {
+                        listed.extend(chunk.replicas.iter().map(|one| (one.id, self.replica_status(chunk, one))));
+                    }
+                }
+                answer(Ok(listed))
+            }
+            AdminRequest::HasReached(goal) => answer(self.has_reached(&goal)),
+            AdminRequest::Status { asking_pid } => answer(Ok(self.status(asking_pid))),
+            AdminRequest::Waits => answer(Ok(self.waits())),
+            AdminRequest::TimeZones { digest } => answer(Ok((digest != TimeZone::digest()).then(ZoneFiles::encode))),
+            AdminRequest::OpenMailbox { server } => {
+                mailboxes.open(lease, server, ended);
+                answer(Ok(()))
+            }
+            AdminRequest::ReceiveMail(backlog) => answer(mailboxes.receive(lease, backlog).await),
+            AdminRequest::Subscribe { database } => answer(mailboxes.subscribe(lease, database)),
+            AdminRequest::UnreadBytes { database, channels } => {
+                answer(Ok(mailboxes.unread_bytes(lease, &database, &channels)))
+            }
+            AdminRequest::Notify(notifications) => {
+                mailboxes.publish(notifications);
+                answer(Ok(()))
+            }
+            AdminRequest::Ask { server, body } => answer(Ok(mailboxes.ask(lease, server, &body).await)),
+            AdminRequest::Reply { id, body } => {
+                mailboxes.reply(id, body);
+                answer(Ok(()))
+            }
+        }
+    }
+}
+
+fn answer(value: Result<impl Serialize>) -> Result<AdminAnswer> {
+    Ok(AdminAnswer(serde_json::to_string(&value?).expect("the maps of answers have simple keys")))
+}

@@ -1,0 +1,174 @@
+//! Which modes conflict, the order in which locks are granted, and the detection of deadlocks.
+
+use super::*;
+use cluster::locks::AdvisoryKey;
+
+const TERM: Term = Term::Transaction(1);
+
+const MODES: [Mode; 8] = [
+    Mode::AccessShare,
+    Mode::RowShare,
+    Mode::RowExclusive,
+    Mode::ShareUpdateExclusive,
+    Mode::Share,
+    Mode::ShareRowExclusive,
+    Mode::Exclusive,
+    Mode::AccessExclusive,
+];
+
+fn wanted(owner: u64, key: i64, mode: Mode) -> Wanted {
+    let object = Object::Advisory { database: "d".to_owned(), key: AdvisoryKey::Whole(key) };
+    Wanted { owner: Owner(owner), object, mode, term: TERM }
+}
+
+fn end_of(owner: u64, txn: u64) -> Wanted {
+    let object = Object::Transaction(txn);
+    Wanted { owner: Owner(owner), object, mode: Mode::Share, term: TERM }
+}
+
+/// The table "Conflicting Lock Modes" of PostgreSQL's manual.
+#[test]
+fn modes_conflict_as_in_postgres() {
+    let rows = ["       #", "      ##", "    ####", "   #####", "  ## ###", "  ######", " #######", "########"];
+    for (mode, row) in MODES.into_iter().zip(rows) {
+        let found = MODES.map(|other| if mode.conflicts(other) { '#' } else { ' ' });
+        assert_eq!(found.iter().collect::<String>(), row, "{mode:?}");
+    }
+}
+
+#[test]
+fn locks_are_given_in_the_order_in_which_they_were_asked_for() {
+    let mut core = Core::default();
+    assert!(core.take(&wanted(1, 7, Mode::Share)) && core.take(&wanted(2, 7, Mode::Share)));
+    let exclusive = core.wait(&wanted(3, 7, Mode::Exclusive), Need::Exclusion).unwrap();
+    assert!(!core.take(&wanted(4, 7, Mode::Share)), "who came before goes first");
+    let shared = core.wait(&wanted(4, 7, Mode::Share), Need::Exclusion).unwrap();
+    assert!(core.take(&wanted(1, 7, Mode::Share)), "who has it does not stand in line");
+    let object = &wanted(0, 7, Mode::Share).object;
+    let release = |core: &mut Core, owner, mode| core.release(Owner(owner), object, mode, TERM);
+    assert_eq!(release(&mut core, 1, Mode::Share), Some(vec![]));
+    assert_eq!(release(&mut core, 1, Mode::Share), Some(vec![]));
+    assert_eq!(release(&mut core, 1, Mode::Share), None, "it was given back as often as taken");
+    assert_eq!(release(&mut core, 2, Mode::Share), Some(vec![exclusive]));
+    assert_eq!(core.release_all(Owner(3), TERM), [shared]);
+    assert!(core.release_all(Owner(4), Term::Session).is_empty());
+    assert_eq!(core.held_count(), 1);
+}
+
+#[test]
+fn who_closes_a_cycle_is_told() {
+    let mut core = Core::default();
+    core.begin(10, Owner(1));
+    core.begin(20, Owner(2));
+    assert!(core.take(&wanted(3, 7, Mode::Exclusive)));
+    core.wait(&end_of(1, 20), Need::Exclusion).unwrap();
+    core.wait(&wanted(2, 7, Mode::Share), Need::Exclusion).unwrap();
+    assert_eq!(core.wait(&end_of(3, 10), Need::Exclusion), Err(vec![Owner(3), Owner(1), Owner(2)]));
+    assert!(core.wait(&end_of(4, 10), Need::Exclusion).is_ok());
+}
+
+#[test]
+fn rows_given_up_since_block_nobody() {
+    let mut core = Core::default();
+    core.begin(10, Owner(1));
+    let since = core.now();
+    assert!(core.blocks(10, since));
+    let waiting = core.wait(&end_of(2, 10), Need::Exclusion).unwrap();
+    assert_eq!(core.give_up_rows(10), [waiting]);
+    assert!(!core.blocks(10, since) && core.blocks(10, core.now()));
+    assert_eq!(core.end(10), [waiting]);
+    assert!(!core.blocks(10, core.now()));
+}
+
+#[test]
+fn a_waiter_that_a_savepoint_has_woken_up_is_part_of_no_deadlock() {
+    let mut core = Core::default();
+    core.begin(10, Owner(1));
+    core.begin(20, Owner(2));
+    core.wait(&end_of(2, 10), Need::Exclusion).unwrap();
+    core.give_up_rows(10);
+    assert!(core.blockers_of(Owner(2)).is_empty());
+    assert!(core.wait(&end_of(1, 20), Need::Exclusion).is_ok());
+}
+
+/// splitmix64.
+struct Dice(u64);
+
+impl Dice {
+    fn below(&mut self, bound: u64) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = self.0;
+        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (z ^ (z >> 31)) % bound
+    }
+}
+
+const OWNERS: u64 = 8;
+
+/// Owners that take locks and wait for each other as they like: two that exclude each other never hold the same, who is told
+/// of a deadlock is in one, and who is not told goes on in the end.
+#[test]
+fn nobody_waits_for_ever_and_nobody_is_refused_without_a_cycle() {
+    let (mut deadlocks, mut waits) = (0, 0);
+    for seed in 0..3000 {
+        let (mut dice, mut core) = (Dice(seed), Core::default());
+        let mut asleep = BTreeMap::new();
+        (0..OWNERS).for_each(|owner| core.begin(owner, Owner(owner)));
+        // Who waited for a transaction leaves the queue when it has ended.
+        let end = |core: &mut Core, asleep: &mut BTreeMap<u64, Ticket>, owner: u64| {
+            let awake = [core.end(owner), core.release_all(Owner(owner), TERM)].concat();
+            awake.iter().for_each(|ticket| drop(core.leave(*ticket)));
+            asleep.retain(|_, ticket| !awake.contains(ticket));
+        };
+        for _ in 0..60 {
+            let owner = dice.below(OWNERS);
+            if asleep.contains_key(&owner) {
+                continue;
+            }
+            let wish = match dice.below(12) {
+                0 => {
+                    end(&mut core, &mut asleep, owner);
+                    core.begin(owner, Owner(owner));
+                    continue;
+                }
+                1..4 => Some(end_of(owner, dice.below(OWNERS))).filter(|wish| wish.object != end_of(0, owner).object),
+                _ => Some(wanted(owner, dice.below(5) as i64, MODES[dice.below(8) as usize])),
+            };
+            let Some(wish) = wish else { continue };
+            if !matches!(wish.object, Object::Transaction(_)) && core.take(&wish) {
+                continue;
+            }
+            match core.wait(&wish, Need::Exclusion) {
+                Ok(ticket) => {
+                    waits += 1;
+                    asleep.insert(owner, ticket);
+                    let admitted = core.reorder(ticket);
+                    asleep.retain(|_, ticket| !admitted.contains(ticket));
+                }
+                Err(cycle) => {
+                    deadlocks += 1;
+                    assert_eq!(cycle[0], wish.owner, "seed {seed}");
+                    let waiting = |of: Owner| core.queue().find(|(_, other)| other.owner == of);
+                    for (at, owner) in cycle.iter().enumerate() {
+                        let next = cycle[(at + 1) % cycle.len()];
+                        let (ticket, wish) = if at == 0 { (&Ticket::MAX, &wish) } else { waiting(*owner).unwrap() };
+                        assert!(core.impassable(wish, *ticket).contains(&next), "seed {seed}: {cycle:?}");
+                    }
+                }
+            }
+            for held in core.held.values() {
+                let clash = |a: &Held| held.iter().any(|b| a.owner != b.owner && a.mode.conflicts(b.mode));
+                assert!(!held.iter().any(clash), "seed {seed}: {held:?}");
+            }
+        }
+        while !asleep.is_empty() {
+            let before = asleep.len();
+            for owner in (0..OWNERS).filter(|owner| !asleep.contains_key(owner)).collect::<Vec<_>>() {
+                end(&mut core, &mut asleep, owner);
+            }
+            assert!(asleep.len() < before, "seed {seed}: {:?} wait for ever", core.waiting);
+        }
+    }
+    assert!(deadlocks > 1000 && waits > 10_000, "{deadlocks} deadlocks, {waits} waits");
+}

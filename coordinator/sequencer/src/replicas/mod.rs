@@ -1,0 +1,32 @@
+//! Replicas of chunks. Every replica that is in sync votes in the two-phase commit; which ones are stands in the catalog. There is
+//! no quorum and no raft group for a chunk, so that two copies survive the loss of one.
+//!
+//! On a gateway: `holders` which replicas have all its writes, and what its commit says of the others · `choice` which
+//! one a statement reads. In the background: `balance` decides what to add and remove, `upkeep` does it · `catch_up` brings a
+//! replica in sync, at the end under a barrier · `renewal` takes an empty disk for a lost one · `stale` renews a node
+//! that has lost commits · `scrub` checks files and compares. `hints` are the second copy while a node is away.
+//! `removed` repairs replicas that are listed although they were dropped. For people: `loss` and `status`.
+//!
+//! Invariants
+//! - A commit is on every replica that is in sync behind it. Its own record marks the others as behind: the mark and the first
+//!   commit that the replica lacks happen together or not at all, and chunks that nobody writes to stay in sync.
+//! - No replica that is behind takes part in a commit. So it has exactly the commits up to its mark or its last catch-up.
+//! - A replica gets in sync only while no commit on its chunk is under way.
+//! - A statement reads replicas that are in sync in a catalog that is no older than its snapshot.
+//!
+//! Copies go through the leader and not from node to node. That costs a hop; in return a node's certificate opens no other
+//! node's rows, and throttle and progress are in one place.
+
+mod balance;
+mod catch_up;
+mod hints;
+mod loss;
+mod removed;
+mod renewal;
+mod scrub;
+mod stale;
+mod status;
+mod upkeep;
+
+pub(crate) use hints::CommitHints;
+pub use loss::describe_chunks;

@@ -1,0 +1,114 @@
+//! Where and when each chunk was last changed: what tells the readers of a continuous aggregate which partials are dirty.
+//!
+//! A chunk's time is cut into cells, and its change map has the newest commit of each. Every commit passes the leader, so the maps
+//! are in its memory, and no reader asks a node. A new leader learns from the nodes when each chunk was last changed, and takes that
+//! for all of its cells. Whatever is not known counts as changed: a doubt costs time, and never a wrong answer.
+
+use catalog::CatalogState;
+use cluster::cells::{CELLS_COUNT, Cells, Written, cell_range, set_bits};
+use definitions::ChunkDef;
+use proto::failpoint::has_bug;
+use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TimeRange};
+use std::collections::HashMap;
+
+#[derive(Default)]
+struct ChangeMap {
+    /// The last change under earlier leaders; `None` until a node has told.
+    inherited: Option<CommitSeq>,
+    /// The last change of which the cells are not known.
+    whole: CommitSeq,
+    /// Empty, or one for each.
+    cells: Vec<CommitSeq>,
+    newest: CommitSeq,
+    /// When that commit took its place.
+    newest_us: Option<i64>,
+}
+
+pub(crate) struct ChangeMaps {
+    maps: HashMap<ChunkId, ChangeMap>,
+    /// All commits of earlier leaders are below it, and all their chunks below that.
+    leadership: (CommitSeq, ChunkId),
+}
+
+impl ChangeMaps {
+    pub(crate) fn new(epoch: u64, catalog: &CatalogState) -> ChangeMaps {
+        ChangeMaps { maps: HashMap::new(), leadership: (CommitSeq::before(epoch), ChunkId(catalog.next_chunk())) }
+    }
+
+    /// Under the commit lock, as the commit takes its place.
+    pub(crate) fn note(&mut self, written: &Written, seq: CommitSeq, now_us: i64) {
+        for (chunk, cells) in written {
+            let inherited = (*chunk >= self.leadership.1).then_some(CommitSeq::ZERO);
+            let map = self.maps.entry(*chunk).or_insert_with(|| ChangeMap { inherited, ..ChangeMap::default() });
+            (map.newest, map.newest_us) = (seq, Some(now_us));
+            match cells {
+                Cells::All => (map.whole, map.cells) = (seq, Vec::new()),
+                Cells::Some(words) => {
+                    map.cells.resize(CELLS_COUNT, CommitSeq::ZERO);
+                    set_bits(&words[..]).for_each(|cell| map.cells[cell] = seq);
+                }
+            }
+        }
+    }
+
+    /// A node's newest commit on the chunk.
+    pub(crate) fn learn(&mut self, chunk: ChunkId, last: CommitSeq) {
+        let map = self.maps.entry(chunk).or_insert_with(|| ChangeMap { inherited: Some(last), ..ChangeMap::default() });
+        map.inherited.get_or_insert(last.min(self.leadership.0));
+    }
+
+    /// The chunk's newest commit in this leadership, and when that took its place.
+    pub(crate) fn newest(&self, chunk: ChunkId) -> Option<(CommitSeq, i64)> {
+        self.maps.get(&chunk).and_then(|map| Some((map.newest, map.newest_us?)))
+    }
+
+    pub(crate) fn is_known(&self, chunk: ChunkId) -> bool {
+        self.maps.get(&chunk).is_some_and(|map| map.inherited.is_some())
+    }
+
+    pub(crate) fn changed(&self, chunk: &ChunkDef, after: CommitSeq) -> Vec<TimeRange> {
+        match self.maps.get(&chunk.id).filter(|map| map.inherited.unwrap_or(self.leadership.0).max(map.whole) <= after)
+        {
+            None if has_bug("unknown-chunk-is-unchanged")
+                && self.maps.get(&chunk.id).is_none_or(|map| map.whole <= after) =>
+            {
+                Vec::new()
+            }
+            None => vec![chunk.time],
+            Some(map) if map.newest <= after => Vec::new(),
+            Some(map) => (0..map.cells.len())
+                .filter(|cell| map.cells[*cell] > after)
+                .filter_map(|cell| cell_range(chunk.time, cell))
+                .collect(),
+        }
+    }
+
+    /// Forgets chunks that are gone, and cells that all aggregates have taken in.
+    pub(crate) fn prune(&mut self, newest: &CatalogState) {
+        let mut kept = HashMap::with_capacity(self.maps.len());
+        for table in newest.tables() {
+            let points = newest.aggregates_over(table.id).map(|aggregate| aggregate.coverage.refreshed);
+            let refreshed = points.filter(|point| *point > CommitSeq::ZERO).min().unwrap_or(CommitSeq::MAX);
+            for (id, mut map) in newest.chunks(table.id).iter().filter_map(|chunk| self.maps.remove_entry(&chunk.id)) {
+                if map.newest <= refreshed {
+                    (map.whole, map.cells) = (map.newest, Vec::new());
+                }
+                kept.insert(id, map);
+            }
+        }
+        self.maps = kept;
+    }
+
+    /// Under the commit lock.
+    ///
+    /// # Errors
+    /// `40001` when a chunk that the transaction drops has rows which its aggregates have not seen.
+    pub(crate) fn check_archived(&self, archived: &[(ChunkId, CommitSeq)]) -> Result<()> {
+        let is_late = |(chunk, seen): &(ChunkId, CommitSeq)| self.maps.get(chunk).is_some_and(|map| map.newest > *seen);
+        if archived.iter().any(is_late) && !has_bug("late-rows-dropped") {
+            let text = "could not serialize access: a chunk was written to while its rows became history";
+            return Err(Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("Drop the chunks again."));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,78 @@
+//! Which chunks were changed lately. The reads of a serializable transaction are checked against that.
+
+use catalog::CatalogState;
+use cluster::ReadSet;
+use proto::{ChunkId, CommitSeq, Error, Result, SqlState};
+use std::collections::HashMap;
+
+/// More notes are looked through for those that nobody needs any more.
+const NOTES_MAX: usize = 4096;
+
+/// The youngest commit that changed each chunk, of those that a transaction may not have seen.
+#[derive(Default)]
+pub(crate) struct Changes {
+    /// Each with the commit that was the youngest before it.
+    youngest: HashMap<ChunkId, (CommitSeq, CommitSeq)>,
+    /// How many notes there may be before the old ones go.
+    room: usize,
+}
+
+impl Changes {
+    /// Under the commit lock, as the commit takes its place. No snapshot that is read is older than `oldest`.
+    pub(crate) fn note(&mut self, chunks: impl Iterator<Item = ChunkId>, seq: CommitSeq, oldest: CommitSeq) {
+        for chunk in chunks {
+            let (youngest, before) = self.youngest.entry(chunk).or_insert((CommitSeq::ZERO, CommitSeq::ZERO));
+            *before = std::mem::replace(youngest, seq);
+        }
+        if self.youngest.len() > self.room.max(NOTES_MAX) {
+            self.youngest.retain(|_, (seq, _)| *seq > oldest);
+            self.room = 2 * self.youngest.len();
+        }
+    }
+
+    /// For a commit in one phase that its node has refused. If a later one was noted meanwhile, the chunk stays changed.
+    pub(crate) fn withdraw(&mut self, chunks: impl Iterator<Item = ChunkId>, seq: CommitSeq) {
+        for chunk in chunks {
+            if let Some((youngest, before)) = self.youngest.get_mut(&chunk).filter(|(youngest, _)| *youngest == seq) {
+                *youngest = *before;
+            }
+        }
+    }
+
+    /// Under the commit lock, before the commit takes its place.
+    ///
+    /// # Errors
+    /// `40001` when something that it read has changed.
+    pub(crate) fn check(&self, reads: &ReadSet, newest: &CatalogState) -> Result<()> {
+        let changed = |chunk: &ChunkId| self.youngest.get(chunk).is_some_and(|(seq, _)| *seq > reads.snapshot);
+        if !reads.chunks.iter().any(changed) && !reads.has_other_chunks_in(newest) {
+            return Ok(());
+        }
+        let text = "could not serialize access due to read/write dependencies among transactions";
+        Err(Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("The transaction might succeed if retried."))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cluster::Reads;
+
+    #[test]
+    fn a_change_behind_the_snapshot_is_found_until_nobody_can_have_missed_it() {
+        let (mut changes, reads, catalog) =
+            (Changes::default(), Reads::default(), CatalogState::new(proto::ClusterId::NONE));
+        reads.note_chunks([ChunkId(1), ChunkId(2)].into_iter());
+        let refused =
+            |changes: &Changes, snapshot| changes.check(&reads.at(CommitSeq(snapshot), &catalog), &catalog).is_err();
+        changes.note([ChunkId(2), ChunkId(3)].into_iter(), CommitSeq(5), CommitSeq(0));
+        changes.note([ChunkId(2)].into_iter(), CommitSeq(7), CommitSeq(0));
+        changes.withdraw([ChunkId(2)].into_iter(), CommitSeq(7));
+        changes.note([ChunkId(3)].into_iter(), CommitSeq(9), CommitSeq(0));
+        assert_eq!([refused(&changes, 4), refused(&changes, 5)], [true, false]);
+        changes.note((10..10 + NOTES_MAX as u32).map(ChunkId), CommitSeq(10), CommitSeq(4));
+        assert!(refused(&changes, 4));
+        changes.note((0..3 * NOTES_MAX as u32).map(|n| ChunkId(n + 10)), CommitSeq(11), CommitSeq(5));
+        assert!(!changes.youngest.contains_key(&ChunkId(2)) && changes.youngest.contains_key(&ChunkId(3)));
+    }
+}

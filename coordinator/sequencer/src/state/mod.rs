@@ -1,0 +1,23 @@
+//! The tables that a leadership keeps in memory. None of them calls a node, writes to the log or knows the `Sequencer`.
+
+mod barrier;
+mod catalog_log;
+mod change_map;
+mod conflicts;
+mod history;
+mod leases;
+mod mailboxes;
+mod new_chunks;
+mod owed;
+mod replicas;
+
+pub(crate) use barrier::Passage;
+pub(crate) use catalog_log::CatalogLog;
+pub(crate) use change_map::ChangeMaps;
+pub(crate) use conflicts::Changes;
+pub(crate) use history::{History, Moment};
+pub(crate) use leases::{Leases, ListedLease, Revocable};
+pub(crate) use mailboxes::Mailboxes;
+pub(crate) use new_chunks::NewChunks;
+pub(crate) use owed::Owed;
+pub(crate) use replicas::{Progress, Replication};

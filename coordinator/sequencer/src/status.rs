@@ -1,0 +1,93 @@
+//! What the leader tells operators: what sessions wait for, and the state of the cluster. It asks nobody.
+
+use crate::Sequencer;
+use catalog::{CatalogState, NodeDef};
+use cluster::status::{ClusterStatus, FailingJob, MemberReport, NodeReport, OldestTransaction};
+use std::collections::BTreeMap;
+
+impl Sequencer {
+    /// The `wait_event_type` and `wait_event` of each session that waits, by its pid. A wait for write memory is known
+    /// as of the last check of the nodes.
+    pub fn waits(&self) -> BTreeMap<i32, (&'static str, &'static str)> {
+        let reports = self.nodes.all().into_iter().filter(|link| link.is_up()).filter_map(|link| link.report());
+        let waiting = reports.flat_map(|(_, usage)| usage.waiting_for_memory).filter(|txn| txn.epoch == self.epoch);
+        let memory = waiting.filter_map(|txn| Some((self.locks.owner_of(txn.number)?, ("IPC", "WriteMemory"))));
+        let census = self.census();
+        let open = census.leases.values().flat_map(|report| report.open.values());
+        let commits = open.filter(|open| open.phase.is_in_commit()).map(|open| (open.owner, ("IPC", "Commit")));
+        let locks = self.locks.awaited().into_iter().map(|wanted| (wanted.owner, ("Lock", wanted.object.kind())));
+        // A commit may wait for memory or a lock. These say more, and replace it.
+        commits.chain(memory).chain(locks).filter_map(|(owner, event)| Some((owner.pid()?, event))).collect()
+    }
+
+    /// The transaction of the session `asking_pid` is left out.
+    pub fn status(&self, asking_pid: Option<i32>) -> ClusterStatus {
+        let (catalog, now_us) = (self.catalog(), self.clock.now_us());
+        let age_seconds = |since_us: i64| now_us.saturating_sub(since_us).max(0) as f64 / 1e6;
+        let others = self.transactions().into_iter().filter(|open| open.pid.is_none() || open.pid != asking_pid);
+        let oldest = others.filter_map(|open| Some((open.since_us?, open.pid))).min();
+        ClusterStatus {
+            cluster: self.id.to_string(),
+            cluster_version: catalog.cluster_version(),
+            leader: self.roster.get().map_or(1, |roster| roster.own_number()),
+            commit_sequence: self.snapshot().0,
+            members: self.member_reports(),
+            nodes: catalog.nodes().map(|node| self.node_report(node)).collect(),
+            replicas: self.replica_report(),
+            oldest_transaction: oldest
+                .map(|(since_us, pid)| OldestTransaction { pid, age_seconds: age_seconds(since_us) }),
+            failing_jobs: failing_jobs(&catalog),
+            backup_age_seconds: catalog.last_backup_us().map(age_seconds),
+        }
+    }
+
+    pub(crate) fn member_reports(&self) -> Vec<MemberReport> {
+        let (Some(roster), catalog) = (self.roster.get(), self.catalog()) else { return Vec::new() };
+        let reports = catalog.servers().all().map(|server| MemberReport {
+            address: Some(server.address.clone()),
+            is_voter: server.is_voter,
+            is_leaving: server.is_leaving,
+            data_node: server.nodes.first().map(ToString::to_string),
+            ..roster.report(server.number)
+        });
+        if catalog.servers().is_empty() { roster.members() } else { reports.collect() }
+    }
+
+    fn node_report(&self, node: &NodeDef) -> NodeReport {
+        let (error, report, disk_problem) = match self.nodes.link(&node.name) {
+            Ok(link) => (link.down_reason(), link.report(), link.disk_problem()),
+            Err(error) => (Some(error), None, None),
+        };
+        let (version, usage) = report.unzip();
+        let usage = usage.as_ref().filter(|_| error.is_none());
+        let disk = usage.filter(|usage| usage.disk_bytes > 0);
+        NodeReport {
+            name: node.name.to_string(),
+            address: node.address(),
+            up: error.is_none(),
+            disk_problem: disk_problem.filter(|_| error.is_none()),
+            has_only_replicas: self.check_safe_to_stop(&node.name).is_err(),
+            error: error.map(|error| error.message),
+            wire_version: self.nodes.link(&node.name).ok().filter(|_| version.is_some()).map(|link| link.protocol()),
+            version,
+            disk_bytes: disk.map(|usage| usage.disk_bytes),
+            disk_free_bytes: disk.map(|usage| usage.disk_free_bytes),
+            log_bytes: usage.map(|usage| usage.log_bytes),
+            write_memory_bytes: usage.map(|usage| usage.write_memory_bytes),
+            write_memory_limit_bytes: usage.map(|usage| usage.write_memory_bytes_max),
+        }
+    }
+}
+
+fn failing_jobs(catalog: &CatalogState) -> Vec<FailingJob> {
+    let has_failed = |id: u32| catalog.job_runs().get(&id).is_some_and(|runs| runs.last_succeeded == Some(false));
+    let failing = catalog.jobs().filter(|job| has_failed(job.id)).map(|job| {
+        let last = catalog.job_log(job.id).iter().max_by_key(|run| run.number).cloned();
+        FailingJob {
+            id: job.id,
+            database: catalog.job_owner(job).map(|(database, _)| database.clone()),
+            sqlstate: last.and_then(|run| run.error).map(|(code, _)| code),
+        }
+    });
+    failing.collect()
+}
