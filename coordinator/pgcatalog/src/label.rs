@@ -41,7 +41,7 @@ impl HypertableLabel {
     pub fn of(table: &TableDef, hypertable: &Hypertable) -> Option<HypertableLabel> {
         let name = |id| table.column_by_id(id).map(|column| column.name.clone());
         let space = match &hypertable.space {
-            Some(space) => Some((name(space.column)?, space.partitions)),
+            Some(space) => Some((name(space.column)?, space.hash_slices)),
             None => None,
         };
         let compression = match &hypertable.compression {

@@ -36,15 +36,15 @@ pub use arrow::{column, values};
 pub use catalogs::Catalogs;
 pub use extensions::extension_comment;
 pub use functions::{answers, call, call_rows};
-pub use gateway::{Activity, ActivityDetails};
 pub use label::{AggregateLabel, CompressionLabel, HypertableLabel};
+pub use registry::{Activity, ActivityDetails};
 pub use relations::constraint_oid;
 pub use relations::oids::chunk as chunk_oid;
 pub use relations::sequence_rows;
 pub use schema::is_system_schema;
 pub use system::{
     Bytes, DataNodeServer, Database, ListedArgument, ListedFunction, ListedLock, OpenCursor, PreparedStatement, Role,
-    Schema, Setting, SlowQuery, SystemCatalog, View,
+    Schema, SlowQuery, SystemCatalog, View,
 };
 pub use table::relation;
 pub use tree::print::quote_ident;

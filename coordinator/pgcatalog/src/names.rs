@@ -269,7 +269,7 @@ fn with_typmod(ty: PgType, typmod: i64) -> PgType {
         // The scale has eleven bits, with its sign.
         PgType::Numeric(_) if size >= 0 => PgType::Numeric(Some(((size >> 16) as u16, (size << 5) as i16 >> 5))),
         PgType::Array(inner) => PgType::Array(Box::new(with_typmod(*inner, typmod))),
-        PgType::Time | PgType::Timetz | PgType::Timestamp | PgType::Timestamptz | PgType::Interval => {
+        ty if ty.has_precision() => {
             let limits = TimeLimits::of_modifier(&ty, typmod as i32);
             ty.limited(limits)
         }

@@ -2,12 +2,13 @@
 //! has to ask the data nodes or the leader.
 
 use catalog::{DomainDef, FunctionDef, Job, SequenceDef, SequencePosition, TypeDef};
-use cluster::txn::locks::Wanted;
-use cluster::txn::{Cluster, ListedReplica};
+use cluster::admin::ListedReplica;
+use cluster::locks::Wanted;
 use definitions::{ChunkDef, Replica, TableDef};
-use gateway::Activity;
+use gateway::Cluster;
 use jobs::History;
 use proto::{ChunkStats, Result, TableId};
+use registry::Activity;
 use service::access::Line;
 use service::statistics::StatementStatistics;
 use std::sync::Arc;
@@ -81,28 +82,6 @@ pub struct DataNodeServer {
     pub up: bool,
     /// `role=U/grantor` items.
     pub acl: Option<Vec<String>>,
-}
-
-/// As `pg_settings` shows it; texts are empty where it has NULL.
-#[derive(Debug, Clone, PartialEq, Default)]
-pub struct Setting {
-    pub name: String,
-    /// Without its unit.
-    pub value: String,
-    pub unit: &'static str,
-    pub category: &'static str,
-    pub description: &'static str,
-    /// `user`, `superuser`, `postmaster`, `internal`.
-    pub context: &'static str,
-    /// `bool`, `integer`, `string`, `enum`, `real`.
-    pub vartype: &'static str,
-    /// `default`, `client`, `session`.
-    pub source: &'static str,
-    pub min: String,
-    pub max: String,
-    pub choices: &'static [&'static str],
-    pub default: String,
-    pub reset: String,
 }
 
 /// A statement that this session has prepared, for `pg_prepared_statements`.
@@ -197,7 +176,7 @@ pub trait SystemCatalog: Send + Sync {
     fn search_path(&self) -> Vec<String>;
     /// Where this session's temporary relations are, which is in its search path.
     fn temporary_schema(&self) -> Option<String>;
-    fn settings(&self) -> Vec<Setting>;
+    fn settings(&self) -> Vec<settings::Shown>;
     /// One setting by its lower-case name; also those `settings` does not list.
     fn setting(&self, name: &str) -> Option<String>;
     /// The session's zone and styles.

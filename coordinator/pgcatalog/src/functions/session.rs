@@ -3,7 +3,7 @@
 use super::Eval;
 use crate::Catalogs;
 use crate::value::Value;
-use cluster::txn::leader::wait;
+use cluster::leader::wait;
 use proto::{Error, Result, SqlState};
 
 pub(super) const FUNCTIONS: &[(&str, Eval)] = &[

@@ -1,7 +1,7 @@
 //! What hangs on relations: triggers, comments, and the rules that views are.
 
+use super::cells::{char, int, relation_oid, rule_oid};
 use super::model::classes;
-use super::objects::{char, int, relation_oid, rule_oid};
 use super::oids;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;

@@ -1,14 +1,14 @@
 //! What belongs to the cluster rather than to one table: roles, databases, servers, extensions, settings, backends.
 
 use super::Maker;
+use super::cells::int;
 use super::model::Names;
-use super::objects::int;
 use super::{TIMESCALEDB_VERSION, oids};
 use crate::extensions::AVAILABLE;
 use crate::schema::Filler;
 use crate::system::{ListedLock, SystemCatalog};
 use crate::value::{Row, Value};
-use cluster::txn::locks::{AdvisoryKey, Object};
+use cluster::locks::{AdvisoryKey, Object};
 use service::statistics::query_id;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {

@@ -1,8 +1,7 @@
 //! Constraints in `pg_constraint`, as SQL, and in `information_schema`.
 
+use super::cells::{char, int, yes_or_no};
 use super::model::{Index, Names, indexes};
-use super::objects::{char, int};
-use super::standard::yes_or_no;
 use super::{Maker, Viewer, domains, oids, partitions};
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
@@ -27,7 +26,7 @@ pub(super) fn pg_constraint(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<R
                 ("oid", int(constraint_oid(constraint))),
                 ("conname", Value::text(constraint.name())),
                 ("connamespace", Value::Int(schemas.oid(&table.schema))),
-                ("convalidated", Value::Bool(true)),
+                ("convalidated", Value::Bool(constraint.is_validated())),
                 ("conrelid", int(table.id.0)),
                 ("connoinherit", Value::Bool(!matches!(constraint, Constraint::Check(_)))),
             ];
@@ -107,9 +106,10 @@ pub(crate) fn constraint_definition(catalogs: &Catalogs, oid: i64, pretty: bool)
     };
     let index = index_of(table, constraint);
     let item = |at: usize, with_order: bool| index.as_ref()?.item(system, table, at, with_order, pretty);
+    let validity = if constraint.is_validated() { "" } else { " NOT VALID" };
     Some(match constraint {
-        Constraint::Check(check) => of_check(check, Some(table)),
-        Constraint::ForeignKey(key) => foreign_key_definition(catalogs, table, key, other(key, &tables)?),
+        Constraint::Check(check) => of_check(check, Some(table)) + validity,
+        Constraint::ForeignKey(key) => foreign_key_definition(catalogs, table, key, other(key, &tables)?) + validity,
         Constraint::Key(key) => {
             let kind = if key.kind == KeyKind::Primary { "PRIMARY KEY" } else { "UNIQUE" };
             format!("{kind} ({})", (0..).map_while(|at| item(at, false)).collect::<Vec<_>>().join(", "))
@@ -174,16 +174,16 @@ fn of_each_table(
     fill: &Filler,
     catalog: &dyn SystemCatalog,
     is_shown: fn(&Viewer, &TableDef) -> bool,
-    rows: fn(&TableDef, &Source<'_>) -> Vec<Row>,
+    rows: fn(&TableDef, &ViewInputs<'_>) -> Vec<Row>,
 ) -> Vec<Row> {
     let tables = catalog.tables();
     let source =
-        Source { tables: &tables, schemas: Names::schemas(catalog), viewer: Viewer::of(catalog), fill, catalog };
+        ViewInputs { tables: &tables, schemas: Names::schemas(catalog), viewer: Viewer::of(catalog), fill, catalog };
     tables.iter().filter(|table| is_shown(&source.viewer, table)).flat_map(|table| rows(table, &source)).collect()
 }
 
 /// What the rows are made of.
-struct Source<'a> {
+struct ViewInputs<'a> {
     tables: &'a [Arc<TableDef>],
     schemas: Names,
     viewer: Viewer<'a>,
@@ -224,8 +224,8 @@ fn not_null<'a>(table: &'a TableDef, schemas: &Names) -> impl Iterator<Item = (S
     columns.map(move |(at, column)| (format!("{schema}_{}_{}_not_null", table.id.0, at + 1), &*column.name))
 }
 
-fn table_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
-    let Source { fill, catalog, .. } = *from;
+fn table_constraints(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
+    let ViewInputs { fill, catalog, .. } = *from;
     let not_null = not_null(table, &from.schemas).collect::<Vec<_>>();
     let not_null = not_null.iter().map(|(name, _)| (&**name, "CHECK", (false, false)));
     let keys = unique_keys(table).map(|(name, kind, _)| (name, kind, (false, false)));
@@ -244,8 +244,8 @@ fn table_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
     rows.collect()
 }
 
-fn check_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
-    let Source { fill, catalog, .. } = *from;
+fn check_constraints(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
+    let ViewInputs { fill, catalog, .. } = *from;
     let checks = table.checks.iter().map(|check| {
         (check.name.clone(), format!("({})", catalog.expression_text(&check.condition, Some(table), false)))
     });
@@ -269,8 +269,8 @@ fn unique_key<'a>(key: &ForeignKeyDef, table: &'a TableDef) -> Option<(&'a str, 
     unique_keys(table).find(|(_, _, columns)| same(columns)).map(|(name, _, columns)| (name, columns))
 }
 
-fn key_column_usage(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
-    let Source { tables, fill, catalog, .. } = *from;
+fn key_column_usage(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
+    let ViewInputs { tables, fill, catalog, .. } = *from;
     let row = |name: &str, place: usize, column: &ColumnId, referred: Option<usize>| {
         let position = table.columns.iter().position(|own| own.id == *column)?;
         let column = from.viewer.sees_column(table.id.0, position).then(|| &table.columns[position])?;
@@ -295,8 +295,8 @@ fn key_column_usage(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
     rows
 }
 
-fn referential_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
-    let Source { tables, fill, catalog, .. } = *from;
+fn referential_constraints(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
+    let ViewInputs { tables, fill, catalog, .. } = *from;
     let rule = |action: ReferenceAction| {
         Value::text(match action {
             ReferenceAction::NoAction => "NO ACTION",
@@ -323,8 +323,8 @@ fn referential_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
 }
 
 /// The columns that a constraint reads: of a foreign key, those that it refers to.
-fn constraint_column_usage(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
-    let Source { tables, fill, catalog, .. } = *from;
+fn constraint_column_usage(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
+    let ViewInputs { tables, fill, catalog, .. } = *from;
     let row = |name: &str, of: &TableDef, column: &ColumnId| {
         let column = ("column_name", Value::text(&of.column_by_id(*column).filter(|_| owns(&from.viewer, of))?.name));
         Some(fill.row(table_named(of, catalog).into_iter().chain([column]).chain(named(table, name, catalog))))

@@ -2,8 +2,8 @@
 //! what makes a table a hypertable.
 
 use super::Maker;
+use super::cells::{default_oid, int, relation_oid, rule_oid};
 use super::model::{TIMESCALEDB_SCHEMAS, What, chunk_schemas, classes};
-use super::objects::{default_oid, int, relation_oid, rule_oid};
 use super::timescale::hypertables_of;
 use super::{functions, oids, sequences};
 use crate::schema::{self, Filler};

@@ -1,8 +1,7 @@
 //! Domains in `pg_type`, `pg_constraint` and `information_schema`.
 
+use super::cells::{char, data_type, int, type_schema};
 use super::model::Names;
-use super::objects::{char, int};
-use super::standard::{data_type, type_schema};
 use crate::schema::{Filler, column_of};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};

@@ -1,7 +1,7 @@
 //! `pg_proc`: the input and output functions of types, PostgreSQL's functions as far as they exist here, TimescaleDB's.
 
+use super::cells::{char, int};
 use super::model::Names;
-use super::objects::int;
 use super::oids;
 use crate::schema::{self, Filler};
 use crate::system::SystemCatalog;
@@ -60,10 +60,6 @@ pub(crate) fn parameters(own: &FunctionDef) -> Vec<Parameter<'_>> {
 /// An array of a domain has no oid of its own.
 fn type_oid(ty: &PgType, domain: Option<DomainRef>) -> u32 {
     domain.filter(|domain| domain.dimensions == 0).map_or_else(|| ty.oid(), |domain| domain.oid)
-}
-
-fn char(c: char) -> Value {
-    Value::text(c.to_string())
 }
 
 fn number(text: &str) -> Value {

@@ -1,7 +1,7 @@
 //! `pg_index`.
 
+use super::cells::int;
 use super::model::indexes;
-use super::objects::int;
 use crate::schema::{self, Filler};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};

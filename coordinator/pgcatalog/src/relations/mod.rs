@@ -4,6 +4,7 @@
 //! ranges that tables never reach.
 
 mod attached;
+mod cells;
 mod cluster;
 mod constraints;
 mod continuous;

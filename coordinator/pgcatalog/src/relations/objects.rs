@@ -1,5 +1,6 @@
 //! `pg_class` and what hangs on it.
 
+use super::cells::{char, default_oid, int};
 use super::model::{Class, Names, What, classes, indexes, schemas, system_schema_oid};
 use super::sequences::identity;
 use super::{Maker, attached, domains, index_rows, oids, partitions, user_types};
@@ -35,18 +36,6 @@ fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = user_types::types(fill, catalog);
     rows.extend(domains::types(fill, catalog, &rows));
     rows
-}
-
-pub(super) fn int(n: impl Into<i64>) -> Value {
-    Value::Int(n.into())
-}
-
-pub(super) fn char(c: char) -> Value {
-    Value::text(c.to_string())
-}
-
-pub(super) fn relation_oid(name: &str) -> Value {
-    int(schema::find(None, name).map_or(0, |def| def.oid))
 }
 
 fn namespaces(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
@@ -291,14 +280,6 @@ fn with_columns(catalog: &dyn SystemCatalog) -> impl Iterator<Item = (Class, std
 pub(super) fn shown_expression(catalog: &dyn SystemCatalog, table: &TableDef, column: &ColumnDef) -> Option<String> {
     let expression = column.expression().filter(|_| identity(column).is_empty())?;
     Some(catalog.expression_text(expression, Some(table), false))
-}
-
-pub(super) fn default_oid(relation: u32, number: i64) -> Value {
-    Value::Int((relation as i64) << 11 & 0xffff_ffff | number)
-}
-
-pub(super) fn rule_oid(view: u32) -> Value {
-    Value::Int(0x2000_0000 | i64::from(view))
 }
 
 fn defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {

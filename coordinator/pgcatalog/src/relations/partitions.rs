@@ -1,7 +1,7 @@
 //! Declarative partitioning in the catalogs: `pg_partitioned_table`, and the rows and columns that it adds to others.
 
+use super::cells::{char, int, relation_oid};
 use super::model::{Class, What, indexes};
-use super::objects::{char, int, relation_oid};
 use super::{index_rows, oids};
 use crate::functions::partitions::bound_text;
 use crate::schema::Filler;

@@ -1,6 +1,6 @@
 //! Functions and triggers in `information_schema`.
 
-use super::standard::{data_type, type_schema, yes_or_no};
+use super::cells::{data_type, type_schema, yes_or_no};
 use super::{Viewer, parameters};
 use crate::quote_ident;
 use crate::schema::Filler;

@@ -1,9 +1,8 @@
 //! Row-level policies, and the views of the standard on who was granted what.
 
 use super::Maker;
+use super::cells::{char, int, yes_or_no};
 use super::model::{Names, What, classes};
-use super::objects::{char, int};
-use super::standard::yes_or_no;
 use crate::acl;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;

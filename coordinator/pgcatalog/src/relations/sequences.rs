@@ -1,6 +1,6 @@
 //! Sequences, and the columns that take their values from one.
 
-use super::objects::{int, relation_oid};
+use super::cells::{int, relation_oid};
 use super::{Maker, Viewer};
 use crate::quote_ident;
 use crate::schema::Filler;

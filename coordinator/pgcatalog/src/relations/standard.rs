@@ -1,6 +1,7 @@
 //! `information_schema`.
 
 use super::Maker;
+use super::cells::{data_type, type_schema, yes_or_no};
 use super::model::{Class, What, classes, schemas};
 use super::objects::shown_expression;
 use super::visible::{Viewer, granted_oid};
@@ -34,10 +35,6 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         },
         _ => return super::constraints::maker(name),
     })
-}
-
-pub(super) fn yes_or_no(yes: bool) -> Value {
-    Value::text(if yes { "YES" } else { "NO" })
 }
 
 fn applicable_roles(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
@@ -175,25 +172,6 @@ fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         rows.extend(shown.map(|(at, column)| column_row(fill, catalog, &class, at, column)));
     }
     rows
-}
-
-/// How the standard's views name a type.
-pub(super) fn data_type(ty: &PgType) -> String {
-    match ty {
-        PgType::Array(_) => "ARRAY".to_owned(),
-        PgType::Enum(_) | PgType::UserRange(_) => "USER-DEFINED".to_owned(),
-        // Without its modifier.
-        PgType::Varchar(_) => PgType::Varchar(None).to_string(),
-        PgType::Bpchar(_) => PgType::Bpchar(None).to_string(),
-        PgType::Numeric(_) => PgType::Numeric(None).to_string(),
-        ty => ty.unlimited().to_string(),
-    }
-}
-
-/// The schema of a type, which for an array is that of its elements.
-pub(super) fn type_schema(catalog: &dyn SystemCatalog, ty: &PgType) -> Value {
-    let Some(own) = ty.innermost().0.as_user_type() else { return Value::text("pg_catalog") };
-    Value::opt_text(catalog.user_types().iter().find(|def| def.ty.oid == own.oid).map(|def| &def.schema))
 }
 
 fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usize, column: &Column) -> Row {

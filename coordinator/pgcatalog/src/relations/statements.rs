@@ -1,8 +1,8 @@
 //! `pg_stat_statements`. The counters of blocks, WAL and JIT describe parts of PostgreSQL that do not exist here, and are 0.
 //! So are those of planning, as by default in PostgreSQL.
 
+use super::cells::int;
 use super::model::Names;
-use super::objects::int;
 use crate::schema::{self, Filler, Keys};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};

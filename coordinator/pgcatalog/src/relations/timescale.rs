@@ -1,13 +1,13 @@
 //! TimescaleDB's views, in their 2.13 shape with later columns at the end and, where the tutorial asks for it, in that of the 2.0 betas.
 
 use super::Maker;
+use super::cells::int;
 use super::continuous::tables_with_partials;
-use super::objects::int;
 use crate::quote_ident;
 use crate::schema::Filler;
 use crate::system::{Bytes, DataNodeServer, SystemCatalog};
 use crate::value::{Interval, Row, Value};
-use cluster::txn::leader::wait;
+use cluster::leader::wait;
 use definitions::{ColumnDef, Compression, Hypertable, Ordering, Partitioning, TableDef};
 use functions::size_pretty;
 use proto::ColumnId;

@@ -2,7 +2,7 @@
 //! `SELECT drop_chunks(…) FROM _timescaledb_catalog.hypertable`.
 
 use super::Maker;
-use super::objects::int;
+use super::cells::int;
 use super::timescale::hypertables_of;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;

@@ -1,7 +1,7 @@
 //! The user's own types in `pg_type`, `pg_enum` and `pg_range`.
 
+use super::cells::int;
 use super::model::Names;
-use super::objects::int;
 use crate::schema::{Filler, static_rows};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};

@@ -1,8 +1,8 @@
 //! The views of `pg_catalog` over tables, views and indexes.
 
 use super::Maker;
+use super::cells::int;
 use super::model::{What, classes, indexes};
-use super::objects::int;
 use crate::quote_ident;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;

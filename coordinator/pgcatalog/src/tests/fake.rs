@@ -19,7 +19,7 @@ const FIRST_SLICE_US: i64 = 1_545_868_800_000_000;
 pub(crate) struct Tutorial {
     /// `CREATE EXTENSION timescaledb` was run; without it the schemas are plain ones, as in the recording server.
     pub timescaledb: bool,
-    /// `(number, slice, partition, node)`.
+    /// `(number, slice, hash slice, node)`.
     pub chunks: Vec<(u32, i64, usize, &'static str)>,
 }
 
@@ -97,7 +97,7 @@ impl SystemCatalog for Tutorial {
             id: 1,
             time_column: ColumnId(1),
             slicing: TimeSlicing::new(WEEK_US).unwrap(),
-            space: Some(SpaceDimension { column: ColumnId(2), partitions: 2 }),
+            space: Some(SpaceDimension { column: ColumnId(2), hash_slices: 2 }),
             distributed: true,
             replication_factor: 1,
             data_nodes: vec![NodeName::from("dn1"), NodeName::from("dn2")],
@@ -224,13 +224,13 @@ impl SystemCatalog for Tutorial {
 
     fn chunks(&self, table: TableId) -> Vec<Arc<ChunkDef>> {
         let own = self.chunks.iter().filter(|_| table.0 == CONDITIONS);
-        let chunks = own.map(|(id, slice, partition, node)| {
+        let chunks = own.map(|(id, slice, hash_slice, node)| {
             let start = FIRST_SLICE_US + slice * WEEK_US;
             Arc::new(ChunkDef {
                 id: ChunkId(*id),
                 table,
                 time: TimeRange::new(start, start + WEEK_US).unwrap(),
-                slots: SlotSet::partition(*partition, 2),
+                slots: SlotSet::hash_slice(*hash_slice, 2),
                 replicas: vec![definitions::Replica::new(NodeName::from(*node), proto::ReplicaId(*id))],
                 created_us: 0,
                 compressed: false,
@@ -271,8 +271,8 @@ impl SystemCatalog for Tutorial {
         None
     }
 
-    fn settings(&self) -> Vec<Setting> {
-        let setting = |name: &str, value: &str, vartype: &'static str, context: &'static str| Setting {
+    fn settings(&self) -> Vec<settings::Shown> {
+        let setting = |name: &str, value: &str, vartype: &'static str, context: &'static str| settings::Shown {
             name: name.to_owned(),
             value: value.to_owned(),
             default: value.to_owned(),
@@ -280,7 +280,7 @@ impl SystemCatalog for Tutorial {
             source: "default",
             vartype,
             context,
-            ..Setting::default()
+            ..Default::default()
         };
         vec![
             setting("max_index_keys", "32", "integer", "internal"),

@@ -1,0 +1,45 @@
+//! Values that the rows of many relations have.
+
+use crate::schema;
+use crate::system::SystemCatalog;
+use crate::value::Value;
+use types::PgType;
+
+pub(super) fn int(n: impl Into<i64>) -> Value {
+    Value::Int(n.into())
+}
+
+pub(super) fn char(c: char) -> Value {
+    Value::text(c.to_string())
+}
+
+pub(super) fn relation_oid(name: &str) -> Value {
+    int(schema::find(None, name).map_or(0, |def| def.oid))
+}
+
+pub(super) fn rule_oid(view: u32) -> Value {
+    Value::Int(0x2000_0000 | i64::from(view))
+}
+
+pub(super) fn default_oid(relation: u32, number: i64) -> Value {
+    Value::Int((relation as i64) << 11 & 0xffff_ffff | number)
+}
+
+pub(super) fn yes_or_no(yes: bool) -> Value {
+    Value::text(if yes { "YES" } else { "NO" })
+}
+
+/// How the standard's views name a type.
+pub(super) fn data_type(ty: &PgType) -> String {
+    match ty {
+        PgType::Array(_) => "ARRAY".to_owned(),
+        PgType::Enum(_) | PgType::UserRange(_) => "USER-DEFINED".to_owned(),
+        ty => ty.without_modifiers().to_string(),
+    }
+}
+
+/// The schema of a type, which for an array is that of its elements.
+pub(super) fn type_schema(catalog: &dyn SystemCatalog, ty: &PgType) -> Value {
+    let Some(own) = ty.innermost().0.as_user_type() else { return Value::text("pg_catalog") };
+    Value::opt_text(catalog.user_types().iter().find(|def| def.ty.oid == own.oid).map(|def| &def.schema))
+}
