@@ -8,7 +8,8 @@ use proto::{Error, Result, SqlState};
 use settings::Variables;
 use std::sync::Arc;
 
-type Name = (Option<String>, String);
+/// An object as a statement names it, perhaps with its schema.
+pub type Name = (Option<String>, String);
 
 /// The part of a session that is only data.
 #[derive(Clone, Copy)]

@@ -1,12 +1,14 @@
 //! COMMENT.
 
-use super::columns::unserved;
-use super::table::{column_of, owned};
-use super::{function, index, no_relation, skip_or};
 use crate::Context;
+use crate::access::role;
+use crate::constraint::index;
+use crate::errors::{no_privilege, no_relation, undefined_column, undefined_object, wrong_object};
+use crate::lookup::{column_of, owned, skip_or, table_with};
+use crate::routine::function;
 use catalog::{CatalogChange, CommentTarget, Relation};
 use definitions::{Constraint, TableDef};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result};
 use syntax::ast::{CommentStmt, ObjectType};
 
 /// As `pg_description` names it.
@@ -39,8 +41,7 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
                 session.check_owner_of("view", &view.name, &view.owner).await?;
                 let wanted = name.last().folded();
                 let place = view.columns.iter().position(|column| column.name == wanted).ok_or_else(|| {
-                    let text = format!("column \"{wanted}\" of relation \"{}\" does not exist", view.name);
-                    Error::new(SqlState::UNDEFINED_COLUMN, text)
+                    undefined_column(format!("column \"{wanted}\" of relation \"{}\" does not exist", view.name))
                 })?;
                 let target = object("pg_class", view.id.0, place as u32 + 1);
                 session.change(CatalogChange::SetComment { target, text }).await?;
@@ -55,7 +56,7 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
             let database = session.database().to_owned();
             let exists = catalog.database(&database)?.schemas.contains_key(&name);
             if exists && !catalog.owns_schema(session.current_user(), &database, &name) {
-                return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be owner of schema {name}")));
+                return Err(no_privilege(format!("must be owner of schema {name}")));
             }
             CommentTarget::Schema { database, name }
         }
@@ -66,7 +67,7 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
         }
         ObjectType::Role => {
             let name = name.last().folded();
-            super::role::check_comment(session, &name).await?;
+            role::check_comment(session, &name).await?;
             CommentTarget::Role(name)
         }
         // Dumps repeat what an extension says of itself.
@@ -75,13 +76,11 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
             let name = name.last().folded();
             if !catalog.has_extension(session.database(), &name) {
                 let message = format!("extension \"{name}\" does not exist");
-                return skip_or(session, if_exists, Error::new(SqlState::UNDEFINED_OBJECT, message))
-                    .map(|()| "COMMENT");
+                return skip_or(session, if_exists, undefined_object(message)).map(|()| "COMMENT");
             }
             if text.as_deref() != pgcatalog::extension_comment(&name) {
-                return Err(
-                    unserved("another comment on an extension").hint("Put the comment on the database or a schema.")
-                );
+                return Err(Error::unsupported("another comment on an extension")
+                    .hint("Put the comment on the database or a schema."));
             }
             return Ok("COMMENT");
         }
@@ -94,7 +93,7 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
                     object("pg_class", found.id().0, 0)
                 }
                 Some(_) => {
-                    return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a {wanted}", name.1)));
+                    return Err(wrong_object(format!("\"{}\" is not a {wanted}", name.1)));
                 }
                 None => return skip_or(session, if_exists, no_relation(&name)).map(|()| "COMMENT"),
             }
@@ -103,7 +102,7 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
             let name = name.schema_and_name();
             index::store_defaults_beside(session, &name).await?;
             let catalog = session.catalog().await;
-            let Some(table) = index::table_with(session, &catalog, &name) else {
+            let Some(table) = table_with(session, &catalog, &name) else {
                 return skip_or(session, if_exists, no_relation(&name)).map(|()| "COMMENT");
             };
             session.check_owner_of("index", &name.1, &table.owner).await?;
@@ -118,15 +117,14 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
                 .or_else(|| session.caller().find_domain(&catalog, &name).map(|own| (own.oid, own.owner.clone())));
             let Some((oid, owner)) = found else {
                 let text = format!("type \"{}\" does not exist", name.1);
-                return skip_or(session, if_exists, Error::new(SqlState::UNDEFINED_OBJECT, text)).map(|()| "COMMENT");
+                return skip_or(session, if_exists, undefined_object(text)).map(|()| "COMMENT");
             };
             session.check_owner_of("type", &name.1, &owner).await?;
             object("pg_type", oid, 0)
         }
         other => {
-            return Err(
-                unserved(&format!("COMMENT ON {other}")).hint("Put the comment on a table, a column or a schema.")
-            );
+            return Err(Error::unsupported(format!("COMMENT ON {other}"))
+                .hint("Put the comment on a table, a column or a schema."));
         }
     };
     session.change(CatalogChange::SetComment { target, text }).await?;
@@ -141,5 +139,5 @@ fn part(table: &TableDef, is_trigger: bool, name: &str) -> Result<CommentTarget>
         false => table.constraint(name).or(table.key(name).map(Constraint::Key)).map(pgcatalog::constraint_oid),
     };
     let text = format!("{kind} \"{name}\" for table \"{}\" does not exist", table.name);
-    oid.map(|oid| object(class, oid, 0)).ok_or_else(|| Error::new(SqlState::UNDEFINED_OBJECT, text))
+    oid.map(|oid| object(class, oid, 0)).ok_or_else(|| undefined_object(text))
 }

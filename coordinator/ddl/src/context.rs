@@ -1,16 +1,19 @@
 //! What DDL asks of the session that runs it, and the operations that are built on that.
 
-use crate::{Caller, locks, validation};
-use catalog::{CatalogChange, CatalogState, ColumnAlteration, Job, Relation, Right};
-use cluster::txn::locks::Mode;
-use cluster::txn::{Cluster, Transaction};
-use definitions::{ChunkDef, ColumnDef, Constraint, TableDef};
+use crate::Caller;
+use crate::caller::Name;
+use crate::errors::{no_privilege, no_schema};
+use crate::hypertable::new_hypertable::NewHypertable;
+use catalog::{Access, CatalogChange, CatalogState, Job, Relation, Right};
+use cluster::locks::Mode;
+use definitions::{ChunkDef, Constraint, TableDef};
 use futures::future::BoxFuture;
+use gateway::{Cluster, Transaction};
 use planner::{Bindable, Engine, QueryContext};
 use proto::{ColumnId, Error, Result, Rng, SqlState, TableId, TimeRanges};
-use service::{Notice, OutputColumn, RowStream};
+use service::{Notice, Outcome, OutputColumn, RowStream};
 use std::sync::Arc;
-use syntax::ast::{OnCommit, Statement};
+use syntax::ast::{OnCommitAction, Statement};
 use tokio::sync::Mutex;
 use types::TimeContext;
 
@@ -56,7 +59,7 @@ pub trait Context: Send + 'static {
     fn temporary_schema(&mut self) -> BoxFuture<'_, Result<String>>;
 
     /// Notes the `ON COMMIT` of a temporary table.
-    fn on_commit(&mut self, table: TableId, action: OnCommit);
+    fn on_commit(&mut self, table: TableId, action: OnCommitAction);
 
     /// The relations, settings and snapshot with which the engine binds and plans.
     fn query_context(&mut self) -> BoxFuture<'_, Result<QueryContext>>;
@@ -91,6 +94,9 @@ pub trait Context: Send + 'static {
         changes: Vec<CatalogChange>,
         owner: Option<&'a str>,
     ) -> BoxFuture<'a, Result<u64>>;
+
+    /// Calls the management functions that make the table a hypertable.
+    fn make_hypertable<'a>(&'a mut self, table: &'a TableDef, wanted: &'a NewHypertable) -> BoxFuture<'a, Result<()>>;
 
     /// Whether a statement that begins now could commit as it goes.
     fn commits(&mut self) -> BoxFuture<'_, Commits>;
@@ -137,7 +143,7 @@ pub enum Commits {
 
 impl dyn Context {
     /// The role whose rights count.
-    pub(crate) fn current_user(&self) -> &str {
+    pub fn current_user(&self) -> &str {
         self.caller().variables.current_user()
     }
 
@@ -145,7 +151,7 @@ impl dyn Context {
         self.caller().variables.raw("session_authorization")
     }
 
-    pub(crate) fn database(&self) -> &str {
+    pub fn database(&self) -> &str {
         self.caller().database
     }
 
@@ -153,15 +159,15 @@ impl dyn Context {
         self.caller().search_path()
     }
 
-    pub(crate) fn find<'a>(&self, catalog: &'a CatalogState, name: &(Option<String>, String)) -> Option<Relation<'a>> {
+    pub(crate) fn find<'a>(&self, catalog: &'a CatalogState, name: &Name) -> Option<Relation<'a>> {
         self.caller().find(catalog, name)
     }
 
-    pub(crate) fn times(&self) -> Result<TimeContext> {
+    pub fn times(&self) -> Result<TimeContext> {
         self.caller().variables.times(self.caller().now_us)
     }
 
-    pub(crate) fn cluster(&self) -> &Arc<Cluster> {
+    pub fn cluster(&self) -> &Arc<Cluster> {
         self.server().cluster
     }
 
@@ -174,7 +180,7 @@ impl dyn Context {
     /// # Errors
     /// Of the locks; `40001` if another transaction has changed what the change relies on.
     pub(crate) async fn claim(&mut self, change: &CatalogChange) -> Result<()> {
-        locks::take_for(self, change).await?;
+        lock_claims(self, change).await?;
         let transaction = self.transaction();
         let transaction = transaction.lock().await;
         transaction.check_change(change)
@@ -184,7 +190,7 @@ impl dyn Context {
     ///
     /// # Errors
     /// As `claim`, and the catalog's own.
-    pub(crate) async fn change(&mut self, change: CatalogChange) -> Result<()> {
+    pub async fn change(&mut self, change: CatalogChange) -> Result<()> {
         // Every statement of DDL has this future within its own, many times over.
         Box::pin(self.claim(&change)).await?;
         let transaction = self.transaction();
@@ -201,7 +207,7 @@ impl dyn Context {
         catalog.role(role)?;
         match self.is_superuser().await || catalog.memberships(self.current_user()).iter().any(|held| held == role) {
             true => Ok(()),
-            false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be member of role \"{role}\""))),
+            false => Err(no_privilege(format!("must be member of role \"{role}\""))),
         }
     }
 
@@ -217,11 +223,10 @@ impl dyn Context {
     pub(crate) async fn target_schema(&mut self, named: Option<&str>) -> Result<String> {
         let catalog = self.catalog().await;
         let database = catalog.database(self.database())?;
-        let no_schema =
-            |name: &str| Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
+
         let found = match named {
             Some("pg_catalog") => {
-                return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied for schema pg_catalog"));
+                return Err(no_privilege("permission denied for schema pg_catalog"));
             }
             Some(name) if !database.schemas.contains_key(name) => return Err(no_schema(name)),
             Some(name) => name.to_owned(),
@@ -234,10 +239,7 @@ impl dyn Context {
         };
         match catalog.may_in_schema(self.current_user(), self.database(), &found, Right::Create) {
             true => Ok(found),
-            false => {
-                let text = format!("permission denied for schema {found}");
-                Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text))
-            }
+            false => Err(no_privilege(format!("permission denied for schema {found}"))),
         }
     }
 
@@ -247,23 +249,42 @@ impl dyn Context {
         self.check_owner_of("table", &table.name, &table.owner).await
     }
 
-    pub(crate) async fn check_owner_of(&mut self, kind: &str, name: &str, owner: &str) -> Result<()> {
+    pub async fn check_owner_of(&mut self, kind: &str, name: &str, owner: &str) -> Result<()> {
         match self.catalog().await.acts_as(self.current_user(), owner) {
             true => Ok(()),
-            false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be owner of {kind} {name}"))),
+            false => Err(no_privilege(format!("must be owner of {kind} {name}"))),
         }
     }
 
-    pub(crate) async fn is_superuser(&mut self) -> bool {
+    pub async fn is_superuser(&mut self) -> bool {
         let catalog = self.catalog().await;
         catalog.role(self.current_user()).is_ok_and(|role| role.superuser)
     }
+}
 
-    /// # Errors
-    /// `23502` when a row has a NULL there.
-    pub(crate) async fn set_not_null(&mut self, table: &TableDef, column: &ColumnDef) -> Result<()> {
-        validation::not_null(self, table, column).await?;
-        let alteration = ColumnAlteration { nullable: Some(false), ..ColumnAlteration::default() };
-        self.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await
+pub fn done(tag: impl Into<String>) -> Result<Outcome> {
+    Ok(Outcome::Done { tag: tag.into() })
+}
+
+/// Locks what the change alters and what it depends on. The transaction keeps its snapshot.
+///
+/// # Errors
+/// `55P03` after `lock_timeout`, `40P01` for a deadlock.
+async fn lock_claims(session: &mut dyn Context, change: &CatalogChange) -> Result<()> {
+    let claims = session.catalog().await.claims(std::slice::from_ref(change));
+    let (newest, mut wanted) = (session.cluster().catalog(), Vec::new());
+    // The strongest lock on an object comes first. Two transactions that each held a weaker one would deadlock.
+    for (subject, access) in claims.accesses.iter().rev() {
+        wanted.extend(newest.lock_key(subject).map(|key| (key, of_access(*access))));
+    }
+    session.lock(&wanted).await
+}
+
+fn of_access(access: Access) -> Mode {
+    match access {
+        Access::Use => Mode::AccessShare,
+        Access::Materialize => Mode::Share,
+        Access::Amend => Mode::ShareUpdateExclusive,
+        Access::Redefine => Mode::AccessExclusive,
     }
 }

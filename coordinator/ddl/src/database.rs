@@ -1,10 +1,12 @@
 //! Databases, schemas and extensions.
 
-use super::alter::{checked_owner, owner_name};
-use super::columns::{checked_name, unserved};
-use super::drop::{self, Kind};
-use super::{database_options, sequence, skip_or};
-use crate::Context;
+use crate::access::role;
+use crate::errors::{duplicate_object, no_privilege, no_schema, not_allowed, undefined_object};
+use crate::lookup::{checked_owner, owner_name, skip_or};
+use crate::names::checked_name;
+use crate::removal::dependents;
+use crate::removal::drop::{self, Kind};
+use crate::{Context, database_options, sequence};
 use catalog::{
     CatalogChange, CatalogState, Database, Extension, Object, Relation, Right, Rights, Schema, SettingScope,
 };
@@ -15,7 +17,7 @@ use service::Notice;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use syntax::ast::{
-    AlterObjectStmt, CreateExtensionStmt, CreateSchemaStmt, DefElem, Ident, ObjectChange, SettingChange,
+    AlterObjectStmt, CreateExtensionStmt, CreateSchemaStmt, DefElem, Ident, ObjectChange, VariableSetStmt,
 };
 
 /// A session ends a moment after its client has disconnected, so DROP DATABASE waits for up to a second.
@@ -34,7 +36,7 @@ pub async fn create(
     let catalog = session.catalog().await;
     let creator = catalog.role(session.current_user())?;
     if !creator.superuser && !creator.create_db {
-        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied to create database"));
+        return Err(no_privilege("permission denied to create database"));
     }
     if if_not_exists && catalog.database(&name).is_ok() {
         session.notice(Notice::notice(format!("database \"{name}\" already exists, skipping")));
@@ -87,7 +89,7 @@ pub async fn set_owner(session: &mut dyn Context, name: &str, owner: &Ident) -> 
     session.check_member_of(&owner).await?;
     let role = catalog.role(session.current_user())?;
     if !role.superuser && !role.create_db {
-        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied to change owner of database"));
+        return Err(no_privilege("permission denied to change owner of database"));
     }
     session.change(CatalogChange::SetDatabaseOwner { name: name.to_owned(), owner }).await
 }
@@ -96,13 +98,13 @@ pub async fn set_owner(session: &mut dyn Context, name: &str, owner: &Ident) -> 
 ///
 /// # Errors
 /// `42501` unless the role owns the database and may change the setting; those of the value.
-pub async fn change_setting(session: &mut dyn Context, name: &str, change: &SettingChange) -> Result<&'static str> {
+pub async fn change_setting(session: &mut dyn Context, name: &str, change: &VariableSetStmt) -> Result<&'static str> {
     session.check_writable("ALTER DATABASE")?;
     let catalog = session.catalog().await;
     let database = catalog.database(name)?;
     session.check_owner_of("database", name, &database.owner).await?;
     let scope = SettingScope::Database(name.to_owned());
-    super::role::store_setting(session, scope, database.settings.keys().collect(), change).await?;
+    role::store_setting(session, scope, database.settings.keys().collect(), change).await?;
     Ok("ALTER DATABASE")
 }
 
@@ -152,7 +154,7 @@ fn checked_schema_name(name: String) -> Result<String> {
 /// The name and the owner of a new schema.
 pub fn schema_and_owner(session: &dyn Context, create: &CreateSchemaStmt) -> (String, String) {
     let owner = match &create.owner {
-        Some(owner) => crate::alter::owner_name(session, owner),
+        Some(owner) => owner_name(session, owner),
         None => session.current_user().to_owned(),
     };
     let is_named_after_owner = create.owner.as_ref() == Some(&create.name);
@@ -171,8 +173,7 @@ pub async fn create_schema(session: &mut dyn Context, create: &CreateSchemaStmt)
         return Ok("CREATE SCHEMA");
     }
     if !catalog.may_in_database(session.current_user(), &database, Right::Create) {
-        let text = format!("permission denied for database {database}");
-        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+        return Err(no_privilege(format!("permission denied for database {database}")));
     }
     session.check_member_of(&owner).await?;
     let rights = Some(Rights::new());
@@ -185,8 +186,7 @@ pub async fn alter_schema(session: &mut dyn Context, alter: &AlterObjectStmt) ->
     let (database, name) = (session.database().to_owned(), alter.object.name.last().folded());
     let catalog = session.catalog().await;
     let Some(schema) = catalog.database(&database)?.schemas.get(&name) else {
-        let missing = Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
-        return skip_or(session, alter.if_exists, missing);
+        return skip_or(session, alter.if_exists, no_schema(&name));
     };
     session.check_owner_of("schema", &name, &schema.owner).await?;
     let change = match &alter.change {
@@ -207,43 +207,35 @@ pub async fn drop_schema(session: &mut dyn Context, name: &str, if_exists: bool,
     let catalog = session.catalog().await;
     let database = session.database().to_owned();
     let Some(schema) = catalog.database(&database)?.schemas.get(name) else {
-        let missing = Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
-        return skip_or(session, if_exists, missing);
+        return skip_or(session, if_exists, no_schema(name));
     };
     session.check_owner_of("schema", name, &schema.owner).await?;
     if cascade {
         for relation in schema.relations.keys() {
             let relation = (Some(name.to_owned()), relation.clone());
             let now = session.catalog().await;
-            let kind = match now.relation(&database, name, &relation.1) {
-                Some(Relation::Table(table)) if table.query.is_some() => Kind::MaterializedView,
-                Some(Relation::Table(_)) => Kind::Table,
-                Some(Relation::View(view)) if catalog.aggregates().contains_key(&view.id) => Kind::MaterializedView,
-                Some(Relation::View(_)) => Kind::View,
-                Some(Relation::Sequence(sequence)) if sequence.is_identity => continue,
-                Some(Relation::Sequence(_)) => {
-                    sequence::drop(session, &relation, true, true).await?;
-                    continue;
-                }
-                // Went with another one before it.
-                None => continue,
-            };
-            drop::relation(session, kind, &relation, true, true).await?;
+            // It may have gone with another one before it.
+            let Some(found) = now.relation(&database, name, &relation.1) else { continue };
+            match Kind::of(&now, found) {
+                Some(kind) => drop::relation(session, kind, &relation, true, true).await?,
+                None if matches!(found, Relation::Sequence(sequence) if sequence.is_identity) => {}
+                None => sequence::drop(session, &relation, true, true).await?,
+            }
         }
         // Some may have gone with a table.
         let left = session.catalog().await;
         for own in left.functions(&database).filter(|own| own.schema == name) {
-            super::dependents::drop_dependents(session, Object::Routine(own.oid)).await?;
+            dependents::drop_dependents(session, Object::Routine(own.oid)).await?;
             session.change(CatalogChange::DropFunction(own.oid)).await?;
         }
         for own in catalog.user_types(&database).filter(|own| own.schema == name) {
-            super::dependents::drop_dependents(session, Object::Type(own.ty.oid)).await?;
+            dependents::drop_dependents(session, Object::Type(own.ty.oid)).await?;
             session.change(CatalogChange::DropEnum(own.ty.oid)).await?;
         }
         // Some may have gone with a function or a type.
         let catalog = session.catalog().await;
         for own in catalog.domains(&database).filter(|own| own.schema == name) {
-            super::dependents::drop_dependents(session, Object::Type(own.oid)).await?;
+            dependents::drop_dependents(session, Object::Type(own.oid)).await?;
             session.change(CatalogChange::DropDomain(own.oid)).await?;
         }
     }
@@ -254,17 +246,14 @@ pub async fn create_extension(session: &mut dyn Context, create: &CreateExtensio
     session.check_writable("CREATE EXTENSION")?;
     let name = create.name.folded();
     let Some((_, version, _)) = AVAILABLE.iter().find(|(available, ..)| *available == name) else {
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
+        return Err(not_allowed(format!("extension \"{name}\" is not available"))
             .hint("The view pg_available_extensions lists those that are; others cannot be loaded."));
     };
     let catalog = session.catalog().await;
     let database = session.database().to_owned();
     if name == "plpgsql" || catalog.has_extension(&database, &name) {
         let message = format!("extension \"{name}\" already exists");
-        if !create.if_not_exists {
-            return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
-        }
-        session.notice(Notice::notice(format!("{message}, skipping")));
+        skip_or(session, create.if_not_exists, duplicate_object(message))?;
         return Ok("CREATE EXTENSION");
     }
     let schema = create.schema.as_ref().map_or_else(|| "public".to_owned(), Ident::folded);
@@ -272,7 +261,7 @@ pub async fn create_extension(session: &mut dyn Context, create: &CreateExtensio
         && create.schema.is_some()
         && !catalog.database(&database)?.schemas.contains_key(&schema)
     {
-        return Err(Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")));
+        return Err(no_schema(&schema));
     }
     if create.version.as_ref().is_some_and(|asked| asked.value != *version) {
         session.notice(Notice::notice(format!("extension \"{name}\" is installed in its only version, \"{version}\"")));
@@ -291,12 +280,14 @@ pub async fn drop_extension(session: &mut dyn Context, name: String, if_exists: 
     let catalog = session.catalog().await;
     let database = session.database().to_owned();
     if !catalog.has_extension(&database, &name) {
-        let missing = Error::new(SqlState::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist"));
+        let missing = undefined_object(format!("extension \"{name}\" does not exist"));
         return skip_or(session, if_exists, missing);
     }
     let hypertables = catalog.tables().filter(|table| table.database == database && table.hypertable.is_some());
     if name == "timescaledb" && hypertables.count() > 0 {
-        return Err(unserved("DROP EXTENSION while there are hypertables").hint("Drop the hypertables first."));
+        return Err(
+            Error::unsupported("DROP EXTENSION while there are hypertables").hint("Drop the hypertables first.")
+        );
     }
     session.change(CatalogChange::DropExtension { database, name }).await
 }

@@ -1,6 +1,7 @@
 //! The options of CREATE DATABASE. Every database is in UTF-8 and sorts text by its bytes, so most options have only one value
 //! that can be honoured. Any other is refused by name.
 
+use crate::errors::{invalid_value, syntax_error, undefined_object};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use syntax::ast::DefElem;
@@ -36,12 +37,12 @@ pub struct Wanted {
 /// `42601` for an option that is unknown or repeated, `0A000` for a value that cannot be honoured.
 pub fn read(options: &[DefElem]) -> Result<Wanted> {
     let mut wanted = Wanted::default();
-    for (at, DefElem { name, value, .. }) in options.iter().enumerate() {
+    for (at, DefElem { name, value, location }) in options.iter().enumerate() {
         if !KNOWN.contains(&name.as_str()) {
-            return Err(Error::new(SqlState::SYNTAX_ERROR, format!("option \"{name}\" not recognized")));
+            return Err(location.mark(syntax_error(format!("option \"{name}\" not recognized"))));
         }
         if options[..at].iter().any(|earlier| earlier.name == *name) {
-            return Err(Error::new(SqlState::SYNTAX_ERROR, "conflicting or redundant options"));
+            return Err(location.mark(syntax_error("conflicting or redundant options")));
         }
         match (name.as_str(), value) {
             ("owner", _) => wanted.owner.clone_from(value),
@@ -82,12 +83,8 @@ fn check(name: &str, value: &str) -> Result<Option<Notice>> {
         }
         ("connection_limit", _) => refused("Limit the connections of roles instead."),
         ("allow_connections", _) => refused("Revoke the privilege CONNECT instead."),
-        ("strategy", _) => {
-            Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid create database strategy \"{value}\"")))
-        }
-        ("tablespace", _) => {
-            Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("tablespace \"{value}\" does not exist")))
-        }
+        ("strategy", _) => Err(invalid_value(format!("invalid create database strategy \"{value}\""))),
+        ("tablespace", _) => Err(undefined_object(format!("tablespace \"{value}\" does not exist"))),
         _ => refused("Leave the option out."),
     }
 }

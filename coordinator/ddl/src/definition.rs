@@ -3,7 +3,6 @@
 use crate::Context;
 use binder::{DefinedTable, Definition, Environment, bind_definition};
 use catalog::temporary;
-
 use definitions::TableDef;
 use proto::{Error, Result};
 use syntax::ast;

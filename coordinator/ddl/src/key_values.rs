@@ -4,10 +4,10 @@
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::Schema;
 use async_trait::async_trait;
-use cluster::ingest::ComputedKeys;
 use definitions::computed_key::{ComputedKey, use_former_case};
 use definitions::partition::{KeyItem, Scheme};
 use definitions::{ColumnDef, Settings, TableDef};
+use gateway::ingest::ComputedKeys;
 use lowering::{Evaluator, KeyPlan, Surroundings};
 use parking_lot::Mutex;
 use proto::{ColumnId, Error, Result};
@@ -101,7 +101,7 @@ impl ComputedKeys for KeyValues {
     ) -> Result<ArrayRef> {
         let column = |id: ColumnId| {
             let at = table.columns.iter().position(|column| column.id == id);
-            at.map(|at| Arc::clone(rows.column(at))).ok_or_else(|| cluster::txn::redefined(&table.name))
+            at.map(|at| Arc::clone(rows.column(at))).ok_or_else(|| gateway::redefined(&table.name))
         };
         let stored = match item {
             KeyItem::Column(id) => return column(*id),

@@ -1,33 +1,31 @@
 //! SECURITY LABEL, by which a dump says what is a hypertable or a continuous aggregate.
 
-use crate::timescale::{apply_label, with_host};
-use crate::{Context, done};
+use crate::Context;
+use crate::caller::Name;
+use crate::context::done;
+use crate::errors::{invalid_value, no_relation, wrong_object};
+use crate::hypertable::new_hypertable::NewHypertable;
+use crate::view::continuous;
 use catalog::Relation;
 use pgcatalog::HypertableLabel;
-use proto::{Error, Result, SqlState};
+use proto::Result;
 use service::Outcome;
 
 /// # Errors
 /// `22023` for the label of somebody else; those of `create_hypertable`.
-pub async fn set(
-    session: &mut dyn Context,
-    provider: Option<&str>,
-    table: &(Option<String>, String),
-    label: &str,
-) -> Result<Outcome> {
+pub async fn set(session: &mut dyn Context, provider: Option<&str>, table: &Name, label: &str) -> Result<Outcome> {
     if let Some(other) = provider.filter(|provider| *provider != HypertableLabel::PROVIDER) {
-        let text = format!("security label provider \"{other}\" is not loaded");
-        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
+        return Err(invalid_value(format!("security label provider \"{other}\" is not loaded")));
     }
     if let Ok(pgcatalog::AggregateLabel { materialized_only, reading }) = serde_json::from_str(label) {
-        Box::pin(super::continuous::adopt(session, table, materialized_only, reading)).await?;
+        Box::pin(continuous::adopt(session, table, materialized_only, reading)).await?;
         return done("SECURITY LABEL");
     }
     let (label, catalog) = (HypertableLabel::parse(label)?, session.catalog().await);
-    let table = match session.find(&catalog, table).ok_or_else(|| super::no_relation(table))? {
+    let table = match session.find(&catalog, table).ok_or_else(|| no_relation(table))? {
         Relation::Table(table) => table,
-        _ => return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", table.1))),
+        _ => return Err(wrong_object(format!("\"{}\" is not a table", table.1))),
     };
-    Box::pin(with_host(session, |host| apply_label(&label, host, table))).await?;
+    session.make_hypertable(table, &NewHypertable::Label(Box::new(label))).await?;
     done("SECURITY LABEL")
 }

@@ -1,149 +1,75 @@
-//! Statements and functions that change definitions: DDL, and TimescaleDB's functions in [`timescale`].
+//! The statements that change definitions. The functions that do so are in the crate `management`, which builds on this one.
 //!
 //! It does not know the session. It reads the [`Caller`]'s role, database and settings, and asks a [`Context`] for the
 //! transaction, for locks, and to run queries and writes.
 //!
-//! The life of `ALTER TABLE t ADD CHECK (…)`: the session takes its [`locks`]. `statement` routes it to `alter`, which finds the
-//! table and checks its owner. `definition` binds the condition, `validation` looks for a row that violates it, and a
+//! The life of `ALTER TABLE t ADD CHECK (…)`: the session takes its [`locks`]. `statement` routes it to `alter`, where `lookup` finds
+//! the table and checks its owner. `definition` binds the condition, `validation` looks for a row that violates it, and a
 //! `CatalogChange` goes into the transaction.
 //!
-//! - Tables: `table`, `columns`, `like`, `keys`, `computed_key`, `checks`, `foreign_keys`, `index`, `sequence` and `identity`; `alter`,
-//!   `alter_column`, `column_type`, `table_options` and `rewrite` change them. `partition` has declarative partitioning.
-//!   [`KeyValues`] computes the keys of rows.
-//! - Views: `view`, `materialized` and `continuous`; `partials` writes the stored state of a continuous aggregate.
-//! - Types and code: `enumeration`, `domain`, `function` and `trigger`; [`routines`] describes stored functions to the binder.
-//!   `column_domain` gives a column the rules of its domain, and `query_domains` finds the domains of a query's columns.
-//! - Access: `role`, `grant`, `rights` and `policy`. Databases, schemas and extensions: `database` and `database_options`.
-//! - Any object: `relation` (names and owners), `names` (default names), `comment`, `label`, `maintenance`, `drop` and `dependents`.
-//! - [`upgrade`] and `former_views` bind what earlier releases stored as text, and [`former_keys`] rebuilds their keys.
+//! Each of these layers uses only itself and those before it:
+//! 1. What all statements share: `caller`, `context`, [`errors`], `names`, `lookup`, `type_names`, `new_relation`, `definition`,
+//!    `validation`, `rewrite`, [`tablespace`], and the options of a `hypertable`. [`KeyValues`] computes the keys of rows.
+//! 2. The parts of tables: `constraint`, `sequence`, `column` and `partition`, and the `removal` of what depends on an object.
+//! 3. Objects: `table`, `view`, `routine`, `user_types`, `access`, and `database` with its schemas and `database_options`.
+//! 4. Statements about objects of many kinds: `alter`, `comment`, `label`, `maintenance` and `ownership`. `former` brings the
+//!    definitions of earlier releases up to date.
 //!
 //! Invariants
 //! - DDL only adds changes to the transaction, so ROLLBACK undoes it.
 //! - A change goes into the transaction only under the locks of what it alters and of what it depends on.
-//! - A password never gets past `role`, which turns it into a verifier.
+//! - A password never gets past `access::role`, which turns it into a verifier.
+//! - The location of an error is in the statement's own text.
 
+mod access;
 mod alter;
-mod alter_column;
 mod caller;
-mod checks;
-mod column_domain;
-mod column_type;
-mod columns;
+mod column;
 mod comment;
-mod computed_key;
+mod constraint;
 mod context;
-mod continuous;
 mod database;
 mod database_options;
 mod definition;
-mod dependents;
-mod domain;
-mod drop;
-mod exclusion;
-mod foreign_keys;
-pub mod former_keys;
-mod former_views;
-mod function;
-mod function_signature;
-mod grant;
-mod identity;
-mod index;
+pub mod errors;
+mod former;
+mod hypertable;
 mod key_values;
-mod keys;
 mod label;
-mod like;
 pub mod locks;
+mod lookup;
 mod maintenance;
-mod materialized;
-mod materialized_columns;
 mod names;
-mod partials;
+mod new_relation;
+mod ownership;
 mod partition;
-mod policy;
-mod query_domains;
-mod relation;
+mod removal;
 mod rewrite;
-mod rights;
-mod role;
-pub mod routines;
+mod routine;
 mod sequence;
-mod series_refresh;
 mod statement;
 mod table;
-mod table_options;
-mod tablespace;
-pub mod timescale;
-mod trigger;
-pub mod upgrade;
-mod user_type;
+pub mod tablespace;
+mod type_names;
+mod user_types;
 mod validation;
 mod view;
 
 pub use caller::Caller;
-pub use columns::column_type;
+pub use column::column_domain::default as domain_default;
 pub use context::{Commits, Context, Refresh, Server, Upkeep};
 pub use database::schema_and_owner;
+pub use errors::{no_relation, not_changeable, unchangeable_chunk};
+pub use former::{former_keys, upgrade};
+pub use hypertable::compression::CompressionOptions;
+pub use hypertable::new_hypertable::NewHypertable;
+pub use hypertable::options::{OptionKey, TimescaleOptions};
+pub use hypertable::slice_width::{interval_us, width};
 pub use key_values::KeyValues;
-pub use maintenance::check as check_maintenance;
-pub use partials::Partials;
+pub use lookup::skip_or;
+pub use maintenance::tables as maintained_tables;
 pub use rewrite::value_for;
+pub use routine::routines;
 pub use statement::run;
-
-use proto::{Error, Result, SqlState};
-use service::{Notice, Outcome};
-
-/// # Errors
-/// `42P01` for a relation that does not exist.
-async fn check_exist(session: &mut dyn Context, names: &[(Option<String>, String)]) -> Result<()> {
-    if names.is_empty() {
-        return Ok(());
-    }
-    let catalog = session.catalog().await;
-    // Chunks, and the tables of partials, are in TimescaleDB's schemas.
-    let is_system = |(schema, name): &(Option<String>, String)| {
-        schema.as_ref().is_some_and(|schema| schema.starts_with("_timescaledb_"))
-            || pgcatalog::relation_exists(schema.as_deref(), name)
-    };
-    match names.iter().find(|name| {
-        !is_system(name)
-            && session.find(&catalog, name).is_none()
-            && session.caller().find_chunk(&catalog, name).is_none()
-    }) {
-        Some(missing) => Err(no_relation(missing)),
-        None => Ok(()),
-    }
-}
-
-/// `IF EXISTS` turns the error into a notice.
-fn skip_or(session: &mut dyn Context, if_exists: bool, missing: Error) -> Result<()> {
-    match if_exists {
-        true => {
-            session.notice(Notice::notice(format!("{}, skipping", missing.message)));
-            Ok(())
-        }
-        false => Err(missing),
-    }
-}
-
-/// Of a relation that is to be changed, and is none of a user's.
-pub fn not_changeable(name: &(Option<String>, String)) -> Error {
-    match pgcatalog::relation_exists(name.0.as_deref(), &name.1) {
-        true => Error::new(
-            SqlState::INSUFFICIENT_PRIVILEGE,
-            format!("permission denied: \"{}\" is a system catalog", name.1),
-        ),
-        false => no_relation(name),
-    }
-}
-
-pub fn no_relation(name: &(Option<String>, String)) -> Error {
-    let full = match &name.0 {
-        Some(schema) => format!("{schema}.{}", name.1),
-        None => name.1.clone(),
-    };
-    Error::new(SqlState::UNDEFINED_TABLE, format!("relation \"{full}\" does not exist"))
-}
-
-fn done(tag: impl Into<String>) -> Result<Outcome> {
-    Ok(Outcome::Done { tag: tag.into() })
-}
+pub use type_names::column_type;
+pub use view::partials::Partials;

@@ -1,4 +1,4 @@
-//! The locks of DDL: the table of statements and functions with their modes, which are PostgreSQL's and TimescaleDB's.
+//! The locks of DDL: the table of statements with their modes, which are PostgreSQL's.
 //!
 //! A statement locks the objects that it names before it looks at them, so after a wait it sees what the previous holder has
 //! committed. It locks everything else as it makes its changes: what a new definition depends on, what CASCADE reaches, and
@@ -7,19 +7,18 @@
 //!
 //! Queries take no locks, because they read snapshots.
 
-use crate::timescale::Arguments;
-use crate::{Context, foreign_keys, index};
-use catalog::{Access, CatalogChange, CatalogState, Privilege, Subject};
-use cluster::txn::locks::Mode;
-use pgcatalog::chunk_oid;
+use crate::Context;
+use crate::caller::Name;
+use crate::constraint::foreign_keys;
+use crate::lookup::table_with;
+use catalog::{CatalogState, Privilege, Subject};
+use cluster::locks::Mode;
 use proto::failpoint::has_bug;
 use proto::{Result, TableId};
 use syntax::ast::{
     AlterObjectStmt, AlterTableCmd, ColumnChange, ConstrType, Constraint, CreateStmt, CreateTrigStmt, DdlStmt,
     DropStmt, IndexStmt, ObjectType, ObjectWithArgs, PartitionCmd, QualifiedName, ViewStmt,
 };
-
-type Name = (Option<String>, String);
 
 /// An object as a statement names it. Only a role that may run the statement locks it, so nobody else can hold up its users.
 enum Target {
@@ -142,7 +141,7 @@ fn of_command(command: &AlterTableCmd) -> Mode {
         // PostgreSQL lets writers go on during VALIDATE CONSTRAINT, but here the check of the rows keeps them out.
         AlterTableCmd::ValidateConstraint(_)
         | AlterTableCmd::AddConstraint(Constraint { kind: ConstrType::Foreign(_), .. })
-        | AlterTableCmd::EnableTrigger { .. } => Mode::ShareRowExclusive,
+        | AlterTableCmd::EnableTrig { .. } => Mode::ShareRowExclusive,
         _ => Mode::AccessExclusive,
     }
 }
@@ -169,75 +168,10 @@ fn of_constraint(constraint: &Constraint) -> Option<(Target, Mode)> {
     Some((Target::Granted(key.table.schema_and_name(), Privilege::References), Mode::ShareRowExclusive))
 }
 
-/// The lock that one of TimescaleDB's functions takes on its table.
-fn of_function(function: &str, catalog: &CatalogState, table: TableId) -> Option<Mode> {
-    let is_hypertable = catalog.table_by_id(table).is_some_and(|table| table.hypertable.is_some());
-    Some(match function {
-        "create_hypertable" | "create_distributed_hypertable" if !is_hypertable => Mode::AccessExclusive,
-        "add_dimension" => Mode::AccessExclusive,
-        "set_chunk_time_interval" | "set_number_partitions" | "set_replication_factor" | "set_integer_now_func" => {
-            Mode::ShareUpdateExclusive
-        }
-        "drop_chunks" => of_dropping_chunks(catalog, table),
-        "add_retention_policy" | "add_compression_policy" | "add_reorder_policy" => Mode::AccessShare,
-        "compress_chunk" | "decompress_chunk" => Mode::AccessShare,
-        _ => return None,
-    })
-}
-
 /// The lock of `drop_chunks` and of retention, which lets ingest go on. It makes one drop wait for another, unless the locks of
 /// continuous aggregates do that: with both, two drops could deadlock.
 pub fn of_dropping_chunks(catalog: &CatalogState, table: TableId) -> Mode {
     if catalog.is_aggregated(table) { Mode::AccessShare } else { Mode::ShareUpdateExclusive }
-}
-
-fn of_access(access: Access) -> Mode {
-    match access {
-        Access::Use => Mode::AccessShare,
-        Access::Materialize => Mode::Share,
-        Access::Amend => Mode::ShareUpdateExclusive,
-        Access::Redefine => Mode::AccessExclusive,
-    }
-}
-
-/// Before a call of one of TimescaleDB's functions, whose first argument names the table, its aggregate or its chunk. The function
-/// itself refuses a table that is missing or somebody else's.
-///
-/// # Errors
-/// As [`Locks::take`].
-pub async fn take_for_call(session: &mut dyn Context, args: &Arguments) -> Result<()> {
-    let oid = args.given.first().and_then(|first| u32::try_from(first.value.as_int()?).ok());
-    let (Some(oid), function) = (oid, args.function.implementation) else { return Ok(()) };
-    let catalog = session.catalog().await;
-    let id = match function {
-        "compress_chunk" | "decompress_chunk" => {
-            catalog.all_chunks().find(|chunk| chunk_oid(chunk.id) == oid).map(|chunk| chunk.table)
-        }
-        _ => Some(catalog.aggregates().get(&TableId(oid)).map_or(TableId(oid), |aggregate| aggregate.partials)),
-    };
-    let Some(table) = id.and_then(|id| catalog.table_by_id(id)) else { return Ok(()) };
-    let key = session.cluster().catalog().lock_key(&Subject::Relation(table.id));
-    let Some(lock) = key.zip(of_function(function, &catalog, table.id)) else { return Ok(()) };
-    let is_own = table.database == session.database() && catalog.acts_as(session.current_user(), &table.owner);
-    if is_own && session.check_writable("this function").is_ok() {
-        session.lock(&[lock]).await?;
-        session.look_anew().await?;
-    }
-    Ok(())
-}
-
-/// Locks what the change alters and what it depends on. The transaction keeps its snapshot.
-///
-/// # Errors
-/// As [`Locks::take`].
-pub(crate) async fn take_for(session: &mut dyn Context, change: &CatalogChange) -> Result<()> {
-    let claims = session.catalog().await.claims(std::slice::from_ref(change));
-    let (newest, mut wanted) = (session.cluster().catalog(), Vec::new());
-    // The strongest lock on an object comes first. Two transactions that each held a weaker one would deadlock.
-    for (subject, access) in claims.accesses.iter().rev() {
-        wanted.extend(newest.lock_key(subject).map(|key| (key, of_access(*access))));
-    }
-    session.lock(&wanted).await
 }
 
 impl Target {
@@ -270,7 +204,7 @@ impl Target {
                 return may.then_some(Subject::Relation(id));
             }
             Target::Index(name) => {
-                let table = index::table_with(session, catalog, name)?;
+                let table = table_with(session, catalog, name)?;
                 (Subject::Relation(table.id), table.owner.as_str())
             }
             Target::Type(name) => match caller.find_user_type(catalog, name) {

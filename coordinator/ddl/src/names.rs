@@ -1,7 +1,12 @@
-//! Names that PostgreSQL gives to keys, constraints and sequences where a statement gives none.
+//! Checks the names of new objects, and chooses those that PostgreSQL would give where a statement gives none.
 
-/// PostgreSQL's longest name.
-const NAME_BYTES_MAX: usize = 63;
+use crate::errors::syntax_error;
+use catalog::CatalogState;
+use definitions::{IndexItem, TableDef};
+use proto::{Error, Result, SqlState};
+use syntax::lexer::NAME_BYTES_MAX;
+use tree::ExprKind;
+use tree::signatures::Kind;
 
 /// `t_pkey`, `t_a_b_key`, `t_id_seq`, with a number behind where that is taken.
 pub fn free_name(table: &str, columns: &[String], label: &str, taken: impl Fn(&str) -> bool) -> String {
@@ -22,6 +27,52 @@ fn shortened(first: &str, second: &str, label: &str) -> String {
     match second.is_empty() {
         true => format!("{first}_{label}"),
         false => format!("{first}_{second}_{label}"),
+    }
+}
+
+/// The parser cuts identifiers, but a name may also be given as a string.
+///
+/// # Errors
+/// `42622` for a name longer than PostgreSQL keeps, `42601` for an empty one.
+pub fn checked_name(name: String) -> Result<String> {
+    if name.is_empty() {
+        return Err(syntax_error("zero-length delimited identifier"));
+    }
+    if name.len() > NAME_BYTES_MAX {
+        let message = format!("identifier \"{name}\" is longer than {NAME_BYTES_MAX} bytes");
+        return Err(Error::new(SqlState::new("42622"), message));
+    }
+    Ok(name)
+}
+
+pub fn is_taken(catalog: &CatalogState, table: &TableDef, name: &str) -> bool {
+    table.key(name).is_some()
+        || table.indexes.iter().any(|index| index.name == name)
+        || catalog.has_key(&table.database, &table.schema, name)
+        || catalog.relation(&table.database, &table.schema, name).is_some()
+}
+
+/// The one PostgreSQL gives.
+pub fn default_name(catalog: &CatalogState, table: &TableDef, items: &[IndexItem]) -> String {
+    name_with(catalog, table, items, "idx")
+}
+
+/// A free name for an index or its constraint.
+pub fn name_with(catalog: &CatalogState, table: &TableDef, items: &[IndexItem], suffix: &str) -> String {
+    let names = items.iter().filter_map(|item| name_of(table, item)).collect::<Vec<_>>();
+    free_name(&table.name, &names, suffix, |name| is_taken(catalog, table, name))
+}
+
+/// As PostgreSQL calls a column of an index.
+pub fn name_of(table: &TableDef, item: &IndexItem) -> Option<String> {
+    match item {
+        IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| column.name.clone()),
+        IndexItem::Expression(stored) => Some(match stored.expr().map(|expr| (&expr.kind, &expr.ty)) {
+            // The constructor of a user-defined range has the name of its type.
+            Ok((ExprKind::Call(call), ty)) if call.function.name == "range_of" => ty.internal_name(),
+            Ok((ExprKind::Call(call), _)) if call.function.kind != Kind::Operator => call.function.label().to_owned(),
+            _ => "expr".to_owned(),
+        }),
     }
 }
 

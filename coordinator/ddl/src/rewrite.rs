@@ -25,7 +25,7 @@ impl dyn Context {
     ///
     /// # Errors
     /// Of the rows, as of an INSERT: `23502` for one without a time.
-    pub(crate) async fn rewrite_table(
+    pub async fn rewrite_table(
         &mut self,
         table: &TableDef,
         values: &[(ColumnId, Stored)],

@@ -1,11 +1,14 @@
 //! CREATE, ALTER and DROP SEQUENCE, and the sequences that `serial` and identity columns bring with them.
 
-use super::columns::{bare_name, checked_name};
-use super::names::free_name;
-use super::table::{column_of, owned, temporary_schema};
-use super::{dependents, no_relation, skip_or};
 use crate::Context;
-use catalog::{CatalogChange, CatalogState, Object, Relation, SequenceDef, SequencePosition, temporary};
+use crate::caller::Name;
+use crate::errors::{invalid_value, no_relation, syntax_error, wrong_object};
+use crate::lookup::{column_of, owned, skip_or};
+use crate::names::{checked_name, free_name};
+use crate::new_relation::schema_for;
+use crate::removal::dependents;
+use crate::type_names::bare_name;
+use catalog::{CatalogChange, CatalogState, Object, Relation, SequenceDef, SequencePosition};
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::Notice;
@@ -43,7 +46,7 @@ pub fn of_table(
         let place = table.columns.iter().position(|other| other.id == column);
         let place = place.ok_or_else(|| Error::internal("a numbered column is one of its table"))?;
         if !matches!(table.columns[place].ty, PgType::Int2 | PgType::Int4 | PgType::Int8) {
-            return Err(invalid("identity column type must be smallint, integer, or bigint"));
+            return Err(invalid_value("identity column type must be smallint, integer, or bigint"));
         }
         let taken = |name: &str| {
             name == table.name
@@ -70,7 +73,7 @@ pub fn of_table(
                 "multiple default values specified for column \"{}\" of table \"{}\"",
                 of_table.name, table.name
             );
-            return Err(Error::new(SqlState::SYNTAX_ERROR, text));
+            return Err(syntax_error(text));
         }
         of_table.default = Some(sequence.default(&of_table.ty)?);
         of_table.nullable = false;
@@ -126,17 +129,13 @@ fn bounds(ty: &PgType) -> (i64, i64) {
     }
 }
 
-fn invalid(text: impl Into<String>) -> Error {
-    Error::new(SqlState::INVALID_PARAMETER_VALUE, text)
-}
-
 /// Applies options in PostgreSQL's order, whatever theirs is. Where the sequence goes on when RESTART says so.
 fn set(sequence: &mut SequenceDef, options: &[SeqOptElem], is_new: bool) -> Result<Option<i64>> {
     use SeqOptElem as S;
     let last = |of: &dyn Fn(&S) -> Option<Option<i64>>| options.iter().rev().find_map(of);
     if let Some(ty) = options.iter().rev().find_map(|option| if let S::As(ty) = option { Some(ty) } else { None }) {
         if !matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8) {
-            return Err(invalid("sequence type must be smallint, integer, or bigint"));
+            return Err(invalid_value("sequence type must be smallint, integer, or bigint"));
         }
         // Bounds that were the type's stay so.
         let before = bounds(&sequence.ty);
@@ -150,7 +149,7 @@ fn set(sequence: &mut SequenceDef, options: &[SeqOptElem], is_new: bool) -> Resu
     }
     if let Some(Some(by)) = last(&|option| if let S::Increment(by) = option { Some(Some(*by)) } else { None }) {
         if by == 0 {
-            return Err(invalid("INCREMENT must not be zero"));
+            return Err(invalid_value("INCREMENT must not be zero"));
         }
         sequence.increment = by;
     }
@@ -173,8 +172,9 @@ fn set(sequence: &mut SequenceDef, options: &[SeqOptElem], is_new: bool) -> Resu
         None if is_new => sequence.min = if rises { 1 } else { lowest },
         None => {}
     }
-    let out =
-        |name: &str, bound| invalid(format!("{name} ({bound}) is out of range for sequence data type {}", sequence.ty));
+    let out = |name: &str, bound| {
+        invalid_value(format!("{name} ({bound}) is out of range for sequence data type {}", sequence.ty))
+    };
     if !(lowest..=highest).contains(&sequence.max) {
         return Err(out("MAXVALUE", sequence.max));
     }
@@ -183,7 +183,7 @@ fn set(sequence: &mut SequenceDef, options: &[SeqOptElem], is_new: bool) -> Resu
     }
     let (min, max) = (sequence.min, sequence.max);
     if min >= max {
-        return Err(invalid(format!("MINVALUE ({min}) must be less than MAXVALUE ({max})")));
+        return Err(invalid_value(format!("MINVALUE ({min}) must be less than MAXVALUE ({max})")));
     }
     match last(&|option| if let S::Start(start) = option { Some(Some(*start)) } else { None }) {
         Some(Some(start)) => sequence.start = start,
@@ -193,7 +193,7 @@ fn set(sequence: &mut SequenceDef, options: &[SeqOptElem], is_new: bool) -> Resu
     check_within(sequence, "START", sequence.start)?;
     if let Some(Some(cache)) = last(&|option| if let S::Cache(cache) = option { Some(Some(*cache)) } else { None }) {
         if cache <= 0 {
-            return Err(invalid(format!("CACHE ({cache}) must be greater than zero")));
+            return Err(invalid_value(format!("CACHE ({cache}) must be greater than zero")));
         }
         sequence.cache = cache;
     }
@@ -210,24 +210,21 @@ fn set(sequence: &mut SequenceDef, options: &[SeqOptElem], is_new: bool) -> Resu
 fn check_within(sequence: &SequenceDef, name: &str, value: i64) -> Result<()> {
     let (min, max) = (sequence.min, sequence.max);
     match (value < min, value > max) {
-        (true, _) => Err(invalid(format!("{name} value ({value}) cannot be less than MINVALUE ({min})"))),
-        (_, true) => Err(invalid(format!("{name} value ({value}) cannot be greater than MAXVALUE ({max})"))),
+        (true, _) => Err(invalid_value(format!("{name} value ({value}) cannot be less than MINVALUE ({min})"))),
+        (_, true) => Err(invalid_value(format!("{name} value ({value}) cannot be greater than MAXVALUE ({max})"))),
         _ => Ok(()),
     }
 }
 
 pub async fn create(
     session: &mut dyn Context,
-    (schema, name): &(Option<String>, String),
+    (schema, name): &Name,
     is_temporary: bool,
     if_not_exists: bool,
     options: &SeqOptions,
 ) -> Result<&'static str> {
     session.check_writable("CREATE SEQUENCE")?;
-    let schema = match is_temporary || temporary::is_named(schema.as_deref()) {
-        true => temporary_schema(session, schema.as_deref()).await?,
-        false => session.target_schema(schema.as_deref()).await?,
-    };
+    let schema = schema_for(session, schema.as_deref(), is_temporary).await?;
     let name = checked_name(name.clone())?;
     let catalog = session.catalog().await;
     if if_not_exists && catalog.relation(session.database(), &schema, &name).is_some() {
@@ -256,8 +253,7 @@ async fn owning_column(session: &mut dyn Context, written: &QualifiedName) -> Re
         return Ok(None);
     }
     let Some((column, table @ [_, ..])) = written.0.split_last() else {
-        return Err(Error::new(SqlState::SYNTAX_ERROR, "invalid OWNED BY option")
-            .hint("Specify OWNED BY table.column or OWNED BY NONE."));
+        return Err(syntax_error("invalid OWNED BY option").hint("Specify OWNED BY table.column or OWNED BY NONE."));
     };
     let (name, column) = (QualifiedName(table.to_vec()).schema_and_name(), column.folded());
     let table = owned(session, &name, false).await?.ok_or_else(|| no_relation(&name))?;
@@ -267,7 +263,7 @@ async fn owning_column(session: &mut dyn Context, written: &QualifiedName) -> Re
 /// The sequence, which the session's role owns. `None` when it is missing and may be.
 pub async fn owned_sequence(
     session: &mut dyn Context,
-    name: &(Option<String>, String),
+    name: &Name,
     if_exists: bool,
 ) -> Result<Option<Arc<SequenceDef>>> {
     let catalog = session.catalog().await;
@@ -277,14 +273,14 @@ pub async fn owned_sequence(
             session.check_owner_of("sequence", &sequence.name, &sequence.owner).await?;
             Ok(Some(sequence))
         }
-        Some(_) => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", name.1))),
+        Some(_) => Err(wrong_object(format!("\"{}\" is not a sequence", name.1))),
         None => skip_or(session, if_exists, no_relation(name)).map(|()| None),
     }
 }
 
 pub async fn alter(
     session: &mut dyn Context,
-    name: &(Option<String>, String),
+    name: &Name,
     if_exists: bool,
     options: &SeqOptions,
 ) -> Result<&'static str> {
@@ -308,12 +304,7 @@ pub async fn alter(
 
 /// # Errors
 /// `2BP01` when columns take their numbers from it and `cascade` is not given.
-pub async fn drop(
-    session: &mut dyn Context,
-    name: &(Option<String>, String),
-    if_exists: bool,
-    cascade: bool,
-) -> Result<()> {
+pub async fn drop(session: &mut dyn Context, name: &Name, if_exists: bool, cascade: bool) -> Result<()> {
     session.check_writable("DROP SEQUENCE")?;
     let catalog = session.catalog().await;
     if session.find(&catalog, name).is_none() {

@@ -1,13 +1,19 @@
 //! Routes a definition to the module that runs it.
 
-use crate::drop::{self, Kind};
-use crate::{
-    Context, alter, comment, continuous, database, domain, done, function, grant, index, label, materialized,
-    materialized_columns, partition, policy, relation, rights, role, sequence, table, tablespace, trigger, user_type,
-    view,
-};
+use crate::access::{grant, policy, rights, role};
+use crate::alter::{alter_object, alter_table, materialized_columns};
+use crate::constraint::index;
+use crate::context::done;
+use crate::errors::wrong_object;
+use crate::removal::drop::{self, Kind};
+use crate::routine::{function, trigger};
+use crate::table::create_table;
+use crate::table::truncate::truncate;
+use crate::user_types::{domain, user_type};
+use crate::view::{continuous, materialized, plain_view};
+use crate::{Context, comment, database, label, ownership, partition, sequence, tablespace};
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result};
 use service::Outcome;
 use syntax::ast::{AlterTableCmd, AlterTableStmt, DdlStmt, DropStmt, Ident, ObjectType, ViewStmt};
 
@@ -25,12 +31,12 @@ pub async fn run(session: &mut dyn Context, statement: &DdlStmt) -> Result<Outco
 /// Each future has a box of its own, so that none of them is on the stack while another runs.
 fn route<'a>(session: &'a mut dyn Context, statement: &'a DdlStmt) -> BoxFuture<'a, Result<Outcome>> {
     match statement {
-        DdlStmt::CreateTable(create) => Box::pin(table::create(session, create)),
+        DdlStmt::CreateTable(create) => Box::pin(create_table::create(session, create)),
         DdlStmt::AlterTable(alter) => tagged(alter_relation(session, alter)),
         DdlStmt::Partition { parent, if_exists, partition, command } => {
             tagged(partition::run(session, parent, *if_exists, partition, command))
         }
-        DdlStmt::Truncate(truncate) => tagged(table::truncate(session, truncate)),
+        DdlStmt::Truncate(statement) => tagged(truncate(session, statement)),
         DdlStmt::Index(create) => tagged(index::create(session, create)),
         DdlStmt::CreateTrig(create) => tagged(trigger::create(session, create)),
         DdlStmt::View(create) => Box::pin(create_view(session, create)),
@@ -43,7 +49,8 @@ fn route<'a>(session: &'a mut dyn Context, statement: &'a DdlStmt) -> BoxFuture<
         DdlStmt::AlterSeq { name, if_exists, options } => {
             tagged(async { sequence::alter(session, &name.schema_and_name(), *if_exists, options).await })
         }
-        DdlStmt::CreateType { name, definition } => tagged(user_type::create(session, name, definition)),
+        DdlStmt::CreateEnum { name, labels } => tagged(user_type::create(session, name, labels, None)),
+        DdlStmt::CreateRange { name, options } => tagged(user_type::create(session, name, &[], Some(options))),
         DdlStmt::AlterEnum { name, change } => tagged(user_type::alter(session, name, change)),
         DdlStmt::CreateDomain(create) => tagged(domain::create(session, create)),
         DdlStmt::CreateFunction(create) => tagged(function::create(session, create)),
@@ -66,13 +73,13 @@ fn route<'a>(session: &'a mut dyn Context, statement: &'a DdlStmt) -> BoxFuture<
         DdlStmt::AlterGroup(members) => tagged(grant::run(session, members).map_ok(|_| "ALTER ROLE")),
         DdlStmt::Grant(granting) => Box::pin(grant::run(session, granting)),
         DdlStmt::AlterDefaultPrivileges(alter) => Box::pin(rights::default_privileges(session, alter)),
-        DdlStmt::ReassignOwned { roles, to } => Box::pin(rights::owned(session, roles, Some(to), false)),
-        DdlStmt::DropOwned { roles, cascade } => Box::pin(rights::owned(session, roles, None, *cascade)),
+        DdlStmt::ReassignOwned { roles, to } => Box::pin(ownership::give_up(session, roles, Some(to), false)),
+        DdlStmt::DropOwned { roles, cascade } => Box::pin(ownership::give_up(session, roles, None, *cascade)),
         DdlStmt::CreatePolicy { policy, command, permissive } => {
             tagged(policy::create(session, policy, *command, *permissive))
         }
         DdlStmt::AlterPolicy { policy, new_name } => tagged(policy::alter(session, policy, new_name.as_ref())),
-        DdlStmt::AlterObject(alter) => tagged(relation::alter(session, alter)),
+        DdlStmt::AlterObject(alter) => tagged(alter_object::alter(session, alter)),
         DdlStmt::Comment(statement) => tagged(comment::comment(session, statement)),
         DdlStmt::SecLabel { provider, relation, label } => {
             Box::pin(async { label::set(session, provider.as_deref(), &relation.schema_and_name(), label).await })
@@ -90,10 +97,10 @@ async fn create_view(session: &mut dyn Context, create: &ViewStmt) -> Result<Out
     let options = continuous::Options::parse(if has_namespace { &create.options } else { &[] })?;
     match (create.materialized, options.continuous) {
         (false, _) if has_namespace => {
-            let error = Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot create continuous aggregate with CREATE VIEW");
+            let error = wrong_object("cannot create continuous aggregate with CREATE VIEW");
             Err(error.hint("Use CREATE MATERIALIZED VIEW to create a continuous aggregate."))
         }
-        (false, _) => done(view::create(session, create).await?),
+        (false, _) => done(plain_view::create(session, create).await?),
         (true, Some(true)) => continuous::create(session, create, &options).await.and(done("CREATE MATERIALIZED VIEW")),
         (true, _) if create.or_replace => {
             Err(Error::unsupported("OR REPLACE of a materialized view that is not continuous")
@@ -105,8 +112,8 @@ async fn create_view(session: &mut dyn Context, create: &ViewStmt) -> Result<Out
 
 async fn alter_relation(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<&'static str> {
     match (alter.kind, &alter.commands[..]) {
-        (ObjectType::Table, _) => return alter::alter(session, alter).await,
-        (ObjectType::View, _) => return view::alter(session, alter).await,
+        (ObjectType::Table, _) => return alter_table::alter(session, alter).await,
+        (ObjectType::View, _) => return plain_view::alter(session, alter).await,
         (_, [AlterTableCmd::RelOptions { options, .. }]) => {
             continuous::alter(session, &alter.name.schema_and_name(), alter.if_exists, options).await?;
         }
@@ -135,7 +142,7 @@ async fn drop_objects(session: &mut dyn Context, statement: &DropStmt) -> Result
             (ObjectType::MaterializedView, _) => {
                 drop::relation(session, Kind::MaterializedView, &name, if_exists, cascade).await
             }
-            (ObjectType::Index, _) => index::drop(session, &name, if_exists).await,
+            (ObjectType::Index, _) => index::drop(session, &name, if_exists, cascade).await,
             (ObjectType::Sequence, _) => sequence::drop(session, &name, if_exists, cascade).await,
             (ObjectType::Trigger, Some(table)) => trigger::drop(session, name.1, table, if_exists).await,
             (ObjectType::Policy, Some(table)) => policy::drop(session, object.name.last(), table, if_exists).await,

@@ -1,10 +1,11 @@
 //! Checks a new definition against the rows that a table already has. Writers are kept out from then on.
 
-use super::definition::binding;
 use crate::Context;
+use crate::definition::binding;
 use arrow::array::{AsArray, RecordBatch};
 use binder::{BoundQuery, Violation, bind_value, bind_violation};
-use cluster::txn::locks::Mode;
+use catalog::{CatalogChange, ColumnAlteration};
+use cluster::locks::Mode;
 use definitions::{CheckDef, ColumnDef, TableDef};
 use futures::TryStreamExt;
 use proto::{Error, Result, SqlState};
@@ -56,4 +57,14 @@ async fn first_rows(session: &mut dyn Context, query: BoundQuery) -> Result<Opti
         }
     }
     Ok(None)
+}
+
+impl dyn Context {
+    /// # Errors
+    /// `23502` when a row has a NULL there.
+    pub async fn set_not_null(&mut self, table: &TableDef, column: &ColumnDef) -> Result<()> {
+        not_null(self, table, column).await?;
+        let alteration = ColumnAlteration { nullable: Some(false), ..ColumnAlteration::default() };
+        self.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await
+    }
 }

@@ -1,15 +1,18 @@
 //! `CREATE TABLE … PARTITION OF`, `ATTACH PARTITION` and `DETACH PARTITION`.
 
 use super::bounds::{bound, divide, scheme_of};
+use super::change;
 use super::piece::Piece;
 use super::spread::{inherit, spread};
-use super::{change, current, locked};
-use crate::column_domain::copied_checks;
-use crate::columns::bind_default;
+use crate::caller::Name;
+use crate::column::column_domain::copied_checks;
+use crate::column::declaration::bind_default;
+use crate::constraint::any_kind::{add_constraint, renamed_part};
+use crate::constraint::{checks, foreign_keys, keys};
 use crate::definition::of_table;
-use crate::relation::renamed_part;
-use crate::table::owned;
-use crate::{Context, alter, checks, foreign_keys, keys, no_relation};
+use crate::errors::{no_relation, undefined_column, wrong_object, wrong_state};
+use crate::lookup::{current, locked, owned};
+use crate::{Context, validation};
 use binder::BoundQuery;
 use catalog::{CatalogChange, CatalogState, PartitionChange, inherited_column, temporary};
 use definitions::partition::Bound;
@@ -17,10 +20,8 @@ use definitions::{ColumnDef, ColumnSource, TableDef};
 use futures::TryStreamExt;
 use proto::{Error, Result, SqlState, TableId};
 use std::sync::Arc;
-use syntax::ast::{ConstrType, Constraint, CreateStmt, DetachMode, PartitionBoundSpec, QualifiedName};
+use syntax::ast::{ConstrType, Constraint, CreateStmt, DetachMode, Location, PartitionBoundSpec, QualifiedName};
 use tree::{Builder, Column, FromItem, RelationName};
-
-type Name = (Option<String>, String);
 
 /// `table` is the new partition, still without columns.
 pub async fn create(
@@ -53,14 +54,14 @@ pub async fn create(
 
     let id = table.id;
     session.change(CatalogChange::CreateTable(table)).await?;
-    join(session, &parent, id, bound).await?;
+    join(session, &parent, id, bound, written.location).await?;
     for (_, constraints) in columns {
         add_keys(session, id, constraints).await?;
     }
     for constraint in &create.constraints {
         if checks::of_constraint(constraint).is_none() {
             let table = current(session, id).await?;
-            alter::add_constraint(session, &table, constraint, false).await?;
+            add_constraint(session, &table, constraint, false).await?;
         }
     }
     Ok(())
@@ -73,7 +74,7 @@ async fn set_options(
     constraints: &[Constraint],
 ) -> Result<()> {
     let Some(at) = table.columns.iter().position(|column| column.name == name) else {
-        return Err(Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist")));
+        return Err(undefined_column(format!("column \"{name}\" does not exist")));
     };
     for constraint in constraints {
         match &constraint.kind {
@@ -130,7 +131,7 @@ pub(super) async fn attach(
     }
     name_domain_checks(session, &parent, table.id).await?;
     check_expressions(&parent, &*current(session, table.id).await?)?;
-    join(session, &parent, table.id, bound).await
+    join(session, &parent, table.id, bound, written.location).await
 }
 
 /// The checks that both tables have from a domain are named after each table. A partition's must have its parent's names.
@@ -162,11 +163,11 @@ fn check_persistence(parent: &TableDef, table: &TableDef, verb: &str) -> Result<
     let [own, theirs] =
         [table, parent].map(|it| if temporary::is_temporary(&it.schema) { "temporary" } else { "permanent" });
     let text = format!("cannot {verb} a {own} relation as partition of {theirs} relation \"{}\"", parent.name);
-    if own == theirs { Ok(()) } else { Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text)) }
+    if own == theirs { Ok(()) } else { Err(wrong_object(text)) }
 }
 
 fn check_attachable(catalog: &CatalogState, parent: &TableDef, table: &TableDef) -> Result<()> {
-    let wrong = |what: &str| Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is {what}", table.name)));
+    let wrong = |what: &str| Err(wrong_object(format!("\"{}\" is {what}", table.name)));
     match table {
         _ if table.query.is_some() => wrong("not a table"),
         _ if table.partition.of.is_some() => wrong("already a partition"),
@@ -244,16 +245,33 @@ fn is_numbered_like(catalog: &CatalogState, parent: &TableDef, table: &TableDef)
 }
 
 /// Makes the table a partition, and checks its rows and those of the default partition.
-async fn join(session: &mut dyn Context, parent: &TableDef, id: TableId, bound: Bound) -> Result<()> {
-    change(session, id, PartitionChange::Attach { parent: parent.id, bound }).await?;
+async fn join(
+    session: &mut dyn Context,
+    parent: &TableDef,
+    id: TableId,
+    bound: Bound,
+    location: Location,
+) -> Result<()> {
+    let attached = change(session, id, PartitionChange::Attach { parent: parent.id, bound }).await;
+    // The catalog has compared the bound with those of the other partitions.
+    attached.map_err(
+        |error| if error.code == SqlState::INVALID_OBJECT_DEFINITION { location.mark(error) } else { error },
+    )?;
     check_bounds(session, id, "partition constraint of relation").await?;
     if let Some(default) = scheme_of(parent)?.default_partition() {
         check_bounds(session, default.table, "updated partition constraint for default partition").await?;
     }
     let table = current(session, id).await?;
+    let has_rows = session.catalog().await.has_chunks(id);
     for piece in Piece::all_of(parent) {
-        if let Piece::ForeignKey(key) = inherit(session, id, &piece).await? {
-            foreign_keys::check_rows(session, &table, &key).await?;
+        let piece = if has_rows { piece } else { piece.validated() };
+        match inherit(session, id, &piece).await? {
+            Piece::ForeignKey(key) => foreign_keys::check_rows(session, &table, &key).await?,
+            // The table's own was NOT VALID.
+            Piece::Check(check) if has_rows && !table.checks.contains(&check) => {
+                validation::check(session, &table, &check).await?
+            }
+            _ => {}
         }
     }
     spread(session, &table).await
@@ -305,7 +323,7 @@ pub(super) async fn detach(session: &mut dyn Context, parent: &TableDef, name: &
         DetachMode::Concurrently | DetachMode::Plain => None,
     };
     if let Some(text) = refusal {
-        return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
+        return Err(wrong_state(text));
     }
     change(session, id, PartitionChange::Detach).await?;
     for trigger in &table.triggers {

@@ -1,7 +1,8 @@
 //! `PARTITION BY` and `FOR VALUES`: what a statement says of keys and bounds.
 
+use crate::constraint::keys::{self, COLUMNS_MAX};
 use crate::definition::{bind, depends_on_settings, is_mutable, of_table};
-use crate::keys::COLUMNS_MAX;
+use crate::errors::{invalid_definition, invalid_table, invalid_value, undefined_column};
 use crate::{Context, validation};
 use binder::Definition;
 use catalog::SIMPLE_CASE_VERSION;
@@ -10,7 +11,7 @@ use definitions::{ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use syntax::ast::{self, Expr, PartitionBoundSpec, PartitionRangeDatum, PartitionSpec};
+use syntax::ast::{self, Expr, ForValues, PartitionBoundSpec, PartitionRangeDatum, PartitionSpec};
 use tree::ExprKind;
 use types::PgType;
 
@@ -19,8 +20,7 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
     let name = written.strategy.folded();
     let Some(strategy) = [Strategy::Range, Strategy::List, Strategy::Hash].into_iter().find(|it| it.name() == name)
     else {
-        let text = format!("unrecognized partitioning strategy \"{name}\"");
-        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
+        return Err(invalid_value(format!("unrecognized partitioning strategy \"{name}\"")));
     };
     match written.keys.len() {
         count if count > COLUMNS_MAX => {
@@ -28,16 +28,16 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
             return Err(Error::new(SqlState::new("54011"), text));
         }
         2.. if strategy == Strategy::List => {
-            return Err(invalid("cannot use \"list\" partition strategy with more than one column"));
+            return Err(invalid_definition("cannot use \"list\" partition strategy with more than one column"));
         }
         _ => {}
     }
     let mut key = Vec::new();
     for written in &written.keys {
-        let item = key_item(session, table, written).await?;
+        let item = key_item(session, table, written).await.map_err(|error| written.location.mark(error))?;
         let ty = item.ty(table);
         if ty == PgType::Json {
-            crate::keys::check_type(&ty)?;
+            keys::check_type(&ty)?;
         }
         if !strategy.takes(&ty) {
             return Err(Error::unsupported(format!("{name} partitioning by a key of type {ty}"))
@@ -48,7 +48,7 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
     let scheme = Scheme::new(strategy, key, session.catalog().await.cluster_version() >= SIMPLE_CASE_VERSION);
     if table.columns.iter().any(|column| matches!(column.source, ColumnSource::Computed(_)) && scheme.reads(column.id))
     {
-        return Err(invalid("cannot use generated column in partition key"));
+        return Err(invalid_definition("cannot use generated column in partition key"));
     }
     table.partition.scheme = Some(Arc::new(scheme));
     Ok(())
@@ -63,12 +63,9 @@ async fn key_item(session: &mut dyn Context, table: &TableDef, written: &Expr) -
         return match table.column(&name) {
             Some(column) => Ok(KeyItem::Column(column.id)),
             None if ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"].contains(&name.as_str()) => {
-                Err(invalid(&format!("cannot use system column \"{name}\" in partition key")))
+                Err(invalid_definition(format!("cannot use system column \"{name}\" in partition key")))
             }
-            None => {
-                let text = format!("column \"{name}\" named in partition key does not exist");
-                Err(Error::new(SqlState::UNDEFINED_COLUMN, text))
-            }
+            None => Err(undefined_column(format!("column \"{name}\" named in partition key does not exist"))),
         };
     }
     let stored = bind(session, of_table(table), written, Definition::PartitionKey).await?;
@@ -76,10 +73,10 @@ async fn key_item(session: &mut dyn Context, table: &TableDef, written: &Expr) -
         return Ok(KeyItem::Column(stored.columns()[at].id));
     }
     if is_mutable(&stored) || depends_on_settings(&stored) {
-        return Err(invalid("functions in partition key expression must be marked IMMUTABLE"));
+        return Err(invalid_definition("functions in partition key expression must be marked IMMUTABLE"));
     }
     if stored.columns().is_empty() {
-        return Err(invalid("cannot use constant expression as partition key"));
+        return Err(invalid_definition("cannot use constant expression as partition key"));
     }
     let uses = stored.dependencies();
     if !uses.routines.is_empty() || !uses.types.is_empty() || stored.reads_whole_row() {
@@ -94,7 +91,11 @@ async fn key_item(session: &mut dyn Context, table: &TableDef, written: &Expr) -
 /// # Errors
 /// `42P17` for a table that is not partitioned.
 pub(super) fn scheme_of(table: &TableDef) -> Result<&Scheme> {
-    table.partition.scheme.as_deref().ok_or_else(|| invalid(&format!("table \"{}\" is not partitioned", table.name)))
+    table
+        .partition
+        .scheme
+        .as_deref()
+        .ok_or_else(|| invalid_definition(format!("table \"{}\" is not partitioned", table.name)))
 }
 
 /// The bound of the partition `name`. The catalog compares it with those of the other partitions.
@@ -105,12 +106,10 @@ pub(super) async fn bound(
     written: &PartitionBoundSpec,
 ) -> Result<Bound> {
     let scheme = scheme_of(parent)?;
-    let text = match (written, scheme.strategy) {
-        (PartitionBoundSpec::Default, Strategy::Hash) => {
-            "a hash-partitioned table may not have a default partition".to_owned()
-        }
-        (PartitionBoundSpec::Default, _) => return Ok(Bound::Default),
-        (PartitionBoundSpec::List(values), Strategy::List) => {
+    let text = match (&written.values, scheme.strategy) {
+        (ForValues::Default, Strategy::Hash) => "a hash-partitioned table may not have a default partition".to_owned(),
+        (ForValues::Default, _) => return Ok(Bound::Default),
+        (ForValues::List(values), Strategy::List) => {
             let (mut list, mut seen) = (Vec::new(), BTreeSet::new());
             for value in values {
                 let literal = literal(session, parent, &scheme.key[0], value).await?;
@@ -120,22 +119,27 @@ pub(super) async fn bound(
             }
             return Ok(Bound::List(list));
         }
-        (PartitionBoundSpec::Range { from, to }, Strategy::Range) => {
+        (ForValues::Range { from: lower, to }, Strategy::Range) => {
             let (from, to) =
-                (range_end(session, parent, "FROM", from).await?, range_end(session, parent, "TO", to).await?);
-            return match from < to {
-                true => Ok(Bound::Range { from, to }),
-                false => Err(invalid(&format!("empty range bound specified for partition \"{name}\""))),
-            };
+                (range_end(session, parent, "FROM", lower).await?, range_end(session, parent, "TO", to).await?);
+            if from < to {
+                return Ok(Bound::Range { from, to });
+            }
+            let differing = from.iter().zip(&to).position(|(from, to)| from != to).unwrap_or(from.len() - 1);
+            let error = invalid_definition(format!("empty range bound specified for partition \"{name}\""));
+            return Err(lower[differing].location().mark(error));
         }
-        (&PartitionBoundSpec::Hash { modulus, remainder }, Strategy::Hash) => match i32::try_from(modulus) {
+        (&ForValues::Hash { modulus, remainder }, Strategy::Hash) => match i32::try_from(modulus) {
             Ok(0) | Err(_) => "modulus for hash partition must be an integer value greater than zero".to_owned(),
             Ok(_) if remainder >= modulus => "remainder for hash partition must be less than modulus".to_owned(),
             Ok(_) => return Ok(Bound::Hash { modulus: modulus as u32, remainder: remainder as u32 }),
         },
-        (_, strategy) => format!("invalid bound specification for a {} partition", strategy.name()),
+        (_, strategy) => {
+            let text = format!("invalid bound specification for a {} partition", strategy.name());
+            return Err(written.location.mark(invalid_table(text)));
+        }
     };
-    Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, text))
+    Err(invalid_table(text))
 }
 
 async fn range_end(
@@ -146,25 +150,22 @@ async fn range_end(
 ) -> Result<Vec<Literal>> {
     let key = &scheme_of(parent)?.key;
     if written.len() != key.len() {
-        let text = format!("{word} must specify exactly one value per partitioning column");
-        return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, text));
+        return Err(invalid_table(format!("{word} must specify exactly one value per partitioning column")));
     }
     let mut end = Vec::<Literal>::new();
     for (item, written) in key.iter().zip(written) {
         let next = match written {
-            PartitionRangeDatum::MinValue => Literal { value: Value::Min, text: String::new() },
-            PartitionRangeDatum::MaxValue => Literal { value: Value::Max, text: String::new() },
+            PartitionRangeDatum::MinValue(_) => Literal { value: Value::Min, text: String::new() },
+            PartitionRangeDatum::MaxValue(_) => Literal { value: Value::Max, text: String::new() },
             PartitionRangeDatum::Value(written) => literal(session, parent, item, written).await?,
         };
         if next.value == Value::Null {
-            return Err(invalid("cannot specify NULL in range bound"));
+            return Err(invalid_definition("cannot specify NULL in range bound"));
         }
         if let Some(last) = end.last().filter(|last| matches!(last.value, Value::Min | Value::Max) && **last != next) {
             let word = if last.value == Value::Min { "MINVALUE" } else { "MAXVALUE" };
-            return Err(Error::new(
-                SqlState::DATATYPE_MISMATCH,
-                format!("every bound following {word} must also be {word}"),
-            ));
+            let text = format!("every bound following {word} must also be {word}");
+            return Err(written.location().mark(Error::new(SqlState::DATATYPE_MISMATCH, text)));
         }
         end.push(next);
     }
@@ -180,8 +181,4 @@ async fn literal(session: &mut dyn Context, parent: &TableDef, item: &KeyItem, w
         return Ok(Literal { value: Value::Null, text: String::new() });
     };
     Literal::new(text, &ty)
-}
-
-fn invalid(text: &str) -> Error {
-    Error::new(SqlState::INVALID_OBJECT_DEFINITION, text)
 }

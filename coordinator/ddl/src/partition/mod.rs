@@ -13,15 +13,13 @@ mod spread;
 
 pub(crate) use attach::create;
 pub(crate) use bounds::divide;
+pub(crate) use piece::mark_validated;
 pub(crate) use spread::{Altered, spread};
 
 use crate::Context;
-use crate::table::owned;
-use catalog::{CatalogChange, PartitionChange, errors};
-use cluster::txn::locks::Mode;
-use definitions::TableDef;
+use crate::lookup::owned;
+use catalog::{CatalogChange, PartitionChange};
 use proto::{Result, TableId};
-use std::sync::Arc;
 use syntax::ast::{PartitionCmd, QualifiedName};
 
 /// # Errors
@@ -50,21 +48,6 @@ pub async fn run(
         PartitionCmd::AttachIndex => spread::attach_index(session, parent, partition).await?,
     }
     Ok(tag)
-}
-
-/// Keeps the writers of the table's tree out, and returns the table as it is then.
-pub(crate) async fn locked(session: &mut dyn Context, table: &TableDef) -> Result<Arc<TableDef>> {
-    session.exclude_writers(table, Mode::ShareRowExclusive).await?;
-    current(session, table.id).await
-}
-
-pub(crate) async fn current(session: &mut dyn Context, table: TableId) -> Result<Arc<TableDef>> {
-    session.catalog().await.table_by_id(table).cloned().ok_or_else(|| errors::changed_meanwhile("the table"))
-}
-
-/// The table and all partitions below it.
-pub(crate) async fn with_partitions(session: &mut dyn Context, table: TableId) -> Vec<Arc<TableDef>> {
-    session.catalog().await.tree(table).into_iter().cloned().collect()
 }
 
 async fn change(session: &mut dyn Context, table: TableId, change: PartitionChange) -> Result<()> {

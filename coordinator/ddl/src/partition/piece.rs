@@ -1,10 +1,12 @@
 //! What partitions inherit besides columns: keys, indexes, checks, foreign keys and row triggers, all in one form.
 
-use crate::names::free_name;
-use crate::{Context, computed_key, index, keys};
+use crate::Context;
+use crate::constraint::{computed_key, keys};
+use crate::errors::duplicate_object;
+use crate::names::{default_name, free_name, is_taken};
 use catalog::{CatalogChange, CatalogState};
 use definitions::{CheckDef, ForeignKeyDef, IndexDef, KeyDef, KeyKind, TableDef, TriggerDef};
-use proto::{ColumnId, Error, Result, SqlState, TableId};
+use proto::{ColumnId, Result, TableId};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Piece {
@@ -24,6 +26,14 @@ macro_rules! identity {
             | Piece::ForeignKey(ForeignKeyDef { $($fields)*, .. })
             | Piece::Trigger(TriggerDef { $($fields)*, .. })
     };
+}
+
+/// Records that all rows satisfy the table's constraint with this oid.
+pub async fn mark_validated(session: &mut dyn Context, table: &TableDef, oid: u32) -> Result<()> {
+    let found = Piece::all_of(table).into_iter().find(|piece| piece.oid() == oid && piece.validated() != *piece);
+    let Some(piece) = found else { return Ok(()) };
+    session.change(piece.removal(table.id)).await?;
+    Box::pin(piece.validated().add_to(session, table)).await
 }
 
 impl Piece {
@@ -57,6 +67,17 @@ impl Piece {
         copy
     }
 
+    /// The same without `NOT VALID`.
+    pub fn validated(&self) -> Piece {
+        let mut copy = self.clone();
+        if let Piece::Check(CheckDef { is_unvalidated, .. }) | Piece::ForeignKey(ForeignKeyDef { is_unvalidated, .. }) =
+            &mut copy
+        {
+            *is_unvalidated = false;
+        }
+        copy
+    }
+
     /// The copy of it that a partition has.
     pub fn copy_in(&self, partition: &TableDef) -> Option<Piece> {
         Piece::all_of(partition)
@@ -66,13 +87,14 @@ impl Piece {
 
     /// What a partition's `own` piece must be to count as a copy of this one.
     pub fn in_place_of(&self, own: &Piece) -> Piece {
-        match (self, own) {
+        let copy = match (self, own) {
             (Piece::Key(key), Piece::Key(own)) => {
                 Piece::Key(KeyDef { columns: key.columns.clone(), computed: key.computed.clone(), ..own.clone() })
             }
             (Piece::Check(_) | Piece::Trigger(_), _) => self.known_as(own.oid(), self.name()),
             _ => self.known_as(own.oid(), own.name()),
-        }
+        };
+        if own.validated() == *own { copy.validated() } else { copy }
     }
 
     /// Whether a partition's `own` piece says the same, and can become its copy.
@@ -83,7 +105,7 @@ impl Piece {
                 _ => key.columns == own.columns && (key.kind == KeyKind::Index || key.kind == own.kind),
             },
             (Piece::Trigger(_), _) => false,
-            _ => self.in_place_of(own) == *own,
+            _ => self.in_place_of(own).validated() == own.validated(),
         }
     }
 
@@ -96,18 +118,18 @@ impl Piece {
         let free = |columns: &[ColumnId], label: &str| {
             let names = columns.iter().filter_map(|id| table.column_by_id(*id)).map(|column| column.name.clone());
             free_name(&table.name, &names.collect::<Vec<_>>(), label, |name| {
-                is_own(name) || index::is_taken(catalog, table, name)
+                is_own(name) || is_taken(catalog, table, name)
             })
         };
         let name = match self {
-            Piece::Key(KeyDef { computed: Some(key), .. }) => index::default_name(catalog, table, &key.items),
+            Piece::Key(KeyDef { computed: Some(key), .. }) => default_name(catalog, table, &key.items),
             Piece::Key(key) if key.kind == KeyKind::Primary => free(&[], "pkey"),
             Piece::Key(key) => free(&key.columns, if key.kind == KeyKind::Unique { "key" } else { "idx" }),
-            Piece::Index(own) => index::default_name(catalog, table, &own.items),
+            Piece::Index(own) => default_name(catalog, table, &own.items),
             Piece::ForeignKey(key) if is_own(&key.name) => free(&key.columns, "fkey"),
             Piece::Trigger(TriggerDef { name, .. }) if table.triggers.iter().any(|own| own.name == *name) => {
                 let text = format!("trigger \"{name}\" for relation \"{}\" already exists", table.name);
-                return Err(Error::new(SqlState::DUPLICATE_OBJECT, text));
+                return Err(duplicate_object(text));
             }
             _ => self.name().to_owned(),
         };

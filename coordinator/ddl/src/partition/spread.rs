@@ -1,16 +1,17 @@
 //! Repeats in all partitions what a statement has done to the constraints, indexes, triggers and defaults of their parent, and
 //! refuses what it may not do to a single table of a tree. The catalog itself keeps the columns alike.
 
+use super::change;
 use super::piece::Piece;
-use super::{change, current, locked};
-use crate::{Context, index, no_relation};
+use crate::Context;
+use crate::caller::Name;
+use crate::errors::{invalid_definition, invalid_table, no_relation, wrong_object, wrong_state};
+use crate::lookup::{current, locked, table_with};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, PartitionChange, Relation, inherited_column};
 use definitions::{ColumnDef, KeyDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState, TableId};
 use std::sync::Arc;
 use syntax::ast::{DdlStmt, DropStmt, ObjectType, ObjectWithArgs};
-
-type Name = (Option<String>, String);
 
 /// The tables in trees of partitions that a statement is about to change.
 #[derive(Default)]
@@ -30,7 +31,7 @@ impl Altered {
             DdlStmt::Drop(DropStmt { kind: ObjectType::Index, objects, .. }) => {
                 let (catalog, mut altered) = (session.catalog().await, Altered::default());
                 for ObjectWithArgs { name, .. } in objects {
-                    if let Some(table) = index::table_with(session, &catalog, &name.schema_and_name()) {
+                    if let Some(table) = table_with(session, &catalog, &name.schema_and_name()) {
                         altered.add(session, table).await?;
                     }
                 }
@@ -83,7 +84,7 @@ fn check_inherited(before: &TableDef, now: &TableDef) -> Result<()> {
         let (name, is_needed) = (piece.name(), SqlState::DEPENDENT_OBJECTS_STILL_EXIST);
         return Err(match (piece, left.iter().find(|other| other.oid() == piece.oid())) {
             (Piece::Check(_) | Piece::ForeignKey(_), Some(own)) if !piece.matches(own) => {
-                misplaced(&format!("cannot change inherited constraint \"{name}\""))
+                invalid_table(format!("cannot change inherited constraint \"{name}\""))
             }
             (_, Some(_)) => continue,
             (Piece::Index(_) | Piece::Key(KeyDef { kind: KeyKind::Index, .. }), None) => Error::new(
@@ -94,7 +95,7 @@ fn check_inherited(before: &TableDef, now: &TableDef) -> Result<()> {
                 is_needed,
                 format!("cannot drop trigger {name} on table {table} because the parent table requires it"),
             ),
-            (_, None) => misplaced(&format!("cannot drop inherited constraint \"{name}\" of relation \"{table}\"")),
+            (_, None) => invalid_table(format!("cannot drop inherited constraint \"{name}\" of relation \"{table}\"")),
         });
     }
     Ok(())
@@ -104,11 +105,11 @@ fn check_inherited(before: &TableDef, now: &TableDef) -> Result<()> {
 fn check_only(catalog: &CatalogState, before: &TableDef, now: &TableDef) -> Result<()> {
     let shape = |column: &ColumnDef| (column.id, column.name.clone(), column.ty.clone());
     if before.columns.iter().map(shape).ne(now.columns.iter().map(shape)) {
-        return Err(misplaced("cannot change the columns of only the partitioned table when partitions exist"));
+        return Err(invalid_table("cannot change the columns of only the partitioned table when partitions exist"));
     }
-    let not_added = || Err(misplaced("constraint must be added to child tables too"));
+    let not_added = || Err(invalid_table("constraint must be added to child tables too"));
     let not_removed =
-        || Err(misplaced("cannot remove constraint from only the partitioned table when partitions exist"));
+        || Err(invalid_table("cannot remove constraint from only the partitioned table when partitions exist"));
     for (_, column) in before.columns.iter().zip(&now.columns).filter(|(old, new)| old.nullable != new.nullable) {
         if column.nullable {
             return not_removed();
@@ -127,16 +128,11 @@ fn check_only(catalog: &CatalogState, before: &TableDef, now: &TableDef) -> Resu
     };
     match new.iter().find(|piece| matches!(piece, Piece::Check(_) | Piece::ForeignKey(_)) && !is_known(piece)) {
         Some(Piece::ForeignKey(_)) => {
-            let text = format!("cannot use ONLY for foreign key on partitioned table \"{}\"", now.name);
-            Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text))
+            Err(wrong_object(format!("cannot use ONLY for foreign key on partitioned table \"{}\"", now.name)))
         }
         Some(_) => not_added(),
         None => Ok(()),
     }
-}
-
-fn misplaced(text: &str) -> Error {
-    Error::new(SqlState::INVALID_TABLE_DEFINITION, text)
 }
 
 /// Does to the partitions of a table what was done to it since it was as `before`.
@@ -202,7 +198,7 @@ pub(super) async fn inherit(session: &mut dyn Context, table: TableId, original:
 pub(super) async fn attach_index(session: &mut dyn Context, parent: &Name, name: &Name) -> Result<()> {
     let (above, original) = owned_index(session, parent).await?;
     if !above.is_partitioned() {
-        return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a partitioned index", parent.1)));
+        return Err(wrong_object(format!("\"{}\" is not a partitioned index", parent.1)));
     }
     let (table, own) = owned_index(session, name).await?;
     let text = format!("cannot attach index \"{}\" as a partition of index \"{}\"", name.1, parent.1);
@@ -214,10 +210,10 @@ pub(super) async fn attach_index(session: &mut dyn Context, parent: &Name, name:
         || attached.is_some()
         || table.partition.inherited.contains_key(&own.oid())
     {
-        return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
+        return Err(wrong_state(text));
     }
     if !original.matches(&own) {
-        return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, text).detail("The index definitions do not match."));
+        return Err(invalid_definition(text).detail("The index definitions do not match."));
     }
     change(session, table.id, PartitionChange::Inherit { own: own.oid(), original: Some(original.oid()) }).await?;
     inherit(session, table.id, &original).await?;
@@ -227,7 +223,7 @@ pub(super) async fn attach_index(session: &mut dyn Context, parent: &Name, name:
 
 async fn owned_index(session: &mut dyn Context, name: &Name) -> Result<(Arc<TableDef>, Piece)> {
     let catalog = session.catalog().await;
-    let table = index::table_with(session, &catalog, name).ok_or_else(|| no_relation(name))?;
+    let table = table_with(session, &catalog, name).ok_or_else(|| no_relation(name))?;
     session.check_owner_of("index", &name.1, &table.owner).await?;
     let table = locked(session, table).await?;
     let found = Piece::all_of(&table).into_iter().find(|piece| piece.is_index() && piece.name() == name.1);

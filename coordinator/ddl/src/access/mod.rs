@@ -1,0 +1,6 @@
+//! Roles, privileges and policies.
+
+pub mod grant;
+pub mod policy;
+pub mod rights;
+pub mod role;

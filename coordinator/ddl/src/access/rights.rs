@@ -1,0 +1,128 @@
+//! GRANT and REVOKE on databases and schemas, and ALTER DEFAULT PRIVILEGES.
+
+use super::grant::{Privileges, checked_grantee, chosen, chosen_of, warn_not_passed_on, warn_without_effect};
+use crate::Context;
+use crate::context::done;
+use crate::errors::{no_privilege, no_schema};
+use catalog::{CatalogChange, DefaultGrant, Grantee, Privilege, Right};
+use proto::{Error, Result};
+use service::Outcome;
+use syntax::ast::{AlterDefaultPrivilegesStmt, Ident};
+
+pub(crate) async fn on_schema(
+    session: &mut dyn Context,
+    grant: bool,
+    privileges: &Privileges,
+    name: &String,
+    grantees: &[Grantee],
+) -> Result<()> {
+    let rights = chosen(privileges, "schema", &[("usage", Right::Usage), ("create", Right::Create)])?;
+    let (catalog, database) = (session.catalog().await, session.database().to_owned());
+    if !catalog.database(&database)?.schemas.contains_key(name) {
+        return Err(no_schema(name));
+    }
+    let user = session.current_user();
+    if catalog.owns_schema(user, &database, name) {
+        return change(session, (&database, Some(name)), grant, &rights, grantees).await;
+    }
+    if ![Right::Usage, Right::Create].iter().any(|right| catalog.may_in_schema(user, &database, name, *right)) {
+        return Err(no_privilege(format!("permission denied for schema {name}")));
+    }
+    warn_not_passed_on(session, name, grant, false);
+    Ok(())
+}
+
+pub(crate) async fn on_database(
+    session: &mut dyn Context,
+    grant: bool,
+    privileges: &Privileges,
+    name: &str,
+    grantees: &[Grantee],
+) -> Result<()> {
+    let known = [
+        ("connect", Right::Connect),
+        ("temp", Right::Temporary),
+        ("temporary", Right::Temporary),
+        ("create", Right::Create),
+    ];
+    let (rights, catalog) = (chosen(privileges, "database", &known)?, session.catalog().await);
+    if catalog.acts_as(session.current_user(), &catalog.database(name)?.owner) {
+        return change(session, (name, None), grant, &rights, grantees).await;
+    }
+    warn_not_passed_on(session, name, grant, false);
+    Ok(())
+}
+
+async fn change(
+    session: &mut dyn Context,
+    (database, schema): (&str, Option<&String>),
+    held: bool,
+    rights: &[Right],
+    grantees: &[Grantee],
+) -> Result<()> {
+    for grantee in grantees {
+        for right in rights {
+            let (database, schema, grantee) = (database.to_owned(), schema.cloned(), grantee.clone());
+            session.change(CatalogChange::SetRight { database, schema, grantee, right: *right, held }).await?;
+        }
+    }
+    Ok(())
+}
+
+pub async fn default_privileges(session: &mut dyn Context, alter: &AlterDefaultPrivilegesStmt) -> Result<Outcome> {
+    session.check_writable("ALTER DEFAULT PRIVILEGES")?;
+    let catalog = session.catalog().await;
+    let user = session.current_user().to_owned();
+    let makers =
+        if alter.makers.is_empty() { vec![user.clone()] } else { alter.makers.iter().map(Ident::folded).collect() };
+    for maker in &makers {
+        catalog.role(maker)?;
+        let is_member = catalog.memberships(&user).contains(maker);
+        if !is_member && !catalog.role(&user)?.superuser {
+            return Err(no_privilege(format!("must be member of role \"{maker}\"")));
+        }
+    }
+    let database = session.database().to_owned();
+    for schema in &alter.schemas {
+        if !catalog.database(&database)?.schemas.contains_key(schema) {
+            return Err(no_schema(schema));
+        }
+    }
+    let (kind, known) = match alter.objects.as_str() {
+        "tables" => ("relation", &Privilege::OF_TABLES[..]),
+        "sequences" => ("sequence", &Privilege::OF_SEQUENCES[..]),
+        "functions" | "routines" => ("function", &[Privilege::Execute][..]),
+        "types" => {
+            warn_without_effect(session, "privileges on types", "Every role may use them.");
+            return done("ALTER DEFAULT PRIVILEGES");
+        }
+        other => {
+            return Err(Error::unsupported(format!("ALTER DEFAULT PRIVILEGES … ON {}", other.to_uppercase()))
+                .hint("Grant the privilege on each object after you have created it."));
+        }
+    };
+    let (privileges, of_sequences) = (chosen_of(&alter.privileges, kind, known, alter.grant)?, kind == "sequence");
+    let schemas = match alter.schemas.is_empty() {
+        true => vec![None],
+        false => alter.schemas.iter().cloned().map(Some).collect(),
+    };
+    for grantee in &alter.grantees {
+        let grantee = checked_grantee(session, grantee).await?;
+        for maker in &makers {
+            for schema in &schemas {
+                for privilege in &privileges {
+                    let grant = DefaultGrant {
+                        maker: maker.clone(),
+                        schema: schema.clone(),
+                        of_sequences,
+                        grantee: grantee.clone(),
+                        privilege: *privilege,
+                    };
+                    let database = database.clone();
+                    session.change(CatalogChange::SetDefaultGrant { database, grant, held: alter.grant }).await?;
+                }
+            }
+        }
+    }
+    done("ALTER DEFAULT PRIVILEGES")
+}

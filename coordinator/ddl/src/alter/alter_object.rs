@@ -1,0 +1,62 @@
+//! Gives an object of any kind another name, schema or owner.
+
+use super::alter_table::change_object;
+use crate::constraint::index;
+use crate::errors::{no_relation, wrong_object};
+use crate::lookup::skip_or;
+use crate::routine::function;
+use crate::user_types::{domain, user_type};
+use crate::{Context, database, sequence};
+use catalog::Relation;
+use proto::{Error, Result};
+use syntax::ast::{AlterObjectStmt, ObjectChange, ObjectType};
+
+pub async fn alter(session: &mut dyn Context, alter: &AlterObjectStmt) -> Result<String> {
+    let (name, if_exists, wanted) = (&alter.object.name.schema_and_name(), alter.if_exists, &alter.change);
+    let kind = if alter.kind.is_routine() { ObjectType::Function } else { alter.kind };
+    let tag = format!("ALTER {kind}");
+    session.check_writable(&tag)?;
+    match (kind, wanted) {
+        (ObjectType::Function, _) => function::alter(session, &alter.object, Some(wanted), &[]).await?,
+        (ObjectType::Database, ObjectChange::SetOwner(owner)) => database::set_owner(session, &name.1, owner).await?,
+        (ObjectType::Schema, _) => database::alter_schema(session, alter).await?,
+        (ObjectType::Type, _) => user_type::move_to(session, name, wanted).await?,
+        (ObjectType::Domain, _) => domain::alter(session, name, wanted).await?,
+        (ObjectType::Index, ObjectChange::Rename(new)) => {
+            index::rename(session, name, if_exists, &new.folded()).await?
+        }
+        (ObjectType::Index, _) => {
+            return Err(Error::unsupported("changing the owner or schema of an index")
+                .hint("An index has the owner and the schema of its table, so use ALTER TABLE."));
+        }
+        (ObjectType::Sequence, _) => {
+            if let Some(sequence) = sequence::owned_sequence(session, name, if_exists).await? {
+                change_object(session, sequence.id, wanted).await?;
+            }
+        }
+        _ => alter_relation(session, alter).await?,
+    }
+    Ok(tag)
+}
+
+async fn alter_relation(session: &mut dyn Context, alter: &AlterObjectStmt) -> Result<()> {
+    let (kind, name, wanted) = (alter.kind, &alter.object.name.schema_and_name(), &alter.change);
+    let catalog = session.catalog().await;
+    let Some(found) = session.find(&catalog, name) else {
+        return skip_or(session, alter.if_exists, no_relation(name));
+    };
+    if kind == ObjectType::View && !matches!(found, Relation::View(_)) {
+        return Err(wrong_object(format!("\"{}\" is not a view", name.1)));
+    }
+    if kind == ObjectType::MaterializedView
+        && found.kind() != "materialized view"
+        && !catalog.aggregates().contains_key(&found.id())
+    {
+        return Err(wrong_object(format!("\"{}\" is not a materialized view", name.1)));
+    }
+    session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
+    if !matches!(wanted, ObjectChange::SetSchema(schema) if schema.folded() == found.place().1) {
+        change_object(session, found.id(), wanted).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,79 @@
+//! `ALTER MATERIALIZED VIEW … RENAME COLUMN`, and `ADD COLUMN` of a continuous aggregate, which replaces its query by a longer one.
+
+use super::alter_table;
+use crate::errors::{no_relation, not_allowed, wrong_object};
+use crate::lookup::skip_or;
+use crate::names::checked_name;
+use crate::view::continuous::{Former, Options, make};
+use crate::view::plain_view;
+use crate::{Context, Refresh, Upkeep, definition};
+use catalog::{CatalogChange, Relation, ViewDef, errors};
+use definitions::view::ViewQuery;
+use proto::{CommitSeq, Error, Result, TimeRanges};
+use syntax::ast::{AlterTableCmd, AlterTableStmt, ColumnDef, ConstrType, Constraint};
+use tree::Reader;
+
+/// # Errors
+/// `42809` for another kind of relation; those of the new columns' expressions.
+pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<()> {
+    session.check_writable("ALTER MATERIALIZED VIEW")?;
+    let (name, catalog) = (alter.name.schema_and_name(), session.catalog().await);
+    let Some(found) = session.find(&catalog, &name) else {
+        return skip_or(session, alter.if_exists, no_relation(&name));
+    };
+    let is_continuous = catalog.aggregates().contains_key(&found.id());
+    if !is_continuous && found.kind() != "materialized view" {
+        return Err(wrong_object(format!("\"{}\" is not a materialized view", name.1)));
+    }
+    if !is_continuous || matches!(alter.commands[..], [AlterTableCmd::RenameColumn { .. }]) {
+        return alter_table::alter(session, alter).await.map(drop);
+    }
+    let commits = session.commits().await;
+    let former = Former::of(session, &catalog, found).await?;
+    let locked = session.catalog().await;
+    let Some(Relation::View(before)) = locked.relation_by_id(found.id()) else { return Err(no_relation(&name)) };
+    let mut view = ViewDef::clone(before);
+    for command in &alter.commands {
+        let AlterTableCmd::AddColumn { column, if_not_exists } = command else {
+            return Err(Error::unsupported("changing or dropping a column of a continuous aggregate")
+                .hint("Give it a new query with CREATE OR REPLACE MATERIALIZED VIEW."));
+        };
+        add_column(session, &mut view, column, *if_not_exists).await?;
+    }
+    if view.columns.len() == before.columns.len() {
+        return Ok(());
+    }
+    session.change(CatalogChange::ReplaceView(view)).await?;
+    make(session, before.id, &Options::default(), Some(former)).await?;
+    // Otherwise the stored groups would lack the new states, and no policy might reach back far enough to compute them.
+    let is_outdated = session.catalog().await.aggregate(before.id)?.coverage.refreshed == CommitSeq::ZERO;
+    if is_outdated && locked.aggregate(before.id)?.coverage.partials_count > 0 {
+        let refresh = Refresh { view: before.id, window: TimeRanges::all(), force: false };
+        session.keep_up(Upkeep::Refresh(refresh), commits).await?;
+    }
+    Ok(())
+}
+
+async fn add_column(
+    session: &mut dyn Context,
+    view: &mut ViewDef,
+    column: &ColumnDef,
+    if_not_exists: bool,
+) -> Result<()> {
+    let [Constraint { kind: ConstrType::Generated(written), .. }] = &column.constraints[..] else {
+        let text = "ADD COLUMN on a continuous aggregate must use GENERATED ALWAYS AS (<aggregate>) STORED";
+        return Err(not_allowed(text).hint("Declare the column without other constraints."));
+    };
+    let name = checked_name(column.name.folded())?;
+    if view.columns.iter().any(|other| other.name == name) {
+        return skip_or(session, if_not_exists, errors::column_exists(&name, &view.name));
+    }
+    let (stored, reader) = (view.query.bound()?, Reader::OwnerOf(view.id));
+    let extended = definition::binding(session, |environment| {
+        binder::add_grouped_column(stored, reader, (&name, &column.type_name), written, environment)
+    })
+    .await?;
+    view.columns.extend(plain_view::columns_of(&extended).pop());
+    view.query = ViewQuery::new(extended);
+    Ok(())
+}

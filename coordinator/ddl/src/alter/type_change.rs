@@ -1,0 +1,326 @@
+//! `ALTER COLUMN … TYPE`. The rows are written again, unless their values stay as they are.
+
+use super::identity;
+use crate::column::column_domain::{self, Values};
+use crate::constraint::any_kind::validate_constraint;
+use crate::constraint::{computed_key, foreign_keys, keys};
+use crate::definition::{bind, of_table};
+use crate::errors::{invalid_value, not_allowed};
+use crate::lookup::with_partitions;
+use crate::type_names::{base_type, declared_domain};
+use crate::{Context, partition, validation};
+use binder::{Definition, Violation};
+use catalog::{CatalogChange, CatalogState, ColumnAlteration, Object, Part, expressions};
+use cluster::locks::Mode;
+use definitions::{ColumnDef, ColumnSource, Constraint, KeyDef, TableDef};
+use pgcatalog::deparse::text_to_rebind;
+use proto::{Error, Result, SqlState};
+use syntax::ast::{self, SeqOptElem, TypeName};
+use tree::signatures::cast_context;
+use tree::{Coercion, DomainRef, Expr, ExprKind, Stored, StoredColumn};
+use types::PgType;
+
+/// `ALTER COLUMN column TYPE ty USING using`.
+pub struct TypeChange<'a> {
+    column: &'a ColumnDef,
+    ty: PgType,
+    domain: Option<DomainRef>,
+    /// The new value, unless it is the old one.
+    using: Option<Stored>,
+}
+
+impl<'a> TypeChange<'a> {
+    /// # Errors
+    /// For a type that does not exist, and those of binding the USING.
+    pub async fn new(
+        session: &mut dyn Context,
+        table: &TableDef,
+        column: &'a ColumnDef,
+        wanted: &TypeName,
+        using: Option<&ast::Expr>,
+    ) -> Result<TypeChange<'a>> {
+        let catalog = session.catalog().await;
+        let (ty, domain) = (base_type(session, &catalog, wanted)?, declared_domain(session, &catalog, wanted));
+        let mut change = TypeChange { column, ty, domain, using: None };
+        if let Some(using) = using {
+            let definition = Definition::Transform { column: &column.name, ty: &change.ty };
+            let using = bind(session, of_table(table), using, definition).await?;
+            change.using = (using != change.old_value()? || !assigns(&column.ty, &change.ty)).then_some(using);
+        }
+        Ok(change)
+    }
+
+    /// The column's value in the new type.
+    fn old_value(&self) -> Result<Stored> {
+        let value = Expr::new(self.column.ty.clone(), ExprKind::Parameter(0));
+        Stored::new(assigned(value, &self.ty), &[StoredColumn::of(self.column.id)])
+    }
+}
+
+fn assigns(from: &PgType, to: &PgType) -> bool {
+    from.same_as(to) || cast_context(from, to).is_some_and(|context| context <= Coercion::Assignment)
+}
+
+fn assigned(value: Expr, ty: &PgType) -> Expr {
+    if value.ty == *ty { value } else { Expr::new(ty.clone(), ExprKind::Cast(Box::new(value), Coercion::Assignment)) }
+}
+
+/// Changes the types of different columns at once: every USING reads the row as it was.
+pub async fn change_types(session: &mut dyn Context, table: &TableDef, changes: Vec<TypeChange<'_>>) -> Result<()> {
+    let (catalog, mut domains) = (session.catalog().await, Vec::new());
+    for TypeChange { column, domain, .. } in &changes {
+        catalog.check_column_in_tree(table.id, column.id, "alter")?;
+        if *domain != column_domain::of(&catalog, table, column) {
+            column_domain::remove(session, table, column).await?;
+            domains.extend(domain.map(|domain| (column.id, domain)));
+        }
+    }
+    // The partitions must lose the old checks before the values change.
+    Box::pin(partition::spread(session, table)).await?;
+    let catalog = session.catalog().await;
+    let table = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
+    let changes = changes
+        .into_iter()
+        .filter_map(|it| Some(TypeChange { column: table.column_by_id(it.column.id)?, ..it }))
+        .collect();
+    Box::pin(change_base_types(session, table, changes)).await?;
+    for (column, domain) in domains {
+        Box::pin(column_domain::add(session, table.id, column, domain, Values::Converted)).await?;
+    }
+    Ok(())
+}
+
+async fn change_base_types(
+    session: &mut dyn Context,
+    table: &TableDef,
+    mut changes: Vec<TypeChange<'_>>,
+) -> Result<()> {
+    let tree = with_partitions(session, table.id).await;
+    changes.retain(|change| change.ty != change.column.ty || change.using.is_some());
+    if changes.is_empty() {
+        return Ok(());
+    }
+    for (at, TypeChange { column, ty, using, .. }) in changes.iter().enumerate() {
+        if changes[..at].iter().any(|earlier| earlier.column.id == column.id) {
+            return Err(not_allowed(format!("cannot alter type of column \"{}\" twice", column.name))
+                .hint("Use one ALTER TABLE for each change of the type."));
+        }
+        check_cast(column, ty, using.is_some())?;
+        check_column(table, column, ty)?;
+        for table in &tree {
+            check_readers(&*session.catalog().await, table, column)?;
+        }
+    }
+    session.exclude_writers(table, Mode::AccessExclusive).await?;
+    // Their expressions may get other types and values.
+    for table in &tree {
+        for key in computed_keys(table, &changes) {
+            session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await?;
+        }
+    }
+    change_rows(session, table, &changes).await?;
+    for change in changes.iter().filter(|change| matches!(change.column.source, ColumnSource::Identity { .. })) {
+        identity::alter(session, table, change.column, None, &[SeqOptElem::As(change.ty.clone())]).await?;
+    }
+    for table in &tree {
+        follow_types(session, table, &changes).await?;
+    }
+    Ok(())
+}
+
+/// The computed keys that read a column which changes.
+fn computed_keys<'a>(table: &'a TableDef, changes: &[TypeChange<'_>]) -> Vec<&'a KeyDef> {
+    let computed = table.keys.iter().filter(|key| key.computed.is_some());
+    computed.filter(|key| changes.iter().any(|change| key.reads(change.column.id))).collect()
+}
+
+/// Adapts the rest of a definition to the new types. `table` is as it was before them.
+async fn follow_types(session: &mut dyn Context, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
+    let catalog = session.catalog().await;
+    let changed = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
+    convert_expressions(session, changed, changes).await?;
+    for key in computed_keys(table, changes) {
+        let Some(mut index) = key.index() else { continue };
+        for stored in
+            index.items.iter_mut().filter_map(|it| it.expression_mut()).chain(&mut index.condition).collect::<Vec<_>>()
+        {
+            *stored = rebound(session, changed, stored, Definition::IndexExpression).await?;
+        }
+        computed_key::add(session, table, index).await?;
+    }
+    for change in changes {
+        check_constraints(session, table, change.column).await?;
+    }
+    Ok(())
+}
+
+/// Stores the new types, and rewrites the rows if their values change.
+async fn change_rows(session: &mut dyn Context, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
+    let mut alterations = Vec::new();
+    let (has_rows, mut rewrites) = (session.catalog().await.has_chunks(table.id), false);
+    for TypeChange { column, ty, using, .. } in changes {
+        rewrites = rewrites || has_rows && (using.is_some() || !stays(session, table, column, ty).await?);
+        let alteration = ColumnAlteration { ty: Some(ty.clone()), ..ColumnAlteration::default() };
+        alterations.push(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration });
+    }
+    if !rewrites {
+        for alteration in alterations {
+            session.change(alteration).await?;
+        }
+        return Ok(());
+    }
+    keys::check_uncompressed(table)?;
+    let value =
+        |change: &TypeChange| Ok((change.column.id, change.using.clone().map_or_else(|| change.old_value(), Ok)?));
+    let values = changes.iter().map(value).collect::<Result<Vec<_>>>()?;
+    session.rewrite_table(table, &values, alterations).await
+}
+
+/// Gives the columns' defaults and generating expressions the new types, and binds again what reads the columns.
+async fn convert_expressions(session: &mut dyn Context, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
+    for (part, former) in expressions(table) {
+        let definition = match part {
+            Part::Default(id) | Part::Generated(id) => {
+                if let Some((change, value)) = changes.iter().find(|it| it.column.id == id).zip(former.expr().ok()) {
+                    let value = match &value.kind {
+                        ExprKind::Cast(inner, Coercion::Assignment) if assigns(&inner.ty, &change.ty) => inner,
+                        _ => value,
+                    };
+                    let expression = Stored::new(assigned(value.clone(), &change.ty), former.columns())?;
+                    replace(session, table, part, former, expression).await?;
+                }
+                continue;
+            }
+            _ if !changes.iter().any(|change| former.names(change.column.id)) => continue,
+            Part::Check(_) => Definition::Check,
+            Part::Index(_) | Part::Key(_) => Definition::IndexExpression,
+            Part::Trigger(_) => Definition::TriggerCondition,
+            Part::Policy(_) => Definition::Policy,
+        };
+        let expression = rebound(session, table, former, definition).await?;
+        replace(session, table, part, former, expression).await?;
+    }
+    Ok(())
+}
+
+async fn replace(
+    session: &mut dyn Context,
+    table: &TableDef,
+    part: Part,
+    former: &Stored,
+    expression: Stored,
+) -> Result<()> {
+    session.change(CatalogChange::ReplaceExpression { table: table.id, part, former: former.clone(), expression }).await
+}
+
+/// Other types call for other operators. As in PostgreSQL, they are chosen by binding the expression's text again.
+async fn rebound(
+    session: &mut dyn Context,
+    table: &TableDef,
+    stored: &Stored,
+    definition: Definition<'_>,
+) -> Result<Stored> {
+    stored.expr()?;
+    let (catalog, path) = (session.catalog().await, session.search_path());
+    let text = text_to_rebind(&catalog, &path, stored, table, matches!(definition, Definition::TriggerCondition));
+    let bound = bind(session, of_table(table), &syntax::stored_expression(&text)?, definition).await;
+    bound.map_err(|error| Error { location: None, ..error })
+}
+
+/// # Errors
+/// `42804` when PostgreSQL would ask for a USING, too.
+fn check_cast(column: &ColumnDef, ty: &PgType, has_using: bool) -> Result<()> {
+    if assigns(&column.ty, ty) {
+        return Ok(());
+    }
+    let name = &column.name;
+    if !has_using {
+        let text = format!("column \"{name}\" cannot be cast automatically to type {ty}");
+        let hint = format!("You might need to specify \"USING {name}::{ty}\".");
+        return Err(Error::new(SqlState::DATATYPE_MISMATCH, text).hint(hint));
+    }
+    if column.expression().is_some() {
+        let text = format!("default for column \"{name}\" cannot be cast automatically to type {ty}");
+        return Err(Error::new(SqlState::DATATYPE_MISMATCH, text));
+    }
+    Ok(())
+}
+
+/// What the table itself does with the column.
+fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()> {
+    let is_whole = |ty: &PgType| matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8);
+    let is_time = |ty: &PgType| matches!(ty.unlimited(), PgType::Timestamp | PgType::Timestamptz);
+    if matches!(column.source, ColumnSource::Identity { .. }) && !is_whole(ty) {
+        return Err(invalid_value("identity column type must be smallint, integer, or bigint"));
+    }
+    for other in table.columns.iter().filter(|other| other.id != column.id) {
+        if let ColumnSource::Computed(expression) = &other.source
+            && expression.reads(column.id)
+        {
+            let text = "cannot alter type of a column used by a generated column";
+            let detail = format!("Column \"{}\" is used by generated column \"{}\".", column.name, other.name);
+            return Err(not_allowed(text)
+                .hint("Drop the generated column, and add it again afterwards.")
+                .detail(detail));
+        }
+    }
+    let Some(hypertable) = &table.hypertable else { return Ok(()) };
+    let partitioning = hypertable.partitioning_of(column.id);
+    if matches!(partitioning, Some(definitions::Partitioning::Hash(_))) {
+        return Err(Error::new(SqlState::new("TS101"), "cannot change the type of a hash-partitioned column"));
+    }
+    let same_axis = (is_whole(ty) && is_whole(&column.ty)) || (is_time(ty) && is_time(&column.ty));
+    if partitioning.is_some() && !same_axis {
+        return Err(not_allowed(format!(
+            "cannot change the type of the column that partitions the hypertable to {ty}"
+        ))
+        .hint("Create a new hypertable with that type, and fill it with INSERT … SELECT."));
+    }
+    Ok(())
+}
+
+/// # Errors
+/// `0A000` when a view or a policy reads the column.
+fn check_readers(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -> Result<()> {
+    let object = Object::Column(table.id, column.id);
+    let refused = |text: &str, reader: String| {
+        let error = not_allowed(format!("cannot alter type of a column used {text}"))
+            .hint("Drop the object that uses the column, and create it again afterwards.");
+        Err(error.detail(format!("{reader} depends on column \"{}\"", column.name)))
+    };
+    if let Some(view) = catalog.dependent_views(object).first() {
+        return refused("by a view or rule", format!("rule _RETURN on {} {}", view.kind(), view.name()));
+    }
+    match catalog.policies().find(|(of, policy)| policy.conditions().any(|it| object.is_used_by(of, it))) {
+        Some((of, policy)) => refused("in a policy definition", Part::Policy(policy.oid).described(of)),
+        None => Ok(()),
+    }
+}
+
+/// Whether the stored values are those of the new type, too: texts that are not too long for it.
+async fn stays(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<bool> {
+    if !matches!(column.ty, PgType::Text | PgType::Varchar(_)) {
+        return Ok(false);
+    }
+    match (ty, &column.ty) {
+        (PgType::Text | PgType::Varchar(None), _) => Ok(true),
+        (PgType::Varchar(Some(longest)), PgType::Varchar(Some(before))) if longest >= before => Ok(true),
+        (PgType::Varchar(Some(longest)), _) => {
+            Ok(validation::find(session, table, Violation::Longer(column.id, *longest)).await?.is_none())
+        }
+        _ => Ok(false),
+    }
+}
+
+/// Holds all that is said about the column against its new values.
+async fn check_constraints(session: &mut dyn Context, before: &TableDef, column: &ColumnDef) -> Result<()> {
+    let catalog = session.catalog().await;
+    let table = catalog.table_by_id(before.id).ok_or_else(|| Error::internal("the table was there"))?;
+    let mut reading = table.constraints().filter(|constraint| constraint.reads(column.id)).collect::<Vec<_>>();
+    // Foreign keys are checked below, together with those that refer to the column.
+    reading.retain(|constraint| !matches!(constraint, Constraint::ForeignKey(_)) && constraint.is_validated());
+    for constraint in reading {
+        validate_constraint(session, table, constraint).await?;
+    }
+    foreign_keys::check_column(session, table, column.id).await
+}

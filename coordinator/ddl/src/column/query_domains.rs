@@ -1,0 +1,210 @@
+//! The domains of a query's columns, for the table or view that is made from it. A typed tree has only base types, so each column
+//! is followed back to stored columns, casts and functions. As in PostgreSQL, a choice among values keeps a domain that all have.
+
+use super::column_domain;
+use crate::Context;
+use crate::definition::binding;
+use crate::type_names::declared_domain;
+use catalog::{CatalogState, Relation};
+use definitions::ColumnDomain;
+use proto::{ColumnId, Result};
+use std::collections::{HashMap, HashSet};
+use syntax::ast;
+use tree::{
+    Body, Column, ColumnRef, DomainRef, Expr, ExprKind, FromEntry, Function, Query, RelationName, Rows, StoredRelation,
+    SubqueryKind,
+};
+
+/// Views over views that have no record of their domains.
+const DEPTH_MAX: usize = 4;
+
+type Domains = Vec<Option<DomainRef>>;
+
+/// Empty if the database has no domains.
+///
+/// # Errors
+/// Those of binding the query.
+pub async fn of_query(session: &mut dyn Context, query: &ast::SelectStmt) -> Result<Domains> {
+    let catalog = session.catalog().await;
+    if catalog.domains(session.database()).next().is_none() {
+        return Ok(Vec::new());
+    }
+    let (query, casts) = binding(session, |environment| binder::bind_with_casts(query, environment)).await?;
+    let casts = casts.iter().map(|(id, ty)| (*id, Origin::Known(declared_domain(session, &catalog, ty)))).collect();
+    Ok(Trace { session, catalog: &catalog, depth: 0, origins: casts }.domains(&query))
+}
+
+/// One for each column of a table or a view.
+pub fn of_relation(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    relation: Relation<'_>,
+) -> Vec<(ColumnId, Option<DomainRef>)> {
+    Trace { session, catalog, depth: 0, origins: HashMap::new() }.relation(relation)
+}
+
+/// What decides the domain of a value.
+#[derive(Clone)]
+enum Origin {
+    Known(Option<DomainRef>),
+    Column(ColumnRef),
+    Choice(Vec<Origin>),
+}
+
+struct Trace<'a> {
+    session: &'a dyn Context,
+    catalog: &'a CatalogState,
+    depth: usize,
+    origins: HashMap<ColumnRef, Origin>,
+}
+
+impl Trace<'_> {
+    fn domains(mut self, query: &Query) -> Domains {
+        let mut ctes = HashMap::new();
+        query.visit_queries(&mut |query| {
+            ctes.extend(query.with.iter().map(|cte| (cte.id, read(&cte.query.columns))));
+            for source in query.sources() {
+                let own = match &source.rows {
+                    Rows::Cte(id) => ctes.get(id).cloned(),
+                    _ => self.source(source),
+                };
+                self.origins.extend(source.columns.iter().map(|column| column.id).zip(own.unwrap_or_default()));
+            }
+            for (id, origin) in self.computed(query) {
+                self.origins.entry(id).or_insert(origin);
+            }
+        });
+        query.columns.iter().map(|column| self.domain(column)).collect()
+    }
+
+    /// Arrays are made and taken apart on the way, so the column's type tells the dimensions.
+    fn domain(&self, column: &Column) -> Option<DomainRef> {
+        let (mut open, mut seen, mut found) = (vec![self.origins.get(&column.id)?], HashSet::new(), HashSet::new());
+        while let Some(origin) = open.pop() {
+            match origin {
+                Origin::Known(domain) => _ = found.insert(domain.as_ref()?.oid),
+                Origin::Column(id) if seen.insert(*id) => open.push(self.origins.get(id)?),
+                Origin::Column(_) => {}
+                Origin::Choice(all) => open.extend(all),
+            }
+        }
+        let def = self.catalog.domain(*found.iter().next().filter(|_| found.len() == 1)?)?;
+        let domain = DomainRef { oid: def.oid, dimensions: column.ty.innermost().1.checked_sub(def.ty.innermost().1)? };
+        domain.over(&def.ty).same_as(&column.ty).then_some(domain)
+    }
+
+    fn relation(&self, relation: Relation<'_>) -> Vec<(ColumnId, Option<DomainRef>)> {
+        let (columns, query) = match relation {
+            Relation::View(view) => (&view.columns, &view.query),
+            Relation::Table(table) if let Some(own) = &table.query => (&table.columns, &own.query),
+            Relation::Table(table) => {
+                return table.columns.iter().map(|it| (it.id, column_domain::of(self.catalog, table, it))).collect();
+            }
+            Relation::Sequence(_) => return Vec::new(),
+        };
+        let is_traced = self.depth < DEPTH_MAX && columns.iter().any(|column| column.domain.is_unrecorded());
+        let inner = Trace { depth: self.depth + 1, origins: HashMap::new(), ..*self };
+        let traced = query.bound().ok().filter(|_| is_traced).map(|it| inner.domains(&it.query)).unwrap_or_default();
+        let domains = columns.iter().enumerate().map(|(at, column)| match column.domain {
+            ColumnDomain::Of { domain, .. } => (column.id, Some(domain)),
+            ColumnDomain::None => (column.id, None),
+            ColumnDomain::Unrecorded => (column.id, traced.get(at).copied().flatten()),
+        });
+        domains.collect()
+    }
+
+    fn source(&self, source: &FromEntry) -> Option<Vec<Origin>> {
+        Some(match &source.rows {
+            Rows::Relation(name) => {
+                self.relation(self.find(name)?).into_iter().map(|(_, it)| Origin::Known(it)).collect()
+            }
+            Rows::Stored { relation: StoredRelation::Id { id, columns }, .. } => {
+                let all = self.relation(self.catalog.relation_by_id(*id)?).into_iter().collect::<HashMap<_, _>>();
+                columns.iter().map(|id| Origin::Known(all.get(id).copied().flatten())).collect()
+            }
+            Rows::Query(query) => read(&query.columns),
+            Rows::Functions { calls, .. } => {
+                let columns = calls.iter().flat_map(|set| (0..set.columns.len()).map(move |at| (&set.call, at)));
+                columns.map(|(call, at)| self.call(&call.function, &call.args, at)).collect()
+            }
+            Rows::Stored { .. } | Rows::Cte(_) => return None,
+        })
+    }
+
+    fn find(&self, name: &RelationName) -> Option<Relation<'_>> {
+        match name {
+            RelationName::Written { schema, name } => self.session.find(self.catalog, &(schema.clone(), name.clone())),
+            RelationName::WithCtid(table) | RelationName::Locked(table) | RelationName::AsOf { table, .. } => {
+                self.find(table)
+            }
+            _ => None,
+        }
+    }
+
+    /// The columns that the query's own clauses compute.
+    fn computed(&self, query: &Query) -> Vec<(ColumnRef, Origin)> {
+        let each = |origin: &dyn Fn(usize) -> Origin| {
+            query.columns.iter().enumerate().map(|(at, it)| (it.id, origin(at))).collect()
+        };
+        let select = match &query.body {
+            Body::Select(select) => select,
+            Body::Values(rows) => return each(&|at| self.choice(rows.iter().map(|row| &row[at]))),
+            Body::SetOperation(both) => {
+                return each(&|at| {
+                    Origin::Choice([&both.left, &both.right].map(|side| Origin::Column(side.columns[at].id)).into())
+                });
+            }
+        };
+        let values = select.grouping.iter().flat_map(|grouping| &grouping.keys).chain(&select.outputs);
+        let mut all = values.map(|it| (it.column.id, self.value(&it.value))).collect::<Vec<_>>();
+        let aggregates =
+            select.grouping.iter().flat_map(|grouping| &grouping.aggregates).map(|it| (&it.column, &it.value));
+        for (column, call) in aggregates.chain(select.windows.iter().map(|it| (&it.column, &it.value.call))) {
+            all.push((column.id, self.call(&Function::Builtin(call.function), &call.args, 0)));
+        }
+        for set in select.sets.iter().flatten() {
+            let columns = set.columns.iter().enumerate();
+            all.extend(columns.map(|(at, column)| (column.id, self.call(&set.call.function, &set.call.args, at))));
+        }
+        all
+    }
+
+    fn value(&self, expr: &Expr) -> Origin {
+        match &expr.kind {
+            ExprKind::Column(id) => Origin::Column(*id),
+            ExprKind::Call(call) => match column_domain::of_cast(self.catalog, self.session.database(), expr) {
+                None => self.call(&call.function, &call.args, 0),
+                domain => Origin::Known(domain),
+            },
+            ExprKind::Case(case) if case.otherwise.is_some() => {
+                self.choice(case.branches.iter().map(|(_, value)| value).chain(&case.otherwise))
+            }
+            ExprKind::Array(elements) => self.choice(elements),
+            ExprKind::Element { array, .. } => self.value(array),
+            ExprKind::Subquery(inner) if matches!(inner.kind, SubqueryKind::Scalar | SubqueryKind::Array) => {
+                Origin::Choice(read(&inner.query.columns))
+            }
+            _ => Origin::Known(None),
+        }
+    }
+
+    /// Of the column of its result at position `at`.
+    fn call(&self, function: &Function, args: &[Expr], at: usize) -> Origin {
+        match function.name {
+            "coalesce" | "greatest" | "least" => self.choice(args),
+            "lag" | "lead" => self.choice(args.iter().step_by(2)),
+            "first_value" | "last_value" | "nth_value" | "first" | "last" | "array_agg" | "unnest" => {
+                self.choice(args.first())
+            }
+            _ => Origin::Known(function.routine().and_then(|it| self.catalog.function(it.oid)?.column_domain(at))),
+        }
+    }
+
+    fn choice<'e>(&self, values: impl IntoIterator<Item = &'e Expr>) -> Origin {
+        Origin::Choice(values.into_iter().map(|value| self.value(value)).collect())
+    }
+}
+
+fn read(columns: &[Column]) -> Vec<Origin> {
+    columns.iter().map(|column| Origin::Column(column.id)).collect()
+}

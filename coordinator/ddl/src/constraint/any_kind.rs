@@ -1,0 +1,97 @@
+//! Adds, validates and renames a constraint of any kind.
+
+use super::{checks, exclusion, foreign_keys, keys};
+use crate::errors::not_allowed;
+use crate::names::checked_name;
+use crate::{Context, validation};
+use catalog::{CatalogChange, errors};
+use definitions::{CheckDef, Constraint, ForeignKeyDef, IndexDef, KeyDef, KeyKind, TableDef};
+use proto::{Error, Result};
+use syntax::ast::{self, ConstrType};
+
+pub async fn add_constraint(
+    session: &mut dyn Context,
+    table: &TableDef,
+    constraint: &ast::Constraint,
+    not_valid: bool,
+) -> Result<()> {
+    /// The first cluster version whose catalog knows which constraints are `NOT VALID`.
+    const VALIDITY_VERSION: u32 = 24;
+    let records_validity = session.catalog().await.cluster_version() >= VALIDITY_VERSION;
+    if let Some(wanted) = checks::of_constraint(constraint) {
+        let mut check = checks::add(session, &mut table.clone(), wanted).await?;
+        // PromQL relies on the series keys of all rows.
+        if !not_valid || check.series_key().is_some() {
+            validation::check(session, table, &check).await?;
+        } else {
+            check.is_unvalidated = records_validity;
+        }
+        return session.change(CatalogChange::AddCheck { table: table.id, check }).await;
+    }
+    if let Some(wanted) = foreign_keys::of_constraint(constraint) {
+        let mut key = foreign_keys::resolved(session, table, wanted).await?;
+        key.is_unvalidated = not_valid && records_validity;
+        if !not_valid {
+            foreign_keys::check_rows(session, table, &key).await?;
+        }
+        return session.change(CatalogChange::AddForeignKey { table: table.id, key }).await;
+    }
+    if let ConstrType::Exclusion(written) = &constraint.kind {
+        if not_valid {
+            return Err(not_allowed("EXCLUDE constraints cannot be marked NOT VALID")
+                .hint("Remove the conflicting rows, and add the constraint without NOT VALID."));
+        }
+        return exclusion::add(session, table.id, constraint, written).await;
+    }
+    let wanted = keys::of_constraint(constraint)?.ok_or_else(|| Error::internal("a column's constraint on a table"))?;
+    if wanted.kind == KeyKind::Primary && table.primary_key().is_some() {
+        return Err(errors::several_primary_keys(&table.name));
+    }
+    let catalog = session.catalog().await;
+    let key = keys::resolved(session, &catalog, table, wanted)?;
+    keys::check_rows(session, table, &key).await?;
+    session.change(CatalogChange::AddKey { table: table.id, key }).await
+}
+
+/// Checks the rows that the table has.
+pub async fn validate_constraint(
+    session: &mut dyn Context,
+    table: &TableDef,
+    constraint: Constraint<'_>,
+) -> Result<()> {
+    match constraint {
+        Constraint::Key(key) => keys::check_rows(session, table, key).await,
+        Constraint::Check(check) => validation::check(session, table, check).await,
+        Constraint::ForeignKey(key) => foreign_keys::check_rows(session, table, key).await,
+        Constraint::Exclusion(index) => exclusion::validate(session, table, index).await,
+    }
+}
+
+/// Gives a constraint or index of the table another name. `None`: there is none with the old one.
+///
+/// # Errors
+/// `42622` for a name that is too long.
+pub fn renamed_part(table: &TableDef, old: &str, new: &str) -> Result<Option<[CatalogChange; 2]>> {
+    let (id, name) = (table.id, checked_name(new.to_owned())?);
+    let gone = old.to_owned();
+    if let Some(key) = table.key(old) {
+        let key = KeyDef { name, ..key.clone() };
+        return Ok(Some([CatalogChange::DropKey { table: id, key: gone }, CatalogChange::AddKey { table: id, key }]));
+    }
+    if let Some(check) = table.checks.iter().find(|check| check.name == old) {
+        let check = CheckDef { name, ..check.clone() };
+        let drop = CatalogChange::DropCheck { table: id, check: gone };
+        return Ok(Some([drop, CatalogChange::AddCheck { table: id, check }]));
+    }
+    if let Some(key) = table.foreign_keys.iter().find(|key| key.name == old) {
+        let key = ForeignKeyDef { name, ..key.clone() };
+        let drop = CatalogChange::DropForeignKey { table: id, key: gone };
+        return Ok(Some([drop, CatalogChange::AddForeignKey { table: id, key }]));
+    }
+    if let Some(index) = table.indexes.iter().find(|index| index.name == old) {
+        let index = IndexDef { name, ..index.clone() };
+        let drop = CatalogChange::DropIndex { table: id, index: gone };
+        return Ok(Some([drop, CatalogChange::AddIndex { table: id, index }]));
+    }
+    Ok(None)
+}

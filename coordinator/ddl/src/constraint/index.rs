@@ -1,0 +1,183 @@
+//! CREATE INDEX and DROP INDEX. A unique index is a key of its table. Only the catalog changes here: the nodes build and remove the
+//! files of indexes in the background.
+
+use super::any_kind::renamed_part;
+use super::{computed_key, foreign_keys, keys};
+use crate::Context;
+use crate::caller::Name;
+use crate::definition::{bind, of_table};
+use crate::errors::{no_relation, undefined_object};
+use crate::lookup::{owned, skip_or, table_with};
+use crate::names::{checked_name, default_name, is_taken, name_of};
+use binder::Definition;
+use catalog::CatalogChange;
+use definitions::{IndexDef, IndexItem, KeyKind, TableDef};
+use proto::{Error, Result, SqlState};
+use service::Notice;
+use std::sync::Arc;
+use syntax::ast::{Expr, IndexStmt, Location, SortBy, SortByDir};
+use tree::{ExprKind, Stored};
+
+pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'static str> {
+    session.check_writable("CREATE INDEX")?;
+    let catalog = session.catalog().await;
+    let on = session.find(&catalog, &create.table.schema_and_name());
+    if let Some(view) = on.filter(|found| catalog.aggregates().contains_key(&found.id()) && !create.unique) {
+        session.check_owner_of("continuous aggregate", view.name(), view.owner()).await?;
+        session.notice(Notice::notice(format!("continuous aggregate \"{}\" needs no index, skipping", view.name())));
+        return Ok("CREATE INDEX");
+    }
+    let Some(table) = owned(session, &create.table.schema_and_name(), false).await? else {
+        return Ok("CREATE INDEX");
+    };
+    if create.unique {
+        check_unique(create)?;
+    }
+    let mut items = Vec::new();
+    for element in &create.elements {
+        let value = bound(session, &table, create, &element.expr, Definition::IndexExpression).await?;
+        items.push(item(value, element));
+    }
+    let condition = match &create.predicate {
+        Some(condition) => Some(bound(session, &table, create, condition, Definition::IndexPredicate).await?),
+        None => None,
+    };
+    let catalog = session.catalog().await;
+    let name = match &create.name {
+        Some(name) => name.folded(),
+        None => default_name(&catalog, &table, &items),
+    };
+    if create.if_not_exists && is_taken(&catalog, &table, &name) {
+        session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
+        return Ok("CREATE INDEX");
+    }
+    let method = create.method.as_ref().map_or_else(|| "btree".to_owned(), |using| using.value.to_lowercase());
+    let index = IndexDef { method, condition, ..IndexDef::new(session.new_oid(), checked_name(name)?, items) };
+    if !create.unique {
+        let notice = (!table.serves(&index)).then(|| format!("queries will not use index \"{}\"", index.name));
+        session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
+        if let Some(notice) = notice {
+            let detail = "Indexes serve columns of integers, floats, times, uuid and text, (column ->> 'name') of jsonb, and GIN over jsonb.";
+            session.notice(Notice::notice(notice).detail(detail));
+        }
+    } else if computed_key::is_needed_for(&index) {
+        computed_key::add(session, &table, index).await?;
+    } else {
+        let columns = index.items.iter().filter_map(|item| name_of(&table, item)).collect();
+        let wanted =
+            keys::Wanted { name: Some(index.name), kind: KeyKind::Index, columns, location: Location::default() };
+        let key = keys::resolved(session, &catalog, &table, wanted)?;
+        keys::check_rows(session, &table, &key).await?;
+        session.change(CatalogChange::AddKey { table: table.id, key }).await?;
+    }
+    Ok("CREATE INDEX")
+}
+
+fn check_unique(create: &IndexStmt) -> Result<()> {
+    let unserved_parts = [
+        (
+            !create.include.is_empty(),
+            "INCLUDE in a UNIQUE index",
+            "Leave INCLUDE out. It does not change what is unique.",
+        ),
+        (
+            !create.nulls_distinct,
+            "NULLS NOT DISTINCT",
+            "Index coalesce(column, value), with a value that does not occur.",
+        ),
+        (
+            create.method.as_ref().is_some_and(|using| !using.value.eq_ignore_ascii_case("btree")),
+            "a UNIQUE index with a method other than btree",
+            "Leave USING out.",
+        ),
+    ];
+    unserved_parts
+        .iter()
+        .find(|(given, ..)| *given)
+        .map_or(Ok(()), |(_, what, hint)| Err(Error::unsupported(what).hint(*hint)))
+}
+
+/// An index that is not unique may use functions, operators and types that do not exist here, such as `to_tsvector`. Such an
+/// expression is kept as text, to be shown.
+async fn bound(
+    session: &mut dyn Context,
+    table: &TableDef,
+    create: &IndexStmt,
+    written: &Expr,
+    definition: Definition<'_>,
+) -> Result<Stored> {
+    match bind(session, of_table(table), written, definition).await {
+        Err(error)
+            if !create.unique && [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_OBJECT].contains(&error.code) =>
+        {
+            Ok(Stored::text(written.to_string()))
+        }
+        bound => bound,
+    }
+}
+
+pub fn item(value: Stored, given: &SortBy) -> IndexItem {
+    let descending = given.direction == Some(SortByDir::Desc);
+    match value.expr().map(|expr| &expr.kind) {
+        Ok(ExprKind::Parameter(at)) => IndexItem::Column {
+            column: value.columns()[*at].id,
+            descending,
+            nulls_first: given.nulls_first.unwrap_or(descending),
+        },
+        _ => IndexItem::Expression(value),
+    }
+}
+
+/// Before a statement changes an index of a hypertable, the indexes that it implies become ordinary ones.
+pub async fn store_defaults_beside(session: &mut dyn Context, name: &Name) -> Result<()> {
+    let catalog = session.catalog().await;
+    let implies = |table: &&Arc<TableDef>| table.hypertable.as_ref().is_some_and(|own| own.default_indexes);
+    let Some(table) = table_with(session, &catalog, name).filter(implies) else { return Ok(()) };
+    session.check_owner_of("index", &name.1, &table.owner).await?;
+    for (name, ids) in table.default_indexes() {
+        let items = ids.iter().map(|id| {
+            let descending = Some(id) == ids.last();
+            IndexItem::Column { column: *id, descending, nulls_first: descending }
+        });
+        let items = items.collect::<Vec<_>>();
+        let name = if is_taken(&catalog, table, &name) { default_name(&catalog, table, &items) } else { name };
+        let index = IndexDef::new(session.new_oid(), name, items);
+        session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
+    }
+    session.change(CatalogChange::ForgetDefaultIndexes(table.id)).await
+}
+
+pub async fn rename(session: &mut dyn Context, name: &Name, if_exists: bool, new: &str) -> Result<()> {
+    store_defaults_beside(session, name).await?;
+    let catalog = session.catalog().await;
+    let Some(table) = table_with(session, &catalog, name) else {
+        return skip_or(session, if_exists, no_relation(name));
+    };
+    session.check_owner_of("index", &name.1, &table.owner).await?;
+    for change in renamed_part(table, &name.1, new)?.into_iter().flatten() {
+        session.change(change).await?;
+    }
+    Ok(())
+}
+
+pub async fn drop(session: &mut dyn Context, name: &Name, if_exists: bool, cascade: bool) -> Result<()> {
+    session.check_writable("DROP INDEX")?;
+    store_defaults_beside(session, name).await?;
+    let catalog = session.catalog().await;
+    let Some(table) = table_with(session, &catalog, name) else {
+        let missing = undefined_object(format!("index \"{}\" does not exist", name.1));
+        return skip_or(session, if_exists, missing);
+    };
+    session.check_owner_of("index", &name.1, &table.owner).await?;
+    if table.constraints().any(|constraint| constraint.has_index() && constraint.name() == name.1) {
+        let constraint = format!("constraint {} on table {}", name.1, table.name);
+        let text = format!("cannot drop index {} because {constraint} requires it", name.1);
+        return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text)
+            .hint(format!("You can drop {constraint} instead.")));
+    }
+    let Some(key) = table.key(&name.1) else {
+        return session.change(CatalogChange::DropIndex { table: table.id, index: name.1.clone() }).await;
+    };
+    foreign_keys::dropping_key(session, table, key, &format!("index {}", key.name), cascade).await?;
+    session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await
+}

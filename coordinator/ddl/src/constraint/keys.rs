@@ -1,0 +1,235 @@
+//! PRIMARY KEY, UNIQUE and unique indexes out of `CREATE TABLE`, `ALTER TABLE` and `CREATE UNIQUE INDEX`: which columns,
+//! and the name PostgreSQL would give where the statement gives none. Keys are checked where rows are staged.
+
+use crate::errors::{not_allowed, undefined_column, undefined_object};
+use crate::names::{checked_name, free_name};
+use crate::{Context, validation};
+use binder::Violation;
+use catalog::{CatalogChange, CatalogState, errors};
+use definitions::{KeyDef, KeyKind, TableDef};
+use proto::{ColumnId, Error, Result, SqlState};
+use syntax::ast::{ConstrType, Constraint, Ident, Location};
+use tree::{Coercion, ExprKind, Stored, StoredColumn};
+use types::PgType;
+use types::range::RangeType;
+
+/// PostgreSQL's limit on the columns of an index.
+pub const COLUMNS_MAX: usize = 32;
+
+/// A key as a statement asks for it.
+pub struct Wanted {
+    pub name: Option<String>,
+    pub kind: KeyKind,
+    pub columns: Vec<String>,
+    pub location: Location,
+}
+
+/// # Errors
+/// As [`of_constraint`].
+pub fn among(constraints: &[Constraint]) -> Result<Vec<Wanted>> {
+    constraints.iter().filter_map(|constraint| of_constraint(constraint).transpose()).collect()
+}
+
+/// Those of another table that are over columns, without their names.
+pub fn of_other(table: &TableDef) -> Vec<Wanted> {
+    let name = |id: &ColumnId| table.column_by_id(*id).map(|column| column.name.clone());
+    let wanted = |key: &KeyDef| Wanted {
+        name: None,
+        kind: key.kind,
+        columns: key.columns.iter().filter_map(name).collect(),
+        location: Location::default(),
+    };
+    table.keys.iter().filter(|key| key.computed.is_none()).map(wanted).collect()
+}
+
+/// `None`: another kind of constraint.
+///
+/// # Errors
+/// `0A000` for DEFERRABLE and NULLS NOT DISTINCT.
+pub fn of_constraint(constraint: &Constraint) -> Result<Option<Wanted>> {
+    let ConstrType::Key { is_primary, columns, nulls_distinct } = &constraint.kind else { return Ok(None) };
+    if !nulls_distinct {
+        return Err(Error::unsupported("UNIQUE NULLS NOT DISTINCT")
+            .hint("Create a unique index on coalesce(column, value), with a value that does not occur."));
+    }
+    if constraint.attributes.may_be_deferred() {
+        return Err(Error::unsupported("a DEFERRABLE key")
+            .hint("Leave the clause out. An UPDATE checks its keys after it has removed all old rows."));
+    }
+    Ok(Some(Wanted {
+        name: constraint.name.as_ref().map(Ident::folded),
+        kind: if *is_primary { KeyKind::Primary } else { KeyKind::Unique },
+        columns: columns.iter().map(Ident::folded).collect(),
+        location: constraint.location,
+    }))
+}
+
+/// The keys of a new table; columns of its primary key become NOT NULL.
+pub fn of_table(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    table: &mut TableDef,
+    wanted: Vec<Wanted>,
+) -> Result<()> {
+    // Names are given to the primary key first.
+    let (primary, others): (Vec<_>, Vec<_>) = wanted.into_iter().partition(|key| key.kind == KeyKind::Primary);
+    if primary.len() > 1 {
+        return Err(primary[1].location.mark(errors::several_primary_keys(&table.name)));
+    }
+    // As in PostgreSQL, constraints over the same columns make one key, under the first name that is given.
+    let mut distinct = primary;
+    for key in others {
+        let repeats =
+            |earlier: &Wanted| earlier.columns == key.columns && ![earlier.kind, key.kind].contains(&KeyKind::Index);
+        match distinct.iter().position(repeats) {
+            Some(at) if distinct[at].name.is_none() => distinct[at].name = key.name,
+            Some(_) => {}
+            None => distinct.push(key),
+        }
+    }
+    for key in distinct {
+        let key = resolved(session, catalog, table, key)?;
+        table.add_key(key);
+    }
+    Ok(())
+}
+
+/// # Errors
+/// A column that is not there or named twice, a type without an order, a name that is taken.
+pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef, wanted: Wanted) -> Result<KeyDef> {
+    let columns = columns(table, &wanted)?;
+    let taken = |name: &str| {
+        name == table.name
+            || table.key(name).is_some()
+            || catalog.relation(&table.database, &table.schema, name).is_some()
+            || catalog.has_key(&table.database, &table.schema, name)
+    };
+    let name = match wanted.name {
+        Some(name) if taken(&name) => {
+            return Err(Error::new(SqlState::DUPLICATE_TABLE, format!("relation \"{name}\" already exists")));
+        }
+        Some(name) => checked_name(name)?,
+        None => {
+            let (columns, label) = name_parts(&wanted);
+            free_name(&table.name, columns, label, taken)
+        }
+    };
+    Ok(KeyDef { oid: session.new_oid(), name, kind: wanted.kind, columns, computed: None })
+}
+
+/// Whether the rows that are there keep a new key. Writers are kept out from now on.
+///
+/// # Errors
+/// `23505` with a key that rows share; `23502` for a primary key with a NULL in it.
+pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &KeyDef) -> Result<()> {
+    if session.catalog().await.chunks(table.id).is_empty() {
+        return Ok(());
+    }
+    let columns = key.columns.iter().filter_map(|id| table.column_by_id(*id)).collect::<Vec<_>>();
+    for column in &columns {
+        if key.kind == KeyKind::Primary && column.nullable {
+            validation::not_null(session, table, column).await?;
+        }
+    }
+    let Some(values) = validation::find(session, table, Violation::Duplicate(key.columns.clone())).await? else {
+        let blanks = columns.iter().filter(|column| column.ty == PgType::Bpchar(None));
+        let trimmed = blanks.map(|column| without_blanks(column.id)).collect::<Result<Vec<_>>>()?;
+        if !trimmed.is_empty() {
+            return session.rewrite_table(table, &trimmed, Vec::new()).await;
+        }
+        // The nodes compare what is stored, and rows that are older than a column have its default nowhere.
+        return match columns.iter().any(|column| column.missing.is_some()) {
+            true => rewrite_rows(session, table, Vec::new()).await,
+            false => Ok(()),
+        };
+    };
+    let plain = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
+    let text = format!("could not create unique index \"{}\"", key.name);
+    let detail = format!("Key ({plain})=({}) is duplicated.", values.join(", "));
+    Err(Error::new(SqlState::UNIQUE_VIOLATION, text).detail(detail))
+}
+
+/// The value of a `bpchar` column as a key stores it.
+fn without_blanks(column: ColumnId) -> Result<(ColumnId, Stored)> {
+    let value = tree::Expr::new(PgType::Bpchar(None), ExprKind::Parameter(0));
+    let text = tree::Expr::new(PgType::Text, ExprKind::Cast(Box::new(value), Coercion::Implicit));
+    Ok((column, Stored::new(text, &[StoredColumn::of(column)])?))
+}
+
+/// Writes all rows again, as they are, behind these changes.
+///
+/// # Errors
+/// `0A000` for a hypertable with compression.
+pub async fn rewrite_rows(session: &mut dyn Context, table: &TableDef, changes: Vec<CatalogChange>) -> Result<()> {
+    check_uncompressed(table)?;
+    session.rewrite_table(table, &[], changes).await
+}
+
+pub fn check_uncompressed(table: &TableDef) -> Result<()> {
+    if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
+        let text = "operation not supported on hypertables that have compression enabled";
+        return Err(not_allowed(text).hint(
+            "Decompress all chunks and set timescaledb.compress to false. Enable compression again afterwards.",
+        ));
+    }
+    Ok(())
+}
+
+fn columns(table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {
+    let mut columns: Vec<ColumnId> = Vec::with_capacity(wanted.columns.len());
+    for name in &wanted.columns {
+        let column = table.column(name).ok_or_else(|| {
+            let text = match wanted.kind {
+                KeyKind::Index => format!("column \"{name}\" does not exist"),
+                _ => format!("column \"{name}\" named in key does not exist"),
+            };
+            wanted.location.mark(undefined_column(text))
+        })?;
+        check_type(&column.ty)?;
+        if columns.contains(&column.id) && wanted.kind != KeyKind::Index {
+            let of = if wanted.kind == KeyKind::Primary { "primary key" } else { "unique" };
+            let text = format!("column \"{name}\" appears twice in {of} constraint");
+            return Err(wanted.location.mark(Error::new(SqlState::DUPLICATE_COLUMN, text)));
+        }
+        if !columns.contains(&column.id) {
+            columns.push(column.id);
+        }
+    }
+    match columns.len() > COLUMNS_MAX {
+        true => Err(too_many_columns()),
+        false => Ok(columns),
+    }
+}
+
+pub fn too_many_columns() -> Error {
+    Error::new(SqlState::new("54011"), format!("cannot use more than {COLUMNS_MAX} columns in an index"))
+}
+
+/// # Errors
+/// For a type whose values the nodes cannot compare.
+pub fn check_type(ty: &PgType) -> Result<()> {
+    match ty.unlimited() {
+        PgType::Json => Err(undefined_object(format!(
+            "data type {ty} has no default operator class for access method \"btree\""
+        ))
+        .hint(
+            "You must specify an operator class for the index or define a default operator class for the data type.",
+        )),
+        _ if matches!(ty, PgType::Jsonb | PgType::Array(_) | PgType::Interval)
+            || ty.as_range() == Some(RangeType::Numeric) =>
+        {
+            Err(Error::unsupported(format!("a key over type {ty}"))
+                .hint("Create a unique index on an expression that gives a text or a number."))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The parts of the name PostgreSQL gives a key.
+fn name_parts(wanted: &Wanted) -> (&[String], &'static str) {
+    match wanted.kind {
+        KeyKind::Primary => (&[], "pkey"),
+        KeyKind::Unique => (&wanted.columns, "key"),
+        KeyKind::Index => (&wanted.columns, "idx"),
+    }
+}

@@ -1,0 +1,171 @@
+//! What a role leaves behind: REASSIGN OWNED and DROP OWNED.
+
+use crate::caller::Name;
+use crate::context::done;
+use crate::errors::no_privilege;
+use crate::lookup::owner_name;
+use crate::removal::{dependents, drop};
+use crate::{Context, database, sequence};
+use catalog::{
+    CatalogChange, CatalogState, DefaultGrant, DomainDef, FunctionDef, Grant, Grantee, Object, Privilege, Relation,
+    TypeDef,
+};
+use definitions::policy::PolicyDef;
+use proto::Result;
+use service::Outcome;
+use syntax::ast::Ident;
+
+/// `REASSIGN OWNED BY roles TO role`, and without `to` `DROP OWNED BY roles`.
+pub async fn give_up(session: &mut dyn Context, roles: &[Ident], to: Option<&Ident>, cascade: bool) -> Result<Outcome> {
+    let roles = &roles.iter().map(|role| owner_name(session, role)).collect::<Vec<_>>();
+    let to = &to.map(|role| owner_name(session, role));
+    let command = if to.is_some() { "REASSIGN OWNED" } else { "DROP OWNED" };
+    session.check_writable(command)?;
+    let (catalog, user) = (session.catalog().await, session.current_user().to_owned());
+    for role in roles.iter().chain(to) {
+        catalog.role(role)?;
+        if !catalog.role(&user)?.superuser && !catalog.memberships(&user).contains(role) {
+            let text =
+                format!("permission denied to {}", if to.is_some() { "reassign objects" } else { "drop objects" });
+            return Err(no_privilege(text));
+        }
+    }
+    for role in roles {
+        match to {
+            Some(to) => reassign(session, role, to).await?,
+            None => drop_owned(session, role, cascade).await?,
+        }
+    }
+    done(command)
+}
+
+async fn reassign(session: &mut dyn Context, role: &str, to: &str) -> Result<()> {
+    let changes = changes_of_owner(&*session.catalog().await, session.database(), role, to)?;
+    for change in changes {
+        session.change(change).await?;
+    }
+    Ok(())
+}
+
+fn changes_of_owner(catalog: &CatalogState, database: &str, role: &str, to: &str) -> Result<Vec<CatalogChange>> {
+    let is_own = |of: &str, owner: &str| of == database && owner == role;
+    let tables = catalog.tables().filter(|table| is_own(&table.database, &table.owner)).map(|table| table.id);
+    let views = catalog.views().filter(|view| is_own(&view.database, &view.owner)).map(|view| view.id);
+    let sequences = catalog.sequences().filter(|one| is_own(&one.database, &one.owner)).map(|sequence| sequence.id);
+    let relations = tables.chain(views).chain(sequences);
+    let mut changes =
+        relations.map(|relation| CatalogChange::SetOwner { relation, owner: to.to_owned() }).collect::<Vec<_>>();
+    for own in catalog.functions(database).filter(|own| own.owner == role) {
+        changes.push(CatalogChange::AlterFunction(FunctionDef { owner: to.to_owned(), ..own.as_ref().clone() }));
+    }
+    for own in catalog.user_types(database).filter(|own| own.owner == role) {
+        changes.push(CatalogChange::AlterEnum(TypeDef { owner: to.to_owned(), ..own.as_ref().clone() }));
+    }
+    for own in catalog.domains(database).filter(|own| own.owner == role) {
+        changes.push(CatalogChange::PutDomain(DomainDef { owner: to.to_owned(), ..own.as_ref().clone() }));
+    }
+    for (name, _) in catalog.database(database)?.schemas.iter().filter(|(_, schema)| schema.owner == role) {
+        let (database, name, owner) = (database.to_owned(), name.clone(), to.to_owned());
+        changes.push(CatalogChange::SetSchemaOwner { database, name, owner });
+    }
+    for own in catalog.databases().filter(|database| database.owner == role) {
+        changes.push(CatalogChange::SetDatabaseOwner { name: own.name.clone(), owner: to.to_owned() });
+    }
+    Ok(changes)
+}
+
+/// What the role owns in this database, and what it was granted there.
+async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Result<()> {
+    let database = session.database().to_owned();
+    let before = session.catalog().await;
+    for own in before.functions(&database).filter(|own| own.owner == role && own.row_types().next().is_some()) {
+        if cascade {
+            dependents::drop_dependents(session, Object::Routine(own.oid)).await?;
+        }
+        session.change(CatalogChange::DropFunction(own.oid)).await?;
+    }
+    // One may take others with it.
+    while let Some((kind, name)) = first_owned(&*session.catalog().await, &database, role) {
+        match kind {
+            Some(kind) => drop::relation(session, kind, &name, true, cascade).await?,
+            None => sequence::drop(session, &name, true, cascade).await?,
+        }
+    }
+    let catalog = session.catalog().await;
+    let functions = catalog.functions(&database).filter(|own| own.owner == role).map(|own| Object::Routine(own.oid));
+    let enums = catalog.user_types(&database).filter(|own| own.owner == role).map(|own| Object::Type(own.ty.oid));
+    for object in functions.chain(enums).filter(|_| cascade).collect::<Vec<_>>() {
+        dependents::drop_dependents(session, object).await?;
+    }
+    let (schemas, changes) = left_behind(&*session.catalog().await, &database, role)?;
+    for change in changes {
+        session.change(change).await?;
+    }
+    for name in schemas {
+        database::drop_schema(session, &name, true, cascade).await?;
+    }
+    Ok(())
+}
+
+/// Views before what they read. Without a kind it is a sequence.
+type Found = (Option<drop::Kind>, Name);
+
+fn first_owned(catalog: &CatalogState, database: &str, role: &str) -> Option<Found> {
+    let is_own = |relation: &Relation<'_>| relation.place().0 == database && relation.owner() == role;
+    let named = |relation: Relation<'_>| {
+        let (_, schema, name) = relation.place();
+        (drop::Kind::of(catalog, relation), (Some(schema.to_owned()), name.to_owned()))
+    };
+    let sequences = catalog.sequences().filter(|sequence| !sequence.is_identity);
+    let relations = catalog.views().map(Relation::View).chain(catalog.tables().map(Relation::Table));
+    relations.chain(sequences.map(Relation::Sequence)).find(is_own).map(named)
+}
+
+/// Schemas, and how all else goes.
+fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Vec<String>, Vec<CatalogChange>)> {
+    let (found, own) = (catalog.database(database)?, Grantee::Role(role.to_owned()));
+    // A function may be declared with a domain, and the check of a domain may call a function.
+    let functions = catalog.functions(database).filter(|function| function.owner == role);
+    let (over_domains, functions): (Vec<_>, Vec<_>) = functions.partition(|own| own.domains().any(|it| it.is_some()));
+    let enums = catalog.user_types(database).filter(|own| own.owner == role);
+    let domains = catalog.domains(database).filter(|own| own.owner == role);
+    let mut changes = over_domains.iter().map(|function| CatalogChange::DropFunction(function.oid)).collect::<Vec<_>>();
+    changes.extend(domains.map(|own| CatalogChange::DropDomain(own.oid)));
+    changes.extend(functions.iter().map(|function| CatalogChange::DropFunction(function.oid)));
+    changes.extend(enums.map(|own| CatalogChange::DropEnum(own.ty.oid)));
+    for object in catalog.granted(database).filter(|object| catalog.owner_of(*object) != Some(role)) {
+        let granted = catalog.grants(object).0.iter().filter(|grant| grant.grantee == own);
+        let whole = granted.map(|grant| Grant { is_grantable: false, ..grant.clone() });
+        changes.extend(whole.map(|grant| CatalogChange::RemoveGrant { object, grant, cascade: true }));
+    }
+    for (table, policy) in catalog
+        .policies()
+        .filter(|(table, policy)| table.database == database && policy.roles.iter().any(|name| name == role))
+    {
+        let roles = policy.roles.iter().filter(|name| *name != role).cloned().collect::<Vec<_>>();
+        changes.push(match roles.is_empty() {
+            true => CatalogChange::DropPolicy { table: table.id, policy: policy.oid },
+            false => CatalogChange::PutPolicy { table: table.id, policy: PolicyDef { roles, ..policy.clone() } },
+        });
+    }
+    if found.private_makers.contains(role) {
+        let (maker, privilege) = (role.to_owned(), Privilege::Execute);
+        let grant = DefaultGrant { maker, schema: None, of_sequences: false, grantee: Grantee::Public, privilege };
+        changes.push(CatalogChange::SetDefaultGrant { database: database.to_owned(), grant, held: true });
+    }
+    let of_database = found.rights.iter().flatten().map(|right| (None, right));
+    let of_schemas = found
+        .schemas
+        .iter()
+        .flat_map(|(name, schema)| schema.rights.iter().flatten().map(move |right| (Some(name.clone()), right)));
+    for (schema, (grantee, right)) in of_database.chain(of_schemas).filter(|(_, (grantee, _))| *grantee == own) {
+        let (database, grantee) = (database.to_owned(), grantee.clone());
+        changes.push(CatalogChange::SetRight { database, schema, grantee, right: *right, held: false });
+    }
+    for grant in found.default_grants.iter().filter(|grant| grant.maker == role || grant.grantee == own) {
+        let (database, grant) = (database.to_owned(), grant.clone());
+        changes.push(CatalogChange::SetDefaultGrant { database, grant, held: false });
+    }
+    let schemas = found.schemas.iter().filter(|(_, schema)| schema.owner == role);
+    Ok((schemas.map(|(name, _)| name.clone()).collect(), changes))
+}

@@ -1,0 +1,81 @@
+//! Drops what depends on an object that is about to be dropped. The catalog knows what that is.
+
+use super::drop;
+use crate::Context;
+use crate::constraint::foreign_keys;
+use crate::lookup::{current, with_partitions};
+use catalog::{CatalogChange, Object};
+use definitions::{ColumnDef, TableDef};
+use proto::Result;
+use service::Notice;
+use std::collections::BTreeSet;
+
+/// CASCADE of a column, a sequence, a type or a function.
+pub async fn drop_dependents(session: &mut dyn Context, object: Object) -> Result<()> {
+    // Each one takes its own readers with it.
+    while let Some(view) = session.catalog().await.dependent_views(object).first().map(|view| view.id()) {
+        Box::pin(drop::drop_view(session, view)).await?;
+    }
+    drop_parts(session, object).await
+}
+
+/// The defaults, generated columns, checks, indexes, triggers, policies, functions and domains that use the object.
+pub async fn drop_parts(session: &mut dyn Context, object: Object) -> Result<()> {
+    loop {
+        // A generated column takes further parts with it.
+        let catalog = session.catalog().await;
+        let declared = if let Object::Type(oid) = object { catalog.declared_with(oid) } else { Vec::new() };
+        let Some(part) = catalog.dependent_parts(object).into_iter().chain(declared).next() else { return Ok(()) };
+        if !part.is_automatic {
+            session.notice(Notice::notice(format!("drop cascades to {}", part.described)));
+        }
+        if let CatalogChange::DropDomain(oid) = part.removal {
+            Box::pin(drop_dependents(session, Object::Type(oid))).await?;
+        }
+        if let CatalogChange::DropFunction(oid) = part.removal {
+            Box::pin(drop_dependents(session, Object::Routine(oid))).await?;
+        }
+        if let CatalogChange::DropColumn { table, column } = part.removal
+            && let Some(table) = catalog.table_by_id(table)
+            && let Some(column) = table.column_by_id(column)
+        {
+            Box::pin(drop_column(session, table, column, true)).await?;
+        } else {
+            session.change(part.removal).await?;
+        }
+    }
+}
+
+/// The checks and indexes of the column go with it.
+///
+/// # Errors
+/// `2BP01` when anything else depends on it, unless `cascade` is given.
+pub async fn drop_column(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, cascade: bool) -> Result<()> {
+    session.catalog().await.check_column_in_tree(table.id, column.id, "drop")?;
+    // Releasing a column searches the whole catalog. A partition that nothing else uses needs no such search.
+    let used = BTreeSet::from_iter(session.catalog().await.entangled_partitions(table.id));
+    for member in with_partitions(session, table.id).await {
+        let member = current(session, member.id).await?;
+        let parts = Object::Column(member.id, column.id).dependents_in(&member);
+        if member.id == table.id || used.contains(&member.id) || parts.iter().any(|part| !part.is_automatic) {
+            release_column(session, &member, column, cascade).await?;
+            continue;
+        }
+        for part in parts {
+            session.change(part.removal).await?;
+        }
+    }
+    session.change(CatalogChange::DropColumn { table: table.id, column: column.id }).await
+}
+
+async fn release_column(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, cascade: bool) -> Result<()> {
+    let object = Object::Column(table.id, column.id);
+    if !cascade {
+        let what = format!("column {} of table {}", column.name, table.name);
+        session.catalog().await.check_unused(object, &what, Vec::new())?;
+    }
+    for change in foreign_keys::dropping_column(session, table, column, cascade).await? {
+        session.change(change).await?;
+    }
+    drop_dependents(session, object).await
+}

@@ -1,0 +1,316 @@
+//! CREATE, ALTER and DROP of functions and procedures.
+
+use super::function_signature::{Parameters, Returned, invalid, parameters, result_types, returned, type_of};
+use super::routines;
+use crate::errors::{no_privilege, wrong_object};
+use crate::lookup::{checked_owner, skip_or};
+use crate::names::checked_name;
+use crate::removal::dependents;
+use crate::type_names::{bare_name, constraining};
+use crate::{Context, definition};
+use binder::{DefinedTable, Definition};
+use catalog::{CatalogChange, CatalogState, FunctionDef, Relation, temporary};
+use proto::{Error, Result, SqlState};
+use settings::{needs_superuser, spelled};
+use std::sync::Arc;
+use syntax::ast::{
+    ArgClass, CreateFunctionStmt, DropStmt, FuncReturn, FunctionOption, Ident, Location, ObjectChange, ObjectType,
+    ObjectWithArgs, VariableSetStmt,
+};
+use syntax::plpgsql::parse_block_at;
+use types::{PgType, Polymorphic};
+
+pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> Result<&'static str> {
+    let is_procedure = create.is_procedure;
+    let tag = if is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" };
+    session.check_writable(tag)?;
+    let (schema, name) = create.name.schema_and_name();
+    let is_temporary = temporary::is_named(schema.as_deref());
+    let schema = match is_temporary {
+        true => session.temporary_schema().await?,
+        false => session.target_schema(schema.as_deref()).await?,
+    };
+    let name = checked_name(name)?;
+    let language = language(create)?;
+    let catalog = session.catalog().await;
+    let written = &create.parameters;
+    let Parameters { mut arguments, out, is_variadic } = parameters(session, &catalog, written, is_procedure)?;
+    let inputs = written.iter().filter(|arg| is_procedure || arg.mode != ArgClass::Out).collect::<Vec<_>>();
+    for (argument, written) in arguments.iter_mut().zip(inputs) {
+        if let Some(value) = &written.default {
+            if argument.ty.is_polymorphic() {
+                return Err(Error::unsupported("a default for a polymorphic argument")
+                    .hint("Create a second function without that argument, which calls this one."));
+            }
+            let place = DefinedTable { schema: &schema, ..DefinedTable::default() };
+            let default = Definition::Default { column: &argument.name, ty: &argument.ty };
+            argument.default = Some(definition::bind(session, place, value, default).await?);
+        }
+    }
+    let has_out = !out.is_empty();
+    let returns_set = matches!(create.returns, Some(FuncReturn::SetOf(_) | FuncReturn::Table(_)));
+    let Returned { columns, names_columns, row_of } = match is_procedure || has_out {
+        true => Returned { columns: out, ..Returned::default() },
+        false => returned(session, &catalog, create.returns.as_ref(), &name, &language)?,
+    };
+    // Nothing follows the table of such a column when that is changed.
+    if !is_temporary && columns.iter().any(|(_, ty)| matches!(ty, PgType::Composite(_))) {
+        return Err(Error::unsupported("rows of tables as OUT arguments but in pg_temp")
+            .hint("Return the row as the function's result, or declare an OUT argument for each column."));
+    }
+    let body = create.body.clone().ok_or_else(|| invalid("no function body specified".to_owned()))?;
+    let replaced = catalog
+        .functions_named(session.database(), &schema, &name)
+        .map(|other| catalog.current_function(other))
+        .find(|other| create.or_replace && other.has_types(arguments.iter().map(|argument| &argument.ty)));
+    let (oid, owner) = match &replaced {
+        Some(replaced) => {
+            session.check_owner_of("function", &name, &replaced.owner).await?;
+            (replaced.oid, replaced.owner.clone())
+        }
+        None => (session.new_oid(), session.current_user().to_owned()),
+    };
+    let database = session.database().to_owned();
+    let mut def = FunctionDef {
+        grants: catalog.function_defaults(&database, &schema, &owner)?,
+        oid,
+        database,
+        schema,
+        name,
+        owner,
+        arguments,
+        columns,
+        column_domains: result_types(create).into_iter().map(|ty| constraining(session, &catalog, ty)).collect(),
+        returns_set,
+        names_columns,
+        has_out,
+        volatility: 'v',
+        strict: false,
+        language,
+        is_procedure,
+        is_trigger: matches!(&create.returns, Some(FuncReturn::Value(ty)) if bare_name(ty) == Some("trigger")),
+        is_variadic,
+        row_of,
+        has_columns_of_call: false,
+        is_definer: false,
+        settings: Vec::new(),
+        body,
+    };
+    set_options(session, &mut def, &create.options).await?;
+    check_determined(&def)?;
+    replaced.iter().try_for_each(|replaced| check_replaceable(&catalog, replaced, &def))?;
+    let change = if replaced.is_some() { CatalogChange::AlterFunction } else { CatalogChange::CreateFunction };
+    session.change(change(def.clone())).await?;
+    Box::pin(check(session, &def, create.body_location)).await?;
+    Ok(tag)
+}
+
+/// A polymorphic result needs an argument of its family.
+fn check_determined(def: &FunctionDef) -> Result<()> {
+    use Polymorphic::{Compatible, CompatibleArray, CompatibleNonArray};
+    let family = |ty: &PgType| {
+        ty.is_polymorphic()
+            .then_some(matches!(ty, PgType::Polymorphic(Compatible | CompatibleArray | CompatibleNonArray)))
+    };
+    for (_, ty) in def.columns.iter().filter(|(_, ty)| ty.is_polymorphic()) {
+        if def.is_procedure {
+            return Err(Error::unsupported("a polymorphic OUT or INOUT argument of a procedure")
+                .hint("Use a function, or create a procedure for each type."));
+        }
+        if def.arguments.iter().all(|own| family(&own.ty) != family(ty)) {
+            let detail = format!("A result of type {ty} requires at least one polymorphic input of its family.");
+            return Err(invalid("cannot determine result data type".to_owned()).detail(detail));
+        }
+    }
+    Ok(())
+}
+
+/// Stored definitions and prepared calls rely on what the function has declared so far.
+fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: &FunctionDef) -> Result<()> {
+    let refuse = |text: &str| {
+        Err(invalid(text.to_owned()).hint(format!("Use DROP {} {} first.", old.kind().to_uppercase(), old.signature())))
+    };
+    if old.is_procedure != new.is_procedure {
+        return Err(wrong_object("cannot change routine kind"));
+    }
+    let has_names = |def: &FunctionDef| def.columns.len() > 1 || def.names_columns;
+    let is_same = |((name, ty), (other, own)): (&(String, PgType), &(String, PgType))| {
+        ty.same_as(own) && (name == other || !has_names(old))
+    };
+    let shape = |def: &FunctionDef| (def.returns_set, def.is_trigger, def.row_of, def.columns.len());
+    if shape(old) != shape(new) || !old.columns.iter().zip(&new.columns).all(is_same) {
+        return refuse("cannot change return type of existing function");
+    }
+    if !old.domains().eq(new.domains()) {
+        return refuse("cannot change the domains that an existing function takes or returns");
+    }
+    check_not_aggregated(catalog, old, new)
+}
+
+/// The stored rows of a continuous aggregate answer queries, so they must not be of another function than those call.
+fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef, new: &FunctionDef) -> Result<()> {
+    let behavior = |own: &FunctionDef| (own.strict, own.volatility, own.is_definer);
+    if (behavior(def), &def.body, &def.settings) == (behavior(new), &new.body, &new.settings) {
+        return Ok(());
+    }
+    for aggregate in catalog.aggregates().values() {
+        let Some(Relation::View(view)) = catalog.relation_by_id(aggregate.view) else { continue };
+        let mut called = view.query.dependencies().routines.clone();
+        let mut unread = called.iter().filter_map(|oid| catalog.function(*oid)).collect::<Vec<_>>();
+        // A body is text, and may call any function whose name it contains.
+        while let Some(body) = unread.pop().map(|caller| caller.body.to_lowercase()) {
+            let named = catalog.functions(&def.database).filter(|other| body.contains(&other.name.to_lowercase()));
+            unread.extend(named.filter(|other| called.insert(other.oid)));
+        }
+        if called.contains(&def.oid) {
+            let what = format!(
+                "changing function {}, which the continuous aggregate \"{}\" calls,",
+                def.signature(),
+                view.name
+            );
+            return Err(Error::unsupported(what).hint("Drop the continuous aggregate first."));
+        }
+    }
+    Ok(())
+}
+
+/// Its body, with `check_function_bodies`. A query may call the function itself.
+async fn check(session: &mut dyn Context, def: &FunctionDef, body: Location) -> Result<()> {
+    let query = match def.language.as_str() {
+        _ if !session.caller().variables.is_on("check_function_bodies") => None,
+        "sql" => routines::query_of(def)?.filter(|_| def.settings.is_empty() && !def.is_polymorphic()),
+        _ => parse_block_at(&def.body, body).map(|_| None)?,
+    };
+    let Some(query) = query else { return Ok(()) };
+    let bound =
+        definition::binding(session, |environment| binder::bind_body(&routines::declared(def), &query, environment));
+    bound.await.map(|_| ()).map_err(Error::without_location)
+}
+
+/// `SET name = value` of a function.
+async fn set(session: &mut dyn Context, settings: &mut Vec<(String, String)>, name: &str, value: String) -> Result<()> {
+    if matches!(name, "role" | "session_authorization") || name.starts_with("transaction_") {
+        return Err(Error::unsupported(format!("a function that sets {name}"))
+            .hint("Use SECURITY DEFINER to run as another role, and BEGIN to set the properties of a transaction."));
+    }
+    if needs_superuser(name) && !session.is_superuser().await {
+        return Err(no_privilege(format!("permission denied to set parameter \"{name}\"")));
+    }
+    let name = spelled(name).to_owned();
+    settings.retain(|(other, _)| *other != name);
+    session.caller().variables.clone().set(&name, &value)?;
+    settings.push((name, value));
+    Ok(())
+}
+
+async fn set_options(session: &mut dyn Context, def: &mut FunctionDef, options: &[FunctionOption]) -> Result<()> {
+    for option in options {
+        match option {
+            FunctionOption::Strict(strict) => def.strict = *strict,
+            FunctionOption::Volatility(volatility) => def.volatility = *volatility,
+            FunctionOption::SecurityDefiner(is_definer) => def.is_definer = *is_definer,
+            FunctionOption::Set(VariableSetStmt::Set { name, value }) => {
+                set(session, &mut def.settings, name, value.clone()).await?;
+            }
+            FunctionOption::Set(VariableSetStmt::FromCurrent(name)) => {
+                let value = session.caller().variables.show(name)?;
+                set(session, &mut def.settings, name, value).await?;
+            }
+            FunctionOption::Set(VariableSetStmt::Reset(name)) => {
+                def.settings.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
+            }
+            FunctionOption::Set(VariableSetStmt::ResetAll) => def.settings.clear(),
+            FunctionOption::ForPlanner => {}
+        }
+    }
+    Ok(())
+}
+
+fn language(create: &CreateFunctionStmt) -> Result<String> {
+    match create.language.as_ref().map(Ident::folded) {
+        Some(language) if ["sql", "plpgsql"].contains(&language.as_str()) => Ok(language),
+        Some(other) => {
+            Err(Error::unsupported(format!("functions in {other}")).hint("Write the function in sql or plpgsql."))
+        }
+        None => Err(invalid("no language specified".to_owned())),
+    }
+}
+
+pub async fn alter(
+    session: &mut dyn Context,
+    routine: &ObjectWithArgs,
+    change: Option<&ObjectChange>,
+    options: &[FunctionOption],
+) -> Result<()> {
+    session.check_writable("ALTER FUNCTION")?;
+    let catalog = session.catalog().await;
+    let def = found(session, &catalog, routine)?.ok_or_else(|| missing(routine))?;
+    session.check_owner_of("function", &def.name, &def.owner).await?;
+    let (old, mut def) = (Arc::clone(&def), FunctionDef::clone(&def));
+    match change {
+        Some(ObjectChange::Rename(name)) => def.name = checked_name(name.folded())?,
+        Some(ObjectChange::SetOwner(owner)) => def.owner = checked_owner(session, owner).await?,
+        Some(ObjectChange::SetSchema(schema)) => def.schema = session.target_schema(Some(&schema.folded())).await?,
+        None => set_options(session, &mut def, options).await?,
+    }
+    check_not_aggregated(&catalog, &old, &def)?;
+    session.change(CatalogChange::AlterFunction(def)).await
+}
+
+pub fn missing(wanted: &ObjectWithArgs) -> Error {
+    let types = wanted.args.iter().flatten().map(|arg| arg.type_name.to_string()).collect::<Vec<_>>();
+    let list = if wanted.args.is_some() { format!("({})", types.join(", ")) } else { String::new() };
+    Error::new(SqlState::UNDEFINED_FUNCTION, format!("function {}{list} does not exist", wanted.name))
+}
+
+/// Drops one of the statement's routines.
+pub async fn drop(session: &mut dyn Context, wanted: &ObjectWithArgs, statement: &DropStmt) -> Result<()> {
+    let DropStmt { kind, if_exists, cascade, .. } = *statement;
+    session.check_writable(&format!("DROP {kind}"))?;
+    let catalog = session.catalog().await;
+    let is_meant =
+        |def: &Arc<FunctionDef>| kind == ObjectType::Routine || def.is_procedure == (kind == ObjectType::Procedure);
+    let Some(def) = found(session, &catalog, wanted)?.filter(is_meant) else {
+        return skip_or(session, if_exists, missing(wanted));
+    };
+    session.check_owner_of("function", &def.name, &def.owner).await?;
+    if cascade {
+        dependents::drop_dependents(session, catalog::Object::Routine(def.oid)).await?;
+    }
+    session.change(CatalogChange::DropFunction(def.oid)).await
+}
+
+pub fn found(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    wanted: &ObjectWithArgs,
+) -> Result<Option<Arc<FunctionDef>>> {
+    let (schema, name) = wanted.name.schema_and_name();
+    let written = wanted.args.as_deref().unwrap_or_default();
+    let all = written.iter().map(|arg| type_of(session, catalog, &arg.type_name)).collect::<Result<Vec<_>>>()?;
+    let inputs =
+        all.iter().zip(written).filter(|(_, arg)| arg.mode != ArgClass::Out).map(|(ty, _)| ty).collect::<Vec<_>>();
+    let domains = written.iter().filter_map(|arg| constraining(session, catalog, &arg.type_name)).collect::<Vec<_>>();
+    // A procedure is named with or without its OUT arguments.
+    let fits = |def: &FunctionDef| {
+        let own = def.arguments.iter().filter(|own| !own.is_out).collect::<Vec<_>>();
+        let has_inputs = own.len() == inputs.len() && own.iter().zip(&inputs).all(|(own, ty)| own.ty.same_as(ty));
+        let has_domains = domains.iter().all(|domain| def.domains().flatten().any(|own| own.oid == domain.oid));
+        has_domains && (has_inputs || (def.is_procedure && def.has_types(all.iter())))
+    };
+    let path = session.search_path();
+    for schema in temporary::functions_path(&path, schema.as_deref()) {
+        let named = catalog.functions_named(session.database(), schema, &name);
+        let mut fitting = named.filter(|def| wanted.args.is_none() || fits(&catalog.current_function(def)));
+        if let Some(found) = fitting.next() {
+            return match fitting.next() {
+                None => Ok(Some(Arc::clone(found))),
+                Some(_) => {
+                    let error = Error::new(SqlState::new("42725"), format!("function name \"{name}\" is not unique"));
+                    Err(error.hint("Specify the argument list to select the function unambiguously."))
+                }
+            };
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,183 @@
+//! CREATE and DROP TRIGGER, and ENABLE and DISABLE TRIGGER of ALTER TABLE.
+
+use super::function::{found, missing};
+use super::routines;
+use crate::Context;
+use crate::definition::{bind, of_table};
+use crate::errors::{duplicate_object, invalid_definition, not_allowed, undefined_object};
+use crate::lookup::{column_of, owned, skip_or};
+use crate::names::checked_name;
+use binder::Definition;
+use catalog::CatalogChange;
+use definitions::{Firing, TableDef, TriggerDef};
+use proto::{Error, Result, SqlState};
+use service::Notice;
+use syntax::ast::{
+    CreateTrigStmt, Ident, ObjectWithArgs, QualifiedName, TriggerActionTime, TriggerEvent, TriggerFiring,
+    TriggerTransition,
+};
+
+pub async fn create(session: &mut dyn Context, create: &CreateTrigStmt) -> Result<&'static str> {
+    // Dumps of TimescaleDB have it, but hypertables need none.
+    if create.name.value == "ts_insert_blocker" && !create.name.is_quoted && !create.or_replace {
+        return Ok("CREATE TRIGGER");
+    }
+    session.check_writable("CREATE TRIGGER")?;
+    let after = match create.timing {
+        TriggerActionTime::Before => false,
+        TriggerActionTime::After => true,
+        TriggerActionTime::InsteadOf => {
+            return Err(Error::unsupported("triggers INSTEAD OF something")
+                .hint("Write to the view's tables, or use a view that is simple enough to be updatable."));
+        }
+    };
+    let each_statement = !create.each_row;
+    let name = checked_name(create.name.folded())?;
+    let table = owned(session, &create.table.schema_and_name(), false).await?;
+    let table = table.ok_or_else(|| Error::internal("a table that must exist was skipped"))?;
+    let replaced = table.triggers.iter().find(|trigger| trigger.name == name);
+    if replaced.is_some() && !create.or_replace {
+        return Err(duplicate_object(format!("trigger \"{name}\" for relation \"{}\" already exists", table.name)));
+    }
+    let catalog = session.catalog().await;
+    let called = ObjectWithArgs { name: create.function.clone(), args: Some(Vec::new()) };
+    let function = found(session, &catalog, &called)?.ok_or_else(|| missing(&called))?;
+    routines::check_callable(&catalog, session.current_user(), &function)?;
+    if !function.is_trigger {
+        return Err(invalid_definition(format!("function {} must return type trigger", function.name)));
+    }
+    let condition = match &create.condition {
+        None => None,
+        Some(condition) => Some(bind(session, of_table(&table), condition, Definition::TriggerCondition).await?),
+    };
+    let mut trigger = TriggerDef {
+        oid: replaced.map_or_else(|| session.new_oid(), |replaced| replaced.oid),
+        name,
+        function: function.oid,
+        on_insert: false,
+        on_update: false,
+        on_delete: false,
+        on_truncate: false,
+        old_table: None,
+        new_table: None,
+        firing: Firing::Origin,
+        after,
+        each_statement,
+        columns: Vec::new(),
+        arguments: create.arguments.clone(),
+        condition,
+    };
+    for event in &create.events {
+        match event {
+            TriggerEvent::Insert => trigger.on_insert = true,
+            TriggerEvent::Delete => trigger.on_delete = true,
+            TriggerEvent::Update(columns) => {
+                trigger.on_update = true;
+                for name in columns.iter().map(Ident::folded) {
+                    let id = column_of(&table, &name)?.id;
+                    if trigger.columns.contains(&id) {
+                        let text = format!("column \"{name}\" specified more than once");
+                        return Err(Error::new(SqlState::DUPLICATE_COLUMN, text));
+                    }
+                    trigger.columns.push(id);
+                }
+            }
+            TriggerEvent::Truncate if each_statement => trigger.on_truncate = true,
+            TriggerEvent::Truncate => {
+                return Err(
+                    not_allowed("TRUNCATE FOR EACH ROW triggers are not supported").hint("Write FOR EACH STATEMENT.")
+                );
+            }
+        }
+    }
+    for table in &create.transitions {
+        name_transition_table(&mut trigger, table, create.events.len())?;
+    }
+    if each_statement && trigger.condition.is_some() {
+        return Err(Error::unsupported("WHEN of a trigger FOR EACH STATEMENT")
+            .hint("Test the condition in the trigger's function."));
+    }
+    for read in trigger.condition.iter().flat_map(|condition| condition.columns()) {
+        let text = match read.old {
+            true if trigger.on_insert => "INSERT trigger's WHEN condition cannot reference OLD values",
+            false if trigger.on_delete => "DELETE trigger's WHEN condition cannot reference NEW values",
+            _ => continue,
+        };
+        return Err(invalid_definition(text));
+    }
+    session.change(CatalogChange::AddTrigger { table: table.id, trigger }).await?;
+    Ok("CREATE TRIGGER")
+}
+
+fn name_transition_table(
+    trigger: &mut TriggerDef,
+    (transition, name): &(TriggerTransition, Ident),
+    events_count: usize,
+) -> Result<()> {
+    let invalid = |message: &str| Err(invalid_definition(message));
+    let name = checked_name(name.folded())?;
+    let (own, other, has_rows, event) = match transition {
+        TriggerTransition::Old => (&mut trigger.old_table, &trigger.new_table, !trigger.on_insert, "a DELETE"),
+        TriggerTransition::New => (&mut trigger.new_table, &trigger.old_table, !trigger.on_delete, "an INSERT"),
+    };
+    match () {
+        () if !trigger.after => invalid("transition table name can only be specified for an AFTER trigger"),
+        () if trigger.on_truncate => Err(not_allowed("TRUNCATE triggers with transition tables are not supported")
+            .hint("Read the table itself in a BEFORE TRUNCATE trigger.")),
+        () if events_count > 1 => {
+            Err(not_allowed("transition tables cannot be specified for triggers with more than one event")
+                .hint("Create a trigger for each event."))
+        }
+        () if !trigger.columns.is_empty() => {
+            Err(not_allowed("transition tables cannot be specified for triggers with column lists")
+                .hint("Leave the column list out, and compare the old and new rows in the function."))
+        }
+        () if !has_rows => invalid(&format!("{transition} can only be specified for {event} or UPDATE trigger")),
+        () if own.is_some() => invalid(&format!("{transition} cannot be specified multiple times")),
+        () if other.as_ref() == Some(&name) => invalid("OLD TABLE name and NEW TABLE name cannot be the same"),
+        () => {
+            *own = Some(name);
+            Ok(())
+        }
+    }
+}
+
+/// `written` may be ALL or USER.
+pub async fn switch(session: &mut dyn Context, table: &TableDef, written: &Ident, firing: TriggerFiring) -> Result<()> {
+    let firing = match firing {
+        TriggerFiring::Origin => Firing::Origin,
+        TriggerFiring::Replica => Firing::Replica,
+        TriggerFiring::Always => Firing::Always,
+        TriggerFiring::Disabled => Firing::Disabled,
+    };
+    let name = written.folded();
+    let is_all = !written.is_quoted && matches!(name.as_str(), "all" | "user");
+    let triggers = table.triggers.iter().filter(|trigger| is_all || trigger.name == name).collect::<Vec<_>>();
+    if triggers.is_empty() && !is_all {
+        return Err(undefined_object(format!("trigger \"{name}\" for table \"{}\" does not exist", table.name)));
+    }
+    let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
+    if is_all && name == "all" && firing == Firing::Disabled && has_keys {
+        let text = format!("the foreign keys of table \"{}\" stay in force", table.name);
+        session.notice(Notice::warning(SqlState::new("01000"), text));
+    }
+    for trigger in triggers {
+        session
+            .change(CatalogChange::AddTrigger { table: table.id, trigger: TriggerDef { firing, ..trigger.clone() } })
+            .await?;
+    }
+    Ok(())
+}
+
+pub async fn drop(session: &mut dyn Context, name: String, of: &QualifiedName, if_exists: bool) -> Result<()> {
+    session.check_writable("DROP TRIGGER")?;
+    let Some(table) = owned(session, &of.schema_and_name(), if_exists).await? else { return Ok(()) };
+    match table.triggers.iter().any(|trigger| trigger.name == name) {
+        true => session.change(CatalogChange::DropTrigger { table: table.id, trigger: name }).await?,
+        false => {
+            let text = format!("trigger \"{name}\" for table \"{}\" does not exist", table.name);
+            skip_or(session, if_exists, undefined_object(text))?;
+        }
+    }
+    Ok(())
+}

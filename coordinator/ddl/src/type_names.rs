@@ -1,0 +1,152 @@
+//! The types and domains that definitions name.
+
+use crate::Context;
+use crate::caller::Name;
+use crate::errors::invalid_table;
+use catalog::search_path::find_type;
+use catalog::{CatalogState, DomainDef};
+use proto::Result;
+use std::sync::Arc;
+use syntax::ast::{QualifiedName, TypeName};
+use tree::DomainRef;
+use types::PgType;
+
+/// # Errors
+/// `42704 type "x" does not exist`.
+pub fn column_type(session: &dyn Context, catalog: &CatalogState, ast: &TypeName) -> Result<PgType> {
+    let (asking, path) = ((session.current_user(), session.database()), session.caller().usable_path(catalog));
+    type_of(ast, &|schema, name| find_type(catalog, asking, &path, schema, name))
+}
+
+/// As [`column_type`], for a caller that sees to the constraints of a domain.
+pub fn base_type(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Result<PgType> {
+    match element_domain(session, catalog, ty) {
+        Some(domain) => Ok(DomainRef { oid: domain.oid, dimensions: ty.dimensions }.over(&domain.ty)),
+        None => column_type(session, catalog, ty),
+    }
+}
+
+/// The domain that a column is declared with, if the role may use its schema.
+pub fn domain_of<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &TypeName) -> Option<&'a Arc<DomainDef>> {
+    element_domain(session, catalog, ty).filter(|_| ty.dimensions == 0)
+}
+
+/// The domain that the type is, or is an array of.
+pub fn declared_domain(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Option<DomainRef> {
+    Some(DomainRef { oid: element_domain(session, catalog, ty)?.oid, dimensions: ty.dimensions })
+}
+
+/// The domain that the type is, or is an array of, if that has constraints.
+pub fn constraining(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Option<DomainRef> {
+    let domain = element_domain(session, catalog, ty).filter(|domain| domain.is_constrained())?;
+    Some(DomainRef { oid: domain.oid, dimensions: ty.dimensions })
+}
+
+/// The name of a type that is one word without quotes, modifiers or brackets.
+pub fn bare_name(ty: &TypeName) -> Option<&str> {
+    ty.keyword().filter(|_| ty.dimensions == 0 && ty.modifiers.is_empty())
+}
+
+/// As [`domain_of`], but also for an array of the domain.
+fn element_domain<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &TypeName) -> Option<&'a Arc<DomainDef>> {
+    let domain = session.caller().find_domain(catalog, &plain_name(ty)?);
+    domain.filter(|domain| catalog.check_usage(session.current_user(), &domain.database, &domain.schema).is_ok())
+}
+
+/// The name of a type or of its elements, if that may be user-defined and so has no modifiers.
+fn plain_name(ty: &TypeName) -> Option<Name> {
+    binder::user_type_name(ty).filter(|_| ty.modifiers.is_empty()).map(QualifiedName::schema_and_name)
+}
+
+fn type_of(ast: &TypeName, user_type: &impl Fn(Option<&str>, &str) -> Result<Option<PgType>>) -> Result<PgType> {
+    if let Some(dimensions) = ast.dimensions.checked_sub(1) {
+        return Ok(PgType::Array(Box::new(type_of(&TypeName { dimensions, ..ast.clone() }, user_type)?)));
+    }
+    if let Some((schema, name)) = plain_name(ast)
+        && let Some(own) = user_type(schema.as_deref(), &name)?
+    {
+        return Ok(own);
+    }
+    let ty = match ast.keyword() {
+        // Their precision and scale are checked there.
+        Some("numeric" | "decimal" | "dec") => return binder::builtin_type(ast),
+        Some(name) if PgType::named(name).is_some_and(|ty| ty.has_precision()) => return binder::builtin_type(ast),
+        _ => spelled(&ast.to_string()),
+    };
+    let ty = ty.ok_or_else(|| binder::no_type(&ast.to_string().to_lowercase()))?;
+    match ty {
+        PgType::Void | PgType::Record | PgType::Polymorphic(_) | PgType::Unknown => {
+            Err(invalid_table(format!("column has pseudo-type {ty}")))
+        }
+        ty => Ok(ty),
+    }
+}
+
+/// The spellings that only SQL text has, brought to those `PgType` knows: `float(24)`, `timestamp(3) with time zone`.
+fn spelled(text: &str) -> Option<PgType> {
+    let lower = text.to_lowercase().replace("pg_catalog.", "");
+    if let Some(bits) = lower.strip_prefix("float(").and_then(|rest| rest.strip_suffix(')')) {
+        return Some(if bits.parse::<u32>().ok()? <= 24 { PgType::Float4 } else { PgType::Float8 });
+    }
+    PgType::parse(&lower)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(text: &str) -> Result<PgType> {
+        type_of(&syntax::type_name(text).unwrap(), &|_, _| Ok(None))
+    }
+
+    /// What `\d` shows for a column declared so, on PostgreSQL 15.
+    #[test]
+    fn spellings_name_the_types_postgres_names() {
+        for (text, shown) in [
+            ("float", "double precision"),
+            ("FLOAT(53)", "double precision"),
+            ("float(24)", "real"),
+            ("real", "real"),
+            ("int", "integer"),
+            ("INT8", "bigint"),
+            ("bigint", "bigint"),
+            ("timestamptz", "timestamp with time zone"),
+            ("timestamptz(6)", "timestamp(6) with time zone"),
+            ("TIMESTAMP WITH TIME ZONE", "timestamp with time zone"),
+            ("timestamp(3) without time zone", "timestamp(3) without time zone"),
+            ("time(0)", "time(0) without time zone"),
+            ("interval(2)", "interval(2)"),
+            ("interval day to second(3)", "interval day to second(3)"),
+            ("INTERVAL YEAR", "interval year"),
+            ("timestamp", "timestamp without time zone"),
+            ("varchar(20)", "character varying(20)"),
+            ("character varying", "character varying"),
+            ("char(22)", "character(22)"),
+            ("char", "character(1)"),
+            ("decimal(10,2)", "numeric(10,2)"),
+            ("numeric", "numeric"),
+            ("numeric(1000,-2)", "numeric(1000,-2)"),
+            ("boolean", "boolean"),
+            ("bool", "boolean"),
+            ("text[]", "text[]"),
+            ("double precision[]", "double precision[]"),
+            ("int[]", "integer[]"),
+            ("int4 ARRAY", "integer[]"),
+            ("text array[4]", "text[]"),
+            ("jsonb", "jsonb"),
+            ("bytea", "bytea"),
+            ("uuid", "uuid"),
+            ("interval", "interval"),
+            ("time", "time without time zone"),
+            ("date", "date"),
+        ] {
+            assert_eq!(parsed(text).map(|ty| ty.to_string()).as_deref(), Ok(shown), "{text}");
+        }
+        for (text, code) in [("numeric(1001,2)", "22023"), ("numeric(0)", "22023"), ("numeric(38,1001)", "22023")] {
+            assert_eq!(parsed(text).unwrap_err().code.as_str(), code, "{text}");
+        }
+        assert_eq!(parsed("nosuch").unwrap_err().code.as_str(), "42704");
+        // It is no type, but a way to write a column.
+        assert_eq!(parsed("serial").unwrap_err().code.as_str(), "42704");
+    }
+}

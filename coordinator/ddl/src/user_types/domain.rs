@@ -1,0 +1,111 @@
+//! CREATE, ALTER and DROP DOMAIN.
+
+use crate::Context;
+use crate::caller::Name;
+use crate::column::declaration::bind_default;
+use crate::constraint::checks;
+use crate::definition::of_domain;
+use crate::errors::{duplicate_object, no_type, syntax_error};
+use crate::lookup::{checked_owner, skip_or};
+use crate::names::{checked_name, free_name};
+use crate::type_names::{base_type, domain_of};
+use binder::DefinedTable;
+use catalog::{CatalogChange, DomainDef};
+use definitions::CheckDef;
+use proto::{Error, Result, SqlState};
+use std::sync::Arc;
+use syntax::ast::{ConstrType, CreateDomainStmt, ObjectChange};
+use tree::StoredColumn;
+
+/// # Errors
+/// `42804` for a constraint that is no condition, `42710` for a name that is taken.
+pub async fn create(session: &mut dyn Context, create: &CreateDomainStmt) -> Result<&'static str> {
+    session.check_writable("CREATE DOMAIN")?;
+    let (schema, name) = create.name.schema_and_name();
+    let name = checked_name(name)?;
+    let schema = session.target_schema(schema.as_deref()).await?;
+    let catalog = session.catalog().await;
+    // It may be made of another domain.
+    let base = domain_of(session, &catalog, &create.type_name);
+    let ty = base_type(session, &catalog, &create.type_name)?;
+    let (mut nullable, mut default) = (true, base.and_then(|base| base.default.clone()));
+    for constraint in &create.constraints {
+        match &constraint.kind {
+            ConstrType::Null => nullable = true,
+            ConstrType::NotNull => nullable = false,
+            ConstrType::Default(value) => {
+                default = bind_default(session, DefinedTable::default(), &name, &ty, value).await?
+            }
+            ConstrType::Check(_) => {}
+            _ => {
+                return Err(syntax_error("keys and generated values are not possible for domains"));
+            }
+        }
+    }
+    let mut def = DomainDef {
+        oid: session.new_oid(),
+        database: session.database().to_owned(),
+        schema,
+        name,
+        owner: session.current_user().to_owned(),
+        ty,
+        nullable: nullable && base.is_none_or(|base| base.nullable),
+        default,
+        checks: Vec::new(),
+    };
+    for wanted in checks::of_column(session, &catalog, &create.type_name, &create.constraints, StoredColumn::VALUE.id)?
+    {
+        let condition = wanted.bound(session, of_domain(&def.ty)).await?;
+        let taken = |name: &str| def.checks.iter().any(|check| check.name == name);
+        let name = match wanted.name {
+            Some(name) if taken(&name) => {
+                let text = format!("constraint \"{name}\" for domain \"{}\" already exists", def.name);
+                return Err(duplicate_object(text));
+            }
+            Some(name) => checked_name(name)?,
+            None => free_name(&def.name, &[], "check", taken),
+        };
+        def.checks.push(CheckDef { oid: session.new_oid(), name, condition, is_unvalidated: false });
+    }
+    session.change(CatalogChange::PutDomain(def)).await?;
+    Ok("CREATE DOMAIN")
+}
+
+async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<DomainDef>> {
+    let catalog = session.catalog().await;
+    let def = session.caller().find_domain(&catalog, name).cloned().ok_or_else(|| no_type(name))?;
+    session.check_owner_of("type", &def.name, &def.owner).await?;
+    Ok(def)
+}
+
+/// Gives the domain another name, schema or owner.
+///
+/// # Errors
+/// `42622` for a name that is too long; the catalog's own.
+pub async fn alter(session: &mut dyn Context, name: &Name, wanted: &ObjectChange) -> Result<()> {
+    let mut altered = DomainDef::clone(&*found(session, name).await?);
+    match wanted {
+        ObjectChange::Rename(name) => altered.name = checked_name(name.folded())?,
+        ObjectChange::SetOwner(owner) => altered.owner = checked_owner(session, owner).await?,
+        ObjectChange::SetSchema(schema) => altered.schema = schema.folded(),
+    }
+    session.change(CatalogChange::PutDomain(altered)).await
+}
+
+/// Columns that were declared with it stay as they are.
+///
+/// # Errors
+/// `0A000` for CASCADE, which would take these columns.
+pub async fn drop(session: &mut dyn Context, name: &Name, if_exists: bool, cascade: bool) -> Result<()> {
+    session.check_writable("DROP DOMAIN")?;
+    match found(session, name).await {
+        Ok(_) if cascade => {
+            return Err(Error::unsupported("DROP DOMAIN … CASCADE")
+                .hint("Drop the columns yourself, and then the domain without CASCADE."));
+        }
+        Ok(def) => session.change(CatalogChange::DropDomain(def.oid)).await?,
+        Err(error) if error.code == SqlState::UNDEFINED_OBJECT => skip_or(session, if_exists, error)?,
+        Err(error) => return Err(error),
+    }
+    Ok(())
+}

@@ -1,0 +1,4 @@
+//! The types that users define: enums, ranges and domains.
+
+pub mod domain;
+pub mod user_type;

@@ -1,0 +1,189 @@
+//! CREATE, ALTER and DROP TYPE, of enums and range types.
+
+use crate::Context;
+use crate::caller::Name;
+use crate::errors::{duplicate_object, invalid_value, no_type, syntax_error, wrong_object};
+use crate::lookup::{checked_owner, skip_or};
+use crate::names::checked_name;
+use crate::removal::dependents;
+use crate::type_names::column_type;
+use catalog::{CatalogChange, CatalogState, Object, TypeDef};
+use proto::{Error, Result, SqlState};
+use service::Notice;
+use std::sync::Arc;
+use syntax::ast::{DefElem, EnumChange, ObjectChange, QualifiedName, TypeName};
+use types::UserType;
+use types::range::RangeType;
+
+/// PostgreSQL's limit, too.
+const LABEL_BYTES_MAX: usize = 63;
+/// Each column of the type has all of them.
+const LABELS_MAX: usize = 10_000;
+
+/// An enum has `labels`, and a range the options `range`.
+pub async fn create(
+    session: &mut dyn Context,
+    name: &QualifiedName,
+    labels: &[String],
+    range: Option<&[DefElem<TypeName>]>,
+) -> Result<&'static str> {
+    session.check_writable("CREATE TYPE")?;
+    let (schema, name) = name.schema_and_name();
+    let schema = session.target_schema(schema.as_deref()).await?;
+    let mut own = UserType { name: checked_name(name)?, ..UserType::default() };
+    for (place, label) in labels.iter().enumerate() {
+        insert(&mut own, place, label)?;
+    }
+    let catalog = session.catalog().await;
+    own.range = range.map(|options| range_type(session, &catalog, options)).transpose()?;
+    (own.oid, own.array_oid) = (session.new_oid(), session.new_oid());
+    let (database, owner) = (session.database().to_owned(), session.current_user().to_owned());
+    session.change(CatalogChange::CreateEnum(TypeDef { ty: own, database, schema, owner })).await?;
+    Ok("CREATE TYPE")
+}
+
+fn range_type(session: &dyn Context, catalog: &CatalogState, options: &[DefElem<TypeName>]) -> Result<RangeType> {
+    let refused = |option: &str| {
+        Error::unsupported(format!("a range type with {option}"))
+            .hint("Define the range only by a SUBTYPE that a built-in range has, or store the bounds in two columns.")
+    };
+    let mut subtype = None;
+    for option in options {
+        match option.name.as_str() {
+            "subtype" if subtype.is_some() => {
+                return Err(option.location.mark(syntax_error("conflicting or redundant options")));
+            }
+            "subtype" => subtype = Some(column_type(session, catalog, &option.value)?),
+            // `pg_dump` writes it for every range type.
+            "multirange_type_name" => {}
+            "subtype_opclass" | "collation" | "canonical" => return Err(refused(&option.name.to_uppercase())),
+            "subtype_diff" => return Err(refused("SUBTYPE_DIFF").hint("Leave it out. It changes no result.")),
+            other => {
+                return Err(syntax_error(format!("type attribute \"{other}\" not recognized")));
+            }
+        }
+    }
+    let subtype = &subtype.ok_or_else(|| syntax_error("type attribute \"subtype\" is required"))?;
+    RangeType::CONTINUOUS.into_iter().find(|range| range.subtype().same_as(subtype)).ok_or_else(|| {
+        let names = RangeType::CONTINUOUS.map(|range| range.subtype().internal_name()).join(", ");
+        refused(&format!("the subtype {subtype}")).hint(format!("The subtype must be one of {names}."))
+    })
+}
+
+fn insert(own: &mut UserType, place: usize, label: &str) -> Result<()> {
+    if label.len() > LABEL_BYTES_MAX {
+        let error = Error::new(SqlState::new("42602"), format!("invalid enum label \"{label}\""));
+        return Err(error.detail(format!("Labels must be {LABEL_BYTES_MAX} bytes or less.")));
+    }
+    if own.labels.iter().any(|other| other == label) {
+        return Err(duplicate_object(format!("enum label \"{label}\" already exists")));
+    }
+    if own.labels.len() == LABELS_MAX {
+        let text = format!("a type cannot have more than {LABELS_MAX} labels");
+        return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
+    }
+    own.labels.insert(place, label.to_owned());
+    Ok(())
+}
+
+async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<TypeDef>> {
+    let catalog = session.catalog().await;
+    let def = session.caller().find_user_type(&catalog, name).cloned().ok_or_else(|| no_type(name))?;
+    session.check_owner_of("type", &def.ty.name, &def.owner).await?;
+    Ok(def)
+}
+
+/// Gives the type another name, schema or owner.
+///
+/// # Errors
+/// `42622` for a name that is too long; the catalog's own.
+pub async fn move_to(session: &mut dyn Context, name: &Name, wanted: &ObjectChange) -> Result<()> {
+    let mut altered = TypeDef::clone(&*found(session, name).await?);
+    match wanted {
+        ObjectChange::Rename(name) => altered.ty.name = checked_name(name.folded())?,
+        ObjectChange::SetOwner(owner) => altered.owner = checked_owner(session, owner).await?,
+        ObjectChange::SetSchema(_) => {
+            return Err(Error::unsupported("ALTER TYPE … SET SCHEMA")
+                .hint("Create the type in the other schema, and convert the columns with ALTER COLUMN … TYPE."));
+        }
+    }
+    session.change(CatalogChange::AlterEnum(altered)).await
+}
+
+pub async fn alter(session: &mut dyn Context, name: &QualifiedName, change: &EnumChange) -> Result<&'static str> {
+    session.check_writable("ALTER TYPE")?;
+    let def = found(session, &name.schema_and_name()).await?;
+    let mut altered = TypeDef::clone(&def);
+    let own = &mut altered.ty;
+    let place = |own: &UserType, label: &str| {
+        let found = own.labels.iter().position(|other| other == label);
+        let text = format!("\"{label}\" is not an existing enum label");
+        found.ok_or_else(|| invalid_value(text))
+    };
+    match change {
+        _ if own.range.is_some() => {
+            return Err(wrong_object(format!("{} is not an enum", own.name)));
+        }
+        EnumChange::Add { label, if_not_exists, neighbor } => {
+            if *if_not_exists && own.labels.contains(label) {
+                session.notice(Notice::notice(format!("enum label \"{label}\" already exists, skipping")));
+                return Ok("ALTER TYPE");
+            }
+            let at = match neighbor {
+                None => own.labels.len(),
+                Some((neighbor, is_after)) => place(own, neighbor)? + usize::from(*is_after),
+            };
+            insert(own, at, label)?;
+        }
+        EnumChange::Rename { old, new } => {
+            let at = place(own, old)?;
+            own.labels.remove(at);
+            insert(own, at, new)?;
+            // Rows, keys and partials store the label itself.
+            let (catalog, object) = (session.catalog().await, Object::Type(own.oid));
+            if !catalog.tables_with_type(own.oid).is_empty() {
+                return Err(Error::unsupported("ALTER TYPE … RENAME VALUE of a type that columns have")
+                    .hint("Add the new value, and update the rows that have the old one."));
+            }
+            let has_key = catalog
+                .dependent_parts(object)
+                .iter()
+                .any(|part| matches!(part.removal, CatalogChange::DropKey { .. }));
+            if has_key
+                || catalog.dependent_views(object).iter().any(|view| catalog.aggregates().contains_key(&view.id()))
+            {
+                return Err(Error::unsupported(
+                    "ALTER TYPE … RENAME VALUE of a type that a unique index or a continuous aggregate uses",
+                )
+                .hint("Drop the index or the aggregate, and create it again afterwards."));
+            }
+        }
+    }
+    session.change(CatalogChange::AlterEnum(altered)).await?;
+    Ok("ALTER TYPE")
+}
+
+/// # Errors
+/// `2BP01` when a column has the type, or a definition uses it.
+pub async fn drop(session: &mut dyn Context, name: &Name, if_exists: bool, cascade: bool) -> Result<()> {
+    session.check_writable("DROP TYPE")?;
+    let def = match found(session, name).await {
+        Ok(def) => def,
+        Err(error) if error.code == SqlState::UNDEFINED_OBJECT => return skip_or(session, if_exists, error),
+        Err(error) => return Err(error),
+    };
+    if cascade && !session.catalog().await.tables_with_type(def.ty.oid).is_empty() {
+        return Err(
+            Error::unsupported("DROP TYPE … CASCADE of a type that columns have").hint("Drop the columns first.")
+        );
+    }
+    if cascade {
+        dependents::drop_dependents(session, Object::Type(def.ty.oid)).await?;
+    }
+    let catalog = session.catalog().await;
+    let declared = catalog.declared_with(def.ty.oid).into_iter().map(|part| part.described).collect::<Vec<_>>();
+    if !declared.is_empty() {
+        catalog.check_unused(Object::Type(def.ty.oid), &format!("type {}", def.ty.name), declared)?;
+    }
+    session.change(CatalogChange::DropEnum(def.ty.oid)).await
+}

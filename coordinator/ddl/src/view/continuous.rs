@@ -1,0 +1,393 @@
+//! CREATE and ALTER of continuous aggregates: a view is made as any other, and then gets a table for its partials.
+
+use super::materialized::Definition;
+use super::plain_view;
+use crate::caller::Name;
+use crate::errors::{no_relation, not_allowed, wrong_object, wrong_state};
+use crate::hypertable::options::{OptionKey, TimescaleOptions};
+use crate::lookup::skip_or;
+use crate::new_relation::{id_at, new_column, new_table};
+use crate::{Context, Partials, Refresh, Upkeep};
+use arrow::array::new_null_array;
+use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, ViewDef, temporary};
+use definitions::continuous::{ContinuousDef, Coverage};
+use definitions::{ColumnDef, Compression, DateParsingContext, Hypertable, Ordering, SpaceDimension, TableDef};
+use futures::TryStreamExt;
+use planner::{Layout, Maintenance};
+use proto::{ColumnId, CommitSeq, Error, Result, SqlState, TableId, TimeRanges, TimeSlicing};
+use service::Notice;
+use std::sync::Arc;
+use syntax::ast::{DefElem, ViewStmt};
+use types::PgType;
+
+/// Partials are few: their time slices are so many times as wide as the hypertable's.
+const SLICES_FACTOR: i64 = 10;
+/// The first cluster version whose servers can plan an aggregate that [`Layout::has_local_offset`].
+const LOCAL_OFFSETS_VERSION: u32 = 24;
+const START_COLUMN: ColumnId = ColumnId(Layout::START as u32 + 1);
+
+const ALLOWED: &[OptionKey] = &[
+    OptionKey::Continuous,
+    OptionKey::MaterializedOnly,
+    OptionKey::GroupIndexes,
+    OptionKey::Finalized,
+    OptionKey::ChunkInterval,
+    OptionKey::Columnstore,
+    OptionKey::SegmentBy,
+    OptionKey::OrderBy,
+    OptionKey::CompressChunkInterval,
+];
+
+/// What `WITH (timescaledb.…)` says.
+#[derive(Default)]
+pub struct Options {
+    pub continuous: Option<bool>,
+    pub materialized_only: Option<bool>,
+    compress: Option<bool>,
+    /// For `chunk_interval`, whose meaning depends on the type of the bucket.
+    given: TimescaleOptions,
+}
+
+impl Options {
+    /// # Errors
+    /// `22023` for an unknown option or value.
+    pub fn parse(options: &[DefElem]) -> Result<Options> {
+        let given = TimescaleOptions::parse(options, ALLOWED)?;
+        for without_effect in [OptionKey::GroupIndexes, OptionKey::Finalized] {
+            given.flag(without_effect)?;
+        }
+        // Partials are sorted by their keys whatever these say, but they switch compression on.
+        let has_order = given.text(OptionKey::SegmentBy)?.or(given.text(OptionKey::OrderBy)?).is_some();
+        Ok(Options {
+            continuous: given.flag(OptionKey::Continuous)?,
+            materialized_only: given.flag(OptionKey::MaterializedOnly)?,
+            compress: given.flag(OptionKey::Columnstore)?.or(has_order.then_some(true)),
+            given,
+        })
+    }
+
+    /// Sets what they say of the table of partials.
+    fn apply(&self, table: &mut TableDef, layout: &Layout) -> Result<()> {
+        set_compression(table, layout, self.compress);
+        if let Some(slicing) = self.given.slicing(&layout.columns[Layout::START].1)? {
+            table.hypertable.iter_mut().for_each(|own| own.slicing = slicing);
+        }
+        Ok(())
+    }
+}
+
+/// # Errors
+/// Those of a view; TimescaleDB's for a query that cannot be a continuous aggregate.
+pub async fn create(session: &mut dyn Context, create: &ViewStmt, options: &Options) -> Result<()> {
+    session.check_writable("CREATE MATERIALIZED VIEW")?;
+    let (commits, (schema, name)) = (session.commits().await, create.name.schema_and_name());
+    let (schema, catalog) = (session.target_schema(schema.as_deref()).await?, session.catalog().await);
+    let former = match catalog.relation(session.database(), &schema, &name) {
+        Some(_) if create.if_not_exists => {
+            session.notice(Notice::notice(format!("continuous aggregate \"{name}\" already exists, skipping")));
+            return Ok(());
+        }
+        Some(found) if create.or_replace => {
+            let former = Former::of(session, &catalog, found).await?;
+            if session.catalog().await.aggregates().values().any(|upper| upper.source == found.id()) {
+                let text = format!("cannot replace continuous aggregate \"{name}\" because others are built on it");
+                return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
+            }
+            Some(former)
+        }
+        _ => None,
+    };
+    let view = plain_view::define(session, create).await?;
+    // The view has locked the hypertable, whose previous holder may have replaced its chunks.
+    session.look_anew().await?;
+    make(session, view, options, former).await?;
+    if create.with_data {
+        let hint = "Use WITH NO DATA if you do not want to refresh the continuous aggregate on creation.";
+        let catalog = session.catalog().await;
+        if !catalog.extent(catalog.aggregate(view)?).is_empty() {
+            session.notice(Notice::notice(format!("refreshing continuous aggregate \"{name}\"")).hint(hint));
+        }
+        session.keep_up(Upkeep::Refresh(Refresh { view, window: TimeRanges::all(), force: false }), commits).await?;
+    }
+    Ok(())
+}
+
+/// Of a view that a dump has made. The dump of an earlier release says how the times in the text of that view are to be read.
+pub async fn adopt(
+    session: &mut dyn Context,
+    name: &Name,
+    materialized_only: bool,
+    reading: Option<DateParsingContext>,
+) -> Result<()> {
+    session.check_writable("SECURITY LABEL")?;
+    let catalog = session.catalog().await;
+    let found = session.find(&catalog, name).ok_or_else(|| no_relation(name))?;
+    session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
+    if let (Relation::View(view), Some(reading)) = (found, reading)
+        && !reading.is_of(&session.query_context().await?.settings)
+        && has_times(view)?
+    {
+        let text = format!("continuous aggregate \"{}\" was defined in another time zone or date style", view.name);
+        let hint = "Times without an offset in its query were read as this session reads them. Check its definition.";
+        session.notice(Notice::warning(SqlState::new("01000"), &text).hint(hint));
+    }
+    make(session, found.id(), &Options { materialized_only: Some(materialized_only), ..Options::default() }, None).await
+}
+
+fn has_times(view: &ViewDef) -> Result<bool> {
+    let mut found = false;
+    view.query.bound()?.query.visit(&mut |part| {
+        let is_time = matches!(part.ty.unlimited(), PgType::Date | PgType::Timestamp | PgType::Timestamptz);
+        found |= is_time && matches!(part.as_constant(), Some(tree::Constant::Text(_)));
+    });
+    Ok(found)
+}
+
+/// An aggregate before its view is replaced.
+pub(crate) struct Former {
+    partials: Partials,
+    layout: Layout,
+    history: service::RowStream,
+}
+
+impl Former {
+    pub(crate) async fn of(session: &mut dyn Context, catalog: &CatalogState, found: Relation<'_>) -> Result<Former> {
+        locked(session, catalog, found).await?;
+        let partials = Partials::open(session, found.id()).await?;
+        let (aggregate, context) = (&partials.aggregate, session.query_context().await?);
+        let layout = Layout::of_view(aggregate.view, aggregate.source, &context)?;
+        Ok(Former { history: partials.query(session, Maintenance::History).await?, partials, layout })
+    }
+
+    /// The new aggregate takes over the table's name, with its policies, and what it can use of the partials.
+    async fn give_way(
+        mut self,
+        session: &mut dyn Context,
+        mut aggregate: ContinuousDef,
+        layout: &Layout,
+        mut table: TableDef,
+    ) -> Result<()> {
+        let (former, coverage) = (&self.partials.aggregate, &self.partials.aggregate.coverage);
+        if former.source != aggregate.source {
+            return Err(Error::unsupported("replacing a continuous aggregate by one over another source")
+                .hint("Drop the continuous aggregate, and create it again."));
+        }
+        aggregate.coverage = Coverage { version: coverage.version + 1, ..coverage.clone() };
+        if layout.stores_as(&self.layout) {
+            table.columns.clone_from(&self.partials.table.columns);
+            return put(session, aggregate, table).await;
+        }
+        let columns = layout.columns_in(&self.layout);
+        if columns.is_none() && !coverage.archived.is_empty() {
+            let text = "cannot change the bucket, keys or conditions of a continuous aggregate that has history";
+            return Err(wrong_state(text).detail("Rows that it was made of have been dropped."));
+        }
+        if columns.iter().flatten().any(Option::is_none) && !coverage.archived.is_empty() {
+            session.notice(Notice::notice("new aggregate functions do not count the rows that were dropped before"));
+        }
+        // Where states are only appended, the partials stay as they are, with NULL in the new columns.
+        let kept = &self.partials.table.columns;
+        if columns
+            .as_ref()
+            .is_some_and(|columns| columns.iter().take(kept.len()).copied().eq((0..kept.len()).map(Some)))
+        {
+            table.columns[..kept.len()].iter_mut().zip(kept).for_each(|(own, former)| own.ty.clone_from(&former.ty));
+            aggregate.coverage.refreshed = CommitSeq::ZERO;
+            return put(session, aggregate, table).await;
+        }
+        let kept_from = coverage
+            .kept_from
+            .and_then(|_| layout.bucket.buckets_within(&coverage.kept()).iter().next().map(|kept| kept.start()));
+        let (refreshed, stale) = (CommitSeq::ZERO, TimeRanges::default());
+        aggregate.coverage =
+            Coverage { refreshed, stale, kept_from, rows_count: 0, partials_count: 0, ..aggregate.coverage };
+        session.change(CatalogChange::Truncate(table.id)).await?;
+        put(session, aggregate, table.clone()).await?;
+        let Some(columns) = columns else { return Ok(()) };
+        while let Some(batch) = self.history.try_next().await? {
+            let column = |(at, own): (&Option<usize>, &ColumnDef)| {
+                at.map_or_else(|| new_null_array(&own.ty.arrow(), batch.num_rows()), |at| batch.column(at).clone())
+            };
+            let copied = columns.iter().zip(&table.columns).map(column).collect();
+            Partials::write(session, &table, copied).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The catalog once nobody else changes the relation, which must be an aggregate of the session's.
+async fn locked(session: &mut dyn Context, catalog: &CatalogState, found: Relation<'_>) -> Result<Arc<CatalogState>> {
+    if !catalog.aggregates().contains_key(&found.id()) {
+        return Err(wrong_object(format!("\"{}\" is not a continuous aggregate", found.name())));
+    }
+    session.check_owner_of("continuous aggregate", found.name(), found.owner()).await?;
+    Partials::lock(session, &[found.id()]).await
+}
+
+pub(crate) async fn make(
+    session: &mut dyn Context,
+    view: TableId,
+    options: &Options,
+    former: Option<Former>,
+) -> Result<()> {
+    let catalog = session.catalog().await;
+    let (source, definition) = source_of(&catalog, view)?;
+    check_functions(&catalog, definition)?;
+    if former.is_none() && matches!(source, Relation::Table(table) if table.security.is_enabled) {
+        return Err(not_allowed("cannot create continuous aggregate on hypertable with row security")
+            .hint("Disable row-level security on the hypertable, or use an ordinary view."));
+    }
+    let lower = catalog.aggregates().get(&source.id());
+    // Its retention will wait for the aggregate, and queries of it will be answered from there.
+    session
+        .check_owner_of(
+            if lower.is_some() { "continuous aggregate" } else { "hypertable" },
+            source.name(),
+            source.owner(),
+        )
+        .await?;
+    let layout = Layout::of_view(view, source.id(), &session.query_context().await?)?;
+    if layout.has_local_offset() {
+        catalog.check_version(LOCAL_OFFSETS_VERSION, "an offset of days without a time zone")?;
+    }
+    let hypertable =
+        catalog.table_by_id(lower.map_or(source.id(), |lower| lower.hypertable)).expect("a view keeps what it reads");
+    let mut table = partials_table(session, &layout, hypertable, former.as_ref().map(|former| &*former.partials.table));
+    definition.owner.clone_into(&mut table.owner);
+    options.apply(&mut table, &layout)?;
+    let aggregate = ContinuousDef {
+        view,
+        source: source.id(),
+        hypertable: hypertable.id,
+        partials: table.id,
+        bucket: layout.bucket.clone(),
+        lower_buckets: lower
+            .iter()
+            .flat_map(|lower| lower.lower_buckets.iter().chain([&lower.bucket]))
+            .cloned()
+            .collect(),
+        bucket_column: layout.bucket_column,
+        materialized_only: options
+            .materialized_only
+            .or(former.as_ref().map(|former| former.partials.aggregate.materialized_only))
+            .unwrap_or(false),
+        reading: None,
+        coverage: Coverage::default(),
+        layout: Default::default(),
+    };
+    match former {
+        Some(former) => former.give_way(session, aggregate, &layout, table).await?,
+        None => put(session, aggregate, table).await?,
+    }
+    // What no reader could plan is refused now.
+    let all = Arc::new(Definition { view, query: definition.query.clone() });
+    session.check_query(all, true).await
+}
+
+/// With the view itself.
+fn source_of(catalog: &CatalogState, view: TableId) -> Result<(Relation<'_>, &ViewDef)> {
+    let invalid = |detail| {
+        not_allowed("invalid continuous aggregate view")
+            .hint("Read exactly one hypertable or continuous aggregate in FROM, or use an ordinary materialized view.")
+            .detail(detail)
+    };
+    let Some(Relation::View(view)) = catalog.relation_by_id(view) else { return Err(invalid("It is not a view.")) };
+    let is_source = |read: &Relation<'_>| {
+        matches!(read, Relation::Table(table) if table.hypertable.is_some())
+            || catalog.aggregates().contains_key(&read.id())
+    };
+    match view
+        .query
+        .reads()
+        .into_iter()
+        .filter_map(|id| catalog.relation_by_id(id))
+        .filter(is_source)
+        .collect::<Vec<_>>()[..]
+    {
+        _ if temporary::is_temporary(&view.schema) => Err(invalid("It must not use temporary tables or views.")),
+        [source] => Ok((source, view)),
+        [] => Err(invalid("At least one hypertable should be used in the view definition.")),
+        _ => Err(invalid("Only one hypertable or continuous aggregate is allowed in the view definition.")),
+    }
+}
+
+/// Partials would not equal the aggregate of their rows if a function could give another result later.
+fn check_functions(catalog: &CatalogState, view: &ViewDef) -> Result<()> {
+    let mut called = view.query.dependencies().routines.iter().filter_map(|oid| catalog.function(*oid));
+    let Some(function) = called.find(|function| function.volatility != 'i') else { return Ok(()) };
+    Err(not_allowed("only immutable functions supported in continuous aggregate view")
+        .hint("Declare the function IMMUTABLE if it is, or call it in a view on top of the aggregate.")
+        .detail(format!("The function {} is not declared IMMUTABLE.", function.name)))
+}
+
+async fn put(session: &mut dyn Context, aggregate: ContinuousDef, partials: TableDef) -> Result<()> {
+    let chunks = session.catalog().await.chunks(aggregate.hypertable).iter().map(|chunk| ChunkKey::of(chunk)).collect();
+    session.change(CatalogChange::PutAggregate { aggregate: Box::new(aggregate), partials, chunks }).await
+}
+
+/// Placed as the hypertable is, so that the partials of a series lie on the node of its rows.
+fn partials_table(session: &dyn Context, layout: &Layout, source: &TableDef, former: Option<&TableDef>) -> TableDef {
+    let columns = layout
+        .columns
+        .iter()
+        .enumerate()
+        .map(|(at, (name, ty))| ColumnDef { nullable: at >= Layout::FIRST_KEY, ..new_column(id_at(at), name, ty) });
+    let columns = columns.collect::<Vec<_>>();
+    let placed = source.hypertable.clone().expect("it is a hypertable");
+    let space = placed.space.as_ref().and_then(|space| {
+        let own = source.column_by_id(space.column)?;
+        let key = columns[Layout::FIRST_KEY..layout.first_state()]
+            .iter()
+            .find(|key| (&key.name, &key.ty) == (&own.name, &own.ty))?;
+        Some(SpaceDimension { column: key.id, hash_slices: space.hash_slices })
+    });
+    let mut table = former.cloned().unwrap_or_else(|| {
+        let id = session.cluster().new_hypertable_id();
+        let width = placed.slicing.width().max(layout.bucket.length()).saturating_mul(SLICES_FACTOR);
+        let slicing = TimeSlicing::new(width).expect("it is positive");
+        let chunk_prefix = format!("_hyper_{id}");
+        let hypertable = Hypertable {
+            id,
+            time_column: START_COLUMN,
+            further: Vec::new(),
+            slicing,
+            chunk_prefix,
+            default_indexes: false,
+            compression: None,
+            ..placed
+        };
+        let name = format!("_materialized_hypertable_{id}");
+        TableDef { hypertable: Some(hypertable), ..new_table(session, "_timescaledb_internal".to_owned(), name) }
+    });
+    table.hypertable.iter_mut().for_each(|own| own.space.clone_from(&space));
+    TableDef { next_column: ColumnId(columns.len() as u32 + 1), columns, ..table }
+}
+
+/// `None`: as it was.
+fn set_compression(table: &mut TableDef, layout: &Layout, is_on: Option<bool>) {
+    let keys = table.columns[Layout::FIRST_KEY..layout.first_state()].iter().filter(|key| !key.ty.arrow().is_nested());
+    let order_by = vec![Ordering { column: START_COLUMN, descending: false, nulls_first: false }];
+    let compression = Compression { segment_by: keys.map(|key| key.id).collect(), order_by };
+    let own = table.hypertable.as_mut().expect("partials are a hypertable");
+    own.compression = is_on.unwrap_or(own.compression.is_some()).then_some(compression);
+}
+
+/// `ALTER MATERIALIZED VIEW … SET (…)`.
+pub async fn alter(session: &mut dyn Context, name: &Name, if_exists: bool, options: &[DefElem]) -> Result<()> {
+    session.check_writable("ALTER MATERIALIZED VIEW")?;
+    let (options, catalog) = (Options::parse(options)?, session.catalog().await);
+    let Some(found) = session.find(&catalog, name) else { return skip_or(session, if_exists, no_relation(name)) };
+    let now = locked(session, &catalog, found).await?;
+    if options.continuous == Some(false) {
+        return Err(not_allowed("cannot disable continuous aggregates").hint("Drop the aggregate with DROP MATERIALIZED VIEW, or stop its refreshes with remove_continuous_aggregate_policy."));
+    }
+    let mut aggregate = ContinuousDef::clone(now.aggregate(found.id())?);
+    let layout = Layout::of_view(aggregate.view, aggregate.source, &session.query_context().await?)?;
+    let mut table = TableDef::clone(now.partials_of(&aggregate));
+    options.apply(&mut table, &layout)?;
+    let compression = table.hypertable.as_ref().and_then(|own| own.compression.clone());
+    session.change(CatalogChange::SetCompression { table: table.id, compression }).await?;
+    aggregate.materialized_only = options.materialized_only.unwrap_or(aggregate.materialized_only);
+    aggregate.coverage.version += 1;
+    put(session, aggregate, table).await
+}

@@ -1,0 +1,161 @@
+//! One aggregate's partials while a transaction changes them.
+
+use crate::Context;
+use arrow::array::{ArrayRef, AsArray, RecordBatch};
+use arrow::compute::sum;
+use arrow::datatypes::Int64Type;
+use catalog::{CatalogChange, CatalogState};
+use cluster::locks::Mode;
+use definitions::continuous::{ContinuousDef, Coverage, RANGES_MAX, times_of};
+use definitions::{ChunkDef, TableDef};
+use futures::TryStreamExt;
+use gateway::ingest::Addresses;
+use planner::{Layout, Maintenance};
+use proto::failpoint::has_bug;
+use proto::{Error, Result, TableId, TimeRange, TimeRanges};
+use service::RowStream;
+use std::sync::Arc;
+
+pub struct Partials {
+    pub aggregate: Arc<ContinuousDef>,
+    pub table: Arc<TableDef>,
+    /// As it will be. At first its refresh point is the statement's snapshot, and all that is dirty there is stale.
+    pub coverage: Coverage,
+    /// The chunks that other transactions have changed since the last refresh.
+    pub(crate) changed: Vec<Arc<ChunkDef>>,
+    /// The spans in which this transaction has changed rows.
+    pub(crate) own: TimeRanges,
+}
+
+impl Partials {
+    /// Waits for others who change these aggregates, and then takes a new snapshot, where the transaction may.
+    ///
+    /// # Errors
+    /// Of locks.
+    pub async fn lock(session: &mut dyn Context, views: &[TableId]) -> Result<Arc<CatalogState>> {
+        let catalog = session.catalog().await;
+        let tables = views.iter().map(|view| Ok(&**catalog.partials_of(catalog.aggregate(*view)?)));
+        let tables = tables.collect::<Result<Vec<_>>>()?;
+        session.lock_tables(&tables, Mode::Exclusive).await?;
+        Ok(session.catalog().await)
+    }
+
+    /// Of an aggregate that is locked. The snapshot must stay until `close`.
+    ///
+    /// # Errors
+    /// Of nodes that have changed chunks.
+    pub async fn open(session: &mut dyn Context, view: TableId) -> Result<Partials> {
+        let transaction = session.transaction();
+        let snapshot = {
+            let mut transaction = transaction.lock().await;
+            transaction.align_snapshot().await?;
+            transaction.own_changes().await?;
+            Arc::clone(transaction.snapshot())
+        };
+        let catalog = session.catalog().await;
+        let aggregate = Arc::clone(catalog.aggregate(view)?);
+        let former_rule = Partials::outdated(session, &catalog, &aggregate).await?;
+        let mut transaction = transaction.lock().await;
+        let changed = transaction.secure_changes(&aggregate).await?;
+        let own = aggregate.spans_of(&transaction.change_view().own_times(&catalog, &aggregate)).coarsened(RANGES_MAX);
+        let dirty = transaction.change_view().dirty(&catalog, &aggregate).union(&former_rule);
+        let stale = dirty.intersection(&aggregate.coverage.kept());
+        let coverage = Coverage { refreshed: snapshot.seq(), stale, former_rule, ..aggregate.coverage.clone() };
+        Ok(Partials { table: Arc::clone(catalog.partials_of(&aggregate)), aggregate, coverage, changed, own })
+    }
+
+    /// `Layout::outdated`. The definition is planned only until a refresh has recorded the answer.
+    async fn outdated(
+        session: &mut dyn Context,
+        catalog: &CatalogState,
+        aggregate: &ContinuousDef,
+    ) -> Result<TimeRanges> {
+        if aggregate.coverage.former_rule != TimeRanges::all() {
+            return Ok(aggregate.coverage.former_rule.clone());
+        }
+        let context = session.query_context().await?;
+        let layout = Layout::of_view(aggregate.view, aggregate.source, &context)?;
+        Ok(layout.outdated(aggregate, &catalog.chunks(aggregate.partials).iter().map(|chunk| chunk.time).collect()))
+    }
+
+    pub async fn query(&self, session: &mut dyn Context, query: Maintenance) -> Result<RowStream> {
+        let context = session.query_context().await?;
+        Box::pin(session.server().engine.maintain(&self.aggregate, &query, &context)).await
+    }
+
+    /// The buckets at these times in which the source has rows that the aggregate counts.
+    pub async fn buckets_with_rows(&self, session: &mut dyn Context, times: &TimeRanges) -> Result<TimeRanges> {
+        let bucket = &self.aggregate.bucket;
+        let compute =
+            Maintenance::Compute { times: bucket.buckets_around(times), chunks: None, late: TimeRanges::default() };
+        let (mut rows, mut found) = (self.query(session, compute).await?, TimeRanges::default());
+        while let Some(batch) = rows.try_next().await? {
+            let starts = times_of(batch.column(Layout::START).as_ref())?;
+            let starts: TimeRanges =
+                starts.values().iter().filter_map(|start| TimeRange::new(*start, start.saturating_add(1))).collect();
+            found = found.union(&bucket.buckets_around(&starts));
+        }
+        Ok(found)
+    }
+
+    /// Removes the live partials of `spans`, and the history of those among them that `history` has. The caller adds new partials.
+    pub async fn clear(&mut self, session: &mut dyn Context, spans: &TimeRanges, history: &TimeRanges) -> Result<()> {
+        self.remove(session, Maintenance::Locate { live: spans.clone(), history: history.clone() }).await?;
+        self.coverage.archived = self.coverage.archived.without(history);
+        self.coverage.split = self.coverage.split.without(history);
+        self.coverage.stale = self.coverage.stale.without(spans);
+        self.coverage.former_rule = self.coverage.former_rule.without(spans);
+        Ok(())
+    }
+
+    /// Removes what a `Maintenance::Locate` finds.
+    pub(crate) async fn remove(&self, session: &mut dyn Context, locate: Maintenance) -> Result<()> {
+        let mut rows = self.query(session, locate).await?;
+        let transaction = session.transaction();
+        while let Some(batch) = rows.try_next().await? {
+            transaction.lock().await.remove(&self.table, &Addresses::of(&batch)?).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds what a `Maintenance::Compute` gives.
+    pub async fn add(&mut self, session: &mut dyn Context, compute: Maintenance) -> Result<()> {
+        let mut rows = self.query(session, compute).await?;
+        while let Some(batch) = rows.try_next().await? {
+            let (counts, columns) = batch.columns().split_last().expect("partials come with their counts");
+            self.coverage.rows_count += sum(counts.as_primitive::<Int64Type>()).unwrap_or(0).unsigned_abs();
+            self.coverage.partials_count += batch.num_rows() as u64;
+            Partials::write(session, &self.table, columns.to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn write(session: &mut dyn Context, table: &TableDef, columns: Vec<ArrayRef>) -> Result<()> {
+        let batch =
+            RecordBatch::try_new(table.schema(), columns).map_err(|error| Error::internal(error.to_string()))?;
+        session.transaction().lock().await.write(table, batch).await.map(drop)
+    }
+
+    /// Records the coverage, in the place of what this transaction's drops of chunks have made of it.
+    pub async fn close(mut self, session: &mut dyn Context) -> Result<()> {
+        // The partials count rows that this transaction may yet remove, and no node would then report their series as changed.
+        self.coverage.stale = self.coverage.stale.union(&self.own);
+        if has_bug("refresh-point-is-newest") {
+            self.coverage.refreshed = session.cluster().snapshot();
+        } else if has_bug("refresh-point-without-partials") {
+            self.coverage.stale = TimeRanges::default();
+        }
+        session.transaction().lock().await.flush().await?;
+        let view = self.aggregate.view;
+        let version = session.catalog().await.aggregate(view)?.coverage.version;
+        let (split, kept) = (self.coverage.split.coarsened(RANGES_MAX), self.coverage.kept());
+        let [stale, archived, split] =
+            [&self.coverage.stale, &self.coverage.archived, &split].map(|spans| spans.intersection(&kept));
+        session
+            .change(CatalogChange::SetCoverage {
+                view,
+                coverage: Coverage { version, stale, archived, split, ..self.coverage },
+            })
+            .await
+    }
+}

@@ -1,0 +1,113 @@
+//! `show_chunks` and `drop_chunks`.
+
+use crate::arguments::Arguments;
+use crate::host::Host;
+use crate::value::boundary;
+use catalog::CatalogChange;
+use ddl::Upkeep;
+use ddl::errors::invalid_value;
+use definitions::{ChunkDef, Hypertable, TableDef};
+use pgcatalog::{Row, Value, chunk_oid};
+use proto::{Error, Result};
+use service::{Notice, Severity};
+use std::sync::Arc;
+use types::PgType;
+
+struct Window {
+    /// Chunks that end at or before it.
+    older_than: Option<i64>,
+    /// Chunks that start at or after it.
+    newer_than: Option<i64>,
+    created_before: Option<i64>,
+    created_after: Option<i64>,
+}
+
+impl Window {
+    fn of(host: &Host<'_>, args: &Arguments, ty: &PgType) -> Result<Window> {
+        let context = host.session.times()?;
+        let read = |name: &str, ty: &PgType| boundary(args.argument(name), ty, &context);
+        let window = Window {
+            older_than: read("older_than", ty)?,
+            newer_than: read("newer_than", ty)?,
+            created_before: read("created_before", &PgType::Timestamptz)?,
+            created_after: read("created_after", &PgType::Timestamptz)?,
+        };
+        let is_empty = |start: Option<i64>, end: Option<i64>| start.zip(end).is_some_and(|(start, end)| end < start);
+        if is_empty(window.newer_than, window.older_than) || is_empty(window.created_after, window.created_before) {
+            return Err(invalid_value("invalid time range").hint("The start of the time range must be before the end."));
+        }
+        Ok(window)
+    }
+
+    fn is_open(&self) -> bool {
+        self.older_than.is_none()
+            && self.newer_than.is_none()
+            && self.created_before.is_none()
+            && self.created_after.is_none()
+    }
+
+    fn holds(&self, chunk: &ChunkDef) -> bool {
+        self.older_than.is_none_or(|end| chunk.time.end() <= end)
+            && self.newer_than.is_none_or(|start| chunk.time.start() >= start)
+            && self.created_before.is_none_or(|before| chunk.created_us < before)
+            && self.created_after.is_none_or(|after| chunk.created_us > after)
+    }
+}
+
+type Selection = (Arc<TableDef>, Hypertable, Vec<Arc<ChunkDef>>, bool);
+
+fn selected(host: &mut Host<'_>, args: &Arguments) -> Result<Selection> {
+    let (table, hypertable) = host.hypertable(args.oid("relation"))?;
+    let time = table.column_by_id(hypertable.time_column).expect("a hypertable keeps its time column");
+    let window = Window::of(host, args, &time.ty)?;
+    let catalog = host.catalog();
+    let chunks = catalog.chunks(table.id).iter().filter(|chunk| window.holds(chunk)).cloned().collect();
+    Ok((table, hypertable, chunks, window.is_open()))
+}
+
+/// The chunk as a `regclass`.
+pub(crate) fn object(chunk: &ChunkDef) -> Value {
+    Value::Int(chunk_oid(chunk.id).into())
+}
+
+fn qualified(hypertable: &Hypertable, chunk: &ChunkDef) -> String {
+    format!("{}.{}", hypertable.chunk_schema, chunk.name(hypertable))
+}
+
+pub fn show(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (_, _, chunks, _) = selected(host, args)?;
+    Ok(chunks.iter().map(|chunk| vec![object(chunk)]).collect())
+}
+
+pub fn drop(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, hypertable, chunks, no_bounds) = selected(host, args)?;
+    host.check_owner(&table)?;
+    // Even a bound that is given as a time was most likely computed from `now()`.
+    host.session.cluster().check_clock(host.session.caller().now_us)?;
+    if no_bounds {
+        return Err(invalid_value("invalid time range for dropping chunks")
+            .hint("At least one of older_than/newer_than or created_before/created_after must be provided."));
+    }
+    let catalog = host.catalog();
+    let is_by_age = ["newer_than", "created_before", "created_after"].iter().all(|bound| args.value(bound).is_null());
+    if catalog.aggregate_in(table.id).is_some() && !is_by_age {
+        return Err(Error::unsupported("dropping chunks of a continuous aggregate by anything but older_than")
+            .hint("Pass only older_than."));
+    }
+    let is_aggregated = catalog.is_aggregated(table.id);
+    if is_aggregated {
+        host.afterwards.upkeep.push(Upkeep::DropChunks(table.id, chunks.clone()));
+    }
+    let mut rows = Vec::with_capacity(chunks.len());
+    for chunk in chunks {
+        let name = qualified(&hypertable, &chunk);
+        if args.bool("verbose", false) {
+            host.notice(Notice { severity: Severity::Info, ..Notice::notice(format!("dropping chunk {name}")) });
+        }
+        if !is_aggregated {
+            host.change(CatalogChange::DropChunk { table: table.id, chunk: chunk.id })?;
+        }
+        rows.push(vec![Value::text(name)]);
+    }
+    Ok(rows)
+}

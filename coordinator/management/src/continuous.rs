@@ -1,0 +1,73 @@
+//! `refresh_continuous_aggregate`, and `set_integer_now_func`, without which policies on integer time do not know what is old.
+
+use crate::arguments::{Arguments, void};
+use crate::host::Host;
+use crate::value::boundary;
+use catalog::CatalogChange;
+use ddl::errors::{duplicate_object, invalid_value, not_allowed};
+use ddl::{Refresh, Upkeep};
+use definitions::continuous::ContinuousDef;
+use pgcatalog::Row;
+use proto::{Result, TimeRanges};
+use std::sync::Arc;
+
+/// The aggregate that the first argument names, which is the session's.
+pub(crate) fn owned(host: &mut Host<'_>, args: &Arguments) -> Result<Arc<ContinuousDef>> {
+    let oid = args.oid("continuous_aggregate").ok_or_else(|| invalid_value("invalid continuous aggregate"))?;
+    let (catalog, table) = (host.catalog(), host.table(Some(oid)));
+    let aggregate = table.ok().and_then(|table| catalog.aggregate_in(table.id).cloned()).ok_or_else(|| {
+        invalid_value(format!("relation \"{}\" is not a continuous aggregate", host.relation_name(oid)))
+    })?;
+    host.check_owner(catalog.partials_of(&aggregate))?;
+    Ok(aggregate)
+}
+
+pub fn refresh(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (aggregate, catalog, context) = (owned(host, args)?, host.catalog(), host.session.times()?);
+    let (_, time) = catalog.partials_of(&aggregate).time_column().expect("partials are a hypertable");
+    let read = |name| boundary(args.argument(name), &time.ty, &context);
+    let window =
+        TimeRanges::between(read("window_start")?.unwrap_or(i64::MIN), read("window_end")?.unwrap_or(i64::MAX));
+    if window.is_empty() {
+        return Err(invalid_value("invalid refresh window").hint("The start of the window must be before the end."));
+    }
+    let window = aggregate.bucket.buckets_within(&window);
+    if window.is_empty() {
+        return Err(invalid_value("refresh window too small")
+            .detail("The refresh window must cover at least one bucket of data.")
+            .hint("Align the refresh window with the bucket time zone or use at least two buckets."));
+    }
+    host.afterwards.upkeep.push(Upkeep::Refresh(Refresh {
+        view: aggregate.view,
+        window,
+        force: args.bool("force", false),
+    }));
+    Ok(vec![void()])
+}
+
+pub fn set_integer_now(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, hypertable) = host.own_hypertable(args.oid("hypertable"))?;
+    let (_, time) = table.time_column().expect("a hypertable keeps its time column");
+    if !time.ty.arrow().is_integer() {
+        let error = not_allowed("custom time function not supported");
+        return Err(
+            error.hint("A custom time function can only be set for hypertables that have integer time dimensions.")
+        );
+    }
+    if hypertable.integer_now.is_some() && !args.bool("replace_if_exists", false) {
+        return Err(duplicate_object(format!("custom time function already set for hypertable \"{}\"", table.name)));
+    }
+    let unfit = || {
+        invalid_value("invalid custom time function")
+            .hint("It must take no arguments and return the type of the time column.")
+    };
+    let found = host.routine(args.oid("integer_now_func").ok_or_else(unfit)?, &[]);
+    let found = found
+        .filter(|def| !def.returns_set && matches!(&def.columns[..], [(_, ty)] if *ty == time.ty))
+        .ok_or_else(unfit)?;
+    host.change(CatalogChange::SetIntegerNow {
+        table: table.id,
+        function: (found.schema.clone(), found.name.clone()),
+    })?;
+    Ok(vec![void()])
+}
