@@ -11,12 +11,13 @@
 //! - A client whose write has committed gets its answer or `08007`, never the `57P01` that tells it to try again.
 
 use super::decoder::{Frame, Frontend, is_extended};
+use super::encode::Format;
 use super::extended::Portals;
 use super::failure::{End, Failure};
 use super::interrupts::Interrupts;
 use super::large::Reservation;
 use super::report::{Gravity, error_response, notice_response, ready_for_query, row_description};
-use super::rows::{Format, Progress, RowSource};
+use super::rows::{Progress, RowSource};
 use super::wire::{Inlet, Outlet};
 use datafusion::scalar::ScalarValue;
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, NotificationResponse};

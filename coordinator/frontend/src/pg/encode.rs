@@ -1,13 +1,51 @@
 //! Values on the wire: result columns in text or binary, parameters in both. The forms themselves are `types`'.
 
-use super::rows::Format;
 use arrow::array::ArrayRef;
 use arrow::datatypes::Field;
 use datafusion::scalar::ScalarValue;
 use functions::scalar_value::{parse_scalar, scalar_from_binary};
-use proto::{Error, Result};
+use proto::{Error, Result, SqlState};
 use std::ops::Range;
 use types::{Cells, ColumnBinary, ColumnText, PgType, TimeContext, record_fields, utf8, write_record_binary};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    Text,
+    Binary,
+}
+
+impl Format {
+    pub(super) fn code(self) -> i16 {
+        match self {
+            Format::Text => 0,
+            Format::Binary => 1,
+        }
+    }
+
+    fn from_code(code: i16) -> Result<Format> {
+        match code {
+            0 => Ok(Format::Text),
+            1 => Ok(Format::Binary),
+            other => {
+                let message = format!("unsupported format code: {other}");
+                Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message))
+            }
+        }
+    }
+
+    /// One format per value from the codes of a Bind: none is text for all, one is for all, else one each. `None` when
+    /// the number of codes does not fit.
+    pub(super) fn spread(codes: &[i16], values_count: usize) -> Result<Option<Vec<Format>>> {
+        match codes {
+            [] => Ok(Some(vec![Format::Text; values_count])),
+            [code] => Ok(Some(vec![Format::from_code(*code)?; values_count])),
+            _ if codes.len() == values_count => {
+                codes.iter().map(|code| Format::from_code(*code)).collect::<Result<_>>().map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+}
 
 /// Writes the values of one column of one batch.
 pub(super) enum ColumnWriter {

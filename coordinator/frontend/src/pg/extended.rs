@@ -3,12 +3,12 @@
 
 use super::connection::{Connection, Then};
 use super::decoder::{Bind, Target};
-use super::encode::read_param;
+use super::encode::{Format, read_param};
 use super::failure::Failure;
 use super::interrupts::Interrupts;
 use super::large::Reservation;
 use super::report::row_description;
-use super::rows::{Format, Progress, RowSource};
+use super::rows::{Progress, RowSource};
 use super::unnamed::as_described;
 use datafusion::scalar::ScalarValue;
 use pgwire::messages::data::{NoData, ParameterDescription};

@@ -3,54 +3,15 @@
 
 use super::connection::Connection;
 use super::data_rows::RowEncoder;
-use super::encode::ColumnWriter;
+use super::encode::{ColumnWriter, Format};
 use super::failure::Failure;
 use super::interrupts::Interrupts;
 use arrow::array::RecordBatch;
 use futures::StreamExt;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result};
 use service::{OutputColumn, RowStream, Tag};
 use std::sync::Arc;
 use types::TimeContext;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Format {
-    Text,
-    Binary,
-}
-
-impl Format {
-    pub(super) fn code(self) -> i16 {
-        match self {
-            Format::Text => 0,
-            Format::Binary => 1,
-        }
-    }
-
-    fn from_code(code: i16) -> Result<Format> {
-        match code {
-            0 => Ok(Format::Text),
-            1 => Ok(Format::Binary),
-            other => {
-                let message = format!("unsupported format code: {other}");
-                Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message))
-            }
-        }
-    }
-
-    /// One format per value from the codes of a Bind: none is text for all, one is for all, else one each. `None` when
-    /// the number of codes does not fit.
-    pub(super) fn spread(codes: &[i16], values_count: usize) -> Result<Option<Vec<Format>>> {
-        match codes {
-            [] => Ok(Some(vec![Format::Text; values_count])),
-            [code] => Ok(Some(vec![Format::from_code(*code)?; values_count])),
-            _ if codes.len() == values_count => {
-                codes.iter().map(|code| Format::from_code(*code)).collect::<Result<_>>().map(Some)
-            }
-            _ => Ok(None),
-        }
-    }
-}
 
 /// A result being sent; kept by a portal between two Executes.
 pub(super) struct RowSource {

@@ -49,7 +49,7 @@ impl From<Error> for Failure {
 
 impl Failure {
     /// Leaves out the series with the samples that were read of it, or fails the request.
-    fn settle(self, samples: &[Sample], all: &mut Samples) -> Result<()> {
+    fn skip_series(self, samples: &[Sample], all: &mut Samples) -> Result<()> {
         let why = match self {
             Failure::Request(error) => return Err(error),
             Failure::Series(NOT_UTF8) => "with a label that is not UTF-8",
@@ -104,7 +104,7 @@ fn read_v1(body: &[u8], shared: &RwLock<SeriesCache>, memory: Memory) -> Result<
         let sent = match split_v1(series, &mut samples, &mut all) {
             Ok(sent) => sent,
             Err(failure) => {
-                failure.settle(&samples, &mut all)?;
+                failure.skip_series(&samples, &mut all)?;
                 continue;
             }
         };
@@ -114,7 +114,7 @@ fn read_v1(body: &[u8], shared: &RwLock<SeriesCache>, memory: Memory) -> Result<
             continue;
         }
         if let Err(failure) = labels_v1(Fields(sent), &mut labels, &mut all.memory) {
-            failure.settle(&samples, &mut all)?;
+            failure.skip_series(&samples, &mut all)?;
             continue;
         }
         let texts = all.add_labelled(&mut labels, &samples, &mut buffer)?;
@@ -230,7 +230,7 @@ fn read_v2(body: &[u8], mut memory: Memory) -> Result<(Samples, usize)> {
         }
         let read = series.read(value.fields()?, &mut all);
         if let Err(failure) = read.and_then(|()| series.labels(&symbols, &mut labels, &mut all.memory)) {
-            failure.settle(&series.samples, &mut all)?;
+            failure.skip_series(&series.samples, &mut all)?;
             continue;
         }
         let Some(texts) = all.add_labelled(&mut labels, &series.samples, &mut buffer)? else { continue };
