@@ -37,7 +37,8 @@ use std::sync::{Arc, OnceLock};
 /// Of all that a session has set itself.
 const OWN_BYTES_MAX: usize = 16 << 20;
 
-/// One setting as `pg_settings` has it: values without their unit.
+/// One setting as `pg_settings` has it: values without their unit, and empty texts where it has NULL.
+#[derive(Default)]
 pub struct Shown {
     pub name: String,
     pub value: String,
@@ -46,7 +47,9 @@ pub struct Shown {
     pub text: String,
     pub category: &'static str,
     pub description: &'static str,
+    /// `user`, `superuser`, `postmaster`, `internal`.
     pub context: &'static str,
+    /// `bool`, `integer`, `string`, `enum`, `real`.
     pub vartype: &'static str,
     /// `session`, `client`, `default`.
     pub source: &'static str,
