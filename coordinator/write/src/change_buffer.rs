@@ -3,9 +3,9 @@
 
 use crate::context::Session;
 use crate::event::Changes;
-use cluster::ingest::Addresses;
-use cluster::txn::Transaction;
 use definitions::TableDef;
+use gateway::Transaction;
+use gateway::ingest::Addresses;
 use proto::Result;
 use resources::Spool;
 use service::RowStream;

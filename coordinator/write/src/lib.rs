@@ -42,7 +42,7 @@ pub use constraints::{
 pub use context::{Circumstances, Context, DirectRead, LocalRelations, QueryPlan, Reply, Scope, State, Undo, View};
 pub use event::{Changes, Progress};
 pub use expressions::{RowExpressions, schema_of};
-pub use plan::{Action, WritePlan, inserted, is_current, is_unchanged, plan_of, prepare, renew};
+pub use plan::{Action, WritePlan, inserted, is_current, is_unchanged, plan_again, plan_of, prepare, renew};
 pub use statements::change::{columns, identity_columns};
 pub use statements::insert::{Way, source_rows};
 pub use statements::{constants::Rows, fill::fill_column};

@@ -15,10 +15,11 @@ use crate::writer::Writer;
 use arrow::array::RecordBatch;
 use binder::{BoundWrite, Environment, Variables, bind_write};
 use catalog::CatalogState;
-use cluster::txn::locks::{Mode, RowTurn};
+use cluster::locks::Mode;
 use datafusion::scalar::ScalarValue;
 use definitions::Constraint::{Check, ForeignKey, Key};
 use definitions::{Demand, TableDef};
+use gateway::RowTurn;
 use proto::{Error, Result, Shortcut, SqlState};
 use service::{Notice, Outcome, OutputColumn, Tag};
 use std::sync::Arc;
@@ -333,15 +334,21 @@ pub async fn renew(
         if is_good {
             return Ok(());
         }
-        proto::mark!("retry: a write is planned again");
-        let declared = prepared.params().into_iter().map(Some).collect::<Vec<_>>();
-        let plan = Box::pin(prepare(session, statement, &declared, &prepared.variables, Way::Shortest)).await?;
-        if !OutputColumn::are_alike(&prepared.columns().unwrap_or_default(), &plan.columns().unwrap_or_default()) {
-            return Err(Error::result_changed());
-        }
-        *renewed = Some(plan);
+        *renewed = Some(plan_again(session, statement, prepared).await?);
     }
-    Err(cluster::txn::redefined(&prepared.table().name))
+    Err(gateway::redefined(&prepared.table().name))
+}
+
+/// # Errors
+/// Of planning; `0A000` if the statement would now return other columns.
+pub async fn plan_again(session: &mut Session, statement: &Statement, prepared: &WritePlan) -> Result<WritePlan> {
+    proto::mark!("retry: a write is planned again");
+    let declared = prepared.params().into_iter().map(Some).collect::<Vec<_>>();
+    let plan = Box::pin(prepare(session, statement, &declared, &prepared.variables, Way::Shortest)).await?;
+    if !OutputColumn::are_alike(&prepared.columns().unwrap_or_default(), &plan.columns().unwrap_or_default()) {
+        return Err(Error::result_changed());
+    }
+    Ok(plan)
 }
 
 /// Whether the statement means to this session what it meant when its plan was made.

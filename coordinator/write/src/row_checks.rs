@@ -4,7 +4,7 @@
 use crate::context::Session;
 use crate::expressions::{RowExpressions, reader, row_of};
 use crate::target::Target;
-use arrow::array::{AsArray, RecordBatch};
+use arrow::array::{ArrayRef, AsArray, RecordBatch};
 use catalog::row_security::Clause;
 use definitions::policy::PolicyCommand;
 use proto::{Error, Result, SqlState};
@@ -77,15 +77,27 @@ impl RowChecks {
 
     /// # Errors
     /// `42501` for a policy, `44000` or `55000` for a view.
-    pub async fn check(&self, mut session: Option<&mut Session>, rows: &RecordBatch) -> Result<()> {
+    pub async fn check(&self, session: Option<&mut Session>, rows: &RecordBatch) -> Result<()> {
+        self.first_rejected(session, rows).await?.map_or(Ok(()), |(_, error)| Err(error.clone()))
+    }
+
+    /// The position of the first row that does not pass, and its error.
+    pub async fn first_rejected(
+        &self,
+        mut session: Option<&mut Session>,
+        rows: &RecordBatch,
+    ) -> Result<Option<(usize, &Error)>> {
+        let rejected = |outcome: &ArrayRef| match outcome.as_boolean_opt() {
+            Some(passed) if passed.true_count() == rows.num_rows() => None,
+            passed => passed.and_then(|passed| passed.iter().position(|passed| passed != Some(true))).or(Some(0)),
+        };
         for (conditions, errors) in self.0.iter().filter(|_| rows.num_rows() > 0) {
-            for (outcome, error) in Box::pin(conditions.values(session.as_deref_mut(), rows)).await?.iter().zip(errors)
-            {
-                if outcome.as_boolean_opt().is_none_or(|passed| passed.true_count() < rows.num_rows()) {
-                    return Err(error.clone());
-                }
+            let outcomes = Box::pin(conditions.values(session.as_deref_mut(), rows)).await?;
+            let all = outcomes.iter().zip(errors).filter_map(|(outcome, error)| Some((rejected(outcome)?, error)));
+            if let Some(first) = all.min_by_key(|(row, _)| *row) {
+                return Ok(Some(first));
             }
         }
-        Ok(())
+        Ok(None)
     }
 }

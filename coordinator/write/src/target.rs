@@ -6,7 +6,7 @@ use binder::{BoundWrite, Generation, TableColumn, TableKey, Writable};
 use catalog::row_security::Policies;
 use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation as Found, Securable};
-use cluster::txn::locks::Mode;
+use cluster::locks::Mode;
 use ddl::not_changeable;
 use definitions::policy::PolicyCommand;
 use definitions::{ColumnDef, ColumnSource, KeyDef, KeyKind, TableDef};
@@ -40,7 +40,7 @@ pub fn writable(
     };
     match found {
         Some(Found::View(view)) => Ok(Some(Writable::View { id: view.id, name: view.name.clone() })),
-        found => found.map(|found| Ok(Writable::Table(for_binder(table_of(found)?)))).transpose(),
+        found => found.map(|found| Ok(Writable::Table(for_binder(catalog, table_of(found)?)))).transpose(),
     }
 }
 
@@ -54,12 +54,13 @@ fn table_of<'a>(found: Found<'a>) -> Result<&'a Arc<TableDef>> {
     Err(Error::new(code, format!("{message} \"{}\"", found.name())))
 }
 
-pub fn for_binder(table: &TableDef) -> binder::Table {
+pub fn for_binder(catalog: &CatalogState, table: &TableDef) -> binder::Table {
     let column = |column: &ColumnDef| TableColumn {
         id: column.id,
         name: column.name.clone(),
         ty: column.ty.clone(),
         default: column.default.clone(),
+        type_default: ddl::domain_default(catalog, table, column),
         generation: match column.source {
             ColumnSource::Given => Generation::No,
             ColumnSource::Identity { always } => Generation::Identity { always },
@@ -134,7 +135,7 @@ pub struct Target {
 impl Target {
     /// `catalog` is the one that the statement was bound with.
     pub fn of(catalog: &CatalogState, bound: &tree::Target) -> Result<Target> {
-        let table = catalog.table_by_id(bound.table).cloned().ok_or_else(|| cluster::txn::redefined(&bound.alias))?;
+        let table = catalog.table_by_id(bound.table).cloned().ok_or_else(|| gateway::redefined(&bound.alias))?;
         let privilege = |right: &Right| match right {
             Right::Select => Privilege::Select,
             Right::Insert => Privilege::Insert,
@@ -166,7 +167,7 @@ impl Target {
         session.check_writable("INSERT")?;
         let catalog = session.catalog().await;
         if let Some((table, _)) = session.caller().find_chunk(&catalog, name) {
-            return Err(ddl::timescale::unchangeable_chunk(table));
+            return Err(ddl::unchangeable_chunk(table));
         }
         let table = table_of(session.caller().find(&catalog, name).ok_or_else(|| not_changeable(name))?)?;
         let target = Target::inserting(Arc::clone(table), []);

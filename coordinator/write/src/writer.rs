@@ -9,9 +9,9 @@ use crate::rules::RowRules;
 use crate::target::Target;
 use arrow::array::RecordBatch;
 use catalog::row_security::Clause;
-use cluster::txn::Transaction;
 use definitions::policy::PolicyCommand;
 use definitions::{Constraint, Demand, TableDef};
+use gateway::Transaction;
 use proto::upsert::{ColumnRule, Overwrite};
 use proto::{Result, Shortcut};
 use service::RowStream;
@@ -25,7 +25,7 @@ pub struct Writer {
     events: Vec<EventRules>,
     staging: Staging,
     /// Rows whose keys a node has yet to check may be on their way.
-    is_unsettled: bool,
+    needs_flush: bool,
     /// Queries may run between two batches.
     pub(crate) runs_queries: bool,
     /// MERGE buffers even if it only inserts. As in PostgreSQL, a row that moves to another partition is deleted and inserted
@@ -60,7 +60,7 @@ impl Writer {
             transaction: session.transaction(),
             events: Vec::new(),
             staging: Staging::Direct,
-            is_unsettled: false,
+            needs_flush: false,
             runs_queries: false,
             is_merge: false,
             returned: None,
@@ -75,6 +75,17 @@ impl Writer {
         for event in events {
             all.push(RowRules::of(session, &self.table, event).await?);
         }
+        self.begin_with(session, target, events, all).await
+    }
+
+    /// `all` has the rules of each event.
+    async fn begin_with(
+        &mut self,
+        session: &mut Session,
+        target: &Target,
+        events: &[Event],
+        all: Vec<Option<Arc<RowRules>>>,
+    ) -> Result<()> {
         let present = all.iter().flatten().collect::<Vec<_>>();
         RowRules::begin(session, &present).await?;
         for (event, rules) in events.iter().zip(all) {
@@ -111,10 +122,11 @@ impl Writer {
         if session.shortcuts().takes(Shortcut::TrustedSeriesKeys, applies) {
             return Ok(Progress::Admitted);
         }
-        self.begin(session, to, &[Event::INSERT]).await?;
-        if let Some(rules) = &self.events[0].rules {
+        let rules = RowRules::of(session, &self.table, &Event::INSERT).await?;
+        if let Some(rules) = &rules {
             rules.detach(session).await?;
         }
+        self.begin_with(session, to, &[Event::INSERT], vec![rules]).await?;
         Ok(Progress::Proposed)
     }
 
@@ -183,7 +195,13 @@ impl Writer {
             rows = Box::pin(rules.apply(session.as_deref_mut(), rows)).await?;
         }
         if let Some(new) = &rows.new {
-            event.policies.check(session, new).await?;
+            // The first bad row decides the error, and no constraint sees a row that a policy rejects.
+            let rejected = event.policies.first_rejected(session.as_deref_mut(), new).await?;
+            if let Some(rules) = &event.rules {
+                let before = rejected.map(|(row, _)| new.slice(0, row));
+                Box::pin(rules.check(session, before.as_ref().unwrap_or(new))).await?;
+            }
+            rejected.map_or(Ok(()), |(_, error)| Err(error.clone()))?;
         }
         Ok(Changes { progress: Progress::Admitted, ..rows })
     }
@@ -212,7 +230,7 @@ impl Writer {
     async fn stage(&mut self, rows: Changes) -> Result<()> {
         let mut transaction = self.transaction.lock().await;
         let added = |rows: Changes| rows.new.expect("removals are buffered");
-        self.is_unsettled = self.table.checks_keys();
+        self.needs_flush = self.table.checks_keys();
         match &mut self.staging {
             Staging::Direct => transaction.write(&self.table, added(rows)).await.map(drop),
             Staging::Overwriting(overwrite) => transaction.upsert(&self.table, added(rows), overwrite).await.map(drop),
@@ -226,7 +244,7 @@ impl Writer {
     pub async fn finish(&mut self) -> Result<()> {
         match &mut self.staging {
             Staging::Buffered(buffer) => buffer.finish(&mut *self.transaction.lock().await).await,
-            _ if std::mem::take(&mut self.is_unsettled) => self.transaction.lock().await.flush().await,
+            _ if std::mem::take(&mut self.needs_flush) => self.transaction.lock().await.flush().await,
             _ => Ok(()),
         }
     }

@@ -2,7 +2,7 @@
 //! at its end, or at the commit, each is looked for in the cluster's key cache, and else with one query (`key_lookups`).
 //!
 //! A transaction that refers to a key and one that takes it away both lock it until they end, and then look at what is committed:
-//! so neither misses the other. A transaction whose snapshot is older looks again when it commits.
+//! so neither misses the other. A transaction that keeps its snapshot also looks at the newest rows, and does so again when it commits.
 
 use crate::assign::internal;
 use crate::constraints::key_lookups::{KeyRows, Place};
@@ -11,10 +11,11 @@ use crate::context::Session;
 use crate::rules::pending_keys::{KeyEvent, Keys};
 use arrow::array::BooleanArray;
 use arrow::compute::filter_record_batch;
-use cluster::ingest::Addresses;
-use cluster::txn::locks::{KeyUse, Mode};
+use cluster::locks::Mode;
 use definitions::{ForeignKeyDef, ReferenceAction, TableDef};
 use futures::TryStreamExt;
+use gateway::KeyUse;
+use gateway::ingest::Addresses;
 use pgcatalog::privileges::may_see_values;
 use proto::{ColumnId, Error, Result, Shortcut, SqlState};
 use std::collections::VecDeque;
@@ -58,7 +59,12 @@ pub async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()>
         keys.follow_columns(&*session.catalog().await);
         match keys.event {
             KeyEvent::Referred => check_referred(session, &keys, at_commit).await?,
-            KeyEvent::Deleted | KeyEvent::Updated => Box::pin(react(session, &keys, at_commit)).await?,
+            KeyEvent::Deleted | KeyEvent::Updated => {
+                Box::pin(react(session, &keys, at_commit)).await?;
+                if !at_commit && has_missed_commits(session, &keys).await? {
+                    Box::pin(check_new_references(session, &keys)).await?;
+                }
+            }
         }
         if keys.has_partitions() {
             let catalog = session.catalog().await;
@@ -102,6 +108,18 @@ async fn look_anew(session: &mut Session, at_commit: bool) -> Result<()> {
     }
 }
 
+/// Whether the transaction keeps a snapshot that lacks commits. If those have redefined one of the tables, its newest rows cannot be
+/// read by the old definition, and are left to the check at the commit.
+async fn has_missed_commits(session: &mut Session, keys: &Keys) -> Result<bool> {
+    if session.statement().reads_committed {
+        return Ok(false);
+    }
+    let transaction = session.transaction();
+    let transaction = transaction.lock().await;
+    let is_redefined = [keys.table, keys.key.references].iter().any(|table| transaction.redefined(*table).is_some());
+    Ok(!is_redefined && transaction.newest()?.0.seq() > transaction.snapshot().seq())
+}
+
 async fn check_referred(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()> {
     let is_newly_locked = lock_keys(session, keys, KeyUse::Refer).await?;
     look_anew(session, at_commit && is_newly_locked).await?;
@@ -126,7 +144,7 @@ async fn check_referred(session: &mut Session, keys: &Keys, at_commit: bool) -> 
     }
     let referred =
         Box::pin(KeyRows::of(session, &referring, &key.columns, &unknown, key_types(key, &referenced))).await?;
-    let target = Place { table: &referenced, columns: &key.referenced };
+    let target = Place::new(&referenced, &key.referenced);
     let mut missing = Box::pin(referred.missing_in(session, target)).await?;
     // Another server may have added the keys during a COPY, or just before this COMMIT.
     if missing.is_some() && session.sync_within_statement().await? {
@@ -136,6 +154,12 @@ async fn check_referred(session: &mut Session, keys: &Keys, at_commit: bool) -> 
     }
     if let Some(missing) = missing {
         return Box::pin(check_unused(session, key, (&referring, &referenced), &missing)).await;
+    }
+    if !at_commit
+        && has_missed_commits(session, keys).await?
+        && Box::pin(referred.missing_in(session, target.newest())).await?.is_some()
+    {
+        return Err(concurrent_update());
     }
     for rows in referred.rows.in_memory().filter(|_| is_cached).unwrap_or_default() {
         transaction.lock().await.cache_keys(&referenced, &key.referenced, rows.columns());
@@ -166,7 +190,7 @@ async fn check_unused(
     (referring, referenced): (&Arc<TableDef>, &Arc<TableDef>),
     missing: &KeyRows,
 ) -> Result<()> {
-    let source = Place { table: referring, columns: &key.columns };
+    let source = Place::new(referring, &key.columns);
     let Some(missing) = missing.present_in(session, source).await? else { return Ok(()) };
     let name = &referring.name;
     let text = format!("insert or update on table \"{name}\" violates foreign key constraint \"{}\"", key.name);
@@ -203,8 +227,8 @@ async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()
     lock_keys(session, keys, KeyUse::Remove).await?;
     look_anew(session, at_commit).await?;
     let key = &keys.key;
-    let source = Place { table: &referring, columns: &key.columns };
-    let target = Place { table: &referenced, columns: &key.referenced };
+    let source = Place::new(&referring, &key.columns);
+    let target = Place::new(&referenced, &key.referenced);
     let has_new_keys = keys.event == KeyEvent::Updated && key.on_update == ReferenceAction::Cascade && !keys.deferred;
     let columns = key.referenced.repeat(1 + usize::from(has_new_keys));
     let taken = KeyRows::of(session, &referenced, &columns, &keys.rows, key_types(key, &referenced)).await?;
@@ -214,8 +238,7 @@ async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()
         false => taken.missing_in(session, target).await?,
     };
     let Some(mut gone) = gone else { return Ok(()) };
-    let action = if keys.event == KeyEvent::Deleted { key.on_delete } else { key.on_update };
-    match action {
+    match keys.action() {
         ReferenceAction::NoAction | ReferenceAction::Restrict => {}
         // The rows were added after the transaction's snapshot, so it has not meant to change them.
         _ if keys.deferred => {
@@ -238,8 +261,33 @@ async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()
         }
     }
     let Some(left) = still_referred(session, &gone, source, at_commit).await? else { return Ok(()) };
+    refuse_removal(session, key, (&referring, &referenced), &left).await
+}
+
+/// Fails if rows that the snapshot does not show refer to keys which are gone.
+async fn check_new_references(session: &mut Session, keys: &Keys) -> Result<()> {
+    let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
+    let key = &keys.key;
+    let (source, target) = (Place::new(&referring, &key.columns), Place::new(&referenced, &key.referenced));
+    let taken = KeyRows::of(session, &referenced, &key.referenced, &keys.rows, key_types(key, &referenced)).await?;
+    let Some(referred) = taken.present_in(session, source.newest()).await? else { return Ok(()) };
+    let Some(left) = referred.missing_in(session, target.newest()).await? else { return Ok(()) };
+    match keys.action() {
+        ReferenceAction::NoAction | ReferenceAction::Restrict => {
+            refuse_removal(session, key, (&referring, &referenced), &left).await
+        }
+        _ => Err(concurrent_update()),
+    }
+}
+
+async fn refuse_removal(
+    session: &mut Session,
+    key: &ForeignKeyDef,
+    (referring, referenced): (&Arc<TableDef>, &Arc<TableDef>),
+    left: &KeyRows,
+) -> Result<()> {
     let (name, other) = (&referenced.name, &referring.name);
-    let shown = shown_key(session, &referenced, &left).await?;
+    let shown = shown_key(session, referenced, left).await?;
     let constraint = format!("violates foreign key constraint \"{}\" on table \"{other}\"", key.name);
     let text = format!("update or delete on table \"{name}\" {constraint}");
     let detail = format!("{shown} is still referenced from table \"{other}\".");

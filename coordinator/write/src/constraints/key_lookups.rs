@@ -44,6 +44,18 @@ pub(super) struct KeyRows {
 pub(super) struct Place<'a> {
     pub table: &'a Arc<TableDef>,
     pub columns: &'a [ColumnId],
+    /// All that is committed counts, also beyond the transaction's snapshot.
+    is_newest: bool,
+}
+
+impl<'a> Place<'a> {
+    pub fn new(table: &'a Arc<TableDef>, columns: &'a [ColumnId]) -> Place<'a> {
+        Place { table, columns, is_newest: false }
+    }
+
+    pub fn newest(self) -> Place<'a> {
+        Place { is_newest: true, ..self }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -114,9 +126,14 @@ impl KeyRows {
 
     async fn run(&self, session: &mut Session, place: Place<'_>, wanted: Wanted) -> Result<RowStream> {
         let (mut own, mut params) = (LocalRelations::default(), Vec::new());
-        if wanted == Wanted::Rows {
-            let target = Target::of_system(Arc::clone(place.table), "r");
-            own.push(target.relation(&*session.catalog().await, Vec::new()));
+        let mut view = View::Statement;
+        if wanted == Wanted::Rows || place.is_newest {
+            let mut catalog = session.catalog().await;
+            if place.is_newest {
+                let (snapshot, newest) = session.transaction().lock().await.newest()?;
+                (view, catalog) = (View::At(snapshot), newest);
+            }
+            own.push(Target::of_system(Arc::clone(place.table), "r").relation(&catalog, Vec::new()));
         }
         let schema = Arc::clone(&self.schema);
         let without_keys = [own.clone(), incoming(RecordBatch::new_empty(schema.clone()))].concat();
@@ -128,10 +145,10 @@ impl KeyRows {
             own.extend(spooled(schema, &self.rows));
         }
         let plan = prepared(session, place.table, self.query(place, wanted)?, &without_keys).await?;
-        session.query(&plan, &params, &own, View::Statement).await
+        session.query(&plan, &params, &own, view).await
     }
 
-    fn query(&self, Place { table, columns }: Place<'_>, wanted: Wanted) -> Result<BoundQuery> {
+    fn query(&self, Place { table, columns, is_newest }: Place<'_>, wanted: Wanted) -> Result<BoundQuery> {
         let is_single = self.rows.rows_count() == 1;
         let key_types = self.columns.iter().map(|column| column.ty.clone()).collect::<Vec<_>>();
         let mut builder = Builder::default();
@@ -152,12 +169,13 @@ impl KeyRows {
         let equalities = columns.iter().cloned().zip(old).zip(&self.referenced);
         let equalities = equalities.map(|((column, value), ty)| equal(as_key(column, ty), as_key(value, ty)));
         let condition = Some(Expr::all(equalities.collect::<Result<_>>()?));
-        let (table, values) = match wanted {
-            Wanted::Rows => (
-                FromItem::relation("r", RelationName::Target(table.id), [&row[..], &address].concat()),
-                address.iter().chain(&row).map(Column::read).chain(new).collect(),
-            ),
-            _ => (FromItem::relation("r", RelationName::unchecked(table.id), row), vec![Expr::boolean(true)]),
+        let values = match wanted {
+            Wanted::Rows => address.iter().chain(&row).map(Column::read).chain(new).collect(),
+            _ => vec![Expr::boolean(true)],
+        };
+        let table = match wanted == Wanted::Rows || is_newest {
+            true => FromItem::relation("r", RelationName::Target(table.id), [&row[..], &address].concat()),
+            false => FromItem::relation("r", RelationName::unchecked(table.id), row),
         };
         if is_single {
             let mut query = builder.select(values, Some(table), condition);

@@ -14,6 +14,7 @@ use crate::triggers::{Fired, Triggers, needs_session};
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use catalog::FunctionDef;
 use definitions::{ColumnSource, Constraint, Demand, SettingsKey, Stage, TableDef};
+use gateway::ingest::check_nulls;
 use parking_lot::Mutex;
 use proto::{ColumnId, Error, Result, Shortcut, SqlState};
 use resources::Spool;
@@ -201,22 +202,15 @@ impl RowRules {
         self.completed(session, rows).await
     }
 
-    /// Gives the new rows their generated columns, and checks them.
-    ///
-    /// # Errors
-    /// `23514` for the first row that a constraint does not let in; of evaluating an expression.
-    async fn completed(&self, mut session: Option<&mut Session>, mut changes: Changes) -> Result<Changes> {
+    /// Gives the new rows their generated columns and series keys.
+    async fn completed(&self, session: Option<&mut Session>, mut changes: Changes) -> Result<Changes> {
         let Some(mut rows) = changes.new.take() else { return Ok(changes) };
         if let Some((places, expressions)) = &self.computed {
             rows = self.with_series_keys(rows)?;
-            let values = expressions.values(session.as_deref_mut(), &rows).await?;
+            let values = expressions.values(session, &rows).await?;
             rows = self.coercion().replaced(&rows, places, &values)?;
         }
-        if let Some(checks) = &self.checks {
-            rows = self.with_series_keys(rows)?;
-            self.check(&checks.values(session, &rows).await?)?;
-        }
-        Ok(Changes { new: Some(rows), ..changes })
+        Ok(Changes { new: Some(self.with_series_keys(rows)?), ..changes })
     }
 
     /// It runs before and after the generated columns, because each may be made from the other.
@@ -260,7 +254,20 @@ impl RowRules {
             || self.table.triggers.iter().any(|trigger| !trigger.after && self.event.fires(trigger))
     }
 
-    fn check(&self, outcomes: &[ArrayRef]) -> Result<()> {
+    /// Tests the `CHECK` constraints on new rows that have passed `apply`.
+    ///
+    /// # Errors
+    /// `23514` for the first row that violates one, or `23502` if NOT NULL is violated first; of evaluating an expression.
+    pub(crate) async fn check(&self, session: Option<&mut Session>, rows: &RecordBatch) -> Result<()> {
+        match &self.partitions {
+            Some(partitions) => Box::pin(partitions.check(session, rows)).await,
+            None => self.check_own(session, rows).await,
+        }
+    }
+
+    async fn check_own(&self, session: Option<&mut Session>, rows: &RecordBatch) -> Result<()> {
+        let Some(checks) = self.checks.as_ref().filter(|_| rows.num_rows() > 0) else { return Ok(()) };
+        let outcomes = checks.values(session, rows).await?;
         let fails = |outcome: &ArrayRef| {
             let outcome = outcome.as_boolean();
             (0..outcome.len()).find(|row| outcome.is_valid(*row) && !outcome.value(*row))
@@ -270,7 +277,8 @@ impl RowRules {
         // PostgreSQL looks at the constraints of a row in the order of their names.
         match failing.min() {
             None => Ok(()),
-            Some((_, check)) => {
+            Some((row, check)) => {
+                check_nulls(&self.table, |place| rows.column(place).slice(0, row + 1).logical_null_count() > 0)?;
                 let TableDef { schema, name: table, .. } = &*self.table;
                 let text = format!("new row for relation \"{table}\" violates check constraint \"{check}\"");
                 Err(Error::new(SqlState::CHECK_VIOLATION, text).constraint(check).of_table(schema, table, None))

@@ -9,9 +9,9 @@ use crate::event::{Changes, Event};
 use crate::rules::RowRules;
 use arrow::array::RecordBatch;
 use catalog::CatalogState;
-use cluster::ingest::reordered;
-use cluster::txn::Cluster;
 use definitions::TableDef;
+use gateway::Cluster;
+use gateway::ingest::reordered;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState, TableId};
 use std::collections::BTreeMap;
@@ -69,6 +69,22 @@ impl PartitionRules {
             }
         }
         Changes::joined(all.writing, &left)
+    }
+
+    /// As [`RowRules::check`].
+    pub async fn check(&self, mut session: Option<&mut Session>, rows: &RecordBatch) -> Result<()> {
+        let (leaves, mut start) = (self.cluster.router(&self.catalog, &self.table)?.leaves(rows)?, 0);
+        let runs = leaves.chunk_by(|a, b| a == b).collect::<Vec<_>>();
+        for run in runs {
+            // A row that has moved was inserted. The checks are the same for both events.
+            let leaf = self.prepared(run[0], &self.event).or_else(|_| self.prepared(run[0], &Event::INSERT))?;
+            if let Some(rules) = &leaf.rules {
+                let own = reordered(&rows.slice(start, run.len()), &self.table, &leaf.table)?;
+                rules.check_own(session.as_deref_mut(), &own).await?;
+            }
+            start += run.len();
+        }
+        Ok(())
     }
 
     /// Notes the references and the AFTER triggers of rows that have passed `apply`.
@@ -132,7 +148,7 @@ impl PartitionRules {
         converted(run, &self.event, &table, &self.table)
     }
 
-    /// Computes generated columns, and tests the partition's checks.
+    /// Computes generated columns.
     async fn completed(&self, session: Option<&mut Session>, id: TableId, on: &Event, run: Changes) -> Result<Changes> {
         let Leaf { table, rules: Some(rules) } = self.prepared(id, on)? else { return Ok(run) };
         let run = rules.completed(session, converted(run, on, &self.table, &table)?).await?;
@@ -181,8 +197,7 @@ impl PartitionRules {
     async fn leaf(&self, session: Option<&mut Session>, id: TableId, event: &Event) -> Result<Leaf> {
         let known = self.prepared(id, event);
         let Some(session) = session.filter(|_| known.is_err()) else { return known };
-        let mut table =
-            self.catalog.table_by_id(id).cloned().ok_or_else(|| cluster::txn::redefined(&self.table.name))?;
+        let mut table = self.catalog.table_by_id(id).cloned().ok_or_else(|| gateway::redefined(&self.table.name))?;
         // Statement triggers fire only for the table that the statement names.
         if table.triggers.iter().any(|trigger| trigger.each_statement) {
             Arc::make_mut(&mut table).triggers.retain(|trigger| !trigger.each_statement);

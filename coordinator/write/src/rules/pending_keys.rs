@@ -222,6 +222,11 @@ impl Keys {
         }
     }
 
+    /// What their removal does to the rows that refer to them.
+    pub(crate) fn action(&self) -> ReferenceAction {
+        if self.event == KeyEvent::Deleted { self.key.on_delete } else { self.key.on_update }
+    }
+
     pub(crate) fn has_partitions(&self) -> bool {
         self.scheme.is_some()
     }

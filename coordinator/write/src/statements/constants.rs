@@ -30,13 +30,13 @@ pub struct Constants {
     /// Of the table, as the statement spells it.
     pub name: (Option<String>, String),
     params: Vec<PgType>,
-    columns: Vec<Source>,
+    columns: Vec<ColumnInput>,
     /// Columns in the order in which their values are read: the statement's, then the table's.
     order: Vec<usize>,
 }
 
 /// Where a column of the table gets its values from.
-struct Source {
+struct ColumnInput {
     /// In the statement's rows; `None` when it does not name the column.
     position: Option<usize>,
     /// What DEFAULT means.
@@ -135,7 +135,7 @@ fn source(
     position: Option<usize>,
     insert: &InsertStmt,
     params: &mut Vec<Option<PgType>>,
-) -> Option<Source> {
+) -> Option<ColumnInput> {
     if !is_taken(&column.ty) {
         return None;
     }
@@ -162,7 +162,7 @@ fn source(
         Some(default) if uses_default => default_cell(default.expr().ok()?, &column.ty)?,
         _ => Cell::Null,
     };
-    Some(Source { position, default })
+    Some(ColumnInput { position, default })
 }
 
 fn default_cell(default: &tree::Expr, ty: &PgType) -> Option<Cell<'static>> {

@@ -4,7 +4,7 @@ use super::change;
 use crate::context::Session;
 use crate::target::{Target, system_target, system_write};
 use crate::writer::Writer;
-use cluster::txn::locks::Mode;
+use cluster::locks::Mode;
 use ddl::value_for;
 use definitions::{ColumnDef, TableDef};
 use proto::{ColumnId, Error, Result};
@@ -18,7 +18,7 @@ use tree::{Action, Change};
 pub async fn fill_column(session: &mut Session, table: &TableDef, column: ColumnId) -> Result<()> {
     session.lock_for_rows(table, Mode::RowExclusive).await?;
     let table =
-        session.catalog().await.table_by_id(table.id).cloned().ok_or_else(|| cluster::txn::redefined(&table.name))?;
+        session.catalog().await.table_by_id(table.id).cloned().ok_or_else(|| gateway::redefined(&table.name))?;
     let stored = table.column_by_id(column).and_then(ColumnDef::expression);
     let stored = stored.ok_or_else(|| Error::internal("a column without an expression is not filled"))?;
     let target = system_target(&table);

@@ -12,10 +12,10 @@ use crate::writer::Writer;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use binder::BoundWrite;
-use cluster::ingest::ScatteredRows;
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use futures::{StreamExt, stream};
+use gateway::ingest::ScatteredRows;
 use lowering::Evaluator;
 use planner::{PlanNode, Title};
 use proto::{Error, Result, Shortcut};
@@ -28,12 +28,12 @@ use types::PgType;
 
 pub struct InsertPlan {
     pub target: Target,
-    source: Source,
+    source: InsertInput,
     pub conflict: Option<Conflict>,
 }
 
 #[expect(clippy::large_enum_variant, reason = "kept behind one Arc")]
-enum Source {
+enum InsertInput {
     Constants(Constants),
     /// One row. The inputs of its expressions are the parameters, which have this schema.
     Row(Evaluator, SchemaRef),
@@ -50,20 +50,20 @@ pub enum Way {
 
 impl InsertPlan {
     pub fn of_constants(target: Target, constants: Constants) -> InsertPlan {
-        InsertPlan { target, source: Source::Constants(constants), conflict: None }
+        InsertPlan { target, source: InsertInput::Constants(constants), conflict: None }
     }
 
     pub fn queries(&mut self) -> Vec<&mut QueryPlan> {
-        let source = if let Source::Query(plan) = &mut self.source { Some(plan) } else { None };
+        let source = if let InsertInput::Query(plan) = &mut self.source { Some(plan) } else { None };
         source.into_iter().chain(self.conflict.iter_mut().flat_map(Conflict::queries)).collect()
     }
 
     pub fn constants(&self) -> Option<&Constants> {
-        if let Source::Constants(constants) = &self.source { Some(constants) } else { None }
+        if let InsertInput::Constants(constants) = &self.source { Some(constants) } else { None }
     }
 
     pub fn query(&self) -> Option<&QueryPlan> {
-        if let Source::Query(plan) = &self.source { Some(plan) } else { None }
+        if let InsertInput::Query(plan) = &self.source { Some(plan) } else { None }
     }
 
     /// For EXPLAIN.
@@ -90,7 +90,7 @@ pub(crate) async fn prepare(
         Some(values) => row_source(session, values, &bound.parameters)?,
         None => {
             let query = Arc::new(bound.query(insert.rows.clone()));
-            Source::Query(session.prepare(query, &LocalRelations::default()).await?)
+            InsertInput::Query(session.prepare(query, &LocalRelations::default()).await?)
         }
     };
     let conflict = match &insert.conflict {
@@ -111,7 +111,7 @@ fn plain_row(rows: &Query) -> Option<Vec<Expr>> {
     (is_plain && values.iter().all(|value| Evaluator::serves(value) && !calls_routine(value))).then_some(values)
 }
 
-fn row_source(session: &Session, mut values: Vec<Expr>, parameters: &[PgType]) -> Result<Source> {
+fn row_source(session: &Session, mut values: Vec<Expr>, parameters: &[PgType]) -> Result<InsertInput> {
     let mut builder = Builder::default();
     let inputs = parameters.iter().map(|ty| builder.column("parameter", ty.clone())).collect::<Vec<_>>();
     for value in &mut values {
@@ -122,7 +122,7 @@ fn row_source(session: &Session, mut values: Vec<Expr>, parameters: &[PgType]) -
             Ok(true)
         });
     }
-    Ok(Source::Row(Evaluator::new(&values, &inputs, &session.settings())?, schema_of(&inputs)))
+    Ok(InsertInput::Row(Evaluator::new(&values, &inputs, &session.settings())?, schema_of(&inputs)))
 }
 
 /// `constants` are the rows of a plan that has such. They are read before any trigger fires.
@@ -158,13 +158,13 @@ pub async fn run(
 pub async fn source_rows(session: &mut Session, plan: &InsertPlan, params: &[ScalarValue]) -> Result<RowStream> {
     let (table, context) = (Arc::clone(&plan.target.table), session.times()?);
     let (evaluator, schema) = match &plan.source {
-        Source::Constants(_) => return Err(Error::internal("constants are read from their statement")),
-        Source::Query(query) => {
+        InsertInput::Constants(_) => return Err(Error::internal("constants are read from their statement")),
+        InsertInput::Query(query) => {
             let rows = session.query(query, params, &Vec::new(), View::Statement).await?;
             let rows = ScatteredRows::new(&table).gather(rows);
             return Ok(rows.map(move |batch| RowCoercion::new(&table, context).fit(&batch?)).boxed());
         }
-        Source::Row(evaluator, schema) => (evaluator, schema),
+        InsertInput::Row(evaluator, schema) => (evaluator, schema),
     };
     let inputs = params.iter().zip(schema.fields()).map(|(value, field)| value.cast_to(field.data_type())?.to_array());
     let inputs = inputs.collect::<datafusion::common::Result<_>>().map_err(to_error)?;

@@ -13,12 +13,12 @@ use types::TimeContext;
 
 /// Where each column of the table gets its new value from.
 pub struct NewRow {
-    columns: Vec<Source>,
+    columns: Vec<NewValue>,
     /// How many columns of the query they take.
     read: usize,
 }
 
-enum Source {
+enum NewValue {
     /// At this place among the columns read.
     Read(usize),
     Constant(Box<Expr>),
@@ -39,9 +39,9 @@ impl NewRow {
         let (mut columns, mut read) = (Vec::new(), Vec::new());
         for expr in values {
             if is_value(&expr) {
-                columns.push(Source::Constant(Box::new(expr)));
+                columns.push(NewValue::Constant(Box::new(expr)));
             } else {
-                columns.push(Source::Read(read.len()));
+                columns.push(NewValue::Read(read.len()));
                 read.push(expr);
             }
         }
@@ -56,8 +56,8 @@ impl NewRow {
     /// Of the first value that does not fit its column, whether or not a row is found.
     pub fn constants(&self, table: &TableDef, params: &[ScalarValue], context: &TimeContext) -> Result<Constants> {
         let values = self.columns.iter().zip(&table.columns).map(|(source, column)| match source {
-            Source::Read(_) => Ok(None),
-            Source::Constant(expr) => value(expr, &column.ty, params, context).map(Some),
+            NewValue::Read(_) => Ok(None),
+            NewValue::Constant(expr) => value(expr, &column.ty, params, context).map(Some),
         });
         Ok(Constants(values.collect::<Result<_>>()?))
     }
@@ -67,8 +67,8 @@ impl NewRow {
         let first = UInt32Array::from(vec![0; read.num_rows()]);
         let columns = self.columns.iter().zip(&constants.0).enumerate().map(|(place, column)| match column {
             (_, Some(constant)) => take(constant, &first, None).map_err(internal),
-            (Source::Read(at), None) => coercion.column(place, read.column(*at)),
-            (Source::Constant(_), None) => Err(Error::internal("a constant without a value")),
+            (NewValue::Read(at), None) => coercion.column(place, read.column(*at)),
+            (NewValue::Constant(_), None) => Err(Error::internal("a constant without a value")),
         });
         RecordBatch::try_new(coercion.schema(), columns.collect::<Result<_>>()?).map_err(internal)
     }

@@ -1,9 +1,9 @@
 //! `WHERE id = $1`: the one row that an UPDATE or DELETE names by a unique key, and the statement's turn in the queue at it.
 
 use crate::context::{Circumstances, Session};
-use cluster::txn::locks::{RowName, RowTurn};
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
+use gateway::{RowName, RowTurn};
 use proto::{Result, Shortcut, TableId};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use tree::{Column, Comparison, Constant, Expr, ExprKind};

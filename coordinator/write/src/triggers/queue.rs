@@ -14,12 +14,12 @@ use resources::Spool;
 use std::sync::Arc;
 
 pub(super) struct Queue {
-    sources: Vec<Source>,
+    sources: Vec<QueuedRules>,
     pub spool: Spool,
 }
 
 /// Rules, with the schemas of their old and new rows.
-type Source = (Arc<RowRules>, [Option<SchemaRef>; 2]);
+type QueuedRules = (Arc<RowRules>, [Option<SchemaRef>; 2]);
 
 impl Queue {
     pub fn new(spool: Spool) -> Queue {

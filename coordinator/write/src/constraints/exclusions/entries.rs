@@ -8,7 +8,7 @@ use crate::assign::internal;
 use crate::expressions::{reader, row_of};
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::row::{RowConverter, SortField};
-use cluster::txn::locks::KeyRange;
+use cluster::locks::KeyRange;
 use definitions::{ExclusionOperator, IndexDef, IndexItem, Settings, TableDef};
 use lowering::{Evaluator, Surroundings, fitted_array};
 use proto::{ColumnId, Result};
@@ -49,7 +49,7 @@ impl Exclusion {
         let condition = index.condition.as_ref().map(over_row).transpose()?;
         let period = index.exclusion.iter().position(|operator| *operator == ExclusionOperator::Overlaps);
         let typed =
-            |at: usize| items[at].ty.as_range().map(|ty| (at, ty)).ok_or_else(|| cluster::txn::redefined(&table.name));
+            |at: usize| items[at].ty.as_range().map(|ty| (at, ty)).ok_or_else(|| gateway::redefined(&table.name));
         let period = period.map(typed).transpose()?;
         Ok(Exclusion { table: Arc::clone(table), index: index.clone(), row, items, condition, period })
     }

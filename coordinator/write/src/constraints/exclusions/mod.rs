@@ -14,7 +14,7 @@ pub(super) use entries::Exclusion;
 use crate::assign::concat;
 use crate::context::Session;
 use arrow::array::RecordBatch;
-use cluster::txn::locks::KeyRange;
+use cluster::locks::KeyRange;
 use definitions::{IndexDef, TableDef};
 use entries::Entries;
 use futures::TryStreamExt;

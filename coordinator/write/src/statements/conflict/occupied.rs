@@ -5,8 +5,8 @@ use super::{Upsert, addresses, filtered};
 use crate::constraints::foreign_keys::concurrent_update;
 use crate::context::{Session, View};
 use crate::expressions::numbers;
-use cluster::ingest::{Met, RowSet};
 use futures::TryStreamExt;
+use gateway::ingest::{Met, RowSet};
 use proto::Result;
 
 /// Adds the numbers of the incoming rows whose value of the `arbiter`, which is a position, is taken.

@@ -6,7 +6,7 @@ use crate::expressions::numbers;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::Int64Type;
 use arrow::row::{RowConverter, SortField};
-use cluster::ingest::RowSet;
+use gateway::ingest::RowSet;
 use proto::Result;
 use resources::Spool;
 use resources::spool::Reader;
