@@ -1,7 +1,7 @@
 //! Which statements `log_statement` is about, and those that change what others may do: the audit's file has these always.
 
-use super::Session;
 use service::audit;
+use state::TransactionState;
 use syntax::ast::{AlterTableCmd, BackupStmt, DdlStmt, FunctionOption, ObjectChange, ObjectType, Statement};
 use syntax::{Parsed, without_passwords};
 
@@ -79,30 +79,28 @@ fn changes_rights(ddl: &DdlStmt) -> bool {
     }
 }
 
-impl Session {
-    /// Tells the audit of a statement in a DO block, function, trigger or job, if it is about roles or rights. As in
-    /// PostgreSQL, `log_statement` covers no other nested statement.
-    pub(super) fn audit_nested(&self, parsed: &Parsed) {
-        if kind(&parsed.statement) == Kind::Rights {
-            self.audit(&parsed.statement, &without_passwords(&parsed.text));
-        }
+/// Tells the audit of a statement in a DO block, function, trigger or job, if it is about roles or rights. As in
+/// PostgreSQL, `log_statement` covers no other nested statement.
+pub fn audit_nested(txn: &TransactionState, parsed: &Parsed) {
+    if kind(&parsed.statement) == Kind::Rights {
+        audit_statement(txn, &parsed.statement, &without_passwords(&parsed.text));
     }
+}
 
-    /// Tells the audit of a statement that is about to run. `text` has no passwords.
-    pub(super) fn audit(&self, statement: &Statement, text: &str) {
-        let wanted = self.variables.raw("log_statement");
-        if wanted == "none" && matches!(statement, Statement::Select(_) | Statement::Insert(_)) {
-            return;
-        }
-        let kind = kind(statement);
-        let loud = match wanted {
-            "none" => false,
-            "ddl" => matches!(kind, Kind::Rights | Kind::Definition),
-            "mod" => kind != Kind::Other,
-            _ => true,
-        };
-        if loud || kind == Kind::Rights {
-            audit::statement(&self.login_user, &self.database, text, loud);
-        }
+/// Tells the audit of a statement that is about to run. `text` has no passwords.
+pub fn audit_statement(txn: &TransactionState, statement: &Statement, text: &str) {
+    let wanted = txn.variables.raw("log_statement");
+    if wanted == "none" && matches!(statement, Statement::Select(_) | Statement::Insert(_)) {
+        return;
+    }
+    let kind = kind(statement);
+    let loud = match wanted {
+        "none" => false,
+        "ddl" => matches!(kind, Kind::Rights | Kind::Definition),
+        "mod" => kind != Kind::Other,
+        _ => true,
+    };
+    if loud || kind == Kind::Rights {
+        audit::statement(&txn.login_user, &txn.database, text, loud);
     }
 }

@@ -1,15 +1,16 @@
 //! Pipelines of prepared INSERTs on the wire: what is answered in which order, and how many writes they cost. Savepoints
 //! when nodes refuse rows or are lost.
 
-use super::{SqlServer, SqlServerOptions};
-use cluster::txn::testing::World;
+use crate::server::SqlServer;
+use crate::session::Session;
 use exec::EngineOptions;
 use frontend::pg::testing::{Message, Raw, V3, kinds, message, startup};
 use frontend::pg::{ServeOptions, serve};
+use lease::testing::World;
 use planner::Engine;
-use proto::{Error, SqlState, SystemClock, SystemRng};
-use service::Cancels;
-use service::Startup;
+use proto::{Clock, Error, Rng, SqlState, SystemClock, SystemRng};
+use service::{Cancels, Startup};
+use state::SqlServerOptions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,15 +19,15 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-async fn front() -> (World, SqlServer) {
+/// A server over two nodes that only count.
+pub async fn front(clock: Arc<dyn Clock>, rng: Arc<dyn Rng>) -> (World, SqlServer) {
     let (world, cluster, _) = World::with_table(1).await;
-    let (clock, rng) = (Arc::new(SystemClock::new()), Arc::new(SystemRng));
     let engine = Engine::new(&EngineOptions::default(), clock.clone());
     let options = SqlServerOptions {
         server: 1,
         trust: true,
         port: 0,
-        partitions: 1,
+        parallelism: 1,
         connections_max: 100,
         encrypts: false,
         copy_files: None,
@@ -38,9 +39,14 @@ async fn front() -> (World, SqlServer) {
     (world, server)
 }
 
-/// A client of a coordinator over two nodes that only count.
+pub fn open(server: &SqlServer, pid: i32) -> Session {
+    let (user, database) = ("postgres".to_owned(), "postgres".to_owned());
+    let startup = Startup { user, database, options: BTreeMap::new(), origin: Default::default(), pid };
+    Session::open(&server.shared, Arc::default(), &server.shared.registry.latest().unwrap(), startup).unwrap()
+}
+
 async fn client() -> (World, Raw) {
-    let (world, server) = front().await;
+    let (world, server) = front(Arc::new(SystemClock::new()), Arc::new(SystemRng)).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     let options = ServeOptions::new(Arc::new(SystemRng));
@@ -56,14 +62,12 @@ async fn client() -> (World, Raw) {
 /// Whatever ends a session, a panic too, drops it. One that stayed in the list would keep its database from being dropped.
 #[tokio::test]
 async fn a_session_that_is_gone_is_not_listed() {
-    let (_world, server) = front().await;
-    let (user, database) = ("postgres".to_owned(), "postgres".to_owned());
-    let startup = Startup { user, database, options: BTreeMap::new(), origin: Default::default(), pid: 7 };
-    let gateway = &server.shared.gateway;
-    let session = server.open(&gateway.latest().unwrap(), startup).unwrap();
-    assert!(gateway.with_session(7, |_| ()).is_some());
+    let (_world, server) = front(Arc::new(SystemClock::new()), Arc::new(SystemRng)).await;
+    let registry = &server.shared.registry;
+    let session = open(&server, 7);
+    assert!(registry.with_session(7, |_| ()).is_some());
     drop(session);
-    assert!(gateway.with_session(7, |_| ()).is_none());
+    assert!(registry.with_session(7, |_| ()).is_none());
 }
 
 fn parse(name: &str, sql: &str, types: &[u32]) -> Vec<u8> {

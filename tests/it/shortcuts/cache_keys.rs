@@ -35,6 +35,28 @@ async fn a_repeated_statement_follows_each_setting() {
     }
 }
 
+/// The binder warns of a JOIN without ON, which shows how often a statement is planned.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_prepared_write_is_planned_once_after_a_change() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE t AS SELECT 1 AS v").await;
+    let update = "UPDATE t SET v = v + 1 FROM (SELECT 1) a JOIN (SELECT 1) b";
+    for sql in [update, &format!("WITH w AS ({update}) SELECT 1"), "SELECT v FROM t JOIN (SELECT 1) a FOR UPDATE OF t"]
+    {
+        let statement = session.client.prepare(sql).await.unwrap();
+        for change in ["SET row_security = off", "ALTER TABLE t ADD extra integer"] {
+            session.run(change).await;
+            session.take_notices();
+            for _ in 0..RUNS {
+                session.client.execute(&statement, &[]).await.unwrap();
+            }
+            assert_eq!(session.take_notices().len(), 1, "{change}: {sql}");
+        }
+        session.run("RESET ALL; ALTER TABLE t DROP extra").await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_schema_with_a_comma_is_not_taken_for_two() {
     let cluster = Cluster::start(Shape::Embedded).await;

@@ -1,14 +1,13 @@
 //! Writes and open cursors: WHERE CURRENT OF gets the identity of the cursor's row as further parameters, and cursors learn of
 //! statements that change identities.
 
-use crate::Session;
-use crate::cursor_sources::values_at;
 use arrow::array::RecordBatch;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use functions::error::to_error;
 use lowering::routine::{held_as, null};
 use proto::{Error, Result, SqlState};
+use state::{Cursors, TransactionState, values_at};
 use std::borrow::Cow;
 use tree::CursorName;
 use write::{Action, WritePlan, identity_columns};
@@ -32,15 +31,15 @@ fn name<'a>(cursor: &'a CursorName, params: &'a [ScalarValue]) -> Result<&'a str
 ///
 /// # Errors
 /// `34000` for an unknown cursor, and `24000` for one that does not stand on a row of the table.
-pub(super) fn parameters<'a>(
-    session: &mut Session,
+pub fn parameters<'a>(
+    cursors: &mut Cursors,
     plan: &WritePlan,
     params: &'a [ScalarValue],
 ) -> Result<Cow<'a, [ScalarValue]>> {
     let Action::Change(plan) = &plan.action else { return Ok(Cow::Borrowed(params)) };
     let Some(cursor) = &plan.cursor else { return Ok(Cow::Borrowed(params)) };
     let table = &plan.target.table;
-    let identity = session.cursors.identity(name(cursor, params)?, table)?;
+    let identity = cursors.identity(name(cursor, params)?, table)?;
     let mut all = [params, &[ScalarValue::from(identity.is_some())][..]].concat();
     for (number, at) in positions(table).into_iter().enumerate() {
         let ty = table.columns[at].ty.without_modifiers();
@@ -51,7 +50,7 @@ pub(super) fn parameters<'a>(
         });
     }
     if table.primary_key().is_none() {
-        let (_, part, row) = session.cursors.address(name(cursor, params)?, table.id).unwrap_or_default();
+        let (_, part, row) = cursors.address(name(cursor, params)?, table.id).unwrap_or_default();
         all.extend([part, row].map(ScalarValue::from));
     }
     Ok(Cow::Owned(all))
@@ -61,14 +60,15 @@ pub(super) fn parameters<'a>(
 ///
 /// # Errors
 /// `53200`.
-pub(super) async fn tell_cursors(
-    session: &mut Session,
+pub async fn tell_cursors(
+    cursors: &mut Cursors,
+    txn: &mut TransactionState,
     plan: &WritePlan,
     params: &[ScalarValue],
     successor: Option<RecordBatch>,
 ) -> Result<()> {
-    let catalog = session.catalog().await;
-    let (table, generation) = (&plan.target().table, session.block.savepoint_generation());
+    let catalog = txn.catalog().await;
+    let (table, generation) = (&plan.target().table, txn.block.savepoint_generation());
     let (mut set, mut used) = (plan.target().updated_columns(), None);
     if let Action::Change(change) = &plan.action {
         set.extend(&change.event.set);
@@ -76,12 +76,12 @@ pub(super) async fn tell_cursors(
     }
     if let Some(name) = used {
         let identity = successor.map(|row| values_at(&row, positions(table))).transpose()?;
-        let engine = session.engine();
-        session.cursors.follow(name, table, identity, generation, &engine)?;
+        let engine = txn.engine();
+        cursors.follow(name, table, identity, generation, &engine)?;
     }
     let mut identity = positions(table).into_iter().map(|at| &table.columns[at]);
     if !set.is_empty() && identity.any(|column| table.may_change(column, &set)) {
-        session.cursors.note_update(used, &catalog.sharing_rows(table.id).collect::<Vec<_>>(), generation);
+        cursors.note_update(used, &catalog.sharing_rows(table.id).collect::<Vec<_>>(), generation);
     }
     Ok(())
 }

@@ -4,17 +4,17 @@
 //! Values are read and NULLs refused at once, so that these errors belong to their statement. What only a node can find
 //! is found when the rows are written, before any of their statements is answered.
 
-use super::rerun::Start;
-use crate::Session;
-use crate::dispatch::Plan;
-use crate::sql_session::parsed_of;
+use crate::session::Session;
+use crate::statements::cache::{lacks_constants, parsed_of};
+use crate::statements::plan::Plan;
 use catalog::CatalogState;
-use cluster::ingest::check_nulls;
-use cluster::txn::locks::Mode;
+use cluster::locks::Mode;
 use datafusion::scalar::ScalarValue;
+use gateway::ingest::check_nulls;
 use proto::{Result, Shortcut};
 use service::statistics::Execution;
 use service::{Gathered, Prepared};
+use state::Start;
 use std::sync::Arc;
 use types::TimeContext;
 use write::{RowCoercion, Rows, WritePlan, check_pending, inserted, is_current};
@@ -38,53 +38,54 @@ pub struct Group {
 /// # Errors
 /// Of the values. Rows before them are still to be written.
 pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[ScalarValue]) -> Result<Option<Gathered>> {
-    let Some(body) = &prepared.body else { return Ok(None) };
-    let Some(Plan::Write(plan)) = body.downcast_ref::<Plan>() else { return Ok(None) };
+    let Some(Plan::Write(plan, _)) = Plan::of(prepared) else { return Ok(None) };
     let Some(constants) = plan.constants() else { return Ok(None) };
-    let parsed = parsed_of(&prepared.statement);
+    let parsed = parsed_of(&prepared.statement).filter(|_| !lacks_constants(&prepared.statement));
     // The plain way sends the warnings about ignored clauses.
     let Some(statement) = parsed.as_ref().filter(|parsed| parsed.warnings.is_empty()).map(|parsed| &parsed.statement)
     else {
         return Ok(None);
     };
     let Some(insert) = inserted(statement) else { return Ok(None) };
-    if !session.variables.shortcuts().takes(Shortcut::PipelinedInserts, plan.can_be_batched()) {
+    if !session.txn.variables.shortcuts().takes(Shortcut::PipelinedInserts, plan.can_be_batched()) {
         return Ok(None);
     }
-    session.block.check_usable()?;
-    if session.group.is_none() {
-        session.catch_up_to_write(plan.table().id).await?;
+    session.txn.block.check_usable()?;
+    if session.protocol.group.is_none() {
+        session.txn.catch_up_to_write(&session.client, &mut session.writes, plan.table().id).await?;
     } else {
-        session.refresh().await?;
+        session.txn.refresh().await?;
     }
     session.enter();
-    session.block.queried = true;
-    if session.group.is_none() {
-        session.note_activity(&prepared.statement.text);
+    session.txn.block.queried = true;
+    if session.protocol.group.is_none() {
+        session.txn.note_activity(&prepared.statement.text);
     }
-    session.check_writable("INSERT")?;
+    session.txn.check_writable("INSERT")?;
     let table = plan.table();
-    if session.group.is_none() {
-        plan.target().check_rights(session).await?;
-        session.lock_for_rows(table, Mode::RowExclusive).await?;
+    if session.protocol.group.is_none() {
+        // The plain way finds out whether the plan is merely outdated.
+        if plan.target().check_rights(session).await.is_err() {
+            return Ok(None);
+        }
+        session.txn.lock_for_rows(table, Mode::RowExclusive).await?;
         if !is_current(session, plan).await {
             return Ok(None);
         }
     }
-    let catalog = session.catalog().await;
-    let context = session.times()?;
-    match &session.group {
+    let catalog = session.txn.catalog().await;
+    let context = session.txn.times()?;
+    match &session.protocol.group {
         Some(group) if !Arc::ptr_eq(&group.plan, plan) => return Ok(None),
         Some(group) if !Arc::ptr_eq(&group.catalog, &catalog) || group.context != context => return Ok(None),
         _ => {}
     }
-    let execution = if session.group.is_none() { session.start_execution(&prepared.statement.text) } else { None };
-    let group = session.group.get_or_insert_with(|| Group {
+    let group = session.protocol.group.get_or_insert_with(|| Group {
         plan: Arc::clone(plan),
         catalog,
         context,
         rows: Rows::new(table, context, 0),
-        execution,
+        execution: session.client.start_execution(&session.txn, &prepared.statement.text),
     });
     constants.append(insert, table, params, &mut group.rows)?;
     let rows = &mut group.rows;
@@ -99,12 +100,13 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
 /// # Errors
 /// Of the nodes; the transaction is then to be rolled back.
 pub async fn write(session: &mut Session) -> Result<()> {
-    let Some(mut group) = session.group.take() else { return Ok(()) };
+    let Some(mut group) = session.protocol.group.take() else { return Ok(()) };
     let batch = group.rows.take(RowCoercion::new(group.plan.table(), group.context).schema())?;
-    let mut start = Start::from_here(session, group.plan.never_races()).await?;
+    let mut start =
+        Start::from_here(&mut session.txn, &session.client, &session.nesting, group.plan.never_races()).await?;
     while let Err(error) = group.plan.run(session, Some(batch.clone()), &[]).await {
         session.writes.pending_keys.lock().forget_statement();
-        start.again(session, error, false).await?;
+        start.again(&mut session.txn, &mut session.client, error, false).await?;
     }
     Box::pin(check_pending(session, false)).await?;
     if let Some(execution) = group.execution {

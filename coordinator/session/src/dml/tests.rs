@@ -1,18 +1,16 @@
 //! VALUES of constants both ways: straight into columns, and through a query. Whatever the statement, the rows and the
 //! errors must be the same.
 
-use crate::{Session, SqlServer, SqlServerOptions};
+use crate::session::Session;
+use crate::tests::{front, open};
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::Float64Type;
-use cluster::txn::testing::World;
 use datafusion::scalar::ScalarValue;
-use exec::EngineOptions;
 use functions::scalar_value::parse_scalar;
 use futures::TryStreamExt;
-use planner::Engine;
+use lease::testing::World;
 use proto::{Clock, Error, Result, Rng};
-use service::{Cancels, SqlSession, Startup};
-use std::collections::BTreeMap;
+use service::SqlSession;
 use std::sync::Arc;
 use std::time::Duration;
 use syntax::ast::Statement;
@@ -41,30 +39,8 @@ impl Rng for NoRng {
 }
 
 async fn session() -> (World, Session) {
-    let (world, cluster, _) = World::with_table(1).await;
-    let clock = Arc::new(StoppedClock);
-    let engine = Engine::new(&EngineOptions::default(), clock.clone());
-    let options = SqlServerOptions {
-        server: 1,
-        trust: true,
-        port: 0,
-        partitions: 1,
-        connections_max: 100,
-        encrypts: false,
-        copy_files: None,
-        configuration: Arc::new(service::Configuration::trusting()),
-    };
-    let cancels = Cancels::new(Arc::new(NoRng));
-    let server = SqlServer::new(engine, clock, Arc::new(NoRng), cancels, options);
-    server.attach(Arc::clone(&cluster)).await.unwrap();
-    let startup = Startup {
-        user: "postgres".to_owned(),
-        database: "postgres".to_owned(),
-        options: BTreeMap::new(),
-        origin: Default::default(),
-        pid: 1,
-    };
-    let mut session = server.open(&cluster, startup).unwrap();
+    let (world, server) = front(Arc::new(StoppedClock), Arc::new(NoRng)).await;
+    let mut session = open(&server, 1);
     run(
         &mut session,
         "CREATE TABLE t (b bool, i2 int2, i4 int4, i8 int8, f4 float4, f8 float8, n numeric, n52 numeric(5,2), s text,
@@ -99,8 +75,8 @@ type Params<'a> = &'a [(Option<PgType>, Option<&'a str>)];
 
 async fn made(session: &mut Session, sql: &str, params: Params<'_>, way: Way) -> (bool, Made) {
     let statement = parsed(sql);
-    let variables = session.variables.clone();
-    session.block.enter(&variables, StoppedClock.now_us());
+    let variables = session.txn.variables.clone();
+    session.txn.block.enter(&variables, StoppedClock.now_us());
     let declared = params.iter().map(|(ty, _)| ty.clone()).collect::<Vec<_>>();
     let (types, plan) = match write::prepare(session, &statement, &declared, &Arc::default(), way).await {
         Ok(plan) => (plan.params(), plan),
@@ -108,7 +84,7 @@ async fn made(session: &mut Session, sql: &str, params: Params<'_>, way: Way) ->
     };
     let Action::Insert(insert) = &plan.action else { panic!("{sql}") };
     let is_direct = plan.constants().is_some();
-    let context = session.times().unwrap();
+    let context = session.txn.times().unwrap();
     let values = types.iter().zip(params).map(|(ty, (_, text))| match text {
         Some(text) => parse_scalar(ty, text, &context),
         None => ScalarValue::try_from(ty.arrow()).map_err(|error| Error::internal(error.to_string())),

@@ -1,79 +1,34 @@
 //! `WITH gone AS (DELETE … RETURNING *) INSERT …`. The binder splits such a statement into parts. They run one after another, each
 //! with the rows of those before it. All read the data as it was when the statement began. If one loses a race, all run again.
 
-use super::Start;
-use crate::Session;
-use crate::query::{self, QueryPlan};
-use crate::relations::LocalRelations;
-use crate::routines::Reading;
+use crate::query;
+use crate::renewal::Renewal;
+use crate::session::Session;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use binder::{Environment, Part, Variables, bind_parts};
-use cluster::txn::locks::Mode;
-use cluster::txn::{Snapshot, Transaction};
+use cluster::locks::Mode;
 use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
 use lowering::fitted_array;
-use planner::{Bindable, ForClient, Relation, TextForm};
-use proto::{CommitSeq, Error, Result, SqlState};
-use resources::Spool;
+use planner::{Bindable, ForClient, TextForm};
+use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn};
+use state::{Reading, Start, WithParts};
 use std::sync::Arc;
 use syntax::ast::Statement;
-use tree::{Column, RelationName};
+use tree::Column;
 use types::PgType;
-use write::{Basis, Way, WritePlan, schema_of};
+use write::{Basis, QueryPlan, Way, WritePlan, schema_of};
 
 /// Each time somebody else has changed one of the tables.
 const RENEWALS_MAX: usize = 100;
 
-/// What the parts of a running statement know of each other.
-#[derive(Default)]
-pub(crate) struct WithParts {
-    rows: LocalRelations,
-    /// Until all are done nobody looks for foreign keys.
-    is_running: bool,
-    /// What all parts read, although a trigger or a function renews the transaction's snapshot. With it, the catalog's `rewritten`.
-    snapshot: Option<(Arc<Snapshot>, CommitSeq)>,
-}
-
-impl WithParts {
-    pub fn is_running(&self) -> bool {
-        self.is_running
-    }
-
-    pub fn rerun_together(&self) -> bool {
-        self.is_running && !proto::failpoint::has_bug("with-parts-rerun-alone")
-    }
-
-    /// The snapshot that a query is to read.
-    ///
-    /// # Errors
-    /// `40001` if the transaction's catalog has chunks whose rows the snapshot of the parts would miss.
-    pub fn snapshot(&self, transaction: &Transaction) -> Result<Arc<Snapshot>> {
-        match self.snapshot.as_ref().filter(|_| self.rerun_together()) {
-            None => Ok(Arc::clone(transaction.snapshot())),
-            Some((snapshot, rewritten)) if transaction.catalog().rewritten() <= *rewritten => Ok(Arc::clone(snapshot)),
-            Some(_) => Err(Error::new(SqlState::SERIALIZATION_FAILURE, "a table was rewritten during the statement")),
-        }
-    }
-
-    /// Relations of a query, with the rows of the parts before it.
-    pub fn beside(&self, own: &LocalRelations) -> LocalRelations {
-        own.iter().chain(&self.rows).cloned().collect()
-    }
-
-    /// Those of the next part.
-    fn add(&mut self, columns: &[Column], rows: Spool) {
-        let relation = Relation::Spooled { schema: schema_of(columns), rows: Arc::new(rows) };
-        self.rows.push((RelationName::Rows(self.rows.len() as u32), relation));
-    }
-}
-
-pub(crate) struct WithPlan {
+pub struct WithPlan {
     /// With the columns that each gives. The last one is the statement itself.
     parts: Vec<(PartPlan, Vec<Column>)>,
     basis: Basis,
     variables: Arc<Variables>,
+    renewal: Renewal<WithPlan>,
 }
 
 enum PartPlan {
@@ -115,7 +70,7 @@ impl WithPlan {
         let mut is_current = true;
         for plan in self.writes() {
             plan.target().lock(session, Mode::RowExclusive).await?;
-            is_current &= write::is_unchanged(&*session.catalog().await, plan.table());
+            is_current &= write::is_unchanged(&*session.txn.catalog().await, plan.table());
         }
         Ok(is_current && self.basis.holds(session).await?)
     }
@@ -123,7 +78,7 @@ impl WithPlan {
 
 /// # Errors
 /// What PostgreSQL reports when it analyses one of the parts.
-pub(crate) async fn prepare(
+pub async fn prepare(
     session: &mut Session,
     statement: &Statement,
     declared: &[Option<PgType>],
@@ -136,11 +91,11 @@ pub(crate) async fn prepare(
         Part::Query(query) => (query.reads_zone, query.reads_clock),
     };
     let basis = basis.with_time(reads_zone, reads_clock);
-    let outer = std::mem::replace(&mut session.parts, WithParts { is_running: true, ..WithParts::default() });
+    let outer = std::mem::replace(&mut session.nesting.parts, WithParts::running(None));
     let parts = planned(session, &bound, variables.is_empty()).await;
-    session.parts = outer;
+    session.nesting.parts = outer;
     check_apart(&bound)?;
-    Ok(WithPlan { parts: parts?, basis, variables: Arc::clone(variables) })
+    Ok(WithPlan { parts: parts?, basis, variables: Arc::clone(variables), renewal: Renewal::default() })
 }
 
 async fn planned(session: &mut Session, bound: &[Part], is_for_client: bool) -> Result<Vec<(PartPlan, Vec<Column>)>> {
@@ -162,8 +117,8 @@ async fn planned(session: &mut Session, bound: &[Part], is_for_client: bool) -> 
                 (PartPlan::Query(Box::new(plan)), bound.query.columns.clone())
             }
         };
-        let empty = session.spool();
-        session.parts.add(&columns, empty);
+        let empty = session.txn.spool();
+        session.nesting.parts.add(&columns, empty);
         parts.push((plan, columns));
     }
     Ok(parts)
@@ -191,20 +146,23 @@ fn check_apart(bound: &[Part]) -> Result<()> {
 
 /// # Errors
 /// Of each part. The transaction is then to be rolled back.
-pub(crate) async fn run(
+pub async fn run(
     session: &mut Session,
     statement: &Statement,
     prepared: &WithPlan,
     params: &[ScalarValue],
 ) -> Result<Outcome> {
-    session.forget_alone();
-    let mut current = renewed(session, statement, prepared).await?;
-    let mut start = Start::from_here(session, false).await?;
+    session.autocommit.forget();
+    let mut current = renewed(session, statement, prepared, prepared.renewal.take()).await?;
+    let mut start = Start::from_here(&mut session.txn, &session.client, &session.nesting, false).await?;
     loop {
         let plan = current.as_ref().unwrap_or(prepared);
         let mut last_part = 0;
         let error = match attempt(session, plan, params, &mut last_part).await {
-            Ok(outcome) => return Box::pin(write::run_deferred_checks(session, false)).await.map(|()| outcome),
+            Ok(outcome) => {
+                prepared.renewal.keep(current);
+                return Box::pin(write::run_deferred_checks(session, false)).await.map(|()| outcome);
+            }
             Err(error) => error,
         };
         session.writes.pending_keys.lock().forget_statement();
@@ -213,9 +171,9 @@ pub(crate) async fn run(
         let failed = plan.parts[last_part].0.writing();
         let may_have_raced = failed.is_some_and(|part| part.may_have_raced(&error));
         let blamed = |error| failed.iter().fold(error, |error, part| part.blamed(error));
-        start.again(session, error, may_have_raced).await.map_err(blamed)?;
+        start.again(&mut session.txn, &mut session.client, error, may_have_raced).await.map_err(blamed)?;
         proto::mark!("retry: all parts of a WITH run again");
-        current = renewed(session, statement, prepared).await?;
+        current = renewed(session, statement, prepared, current).await?;
     }
 }
 
@@ -226,22 +184,31 @@ async fn attempt(
     params: &[ScalarValue],
     last_part: &mut usize,
 ) -> Result<Outcome> {
-    let (snapshot, own) = session.snapshot().await?;
-    let snapshot = Some((snapshot, session.catalog().await.rewritten()));
-    let reading = std::mem::replace(&mut session.functions.reading, Reading::AsOf(own));
-    let outer = std::mem::replace(&mut session.parts, WithParts { is_running: true, snapshot, rows: Vec::new() });
+    let (snapshot, own) = session.nesting.snapshot(&mut session.txn).await?;
+    let snapshot = Some((snapshot, session.txn.catalog().await.rewritten()));
+    let reading = std::mem::replace(&mut session.nesting.reading, Reading::AsOf(own));
+    let outer = std::mem::replace(&mut session.nesting.parts, WithParts::running(snapshot));
     let outcome = run_parts(session, plan, params).await;
-    *last_part = session.parts.rows.len();
-    (session.parts, session.functions.reading) = (outer, reading);
+    *last_part = session.nesting.parts.done_count();
+    (session.nesting.parts, session.nesting.reading) = (outer, reading);
     // Nobody else has the rows of the parts.
-    session.source = None;
+    session.protocol.direct_rows = None;
     let outcome = outcome?;
     Box::pin(write::check_pending(session, false)).await.map(|()| outcome)
 }
 
-/// Locks the tables. `None`: `prepared` is still good.
-async fn renewed(session: &mut Session, statement: &Statement, prepared: &WithPlan) -> Result<Option<WithPlan>> {
-    let mut renewed = None;
+/// Locks the tables. `None`: `prepared` is still good. `renewed` is the result for the last run.
+async fn renewed(
+    session: &mut Session,
+    statement: &Statement,
+    prepared: &WithPlan,
+    mut renewed: Option<WithPlan>,
+) -> Result<Option<WithPlan>> {
+    if let Some(kept) = &renewed
+        && !kept.basis.holds(session).await?
+    {
+        renewed = None;
+    }
     for _ in 0..RENEWALS_MAX {
         if renewed.as_ref().unwrap_or(prepared).lock(session).await? {
             return Ok(renewed);
@@ -259,7 +226,7 @@ async fn renewed(session: &mut Session, statement: &Statement, prepared: &WithPl
 async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue]) -> Result<Outcome> {
     for (part, columns) in &plan.parts[..plan.parts.len() - 1] {
         let outcome = run_one(session, part, params).await?;
-        let (schema, context, mut rows) = (schema_of(columns), session.times()?, session.spool());
+        let (schema, context, mut rows) = (schema_of(columns), session.txn.times()?, session.txn.spool());
         if let Outcome::Rows { mut stream, .. } = outcome {
             while let Some(batch) = stream.next().await.transpose()? {
                 let arrays = columns.iter().zip(batch.columns());
@@ -270,14 +237,14 @@ async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue
                 rows.push(&batch.map_err(|error| Error::internal(error.to_string()))?)?;
             }
         }
-        session.parts.add(columns, rows);
+        session.nesting.parts.add(columns, rows);
     }
     run_one(session, plan.last(), params).await
 }
 
 async fn run_one(session: &mut Session, part: &PartPlan, params: &[ScalarValue]) -> Result<Outcome> {
     match part {
-        PartPlan::Write(plan) => Box::pin(super::run(session, None, plan, params)).await,
+        PartPlan::Write(plan) => Box::pin(super::run_plan(session, None, plan, &mut None, params)).await,
         PartPlan::Query(plan) => query::run(session, plan, params, None, TextForm::Plain).await,
     }
 }

@@ -1,27 +1,27 @@
 //! Calls that are no part of a query: the statement CALL, and the routines of jobs.
 
-use super::{executable, run};
-use crate::dispatch::{Plan, Typed};
-use crate::query::QueryPlan;
-use crate::relations::LocalRelations;
-use crate::{Session, dispatch, query};
+use super::run;
+use crate::outcomes::done;
+use crate::query;
+use crate::session::Session;
+use crate::statements::plan::{Plan, Typed};
 use arrow::array::ArrayRef;
 use binder::{BoundQuery, Environment, Variables, bind_call_with, bind_procedure_call};
 use catalog::FunctionDef;
 use datafusion::common::ScalarValue;
-use ddl::routines::existing;
+use ddl::routines::{executable, existing};
 use functions::error::to_error;
 use futures::TryStreamExt;
 use lowering::routine::held_as;
 use planner::{Bindable, ForClient};
 use proto::{Error, Result};
-use service::Outcome;
-use service::Tag;
+use service::{Outcome, Tag};
 use std::sync::Arc;
 use syntax::ast::FuncCall;
 use tree::stack::with_large_stack_async;
 use tree::{Body, Builder, Coercion, Expr, ExprKind, StoredQuery};
 use types::PgType;
+use write::{LocalRelations, QueryPlan};
 
 /// # Errors
 /// When there is no such procedure, and those of the arguments.
@@ -35,7 +35,7 @@ pub async fn prepare(
         |environment: &Environment| bind_procedure_call(call, declared, &Environment { variables, ..*environment });
     let (oid, arguments) = bound(session, bind).await?;
     let def = match oid {
-        Some(oid) => Some(existing(&*session.catalog().await, oid)?),
+        Some(oid) => Some(existing(&*session.txn.catalog().await, oid)?),
         None => None,
     };
     let (Some(def), Body::Select(select)) = (def.filter(|def| def.has_out), &arguments.query.body) else {
@@ -68,14 +68,14 @@ pub async fn call(
         |environment: &Environment| bind_procedure_call(call, &declared, &Environment { variables, ..*environment });
     let (oid, arguments) = match bound(session, bind).await? {
         (Some(oid), arguments) => (oid, arguments),
-        (None, built_in) => return query::call(session, Arc::new(built_in), values).await.and(dispatch::done("CALL")),
+        (None, built_in) => return query::call(session, Arc::new(built_in), values).await.and(done("CALL")),
     };
-    session.begin_procedure().await;
-    let def = existing(&*session.catalog().await, oid)?;
+    session.nesting.begin_procedure(&mut session.txn).await;
+    let def = existing(&*session.txn.catalog().await, oid)?;
     let wanted = def.columns.iter().map(|(_, ty)| ty.clone()).collect::<Vec<_>>();
     let results = called(session, oid, arguments, values, &wanted).await?;
     if !def.has_out {
-        return dispatch::done("CALL");
+        return done("CALL");
     }
     let results = results
         .iter()
@@ -108,14 +108,13 @@ pub async fn call_by_name(
 ) -> Result<Vec<ArrayRef>> {
     let (types, values): (Vec<_>, Vec<_>) = given.into_iter().unzip();
     let (oid, arguments) = bound(session, |environment| bind_call_with(schema, name, &types, environment)).await?;
-    let def = executable(&*session.catalog().await, session.current_user(), oid)?;
+    let def = executable(&*session.txn.catalog().await, session.txn.current_user(), oid)?;
     let columns = def.columns.iter().map(|(_, ty)| ty.clone()).collect::<Vec<_>>();
     called(session, oid, arguments, &values, &columns).await
 }
 
 async fn bound<T>(session: &mut Session, bind: impl FnOnce(&Environment) -> Result<T>) -> Result<T> {
-    let catalog = session.catalog().await;
-    let (context, _) = query::context(session, &catalog, &LocalRelations::default()).await?;
+    let (context, _) = query::context(session, &LocalRelations::default()).await?;
     session.server.engine.bind(&context, bind)
 }
 
@@ -130,8 +129,8 @@ async fn called(
     let types = arguments.query.columns.iter().map(|column| column.ty.without_modifiers()).collect::<Vec<_>>();
     let mut values = Vec::with_capacity(types.len());
     if !types.is_empty() {
-        let plan = query::prepare_bindable(session, Arc::new(arguments), &LocalRelations::default()).await?;
-        let batches = query::rows(session, &plan, params).await?.1.try_collect::<Vec<_>>().await?;
+        let batches =
+            query::rows_of_bindable(session, Arc::new(arguments), params).await?.try_collect::<Vec<_>>().await?;
         let row = batches.iter().find(|batch| batch.num_rows() > 0);
         let row = row.ok_or_else(|| Error::internal("the arguments of a call have no row"))?;
         for (column, ty) in row.columns().iter().zip(&types) {
@@ -139,6 +138,6 @@ async fn called(
         }
     }
     // The statement is no longer the only one of its transaction.
-    session.forget_alone();
+    session.autocommit.forget();
     with_large_stack_async(Box::pin(run(session, oid, values, &types, wanted))).await
 }

@@ -1,10 +1,10 @@
 //! `crosstab` of the extension `tablefunc`: runs a query that is given as text, and turns consecutive rows with the same first
 //! column into one. As in PostgreSQL, values reach the result's columns through their text.
 
-use super::{RUNNING_MAX, only_reads};
-use crate::Session;
-use crate::procedure::{self, Answer};
+use super::statement::{self, Answer};
+use crate::session::Session;
 use arrow::array::{AsArray, RecordBatch};
+use ddl::routines::only_reads;
 use pgcatalog::Catalogs;
 use planner::Memory;
 use proto::{Error, Result, SqlState};
@@ -32,9 +32,9 @@ struct Pivot<'a> {
 /// # Errors
 /// Those of the queries, and PostgreSQL's for queries that do not fit the result's columns.
 pub async fn crosstab(session: &mut Session, call: &HostCall, catalogs: &Catalogs) -> Result<host::Answer> {
-    let context = session.times()?;
+    let context = session.txn.times()?;
     let columns = call.columns.iter().map(|ty| ColumnBuilder::new(ty, context, 0)).collect();
-    let memory = session.engine().memory("rows of crosstab");
+    let memory = session.txn.engine().memory("rows of crosstab");
     let mut pivot = Pivot { types: &call.columns, catalogs, columns, context, memory };
     let queries = call.arguments.iter().filter_map(|(values, _)| values.as_string_opt::<i32>()).collect::<Vec<_>>();
     let mut counts = Vec::with_capacity(call.rows_count);
@@ -61,12 +61,9 @@ async fn rows_of(session: &mut Session, text: &str) -> Result<Answer> {
     if !only_reads(&parsed.statement) {
         return Err(refusal());
     }
-    if session.functions.depth >= RUNNING_MAX {
-        return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
-    }
-    session.functions.depth += 1;
-    let answer = procedure::execute(session, parsed, Vec::new()).await;
-    session.functions.depth -= 1;
+    session.nesting.descend()?;
+    let answer = statement::execute(session, parsed, Vec::new()).await;
+    session.nesting.ascend();
     answer
 }
 

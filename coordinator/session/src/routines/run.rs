@@ -1,12 +1,14 @@
 //! Runs one call of a routine that was not inlined.
 
-use super::{Running, declared, executable};
-use crate::Session;
-use crate::procedure::{self, Answer, Statement};
+use super::procedure;
+use super::scope::Scope;
+use super::statement::{Answer, Statement};
+use crate::session::Session;
 use arrow::array::{Array, ArrayRef, AsArray, StringArray, StructArray, new_empty_array, new_null_array};
 use arrow::datatypes::DataType;
 use catalog::FunctionDef;
 use datafusion::common::ScalarValue;
+use ddl::routines::{declared, executable};
 use functions::error::to_error;
 use lowering::Surroundings;
 use lowering::routine::held_as;
@@ -15,9 +17,6 @@ use std::sync::Arc;
 use syntax::parse;
 use tree::signatures::instantiate;
 use types::PgType;
-
-/// Bodies whose statements a session keeps. With more it begins anew.
-const KEPT_MAX: usize = 1000;
 
 /// The arguments fit the routine's parameters, and have the types `given`. Returns an array for each of `wanted`, which is the type of the
 /// routine's value, or those of its first columns.
@@ -31,8 +30,8 @@ pub async fn run(
     given: &[PgType],
     wanted: &[PgType],
 ) -> Result<Vec<ArrayRef>> {
-    let catalog = session.catalog().await;
-    let def = instance(executable(&catalog, session.current_user(), oid)?, given, wanted)?;
+    let catalog = session.txn.catalog().await;
+    let def = instance(executable(&catalog, session.txn.current_user(), oid)?, given, wanted)?;
     if def.strict && arguments.iter().any(ScalarValue::is_null) {
         return Ok(wanted.iter().map(|ty| new_null_array(&ty.arrow(), usize::from(!def.returns_set))).collect());
     }
@@ -48,14 +47,14 @@ pub async fn run(
         return Err(Error::unsupported(format!("an array with other dimensions than function {} declares", def.name))
             .hint("Declare the argument with one [] for each dimension, or as anyarray."));
     }
-    let (written, outer_count) = (session.functions.written, session.functions.incomplete.len());
-    let caller = session.enter_function(&def)?;
+    let (written, outer_count) = (session.nesting.written, session.nesting.incomplete.len());
+    let caller = session.nesting.enter_function(&mut session.txn, &def)?;
     if let Some(table) = written.filter(|_| def.volatility == 'v') {
-        let catalog = session.catalog().await;
-        session.functions.incomplete.extend(catalog.sharing_rows(table));
+        let catalog = session.txn.catalog().await;
+        session.nesting.incomplete.extend(catalog.sharing_rows(table));
     }
     // A volatile routine sees its own writes, which the parts of a WITH do not.
-    let parts = (def.volatility == 'v').then(|| std::mem::take(&mut session.parts));
+    let parts = (def.volatility == 'v').then(|| std::mem::take(&mut session.nesting.parts));
     // The triggers of the calling statement wait for its end.
     let fired = std::mem::take(&mut *session.writes.fired.lock());
     let returned = match def.language.as_str() {
@@ -64,10 +63,10 @@ pub async fn run(
     };
     session.writes.fired.lock().put_back(fired);
     if let Some(parts) = parts {
-        session.parts = parts;
+        session.nesting.parts = parts;
     }
-    session.functions.incomplete.truncate(outer_count);
-    session.leave_function(caller)?;
+    session.nesting.incomplete.truncate(outer_count);
+    session.nesting.leave_function(&mut session.txn, caller)?;
     match returned? {
         Some(columns) => shaped(&def, columns, wanted),
         None => Ok(wanted.iter().map(|ty| new_null_array(&ty.arrow(), usize::from(!def.returns_set))).collect()),
@@ -105,7 +104,8 @@ async fn statements(
     def: &Arc<FunctionDef>,
     arguments: Vec<ScalarValue>,
 ) -> Result<Option<Vec<ArrayRef>>> {
-    let (body, variables) = (kept_body(&mut session.functions, def)?, Arc::new(declared(def).variables()));
+    let parsed = || Ok(parse(&def.body).map_err(Error::without_location)?.into_iter().map(Statement::new).collect());
+    let (body, variables) = (session.bodies.sql.of(def, parsed)?, Arc::new(declared(def).variables()));
     let mut last = None;
     for (statement, number) in body.iter().zip(1..) {
         let context = |error: Error| {
@@ -119,28 +119,15 @@ async fn statements(
     let Some(answer) = last.filter(|answer| !answer.columns.is_empty()) else {
         return Err(mismatch(def, "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING."));
     };
-    let columns = converted(def, &answer, &Surroundings::alone(&session.settings()))?;
+    let columns = converted(def, &answer, &Surroundings::alone(&session.txn.settings()))?;
     let first = |values: ArrayRef| if def.returns_set { values } else { values.slice(0, 1) };
     let columns = (answer.rows_count > 0).then(|| columns.into_iter().map(first).collect::<Vec<_>>());
     for (at, values) in columns.as_deref().unwrap_or_default().iter().enumerate() {
         if let Some(domain) = def.column_domain(at).map(binder::DeclaredType::Domain) {
-            procedure::Scope::of(session).await?.check(session, values, &def.columns[at].1, Some(&domain)).await?;
+            Scope::of(session).await?.check(session, values, &def.columns[at].1, Some(&domain)).await?;
         }
     }
     Ok(columns)
-}
-
-fn kept_body(running: &mut Running, def: &Arc<FunctionDef>) -> Result<Arc<[Statement]>> {
-    let bodies = &mut running.bodies;
-    if let Some((_, body)) = bodies.get(&def.oid).filter(|(known, _)| known == def) {
-        return Ok(Arc::clone(body));
-    }
-    if bodies.len() >= KEPT_MAX {
-        bodies.clear();
-    }
-    let body = parse(&def.body).map_err(Error::without_location)?.into_iter().map(Statement::new).collect::<Arc<[_]>>();
-    bodies.insert(def.oid, (Arc::clone(def), Arc::clone(&body)));
-    Ok(body)
 }
 
 /// One column that is a row may stand for all the columns of the result.

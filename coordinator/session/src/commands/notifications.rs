@@ -1,0 +1,16 @@
+//! The statements and functions of LISTEN and NOTIFY. `registry::Subscription` does the work.
+
+use crate::outcomes::done;
+use proto::Result;
+use service::Outcome;
+use state::{Client, TransactionState};
+use syntax::ast::ChannelStmt;
+
+pub fn run(txn: &mut TransactionState, client: &Client, command: &ChannelStmt) -> Result<Outcome> {
+    let (subscription, pending) = (&client.subscription, &mut txn.block.effects.channels);
+    match command {
+        ChannelStmt::Listen(channel) => subscription.listen(pending, channel).and(done("LISTEN")),
+        ChannelStmt::Unlisten(channel) => subscription.unlisten(pending, channel.clone()).and(done("UNLISTEN")),
+        ChannelStmt::Notify { channel, payload } => subscription.notify(pending, channel, payload).and(done("NOTIFY")),
+    }
+}

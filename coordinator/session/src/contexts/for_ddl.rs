@@ -1,0 +1,215 @@
+//! The session's answers to what DDL asks of it.
+
+use super::table_rewrite::{self, store_rows};
+use crate::query;
+use crate::routines::statement::{InRoutine, rows_of_any};
+use crate::session::Session;
+use crate::statements::upgrade::rebuild_former_keys;
+use catalog::CatalogChange;
+use cluster::locks::{Mode, Object, Wanted};
+use ddl::{Caller, Commits, Context, NewHypertable, Server, Upkeep};
+use definitions::{Constraint, TableDef};
+use futures::future::BoxFuture;
+use planner::{Bindable, ExplainOptions, QueryContext};
+use proto::failpoint::has_bug;
+use proto::{ColumnId, Error, Result, SqlState, TableId};
+use service::{Notice, OutputColumn, RowStream};
+use state::{SharedTransaction, temporary};
+use std::sync::Arc;
+use syntax::ast::{OnCommitAction, Statement};
+use types::PgType;
+
+impl Context for Session {
+    fn caller(&self) -> Caller<'_> {
+        self.txn.caller()
+    }
+
+    fn server(&self) -> Server<'_> {
+        Server { cluster: &self.txn.cluster, engine: &self.server.engine, rng: &*self.server.rng }
+    }
+
+    fn sessions_count<'a>(&'a mut self, database: &'a str) -> BoxFuture<'a, Result<usize>> {
+        Box::pin(async move {
+            let counted = self.server.registry.sessions_count(&self.txn.cluster, database).await?;
+            let Some(server) = counted.silent.first() else { return Ok(counted.value) };
+            let text = format!("database \"{database}\" may be in use on server {server}, which does not answer");
+            Err(Error::new(SqlState::new("55006"), text).hint("Try again in a few seconds."))
+        })
+    }
+
+    fn notice(&mut self, notice: Notice) {
+        self.client.notice(&self.txn, notice);
+    }
+
+    fn catalog(&mut self) -> BoxFuture<'_, Arc<catalog::CatalogState>> {
+        Box::pin(self.txn.catalog())
+    }
+
+    fn transaction(&mut self) -> SharedTransaction {
+        self.txn.handle()
+    }
+
+    fn check_writable(&self, what: &str) -> Result<()> {
+        self.txn.check_writable(what)
+    }
+
+    fn lock_tables<'a>(&'a mut self, tables: &'a [&'a TableDef], mode: Mode) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            for table in tables {
+                self.txn.lock_table(table, mode, true).await?;
+            }
+            self.txn.refresh().await
+        })
+    }
+
+    fn lock<'a>(&'a mut self, locks: &'a [(TableId, Mode)]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (term, owner, limit) = (self.txn.term().await, self.txn.lock_owner(), self.txn.lock_timeout());
+            let table = Arc::clone(self.txn.cluster.locks());
+            for &(key, mode) in locks {
+                let mode = self.txn.block.ddl_mode_max.map_or(mode, |max| mode.min(max));
+                table.acquire(Wanted { owner, object: Object::Table(key), mode, term }, limit).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn look_anew(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            if self.txn.block.may_look_anew() {
+                self.txn.handle().lock().await.refresh()?;
+            }
+            Ok(())
+        })
+    }
+
+    fn exclude_writers<'a>(&'a mut self, table: &'a TableDef, mode: Mode) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.txn.exclude_writers(table, mode))
+    }
+
+    fn temporary_schema(&mut self) -> BoxFuture<'_, Result<String>> {
+        Box::pin(async move {
+            self.nesting.check_unrestricted("create temporary objects")?;
+            temporary::schema(&mut self.txn).await
+        })
+    }
+
+    fn on_commit(&mut self, table: TableId, action: OnCommitAction) {
+        self.txn.block.effects.on_commit.push((table, action));
+        if has_bug("on-commit-outlives-rollback") {
+            self.txn.temporary.emptied.push(table);
+        }
+    }
+
+    fn query_context(&mut self) -> BoxFuture<'_, Result<QueryContext>> {
+        Box::pin(async move { Ok(query::context(self, &Vec::new()).await?.0) })
+    }
+
+    fn check_query(&mut self, query: Arc<dyn Bindable>, physical: bool) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
+            if physical {
+                query::explain(self, &plan, &[], &Vec::new(), &ExplainOptions::new(false, false)).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn rows(&mut self, query: Arc<dyn Bindable>) -> BoxFuture<'_, Result<RowStream>> {
+        Box::pin(query::rows_of_bindable(self, query, &[]))
+    }
+
+    fn select<'a>(
+        &'a mut self,
+        query: &'a Statement,
+        with_data: bool,
+    ) -> BoxFuture<'a, Result<(Arc<[OutputColumn]>, Option<RowStream>)>> {
+        Box::pin(async move {
+            let passed = self.nesting.passed.take();
+            let writes = binder::writes_in_with(query);
+            if let (Some((variables, values)), Statement::Select(query), false) = (passed, query, writes) {
+                let query = Arc::new(InRoutine { query: (**query).clone(), variables });
+                let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
+                // Row values are stored as the texts that only a query for a client makes of them.
+                if !plan.columns().iter().any(|column| column.ty.has_fields()) {
+                    let rows = if with_data { Some(query::rows(self, &plan, &values).await?.1) } else { None };
+                    let pairs = plan.columns().into_iter().zip(plan.prepared.columns());
+                    return Ok((
+                        pairs.map(|(column, bound)| OutputColumn { ty: bound.declared.external(), ..column }).collect(),
+                        rows,
+                    ));
+                }
+            }
+            let (mut columns, rows): (Arc<[OutputColumn]>, _) = match with_data {
+                true => rows_of_any(self, query).await.map(|(columns, rows)| (columns, Some(rows)))?,
+                false => (query::prepare(self, query, &[]).await?.columns().into(), None),
+            };
+            // A computed `numeric` has no limits, even if its rows come as decimals.
+            let has_decimals = columns.iter().any(|column| matches!(column.ty.innermost().0, PgType::Numeric(Some(_))));
+            if has_decimals && !writes {
+                let plan = query::prepare(self, query, &[]).await?;
+                let pairs = columns.iter().zip(plan.prepared.columns());
+                columns = pairs
+                    .map(|(column, bound)| OutputColumn { ty: bound.declared.clone(), ..column.clone() })
+                    .collect();
+            }
+            Ok((columns, rows))
+        })
+    }
+
+    fn insert<'a>(&'a mut self, table: &'a TableDef, rows: RowStream) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(store_rows(&mut self.txn, table, rows))
+    }
+
+    fn validate<'a>(&'a mut self, table: &'a TableDef, constraint: Constraint<'a>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(write::validate(self, table, constraint))
+    }
+
+    fn fill_column<'a>(&'a mut self, table: &'a TableDef, column: ColumnId) -> BoxFuture<'a, Result<()>> {
+        Box::pin(write::fill_column(self, table, column))
+    }
+
+    fn fire_truncate<'a>(&'a mut self, tables: &'a [TableId], after: bool) -> BoxFuture<'a, Result<()>> {
+        Box::pin(write::fire_truncate(self, tables, after))
+    }
+
+    fn refill_table<'a>(
+        &'a mut self,
+        table: &'a TableDef,
+        query: Arc<dyn Bindable>,
+        changes: Vec<CatalogChange>,
+        owner: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let invoker = match owner {
+                Some(owner) => self.nesting.enter_owner(&mut self.txn, owner).await?,
+                None => None,
+            };
+            let filled = table_rewrite::refill(self, table, query, changes).await;
+            self.nesting.leave_owner(&mut self.txn, invoker);
+            filled
+        })
+    }
+
+    fn make_hypertable<'a>(&'a mut self, table: &'a TableDef, wanted: &'a NewHypertable) -> BoxFuture<'a, Result<()>> {
+        Box::pin(management::make_hypertable(self, table, wanted))
+    }
+
+    fn commits(&mut self) -> BoxFuture<'_, Commits> {
+        Box::pin(self.nesting.commits(&mut self.txn))
+    }
+
+    fn keep_up(&mut self, work: Upkeep, commits: Commits) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            match work {
+                Upkeep::RebuildKeys => rebuild_former_keys(&self.server, &self.txn, &mut self.client).await,
+                Upkeep::Job(job) => self.run_job(&job, commits).await,
+                Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
+                Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits).await,
+                Upkeep::CheckConfig { owner, check, config } => {
+                    self.check_config(&owner, &check, config.as_deref()).await
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,119 @@
+//! The session's answers to what a write asks of it.
+
+use crate::query;
+use crate::query::calls::served;
+use crate::routines::procedure::trigger::TriggerBody;
+use crate::session::Session;
+use arrow::array::ArrayRef;
+use catalog::FunctionDef;
+use cluster::locks::Mode;
+use datafusion::scalar::ScalarValue;
+use definitions::{Settings, TableDef, TriggerDef};
+use pgcatalog::privileges::HiddenKeys;
+use planner::{Bindable, Engine};
+use service::RowStream;
+use state::Reading;
+use std::sync::Arc;
+use write::{Circumstances, Context, DirectRead, LocalRelations, QueryPlan, Reply, Scope, State, Undo, View};
+
+impl Context for Session {
+    fn state(&mut self) -> &mut State {
+        &mut self.writes
+    }
+
+    fn statement(&self) -> Circumstances {
+        let (is_part, is_last) = (self.nesting.parts.is_running(), self.autocommit.is_untried());
+        Circumstances { reads_committed: self.txn.block.reads_committed(), is_part, is_last }
+    }
+
+    fn settings(&self) -> Settings {
+        self.txn.settings()
+    }
+
+    fn engine(&self) -> Engine {
+        self.txn.engine()
+    }
+
+    fn hidden_keys(&mut self) -> &mut HiddenKeys {
+        &mut self.txn.block.hidden_keys
+    }
+
+    fn refresh(&mut self) -> Reply<'_, ()> {
+        Box::pin(self.txn.refresh())
+    }
+
+    fn sync_within_statement(&mut self) -> Reply<'_, bool> {
+        Box::pin(self.txn.sync_within_statement())
+    }
+
+    fn lock_for_rows<'a>(&'a mut self, table: &'a TableDef, mode: Mode) -> Reply<'a, ()> {
+        Box::pin(self.txn.lock_for_rows(table, mode))
+    }
+
+    fn prepare<'a>(&'a mut self, query: Arc<dyn Bindable>, own: &'a LocalRelations) -> Reply<'a, QueryPlan> {
+        Box::pin(query::prepare_bindable(self, query, own))
+    }
+
+    fn query<'a>(
+        &'a mut self,
+        plan: &'a QueryPlan,
+        params: &'a [ScalarValue],
+        own: &'a LocalRelations,
+        view: View,
+    ) -> Reply<'a, RowStream> {
+        Box::pin(async move {
+            let reading = self.nesting.reading;
+            match view {
+                View::Statement => {}
+                View::OwnWrites => self.nesting.reading = Reading::Latest,
+                View::At(snapshot) => return query::rows_at(self, plan, params, own, snapshot).await,
+            }
+            let rows = query::rows_with(self, plan, params, own).await;
+            self.nesting.reading = reading;
+            Ok(rows?.1)
+        })
+    }
+
+    fn read_directly<'a>(&'a mut self, instead_of: Option<&'a QueryPlan>) -> Reply<'a, DirectRead> {
+        Box::pin(async move {
+            if let Some(query) = instead_of {
+                self.nesting.note_reads(query.prepared.dependencies());
+                self.nesting.check_complete(query.prepared.dependencies())?;
+            }
+            let (reads, (snapshot, own)) = (self.txn.reads().await, self.nesting.snapshot(&mut self.txn).await?);
+            Ok((snapshot, own, reads))
+        })
+    }
+
+    fn scope(&mut self) -> Reply<'_, Scope> {
+        Box::pin(async move {
+            let (context, host) = query::context(self, &Vec::new()).await?;
+            Ok(Scope { around: self.server.engine.surroundings(&context), host })
+        })
+    }
+
+    fn serve<'a>(&'a mut self, scope: &'a Scope, work: Reply<'a, Vec<ArrayRef>>) -> Reply<'a, Vec<ArrayRef>> {
+        Box::pin(served(self, scope.host.downcast_ref().expect("the session has made the scope"), work))
+    }
+
+    fn compile<'a>(
+        &'a mut self,
+        table: &'a TableDef,
+        trigger: &'a TriggerDef,
+        function: &'a Arc<FunctionDef>,
+        command: &'a str,
+    ) -> Reply<'a, Arc<dyn write::TriggerBody>> {
+        Box::pin(async move { Ok(Arc::new(TriggerBody::new(self, table, trigger, function, command).await?) as _) })
+    }
+
+    fn act_as<'a>(&'a mut self, owner: &'a str) -> Reply<'a, Undo> {
+        Box::pin(async move {
+            let invoker = self.nesting.enter_owner(&mut self.txn, owner).await?;
+            let undo = |context: &mut dyn Context| {
+                let Session { nesting, txn, .. } = Session::behind(context);
+                nesting.leave_owner(txn, invoker);
+            };
+            Ok(Box::new(undo) as Undo)
+        })
+    }
+}

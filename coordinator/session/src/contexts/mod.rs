@@ -1,0 +1,5 @@
+//! The session as the crates `ddl` and `write` see it. Each has a trait `Context`, through which it runs queries and routines.
+
+mod for_ddl;
+mod for_writes;
+mod table_rewrite;

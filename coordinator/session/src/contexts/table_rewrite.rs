@@ -1,0 +1,57 @@
+//! Fills a table with the rows of a query on behalf of DDL.
+
+use crate::query;
+use crate::session::Session;
+use catalog::CatalogChange;
+use cluster::locks::Mode;
+use definitions::TableDef;
+use futures::StreamExt;
+use gateway::ingest::ScatteredRows;
+use planner::Bindable;
+use proto::{Error, Result};
+use state::TransactionState;
+use std::sync::Arc;
+use write::RowCoercion;
+
+/// Puts the rows of a query in the place of those that the table has. Returns how many there are.
+///
+/// # Errors
+/// Of the rows, as of an INSERT.
+pub async fn refill(
+    session: &mut Session,
+    table: &TableDef,
+    query: Arc<dyn Bindable>,
+    changes: Vec<CatalogChange>,
+) -> Result<u64> {
+    session.txn.exclude_writers(table, Mode::AccessExclusive).await?;
+    let would_lose = |aggregate: &Arc<definitions::continuous::ContinuousDef>| {
+        aggregate.materialized_only || !aggregate.coverage.archived.is_empty() || aggregate.coverage.kept_from.is_some()
+    };
+    if session.txn.catalog().await.aggregates_over(table.id).any(would_lose) {
+        return Err(Error::unsupported(
+            "rewriting a hypertable whose continuous aggregates have seen retention or are materialized only",
+        )
+        .hint("Create a new hypertable with the definition that you need, and fill it with INSERT … SELECT."));
+    }
+    // It knows the chunks there are now, whose files stay until nobody reads them.
+    let rows = query::rows_of_bindable(session, query, &[]).await?;
+    session.txn.change(CatalogChange::Truncate(table.id)).await?;
+    for change in changes {
+        session.txn.change(change).await?;
+    }
+    let catalog = session.txn.catalog().await;
+    let hypertable = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
+    let count = store_rows(&mut session.txn, hypertable, rows).await?;
+    session.txn.handle().lock().await.flush().await?;
+    Ok(count)
+}
+
+/// Returns how many there are.
+pub async fn store_rows(txn: &mut TransactionState, table: &TableDef, rows: service::RowStream) -> Result<u64> {
+    let (coercion, transaction) = (RowCoercion::new(table, txn.times()?), txn.handle());
+    let (mut rows, mut count) = (ScatteredRows::new(table).gather(rows), 0);
+    while let Some(batch) = rows.next().await {
+        count += transaction.lock().await.write(table, coercion.fit(&batch?)?).await?;
+    }
+    Ok(count)
+}

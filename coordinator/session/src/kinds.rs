@@ -1,0 +1,88 @@
+//! What the syntax of a statement says about its place in a transaction.
+
+use syntax::ast::{AlterTableCmd, ChannelStmt, ColumnChange, DdlStmt, ObjectType, Statement, TransactionStmt};
+
+/// A cancel must not make the client doubt whether a transaction ended.
+pub fn is_interruptible(statement: &Statement) -> bool {
+    !leaves_failed_block(statement)
+}
+
+/// Whether a statement reads, if only the catalog: what a transaction is like cannot be changed behind it.
+pub fn reads(statement: &Statement) -> bool {
+    match statement {
+        Statement::Ddl(ddl) => definition_reads(ddl),
+        Statement::Select(_)
+        | Statement::Copy(_)
+        | Statement::Call(_)
+        | Statement::Explain(_)
+        | Statement::Execute(_)
+        | Statement::DeclareCursor(_)
+        | Statement::ClosePortal(_) => true,
+        other => other.is_write(),
+    }
+}
+
+/// In PostgreSQL, every definition reads. The others stay exempt, because earlier releases accepted SET TRANSACTION after them.
+fn definition_reads(ddl: &DdlStmt) -> bool {
+    use AlterTableCmd::{AlterColumn, AlterConstraint, RelOptions, SetTablespace, Storage};
+    use ColumnChange::{DropIdentity, SetIdentity};
+    match ddl {
+        DdlStmt::CreateTable(_)
+        | DdlStmt::Truncate(_)
+        | DdlStmt::Index(_)
+        | DdlStmt::CreateTrig(_)
+        | DdlStmt::CreateEnum { .. }
+        | DdlStmt::CreateRange { .. }
+        | DdlStmt::AlterEnum { .. }
+        | DdlStmt::AlterFunction { .. }
+        | DdlStmt::CreateSchema(_)
+        | DdlStmt::CreateExtension(_)
+        | DdlStmt::CreateRole(_)
+        | DdlStmt::AlterRole { .. }
+        | DdlStmt::AlterRoleSet { .. }
+        | DdlStmt::CreatePolicy { .. }
+        | DdlStmt::AlterPolicy { .. } => true,
+        DdlStmt::Drop(drop) => !matches!(drop.kind, ObjectType::Routine | ObjectType::Tablespace),
+        DdlStmt::Comment(comment) => {
+            !comment.kind.is_routine() && !matches!(comment.kind, ObjectType::Trigger | ObjectType::Constraint)
+        }
+        DdlStmt::AlterObject(alter) => alter.kind.is_routine() || alter.kind == ObjectType::Schema,
+        DdlStmt::AlterTable(alter) if alter.kind == ObjectType::Table => {
+            alter.commands.iter().all(|command| match command {
+                AlterColumn { change, .. } => {
+                    !matches!(change, ColumnChange::Storage | SetIdentity { .. } | DropIdentity { .. })
+                }
+                other => {
+                    !matches!(other, RelOptions { .. } | Storage { .. } | SetTablespace(_) | AlterConstraint { .. })
+                }
+            })
+        }
+        DdlStmt::View(view) => !view.materialized,
+        DdlStmt::CreateFunction(create) => !create.is_procedure,
+        _ => false,
+    }
+}
+
+/// What a failed block still accepts: its end, and the way back to a savepoint.
+pub fn leaves_failed_block(statement: &Statement) -> bool {
+    matches!(
+        statement,
+        Statement::Transaction(
+            TransactionStmt::Commit { .. } | TransactionStmt::Rollback { .. } | TransactionStmt::RollbackTo(_)
+        )
+    )
+}
+
+/// The action of a statement that changes what the session keeps. Another role's code must not do that.
+pub fn changes_session(statement: &Statement) -> Option<&'static str> {
+    Some(match statement {
+        Statement::Prepare(_) => "execute PREPARE",
+        Statement::Deallocate(_) => "execute DEALLOCATE",
+        Statement::Discard(_) => "execute DISCARD",
+        Statement::ClosePortal(_) => "execute CLOSE",
+        Statement::DeclareCursor(declare) if declare.hold => "create a cursor WITH HOLD",
+        Statement::Channel(ChannelStmt::Listen(_)) => "execute LISTEN",
+        Statement::Channel(ChannelStmt::Unlisten(_)) => "execute UNLISTEN",
+        _ => return None,
+    })
+}

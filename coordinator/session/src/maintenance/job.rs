@@ -1,0 +1,165 @@
+//! What jobs do in a session: one of their own, or that of whoever calls `run_job`. In both they run as their owner.
+
+use crate::routines::call_by_name;
+use crate::session::Session;
+use catalog::{Action, Age, CatalogChange, Job};
+use cluster::locks::{Mode, Object, Term, Wanted};
+use datafusion::common::ScalarValue;
+use ddl::{Commits, Refresh};
+use futures::future::BoxFuture;
+use gateway::Cluster;
+use gateway::Locks;
+use jobs::{JobRunner, Success, due_chunks};
+use proto::{Error, Result, SqlState, TimeRanges};
+use service::Startup;
+use state::ServerState;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+use types::PgType;
+
+pub struct JobSessions {
+    pub server: Arc<ServerState>,
+    /// The leader's own. A job never moves to another lease.
+    pub cluster: Arc<Cluster>,
+}
+
+impl JobRunner for JobSessions {
+    fn run<'a>(&'a self, job: &'a Job, success: Success<'a>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (terminated, catalog) = (CancellationToken::new(), self.cluster.catalog());
+            let Some((database, owner)) = catalog.job_owner(job) else { return Ok(()) };
+            let registration = self.server.cancels.register(4, terminated.clone());
+            let startup = Startup {
+                user: owner.clone(),
+                database: database.clone(),
+                options: BTreeMap::from([("application_name".to_owned(), job.application_name())]),
+                origin: Default::default(),
+                pid: registration.pid,
+            };
+            let mut session = Session::open(&self.server, Arc::default(), &self.cluster, startup)?;
+            session.txn.refresh().await?;
+            session.enter();
+            session.txn.note_activity(&format!("CALL run_job({})", job.id));
+            let run = async {
+                session.run_job(job, Commits::AsItGoes).await?;
+                session.txn.change(success()).await
+            };
+            let done = terminated.run_until_cancelled(run).await.unwrap_or_else(|| {
+                Err(Error::new(SqlState::ADMIN_SHUTDOWN, "terminating connection due to administrator command"))
+            });
+            Box::pin(session.finish(done)).await
+        })
+    }
+}
+
+/// A lock that outlasts transactions. It is given back also when the run is cancelled.
+struct Turn<'a>(&'a Locks, Wanted);
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        let Turn(locks, held) = self;
+        locks.release(held.owner, &held.object, held.mode, held.term);
+    }
+}
+
+impl Session {
+    /// Runs the job as its owner.
+    pub async fn run_job(&mut self, job: &Job, commits: Commits) -> Result<()> {
+        let catalog = self.txn.catalog().await;
+        let Some((_, owner)) = catalog.job_owner(job) else { return Ok(()) };
+        let invoker = self.nesting.enter_owner(&mut self.txn, owner).await?;
+        let done = self.run_in_turn(job, commits).await;
+        self.nesting.leave_owner(&mut self.txn, invoker);
+        done
+    }
+
+    /// Waits for another session that runs the job. The next run waits for the last of this one's transactions.
+    async fn run_in_turn(&mut self, job: &Job, commits: Commits) -> Result<()> {
+        let locks = Arc::clone(self.txn.cluster.locks());
+        let (owner, object) = (self.txn.lock_owner(), Object::Job(job.id));
+        let wanted = Wanted { owner, object, mode: Mode::Exclusive, term: Term::Session };
+        let term = self.txn.term().await;
+        locks.acquire(Wanted { term, ..wanted.clone() }, self.txn.lock_timeout()).await?;
+        locks.acquire(wanted.clone(), None).await?;
+        let _turn = Turn(&locks, wanted.clone());
+        self.run_action(job, commits).await?;
+        let term = self.txn.term().await;
+        locks.acquire(Wanted { term, ..wanted }, None).await
+    }
+
+    async fn run_action(&mut self, job: &Job, commits: Commits) -> Result<()> {
+        let catalog = self.txn.catalog().await;
+        self.txn.cluster.check_clock(self.txn.block.now_us)?;
+        match &job.action {
+            Action::Backup(policy) => Arc::clone(&self.txn.cluster).run_backup(job, policy).await,
+            Action::Call(call) => {
+                let arguments =
+                    vec![(PgType::Int4, ScalarValue::Int32(Some(job.id as i32))), jsonb(call.config.as_deref())];
+                let outer = std::mem::replace(&mut self.nesting.may_commit, commits == Commits::AsItGoes);
+                let called = Box::pin(call_by_name(self, &(call.schema.clone(), call.name.clone()), arguments)).await;
+                self.nesting.may_commit = outer;
+                called.map(drop)
+            }
+            Action::Refresh { start, end, .. } => {
+                let Some(aggregate) = job.table.and_then(|partials| catalog.aggregate_in(partials)) else {
+                    return Ok(());
+                };
+                let now = self.now_of(job, start.or(*end)).await?;
+                let window = TimeRanges::between(
+                    start.map_or(i64::MIN, |age| age.before(now)),
+                    end.map_or(i64::MAX, |age| age.before(now)),
+                );
+                self.refresh_aggregate(
+                    Refresh { view: aggregate.view, window: aggregate.bucket.buckets_within(&window), force: false },
+                    commits,
+                )
+                .await
+            }
+            Action::Retention(age) => {
+                let (table, chunks) = due_chunks(&catalog, job, self.now_of(job, Some(*age)).await?)?;
+                self.drop_chunks(table.id, &chunks, commits).await
+            }
+            Action::Compression(age) => {
+                let (table, chunks) = due_chunks(&catalog, job, self.now_of(job, Some(*age)).await?)?;
+                for chunk in chunks {
+                    self.txn.cluster.nodes().seal(&chunk, &table.layout()).await?;
+                    self.txn
+                        .change(CatalogChange::MarkChunk { table: table.id, chunk: chunk.id, compressed: true })
+                        .await?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// What a policy counts such an age from.
+    async fn now_of(&mut self, job: &Job, age: Option<Age>) -> Result<i64> {
+        if !matches!(age, Some(Age::Units(_))) {
+            return Ok(self.txn.block.now_us);
+        }
+        let catalog = self.txn.catalog().await;
+        let function =
+            job.table.and_then(|table| catalog.table_by_id(table)?.hypertable.as_ref()?.integer_now.as_ref());
+        let function =
+            function.ok_or_else(|| Error::new(SqlState::UNDEFINED_FUNCTION, "integer_now function not set"))?;
+        let columns = Box::pin(call_by_name(self, function, Vec::new())).await?;
+        let now = columns.first().and_then(|values| definitions::continuous::times_of(values).ok()?.iter().next()?);
+        now.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "the integer_now function returned no time"))
+    }
+
+    /// Has a job's check function look at its configuration, as the job's owner.
+    ///
+    /// # Errors
+    /// What that raises.
+    pub async fn check_config(&mut self, owner: &str, check: &(String, String), config: Option<&str>) -> Result<()> {
+        let invoker = self.nesting.enter_owner(&mut self.txn, owner).await?;
+        let checked = Box::pin(call_by_name(self, check, vec![jsonb(config)])).await;
+        self.nesting.leave_owner(&mut self.txn, invoker);
+        checked.map(drop)
+    }
+}
+
+fn jsonb(config: Option<&str>) -> (PgType, ScalarValue) {
+    (PgType::Jsonb, ScalarValue::Utf8(config.map(str::to_owned)))
+}

@@ -1,0 +1,272 @@
+//! The session as the wire talks to it: parse, prepare, execute, sync.
+//!
+//! `failover` repeats the `execution` of a statement that has lost its lease, and `measure` times it. `points` takes columns that come
+//! without a statement.
+
+mod execution;
+mod failover;
+mod measure;
+mod points;
+
+use crate::parse_memory::{BLOCKING_BYTES_MIN, parse_counted, reserve};
+use crate::query::endpoints;
+use crate::session::Session;
+use crate::statements::cache::{Cacheable, parsed_of};
+use crate::statements::prepared;
+use crate::{dml, kinds};
+use datafusion::scalar::ScalarValue;
+use execution::placed;
+use futures::future::BoxFuture;
+use planner::{Memory, TextForm};
+use proto::{Result, SqlState};
+use registry::failover::{explained, is_lease_lost, unless_ended};
+use resources::interrupt;
+use service::{
+    BatchSink, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings, Prepared,
+    SqlSession, Statement, Statements, TcpSettings, TransactionStatus,
+};
+use state::{BlockState, Freshness, ServerState, check_carried};
+use std::sync::Arc;
+use std::time::Duration;
+use syntax::ast::FetchDirection;
+use tokio_util::sync::CancellationToken;
+use types::{PgType, TimeContext};
+
+impl SqlSession for Session {
+    fn ended(&self) -> CancellationToken {
+        self.client.presence.ended.clone()
+    }
+
+    fn parse(&mut self, sql: &str) -> Result<Vec<Statement>> {
+        let mut cache_key = self.protocol.statement_cache.look_up(&self.txn, sql);
+        if let Some(cache_key) = cache_key.take_if(|cache_key| cache_key.any_shape().is_some()) {
+            let text = sql.trim().trim_end_matches(';').into();
+            return Ok(vec![Statement { text, interruptible: true, body: Some(Arc::new(cache_key)) }]);
+        }
+        let parsed = parse_counted(&self.server.engine, sql)?;
+        for message in parsed.iter().flat_map(|parsed| &parsed.truncations) {
+            self.client.notice(&self.txn, Notice { code: SqlState::new("42622"), ..Notice::notice(message) });
+        }
+        cache_key = cache_key.filter(|_| parsed.len() == 1);
+        let statements = parsed.into_iter().map(|parsed| Statement {
+            text: syntax::without_passwords(&parsed.text).into(),
+            interruptible: kinds::is_interruptible(&parsed.statement),
+            body: Some(match cache_key.take() {
+                Some(cache_key) => Arc::new(Cacheable { parsed: Arc::new(parsed), cache_key }),
+                None => Arc::new(parsed),
+            }),
+        });
+        Ok(statements.collect())
+    }
+
+    fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>> {
+        self.txn.failover.freshness = Freshness::Stale;
+        boxed_for(reserve_for(&self.server, statement), self.prepare_with_failover(statement, param_types))
+    }
+
+    fn renewed_type(&self, ty: &PgType) -> Option<PgType> {
+        prepared::renewed_type(&self.txn, ty)
+    }
+
+    fn allow_dictionaries(&mut self) {
+        self.protocol.texts = TextForm::Any;
+    }
+
+    fn announce_pipelined(&mut self) {
+        if self.txn.failover.freshness == Freshness::Prepared {
+            self.txn.failover.freshness = Freshness::Fresh;
+        }
+    }
+
+    fn execute<'a>(&'a mut self, prepared: &'a Prepared, params: Vec<ScalarValue>) -> BoxFuture<'a, Result<Outcome>> {
+        boxed_for(reserve_for(&self.server, &prepared.statement), self.execute_with_failover(prepared, params))
+    }
+
+    fn publish_endpoints(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
+        Box::pin(async move { endpoints::publish(&self.txn, self.protocol.direct_rows.take()?, wanted).await })
+    }
+
+    fn ingest<'a>(
+        &'a mut self,
+        schema: Option<&'a str>,
+        table: &'a str,
+        columns: Vec<String>,
+    ) -> BoxFuture<'a, Result<Box<dyn BatchSink>>> {
+        Box::pin(self.open_columns(schema, table, columns))
+    }
+
+    fn points(&mut self) -> Result<&mut dyn service::PointTables> {
+        Ok(self)
+    }
+
+    fn gather<'a>(
+        &'a mut self,
+        prepared: &'a Prepared,
+        params: &'a [ScalarValue],
+    ) -> BoxFuture<'a, Result<Option<Gathered>>> {
+        Box::pin(async move {
+            match dml::insert_batching::gather(self, prepared, params).await {
+                // Without a transaction, it has found no lease.
+                Err(error) if self.txn.open.is_some() => Err(explained(&self.txn.cluster, error).await),
+                gathered => gathered,
+            }
+        })
+    }
+
+    fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let cluster = Arc::clone(&self.txn.cluster);
+            unless_ended(&cluster, dml::insert_batching::write(self)).await.map_err(|error| placed(&self.txn, error))
+        })
+    }
+
+    fn announce_sync(&mut self) {
+        self.autocommit.announce(&self.txn);
+    }
+
+    fn sync_alone(&mut self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let is_repeatable = self.txn.failover.is_repeatable;
+            let committed = self.commit_implicit().await;
+            match self.autocommit.end(committed) {
+                Err(error) if is_repeatable && is_lease_lost(&error) => Ok(false),
+                ended => ended,
+            }
+        })
+    }
+
+    fn sync(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.end_statements())
+    }
+
+    fn fail(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(self.fail_statement())
+    }
+
+    fn take_committed(&mut self) -> bool {
+        std::mem::take(&mut self.txn.failover.may_have_committed)
+    }
+
+    fn transaction_status(&self) -> TransactionStatus {
+        match self.txn.block.state {
+            BlockState::Idle | BlockState::Implicit => TransactionStatus::Idle,
+            BlockState::Open => TransactionStatus::Block,
+            BlockState::Failed => TransactionStatus::Failed,
+        }
+    }
+
+    fn savepoint_generation(&self) -> u64 {
+        self.txn.block.savepoint_generation()
+    }
+
+    fn is_alive(&self, generation: u64) -> bool {
+        self.txn.block.is_alive(generation)
+    }
+
+    fn statements(&mut self) -> &mut Statements {
+        &mut self.client.statements
+    }
+
+    fn execute_cursor<'a>(
+        &'a mut self,
+        name: &'a str,
+        rows_max: Option<u64>,
+    ) -> BoxFuture<'a, Result<Option<Outcome>>> {
+        Box::pin(async move {
+            if self.cursors.columns(name).is_none() {
+                return Ok(None);
+            }
+            self.txn.block.check_usable()?;
+            let direction = FetchDirection::Forward(rows_max.unwrap_or(u64::MAX));
+            self.cursors.for_reading(&mut self.txn, &mut self.client, name).fetch(name, direction).await.map(Some)
+        })
+    }
+
+    fn own_settings(&self) -> OwnSettings {
+        self.txn.variables.all_own().clone()
+    }
+
+    fn replace_own_settings(&mut self, settings: &OwnSettings) -> Result<()> {
+        if self.txn.variables.all_own() != settings {
+            let catalog = self.server.registry.latest()?.catalog();
+            check_carried(&catalog, &self.txn.login_user, settings)?;
+            self.txn.variables.set_all_own(settings.clone());
+            self.txn.note_superuser(&catalog);
+        }
+        Ok(())
+    }
+
+    fn close_cursor(&mut self, name: &str) {
+        // Closing what does not exist is no error on the wire.
+        let _ = self.cursors.close(name);
+    }
+
+    fn cursor_columns(&self, name: &str) -> Option<Vec<OutputColumn>> {
+        self.cursors.columns(name)
+    }
+
+    fn deliver_to(&mut self, inbox: Arc<Inbox>) {
+        self.client.subscription.deliver_to(inbox);
+    }
+
+    fn take_notices(&mut self) -> Vec<Notice> {
+        let late = std::mem::take(&mut *self.client.late_notices.lock());
+        late.into_iter().for_each(|notice| self.client.notice(&self.txn, notice));
+        std::mem::take(&mut self.client.notices)
+    }
+
+    fn take_parameter_changes(&mut self) -> Vec<(String, String)> {
+        let changes = match &self.protocol.told {
+            Some(told) => self.txn.variables.reported_changes(told),
+            None => self.txn.variables.reported(),
+        };
+        if self.protocol.told.is_none() || !changes.is_empty() {
+            self.protocol.told = Some(self.txn.variables.clone());
+        }
+        changes
+    }
+
+    fn spool(&self) -> resources::Spool {
+        self.txn.spool()
+    }
+
+    fn time_context(&self) -> TimeContext {
+        // SET let no zone in that cannot be read.
+        self.txn.times().unwrap_or(TimeContext::UTC)
+    }
+
+    fn tcp_settings(&self) -> TcpSettings {
+        self.txn.variables.tcp_settings()
+    }
+
+    fn idle_timeout(&self) -> Option<Duration> {
+        self.txn.variables.idle_timeout(self.transaction_status() != TransactionStatus::Idle)
+    }
+
+    fn statement_timeout(&self) -> Option<Duration> {
+        self.txn.variables.statement_timeout()
+    }
+
+    fn close(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(self.clean_up())
+    }
+}
+
+/// A long statement needs its memory reserved. A very long one takes so long between two waits that other tasks must leave its thread.
+fn boxed_for<'a, T: Send + 'a>(
+    memory: Result<Option<Memory>>,
+    work: impl Future<Output = Result<T>> + Send + 'a,
+) -> BoxFuture<'a, Result<T>> {
+    let work = Box::pin(work);
+    match memory.transpose() {
+        None => work,
+        Some(memory) => Box::pin(async move {
+            let memory = memory?;
+            if memory.bytes() < BLOCKING_BYTES_MIN { work.await } else { interrupt::blocking_future(work).await }
+        }),
+    }
+}
+
+fn reserve_for(server: &ServerState, statement: &Statement) -> Result<Option<Memory>> {
+    parsed_of(statement).map_or(Ok(None), |parsed| reserve(&parsed, &server.engine))
+}

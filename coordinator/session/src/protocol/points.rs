@@ -1,0 +1,166 @@
+//! Columns that come without a statement, and the tables of points that agents write to.
+
+use crate::query;
+use crate::session::Session;
+use crate::statements::copy;
+use arrow::array::{ArrayRef, StringArray};
+use binder::BoundQuery;
+use catalog::Relation;
+use cluster::locks::Mode;
+use datafusion::common::utils::SingleRowListArrayBuilder;
+use datafusion::scalar::ScalarValue;
+use definitions::TableDef;
+use futures::future::BoxFuture;
+use proto::{Error, Result, Shortcuts, SqlState};
+use registry::failover::{guarded_batches, unless_ended};
+use service::{BatchSink, OutputColumn, PointTables, PointTarget, RowStream, SeriesQuery};
+use state::TransactionState;
+use std::sync::Arc;
+use tree::{ArrayTest, Body, Builder, Coercion, Comparison, Distinct, Expr, ExprKind, FromItem, RelationName};
+use types::PgType;
+
+impl PointTables for Session {
+    fn column_names<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            self.begin_call().await?;
+            let catalog = self.txn.catalog().await;
+            let found = self.txn.find(&catalog, &(Some(schema.to_owned()), table.to_owned()));
+            Ok(match found.filter(|found| !catalog.belongs_to_stranger(self.txn.current_user(), *found)) {
+                Some(Relation::Table(table)) => table.columns.iter().map(|column| column.name.clone()).collect(),
+                _ => Vec::new(),
+            })
+        })
+    }
+
+    fn writable_columns<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
+        Box::pin(async move { Ok(self.open_trusted(schema, table, Vec::new(), None).await?.columns().to_vec()) })
+    }
+
+    fn check_owner<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.begin_call().await?;
+            check_trusted_target(&mut self.txn, &(Some(schema.to_owned()), table.to_owned())).await
+        })
+    }
+
+    fn begin_adding_columns(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.begin_call().await?;
+            self.txn.block.ddl_mode_max = Some(Mode::ShareUpdateExclusive);
+            Ok(())
+        })
+    }
+
+    fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>> {
+        Box::pin(
+            async move { self.open_trusted(target.schema, &target.table, target.columns.clone(), Some(&target)).await },
+        )
+    }
+
+    fn allowed_shortcuts(&mut self) -> Result<Shortcuts> {
+        Ok(self.txn.shortcuts())
+    }
+
+    fn new_series_per_hour(&mut self) -> Option<u32> {
+        self.txn.variables.raw(settings::NEW_SERIES_PER_HOUR).parse().ok()
+    }
+
+    fn stored_series(&mut self, wanted: SeriesQuery) -> BoxFuture<'_, Result<RowStream>> {
+        Box::pin(async move {
+            self.begin_call().await?;
+            let name = (Some(wanted.schema.to_owned()), wanted.table.clone());
+            let table = write::Target::of_copy(self, &name).await?.table;
+            let (bound, params) = series_query(&table, wanted)?;
+            query::rows_of_bindable(self, Arc::new(bound), &params).await
+        })
+    }
+}
+
+impl Session {
+    async fn begin_call(&mut self) -> Result<()> {
+        self.txn.block.check_usable()?;
+        self.txn.catch_up(&self.client, &mut self.writes).await?;
+        self.txn.refresh().await?;
+        self.enter();
+        Ok(())
+    }
+
+    pub async fn open_columns(
+        &mut self,
+        schema: Option<&str>,
+        table: &str,
+        columns: Vec<String>,
+    ) -> Result<Box<dyn BatchSink>> {
+        self.begin_call().await?;
+        self.open_sink(&(schema.map(str::to_owned), table.to_owned()), columns, None).await
+    }
+
+    async fn open_trusted(
+        &mut self,
+        schema: &str,
+        table: &str,
+        columns: Vec<String>,
+        points: Option<&PointTarget>,
+    ) -> Result<Box<dyn BatchSink>> {
+        self.begin_call().await?;
+        let name = (Some(schema.to_owned()), table.to_owned());
+        check_trusted_target(&mut self.txn, &name).await?;
+        let sink = self.open_sink(&name, columns, points).await?;
+        // The table may have changed while its lock was awaited.
+        check_trusted_target(&mut self.txn, &name).await?;
+        Ok(sink)
+    }
+
+    async fn open_sink(
+        &mut self,
+        name: &(Option<String>, String),
+        columns: Vec<String>,
+        points: Option<&PointTarget>,
+    ) -> Result<Box<dyn BatchSink>> {
+        let text = Arc::<str>::from(format!("COPY {} FROM STDIN (columns)", pgcatalog::quote_ident(&name.1)));
+        self.txn.note_activity(&text);
+        let execution = self.client.start_execution(&self.txn, &text);
+        let cluster = Arc::clone(&self.txn.cluster);
+        let sink = unless_ended(&cluster, copy::columns_in(self, name, columns, points)).await?;
+        let sink = guarded_batches(&cluster, sink);
+        Ok(match execution {
+            Some(execution) => execution.follow_batches(sink),
+            None => sink,
+        })
+    }
+}
+
+/// `SELECT DISTINCT series FROM table WHERE time >= $1 AND series = ANY ($2)`, and its parameters.
+fn series_query(table: &TableDef, wanted: SeriesQuery) -> Result<(BoundQuery, Vec<ScalarValue>)> {
+    let mut builder = Builder::default();
+    let row = table.columns.iter().map(|column| builder.column(&column.name, column.ty.clone())).collect::<Vec<_>>();
+    let read = |name: &str, ty: PgType| match row.iter().find(|column| column.name == name) {
+        Some(column) if column.ty.same_as(&ty) => Ok(column.read()),
+        Some(column) => Ok(Expr::new(ty, ExprKind::Cast(Box::new(column.read()), Coercion::Explicit))),
+        None => Err(Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"))),
+    };
+    let (series, time) = (read(wanted.series_column, PgType::Text)?, read(wanted.time_column, PgType::Timestamptz)?);
+    let mut parameters = vec![PgType::Timestamptz, PgType::Array(Box::new(PgType::Text))];
+    let parameter = |at: usize| Box::new(Expr::new(parameters[at].clone(), ExprKind::Parameter(at)));
+    let since = ScalarValue::from(wanted.since_us).cast_to(&PgType::Timestamptz.arrow());
+    let mut values = vec![since.map_err(::functions::error::to_error)?];
+    let mut conditions = vec![ExprKind::Compare { left: Box::new(time), op: Comparison::GtEq, right: parameter(0) }];
+    if let Some(among) = wanted.among {
+        let (value, op) = (Box::new(series.clone()), ArrayTest::Compare(Comparison::Eq));
+        conditions.push(ExprKind::Quantified { value, op, all: false, array: parameter(1) });
+        values.push(SingleRowListArrayBuilder::new(Arc::new(StringArray::from(among)) as ArrayRef).build_list_scalar());
+    }
+    let from = FromItem::relation(&table.name, RelationName::unchecked(table.id), row);
+    let filter = Expr::all(conditions.into_iter().map(Expr::condition).collect());
+    let mut query = builder.select(vec![series], Some(from), Some(filter));
+    if let Body::Select(select) = &mut query.body {
+        select.distinct = Distinct::All;
+    }
+    parameters.truncate(values.len());
+    Ok((BoundQuery { parameters, ..BoundQuery::of(query) }, values))
+}
+
+async fn check_trusted_target(txn: &mut TransactionState, name: &(Option<String>, String)) -> Result<()> {
+    let catalog = txn.catalog().await;
+    txn.find(&catalog, name).map_or(Ok(()), |found| catalog.check_trusted_target(txn.current_user(), found))
+}

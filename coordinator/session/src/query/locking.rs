@@ -1,0 +1,421 @@
+//! SELECT … FOR UPDATE and FOR SHARE: the rows are read with their addresses, locked on their nodes until the transaction
+//! ends, and shown then. Who meets one that another transaction holds waits, as a statement that writes does (`state::Start`).
+//!
+//! This is the way of an outermost query over tables and simple views. All other plans lock their rows through `lock_calls`.
+
+use super::locked_keys::LockedKeys;
+use super::row_locks::{found_addresses, lock_rows, row_is_held, unless_held};
+use crate::query;
+use crate::renewal::Renewal;
+use crate::session::Session;
+use arrow::array::{RecordBatch, UInt32Array};
+use arrow::compute::take_record_batch;
+use binder::{BoundLocking, Environment, RowsCount, Variables, Waiting, bind_locking};
+use cluster::locks::Mode;
+use datafusion::scalar::ScalarValue;
+use futures::StreamExt;
+use gateway::ingest::Addresses;
+use gateway::{RowName, RowTurn};
+use planner::target::ADDRESS;
+use planner::{Bindable, ForClient};
+use proto::{ColumnId, Error, Result, Shortcut, SqlState, WriteKind};
+use resources::Spool;
+use service::{Outcome, OutputColumn, Tag};
+use state::{Opened, Scan, Sources, Start, TransactionState};
+use std::collections::HashSet;
+use std::sync::Arc;
+use syntax::ast::{LockClauseStrength, SelectStmt};
+use tree::LockStrength;
+use types::PgType;
+use write::{Basis, LocalRelations, QueryPlan, Target, identity_columns, is_unchanged};
+
+/// After so many waits for keys, a statement keeps each key that it gets, so that a stream of referring rows cannot starve it.
+const KEY_WAITS_MAX: usize = 8;
+
+pub struct LockingPlan {
+    /// After the columns that were asked for come the addresses of each target's rows.
+    query: QueryPlan,
+    /// How many columns come before them.
+    shown_count: usize,
+    targets: Vec<(Target, WriteKind)>,
+    waiting: Waiting,
+    /// For a cursor: the columns of each target that the query gives after all addresses.
+    identities: Option<Vec<Vec<ColumnId>>>,
+    /// They come last in the query.
+    keys: LockedKeys,
+    basis: Basis,
+    variables: Arc<Variables>,
+    renewal: Renewal<LockingPlan>,
+}
+
+impl LockingPlan {
+    pub fn params(&self) -> Vec<PgType> {
+        self.query.params()
+    }
+
+    /// Whether it skips rows at which another statement has the turn, without asking their nodes.
+    fn skips_by_turns(&self, txn: &TransactionState) -> bool {
+        txn.variables.shortcuts().allows(Shortcut::RowQueues)
+            && matches!((self.waiting, &self.targets[..]), (Waiting::Skip { .. }, [(_, WriteKind::Lock)]))
+    }
+
+    pub fn columns(&self) -> Vec<OutputColumn> {
+        self.query.columns().into_iter().take(self.shown_count).collect()
+    }
+}
+
+/// `None` when the query is to be planned as any other.
+///
+/// # Errors
+/// `0A000` for what has no rows of a table to lock; `42501` without the right to change them.
+pub async fn prepare(
+    session: &mut Session,
+    query: &SelectStmt,
+    declared: &[Option<PgType>],
+    variables: &Arc<Variables>,
+) -> Result<Option<LockingPlan>> {
+    prepare_for(session, query, declared, variables, false).await
+}
+
+async fn prepare_for(
+    session: &mut Session,
+    query: &SelectStmt,
+    declared: &[Option<PgType>],
+    variables: &Arc<Variables>,
+    is_cursor: bool,
+) -> Result<Option<LockingPlan>> {
+    if query.locks.is_empty() {
+        return Ok(None);
+    }
+    let bind = |environment: &Environment| bind_locking(query, declared, &Environment { variables, ..*environment });
+    let (Some(BoundLocking { query: mut bound, targets, waiting }), basis) =
+        Box::pin(write::bound(session, bind)).await?
+    else {
+        return Ok(None);
+    };
+    // The rows that OFFSET passes over are locked too, and the query would not give them.
+    if bound.query.offset.is_some() && !is_cursor {
+        return Ok(None);
+    }
+    let catalog = session.txn.catalog().await;
+    let basis = basis.with_time(bound.reads_zone, bound.reads_clock);
+    let targets = targets.iter().map(|(target, strength)| {
+        let kind = if *strength == LockStrength::Share { WriteKind::Share } else { WriteKind::Lock };
+        Ok((Target::of(&catalog, target)?, kind))
+    });
+    let targets = targets.collect::<Result<Vec<_>>>()?;
+    let shown_count = bound.query.columns.len() - ADDRESS.len() * targets.len();
+    let identities = is_cursor.then(|| {
+        let identities = targets.iter().map(|(target, _)| {
+            // The query does not have the columns of a table below a view.
+            let ids =
+                if target.reader() == tree::Reader::Session { identity_columns(&target.table) } else { Vec::new() };
+            bound.add_outputs(write::columns(&target.table, &target.columns, &ids));
+            ids
+        });
+        identities.collect()
+    });
+    let mut keys = LockedKeys::default();
+    let spares_keys = query.locks.iter().any(|lock| lock.strength == LockClauseStrength::NoKeyUpdate);
+    for (target, _) in targets.iter().filter(|(_, kind)| *kind == WriteKind::Lock && !spares_keys) {
+        keys.add(&catalog, target, &mut bound);
+    }
+    let bound: Arc<dyn Bindable> = if variables.is_empty() { Arc::new(ForClient(bound)) } else { Arc::new(bound) };
+    let own = relations(session, &targets).await?;
+    let query = query::prepare_bindable(session, bound, &own).await?;
+    Ok(Some(LockingPlan {
+        query,
+        shown_count,
+        targets,
+        waiting,
+        identities,
+        keys,
+        basis,
+        variables: Arc::clone(variables),
+        renewal: Renewal::default(),
+    }))
+}
+
+/// `None` where there is no count, or it is NULL. `clause` is LIMIT or OFFSET, and `code` that of its error.
+fn count_of(count: RowsCount, params: &[ScalarValue], clause: &str, code: &'static str) -> Result<Option<u64>> {
+    let count = match count {
+        RowsCount::Absent => None,
+        RowsCount::Known(count) => Some(count),
+        RowsCount::Parameter(at) => match params.get(at).map(|value| value.cast_to(&PgType::Int8.arrow())) {
+            Some(Ok(ScalarValue::Int64(count))) => count,
+            _ => return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("{clause} must be a number"))),
+        },
+    };
+    let negative = |_| Error::new(SqlState::new(code), format!("{clause} must not be negative"));
+    count.map(|count| u64::try_from(count).map_err(negative)).transpose()
+}
+
+/// # Errors
+/// `55P03` for NOWAIT; `40001`, `40P01`, and those of the query.
+pub async fn run(
+    session: &mut Session,
+    query: &SelectStmt,
+    plan: &LockingPlan,
+    params: &[ScalarValue],
+) -> Result<Outcome> {
+    let rows = locked_rows(session, query, plan, params).await?;
+    let places = (0..plan.shown_count).collect::<Vec<_>>();
+    let shown =
+        move |batch: Result<RecordBatch>| batch?.project(&places).map_err(|error| Error::internal(error.to_string()));
+    Ok(Outcome::Rows {
+        columns: plan.columns().into(),
+        stream: rows.batches().into_stream().map(shown).boxed(),
+        tag: Tag::Counted("SELECT".into()),
+    })
+}
+
+/// Locks all rows of a cursor's query. `None` if it locks none, or is of a kind whose rows cannot be locked.
+///
+/// # Errors
+/// As [`prepare`] and [`run`].
+pub async fn open(
+    session: &mut Session,
+    query: &SelectStmt,
+    types: Vec<PgType>,
+    variables: &Arc<Variables>,
+    params: &[ScalarValue],
+) -> Result<Option<Opened>> {
+    let declared = types.into_iter().map(Some).collect::<Vec<_>>();
+    let plan = match prepare_for(session, query, &declared, variables, true).await {
+        Ok(Some(plan)) => plan,
+        Err(error) if error.code != SqlState::FEATURE_NOT_SUPPORTED => return Err(error),
+        _ => return Ok(None),
+    };
+    let rows = locked_rows(session, query, &plan, params).await?;
+    let (mut scans, mut positions) = (Vec::new(), plan.shown_count + plan.targets.len() * ADDRESS.len()..);
+    for (number, ids) in plan.identities.iter().flatten().enumerate() {
+        let (table, address) = (plan.targets[number].0.table.id, Some(plan.shown_count + number * ADDRESS.len()));
+        scans.push(Scan {
+            table,
+            columns: ids.iter().copied().zip(&mut positions).collect(),
+            address,
+            updated_in: None,
+        });
+    }
+    let sources = Sources::of_locked(&mut session.txn, query, scans, &rows).await?;
+    Ok(Some(Opened { columns: plan.columns().into(), stream: rows.batches().into_stream(), sources }))
+}
+
+async fn locked_rows(
+    session: &mut Session,
+    query: &SelectStmt,
+    plan: &LockingPlan,
+    params: &[ScalarValue],
+) -> Result<Spool> {
+    let shares = plan.targets.iter().all(|(_, kind)| *kind == WriteKind::Share);
+    session.txn.check_writable(if shares { "SELECT FOR SHARE" } else { "SELECT FOR UPDATE" })?;
+    for (target, _) in &plan.targets {
+        target.lock(session, Mode::RowShare).await?;
+    }
+    let mut start = Start::from_here(&mut session.txn, &session.client, &session.nesting, false).await?;
+    let (mut current, mut waits_count) = (plan.renewal.take(), 0);
+    let locked = loop {
+        current = renewed(session, query, plan, current).await?;
+        let plan = current.as_ref().unwrap_or(plan);
+        let locked = match attempt(session, plan, params).await {
+            Ok(locked) => locked,
+            Err(error) => {
+                start.again(&mut session.txn, &mut session.client, error, false).await?;
+                continue;
+            }
+        };
+        let busy = match (plan.keys.try_lock(&mut session.txn, &locked).await?, plan.waiting) {
+            (None, _) | (_, Waiting::Skip { .. }) => break locked,
+            (Some(_), Waiting::NoWait) => return Err(row_is_held(&plan.targets[0].0.table)),
+            (Some(busy), Waiting::Wait) => busy,
+        };
+        start.roll_back(&mut session.txn, &mut session.client).await?;
+        let locks = Arc::clone(session.txn.cluster.locks());
+        locks.acquire(busy.clone(), session.txn.lock_timeout()).await?;
+        proto::mark!("retry: a row lock waited for a referring row");
+        waits_count += 1;
+        if waits_count <= KEY_WAITS_MAX {
+            locks.release(busy.owner, &busy.object, busy.mode, busy.term);
+        }
+        session.txn.refresh().await?;
+    };
+    plan.renewal.keep(current);
+    Ok(locked)
+}
+
+/// # Errors
+/// `42501`; of policies.
+async fn relations(session: &mut Session, targets: &[(Target, WriteKind)]) -> Result<LocalRelations> {
+    let mut own = LocalRelations::new();
+    for (target, _) in targets {
+        target.check_rights(session).await?;
+        own.extend(target.own(session).await?);
+    }
+    Ok(own)
+}
+
+async fn is_current(session: &mut Session, plan: &LockingPlan) -> Result<bool> {
+    let catalog = session.txn.catalog().await;
+    Ok(plan.targets.iter().all(|(target, _)| is_unchanged(&catalog, &target.table))
+        && plan.basis.holds(session).await?)
+}
+
+/// The query planned anew, if a setting or one of its relations has changed. `kept` is the result for the last run.
+async fn renewed(
+    session: &mut Session,
+    query: &SelectStmt,
+    plan: &LockingPlan,
+    kept: Option<LockingPlan>,
+) -> Result<Option<LockingPlan>> {
+    if is_current(session, plan).await? {
+        return Ok(None);
+    }
+    let declared = plan.params().into_iter().map(Some).collect::<Vec<_>>();
+    let renewed = match kept {
+        Some(kept) if is_current(session, &kept).await? => Some(kept),
+        _ => Box::pin(prepare_for(session, query, &declared, &plan.variables, plan.identities.is_some())).await?,
+    };
+    match renewed {
+        Some(renewed)
+            if OutputColumn::are_alike(&plan.columns(), &renewed.columns())
+                && plan.identities == renewed.identities =>
+        {
+            for (target, _) in &renewed.targets {
+                target.lock(session, Mode::RowShare).await?;
+            }
+            Ok(Some(renewed))
+        }
+        _ => Err(Error::result_changed()),
+    }
+}
+
+async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValue]) -> Result<Spool> {
+    let own = relations(session, &plan.targets).await?;
+    // These may be changed by the time they are tried, and would make the statement begin again.
+    let mut held = HashSet::new();
+    if plan.skips_by_turns(&session.txn) {
+        held = session.txn.cluster.locks().row_queues.taken();
+        // A transaction gives up its turns when it skips a row, and must not then take them for another's.
+        let transaction = session.txn.handle();
+        let transaction = transaction.lock().await;
+        held.retain(|row| !transaction.has_turn(*row));
+    }
+    let (_, stream) = query::rows_with(session, &plan.query, params, &own).await?;
+    let rows = session.txn.spool().filled(stream).await?;
+    match plan.waiting {
+        Waiting::Skip { limit, offset } => {
+            let limit = count_of(limit, params, "LIMIT", "2201W")?.unwrap_or(u64::MAX);
+            let offset = count_of(offset, params, "OFFSET", "2201X")?.unwrap_or(0);
+            free(&mut session.txn, plan, (limit, offset), &rows, &held).await
+        }
+        Waiting::Wait | Waiting::NoWait => {
+            let mut portions = rows.portions();
+            while let Some(portion) = portions.next().await? {
+                lock(&mut session.txn, plan, &portion, plan.waiting == Waiting::NoWait).await?;
+            }
+            Ok(rows)
+        }
+    }
+}
+
+/// Locks the rows of each table that the batch comes from.
+async fn lock(txn: &mut TransactionState, plan: &LockingPlan, batch: &RecordBatch, at_once: bool) -> Result<()> {
+    for (number, (target, kind)) in plan.targets.iter().enumerate() {
+        lock_rows(txn, &target.table, &addresses(plan, batch, number)?, *kind, at_once).await?;
+    }
+    Ok(())
+}
+
+fn addresses(plan: &LockingPlan, batch: &RecordBatch, target: usize) -> Result<Addresses> {
+    found_addresses(&batch.columns()[plan.shown_count + target * ADDRESS.len()..])
+}
+
+/// SKIP LOCKED: the first rows that nobody else holds, now locked. Others had the turn at `held` when the statement began.
+async fn free(
+    txn: &mut TransactionState,
+    plan: &LockingPlan,
+    (limit, offset): (u64, u64),
+    found: &Spool,
+    held: &HashSet<RowName>,
+) -> Result<Spool> {
+    let as_count = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
+    // No more than is wanted: what is locked stays so.
+    let (mut missing, mut offset) =
+        (if limit == 0 { 0 } else { as_count(limit.saturating_add(offset)) }, as_count(offset));
+    let (mut kept, mut batches) = (found.new_empty(), found.batches());
+    while missing > 0
+        && let Some(batch) = batches.next().await?
+    {
+        let mut rows = 0..batch.num_rows();
+        while missing > 0 && !rows.is_empty() {
+            let candidates = candidates(txn, plan, &batch, &mut rows, missing, held).await?;
+            let locked = lock_free(txn, plan, &batch, candidates).await?;
+            let passed_over = offset.min(locked.len());
+            (missing, offset) = (missing - locked.len(), offset - passed_over);
+            if passed_over < locked.len() {
+                kept.push(&taken(&batch, &locked[passed_over..])?)?;
+            }
+        }
+    }
+    Ok(kept)
+}
+
+/// A row of a batch, with the turn at it.
+type Candidate = (u32, Option<RowTurn>);
+
+/// The next `count` of the `rows` that nobody else is known to hold.
+async fn candidates(
+    txn: &mut TransactionState,
+    plan: &LockingPlan,
+    batch: &RecordBatch,
+    rows: &mut std::ops::Range<usize>,
+    count: usize,
+    held: &HashSet<RowName>,
+) -> Result<Vec<Candidate>> {
+    let addresses = addresses(plan, batch, 0)?;
+    if !plan.skips_by_turns(txn) || addresses.len() != batch.num_rows() {
+        return Ok(rows.take(count).map(|row| (row as u32, None)).collect());
+    }
+    let (queues, transaction) = (Arc::clone(&txn.cluster.locks().row_queues), txn.handle());
+    let transaction = transaction.lock().await;
+    // A join may show one row several times.
+    let mut own = HashSet::new();
+    let candidate = |row: usize| {
+        let name = RowName::Address(addresses.get(row));
+        if own.contains(&name) || transaction.has_turn(name) {
+            return Some((row as u32, None));
+        }
+        let turn = if held.contains(&name) { None } else { queues.try_enter(name) }?;
+        own.insert(name);
+        Some((row as u32, Some(turn)))
+    };
+    Ok(rows.filter_map(candidate).take(count).collect())
+}
+
+/// Those of the rows that could be locked. They are tried together; where one of them is held, by halves.
+async fn lock_free(
+    txn: &mut TransactionState,
+    plan: &LockingPlan,
+    batch: &RecordBatch,
+    rows: Vec<Candidate>,
+) -> Result<Vec<u32>> {
+    let (mut tries, mut locked) = (vec![rows], Vec::new());
+    while let Some(mut tried) = tries.pop().filter(|tried| !tried.is_empty()) {
+        let rows = tried.iter().map(|(row, _)| *row).collect::<Vec<_>>();
+        let wanted = taken(batch, &rows)?;
+        let before = txn.handle().lock().await.savepoint().await?;
+        let attempt = lock(txn, plan, &wanted, true).await;
+        if unless_held(txn, before, attempt).await? {
+            locked.extend(rows);
+            txn.handle().lock().await.keep_turns(tried.into_iter().filter_map(|(_, turn)| turn));
+        } else if tried.len() > 1 {
+            let later = tried.split_off(tried.len() / 2);
+            tries.extend([later, tried]);
+        }
+    }
+    Ok(locked)
+}
+
+fn taken(batch: &RecordBatch, rows: &[u32]) -> Result<RecordBatch> {
+    take_record_batch(batch, &UInt32Array::from(rows.to_vec())).map_err(|error| Error::internal(error.to_string()))
+}

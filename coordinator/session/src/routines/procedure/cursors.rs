@@ -1,0 +1,105 @@
+//! OPEN, FETCH and MOVE. A cursor variable holds the name of one of the session's cursors.
+
+use super::run::Run;
+use super::sql::Ready;
+use crate::session::Session;
+use datafusion::scalar::ScalarValue;
+use plpgsql::body::Opening;
+use proto::{Error, Result, SqlState};
+use state::{Cursors, Declared, Opener};
+use syntax::ast::FetchDirection;
+use types::PgType;
+
+impl Run<'_> {
+    /// Returns the cursor's name, which is made up if its variable is NULL.
+    ///
+    /// # Errors
+    /// `42P03` if it is open, `42P11` for anything but one statement that returns rows; those of the statement.
+    pub async fn open(&mut self, session: &mut Session, opening: &Opening, opener: Opener) -> Result<String> {
+        let name = self.name(opening.cursor)?.unwrap_or_else(|| session.cursors.unused_name());
+        if session.cursors.columns(&name).is_some() {
+            return Err(Error::new(SqlState::new("42P03"), format!("cursor \"{name}\" already in use")));
+        }
+        let refused = |what: &str| Error::new(SqlState::new("42P11"), format!("cannot open {what} as cursor"));
+        let Ready { statements, variables, values } = self.ready(&session.txn, &opening.sql)?;
+        let [statement] = &statements[..] else { return Err(refused("multi-query plan")) };
+        // PostgreSQL would write only at the first FETCH.
+        if statement.writes() {
+            return Err(
+                Error::unsupported("a cursor over a statement that writes").hint("Use FOR with the statement itself.")
+            );
+        }
+        let may_commit = std::mem::take(&mut session.nesting.may_commit);
+        session.nesting.begin_opening();
+        let opened = statement.open(session, &variables, values).await;
+        let volatile_reads = session.nesting.end_opening();
+        session.nesting.may_commit = may_commit;
+        let mut opened = opened?.ok_or_else(|| refused("a statement without rows"))?;
+        opened.sources.watch_volatile_reads(&mut session.txn, volatile_reads).await;
+        let declared = Declared {
+            name: name.clone(),
+            text: statement.text(),
+            made_us: session.server.clock.now_us(),
+            columns: opened.columns.clone(),
+            generation: session.txn.block.savepoint_generation(),
+            holdable: false,
+            scrollable: opening.scrollable,
+            opener,
+        };
+        session.cursors.declare(declared, opened, &session.txn.engine())?;
+        self.frame.set(opening.cursor, name.as_str().into());
+        Ok(name)
+    }
+
+    /// The last three arguments are those of [`Operation::Fetch`](plpgsql::body::Operation::Fetch).
+    pub async fn fetch(
+        &mut self,
+        cursors: &mut Cursors,
+        name: &str,
+        direction: FetchDirection,
+        count: Option<usize>,
+        row: Option<usize>,
+    ) -> Result<()> {
+        let direction = match count.map(|slot| self.frame.value(slot)).transpose()? {
+            Some(ScalarValue::Int32(Some(count))) => with_count(direction, count.into()),
+            _ => direction,
+        };
+        let rows_count = match row {
+            None => cursors.pass(name, direction).await? as i64,
+            Some(slot) => {
+                let (columns, row) = cursors.row(name, direction).await?;
+                self.store_first(slot, &columns, row.as_ref())?;
+                i64::from(row.is_some())
+            }
+        };
+        self.frame.set(self.body.found, (rows_count > 0).into());
+        self.frame.set(self.body.row_count, rows_count.into());
+        Ok(())
+    }
+
+    /// The name of a cursor that should be open.
+    pub fn open_name(&self, slot: usize) -> Result<String> {
+        let variable = &self.body.slots[slot].name;
+        self.name(slot)?
+            .ok_or_else(|| Error::new(SqlState::new("22004"), format!("cursor variable \"{variable}\" is null")))
+    }
+
+    fn name(&self, slot: usize) -> Result<Option<String>> {
+        if self.types[slot] != PgType::Refcursor {
+            let message = format!("variable \"{}\" must be of type cursor or refcursor", self.body.slots[slot].name);
+            return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));
+        }
+        Ok(self.frame.value(slot)?.try_as_str().flatten().map(str::to_owned))
+    }
+}
+
+fn with_count(direction: FetchDirection, count: i64) -> FetchDirection {
+    match (direction, count) {
+        (FetchDirection::Absolute(_), _) => FetchDirection::Absolute(count),
+        (FetchDirection::Relative(_), _) => FetchDirection::Relative(count),
+        (FetchDirection::Forward(_), ..0) | (FetchDirection::Backward(_), 1..) => {
+            FetchDirection::Backward(count.unsigned_abs())
+        }
+        _ => FetchDirection::Forward(count.unsigned_abs()),
+    }
+}

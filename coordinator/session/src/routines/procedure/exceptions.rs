@@ -1,0 +1,96 @@
+//! EXCEPTION: it catches errors by the names of their conditions, and rolls back what its block has done.
+
+use super::run::Run;
+use crate::commands::savepoint;
+use plpgsql::body::{Guard, Operation};
+use proto::{Error, Result, SqlState};
+use registry::failover::{explained, is_lease_lost};
+use state::{Cursors, Nesting, TransactionState};
+
+impl Run<'_> {
+    /// Continues at the innermost handler for the error.
+    ///
+    /// # Errors
+    /// The error itself if no handler names it.
+    pub async fn catch(
+        &mut self,
+        txn: &mut TransactionState,
+        cursors: &mut Cursors,
+        nesting: &mut Nesting,
+        mut error: Error,
+    ) -> Result<()> {
+        self.sites.forget_session();
+        // No handler can go on in a transaction that has lost its lease.
+        error = explained(&txn.cluster, error).await;
+        if is_lease_lost(&error) {
+            return Err(error);
+        }
+        let body = self.body;
+        while let Some((number, place, loops_count)) = self.guards.pop() {
+            self.end_loops(cursors, nesting, loops_count);
+            let Operation::Guard(guard) = &body.operations[number] else { break };
+            let handler = match handler(guard, &error) {
+                Ok(Some(at)) => savepoint::go_back(txn, cursors, place).await.map(|()| Some(at)),
+                other => other,
+            };
+            txn.block.release(place);
+            match handler {
+                Ok(Some(at)) => {
+                    self.frame.at = at;
+                    self.frame.set(guard.code, error.code.as_str().into());
+                    self.frame.set(guard.message, error.message.as_str().into());
+                    self.caught.insert(number, error);
+                    return Ok(());
+                }
+                Ok(None) => {}
+                Err(other) => error = other,
+            }
+        }
+        Err(error)
+    }
+}
+
+/// The first step of the first handler that names the error.
+fn handler(guard: &Guard, error: &Error) -> Result<Option<usize>> {
+    for (names, at) in &guard.handlers {
+        for name in names {
+            if catches(name, error)? {
+                return Ok(Some(*at));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// OTHERS lets the server's own limitations through: its fallback would be an answer that PostgreSQL does not give.
+fn catches(name: &str, error: &Error) -> Result<bool> {
+    let code = error.code.as_str();
+    if name == "others" {
+        return Ok(!["57014", "P0004"].contains(&code) && !error.is_own_limitation());
+    }
+    let unknown = || Error::new(SqlState::UNDEFINED_OBJECT, format!("unrecognized exception condition \"{name}\""));
+    let caught = tree::condition_code(name).ok_or_else(unknown)?;
+    // A code that ends in 000 stands for its whole class.
+    Ok(code.starts_with(caught.strip_suffix("000").unwrap_or(caught)))
+}
+
+/// What GET STACKED DIAGNOSTICS says of an error.
+pub fn diagnostic(error: &Error, item: &str) -> Result<String> {
+    let place = error.place.as_deref();
+    let text = match item {
+        "returned_sqlstate" => Some(error.code.as_str()),
+        "message_text" => Some(error.message.as_str()),
+        "pg_exception_detail" => error.detail.as_deref(),
+        "pg_exception_hint" => error.hint.as_deref(),
+        "pg_exception_context" => error.context.as_deref(),
+        "constraint_name" => error.violates(),
+        "schema_name" => place.map(|place| place.schema.as_str()),
+        "table_name" => place.map(|place| place.table.as_str()),
+        "column_name" => place.and_then(|place| place.column.as_deref()),
+        _ => {
+            return Err(Error::unsupported(format!("\"{item}\" in GET STACKED DIAGNOSTICS"))
+                .hint("Read RETURNED_SQLSTATE, MESSAGE_TEXT or PG_EXCEPTION_DETAIL instead."));
+        }
+    };
+    Ok(text.unwrap_or_default().to_owned())
+}

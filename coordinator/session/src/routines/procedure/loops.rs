@@ -1,0 +1,115 @@
+//! Loops over the rows of a statement or a cursor, and over the elements of an array.
+
+use super::run::{Loop, Run};
+use super::sql::records_of;
+use crate::routines::statement::Statement;
+use crate::session::Session;
+use arrow::array::{Array, ArrayRef, AsArray};
+use datafusion::scalar::ScalarValue;
+use functions::error::to_error;
+use lowering::routine::null;
+use plpgsql::body::Over;
+use proto::{Error, Result, SqlState};
+use state::{Client, Cursors, Nesting, Opener, TransactionState};
+use syntax::ast::FetchDirection;
+use types::PgType;
+
+impl Run<'_> {
+    pub async fn begin_loop(&mut self, session: &mut Session, over: &Over) -> Result<()> {
+        let this = match over {
+            Over::Query(sql) => {
+                let (answer, statements) = self.answer(session, sql, usize::MAX).await?;
+                let is_blank = answer.batches.is_empty();
+                let batches = answer.batches.iter().map(Some).chain(is_blank.then_some(None));
+                let batches = batches.map(|batch| records_of(&answer.columns, batch));
+                let (batches, writes) = (batches.collect::<Result<_>>()?, statements.iter().any(Statement::writes));
+                session.nesting.writing_loops_count += usize::from(writes);
+                Loop::Values { batches, next: 0, is_blank, writes, _memory: Some(answer.memory) }
+            }
+            Over::Cursor(opening) => {
+                let unnamed = self.frame.value(opening.cursor)?.is_null().then_some(opening.cursor);
+                Loop::Cursor { name: self.open(session, opening, Opener::Loop).await?, unnamed }
+            }
+            Over::Elements { array, slice, must_be_rows } => {
+                let (ty, parts) = parts_of(&self.frame.value(*array)?, &self.types[*array], *slice)?;
+                if *must_be_rows && !matches!(ty, PgType::Composite(_)) {
+                    return Err(Error::new(
+                        SqlState::DATATYPE_MISMATCH,
+                        "cannot assign non-composite value to a row variable",
+                    ));
+                }
+                let batches = (!parts.is_empty()).then_some((ty, parts)).into_iter().collect();
+                Loop::Values { batches, next: 0, is_blank: false, writes: false, _memory: None }
+            }
+        };
+        self.loops.push(this);
+        Ok(())
+    }
+
+    /// Puts the next value of the innermost loop into a slot, and tells whether there was one.
+    pub async fn advance(
+        &mut self,
+        cursors: &mut Cursors,
+        txn: &mut TransactionState,
+        client: &mut Client,
+        slot: usize,
+    ) -> Result<bool> {
+        match self.loops.last_mut().expect("a loop begins before its head") {
+            Loop::Values { batches, next, .. } => {
+                let Some((ty, values)) = batches.front() else { return Ok(false) };
+                self.frame.set(slot, ScalarValue::try_from_array(values, *next).map_err(to_error)?);
+                let other = (*ty != self.types[slot]).then(|| ty.clone());
+                *next += 1;
+                if *next == values.len() {
+                    batches.pop_front();
+                    *next = 0;
+                }
+                other.into_iter().for_each(|ty| self.retype(slot, ty));
+                Ok(true)
+            }
+            Loop::Cursor { name, .. } => {
+                let (columns, row) =
+                    cursors.for_reading(txn, client, name).row(name, FetchDirection::Forward(1)).await?;
+                self.store_first(slot, &columns, row.as_ref()).map(|()| row.is_some())
+            }
+        }
+    }
+
+    /// Ends all loops but the outermost `kept_count`.
+    pub fn end_loops(&mut self, cursors: &mut Cursors, nesting: &mut Nesting, kept_count: usize) {
+        for ended in self.loops.split_off(kept_count) {
+            match ended {
+                Loop::Values { writes, .. } => {
+                    let count = &mut nesting.writing_loops_count;
+                    *count = count.saturating_sub(usize::from(writes));
+                }
+                Loop::Cursor { name, unnamed } => {
+                    cursors.end_loop(&name);
+                    unnamed.into_iter().for_each(|slot| self.frame.set(slot, null(&PgType::Refcursor)));
+                }
+            }
+        }
+    }
+}
+
+/// The parts of an array that have `slice` dimensions, and their type. As an extension, NULL has none.
+fn parts_of(array: &ScalarValue, ty: &PgType, slice: usize) -> Result<(PgType, ArrayRef)> {
+    let (element, dimensions) = ty.vector_element().map_or(ty.innermost(), |element| (element, 1));
+    if dimensions == 0 {
+        let message = format!("FOREACH expression must yield an array, not type {ty}");
+        return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));
+    }
+    let mut parts = array.to_array().map_err(to_error)?.slice(0, usize::from(!array.is_null()));
+    let is_empty = parts.as_list_opt::<i32>().is_some_and(|list| !list.is_empty() && list.value_length(0) == 0);
+    let slice_max = if is_empty { 0 } else { dimensions };
+    if slice > slice_max {
+        let message = format!("slice dimension ({slice}) is out of the valid range 0..{slice_max}");
+        return Err(Error::new(SqlState::new("2202E"), message));
+    }
+    for _ in slice..dimensions {
+        let lists = parts.as_list_opt::<i32>().ok_or_else(|| Error::internal("an array is not a list"))?;
+        let (start, end) = (lists.value_offsets()[0] as usize, lists.value_offsets()[lists.len()] as usize);
+        parts = lists.values().slice(start, end - start);
+    }
+    Ok(((0..slice).fold(element.clone(), |ty, _| PgType::Array(Box::new(ty))), parts))
+}

@@ -1,0 +1,68 @@
+//! The state of a body that is being executed for one row.
+
+use super::compiled::Compiled;
+use super::rows::Rows;
+use super::sites::Sites;
+use arrow::array::ArrayRef;
+use datafusion::logical_expr::ColumnarValue;
+use datafusion::scalar::ScalarValue;
+use lowering::routine::Frame;
+use planner::Memory;
+use proto::{Error, Result};
+use std::collections::{HashMap, VecDeque};
+use types::PgType;
+
+pub struct Run<'a> {
+    pub body: &'a Compiled,
+    pub frame: Frame,
+    /// Those that the slots have now.
+    pub types: Vec<PgType>,
+    pub sites: Sites,
+    /// The guards that are open, the innermost last. Each has its savepoint, and the number of `loops` around it.
+    pub guards: Vec<(usize, usize, usize)>,
+    /// The error that each guard has caught most recently.
+    pub caught: HashMap<usize, Error>,
+    /// The loops over rows or elements that are under way, the innermost last.
+    pub loops: Vec<Loop>,
+    /// What it has returned so far.
+    pub rows: Rows,
+}
+
+impl<'a> Run<'a> {
+    /// # Errors
+    /// For an input that is not of its slot's type.
+    pub fn new(body: &'a Compiled, inputs: Vec<ScalarValue>) -> Result<Run<'a>> {
+        let types = body.slots.iter().map(|slot| slot.ty.clone()).collect::<Vec<_>>();
+        let frame = Frame::new(inputs.into_iter().map(ColumnarValue::Scalar).collect(), &types, 1)?;
+        let (guards, caught, loops, rows) = Default::default();
+        Ok(Run { body, frame, types, sites: Sites::new(body), guards, caught, loops, rows })
+    }
+
+    pub fn retype(&mut self, slot: usize, ty: PgType) {
+        if self.types[slot] != ty {
+            self.types[slot] = ty;
+            self.sites.recheck();
+        }
+    }
+}
+
+pub enum Loop {
+    Values {
+        /// None of them is empty.
+        batches: VecDeque<(PgType, ArrayRef)>,
+        /// The position in the first batch.
+        next: usize,
+        /// A query without rows has one record of NULLs, for which the body does not run.
+        is_blank: bool,
+        writes: bool,
+        _memory: Option<Memory>,
+    },
+    /// `unnamed` is the cursor's variable, if that was NULL before.
+    Cursor { name: String, unnamed: Option<usize> },
+}
+
+impl Loop {
+    pub fn is_blank(&self) -> bool {
+        matches!(self, Loop::Values { is_blank: true, .. })
+    }
+}

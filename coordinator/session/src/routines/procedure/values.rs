@@ -1,0 +1,153 @@
+//! The values of a body's expressions on a session. Each is bound when it is first reached, and kept for later runs.
+
+use super::run::Run;
+use super::sites::{Bound, Form, Used};
+use crate::query;
+use crate::routines::scope::{Epoch, Scope};
+use crate::session::Session;
+use binder::Variables;
+use datafusion::logical_expr::ColumnarValue;
+use datafusion::scalar::ScalarValue;
+use functions::error::to_error;
+use futures::StreamExt;
+use lowering::routine::{Computation, Expression, held_as, null};
+use plpgsql::body::Body;
+use plpgsql::site::Meaning;
+use proto::{Error, Result, SqlState};
+use std::sync::Arc;
+use types::PgType;
+use write::{LocalRelations, QueryPlan};
+
+impl Run<'_> {
+    /// # Errors
+    /// Of binding the expression and of computing it.
+    pub async fn value(&mut self, session: &mut Session, site: usize) -> Result<ColumnarValue> {
+        let bound = self.bound(session, site).await?;
+        if let Some(value) = self.sites.direct_value(site, &self.frame) {
+            return Ok(value);
+        }
+        let value = match &bound.form {
+            Form::Expression(_, false) => {
+                if self.sites.scope.is_none() {
+                    self.sites.scope = Some(Scope::of(session).await?);
+                }
+                let computation = self.sites.used[site].as_mut().and_then(|used| used.computation.as_mut());
+                let (computation, scope) = computation.zip(self.sites.scope.as_ref()).expect("both were just made");
+                return computation.value(&self.frame, &scope.around);
+            }
+            Form::Expression(expression, true) => {
+                Scope::of(session).await?.served(session, expression, &self.frame).await
+            }
+            Form::Query(plan, variables) => {
+                let values = self.parameters(variables, self.body.sites[site].visible)?;
+                only_value(session, plan, &values, &bound.ty).await.map(ColumnarValue::Scalar)
+            }
+        };
+        self.sites.forget_session();
+        value
+    }
+
+    async fn bound(&mut self, session: &mut Session, site: usize) -> Result<Arc<Bound>> {
+        let generation = self.sites.generation;
+        if let Some(used) = self.sites.used[site].as_ref().filter(|used| used.generation == generation) {
+            return Ok(Arc::clone(&used.bound));
+        }
+        if self.sites.epoch.is_none() {
+            self.sites.epoch = Some(Epoch::of(&mut session.txn).await);
+        }
+        let epoch = self.sites.epoch.clone().expect("it was just made");
+        let known = self.body.bound[site].lock().clone().filter(|bound| {
+            bound.epoch.is_like(&epoch)
+                && (!bound.reads_clock || bound.epoch.now_us == epoch.now_us)
+                && bound.types.iter().all(|(slot, ty)| self.types[*slot] == *ty)
+        });
+        let bound = match known {
+            Some(bound) => bound,
+            None => Arc::new(Box::pin(bind(session, self.body, site, &self.types, epoch)).await?),
+        };
+        *self.body.bound[site].lock() = Some(Arc::clone(&bound));
+        let same = self.sites.used[site].take().filter(|used| Arc::ptr_eq(&used.bound, &bound));
+        let computation = same.and_then(|used| used.computation).or_else(|| match &bound.form {
+            Form::Expression(expression, _) => Some(Computation::new(Arc::clone(expression))),
+            Form::Query(..) => None,
+        });
+        self.sites.used[site] = Some(Used { bound: Arc::clone(&bound), generation, computation });
+        Ok(bound)
+    }
+
+    /// The values of the variables, as the parameters of a plan.
+    ///
+    /// # Errors
+    /// None for values of their slots' types.
+    pub fn parameters(&self, variables: &Variables, visible: Option<usize>) -> Result<Vec<ScalarValue>> {
+        let mut values = vec![ScalarValue::Boolean(None); variables.all.len()];
+        for slot in self.body.visible(visible) {
+            values[slot] = self.parameter(slot, &variables.all[slot].ty)?;
+        }
+        Ok(values)
+    }
+
+    /// # Errors
+    /// None if `ty` is the slot's type, with or without its modifiers.
+    pub fn parameter(&self, slot: usize, ty: &PgType) -> Result<ScalarValue> {
+        let value = self.frame.value(slot)?;
+        if self.types[slot] == *ty {
+            return Ok(value);
+        }
+        ScalarValue::try_from_array(&held_as(&value.to_array().map_err(to_error)?, ty)?, 0).map_err(to_error)
+    }
+}
+
+async fn bind(session: &mut Session, body: &Body, site: usize, types: &[PgType], epoch: Arc<Epoch>) -> Result<Bound> {
+    // It has a scope of its own, because the tables that `%TYPE` names need not be readable.
+    let (site, scope) = (&body.sites[site], Scope::of(session).await?);
+    let meaning = session.server.engine.bind(&scope.context, |environment| {
+        let mut meaning = site.bind(body, types, environment)?;
+        if let Meaning::Expression(expr, _) = &mut meaning {
+            binder::inline_expression(expr, environment)?;
+        }
+        Ok(meaning)
+    })?;
+    let mut slots = site.shaping_slots().collect::<Vec<_>>();
+    let (form, ty, reads_clock) = match meaning {
+        Meaning::Expression(expr, reads_clock) => {
+            let expression = Arc::new(Expression::new(&expr, &scope.around)?);
+            slots.extend(expression.reads());
+            let calls_session = expression.calls_session();
+            (Form::Expression(expression, calls_session), expr.ty, reads_clock)
+        }
+        Meaning::Query(query, variables) => {
+            slots.extend(body.visible(site.visible));
+            let (ty, reads_clock) = (query.query.columns[0].ty.clone(), query.reads_clock);
+            let plan = query::prepare_bindable(session, Arc::new(*query), &LocalRelations::default()).await?;
+            (Form::Query(Box::new(plan), variables), ty, reads_clock)
+        }
+    };
+    Ok(Bound {
+        epoch,
+        reads_clock,
+        types: slots.into_iter().map(|slot| (slot, types[slot].clone())).collect(),
+        ty,
+        form,
+    })
+}
+
+async fn only_value(
+    session: &mut Session,
+    plan: &QueryPlan,
+    params: &[ScalarValue],
+    ty: &PgType,
+) -> Result<ScalarValue> {
+    session.nesting.refresh_within_routine(&mut session.txn, true).await?;
+    let ((_, mut stream), mut value) = (Box::pin(query::rows(session, plan, params)).await?, None);
+    while let Some(batch) = stream.next().await {
+        let values = held_as(batch?.column(0), ty)?;
+        if values.len() + usize::from(value.is_some()) > 1 {
+            return Err(Error::new(SqlState::new("21000"), "query returned more than one row"));
+        }
+        if !values.is_empty() {
+            value = Some(ScalarValue::try_from_array(&values, 0).map_err(to_error)?);
+        }
+    }
+    Ok(value.unwrap_or_else(|| null(ty)))
+}

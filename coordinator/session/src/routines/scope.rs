@@ -1,0 +1,96 @@
+//! What the expressions and statements of a routine are bound in, and how long that stays the same.
+
+use crate::query;
+use crate::query::calls::served;
+use crate::scope::relations::StatementRelations;
+use crate::session::Session;
+use arrow::array::ArrayRef;
+use binder::DeclaredType;
+use catalog::CatalogState;
+use datafusion::logical_expr::ColumnarValue;
+use definitions::{SettingsKey, Stage};
+use lowering::Surroundings;
+use lowering::routine::{Computation, Expression, Frame};
+use planner::QueryContext;
+use proto::{Result, Shortcut};
+use state::TransactionState;
+use std::sync::{Arc, Weak};
+use tree::{Expr, ExprKind};
+use types::PgType;
+use write::LocalRelations;
+
+/// What the meaning of an expression or a statement depends on, apart from the types of variables.
+pub struct Epoch {
+    catalog: Weak<CatalogState>,
+    settings: SettingsKey,
+    pub now_us: i64,
+}
+
+impl Epoch {
+    pub async fn of(txn: &mut TransactionState) -> Arc<Epoch> {
+        Arc::new(Epoch {
+            catalog: Arc::downgrade(&txn.catalog().await),
+            settings: txn.settings().key(Stage::Binding),
+            now_us: txn.block.now_us,
+        })
+    }
+
+    /// Whether what was bound in one may be used in the other. The time does not count.
+    pub fn is_like(&self, other: &Epoch) -> bool {
+        let is_same = self.catalog.ptr_eq(&other.catalog) && self.settings == other.settings;
+        other.settings.settings().shortcuts.takes(Shortcut::RoutineCache, is_same)
+    }
+}
+
+/// The session as expressions see it, until its next statement.
+pub struct Scope {
+    pub context: QueryContext,
+    relations: Arc<StatementRelations>,
+    pub around: Surroundings,
+}
+
+impl Scope {
+    /// # Errors
+    /// Of rows that are still on their way to the nodes.
+    pub async fn of(session: &mut Session) -> Result<Scope> {
+        let (context, relations) = query::context(session, &LocalRelations::default()).await?;
+        Ok(Scope { around: session.server.engine.surroundings(&context), context, relations })
+    }
+
+    /// Tests values that no expression has assigned against the constraints of `declared`, whose base type is `ty`.
+    ///
+    /// # Errors
+    /// `23502` and `23514`.
+    pub async fn check(
+        &self,
+        session: &mut Session,
+        values: &ArrayRef,
+        ty: &PgType,
+        declared: Option<&DeclaredType>,
+    ) -> Result<()> {
+        let Some(declared) = declared.filter(|_| !values.is_empty()) else { return Ok(()) };
+        let checked = session.server.engine.bind(&self.context, |environment| {
+            let mut checked = binder::constrain(Expr::new(ty.clone(), ExprKind::Parameter(0)), declared, environment)?;
+            binder::inline_expression(&mut checked, environment)?;
+            Ok(checked)
+        })?;
+        if checked.kind == ExprKind::Parameter(0) {
+            return Ok(());
+        }
+        let expression = Arc::new(Expression::new(&checked, &self.around)?);
+        let frame = Frame::new(vec![ColumnarValue::Array(Arc::clone(values))], std::slice::from_ref(ty), values.len())?;
+        Box::pin(self.served(session, &expression, &frame)).await.map(drop)
+    }
+
+    /// The value of an expression that calls the session.
+    pub async fn served(
+        &self,
+        session: &mut Session,
+        expression: &Arc<Expression>,
+        frame: &Frame,
+    ) -> Result<ColumnarValue> {
+        let (mut computation, frame, around) =
+            (Computation::new(Arc::clone(expression)), frame.clone(), self.around.clone());
+        served(session, &self.relations, semantics::host::blocking(move || computation.value(&frame, &around))).await
+    }
+}

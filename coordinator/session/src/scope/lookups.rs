@@ -1,0 +1,117 @@
+//! What the binder asks a session about, besides the columns of relations, which the engine knows.
+
+use super::programs::routine_body;
+use super::relations::StatementRelations;
+use catalog::Relation;
+use ddl::routines;
+use pgcatalog::SystemCatalog;
+use proto::{ColumnId, Result};
+use std::sync::Arc;
+use tree::{RelationName, StoredRelation};
+use types::{PgType, UserType};
+
+/// `last_value`, `log_cnt` and `is_called`.
+const SEQUENCE_COLUMNS_COUNT: u32 = 3;
+
+impl binder::Catalog for StatementRelations {
+    fn relation(&self, _: &RelationName) -> Result<Option<binder::Relation>> {
+        Ok(None)
+    }
+
+    fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {
+        let role = self.host.system.current_user();
+        catalog::search_path::find_type(&self.catalog, (&role, &self.database), &self.search_path, schema, name)
+    }
+
+    fn domain(&self, schema: Option<&str>, name: &str) -> Result<Option<binder::Domain>> {
+        // An enum of the same name hides the domains of later schemas.
+        let found = catalog::search_path::in_schemas(&self.search_path, schema, |schema| {
+            let domain = self.catalog.find_domain(&self.database, schema, name);
+            (domain.is_some() || self.catalog.find_user_type(&self.database, schema, name).is_some()).then_some(domain)
+        });
+        let Some(domain) = found.flatten() else { return Ok(None) };
+        self.catalog.check_usage(&self.host.system.current_user(), &self.database, &domain.schema)?;
+        Ok(self.domain_by_oid(domain.oid))
+    }
+
+    fn domain_by_oid(&self, oid: u32) -> Option<binder::Domain> {
+        let domain = self.catalog.domains(&self.database).find(|domain| domain.oid == oid)?;
+        let mut checks =
+            domain.checks.iter().map(|check| (check.name.clone(), check.condition.clone())).collect::<Vec<_>>();
+        checks.sort_by(|(left, _), (right, _)| left.cmp(right));
+        Some(binder::Domain { name: domain.name.clone(), ty: domain.ty.clone(), nullable: domain.nullable, checks })
+    }
+
+    fn type_by_oid(&self, oid: u32) -> Option<UserType> {
+        self.catalog.user_types(&self.database).map(|own| &own.ty).find(|own| own.oid == oid).cloned()
+    }
+
+    fn routines(&self, schema: Option<&str>, name: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {
+        routines::named(
+            &self.catalog,
+            &self.database,
+            &self.search_path,
+            &self.host.system.current_user(),
+            schema,
+            name,
+        )
+    }
+
+    fn would_escalate(&self, routine: u32) -> bool {
+        let role = self.host.system.current_user();
+        self.catalog.function(routine).is_some_and(|def| self.catalog.would_escalate(&role, &def.owner))
+    }
+
+    fn check_trusted(&self, name: &RelationName) -> Result<()> {
+        let role = self.host.system.current_user();
+        self.find(name).map_or(Ok(()), |found| self.catalog.check_trusted_source(&role, found))
+    }
+
+    fn routine(&self, oid: u32) -> Result<Arc<binder::Routine>> {
+        let def = routines::executable(&self.catalog, &self.host.system.current_user(), oid)?;
+        Ok(Arc::new(routines::declared(&def)))
+    }
+
+    fn routine_body(&self, oid: u32, environment: &binder::Environment) -> Result<binder::RoutineBody> {
+        routine_body(&self.catalog, oid, environment)
+    }
+
+    fn has_own_rows(&self, name: &RelationName) -> bool {
+        !matches!(self.find(name), Some(Relation::Table(table)) if table.is_partitioned() || table.hypertable.is_some())
+    }
+
+    fn is_chunk(&self, name: &RelationName) -> bool {
+        self.find_chunk(name).is_some()
+    }
+
+    fn stored_relation(&self, name: &RelationName) -> Option<StoredRelation> {
+        let found = self.find(name)?;
+        let columns = match found {
+            Relation::Sequence(_) => (1..=SEQUENCE_COLUMNS_COUNT).map(ColumnId).collect(),
+            Relation::Table(_) | Relation::View(_) => found.column_names().into_iter().map(|(id, _)| id).collect(),
+        };
+        Some(StoredRelation::Id { id: found.id(), columns })
+    }
+
+    fn object(&self, ty: &PgType, name: &str) -> Result<u32> {
+        self.host.catalogs.object_oid(ty, name).map(|oid| oid as u32)
+    }
+
+    fn view(&self, id: proto::TableId) -> Result<binder::View> {
+        let Some(Relation::View(view)) = self.catalog.relation_by_id(id) else {
+            return Err(proto::Error::new(proto::SqlState::UNDEFINED_TABLE, "the view no longer exists"));
+        };
+        Ok(binder::View {
+            query: view.query.bound_as(&view.name)?.clone(),
+            is_barrier: view.is_barrier,
+            check_option: view.check_option,
+        })
+    }
+
+    fn writable(&self, name: &RelationName) -> Result<Option<binder::Writable>> {
+        if let Some((table, _)) = self.find_chunk(name) {
+            return Err(ddl::unchangeable_chunk(table));
+        }
+        write::writable(&self.catalog, &self.database, &self.search_path, name)
+    }
+}

@@ -1,0 +1,16 @@
+//! What one statement sees. The binder and the engine keep these values while they work, so none of them borrows the session.
+//!
+//! `relations` resolves names, also those of `chunks`, of `locked` tables and of the `past`, and `restricted` limits what a role sees
+//! of them. `lookups` answers the binder's other questions, with `programs` for the bodies of routines. `system` answers `pgcatalog`,
+//! `host` takes the calls of plans, and `nodes` reaches the data nodes.
+
+mod chunks;
+pub mod host;
+mod locked;
+mod lookups;
+pub mod nodes;
+pub mod past;
+pub mod programs;
+pub mod relations;
+mod restricted;
+pub mod system;

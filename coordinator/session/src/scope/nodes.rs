@@ -1,0 +1,84 @@
+//! The data nodes as a query reaches them, and its failover to other replicas.
+
+use cluster::Reads;
+use cluster::errors::is_node_failure;
+use datafusion::scalar::ScalarValue;
+use futures::{StreamExt, TryStreamExt, stream};
+use gateway::{Cluster, StatementLinks};
+use planner::{Nodes, Prepared, QueryContext};
+use proto::{Error, NodeAddress, NodeIdentity, NodeName, NodeQueries, Result, SqlState};
+use service::RowStream;
+use state::ServerState;
+use std::sync::Arc;
+
+/// Each finds at least one more node down, or one more replica damaged.
+pub const FAILOVERS_MAX: usize = 4;
+
+/// The nodes as the engine asks for them.
+pub struct ClusterNodes {
+    pub cluster: Arc<Cluster>,
+    pub links: StatementLinks,
+    /// Of a SERIALIZABLE transaction.
+    pub reads: Option<Arc<Reads>>,
+}
+
+impl Nodes for ClusterNodes {
+    fn node(&self, name: &NodeName) -> Result<Arc<dyn NodeQueries>> {
+        Ok(Arc::new(self.links.link(name)?.noting(self.reads.clone())))
+    }
+
+    fn epoch(&self) -> u64 {
+        self.cluster.snapshot().epoch()
+    }
+
+    fn have_other_release(&self) -> bool {
+        self.cluster.nodes().have_other_release()
+    }
+
+    fn addresses(&self, names: &[NodeName]) -> Option<Vec<NodeAddress>> {
+        if !self.cluster.nodes().are_connected(names) {
+            return None;
+        }
+        let catalog = self.cluster.catalog();
+        let address = |name: &NodeName| {
+            let identity = NodeIdentity { cluster: self.cluster.id(), name: name.clone() };
+            Some(NodeAddress { identity, address: catalog.node(name).ok()?.address() })
+        };
+        names.iter().map(address).collect()
+    }
+}
+
+/// The query's rows. When a node fails before the first of them, it is planned again at the same snapshot, and reads other
+/// replicas. Later it is too late: rows have gone out.
+pub fn with_failover(
+    mut rows: RowStream,
+    server: &Arc<ServerState>,
+    cluster: &Arc<Cluster>,
+    prepared: &Prepared,
+    params: &[ScalarValue],
+    mut context: QueryContext,
+) -> RowStream {
+    let (server, cluster) = (Arc::clone(server), Arc::clone(cluster));
+    let (prepared, params) = (prepared.clone(), params.to_vec());
+    let begun = async move {
+        for _ in 0..FAILOVERS_MAX {
+            match rows.next().await {
+                None => return Ok(stream::empty().boxed()),
+                Some(Err(error)) if may_fail_over(&error) => tracing::debug!(%error, "a query runs again"),
+                Some(first) => return Ok(stream::iter([first]).chain(rows).boxed()),
+            }
+            drop(rows);
+            proto::mark!("retry: a query lost its node");
+            cluster.nodes().probe().await;
+            context.query = cluster.next_query();
+            rows = Box::pin(server.engine.run(&prepared, &params, &context)).await?.stream;
+        }
+        Ok::<_, Error>(rows)
+    };
+    stream::once(begun).try_flatten().boxed()
+}
+
+/// A query that has filled the room for spilled rows would do so again.
+pub fn may_fail_over(error: &Error) -> bool {
+    (is_node_failure(error) && error.code != SqlState::DISK_FULL) || error.code == SqlState::ADMIN_SHUTDOWN
+}

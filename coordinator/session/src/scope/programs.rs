@@ -1,0 +1,169 @@
+//! Binds a body that needs no session as a whole, so that the engine can run it over batches.
+
+use binder::{Environment, RoutineBody, bind_query, bind_type};
+use catalog::{CatalogState, FunctionDef};
+use ddl::routines::{self, plain_query};
+use functions::sequences::is_of_sequences;
+use plpgsql::body::{Body, Operation, Output, Sql, Visible};
+use plpgsql::site::{Meaning, Operand, Site, Wanted, parameter_type};
+use plpgsql::{compile, failure};
+use proto::{Result, SqlState};
+use std::sync::Arc;
+use syntax::ast;
+use syntax::plpgsql::VariableType;
+use tree::program::{Step, Target};
+use tree::{Column, Expr, ExprKind, Program, Query, Subquery, SubqueryKind};
+use types::PgType;
+
+/// As [`binder::Catalog::routine_body`].
+pub fn routine_body(catalog: &CatalogState, oid: u32, environment: &Environment) -> Result<RoutineBody> {
+    let def = routines::existing(catalog, oid)?;
+    let body = match def.language.as_str() {
+        _ if def.has_environment() => None,
+        "sql" if def.column_domains.iter().any(Option::is_some) => None,
+        "sql" => routines::query_of(&def)?.map(RoutineBody::Query),
+        _ if def.is_polymorphic() || def.returns_record() => None,
+        _ => program(&def, environment).map(RoutineBody::Program),
+    };
+    Ok(body.unwrap_or(RoutineBody::Statements))
+}
+
+/// The function as a program, if it is one. It may still call routines and functions of the coordinator, and it may have
+/// sub-queries, which a node can run only if the binder makes one expression of it.
+pub fn program(def: &FunctionDef, environment: &Environment) -> Option<Arc<Program>> {
+    if def.is_procedure || def.is_trigger || def.returns_set || def.has_environment() {
+        return None;
+    }
+    let (program, reads_clock) = bound(def, &compile::function(def).ok()?, environment)?;
+    let mut stays = reads_clock;
+    for expr in &program.expressions {
+        // The names of objects and the numbers of sequences are the coordinator's.
+        expr.visit(&mut |part| {
+            stays |= part.ty.innermost().0.is_object();
+            stays |= matches!(&part.kind, ExprKind::Call(call) if is_of_sequences(call.function.implementation));
+        });
+    }
+    (!stays).then(|| Arc::new(program))
+}
+
+/// Also tells whether a constant was `'now'` or the like. An expression that is wrong fails when it is reached.
+pub fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -> Option<(Program, bool)> {
+    let Output::Slots(output) = &body.output else { return None };
+    let [result] = output[..] else { return None };
+    let has_fixed_types = body.slots.iter().all(|slot| !slot.is_record);
+    if !has_fixed_types || body.sites.iter().any(|site| names_table(site, environment)) {
+        return None;
+    }
+    let queries = queries(body).filter(|queries| queries.is_none() || !def.is_trigger)?;
+    let mut lookups = Vec::new();
+    let mut slots = body.slots.iter().map(|slot| slot.ty.clone()).collect::<Vec<_>>();
+    let (mut steps, mut expressions, mut reads_clock) = (body.steps.clone(), Vec::new(), false);
+    // The sites are in the order of their steps, so each variable has its type before it is used.
+    for (at, step) in steps.iter_mut().enumerate() {
+        if let Some((_, (written, visible, row))) = queries.iter().flatten().find(|(own, _)| *own == at) {
+            let variables = body.variables(*visible, |slot| parameter_type(&slots[slot]));
+            let bound = bind_query(written, &[], &Environment { variables: &variables, ..*environment }).ok()?;
+            reads_clock |= bound.reads_clock;
+            let (record, found) = first_row(bound.query)?;
+            slots[*row] = record.ty.clone();
+            lookups.push((at, [(*row, record), (body.found, found)]));
+        }
+        let Some(site) = step.expression().map(|number| &body.sites[number]) else { continue };
+        expressions.push(match site.bind(body, &slots, environment) {
+            Ok(Meaning::Expression(expr, is_of_now)) => {
+                reads_clock |= is_of_now;
+                if let (Step::Assign { target, .. }, true) = (&*step, site.sets_type()) {
+                    slots[target.slot] = expr.ty.clone();
+                }
+                expr
+            }
+            Ok(Meaning::Query(bound, _)) => {
+                let tree::Body::Select(mut select) = bound.query.body else { return None };
+                if queries.is_none()
+                    || !select.sets.is_empty()
+                    || select.grouping.is_some()
+                    || !select.windows.is_empty()
+                {
+                    return None;
+                }
+                reads_clock |= bound.reads_clock;
+                let value = select.outputs.pop()?.value;
+                if let (Step::Assign { target, .. }, true) = (&*step, site.sets_type()) {
+                    slots[target.slot] = value.ty.clone();
+                }
+                value
+            }
+            Err(error) if error.code == SqlState::QUERY_CANCELED || queries.is_some() => return None,
+            Err(error) => {
+                *step = failure(error);
+                Expr::null(PgType::Bool)
+            }
+        });
+    }
+    // The two assignments of each SELECT INTO stand after the other steps, so that no step moves.
+    for (at, assigned) in lookups {
+        steps[at] = Step::Jump(steps.len());
+        for (slot, value) in assigned {
+            steps.push(Step::Assign { target: Target::slot(slot), value: expressions.len() });
+            expressions.push(value);
+        }
+        steps.push(Step::Jump(at + 1));
+    }
+    let (name, signature) = (def.name.clone(), Some(def.signature()));
+    Some((
+        Program { name, signature, strict: def.strict, slots, result, steps, expressions, element_depth: 0 },
+        reads_clock,
+    ))
+}
+
+/// A SELECT INTO by its step: the query, the variables that it sees, and the slot of its row.
+type Lookup = (usize, (Box<ast::SelectStmt>, Visible, usize));
+
+/// `None` if the body needs a session. Otherwise its SELECT INTOs, if it has these or sub-queries. Binding a query counts as a
+/// read of its tables by the calling statement, so all must come before the first branch.
+fn queries(body: &Body) -> Option<Option<Vec<Lookup>>> {
+    let (mut lookups, mut has_query, mut has_branched) = (Vec::new(), false, false);
+    for (at, step) in body.steps.iter().enumerate() {
+        if let Step::Session(operation) = step {
+            let Operation::Run { sql: Sql::Written { sql, visible, .. }, row: Some(row), strict: false } =
+                &body.operations[*operation]
+            else {
+                return None;
+            };
+            lookups.push((at, (plain_query(sql.parse().ok()?)?, *visible, *row)));
+        }
+        if matches!(step, Step::Session(_)) || step.expression().is_some_and(|site| has_subquery(&body.sites[site])) {
+            has_query = (!has_branched).then_some(true)?;
+        }
+        has_branched |= !matches!(step, Step::Assign { .. } | Step::Session(_));
+    }
+    let counts_rows =
+        body.sites.iter().any(|site| matches!(site.source, Operand::Slot(slot) if slot == body.row_count));
+    (!has_query || !counts_rows).then(|| has_query.then_some(lookups))
+}
+
+/// The first row of a query that has one column, as a record, and whether there is such a row.
+fn first_row(query: Query) -> Option<(Expr, Expr)> {
+    let one = Some(Expr::integer(PgType::Int8, 1));
+    let [Column { name, ty, .. }] = <[Column; 1]>::try_from(query.columns.clone()).ok()?;
+    if query.with_ties || (query.limit.is_some() && query.limit != one) {
+        return None;
+    }
+    let subquery = |kind, query| ExprKind::Subquery(Box::new(Subquery { kind, query }));
+    let found = Expr::condition(subquery(SubqueryKind::Exists, query.clone()));
+    let fields = vec![Expr::new(ty.clone(), subquery(SubqueryKind::Scalar, Query { limit: one, ..query }))];
+    Some((Expr::new(PgType::Composite(vec![(name, ty)]), ExprKind::Row { fields, presence: None }), found))
+}
+
+fn has_subquery(site: &Site) -> bool {
+    let is_query = |node| matches!(node, ast::Node::SelectStmt(_));
+    matches!(&site.source, Operand::Written(Ok(expr)) if ast::Node::Expr(expr).any(is_query))
+}
+
+/// Binding such a declaration would count as a read of the table by the calling statement.
+fn names_table(site: &Site, environment: &Environment) -> bool {
+    match &site.wanted {
+        Wanted::Declared(VariableType::Named(Ok(ty))) => bind_type(ty, environment).is_err(),
+        wanted => matches!(wanted, Wanted::Declared(_)),
+    }
+}

@@ -1,0 +1,483 @@
+//! The session and its cluster as catalog queries see them: one statement's version of the catalog, and sizes asked from
+//! the nodes when a query wants them.
+
+use catalog::temporary::with_own;
+use catalog::{
+    CatalogState, DomainDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition, TypeDef,
+    everybody,
+};
+use cluster::admin::ListedReplica;
+use cluster::leader::wait;
+use cluster::locks::Object;
+use definitions::{ChunkDef, Replica, TableDef};
+use gateway::Cluster;
+use jobs::History;
+use management::{Statistics, bytes_of};
+use parking_lot::Mutex;
+use pgcatalog::{
+    Activity, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor, PreparedStatement, Role, Schema,
+    SlowQuery, SystemCatalog, View, deparse, privileges,
+};
+use proto::{ChunkStats, ReplicaId, TableId};
+use service::access::Line;
+use service::statistics::StatementStatistics;
+use service::{Notice, Statements};
+use settings::{SERVER_VERSION, Shown, Variables};
+use state::{Client, Cursors, Declared, ServerState, TransactionState};
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use tree::Stored;
+
+pub struct System {
+    pub catalog: Arc<CatalogState>,
+    server: Arc<ServerState>,
+    cluster: Arc<Cluster>,
+    notices: Arc<Mutex<Vec<Notice>>>,
+    /// Of the first request to the leader that has failed.
+    failure: OnceLock<proto::Error>,
+    replicas: OnceLock<BTreeMap<ReplicaId, ListedReplica>>,
+    /// At the start of the statement. Its privileges decide what the catalogs show.
+    current_user: String,
+    database: String,
+    /// `set_config` changes them while the statement runs.
+    variables: Mutex<Variables>,
+    pid: i32,
+    temporary_schema: Option<String>,
+    now_us: i64,
+    statements: Statements,
+    cursors: Vec<Arc<Declared>>,
+    pub statistics: Statistics,
+}
+
+impl System {
+    pub fn new(
+        server: &Arc<ServerState>,
+        txn: &TransactionState,
+        client: &Client,
+        cursors: &Cursors,
+        catalog: Arc<CatalogState>,
+    ) -> System {
+        System {
+            statistics: Statistics::new(txn.cluster.clone(), catalog.clone(), txn.database.clone()),
+            catalog,
+            server: server.clone(),
+            cluster: txn.cluster.clone(),
+            notices: client.late_notices.clone(),
+            failure: OnceLock::new(),
+            replicas: OnceLock::new(),
+            current_user: txn.current_user().to_owned(),
+            database: txn.database.clone(),
+            variables: Mutex::new(txn.variables_now()),
+            pid: txn.pid,
+            temporary_schema: txn.temporary.schema().map(str::to_owned),
+            now_us: txn.block.now_us,
+            statements: client.statements.clone(),
+            cursors: cursors.iter().cloned().collect(),
+        }
+    }
+
+    /// A failure is reported by `check_complete`.
+    fn asked<T: Default>(&self, request: impl Future<Output = proto::Result<T>>) -> T {
+        wait(request).map_err(|error| self.failure.get_or_init(|| error)).unwrap_or_default()
+    }
+
+    pub fn session_times(&self) -> proto::Result<types::TimeContext> {
+        self.variables.lock().times(self.now_us)
+    }
+
+    /// The rest of the statement sees the session's settings as they are now.
+    pub fn reread_settings(&self, txn: &TransactionState) {
+        *self.variables.lock() = txn.variables_now();
+    }
+}
+
+fn reads_all_stats(catalog: &CatalogState, user: &str) -> bool {
+    catalog.is_superuser(user) || catalog.inherited(user).iter().any(|role| role == "pg_read_all_stats")
+}
+
+/// Whether `user` may see what a role runs.
+fn sees_statements(catalog: &CatalogState, user: &str) -> impl Fn(&String) -> bool {
+    let memberships = catalog.inherited(user);
+    let sees_all = reads_all_stats(catalog, user);
+    move |role| sees_all || memberships.contains(role)
+}
+
+impl SystemCatalog for System {
+    fn tables(&self) -> Vec<Arc<TableDef>> {
+        let own = self
+            .catalog
+            .tables()
+            .filter(|table| table.database == self.database && self.catalog.aggregate_in(table.id).is_none());
+        own.cloned().collect()
+    }
+
+    fn table(&self, id: TableId) -> Option<Arc<TableDef>> {
+        self.catalog.table_by_id(id).filter(|table| table.database == self.database).cloned()
+    }
+
+    fn expression_text(&self, expr: &Stored, table: Option<&TableDef>, pretty: bool) -> String {
+        deparse::expression_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
+    }
+
+    fn trigger_condition_text(&self, expr: &Stored, table: &TableDef, pretty: bool) -> String {
+        deparse::trigger_condition_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
+    }
+
+    fn query_text(&self, relation: TableId, pretty: bool) -> Option<String> {
+        deparse::query_text(&self.catalog, &self.database, &self.search_path(), relation, pretty)
+    }
+
+    fn updatable_columns(&self, view: TableId) -> Vec<String> {
+        write::updatable_columns(&self.catalog, view)
+    }
+
+    fn views(&self) -> Vec<View> {
+        let own = self.catalog.views().filter(|view| view.database == self.database);
+        own.map(|view| View {
+            oid: view.id.0,
+            continuous: self
+                .catalog
+                .aggregates()
+                .get(&view.id)
+                .map(|aggregate| (Arc::clone(aggregate), Arc::clone(self.catalog.partials_of(aggregate)))),
+            reads: view.query.reads().into_iter().collect(),
+            options: view.options.clone(),
+            check_option: view
+                .check_option
+                .map(|option| if option == tree::CheckOption::Local { "local" } else { "cascaded" }),
+            schema: view.schema.clone(),
+            name: view.name.clone(),
+            owner: view.owner.clone(),
+            columns: view.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect(),
+        })
+        .collect()
+    }
+
+    fn sequences(&self) -> Vec<Arc<SequenceDef>> {
+        self.catalog.sequences().filter(|sequence| sequence.database == self.database).cloned().collect()
+    }
+
+    fn positions(&self, sequences: &[Arc<SequenceDef>]) -> Vec<SequencePosition> {
+        let ids = sequences.iter().map(|sequence| sequence.id).collect();
+        let known = self.cluster.positions_for(cluster::locks::Owner::session(self.pid), ids);
+        sequences
+            .iter()
+            .zip(known.unwrap_or_default())
+            .map(|(sequence, known)| known.unwrap_or(sequence.position))
+            .collect()
+    }
+
+    fn functions(&self) -> Vec<ListedFunction> {
+        management::listed()
+    }
+
+    fn schemas(&self) -> Vec<Schema> {
+        let Ok(database) = self.catalog.database(&self.database) else { return Vec::new() };
+        let schemas = database.schemas.iter();
+        schemas
+            .map(|(name, schema)| Schema {
+                oid: schema.oid,
+                name: name.clone(),
+                owner: schema.owner.clone(),
+                acl: match &schema.rights {
+                    None => (name == "public").then(|| {
+                        privileges::listed(
+                            &schema.owner,
+                            "UC",
+                            [(&Grantee::Public, 'U'), (&Grantee::Public, 'C')].into_iter(),
+                        )
+                    }),
+                    Some(rights) if rights.is_empty() => None,
+                    Some(rights) => Some(privileges::rights_acl(
+                        &schema.owner,
+                        rights,
+                        &[(Right::Usage, 'U'), (Right::Create, 'C')],
+                    )),
+                },
+            })
+            .collect()
+    }
+
+    fn roles(&self) -> Vec<Role> {
+        privileges::listed_roles(&self.catalog)
+    }
+
+    fn shared_comments(&self) -> Vec<(&'static str, u32, String)> {
+        let databases = self.catalog.databases().map(|database| ("pg_database", database.oid, &database.comment));
+        let roles = self.catalog.roles().map(|role| ("pg_authid", role.oid, &role.comment));
+        databases.chain(roles).filter_map(|(class, oid, comment)| Some((class, oid, comment.clone()?))).collect()
+    }
+
+    fn databases(&self) -> Vec<Database> {
+        let databases = self.catalog.databases();
+        databases
+            .map(|database| {
+                let usual = everybody([Right::Connect, Right::Temporary]);
+                let letters = [(Right::Create, 'C'), (Right::Temporary, 'T'), (Right::Connect, 'c')];
+                let rights = database.rights.as_ref().filter(|rights| **rights != usual);
+                let acl = rights.map(|rights| privileges::rights_acl(&database.owner, rights, &letters));
+                let settings = database.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+                Database {
+                    oid: database.oid,
+                    name: database.name.clone(),
+                    owner: database.owner.clone(),
+                    settings,
+                    acl,
+                }
+            })
+            .collect()
+    }
+
+    fn data_nodes(&self) -> Vec<DataNodeServer> {
+        let nodes = self.catalog.nodes();
+        nodes
+            .map(|node| DataNodeServer {
+                oid: node.oid,
+                name: node.name.0.clone(),
+                owner: node.owner.clone(),
+                host: node.host.clone(),
+                port: node.port,
+                dbname: node.database.clone(),
+                available: node.available,
+                up: self.cluster.node_up(&node.name),
+                acl: (!node.usage.is_empty()).then(|| {
+                    let granted =
+                        node.usage.iter().map(|grantee| format!("{}=U/{}", privileges::name_of(grantee), node.owner));
+                    [format!("{0}=U/{0}", node.owner)].into_iter().chain(granted).collect()
+                }),
+            })
+            .collect()
+    }
+
+    fn chunks(&self, table: TableId) -> Vec<Arc<ChunkDef>> {
+        self.catalog.chunks(table).iter().cloned().collect()
+    }
+
+    fn jobs(&self) -> Vec<(Arc<Job>, Option<History>)> {
+        let own = |job: &&Arc<Job>| self.catalog.job_owner(job).is_some_and(|(database, _)| *database == self.database);
+        let jobs = self.catalog.jobs().filter(own);
+        let user = self.current_user();
+        let (held, is_superuser) = (self.catalog.memberships(&user), self.catalog.is_superuser(&user));
+        // Errors may tell of rows: only who may act as its owner sees a job's runs.
+        let shown = |job: &Job, history: History| match is_superuser
+            || self.catalog.job_owner(job).is_some_and(|(_, owner)| held.contains(owner))
+        {
+            true => history,
+            false => History { log: Arc::default(), ..history },
+        };
+        jobs.map(|job| (job.clone(), History::of(&self.catalog, job.id).map(|history| shown(job, history)))).collect()
+    }
+
+    fn timescaledb(&self) -> bool {
+        self.catalog.has_extension(&self.database, "timescaledb")
+    }
+
+    fn routines(&self) -> Vec<Arc<FunctionDef>> {
+        self.catalog.functions(&self.database).cloned().collect()
+    }
+
+    fn comments(&self) -> Vec<(String, u32, u32, String)> {
+        let owned = |(class, oid, part, text): (&str, u32, u32, &str)| (class.to_owned(), oid, part, text.to_owned());
+        self.catalog.comments().map(owned).collect()
+    }
+
+    fn domains(&self) -> Vec<Arc<DomainDef>> {
+        self.catalog.domains(&self.database).cloned().collect()
+    }
+
+    fn user_types(&self) -> Vec<Arc<TypeDef>> {
+        self.catalog.user_types(&self.database).cloned().collect()
+    }
+
+    fn other_extensions(&self) -> Vec<(String, u32, String, String)> {
+        let created = self.catalog.extensions(&self.database).filter(|(name, _)| *name != "timescaledb");
+        let shown = |(name, extension): (&String, &Extension)| {
+            (name.clone(), extension.oid, extension.schema.clone(), extension.version.clone())
+        };
+        created.map(shown).collect()
+    }
+
+    fn session_user(&self) -> String {
+        self.variables.lock().raw("session_authorization").to_owned()
+    }
+
+    fn current_user(&self) -> String {
+        self.variables.lock().current_user().to_owned()
+    }
+
+    fn current_database(&self) -> String {
+        self.database.clone()
+    }
+
+    fn search_path(&self) -> Vec<String> {
+        let variables = self.variables.lock();
+        let role = variables.current_user();
+        self.catalog.usable_path(
+            role,
+            &self.database,
+            with_own(variables.search_path(role), self.temporary_schema.as_deref()),
+        )
+    }
+
+    fn temporary_schema(&self) -> Option<String> {
+        self.temporary_schema.clone()
+    }
+
+    fn settings(&self) -> Vec<Shown> {
+        self.variables.lock().all()
+    }
+
+    fn setting(&self, name: &str) -> Option<String> {
+        self.variables.lock().show(name).ok()
+    }
+
+    fn formatter(&self) -> types::Formatter {
+        self.variables.lock().times(self.now_us).map_or(types::Formatter::UTC, |times| times.formatter())
+    }
+
+    fn backend_pid(&self) -> i32 {
+        self.pid
+    }
+
+    fn server_version(&self) -> String {
+        format!("{SERVER_VERSION} (Seriatim {})", env!("CARGO_PKG_VERSION"))
+    }
+
+    fn now_us(&self) -> i64 {
+        self.now_us
+    }
+
+    fn started_us(&self) -> i64 {
+        self.server.started_us
+    }
+
+    fn table_bytes(&self, table: TableId) -> Bytes {
+        self.catalog.chunks(table).iter().map(|chunk| self.chunk_bytes(chunk)).sum()
+    }
+
+    fn index_bytes(&self, table: TableId, oid: u32) -> u64 {
+        self.catalog.chunks(table).iter().map(|chunk| self.statistics.chunk_index_bytes(chunk, Some(oid))).sum()
+    }
+
+    fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes {
+        Bytes {
+            table: self.statistics.chunk_stats(chunk).map_or(0, bytes_of),
+            index: self.statistics.chunk_index_bytes(chunk, None),
+        }
+    }
+
+    fn row_counts(&self) -> std::collections::HashMap<u32, u64> {
+        self.statistics.row_counts()
+    }
+
+    fn database_bytes(&self, name: &str) -> u64 {
+        if name == self.database { self.statistics.database_bytes() } else { 0 }
+    }
+
+    fn locks(&self) -> Vec<ListedLock> {
+        let listed = self.cluster.locks().everything().unwrap_or_default().into_iter().map(|(wanted, granted)| {
+            let database = match &wanted.object {
+                Object::Transaction(_) | Object::Row(_) => None,
+                Object::Table(id) => self.catalog.relation_by_id(*id).map(|found| found.place().0.to_owned()),
+                Object::Job(job) => self.catalog.job(*job).and_then(|job| Some(self.catalog.job_owner(job)?.0.clone())),
+                Object::Advisory { database, .. } => Some(database.clone()),
+            };
+            ListedLock { wanted, granted, database }
+        });
+        listed.collect()
+    }
+
+    fn replica(&self, replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
+        let committed = self.replicas.get_or_init(|| self.asked(self.cluster.replicas(&self.database)));
+        let listed = committed.get(&replica.id).cloned().unwrap_or_else(|| ListedReplica {
+            state: if replica.is_in_sync() { "in sync" } else { "behind" }.to_owned(),
+            node_up: self.cluster.node_up(&replica.node),
+            ..ListedReplica::default()
+        });
+        (listed, self.statistics.stats().get(&replica.id).copied())
+    }
+
+    fn cluster(&self) -> Option<&Cluster> {
+        Some(&*self.cluster)
+    }
+
+    fn statement_statistics(&self) -> Option<&StatementStatistics> {
+        Some(&*self.server.statistics)
+    }
+
+    fn reads_all_stats(&self) -> bool {
+        reads_all_stats(&self.catalog, &self.current_user)
+    }
+
+    fn acl(&self, oid: u32, column: Option<usize>) -> Option<Vec<String>> {
+        privileges::granted_acl(&self.catalog, oid, column)
+    }
+
+    fn default_acls(&self) -> Vec<(String, Option<String>, char, Vec<String>)> {
+        self.catalog.database(&self.database).map_or_else(|_| Vec::new(), |database| privileges::default_acls(database))
+    }
+
+    fn access_lines(&self) -> Vec<Line> {
+        self.server.options.configuration.access_lines()
+    }
+
+    fn may_read(&self, owner: Option<&str>, relation: &str) -> bool {
+        !privileges::SUPERUSERS_ONLY.contains(&relation)
+            || self.catalog.is_superuser(owner.unwrap_or(&self.current_user))
+    }
+
+    fn slow_queries(&self) -> Vec<SlowQuery> {
+        let sees = sees_statements(&self.catalog, &self.current_user);
+        let named = |(oid, query): &(u32, SlowQuery)| SlowQuery {
+            user: self.catalog.name_of_held(&query.user, *oid).into_owned(),
+            ..query.clone()
+        };
+        self.server.slow_queries.lock().iter().map(named).filter(|query| sees(&query.user)).collect()
+    }
+
+    fn activity(&self) -> Vec<Activity> {
+        let mut all = self.asked(self.server.registry.activity(&self.cluster));
+        self.notices.lock().extend(all.warnings());
+        let sees = sees_statements(&self.catalog, &self.current_user);
+        all.value.iter_mut().filter(|session| !sees(&session.user)).for_each(|session| session.details = None);
+        all.value
+    }
+
+    fn client_address(&self) -> Option<std::net::SocketAddr> {
+        self.server.registry.with_session(self.pid, |session| session.origin.peer)?
+    }
+
+    fn check_complete(&self) -> proto::Result<()> {
+        let lost = self.cluster.has_ended().then(registry::failover::lease_lost);
+        lost.or_else(|| self.failure.get().cloned()).map_or(Ok(()), Err)
+    }
+
+    fn prepared_statements(&self) -> Vec<PreparedStatement> {
+        let is_prepare = |text: &str| text.get(..7).is_some_and(|word| word.eq_ignore_ascii_case("prepare"));
+        let all = self.statements.iter().map(|(name, prepared)| PreparedStatement {
+            name: name.to_owned(),
+            text: prepared.statement.text.clone(),
+            made_us: prepared.made_us,
+            params: prepared.params.to_vec(),
+            from_sql: is_prepare(&prepared.statement.text),
+        });
+        let mut all = all.collect::<Vec<_>>();
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        all
+    }
+
+    fn cursors(&self) -> Vec<OpenCursor> {
+        let cursors = self.cursors.iter().map(|cursor| OpenCursor {
+            name: cursor.name.clone(),
+            text: cursor.text.clone(),
+            made_us: cursor.made_us,
+            holdable: cursor.holdable,
+            scrollable: cursor.scrollable == Some(true),
+        });
+        cursors.collect()
+    }
+
+    fn has_privilege(&self, role: &str, object: &str, name: &str, privilege: &str, to_grant: bool) -> bool {
+        privileges::has(&self.catalog, &self.database, role, (object, name), (privilege, to_grant))
+    }
+}

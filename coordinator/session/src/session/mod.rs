@@ -1,0 +1,87 @@
+//! The parts of a session's state, put together. A statement may call a routine, which may run any other statement, so the functions
+//! that prepare and run statements take the whole. `ending` does too, because a commit runs deferred triggers.
+
+mod ending;
+
+use crate::dml::insert_batching::Group;
+use crate::query::endpoints::DirectRows;
+use crate::routines::bodies::Bodies;
+use crate::statements::cache::StatementCache;
+use gateway::Cluster;
+use planner::TextForm;
+use proto::Result;
+use registry::OpenSession;
+use service::{Startup, audit};
+use settings::Variables;
+use state::{Autocommit, Client, Cursors, Nesting, ServerState, TransactionState, log_in};
+use std::any::Any;
+use std::sync::Arc;
+use write::Context;
+
+pub struct Session {
+    pub server: Arc<ServerState>,
+    pub client: Client,
+    pub txn: TransactionState,
+    pub autocommit: Autocommit,
+    pub cursors: Cursors,
+    pub nesting: Nesting,
+    pub writes: write::State,
+    pub bodies: Bodies,
+    pub protocol: ProtocolState,
+}
+
+/// What lasts from one call of the protocol to the next.
+pub struct ProtocolState {
+    pub statement_cache: Arc<StatementCache>,
+    /// How the protocol takes the texts of results.
+    pub texts: TextForm,
+    /// What the client was last told of the reported settings.
+    pub told: Option<Variables>,
+    /// Rows of statements that are not written yet.
+    pub group: Option<Group>,
+    /// Of the last SELECT, until its transaction ends.
+    pub direct_rows: Option<DirectRows>,
+}
+
+impl Session {
+    /// # Errors
+    /// As [`log_in`].
+    pub fn open(
+        server: &Arc<ServerState>,
+        statement_cache: Arc<StatementCache>,
+        cluster: &Arc<Cluster>,
+        startup: Startup,
+    ) -> Result<Session> {
+        let (client, txn) = log_in(server, cluster, startup)?;
+        let protocol =
+            ProtocolState { statement_cache, texts: TextForm::Plain, told: None, group: None, direct_rows: None };
+        let (autocommit, cursors, nesting, writes, bodies) = Default::default();
+        Ok(Session { server: Arc::clone(server), client, txn, autocommit, cursors, nesting, writes, bodies, protocol })
+    }
+
+    /// A transaction begins, unless there is one.
+    pub fn enter(&mut self) {
+        // The last statement may have been cancelled between two of its parts.
+        self.nesting.begin();
+        self.cursors.end_loops();
+        self.writes.unstored.clear();
+        self.writes.transition.clear();
+        self.txn.failover.is_repeatable = false;
+        self.txn.block.enter(&self.txn.variables, self.server.clock.now_us());
+    }
+
+    /// For what the session has handed to a write, when that calls it.
+    pub fn behind(context: &mut dyn Context) -> &mut Session {
+        (context as &mut dyn Any).downcast_mut().expect("a write passes on the session that runs it")
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        let ended = self.server.registry.with_session(self.txn.pid, |session| session.clone());
+        if let Some(ended) = ended.filter(OpenSession::is_client) {
+            audit::left(&ended.user, &ended.database, &ended.origin, self.server.is_on("log_disconnections"));
+        }
+        self.txn.cluster.locks().release_session(self.txn.lock_owner());
+    }
+}

@@ -1,0 +1,72 @@
+//! COPY with `FORMAT parquet`. A file that comes in is kept whole before it is read, on disk unless it is small.
+
+use ::copy::{ParquetLimits, ParquetReader, ParquetTarget, ParquetWriter};
+use bytes::Bytes;
+use exec::client::{Forms, outgoing};
+use futures::{StreamExt, TryStreamExt, stream};
+use planner::Memory;
+use proto::Result;
+use resources::interrupt::{self, blocking};
+use resources::spool::{ScratchFile, Spool};
+use service::{CopyBlock, CopyStream, OutputColumn, RowStream};
+
+/// Clients hold a whole message in memory.
+const MESSAGE_BYTES: usize = 256 << 10;
+
+pub fn encoded(columns: &[OutputColumn], rows: RowStream) -> Result<CopyStream> {
+    let columns = columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
+    let writer = ParquetWriter::new(columns, |array, ty, context| outgoing(array, ty, context, Forms::Exact))?;
+    let blocks = stream::try_unfold(Some((rows, writer)), |state| async move {
+        let Some((mut rows, mut writer)) = state else { return Ok::<_, proto::Error>(None) };
+        Ok(Some(match rows.try_next().await? {
+            Some(batch) => (block(blocking(|| writer.write(&batch))?, batch.num_rows()), Some((rows, writer))),
+            None => (block(blocking(|| writer.finish())?, 0), None),
+        }))
+    });
+    Ok(blocks.boxed())
+}
+
+fn block(bytes: Vec<u8>, rows_count: usize) -> CopyBlock {
+    let ends = (0..bytes.len()).step_by(MESSAGE_BYTES).map(|start| bytes.len().min(start + MESSAGE_BYTES));
+    CopyBlock { message_ends: ends.collect(), bytes: bytes.into(), rows_count: rows_count as u64 }
+}
+
+pub struct Upload {
+    target: ParquetTarget,
+    /// It stays empty, and only lends its limits.
+    spool: Spool,
+    memory: Memory,
+    file: Option<ScratchFile>,
+    /// The bytes after those of the file.
+    tail: Vec<u8>,
+}
+
+impl Upload {
+    pub fn new(target: ParquetTarget, spool: Spool, memory: Memory) -> Upload {
+        Upload { target, spool, memory, file: None, tail: Vec::new() }
+    }
+
+    pub fn push(&mut self, bytes: &[u8]) -> Result<()> {
+        self.tail.extend_from_slice(bytes);
+        if self.tail.len() >= self.spool.portion_bytes() {
+            let file = self.file.take().map_or_else(|| self.spool.scratch_file(), Ok)?;
+            blocking(|| self.file.insert(file).append(&std::mem::take(&mut self.tail)))?;
+        }
+        Ok(())
+    }
+
+    /// All bytes have come. The upload must outlive the reader.
+    pub fn reader(&mut self) -> Result<ParquetReader> {
+        let (tail, target) = (std::mem::take(&mut self.tail), self.target.clone());
+        let reserve = |bytes: usize| self.memory.grow(bytes);
+        let limits = ParquetLimits {
+            reserve: &reserve,
+            batch_bytes: self.spool.portion_bytes(),
+            check_interrupt: interrupt::check,
+        };
+        blocking(|| match &mut self.file {
+            Some(file) => ParquetReader::open(file.append(&tail).and_then(|()| file.open())?, target, &limits),
+            None => ParquetReader::open(Bytes::from(tail), target, &limits),
+        })
+    }
+}

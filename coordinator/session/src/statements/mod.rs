@@ -1,0 +1,15 @@
+//! `dispatch` makes the `plan` of any statement and routes its execution, and `cache` shares plans between sessions. The other files
+//! are the statements that run queries, triggers or further statements, and the `upgrade` that a restore may need.
+
+mod backup;
+pub mod cache;
+mod control;
+pub mod copy;
+mod cursor_statements;
+mod ddl_statements;
+pub mod dispatch;
+mod explain;
+pub mod plan;
+pub mod prepared;
+mod schema_elements;
+pub mod upgrade;

@@ -1,0 +1,60 @@
+//! The plan of a statement of any kind, with the types of its parameters and results.
+
+use super::cache::Shape;
+use super::explain::ExplainPlan;
+use crate::dml;
+use crate::query::locking::LockingPlan;
+use crate::renewal::Renewal;
+use datafusion::scalar::ScalarValue;
+use service::{OutputColumn, Prepared};
+use std::sync::Arc;
+use syntax::Parsed;
+use types::PgType;
+use write::{QueryPlan, WritePlan};
+
+/// What preparing a statement found out, kept for its execution.
+pub enum Plan {
+    Query(Arc<QueryPlan>),
+    /// One that is shared, and the values of its parameters.
+    Shared {
+        shape: Arc<Shape>,
+        values: Arc<[ScalarValue]>,
+        renewal: Renewal<WritePlan>,
+        /// The statement with its own constants, and its plan, while the shape does not hold.
+        unshared: Renewal<(Arc<Parsed>, Plan)>,
+    },
+    Write(Arc<WritePlan>, Renewal<WritePlan>),
+    With(Arc<dml::WithPlan>),
+    Locking(Arc<LockingPlan>),
+    Explain(Arc<ExplainPlan>),
+    /// Of the query that a cursor is declared for.
+    Cursor(Arc<QueryPlan>),
+    /// For each output of the procedure, the parameter that is passed for it, if it is one.
+    Call(Vec<Option<usize>>),
+    /// Nothing worth keeping.
+    Utility,
+}
+
+impl Plan {
+    pub fn of(prepared: &Prepared) -> Option<&Plan> {
+        prepared.body.as_ref()?.downcast_ref()
+    }
+}
+
+pub struct Typed {
+    pub params: Vec<PgType>,
+    /// `None` when the statement returns no rows.
+    pub columns: Option<Vec<OutputColumn>>,
+    pub plan: Plan,
+}
+
+impl Typed {
+    pub fn into_prepared(self, statement: service::Statement, made_us: i64) -> Prepared {
+        let (params, columns) = (self.params.into(), self.columns.map(Into::into));
+        Prepared { statement, params, columns, made_us, body: Some(Arc::new(self.plan)) }
+    }
+
+    pub fn utility(columns: Option<Vec<OutputColumn>>) -> Typed {
+        Typed { params: Vec::new(), columns, plan: Plan::Utility }
+    }
+}

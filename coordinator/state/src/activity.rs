@@ -1,0 +1,54 @@
+//! What `pg_stat_statements` and `pg_stat_activity` learn of a session.
+
+use crate::client::Client;
+use crate::transaction::TransactionState;
+use crate::transaction::block::BlockState;
+use service::statistics::Execution;
+use std::sync::Arc;
+use syntax::ast::Statement;
+
+impl Client {
+    /// For `pg_stat_statements`. As in PostgreSQL, an EXECUTE counts for its PREPARE.
+    pub fn start_command(&self, txn: &TransactionState, statement: &Statement, text: &Arc<str>) -> Option<Execution> {
+        match statement {
+            Statement::Prepare(_) | Statement::Deallocate(_) => None,
+            Statement::Execute(execute) => {
+                self.start_execution(txn, &self.statements.get(&execute.name.folded()).ok()?.statement.text)
+            }
+            _ => self.start_execution(txn, text),
+        }
+    }
+
+    /// `None` for a role that is not committed yet, or has been dropped.
+    pub fn start_execution(&self, txn: &TransactionState, text: &Arc<str>) -> Option<Execution> {
+        let catalog = txn.cluster.catalog();
+        let (role, database) = (catalog.role(txn.current_user()).ok()?, catalog.database(&txn.database).ok()?);
+        Some(txn.server.statistics.start(role.oid, database.oid, Arc::clone(text), self.presence.wait.clone()))
+    }
+}
+
+impl TransactionState {
+    pub fn note_activity(&self, text: &str) {
+        self.server.registry.with_session(self.pid, |activity| {
+            text.clone_into(&mut activity.query);
+            activity.query_started_us = self.server.clock.now_us();
+            activity.transaction_started_us = Some(self.block.now_us);
+            activity.state = "active";
+            activity.state_changed_us = activity.query_started_us;
+            activity.wait.set(None);
+        });
+    }
+
+    pub fn rest(&self) {
+        self.server.registry.with_session(self.pid, |activity| {
+            activity.transaction_started_us = (self.block.state == BlockState::Open).then_some(self.block.now_us);
+            activity.state_changed_us = self.server.clock.now_us();
+            self.variables.raw("application_name").clone_into(&mut activity.application_name);
+            activity.state = match self.block.state {
+                BlockState::Idle | BlockState::Implicit => "idle",
+                BlockState::Open => "idle in transaction",
+                BlockState::Failed => "idle in transaction (aborted)",
+            };
+        });
+    }
+}

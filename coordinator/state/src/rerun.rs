@@ -1,0 +1,136 @@
+//! A statement that lost a race runs again, as a whole and only at READ COMMITTED. It has told the client nothing yet. What it
+//! wrote, set, announced and noticed is rolled back, and it sees what others have committed meanwhile.
+//!
+//! At the higher levels the transaction may have acted on its snapshot, so the statement fails with `40001`. Only after a deadlock
+//! does it run again there too, on the same snapshot.
+
+use crate::client::Client;
+use crate::nesting::Nesting;
+use crate::transaction::TransactionState;
+use crate::transaction::block::StatementStart;
+use gateway::Savepoint;
+use proto::{Error, Result, SqlState};
+use std::time::Duration;
+
+/// Each time somebody else has committed. Beyond it something else is wrong.
+const RACES_MAX: u32 = 1000;
+/// Rows that two statements took in different orders are free when one of them begins again. What its transaction took
+/// before is not: then the next deadlock follows at once.
+const DEADLOCKS_MAX: u32 = 3;
+/// Of a statement whose transaction had nothing before it.
+const OWN_DEADLOCKS_MAX: u32 = 30;
+/// Of ON CONFLICT, which may not see the key it meets.
+const DUPLICATES_MAX: u32 = 12;
+/// Races that are repeated at once.
+const PATIENT_AFTER: u32 = 3;
+
+/// Where a statement began.
+pub struct Start {
+    /// `None`: it cannot be taken back alone.
+    place: Option<Savepoint>,
+    block: StatementStart,
+    notices_count: usize,
+    advisory_locks_count: usize,
+    races: u32,
+    /// The latest races in a row that ended with a duplicate key.
+    duplicates: u32,
+    deadlocks: u32,
+}
+
+impl Start {
+    /// Of a statement that has its locks. A part of a WITH never runs again alone. `unseen`: no other transaction can stand
+    /// in its way, and what it sends may be on its way still when it is done.
+    ///
+    /// # Errors
+    /// Of rows still on their way to the nodes.
+    pub async fn from_here(
+        txn: &mut TransactionState,
+        client: &Client,
+        nesting: &Nesting,
+        unseen: bool,
+    ) -> Result<Start> {
+        txn.block.has_read_rows = true;
+        let transaction = txn.handle();
+        let mut transaction = transaction.lock().await;
+        let place = match transaction.has_changes() {
+            _ if nesting.parts.rerun_together() => None,
+            true if unseen => None,
+            true => Some(transaction.savepoint().await?),
+            false => Some(Savepoint::START),
+        };
+        let (block, notices_count) = (txn.block.statement_start(&txn.variables), client.notices.len());
+        let advisory_locks_count = txn.block.advisory_locks.len();
+        Ok(Start { place, block, notices_count, advisory_locks_count, races: 0, duplicates: 0, deadlocks: 0 })
+    }
+
+    /// Rolls back what the statement has done, unless it is a part of another.
+    ///
+    /// # Errors
+    /// Those of the nodes.
+    pub async fn roll_back(&self, txn: &mut TransactionState, client: &mut Client) -> Result<()> {
+        let Some(place) = self.place else { return Ok(()) };
+        txn.handle().lock().await.rollback_to(place).await?;
+        txn.block.restart_statement(&self.block, &mut txn.variables);
+        client.notices.truncate(self.notices_count);
+        // The next run takes them again, and its client releases each only once.
+        while txn.block.advisory_locks.len() > self.advisory_locks_count
+            && let Some(held) = txn.block.advisory_locks.pop()
+        {
+            client.release_advisory_lock(txn, &held);
+        }
+        Ok(())
+    }
+
+    /// Takes back what the statement did, when another run may end otherwise than with this error.
+    ///
+    /// # Errors
+    /// The statement's own; of a node that was lost.
+    pub async fn again(
+        &mut self,
+        txn: &mut TransactionState,
+        client: &mut Client,
+        error: Error,
+        upserts: bool,
+    ) -> Result<()> {
+        if txn.cluster.has_ended() {
+            return Err(error);
+        }
+        let reads_committed = txn.block.reads_committed();
+        let lost = match error.code {
+            SqlState::SERIALIZATION_FAILURE => reads_committed && self.races < RACES_MAX,
+            SqlState::UNIQUE_VIOLATION | SqlState::EXCLUSION_VIOLATION => {
+                upserts && reads_committed && self.duplicates < DUPLICATES_MAX
+            }
+            SqlState::DEADLOCK_DETECTED if self.place == Some(Savepoint::START) => self.deadlocks < OWN_DEADLOCKS_MAX,
+            SqlState::DEADLOCK_DETECTED => self.deadlocks < DEADLOCKS_MAX,
+            _ => false,
+        };
+        if !lost || self.place.is_none() {
+            return Err(error);
+        }
+        match error.code {
+            SqlState::DEADLOCK_DETECTED => {
+                proto::mark!("retry: a statement was in a deadlock");
+                self.deadlocks += 1;
+            }
+            SqlState::SERIALIZATION_FAILURE => {
+                proto::mark!("retry: a statement has lost a race");
+                (self.races, self.duplicates) = (self.races + 1, 0);
+            }
+            _ => {
+                proto::mark!("retry: an upsert has met a new key");
+                (self.races, self.duplicates) = (self.races + 1, self.duplicates + 1);
+            }
+        }
+        self.roll_back(txn, client).await?;
+        let transaction = txn.handle();
+        let tries = self.races + self.deadlocks;
+        if tries > PATIENT_AFTER {
+            tokio::time::sleep(Duration::from_millis(1 << (tries - PATIENT_AFTER).min(5))).await;
+        }
+        match reads_committed {
+            true => transaction.lock().await.refresh(),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! What a transaction is to do when it commits, besides its rows and definitions. It is part of the transaction's `Block`, so it
+//! ends with the transaction, however that ends. A savepoint, or a statement that runs again, goes back to a [`Mark`].
+
+use proto::TableId;
+use registry::{ChannelChanges, ChannelMark};
+use syntax::ast::OnCommitAction;
+
+#[derive(Default)]
+pub struct Effects {
+    /// The temporary tables that it has created with `ON COMMIT`.
+    pub on_commit: Vec<(TableId, OnCommitAction)>,
+    pub channels: ChannelChanges,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Mark {
+    on_commit_count: usize,
+    channels: ChannelMark,
+}
+
+impl Effects {
+    pub fn mark(&self) -> Mark {
+        let Effects { on_commit, channels } = self;
+        Mark { on_commit_count: on_commit.len(), channels: channels.mark() }
+    }
+
+    pub fn roll_back_to(&mut self, mark: Mark) {
+        let Effects { on_commit, channels } = self;
+        on_commit.truncate(mark.on_commit_count);
+        channels.roll_back_to(mark.channels);
+    }
+}
