@@ -172,14 +172,18 @@ impl Connection {
 
     /// Queues the messages that run a prepared statement, with parameters and results as text.
     pub fn execute(&mut self, name: &str, parameters: &[Option<String>]) {
-        let mut bind = format!("\0{name}\0\0\0").into_bytes();
-        bind.put_u16(parameters.len() as u16);
+        let mut values = (parameters.len() as u16).to_be_bytes().to_vec();
         for parameter in parameters {
-            bind.put_i32(parameter.as_ref().map_or(-1, |text| text.len() as i32));
-            bind.put_slice(parameter.as_deref().unwrap_or_default().as_bytes());
+            values.put_i32(parameter.as_ref().map_or(-1, |text| text.len() as i32));
+            values.put_slice(parameter.as_deref().unwrap_or_default().as_bytes());
         }
-        bind.put_u16(0);
-        self.queue(b'B', &bind);
+        self.execute_encoded(name, false, &values);
+    }
+
+    /// Like `execute`. `values` has the number of parameters, and then the length and the bytes of each.
+    pub fn execute_encoded(&mut self, name: &str, is_binary: bool, values: &[u8]) {
+        let formats = [0, 1, 0, u8::from(is_binary)];
+        self.queue(b'B', &[format!("\0{name}\0").as_bytes(), &formats, values, &[0, 0]].concat());
         self.queue(b'D', b"P\0");
         self.queue(b'E', &[0; 5]);
     }

@@ -100,6 +100,12 @@ pub fn with_parameters(marked: &str, dialect: Dialect) -> (String, Vec<Constant<
     (sql, parameters)
 }
 
+/// The same with a cast on every constant.
+pub fn with_casts(marked: &str) -> String {
+    let constants = parts(marked).into_iter().filter(|(label, _)| label.starts_with("constant "));
+    constants.fold(marked.to_owned(), |text, (label, _)| text.replace(label, &label.replace(" false ", " true ")))
+}
+
 fn render<'a>(marked: &'a str, dialect: Dialect, mut spell: impl FnMut(Constant<'a>) -> String) -> String {
     let hidden = if dialect == Dialect::Postgres { "ours" } else { "theirs" };
     let mut sql = String::new();

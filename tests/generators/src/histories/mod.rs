@@ -16,6 +16,7 @@ pub use run::Servers;
 pub use tally::Tally;
 
 use crate::budget::{Budget, number};
+use markup::{Dialect, with_parameters};
 use run::{Databases, Side, Verdict};
 use std::collections::BTreeSet;
 
@@ -65,7 +66,7 @@ impl Search {
             Some(_) => &[Side::Product, Side::Postgres],
         };
         let mut databases = Databases::create(&self.servers, sides);
-        let (mut passed, mut symptoms) = (Vec::new(), BTreeSet::new());
+        let (mut passed, mut shown) = (Vec::new(), BTreeSet::new());
         tally.histories += 1;
         tally.with_twin += usize::from(sides.contains(&Side::Twin));
         for step in draw::history(seed) {
@@ -78,7 +79,8 @@ impl Search {
             tally.failed_seeds.push(seed);
             let can_go_on = step.kind.is_query() && !difference.is_fatal;
             // Statements come again, and so do their differences.
-            if can_go_on && !symptoms.insert(difference.symptom.clone()) {
+            if can_go_on && !shown.insert((difference.symptom.clone(), with_parameters(&step.sql, Dialect::Seriatim).0))
+            {
                 continue;
             }
             println!("-- SERIATIM_SEED={seed}, step {}: {}", passed.len(), difference.symptom);

@@ -12,6 +12,7 @@ pub const SAVEPOINT: &str = "s";
 /// lacks the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
+    /// A query between backticks runs first, and its result takes its place.
     Simple,
     /// The constants are parameters of the unnamed statement.
     Unnamed,
@@ -19,7 +20,11 @@ pub enum Protocol {
     Prepared,
     /// Several prepared statements come before one Sync.
     Pipelined,
+    /// The unnamed statement gets its parameters in the binary format.
+    Binary,
     FlightStatement,
+    /// The SQL is `INSERT INTO table query`. The client fetches the query's record batches, and sends them to the table.
+    FlightFetch,
     Copy(Format),
     FlightIngest,
     Lines,

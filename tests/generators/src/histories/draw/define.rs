@@ -64,7 +64,8 @@ impl Draw<'_> {
 
     fn new_column(&self, name: String, origin: Origin) -> (Column, String) {
         let common = named(self.shape.pick(&["int", "bigint", "float", "float", "text", "numeric", "jsonb", "level"]));
-        let ty = self.shape.choose(TYPES.iter().filter(|ty| ty.is("stored"))).filter(|_| self.shape.percent(65));
+        let class = self.shape.pick(&["stored", "stored", "stored", "stored", "loose", "array"]);
+        let ty = self.shape.choose(TYPES.iter().filter(|ty| ty.is(class))).filter(|_| self.shape.percent(65));
         let mut column = Column::new(name, ty.unwrap_or(common), origin);
         let default = format!(" DEFAULT {}", self.given(column.ty, Some(self.values.pick(&column.ty.values)), false));
         let definition = match (column.ty.name, self.shape.below(10)) {
@@ -82,7 +83,7 @@ impl Draw<'_> {
     fn declared_column(&self, table: &Table, position: usize) -> (Column, String) {
         let name = format!("c{}{position}", self.schema.tables.len());
         match self.shape.below(12) {
-            0 if position > 0 => {
+            0 | 3 if position > 0 => {
                 let scope = Self::input_scope(table, "");
                 let ty = self.type_of("any", &scope);
                 let value = self.template(&["generated"], ty, &scope, 0, &|_| None).expect("every type has one");
@@ -154,7 +155,7 @@ impl Draw<'_> {
         };
         let is_key = |column: &Column| column.origin == Origin::Declared && column.ty.is("key");
         let key = self.shape.choose((FREE_COLUMN + 1..table.columns.len()).filter(|at| is_key(&table.columns[*at])));
-        match (self.shape.below(16), key) {
+        match (self.shape.below(18), key) {
             (0..3, Some(at)) if table.layout == Layout::Plain => {
                 let column = &mut table.columns[at];
                 column.is_unique = true;
@@ -172,8 +173,14 @@ impl Draw<'_> {
                 table.features.push(Feature::ForeignKey);
                 let nulling =
                     if table.key.contains(&"k") { "CASCADE" } else { self.shape.pick(&["SET NULL", "SET DEFAULT"]) };
-                let action = || self.shape.pick(&["CASCADE", "CASCADE", nulling, nulling, "RESTRICT", "NO ACTION"]);
-                constraint(format!("FOREIGN KEY (k) REFERENCES t0 ON DELETE {} ON UPDATE {}", action(), action()))
+                let action = || self.shape.pick(&["CASCADE", "CASCADE", nulling, "RESTRICT", "NO ACTION", "NO ACTION"]);
+                let timing = self.shape.pick(&["", "", " DEFERRABLE", " INITIALLY DEFERRED"]);
+                table.features.extend((!timing.is_empty()).then_some(Feature::Deferrable));
+                constraint(format!(
+                    "FOREIGN KEY (k) REFERENCES t0 ON DELETE {} ON UPDATE {}{timing}",
+                    action(),
+                    action()
+                ))
             }
             (7..11, _) if table.base_rows < 1000 => {
                 table.features.push(Feature::Trigger);
@@ -193,12 +200,12 @@ impl Draw<'_> {
                 let create = format!("CREATE POLICY {name} ON {on} USING ({condition}){check}");
                 (vec![create, format!("ALTER TABLE {on} ENABLE ROW LEVEL SECURITY")], None)
             }
-            (13..15, _) => {
+            (13..17, _) => {
                 table.features.push(Feature::View);
                 let columns = listed(table.lasting().columns.iter().map(|column| &column.name));
-                let check = self.maybe(50, || " WITH CHECK OPTION".to_owned());
+                let check = self.maybe(70, || " WITH CHECK OPTION".to_owned());
                 let query =
-                    format!("SELECT {columns} FROM {on} WHERE id % 4 <> 2 OR {}{check}", self.condition(&scope));
+                    format!("SELECT {columns} FROM {on} WHERE id % 3 <> 2 OR {}{check}", self.condition(&scope));
                 (
                     vec![
                         format!("CREATE OR REPLACE VIEW {on}_view AS {query}"),
@@ -217,8 +224,9 @@ impl Draw<'_> {
 
     fn trigger(&self, table: &Table, name: &str) -> Vec<String> {
         let (on, new) = (&table.name, Self::input_scope(table, "NEW."));
-        let watched = format!("UPDATE OF {}", self.shape.pick(&table.lasting().columns[3..]).name);
-        let events = self.shape.pick(&["INSERT", "UPDATE", "INSERT OR UPDATE", &watched]);
+        let generated = table.columns.iter().find(|column| column.origin == Origin::Generated).cloned();
+        let watched = format!("UPDATE OF {}", generated.unwrap_or(self.shape.pick(&table.lasting().columns[3..])).name);
+        let events = self.shape.pick(&["INSERT", "UPDATE", "INSERT OR UPDATE", &watched, &watched]);
         let rows =
             format!("{events} ON {on} FOR EACH ROW{}", self.maybe(30, || format!(" WHEN ({})", self.condition(&new))));
         let log = |values: &str| format!("INSERT INTO log SELECT '{name} ' || TG_OP, {values}");

@@ -1,6 +1,6 @@
 //! The state in which one statement is drawn, and its expressions.
 
-use super::schema::{Column, Relation, Schema, Table};
+use super::schema::{Column, FIXED_COLUMNS, Relation, Schema, Table};
 use super::types::{TYPES, Type, named};
 use crate::dice::Dice;
 use crate::histories::markup::{Constant, expression, optional};
@@ -103,7 +103,9 @@ impl<'a> Draw<'a> {
 
     /// A type of the class, preferably one that there are columns of.
     pub fn type_of(&self, class: &str, scope: &Scope) -> Type {
-        let visible = self.shape.choose(scope.own.iter().map(|field| field.ty).filter(|ty| ty.is(class)));
+        let own = || self.shape.choose(scope.own.iter().map(|field| field.ty).filter(|ty| ty.is(class)));
+        // All tables have the types of the fixed columns, so the others get a second chance.
+        let visible = own().filter(|ty| FIXED_COLUMNS.iter().all(|(_, fixed)| ty.name != *fixed)).or_else(own);
         let stored = self.schema.tables.iter().flat_map(|table| &table.columns).map(|column| column.ty);
         let found = visible.filter(|_| self.shape.percent(90));
         let found = found.or_else(|| self.shape.choose(stored.filter(|ty| ty.is(class))));
@@ -130,16 +132,20 @@ impl<'a> Draw<'a> {
                 Allowed::Subqueries if self.nests(25) => &["subquery"],
                 _ => &["immutable", "stable"],
             };
-            self.template(sections, ty, scope, depth - 1, &|_| None)
+            self.computed(sections, ty, scope, depth - 1)
         });
         expression(ty.sql, &computed.flatten().unwrap_or_else(|| self.leaf(ty, scope)))
     }
 
-    /// It usually reads a field, because a constant condition leaves little to compute.
+    /// It usually reads a field, because constants leave little to compute.
+    pub fn computed(&self, sections: &[&'static str], ty: Type, scope: &Scope, depth: usize) -> Option<String> {
+        let draw = || self.template(sections, ty, scope, depth, &|_| None);
+        let is_useful = |sql: &String| sql.contains("SELECT") || scope.own.iter().any(|field| sql.contains(&field.sql));
+        std::iter::repeat_with(draw).take(2).flatten().find(is_useful).or_else(draw)
+    }
+
     pub fn condition(&self, scope: &Scope) -> String {
-        let draw = || self.value(named("bool"), scope, 1 + self.shape.below(2));
-        let reads_field = |sql: &String| scope.own.iter().any(|field| sql.contains(&field.sql));
-        std::iter::repeat_with(draw).take(2).find(reads_field).unwrap_or_else(draw)
+        self.value(named("bool"), scope, 1 + self.shape.below(2))
     }
 
     fn leaf(&self, ty: Type, scope: &Scope) -> String {

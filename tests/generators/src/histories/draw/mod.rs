@@ -93,6 +93,8 @@ impl History<'_> {
             40..43 => self.send_points(),
             43..46 => self.insert_serials(index),
             46 => self.copy_table(index),
+            47..49 => self.fetch(index),
+            49..51 => self.read_chunks(),
             _ => self.statements(Within::Nothing),
         }
         for index in 0..self.schema.tables.len() {
@@ -156,9 +158,12 @@ impl History<'_> {
         let level = self.dice.pick(&["READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]);
         self.commands([format!("BEGIN ISOLATION LEVEL {level}")]);
         let (before, has_savepoint) = (self.schema.clone(), self.dice.percent(60));
+        // PostgreSQL refuses DDL while checks are pending, and a failed commit would undo it.
+        let defers = self.schema.tables.iter().any(|table| table.has(Feature::Deferrable));
+        self.commands((defers && self.dice.percent(70)).then_some("SET CONSTRAINTS ALL DEFERRED"));
         if has_savepoint {
             // The change comes before the savepoint, so that no error undoes it.
-            if self.dice.percent(40) {
+            if !defers && self.dice.percent(40) {
                 self.alter_column(index);
             }
             self.commands([format!("SAVEPOINT {SAVEPOINT}")]);
@@ -168,10 +173,12 @@ impl History<'_> {
             match self.dice.below(12) {
                 0..2 if has_savepoint => self.commands([format!("ROLLBACK TO {SAVEPOINT}")]),
                 2..5 if has_savepoint => self.commands([format!("SAVEPOINT {SAVEPOINT}")]),
+                5..9 if defers => self.refill(0),
                 5 if self.dice.percent(30) => self.truncate(index),
                 _ => (),
             }
         }
+        self.commands((defers && self.dice.percent(30)).then_some("SET CONSTRAINTS ALL IMMEDIATE"));
         let end = self.dice.pick(&["COMMIT", "COMMIT", "COMMIT", "ROLLBACK"]);
         self.commands([end]);
         if end == "ROLLBACK" {
@@ -232,12 +239,45 @@ impl History<'_> {
 
     fn change_setting(&mut self) {
         let pick = |values: &[&'static str]| self.dice.pick(values);
-        self.commands([match self.dice.below(8) {
+        let sql = match self.dice.below(8) {
             0..3 => format!("SET TIME ZONE '{}'", pick(&["UTC", "Europe/Warsaw", "America/New_York", "Asia/Kolkata"])),
             3..6 => ours(format!("SET seriatim.shuffle = {}", pick(&["on", "on", "auto"]))),
             6 => ours(format!("SET enable_partitionwise_aggregate = {}", pick(&["on", "on", "off"]))),
             _ => format!("SET synchronous_commit = {}", pick(&["on", "off"])),
-        }]);
+        };
+        let sessions = [Protocol::Simple, Protocol::FlightStatement];
+        self.steps.extend(sessions.map(|protocol| Step { protocol, ..Step::command(&sql) }));
+    }
+
+    /// Rows that are read through Flight go back into a table, where they can be compared as text.
+    fn fetch(&mut self, index: usize) {
+        let (draw, scope) = (self.draw(), Scope::default());
+        let query = match self.dice.percent(50) {
+            true => format!("SELECT * FROM {}", self.schema.tables[index].name),
+            false => draw.query(&draw.output_types(&scope), &scope),
+        };
+        self.steps.extend([
+            Step::command(format!("CREATE TABLE fetched AS {query} WITH NO DATA")),
+            Step { kind: Kind::Write, protocol: Protocol::FlightFetch, sql: format!("INSERT INTO fetched {query}") },
+            Step::simple(Kind::Contents, "SELECT * FROM fetched"),
+            Step::command("DROP TABLE fetched"),
+        ]);
+    }
+
+    /// Reads the chunks of the first day by their names, unless they may have been merged with others.
+    fn read_chunks(&mut self) {
+        if self.steps.iter().any(|step| step.sql.contains("merge_chunks")) {
+            return;
+        }
+        let end = "timestamptz '2024-03-30 00:00+00'";
+        let chunks = format!(
+            "SELECT coalesce(string_agg(c::text, ' UNION ALL TABLE '), 't1 LIMIT 0') FROM show_chunks('t1', {end}) c"
+        );
+        let part = ours(format!("(TABLE `{chunks}`)")) + &theirs(format!("(SELECT * FROM t1 WHERE time < {end})"));
+        for _ in 0..4 {
+            let sql = self.draw().report_on("twice", &self.schema.tables[1], &part);
+            self.steps.extend(sql.map(|sql| Step::simple(Kind::Query, sql)));
+        }
     }
 
     fn create_view(&mut self) {
@@ -285,9 +325,10 @@ impl History<'_> {
         }
         let (name, columns) = (self.new_name("copy"), names(&original.writable().collect::<Vec<_>>()));
         let features = Vec::new();
+        let excluded = self.dice.pick(&["", " EXCLUDING DEFAULTS EXCLUDING CONSTRAINTS"]);
         let copy = Table { name: name.clone(), layout: Layout::Plain, features, ..original.clone() };
         self.commands([
-            format!("CREATE TABLE {name} (LIKE {} INCLUDING ALL)", original.name),
+            format!("CREATE TABLE {name} (LIKE {} INCLUDING ALL{excluded})", original.name),
             format!("INSERT INTO {name} ({columns}) SELECT {columns} FROM {}", original.name),
             format!("GRANT ALL ON {name} TO {ROLE}"),
         ]);
@@ -352,6 +393,7 @@ impl History<'_> {
 /// A query, or a write and the position of its table.
 fn statement(draw: &Draw, within: Within) -> (Step, Option<usize>) {
     let in_sql = draw.shape.pick(&[Protocol::Simple, Protocol::Simple, Protocol::Prepared, Protocol::Unnamed]);
+    let in_sql = if draw.shape.percent(8) { Protocol::Binary } else { in_sql };
     let index = draw.shape.below(draw.schema.tables.len());
     let table = &draw.schema.tables[index];
     let load = |columns: &[&Column], values| {
@@ -366,7 +408,7 @@ fn statement(draw: &Draw, within: Within) -> (Step, Option<usize>) {
     };
     let (protocol, sql) = match draw.shape.below(100) {
         choice @ 0..48 => {
-            let (kind, sql) = if choice < 33 { draw.nested_query() } else { draw.report() };
+            let (kind, sql) = if choice < 28 { draw.nested_query() } else { draw.report() };
             return (Step { kind, protocol: in_sql, sql }, None);
         }
         48..54 if can_copy => {
@@ -374,7 +416,7 @@ fn statement(draw: &Draw, within: Within) -> (Step, Option<usize>) {
             (Protocol::Copy(format), load(&columns, Values::Constants))
         }
         54..57 if within == Within::Nothing => (Protocol::FlightIngest, load(&columns, Values::Constants)),
-        57..59 if within == Within::Nothing => (Protocol::FlightStatement, draw.write(table, Allowed::Immutable)),
+        57..59 if within == Within::Nothing => (Protocol::FlightStatement, draw.write(table, Allowed::Subqueries)),
         59..62 if within == Within::Nothing => {
             columns.retain(|column| column.origin == Origin::Fixed || column.ty.is("field"));
             (Protocol::Lines, load(&columns, Values::Finite))

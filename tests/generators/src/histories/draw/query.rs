@@ -3,13 +3,13 @@
 //! Whatever keeps only some rows, or numbers them, sorts by all that can be seen of them. Every server then picks equal rows.
 
 use super::expression::{Allowed, Draw, Field, Scope, listed};
-use super::schema::{Relation, Table};
+use super::schema::{FIXED_COLUMNS, Relation, Table};
 use super::types::{Type, named};
 use crate::histories::markup::{self, expression, optional};
 use crate::histories::step::Kind;
 
 /// An item of `FROM` and its fields.
-type Source = (String, Vec<Field>);
+type FromItem = (String, Vec<Field>);
 
 impl Draw<'_> {
     pub fn nested_query(&self) -> (Kind, String) {
@@ -27,7 +27,20 @@ impl Draw<'_> {
 
     /// A statement of `templates.txt`, as applications and dashboards send them.
     pub fn report(&self) -> (Kind, String) {
-        let (a, b) = (self.table(), self.small_table());
+        let (kind, section) = match self.shape.below(20) {
+            0..11 => (Kind::Query, "query"),
+            11 => (Kind::Query, "twice"),
+            12..14 => (Kind::Query, "fallible"),
+            14..18 => (Kind::SortedQuery, "sorted"),
+            _ => (Kind::Law, "law"),
+        };
+        let table = self.table();
+        self.report_on(section, table, &table.name).map_or_else(|| self.report(), |sql| (kind, sql))
+    }
+
+    /// `part` has some or all rows of the table `a`.
+    pub fn report_on(&self, section: &'static str, a: &Table, part: &str) -> Option<String> {
+        let b = self.small_table();
         let scope = Scope::of(a, "a.", Allowed::Stable);
         let both = scope.with(&Scope::of(b, "b.", Allowed::Stable).own);
         let time = || self.constant(named("timestamptz"), false);
@@ -39,8 +52,13 @@ impl Draw<'_> {
         };
         let holes = |words: &[&str]| match words {
             ["a"] => Some(format!("{} a", a.name)),
+            ["part"] => Some(format!("{part} a")),
             ["b"] => Some(format!("{} b", b.name)),
             ["both", ty] => Some(self.value(named(ty), &both, 1)),
+            ["each", section] => {
+                let section = ["immutable", "aggregate", "subquery"].into_iter().find(|known| known == section)?;
+                Some(self.for_each_column(section, &scope))
+            }
             ["row"] => Some(self.by_key(a)),
             ["period"] => Some(period()),
             ["where"] if self.shape.percent(50) => Some(self.maybe(70, || format!(" WHERE {}", period()))),
@@ -51,13 +69,26 @@ impl Draw<'_> {
             ["unique_id"] => (a.key == ["id"]).then(|| "a.id".to_owned()),
             _ => panic!("no hole is called {words:?}"),
         };
-        let (kind, section) = match self.shape.below(10) {
-            0..7 => (Kind::Query, "query"),
-            7..9 => (Kind::SortedQuery, "sorted"),
-            _ => (Kind::Law, "law"),
-        };
+
         let sql = self.template(&[section], named("shown"), &scope, 1 + self.shape.below(2), &holes);
-        sql.map_or_else(|| self.report(), |sql| (kind, sql.replace("; ", "\n")))
+        sql.map(|sql| sql.replace("; ", "\n"))
+    }
+
+    /// Outputs that apply templates to the table's own types, each shown as it is or as JSON, which reveals its type.
+    fn for_each_column(&self, section: &'static str, scope: &Scope) -> String {
+        let fields = scope.own[FIXED_COLUMNS.len()..].iter().cycle().take(if section == "subquery" { 2 } else { 8 });
+        let values = fields.filter_map(|field| {
+            let (ty, alone) = (
+                self.shape.pick(&[field.ty, field.ty, named("shown")]),
+                Scope { own: vec![field.clone()], ..scope.clone() },
+            );
+            match section {
+                "aggregate" => self.aggregate(ty, &alone),
+                "subquery" => self.computed(&[section], ty, scope, 0),
+                _ => self.computed(&[section, "stable"], ty, &alone, 0),
+            }
+        });
+        values.map(|value| optional(format!(", {}({value})", self.shape.pick(&["", "to_jsonb"])))).collect()
     }
 
     pub fn bucket(&self) -> String {
@@ -241,7 +272,7 @@ impl Draw<'_> {
         (sql, scope)
     }
 
-    fn join(&self, wanted: Type, left: &Scope, outer: &Scope) -> Source {
+    fn join(&self, wanted: Type, left: &Scope, outer: &Scope) -> FromItem {
         if self.nests(30) {
             let (sql, fields) = self.lateral(&left.nested());
             let on = if self.shape.percent(80) { "true".to_owned() } else { self.condition(&left.with(&fields)) };
@@ -268,7 +299,7 @@ impl Draw<'_> {
         Some(format!("{} = {}", field.sql, self.field(field.ty, right)?))
     }
 
-    fn lateral(&self, scope: &Scope) -> Source {
+    fn lateral(&self, scope: &Scope) -> FromItem {
         let (types, plain) = (self.output_types(scope), scope.without_subqueries());
         let row = || listed(types.iter().map(|ty| self.value(ty, &plain, 1)));
         match self.shape.below(10) {
@@ -283,20 +314,20 @@ impl Draw<'_> {
         }
     }
 
-    pub fn derived(&self, sql: &str, types: &[Type]) -> Source {
+    pub fn derived(&self, sql: &str, types: &[Type]) -> FromItem {
         let relation = outputs(sql, types);
         let (sql, fields) = self.aliased(&relation);
         (format!("{sql} ({})", listed(relation.columns.iter().map(|(name, _)| name))), fields)
     }
 
-    fn aliased(&self, relation: &Relation) -> Source {
+    fn aliased(&self, relation: &Relation) -> FromItem {
         let alias = format!("x{}", self.number());
         let fields =
             relation.columns.iter().map(|(name, ty)| Field { sql: format!("{alias}.{name}"), ty, is_stored: false });
         (format!("{} {alias}", relation.name), fields.collect())
     }
 
-    fn source(&self, wanted: Type, scope: &Scope) -> Source {
+    fn source(&self, wanted: Type, scope: &Scope) -> FromItem {
         let common = self.shape.choose(&scope.common_tables).filter(|_| self.shape.percent(70));
         if let Some(relation) = common.or(self.shape.choose(&self.schema.views).filter(|_| self.shape.percent(12))) {
             return self.aliased(relation);

@@ -47,6 +47,8 @@ pub enum Layout {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Feature {
     ForeignKey,
+    /// Its foreign key is deferrable.
+    Deferrable,
     Trigger,
     Policy,
     /// `NAME_view` takes writes for the table.

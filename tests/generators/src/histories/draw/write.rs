@@ -36,7 +36,7 @@ pub fn names(columns: &[&Column]) -> String {
 
 impl Draw<'_> {
     pub fn write(&self, table: &Table, allowed: Allowed) -> String {
-        let is_through_view = table.has(Feature::View) && self.shape.percent(30);
+        let is_through_view = table.has(Feature::View) && self.shape.percent(50);
         let target = format!("{}{} AS a", table.name, if is_through_view { "_view" } else { "" });
         let visible = if is_through_view { table.lasting() } else { table.clone() };
         let scope = Scope::of(&visible, "a.", if table.is_large() { allowed.min(Allowed::Stable) } else { allowed });

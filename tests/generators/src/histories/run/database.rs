@@ -4,11 +4,15 @@ use super::flight::Flight;
 use super::load::Load;
 use super::{Servers, Side, agents};
 use crate::connection::{Answer, Connection, Outcome, Server, Status};
-use crate::histories::markup::{Dialect, inline, with_parameters};
+use crate::histories::markup::{Dialect, inline, with_casts, with_parameters};
 use crate::histories::step::{Format, Protocol, ROLE, SAVEPOINT, Step};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// What comes before the rows of a binary `COPY`, and after them.
+const COPY_HEADER_BYTES: usize = 19;
+const COPY_TRAILER_BYTES: usize = 2;
 
 pub struct Database {
     pub side: Side,
@@ -66,11 +70,13 @@ impl Database {
         let connect = || Flight::connect(self.sql, name);
         // The other protocols tell only whether the write succeeded.
         let written = match step.protocol {
-            Protocol::Simple => return self.session.query(&sql()),
+            Protocol::Simple => return self.query(&sql()),
             Protocol::Unnamed | Protocol::Prepared | Protocol::Pipelined => return self.execute(step),
+            Protocol::Binary => return self.execute_binary(&with_casts(&step.sql)),
             Protocol::Copy(format) => return self.copy(&Load::of(&step.sql), format),
             _ if dialect == Dialect::Postgres => self.session.query(&sql()).map(drop),
             Protocol::FlightStatement => self.flight.get_or_insert_with(connect).execute(sql()),
+            Protocol::FlightFetch => self.flight.get_or_insert_with(connect).fetch(&sql()),
             Protocol::FlightIngest => self.flight.get_or_insert_with(connect).ingest(&Load::of(&step.sql)),
             Protocol::Lines => agents::lines(&Load::of(&step.sql)).post(self.http, name),
             Protocol::RemoteWrite => agents::remote_write(&Load::of(&step.sql)).post(self.http, name),
@@ -88,6 +94,12 @@ impl Database {
             // If the session is lost, the next step says so.
             let _ = self.session.query("ROLLBACK");
         }
+    }
+
+    fn query(&mut self, sql: &str) -> Outcome {
+        let [before, inner, after] = sql.split('`').collect::<Vec<_>>()[..] else { return self.session.query(sql) };
+        let result = self.session.query(inner)?.rows.into_iter().flatten().flatten().collect::<String>();
+        self.session.query(&[before, &result, after].concat())
     }
 
     fn execute(&mut self, step: &Step) -> Outcome {
@@ -111,6 +123,22 @@ impl Database {
         }
         self.session.sync();
         self.session.receive()
+    }
+
+    /// The server itself encodes the parameters, as a row of `COPY`. Those bytes are compared too.
+    fn execute_binary(&mut self, marked: &str) -> Outcome {
+        let (sql, parameters) = with_parameters(marked, self.dialect);
+        if parameters.is_empty() {
+            return self.session.query(&sql);
+        }
+        let values = parameters.iter().map(|parameter| parameter.literal()).collect::<Vec<_>>().join(", ");
+        let copied = self.session.query(&format!("COPY (SELECT {values}) TO STDOUT (FORMAT binary)"))?.copied;
+        self.session.parse("", &sql);
+        self.session.execute_encoded("", true, &copied[COPY_HEADER_BYTES..copied.len() - COPY_TRAILER_BYTES]);
+        self.session.sync();
+        // An array has the oid of its elements' type.
+        let copied = if values.contains("::level[]") { Vec::new() } else { copied };
+        self.session.receive().map(|answer| Answer { copied, ..answer })
     }
 
     fn copy(&mut self, load: &Load, format: Format) -> Outcome {

@@ -1,4 +1,4 @@
-//! Writes through Arrow Flight: statements as tickets, and rows as record batches.
+//! Arrow Flight: statements as tickets, queries as descriptors, and rows as record batches.
 
 use super::load::Load;
 use crate::connection::Error;
@@ -33,6 +33,21 @@ impl Flight {
         self.runtime.block_on(call).map(drop).map_err(sql_error)
     }
 
+    pub fn fetch(&mut self, insert: &str) -> Result<(), Error> {
+        let (table, query) =
+            insert.trim_start_matches("INSERT INTO ").split_once(' ').expect("a query follows the table");
+        let call = async {
+            let info = self.client.get_flight_info(FlightDescriptor::new_cmd(query.to_owned())).await?;
+            let mut batches = Vec::new();
+            for ticket in info.endpoint.into_iter().filter_map(|endpoint| endpoint.ticket) {
+                batches.extend(self.client.do_get(ticket).await?.try_collect::<Vec<_>>().await?);
+            }
+            Ok(batches)
+        };
+        let batches = self.runtime.block_on(call).map_err(sql_error)?;
+        if batches.is_empty() { Ok(()) } else { self.put(table, batches) }
+    }
+
     pub fn ingest(&mut self, load: &Load) -> Result<(), Error> {
         let columns = load.columns.iter().enumerate().map(|(index, name)| {
             let texts = load.rows().map(|row| row[index].value).collect::<StringArray>();
@@ -45,10 +60,14 @@ impl Flight {
             };
             (name, cast(&texts, &ty).expect("Arrow reads these types from text"))
         });
-        let batch = RecordBatch::try_from_iter(columns).expect("the columns have one length");
-        let table = FlightDescriptor::new_path(vec![load.table.clone()]);
-        let messages =
-            FlightDataEncoderBuilder::new().with_flight_descriptor(Some(table)).build(stream::iter([Ok(batch)]));
+        self.put(&load.table, vec![RecordBatch::try_from_iter(columns).expect("the columns have one length")])
+    }
+
+    fn put(&mut self, table: &str, batches: Vec<RecordBatch>) -> Result<(), Error> {
+        let table = FlightDescriptor::new_path(vec![table.to_owned()]);
+        let messages = FlightDataEncoderBuilder::new()
+            .with_flight_descriptor(Some(table))
+            .build(stream::iter(batches.into_iter().map(Ok)));
         let call = async { self.client.do_put(messages).await?.try_collect::<Vec<_>>().await };
         self.runtime.block_on(call).map(drop).map_err(sql_error)
     }

@@ -119,10 +119,11 @@ fn judge(kind: Kind, outcomes: &[(Side, Outcome)]) -> Verdict {
         match (expected, found) {
             (Ok(expected), Ok(found)) if expected == found => (),
             (Ok(expected), Ok(found)) => {
-                let [theirs, ours] = [expected, found].map(|answer| format!("{:?} {:?}", answer.tags, answer.types));
+                let [theirs, ours] = [expected, found]
+                    .map(|answer| format!("{:?} {:?} {:x?}", answer.tags, answer.types, answer.copied));
                 return match difference(&expected.rows, &found.rows) {
                     Some(details) => different(&sides, "other rows", details),
-                    None => different(&sides, "other tags or types", format!("{ours} instead of {theirs}")),
+                    None => different(&sides, "other tags, types or bytes", format!("{ours} instead of {theirs}")),
                 };
             }
             _ if code(expected) == code(found) => (),
