@@ -1,6 +1,6 @@
 //! The transactions that one gateway has open. Their numbers have the number of its lease in the upper 24 bits.
 
-use crate::locks::{Mode, Object, Owner};
+use crate::locks::{Mode, Object, Owner, Wanted};
 use catalog::SequencePosition;
 use proto::{CommitSeq, NodeName, TableId, TxnId};
 use serde::{Deserialize, Serialize};
@@ -31,6 +31,8 @@ pub struct OpenTransaction {
     pub is_announced: bool,
     /// The leader is not asked for these again.
     pub held_locks: BTreeSet<(Object, Mode)>,
+    /// The turns at rows that it has asked the leader for.
+    pub turns: Vec<Wanted>,
     /// Of each sequence the last one counts. They are here because a statement takes numbers without its `Transaction`.
     pub positions: Vec<OwnPosition>,
 }
@@ -65,7 +67,13 @@ impl Running {
         let (number, progress) = (self.next_number(), Progress { owner, since_us, phase: Phase::Open });
         self.open.insert(
             number,
-            OpenTransaction { progress, is_announced: false, held_locks: BTreeSet::new(), positions: Vec::new() },
+            OpenTransaction {
+                progress,
+                is_announced: false,
+                held_locks: BTreeSet::new(),
+                turns: Vec::new(),
+                positions: Vec::new(),
+            },
         );
         number
     }

@@ -195,10 +195,22 @@ impl Locks {
         turn: Option<Wanted>,
         limit: Option<Duration>,
     ) -> Result<bool> {
+        if let Some(turn @ Wanted { term: Term::Transaction(txn), .. }) = &turn
+            && let Some(open) = self.mirror.running.lock().open.get_mut(txn)
+        {
+            open.turns.push(turn.clone());
+        }
         let request = Request::WaitForRows { owner, blocker, since, turn, limit };
         let Answer::Waited(clock) = self.leader.call(request).await? else { return Err(wrong_answer()) };
         self.clock.fetch_max(clock.unwrap_or(0), Ordering::Relaxed);
         Ok(clock.is_some())
+    }
+
+    /// Before ROLLBACK TO: whoever waits in line behind the transaction then waits only for the rows that it keeps. A statement that
+    /// merely runs again keeps its turn.
+    pub fn release_turns(&self, txn: u64) {
+        let turns = self.mirror.running.lock().open.get_mut(&txn).map(|open| std::mem::take(&mut open.turns));
+        turns.into_iter().flatten().for_each(|turn| self.leader.notify(Notice::Unlock(turn)));
     }
 
     /// On return the mirror shows this commit.

@@ -50,7 +50,7 @@ impl Waiter {
     }
 
     /// The turn at these rows, for when somebody else holds them. It lasts as long as the transaction, which has changed the
-    /// rows by then, or looked at them in vain.
+    /// rows by then, or looked at them in vain, or until a ROLLBACK TO.
     pub(crate) fn turn(&self, txn: TxnId, writes: &[ChunkWrite]) -> Option<Wanted> {
         // SKIP LOCKED and NOWAIT must not hold up those who wait.
         if self.limit == Some(Duration::ZERO) {
