@@ -159,6 +159,10 @@ pub trait SystemCatalog: Send + Sync {
     /// Whether `CREATE EXTENSION timescaledb` was run in this database.
     fn timescaledb(&self) -> bool;
     fn user_types(&self) -> Vec<Arc<TypeDef>>;
+    /// The class, the oid and the comment of each database and role that has one.
+    fn shared_comments(&self) -> Vec<(&'static str, u32, String)> {
+        Vec::new()
+    }
     /// Class, oid and part of what has a comment that no other method tells, and the comment.
     fn comments(&self) -> Vec<(String, u32, u32, String)> {
         Vec::new()

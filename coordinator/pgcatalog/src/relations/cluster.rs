@@ -1,7 +1,7 @@
 //! What belongs to the cluster rather than to one table: roles, databases, servers, extensions, settings, backends.
 
 use super::Maker;
-use super::cells::int;
+use super::cells::{int, relation_oid};
 use super::model::Names;
 use super::{TIMESCALEDB_VERSION, oids};
 use crate::extensions::AVAILABLE;
@@ -18,6 +18,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_db_role_setting" => role_settings,
         "pg_auth_members" => members,
         "pg_database" => databases,
+        "pg_shdescription" => descriptions,
         "pg_extension" => extensions,
         "pg_foreign_server" => servers,
         "pg_foreign_data_wrapper" => wrappers,
@@ -94,6 +95,13 @@ fn role_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             fill.row([("setdatabase", int(database)), ("setrole", int(role)), ("setconfig", Value::texts(settings))])
         },
     );
+    rows.collect()
+}
+
+fn descriptions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = catalog.shared_comments().into_iter().map(|(class, oid, text)| {
+        fill.row([("objoid", int(oid)), ("classoid", relation_oid(class)), ("description", Value::text(text))])
+    });
     rows.collect()
 }
 
