@@ -6,6 +6,7 @@ use crate::names::{checked_name, free_name};
 use crate::{Context, validation};
 use binder::Violation;
 use catalog::{CatalogChange, CatalogState, errors};
+use cluster::locks::Mode;
 use definitions::{KeyDef, KeyKind, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use syntax::ast::{ConstrType, Constraint, Ident, Location};
@@ -122,6 +123,8 @@ pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef,
 /// # Errors
 /// `23505` with a key that rows share; `23502` for a primary key with a NULL in it.
 pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &KeyDef) -> Result<()> {
+    // An old snapshot may lack the table's first chunk.
+    session.exclude_writers(table, Mode::ShareRowExclusive).await?;
     if session.catalog().await.chunks(table.id).is_empty() {
         return Ok(());
     }
