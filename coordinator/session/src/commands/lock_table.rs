@@ -1,6 +1,6 @@
 //! The statements that only lock tables: LOCK TABLE, and those of maintenance.
 
-use catalog::{Privilege, Relation};
+use catalog::{CatalogState, Privilege, Relation};
 use cluster::locks::{Mode, Object, Wanted};
 use ddl::no_relation;
 use definitions::TableDef;
@@ -32,7 +32,10 @@ pub async fn run(txn: &mut TransactionState, nesting: &Nesting, lock: &LockStmt)
         let (name, mut locked) = (target.schema_and_name(), None);
         // After a wait, the name may stand for another table, or for none.
         loop {
-            let table = lockable(txn, &name, mode).await?;
+            let (seen, newest) = (txn.catalog().await, txn.handle().lock().await.newest()?.1);
+            // A lock on a table that only an old snapshot shows would keep nobody out of its successor.
+            let table = lockable(txn, &seen, &name, mode)?;
+            let table = lockable(txn, &newest, &name, mode).unwrap_or(table);
             if locked.replace(table.id) == Some(table.id) {
                 break;
             }
@@ -65,9 +68,13 @@ pub async fn for_maintenance(txn: &mut TransactionState, tables: &[TableId], ski
     Ok(())
 }
 
-async fn lockable(txn: &mut TransactionState, name: &(Option<String>, String), mode: Mode) -> Result<Arc<TableDef>> {
-    let catalog = txn.catalog().await;
-    let table = match txn.find(&catalog, name) {
+fn lockable(
+    txn: &TransactionState,
+    catalog: &CatalogState,
+    name: &(Option<String>, String),
+    mode: Mode,
+) -> Result<Arc<TableDef>> {
+    let table = match txn.find(catalog, name) {
         Some(Relation::Table(table)) => table.clone(),
         Some(found) => {
             return Err(Error::unsupported(format!("LOCK TABLE of {} \"{}\"", found.kind(), name.1))
