@@ -44,7 +44,7 @@ impl Locks {
     /// Takes them. A name may stand for another object after a wait, and that one is then locked too.
     ///
     /// # Errors
-    /// `55P03` after `lock_timeout`, `40P01` for a deadlock.
+    /// `55P03` after `lock_timeout`, `40P01` for a deadlock, `40001` for a name that the snapshot gets wrong.
     pub async fn take(&self, session: &mut dyn Context) -> Result<()> {
         let mut held = Vec::new();
         // The statement itself reports why it may not write.
@@ -67,6 +67,18 @@ impl Locks {
             session.lock(&wanted).await?;
             session.look_anew().await?;
             held.extend(wanted);
+        }
+        if held.is_empty() { Ok(()) } else { self.check_names(session).await }
+    }
+
+    /// A statement on an old snapshot must not drop or empty an object that has got another name since.
+    async fn check_names(&self, session: &mut dyn Context) -> Result<()> {
+        let (seen, transaction) = (session.catalog().await, session.transaction());
+        let (_, newest) = transaction.lock().await.newest()?;
+        for (target, _) in &self.0 {
+            if target.find(session, &seen).is_some_and(|meant| target.find(session, &newest) != Some(meant)) {
+                return Err(catalog::errors::changed_meanwhile("an object of the statement"));
+            }
         }
         Ok(())
     }
