@@ -22,6 +22,11 @@ pub fn reads(statement: &Statement) -> bool {
     }
 }
 
+/// Whether it fixes the snapshot of a transaction above READ COMMITTED, even where it does not count as reading.
+pub fn fixes_snapshot(statement: &Statement) -> bool {
+    matches!(statement, Statement::Ddl(_) | Statement::Prepare(_))
+}
+
 /// In PostgreSQL, every definition reads. The others stay exempt, because earlier releases accepted SET TRANSACTION after them.
 fn definition_reads(ddl: &DdlStmt) -> bool {
     use AlterTableCmd::{AlterColumn, AlterConstraint, RelOptions, SetTablespace, Storage};

@@ -46,8 +46,6 @@ pub async fn prepare(
     let interruptible = kinds::is_interruptible(&parsed.statement);
     let wire = WireStatement { text: text.clone(), interruptible, body: Some(Arc::new(parsed)) };
     session.client.statements.insert(&name, typed.into_prepared(wire, session.server.clock.now_us()))?;
-    // It fixes the snapshot, but unlike a query it does not rule out SET TRANSACTION.
-    session.txn.block.has_read_rows |= !session.txn.block.reads_committed();
     done("PREPARE")
 }
 

@@ -83,6 +83,8 @@ pub struct Block {
     first: Characteristics,
     /// Whether a statement has begun that may read anything.
     pub queried: bool,
+    /// Whether DDL or PREPARE has fixed the snapshot. Not all of these count as a query, after which SET TRANSACTION is refused.
+    pub has_fixed_snapshot: bool,
     /// Whether rows of a table were read or written. Above READ COMMITTED, the snapshot must not change from then on.
     pub has_read_rows: bool,
     pub effects: Effects,
@@ -175,7 +177,8 @@ impl Block {
 
     /// Whether each statement gets a new snapshot. Above READ COMMITTED, the first query fixes it: `LOCK TABLE` and `SET` do not.
     pub fn renews_snapshot(&self) -> bool {
-        self.characteristics.isolation == Isolation::ReadCommitted || !(self.queried || self.has_read_rows)
+        self.characteristics.isolation == Isolation::ReadCommitted
+            || !(self.queried || self.has_read_rows || self.has_fixed_snapshot)
     }
 
     /// Whether a statement that has waited for a table's lock may take a new snapshot and catalog. Above READ COMMITTED, only a
