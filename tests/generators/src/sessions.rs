@@ -31,9 +31,13 @@ impl Sessions {
         let open = |count| -> Result<Vec<_>, _> {
             servers.iter().cycle().take(count).map(|server| Connection::open(server, database)).collect()
         };
+        let mut observers = open(count.min(servers.len()))?;
+        for observer in &mut observers {
+            observer.query("PREPARE blockers (int) AS SELECT pg_blocking_pids($1)")?;
+        }
         Ok(Sessions {
             connections: open(count)?,
-            observers: open(count.min(servers.len()))?,
+            observers,
             busy: BTreeSet::new(),
             started: None,
             unasked: BTreeSet::new(),
@@ -43,9 +47,18 @@ impl Sessions {
 
     /// Sends a simple query, whose reply comes from `quiesce`.
     pub fn send(&mut self, session: usize, sql: &str) {
+        self.start(session).send(sql);
+    }
+
+    /// Like `send`, for the messages that the session's connection has queued.
+    pub fn sync(&mut self, session: usize) {
+        self.start(session).sync();
+    }
+
+    fn start(&mut self, session: usize) -> &mut Connection {
         assert!(self.busy.insert(session), "session {session} is still waiting");
-        self.connections[session].send(sql);
         self.started = Some(session);
+        &mut self.connections[session]
     }
 
     pub fn is_waiting(&self, session: usize) -> bool {
@@ -100,8 +113,10 @@ impl Sessions {
 
     fn ask(&mut self, server: usize) -> Result<Option<usize>, Error> {
         let pid = |session: usize| self.connections[session].pid.to_string();
-        let calls = self.busy.iter().map(|session| format!("pg_blocking_pids({})", pid(*session))).collect::<Vec<_>>();
-        let arrays = self.observers[server].query(&format!("SELECT {}", calls.join(", ")))?.rows.concat();
+        let observer = &mut self.observers[server];
+        self.busy.iter().for_each(|session| observer.execute("blockers", &[Some(pid(*session))]));
+        observer.sync();
+        let arrays = observer.receive()?.rows.concat();
         let blockers = arrays.iter().flatten().map(|array| array.trim_matches(['{', '}']));
         let mut running = self.busy.iter().copied().zip(blockers).collect::<Vec<_>>();
         if let Some((session, _)) = running.iter().find(|(_, blockers)| blockers.is_empty()) {

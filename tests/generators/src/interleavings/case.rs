@@ -11,11 +11,11 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 pub const SESSIONS_MAX: usize = 4;
-/// The first seeds of each group have no DDL and the same tables. That saves their creation, and lets the servers' caches warm up.
-pub const GROUP_SEEDS: u64 = 32;
-const SEEDS_WITHOUT_DDL: u64 = 26;
+/// Of every 16 seeds, the last three have DDL.
+const DDL_SEEDS: Range<u64> = 13..16;
 const KEY_MAX: i64 = 4;
 const LEVELS: [Level; 4] = [Level::ReadCommitted, Level::ReadCommitted, Level::RepeatableRead, Level::Serializable];
 
@@ -27,6 +27,7 @@ pub struct Case {
     /// The sessions, with their levels outside of `BEGIN`.
     pub levels: BTreeMap<usize, Level>,
     pub steps: Vec<Step>,
+    pub protocol: Protocol,
     pub has_ddl: bool,
     /// The lines of its family that run before the steps, and after them.
     pub setup: Vec<String>,
@@ -34,7 +35,18 @@ pub struct Case {
     pub needs_timescaledb: bool,
 }
 
-/// One simple query.
+/// How the steps are sent. In the extended protocol, the statements of a step share one Sync, and keys and values are parameters.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Protocol {
+    #[default]
+    Simple,
+    /// Each statement is parsed just before it runs.
+    Unnamed,
+    /// Queries and writes are prepared before the first step, so their plans outlive other sessions' commits and DDL.
+    Prepared,
+}
+
+/// One request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Step {
     pub session: usize,
@@ -60,13 +72,15 @@ impl Step {
 impl Case {
     pub fn new(seed: u64) -> Case {
         let mut dice = Dice(StdRng::seed_from_u64(seed));
-        let has_ddl = seed % GROUP_SEEDS >= SEEDS_WITHOUT_DDL;
-        let tables = if has_ddl { dice.tables() } else { Dice(StdRng::seed_from_u64(!(seed / GROUP_SEEDS))).tables() };
+        let (has_ddl, tables) = (DDL_SEEDS.contains(&(seed % DDL_SEEDS.end)), dice.tables());
+        let unprepared = dice.pick(&[Protocol::Simple, Protocol::Simple, Protocol::Unnamed]);
+        // Planning costs more than all the rest, and only tables without DDL keep their plans from case to case.
+        let protocol = if dice.chance(if has_ddl { 0.3 } else { 0.7 }) { Protocol::Prepared } else { unprepared };
         let topics = (0..dice.pick(&[2, 3, 4, 6])).map(|_| dice.pick(&TOPICS)).collect();
         let level = dice.chance(0.8).then(|| dice.pick(&LEVELS));
-        let (hot_key, case) = (dice.0.random_range(1..=KEY_MAX), Case { tables, has_ddl, ..Case::default() });
+        let (hot_key, case) = (dice.0.random_range(1..=KEY_MAX), Case { tables, protocol, has_ddl, ..Case::default() });
         let hot_share = dice.pick(&[0.3, 0.9]);
-        Generator { dice, case, topics, level, hot_key, hot_share, lines: Vec::new() }.case()
+        Generator { dice, case, topics, level, hot_key, hot_share, lines: Vec::new(), lone_lines: Vec::new() }.case()
     }
 
     pub fn definitions(&self) -> Vec<String> {
@@ -138,6 +152,8 @@ struct Generator {
     hot_share: f64,
     /// The lines of the case's family that a step may have.
     lines: Vec<(Kind, String)>,
+    /// Those that cannot share their transaction.
+    lone_lines: Vec<(Kind, String)>,
 }
 
 impl Generator {
@@ -166,7 +182,7 @@ impl Generator {
                 }
                 match queues.is_empty() || self.dice.chance(0.55) {
                     true => steps.extend(self.block(session, has_savepoints, has_table_locks)),
-                    false => steps.push_back(self.step(session)),
+                    false => steps.push_back(self.autocommit(session)),
                 }
             }
             queues.push(steps);
@@ -183,7 +199,7 @@ impl Generator {
 
     fn add_ddl(&mut self) {
         self.topics.truncate(2);
-        if self.dice.chance(0.4) {
+        if self.dice.chance(0.3) {
             let truncate: Topic = |_, table| Statement::Truncate(table);
             let ddl =
                 self.dice.pick(&[truncate, truncate, Generator::constraint, |_, table| Statement::Replace(table)]);
@@ -200,12 +216,16 @@ impl Generator {
             match kind {
                 Kind::Setup => self.case.setup.push(sql),
                 Kind::Show => self.case.shows.push(sql),
+                _ if let Some(sql) = sql.strip_prefix("! ") => self.lone_lines.push((*kind, sql.to_owned())),
                 _ => self.lines.push((*kind, sql)),
             }
         }
+        // As with the topics, a few lines meet each other more often than many would.
+        self.lines.shuffle(&mut self.dice.0);
+        self.lines.truncate(self.dice.pick(&[2, 4, usize::MAX]));
         let line: Topic = |it, _| {
-            let (kind, sql) = it.dice.pick(&it.lines);
-            Statement::Other(kind, sql.replace("{n}", it.dice.pick(&["1", "2"])))
+            let line = it.dice.pick(&it.lines);
+            it.numbered(line)
         };
         self.topics.extend(vec![line; self.dice.pick(&[2, 10])]);
     }
@@ -245,6 +265,18 @@ impl Generator {
         steps
     }
 
+    fn autocommit(&mut self, session: usize) -> Step {
+        if self.lone_lines.is_empty() || self.dice.chance(0.3) {
+            return self.step(session);
+        }
+        let line = self.dice.pick(&self.lone_lines);
+        Step::new(session, vec![self.numbered(line)])
+    }
+
+    fn numbered(&mut self, (kind, sql): (Kind, String)) -> Statement {
+        Statement::Other(kind, sql.replace("{n}", self.dice.pick(&["1", "2"])))
+    }
+
     fn step(&mut self, session: usize) -> Step {
         let mut step = Step::new(session, Vec::new());
         for _ in 0..self.dice.pick(&[1, 1, 1, 1, 2]) {
@@ -252,7 +284,8 @@ impl Generator {
             step.statements.push(topic(self, table));
         }
         let is_silent = |statement: &Statement| statement.writes().last().is_some_and(|write| !write.returns_rows);
-        step.is_in_do_block = step.statements.iter().all(is_silent) && self.dice.chance(0.15);
+        let share = if self.case.protocol == Protocol::Prepared { 0.0 } else { 0.25 };
+        step.is_in_do_block = step.statements.iter().all(is_silent) && self.dice.chance(share);
         step
     }
 

@@ -50,11 +50,32 @@ const UNDETERMINED: &[Rule] = &[
     ("a waiting statement holds some of its rows", |it| {
         it.concurrent().any(|event| event.has_waited() && event.answered >= it.round && has(event, has_several_rows))
     }),
+    ("SKIP LOCKED has met a waiting statement that holds some of its rows", |it| {
+        let waits_in =
+            |round| it.past.iter().any(|it| it.sent < round && round <= it.answered && has(it, has_several_rows));
+        it.past.iter().any(|event| has(event, Statement::skips_locked_rows) && waits_in(event.sent))
+    }),
     ("a statement has several reasons to fail or to wait", |it| {
         let is_stopped = |event: &Event| event.answered > it.round || event.response.error.is_some();
-        is_stopped(it.ours) && is_stopped(it.theirs) && has(it.ours, has_several_rows)
+        let has_two_wrong_names = (it.code(it.ours), it.code(it.theirs)) == (Some("42704"), Some("42710"));
+        let inserts = it
+            .ours
+            .step
+            .statements
+            .iter()
+            .flat_map(Statement::writes)
+            .filter(|it| matches!(it.action, Action::Insert(_, None)));
+        let may_be_batched = inserts.count() > 1;
+        has_two_wrong_names
+            || (is_stopped(it.ours) && is_stopped(it.theirs) && (may_be_batched || has(it.ours, has_several_rows)))
     }),
     ("a deadlock has another victim", |it| it.both_deadlock),
+    ("PostgreSQL has not yet noticed the change of an object that it does not lock", |it| {
+        let changes_object =
+            |event| has(event, |it| matches!(it, Statement::Other(Kind::OtherLocks, sql) if !sql.contains("TABLE")));
+        let had_looked = it.own().any(|event| event.sent < it.ours.sent && has(event, is_line));
+        had_looked && has(it.ours, is_line) && it.commits_during(it.ours, it.round).any(changes_object)
+    }),
     ("PostgreSQL fails with an internal error", |it| it.code(it.theirs) == Some("XX000")),
 ];
 
@@ -63,19 +84,35 @@ const DOCUMENTED: &[Rule] = &[
     ("PostgreSQL rechecks only that row", |it| {
         let has_rerun =
             |event: &&Event| event.level == Level::ReadCommitted && event.sent < it.round && event.has_waited();
-        let moves_rows = |statement: &Statement| {
-            statement
-                .writes()
-                .iter()
-                .any(|it| matches!(it.action, Action::Delete(_) | Action::ChangeKey { .. } | Action::Merge(_)))
-        };
+
         let reads_more = |it: &Statement| has_several_rows(it) || it.writes().iter().any(|it| it.source().is_some());
         let others_move_rows =
-            |event: &Event| it.past.iter().any(|it| it.transaction != event.transaction && has(it, moves_rows));
+            |event: &Event| it.past.iter().any(|it| it.transaction != event.transaction && has(it, removes_keys));
         it.past.iter().filter(has_rerun).any(|event| has(event, reads_more) || others_move_rows(event))
     }),
     ("PostgreSQL tracks single rows, and may fail earlier", |it| {
         it.ours.level == Level::Serializable && [it.ours, it.theirs].iter().any(|event| it.code(event) == Some("40001"))
+    }),
+    ("`ON CONFLICT DO UPDATE` also fails if its row was deleted since the snapshot", |it| {
+        let upserts = |it: &Statement| it.writes().iter().any(|it| matches!(it.action, Action::Insert(_, Some(_))));
+        it.code(it.ours) == Some("40001")
+            && has(it.ours, upserts)
+            && it.commits_during(it.ours, it.round).any(|event| has(event, removes_keys))
+    }),
+    ("an upsert may start again as a new transaction", |it| {
+        it.ours.is_lone_overwrite() && it.code(it.theirs) == Some("40001")
+    }),
+    ("the inserts pipelined just before it fail too", |it| {
+        let (ours, theirs) = (&it.ours.response.outputs, &it.theirs.response.outputs);
+        let only_lacks_inserts =
+            theirs.strip_prefix(&ours[..]).is_some_and(|rest| rest.iter().all(|it| it.tag == "INSERT 0 1"));
+        it.code(it.ours).is_some() && it.code(it.ours) == it.code(it.theirs) && only_lacks_inserts
+    }),
+    ("If the commit at a Sync fails, its error replaces the answers that were not sent yet", |it| {
+        let lacks_answers = it.theirs.response.outputs.starts_with(&it.ours.response.outputs);
+        it.ours.is_autocommit
+            && lacks_answers
+            && [it.ours, it.theirs].iter().all(|event| it.code(event) == Some("23503"))
     }),
     ("A failed statement keeps its rows locked until `ROLLBACK TO`", |it| {
         let has_savepoint = it.concurrent().any(|event| has(event, |it| *it == Statement::Savepoint));
@@ -99,7 +136,11 @@ const DOCUMENTED: &[Rule] = &[
     }),
     ("Queries take no locks", |it| {
         let excludes = |it: &Statement| it.is_ddl() || matches!(it, Statement::Lock(_, TableLock::AccessExclusive));
-        it.is_held_up(it.theirs) && it.involves(excludes) && it.involves(has_query)
+        // In PostgreSQL, a query's lock also lets its transaction pass those who wait for the table.
+        let has_passed = it.is_held_up(it.ours)
+            && it.own().any(|event| has(event, has_query))
+            && it.concurrent().any(|event| event.has_waited() && event.answered >= it.round && has(event, excludes));
+        has_passed || (it.is_held_up(it.theirs) && it.involves(excludes) && it.involves(has_query))
     }),
     ("Of two transactions that create the same name, the second fails when it commits", |it| {
         let names = |it: &Statement| matches!(it, Statement::Other(_, sql) if ["CREATE", "RENAME TO", "SET SCHEMA"].iter().any(|it| sql.contains(it)));
@@ -148,6 +189,11 @@ const DOCUMENTED: &[Rule] = &[
         };
         let fails = [it.ours, it.theirs].iter().any(|event| it.code(event) == Some("23503"));
         fails && (it.is_held_up(it.ours) || it.is_held_up(it.theirs)) && it.others_have(holds_child)
+    }),
+    ("It locks the referring table as a write does", |it| {
+        it.is_held_up(it.ours)
+            && it.involves(|it| has_foreign_key(it) && removes_keys(it))
+            && it.involves(|it| matches!(it, Statement::Lock(table, TableLock::Share) if *table != Table::Parent))
     }),
     ("A `DELETE` holds its row while it waits for the key", |it| {
         let waits_for_key =
@@ -249,10 +295,21 @@ fn has_several_rows(statement: &Statement) -> bool {
     }
 }
 
+fn removes_keys(statement: &Statement) -> bool {
+    statement
+        .writes()
+        .iter()
+        .any(|it| matches!(it.action, Action::Delete(_) | Action::ChangeKey { .. } | Action::Merge(_)))
+}
+
+fn is_line(statement: &Statement) -> bool {
+    matches!(statement, Statement::Other(..))
+}
+
 fn has_query(statement: &Statement) -> bool {
     match statement {
         Statement::Select(_, _, None) | Statement::Other(Kind::Use, _) => true,
-        Statement::Other(_, sql) => sql.contains("MATERIALIZED"),
+        Statement::Other(_, sql) => sql.contains("MATERIALIZED") || sql.contains("LIKE"),
         _ => statement.writes().iter().any(|write| write.source().is_some()),
     }
 }

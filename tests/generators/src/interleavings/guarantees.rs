@@ -10,7 +10,7 @@
 //!
 //! If all transactions are `SERIALIZABLE`, the committed ones must also have an order in which they do not overlap.
 
-use super::case::{Case, SESSIONS_MAX};
+use super::case::{Case, Protocol, SESSIONS_MAX};
 use super::history::Event;
 use super::model::{Changes, Database, Execution, Position, is_output_of};
 use super::statement::{Action, Constraint, Level, Row, Statement, Table, Write};
@@ -145,7 +145,7 @@ impl<'a> Search<'a> {
     fn deadline(&self, world: &World, event: &Event) -> usize {
         let has_snapshot = world.transactions[event.step.session].as_ref().is_some_and(|it| it.snapshot.is_some());
         let may_be_late = has_snapshot || event.level == Level::ReadCommitted || self.is_serial || self.locks_tables;
-        if may_be_late { event.answered } else { event.sent }
+        if may_be_late || event.is_lone_overwrite() { event.answered } else { event.sent }
     }
 
     /// A step outside a block ends with a commit.
@@ -264,9 +264,14 @@ impl<'a> Search<'a> {
             _ if self.is_serial => true,
             // Chunks may go while a statement that names them waits, or while a new continuous aggregate counts on them.
             Statement::Other(_, sql) if sql.contains("show_chunks") && code == "40001" => true,
+            // Of two transactions that add the same policy, the second fails when it next looks at the catalog.
+            _ if code == "40001" && has_line("retention_policy") => true,
             _ if code == "40001" => has_line("drop_chunks") && has_line("continuous"),
+            // The columns of a prepared statement cannot change.
+            _ if code == "0A000" && self.case.protocol != Protocol::Simple && has_line("v TYPE") => true,
             // Of two transactions that create the same name, the second fails when it next looks at the catalog.
             _ if is_in(&["42P06", "42P07", "42710", "42723"]) => self.case.has_ddl,
+            _ if code == "42704" && has_line("DROP EXTENSION") => true,
             Statement::Other(..) => !is_in(&["08", "40", "53", "57", "58", "XX"]),
             Statement::Commit => is_in(&["2B"]) && has_line("DROP"),
             _ => statement.is_ddl() && is_in(&["2B", "42", "55006"]),

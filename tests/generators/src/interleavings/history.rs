@@ -2,8 +2,8 @@
 //!
 //! Time is counted in rounds. A round begins when a step is sent, and ends when every session is idle or waits.
 
-use super::case::{Case, Step};
-use super::statement::{Level, Statement};
+use super::case::{Case, Protocol, Step};
+use super::statement::{Action, Level, OnConflict, Statement};
 use crate::connection::{Completed, Error, Reply};
 
 pub const NO_ROWS: &str = "(no rows)";
@@ -83,6 +83,12 @@ impl Event {
         self.answered > self.sent
     }
 
+    /// Its whole transaction may start again after a wait.
+    pub fn is_lone_overwrite(&self) -> bool {
+        let [Statement::Write(write)] = &self.step.statements[..] else { return false };
+        self.is_autocommit && matches!(write.action, Action::Insert(_, Some(OnConflict::Overwrite)))
+    }
+
     pub fn ends_transaction(&self) -> bool {
         self.is_autocommit || matches!(self.step.statements[..], [Statement::Commit | Statement::Rollback])
     }
@@ -98,6 +104,9 @@ impl History {
         let name = |session: usize| ["a", "b", "c", "d"][session];
         let setup = [case.definitions(), case.inserts()].concat().join(";\n    ");
         let mut script = format!("a: BEGIN; {setup}; COMMIT\n> COMMIT\n");
+        if case.protocol != Protocol::Simple {
+            script += &format!("# The steps were sent in the extended protocol: {:?}.\n", case.protocol);
+        }
         for (session, sql) in case.settings().filter(|(session, _)| case.levels[session] != Level::ReadCommitted) {
             script += &format!("{}: {sql}\n> SET\n", name(session));
         }

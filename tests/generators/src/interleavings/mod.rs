@@ -24,7 +24,7 @@ pub use runner::Scratch;
 use crate::budget::Budget;
 use crate::connection::{Error, Server};
 use crate::shrink::shortened;
-use case::{Case, GROUP_SEEDS, Step};
+use case::{Case, Protocol, Step};
 use differences::Comparison;
 use history::{History, MESSAGE, Response};
 use model::Position;
@@ -57,20 +57,15 @@ pub struct Report {
 impl Search {
     /// Prints each failure as soon as it is shrunk.
     pub fn run(&self) -> Report {
-        let shared = Mutex::new((self.budget.seeds().peekable(), Report::default()));
+        let shared = Mutex::new((self.budget.seeds(), Report::default()));
         let lock = || shared.lock().expect("no lane panics");
-        let next_group = || {
-            let seeds = &mut lock().0;
-            let group = seeds.peek()? / GROUP_SEEDS;
-            Some(std::iter::from_fn(|| seeds.next_if(|seed| seed / GROUP_SEEDS == group)).collect::<Vec<_>>())
-        };
         let work = || {
             let mut lane = Lane { search: self, runners: None };
             let goes_on = |_: &u64| lock().1.failed_seeds.len() < self.budget.failures_max;
-            for seed in std::iter::from_fn(next_group).flatten().take_while(goes_on) {
+            for seed in std::iter::from_fn(|| lock().0.next()).take_while(goes_on) {
                 let case = Case::new(seed);
                 match lane.check(&case) {
-                    Ok((history, verdict)) => lock().1.add(&history, verdict),
+                    Ok((history, verdict)) => lock().1.add(&case, &history, verdict),
                     Err(failure) => {
                         lock().1.failed_seeds.push(seed);
                         let failure = if self.shrinks { lane.shrink(case, failure) } else { failure };
@@ -150,6 +145,7 @@ impl Lane<'_> {
             }
             is_kept
         };
+        edit(&mut case, &|it| it.protocol = Protocol::Simple);
         edit(&mut case, &|it| it.steps.iter_mut().for_each(|step| step.races = false));
         edit(&mut case, &|it| it.steps.iter_mut().for_each(|step| step.is_in_do_block = false));
         for session in case.levels.clone().into_keys() {
@@ -243,10 +239,12 @@ fn serial_difference(
 }
 
 impl Report {
-    fn add(&mut self, history: &History, verdict: String) {
+    fn add(&mut self, case: &Case, history: &History, verdict: String) {
         let mut count = |name: &str, count: usize| *self.counts.entry(name.to_owned()).or_default() += count;
         count("Interleavings that passed", 1);
         count(&verdict, 1);
+        count(&format!("Interleavings with {:?} statements", case.protocol), 1);
+        count("Interleavings with DDL", case.has_ddl.into());
         for event in &history.events {
             count("Statements", event.step.statements.len());
             count("Steps that waited", event.has_waited().into());

@@ -1,10 +1,15 @@
 //! Runs cases one after another in a database of its own, and records their histories.
+//!
+//! A case with DDL gets a new schema `public`. The others share one schema for each choice of tables, which saves their creation,
+//! and keeps the plans of their statements.
 
-use super::case::{Case, SESSIONS_MAX, Step};
+use super::case::{Case, Protocol, SESSIONS_MAX, Step};
 use super::history::{Event, History, Response};
-use super::statement::{Filter, Level, Statement, Table};
+use super::statement::{Filter, Level, Statement};
 use crate::connection::{Connection, Error, Server, Status};
 use crate::sessions::Sessions;
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// PostgreSQL looks for a deadlock at once, as Seriatim does, and takes a plain table for a hypertable.
@@ -18,8 +23,11 @@ pub struct Runner {
     sessions: Sessions,
     /// It is dropped after the sessions.
     database: Scratch,
-    /// The tables that exist just as they were created. It is empty after DDL.
-    tables: Vec<Table>,
+    /// The schema of the current case, and all that cases without DDL have filled.
+    schema: String,
+    schemas: HashSet<String>,
+    /// The names of the prepared statements, by schema, session and SQL.
+    prepared: HashMap<(String, usize, String), String>,
     /// Keeps the idempotency keys of different runs apart.
     runs_count: u64,
 }
@@ -28,7 +36,8 @@ impl Runner {
     pub fn open(servers: &[Server]) -> Result<Runner, Error> {
         let database = Scratch::create(&servers[0])?;
         let sessions = Sessions::open(servers, &database.name, SESSIONS_MAX)?;
-        Ok(Runner { sessions, database, tables: Vec::new(), runs_count: 0 })
+        let (schema, schemas, prepared) = Default::default();
+        Ok(Runner { sessions, database, schema, schemas, prepared, runs_count: 0 })
     }
 
     pub fn open_postgres(server: &Server) -> Result<Runner, Error> {
@@ -48,7 +57,15 @@ impl Runner {
     pub fn run(&mut self, case: &Case) -> Result<History, Error> {
         self.set_up(case)?;
         for (session, sql) in case.settings() {
-            self.sessions.connections[session].query(&sql)?;
+            self.sessions.connections[session].query(&format!("SET search_path = {}; {sql}", self.schema))?;
+        }
+        let reader = case.levels.keys().next().copied().unwrap_or(0);
+        let read = |table: &_| Step::new(reader, vec![Statement::Select(*table, Filter::All, None)]);
+        let reads = case.tables.iter().map(read).collect::<Vec<_>>();
+        if case.protocol == Protocol::Prepared {
+            // The last reads must succeed whatever has become of the columns.
+            let reads = reads.iter().filter(|_| !case.has_ddl);
+            case.steps.iter().chain(reads).try_for_each(|step| self.prepare(step))?;
         }
         let commits = case.levels.keys().map(|session| Step::new(*session, vec![Statement::Commit]));
         let mut steps = case.steps.iter().cloned().chain(commits).collect::<Vec<_>>();
@@ -69,14 +86,13 @@ impl Runner {
             self.end_round(round, &mut events)?;
             round += 1;
         }
-        let reader = case.levels.keys().next().copied().unwrap_or(0);
-        for (round, table) in (round..).zip(&case.tables) {
-            self.send(
-                case,
-                &Step::new(reader, vec![Statement::Select(*table, Filter::All, None)]),
-                round,
-                &mut events,
-            )?;
+        if case.has_ddl {
+            for ((_, session, _), name) in self.prepared.extract_if(|(schema, ..), _| *schema == self.schema) {
+                self.sessions.connections[session].query(&format!("DEALLOCATE {name}"))?;
+            }
+        }
+        for (round, step) in (round..).zip(&reads) {
+            self.send(case, step, round, &mut events)?;
             self.end_round(round, &mut events)?;
         }
         for session in case.levels.keys().filter(|_| !case.setup.is_empty()) {
@@ -103,20 +119,35 @@ impl Runner {
     fn set_up(&mut self, case: &Case) -> Result<(), Error> {
         self.runs_count += 1;
 
-        let mut statements = vec!["BEGIN".to_owned()];
-        if self.tables == case.tables && !case.has_ddl {
-            statements.extend(case.tables.iter().rev().map(|table| format!("DELETE FROM {table}")));
-        } else {
-            statements.push("DROP SCHEMA public CASCADE; CREATE SCHEMA public".to_owned());
+        let tables = case.tables.iter().map(ToString::to_string).collect::<Vec<_>>();
+        self.schema = if case.has_ddl { "public".to_owned() } else { tables.join("_") };
+        let schema = &self.schema;
+        let mut statements = vec![format!("BEGIN ISOLATION LEVEL READ COMMITTED; SET search_path = {schema}")];
+        if case.has_ddl || self.schemas.insert(schema.clone()) {
+            statements.push(format!("DROP SCHEMA IF EXISTS {schema} CASCADE; CREATE SCHEMA {schema}"));
             statements.extend(case.definitions());
+        } else {
+            statements.extend(tables.iter().rev().map(|table| format!("DELETE FROM {table}")));
         }
         statements.extend(case.inserts());
-        self.tables = if case.has_ddl { Vec::new() } else { case.tables.clone() };
         // A query of several statements would not use the statement cache.
         for sql in statements.iter().map(String::as_str).chain(["COMMIT"]) {
             let sql = self.with_role(sql);
-            let outcome = self.sessions.observers[0].query(&sql);
+            let outcome = self.sessions.connections[0].query(&sql);
             outcome.map_err(|error| Error { message: format!("{}, in {sql}", error.message), ..error })?;
+        }
+        Ok(())
+    }
+
+    fn prepare(&mut self, step: &Step) -> Result<(), Error> {
+        let connection = &mut self.sessions.connections[step.session];
+        for (sql, _) in step.statements.iter().filter_map(Statement::parameterized) {
+            let name = format!("statement_{}", self.prepared.len());
+            if let Entry::Vacant(entry) = self.prepared.entry((self.schema.clone(), step.session, sql.clone())) {
+                connection.parse(entry.insert(name), &sql);
+                connection.sync();
+                connection.receive()?;
+            }
         }
         Ok(())
     }
@@ -143,16 +174,37 @@ impl Runner {
             (_, Statement::Begin(level)) => (events.len(), *level, false),
             _ => (events.len(), case.levels.get(&step.session).copied().unwrap_or(Level::ReadCommitted), true),
         };
-        self.sessions.send(step.session, &self.with_role(&step.sql()));
+        if case.protocol == Protocol::Simple || step.is_in_do_block {
+            self.sessions.send(step.session, &self.with_role(&step.sql()));
+        } else {
+            step.statements.iter().for_each(|statement| self.queue(case.protocol, step.session, statement));
+            self.sessions.sync(step.session);
+        }
         let (step, response) = (step.clone(), Response::default());
         events.push(Event { step, transaction, level, is_autocommit, sent: round, answered: usize::MAX, response });
         Ok(())
+    }
+
+    fn queue(&mut self, protocol: Protocol, session: usize, statement: &Statement) {
+        let (sql, values) =
+            statement.parameterized().unwrap_or_else(|| (self.with_role(&statement.to_string()), Vec::new()));
+        let name =
+            self.prepared.get(&(self.schema.clone(), session, sql.clone())).filter(|_| protocol == Protocol::Prepared);
+        let connection = &mut self.sessions.connections[session];
+        if name.is_none() {
+            connection.parse("", &sql);
+        }
+        connection.execute(name.map_or("", String::as_str), &values);
     }
 
     fn end_round(&mut self, round: usize, events: &mut [Event]) -> Result<(), Error> {
         for (session, reply) in self.sessions.quiesce()? {
             let event = events.iter_mut().rfind(|event| event.step.session == session).expect("it was sent a step");
             (event.answered, event.response) = (round, reply.into());
+            // If the commit fails, a simple query does not report its last statement. An Execute before a Sync may or may not.
+            if event.response.error.is_some() {
+                event.response.outputs.truncate(event.step.statements.len() - 1);
+            }
         }
         Ok(())
     }

@@ -222,6 +222,24 @@ impl Statement {
         }
     }
 
+    /// The SQL of a query or a write with parameters for its keys and values, and those.
+    pub fn parameterized(&self) -> Option<(String, Vec<Option<String>>)> {
+        if self.writes().is_empty() && !matches!(self, Statement::Select(..)) {
+            return None;
+        }
+        let (text, mut sql, mut values) = (self.to_string(), String::new(), Vec::new());
+        for piece in text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit()) {
+            let piece = String::from_utf8_lossy(piece);
+            if piece.parse::<u32>().is_err() || ["% ", "% 2 = ", "LIMIT "].iter().any(|before| sql.ends_with(before)) {
+                sql += &piece;
+            } else {
+                values.push(Some(piece.into_owned()));
+                sql += &format!("${}{}", values.len(), if sql.ends_with("SELECT ") { "::int" } else { "" });
+            }
+        }
+        Some((sql, values))
+    }
+
     pub fn skips_locked_rows(&self) -> bool {
         self.writes().iter().any(|write| write.filter() == Some(Filter::FirstFree))
     }
