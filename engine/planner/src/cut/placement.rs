@@ -119,7 +119,12 @@ pub(super) fn judge(plan: &Plan, pieces: &[Piece]) -> Result<Shards, String> {
     let inputs = inputs.ok_or("not all of its inputs are on data nodes")?;
     let all = Shards::union(&inputs);
     if plan.name() == "UnionExec" {
-        return Ok(all);
+        // Each node would run all sides, also those of which it has no chunks.
+        let mut sides = pieces.iter().zip(&inputs);
+        return match sides.any(|(side, own)| own.nodes.len() < all.nodes.len() && has_rows_without_input(&side.plan)) {
+            true => Err("a side of the union would give rows on other data nodes too".to_owned()),
+            false => Ok(all),
+        };
     }
     if all.nodes.len() == 1 {
         return Ok(match inputs[..] {
@@ -132,6 +137,17 @@ pub(super) fn judge(plan: &Plan, pieces: &[Piece]) -> Result<Shards, String> {
     };
     judge_unary(plan, input)?;
     Ok(input.after(plan.as_ref()))
+}
+
+/// Whether it may give rows although its scans give none, as `count(*)` and the total of a `ROLLUP` do.
+fn has_rows_without_input(plan: &Plan) -> bool {
+    let has_total = |aggregate: &AggregateExec| {
+        let keys = aggregate.group_expr();
+        keys.is_empty() || keys.groups().iter().any(|left_out| !left_out.contains(&false))
+    };
+    plan.downcast_ref::<AggregateExec>().is_some_and(has_total)
+        || plan.downcast_ref::<GapFillExec>().is_some_and(|gaps| gaps.keys().is_empty())
+        || plan.children().into_iter().any(has_rows_without_input)
 }
 
 /// One input on several nodes.
