@@ -96,6 +96,8 @@ fn with_leaf_keys(values: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
             Ok(Arc::new(StructArray::try_new(fields, columns, rows.nulls().cloned())?))
         }
         (Some(_), _) => Err(raise(Error::internal("a row has other fields than its type"))),
+        // The optimizer tries conditions on NULLs without a type.
+        (None, _) if values.data_type().is_null() => Ok(Arc::clone(values)),
         // The other operand may have other modifiers.
         (None, ty) => match Key::of(&ty.without_modifiers()) {
             Some(key) => {
