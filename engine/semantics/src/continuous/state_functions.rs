@@ -133,9 +133,12 @@ struct Halved<A> {
 }
 
 impl<A> Halved<A> {
-    /// Behind the arguments comes what they are ordered by.
-    fn arguments(&self, values: &[ArrayRef]) -> Vec<ArrayRef> {
-        values.iter().chain(self.function.aggregation.order.map(|_| &values[0])).cloned().collect()
+    /// Behind the arguments comes what they are ordered by. Functions such as `md5` give views, but the accumulator was planned for texts.
+    fn arguments(&self, values: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
+        let plain = |array: &ArrayRef| -> Result<ArrayRef> {
+            Ok(if *array.data_type() == DataType::Utf8View { cast(array, &DataType::Utf8)? } else { Arc::clone(array) })
+        };
+        values.iter().chain(self.function.aggregation.order.map(|_| &values[0])).map(plain).collect()
     }
 
     /// Stored columns as the accumulator has them. History that is older than a column has NULL there, which is the state of no rows.
@@ -167,7 +170,7 @@ impl<A> Halved<A> {
 impl Accumulator for Halved<Box<dyn Accumulator>> {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         match self.function.field {
-            Some(_) => self.inner.update_batch(&self.arguments(values)),
+            Some(_) => self.inner.update_batch(&self.arguments(values)?),
             None => self.inner.merge_batch(&self.states(values)?),
         }
     }
@@ -203,7 +206,7 @@ impl GroupsAccumulator for Halved<Box<dyn GroupsAccumulator>> {
         groups_count: usize,
     ) -> Result<()> {
         match self.function.field {
-            Some(_) => self.inner.update_batch(&self.arguments(values), groups, filter, groups_count),
+            Some(_) => self.inner.update_batch(&self.arguments(values)?, groups, filter, groups_count),
             None => self.inner.merge_batch(&self.states(values)?, groups, groups_count),
         }
     }
@@ -226,7 +229,7 @@ impl GroupsAccumulator for Halved<Box<dyn GroupsAccumulator>> {
 
     fn convert_to_state(&self, values: &[ArrayRef], filter: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
         match self.function.field {
-            Some(_) => self.inner.convert_to_state(&self.arguments(values), filter),
+            Some(_) => self.inner.convert_to_state(&self.arguments(values)?, filter),
             None => self.states(values),
         }
     }

@@ -48,7 +48,10 @@ fn drawn_once(aggregate: &Aggregate) -> Result<Option<Aggregate>> {
                 drawn.push(sort.expr.clone());
                 drawn.len() - 1
             });
-            (sort.expr, changed) = (Expr::Column(Column::new_unqualified(format!("{DRAWN}{at}"))), true);
+            let column = Expr::Column(Column::new_unqualified(format!("{DRAWN}{at}")));
+            // An argument that is also a sort key is computed once for both.
+            function.params.args.iter_mut().filter(|arg| **arg == sort.expr).for_each(|arg| arg.clone_from(&column));
+            (sort.expr, changed) = (column, true);
         }
         if changed { Expr::AggregateFunction(function).alias_qualified(relation, name) } else { call.clone() }
     });
