@@ -60,10 +60,13 @@ fn printed_type(ty: &PgType) -> Option<PgType> {
 /// The arguments of `function`, with texts for the objects and ranges that it would print.
 pub(crate) fn printed_arguments<'a>(function: &Signature, args: &'a [tree::Expr]) -> Cow<'a, [tree::Expr]> {
     let is_printer = || PRINTERS.contains(&function.name) || PRINTERS.contains(&function.implementation);
-    if args.iter().all(|arg| printed_type(&arg.ty).is_none()) || !is_printer() {
+    // These two quote a cast to text, which for an address differs from its output.
+    let casts = matches!(function.name, "quote_literal" | "quote_nullable");
+    let wanted = |ty: &PgType| if casts && *ty == PgType::Inet { Some(PgType::Text) } else { printed_type(ty) };
+    if args.iter().all(|arg| wanted(&arg.ty).is_none()) || !is_printer() {
         return Cow::Borrowed(args);
     }
-    let named = |arg: &tree::Expr| match printed_type(&arg.ty) {
+    let named = |arg: &tree::Expr| match wanted(&arg.ty) {
         Some(ty) => tree::Expr::new(ty, ExprKind::Cast(Box::new(arg.clone()), Coercion::Explicit)),
         None => arg.clone(),
     };
