@@ -126,6 +126,8 @@ impl Writer {
         if let Some(rules) = &rules {
             rules.detach(session).await?;
         }
+        // No statement ends between two loads of one transaction.
+        session.state().fired.lock().begun.clear();
         self.begin_with(session, to, &[Event::INSERT], vec![rules]).await?;
         Ok(Progress::Proposed)
     }

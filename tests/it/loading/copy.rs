@@ -32,6 +32,22 @@ async fn copy_out(session: &Session, sql: &str) -> String {
 const ROWS: &str = "SELECT * FROM t ORDER BY time";
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn rows_that_are_rolled_back_to_a_savepoint_fire_no_trigger() {
+    let (_server, session) = table().await;
+    session.run("CREATE TABLE seen (device integer);
+             CREATE FUNCTION see() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO seen VALUES (NEW.device); RETURN NULL; END';
+             CREATE TRIGGER see AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION see(); BEGIN").await;
+    for (row, then) in
+        [("2024-01-01\t1\n", "SAVEPOINT s"), ("2024-01-01\t2\n", "ROLLBACK TO s"), ("\\N\t4\n", "ROLLBACK TO s")]
+    {
+        let copied = copy_in(&session, "COPY t (time, device) FROM STDIN", &[row]).await;
+        assert_eq!(copied.is_ok(), row.starts_with("2024"));
+        session.run(then).await;
+    }
+    assert_eq!(session.value("SELECT sum(device) FROM seen").await, "1");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn text_comes_in_and_goes_out_as_it_was() {
     let (_server, session) = table().await;
     let text = "2024-01-01 00:00:00+00\t1\tplain\t1.5\n\

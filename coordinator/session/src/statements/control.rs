@@ -9,7 +9,7 @@ use state::{BlockState, Ending};
 use syntax::ast::TransactionStmt;
 
 pub async fn run(session: &mut Session, statement: &TransactionStmt) -> Result<Outcome> {
-    let Session { server, txn, client, cursors, .. } = session;
+    let Session { server, txn, client, cursors, writes, .. } = session;
     match statement {
         TransactionStmt::Begin(modes) => modes::begin(server, txn, client, modes, "BEGIN"),
         TransactionStmt::Start(modes) => modes::begin(server, txn, client, modes, "START TRANSACTION"),
@@ -17,7 +17,11 @@ pub async fn run(session: &mut Session, statement: &TransactionStmt) -> Result<O
         TransactionStmt::Rollback { chain } => rollback(session, *chain).await,
         TransactionStmt::Savepoint(name) => savepoint::open(txn, name).await,
         TransactionStmt::Release(name) => savepoint::release(txn, name).await,
-        TransactionStmt::RollbackTo(name) => savepoint::rollback_to(txn, cursors, name).await,
+        TransactionStmt::RollbackTo(name) => {
+            // The AFTER triggers of a COPY are still waiting if it was the last statement.
+            writes.fired.lock().clear();
+            savepoint::rollback_to(txn, cursors, name).await
+        }
         TransactionStmt::SetModes(modes) => modes::set_transaction(txn, client, modes).and(done("SET")),
         TransactionStmt::SetDefaults(modes) => modes::set_defaults(&mut txn.variables, modes).and(done("SET")),
         TransactionStmt::SetSnapshot(identifier) => snapshots::import(txn, identifier).await.and(done("SET")),

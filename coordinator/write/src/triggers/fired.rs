@@ -8,7 +8,7 @@ use crate::event::Changes;
 use crate::rules::RowRules;
 use proto::Result;
 use resources::Spool;
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// What is still to be told.
@@ -16,13 +16,15 @@ use std::sync::Arc;
 pub struct Fired {
     rows: Vec<Queue>,
     statements: Vec<Arc<RowRules>>,
+    /// The oids and commands of the triggers that have fired BEFORE the statement. Its further parts do not fire them again.
+    pub(crate) begun: BTreeSet<(u32, &'static str)>,
     /// The statement has rows behind their BEFORE triggers that no query sees yet.
     pub has_unstored_rows: bool,
 }
 
 impl Fired {
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty() && self.statements.is_empty()
+        self.rows.is_empty() && self.statements.is_empty() && self.begun.is_empty()
     }
 
     /// Of a statement that is taken back, or runs again.
@@ -32,6 +34,7 @@ impl Fired {
 
     pub fn put_back(&mut self, earlier: Fired) {
         self.has_unstored_rows = earlier.has_unstored_rows;
+        self.begun = earlier.begun;
         self.rows.splice(0..0, earlier.rows);
         self.statements.splice(0..0, earlier.statements);
     }
@@ -83,7 +86,7 @@ async fn run(session: &mut Session, queues: &[Queue], statements: &[Arc<RowRules
         }
     }
     // A trigger fires once, however many parts of a WITH or actions of foreign keys have written to its table.
-    let mut done = HashSet::new();
+    let mut done = BTreeSet::new();
     for rules in statements {
         for function in &rules.triggers().end {
             if done.insert((function.trigger.oid, function.command)) {

@@ -95,7 +95,10 @@ impl Triggers {
     /// Of triggers BEFORE the statement.
     pub async fn begin(&self, session: &mut Session) -> Result<()> {
         for function in &self.begin {
-            function.run_once(session).await?;
+            let is_first = session.state().fired.lock().begun.insert((function.trigger.oid, function.command));
+            if is_first {
+                function.run_once(session).await?;
+            }
         }
         Ok(())
     }
