@@ -95,6 +95,8 @@ async fn wrong_lines_are_named_and_the_others_stored() {
     session.run("CREATE VIEW total AS SELECT sum(v) FROM m").await;
     port.post("/write", &[], "total v=1\nm_pkey v=1\nm v=1").is(400, "dropped=2");
     assert_eq!(session.value("SELECT * FROM total").await, "16");
+    session.run("CREATE TABLE g (time timestamptz, v float8, twice float8 GENERATED ALWAYS AS (v * 2) STORED)").await;
+    port.post("/write", &[], "g twice=1").is(400, "is a generated column");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -75,6 +75,11 @@ fn busy(table: &str) -> Error {
     Error::new(SqlState::SERIALIZATION_FAILURE, format!("others keep changing the columns of \"{table}\""))
 }
 
+pub async fn column_names(client: &mut Client, table: &str) -> Result<Vec<String>> {
+    let names = client.worker.sql_session().points()?.column_names(SCHEMA, table).await;
+    client.end(names).await
+}
+
 /// The columns that can be written.
 ///
 /// # Errors
@@ -110,14 +115,19 @@ pub async fn defined(
 ) -> Result<Vec<OutputColumn>> {
     let (name, declared) =
         (qualified(table), |(name, ty): &(&str, PgType)| format!("{} {}", quoted(name), ty.in_sql()));
-    let mut was_taken = false;
+    let (mut was_taken, mut existing) = (false, Vec::<String>::new());
     for tries_count in 0..TRIES_MAX {
         let statements = match columns(client, table).await {
             Ok(columns) => {
                 let lacking = wanted
                     .iter()
-                    .filter(|(name, _)| ![SERIES, NANOS].contains(name) && columns.iter().all(|own| own.name != *name));
-                let additions = lacking.map(|column| format!("ADD COLUMN {}", declared(column))).collect::<Vec<_>>();
+                    .filter(|(name, _)| ![SERIES, NANOS].contains(name) && columns.iter().all(|own| own.name != *name))
+                    .collect::<Vec<_>>();
+                if let Some((name, _)) = lacking.iter().find(|(name, _)| existing.iter().any(|own| own == *name)) {
+                    return Err(Error::new(SqlState::new("428C9"), format!("column \"{name}\" is a generated column")));
+                }
+                let additions =
+                    lacking.into_iter().map(|column| format!("ADD COLUMN {}", declared(column))).collect::<Vec<_>>();
                 if additions.is_empty() {
                     return Ok(columns);
                 }
@@ -141,6 +151,8 @@ pub async fn defined(
             Ok(()) => {}
         }
         was_taken = is_taken;
+        // A column that exists now, and cannot be written in the next try, is generated.
+        existing = column_names(client, table).await?;
     }
     Err(busy(table))
 }

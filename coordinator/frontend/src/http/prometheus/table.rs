@@ -7,7 +7,7 @@
 use super::samples::COLUMNS;
 use crate::http::client::Client;
 use crate::http::points;
-use crate::http::points::{NANOS, SCHEMA, SERIES};
+use crate::http::points::{NANOS, SERIES, column_names};
 use proto::{Error, Result, SqlState};
 
 const USUAL: &str = samples::TABLES[0];
@@ -44,11 +44,6 @@ async fn with_columns(client: &mut Client) -> Result<(&'static str, Vec<String>)
         || holds_samples(&fallback)
         || (usual.is_empty() && points::is_distrusted(client, USUAL).await?);
     Ok(if is_passed_over { (FALLBACK, fallback) } else { (USUAL, usual) })
-}
-
-async fn column_names(client: &mut Client, table: &str) -> Result<Vec<String>> {
-    let names = client.worker.sql_session().points()?.column_names(SCHEMA, table).await;
-    client.end(names).await
 }
 
 fn holds_samples(columns: &[String]) -> bool {
