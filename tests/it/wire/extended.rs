@@ -361,3 +361,20 @@ async fn constants_of_a_shared_plan_are_read_anew_under_another_search_path() {
     client.batch_execute("SET search_path = other").await.unwrap();
     assert_eq!(client.execute(&statement, &[]).await.unwrap(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn pipelined_constants_outlive_their_cached_statement() {
+    let server = Server::start().await;
+    let (session, (mut client, _)) = (server.connect().await, raw_login(&server));
+    for _ in 0..2 {
+        session.run("DROP TABLE IF EXISTS t; CREATE TABLE t (n int)").await;
+        for n in 1..=4 {
+            client.parse("", &format!("INSERT INTO t VALUES ({n})"), &[]);
+            client.bind("", "", &[], false);
+            client.execute("", 0);
+        }
+        client.sync();
+        assert!(client.read_until('Z').iter().all(|message| message.tag != 'E'));
+        assert_eq!(session.number("SELECT sum(n) FROM t").await, 10);
+    }
+}

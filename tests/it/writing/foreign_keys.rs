@@ -1,6 +1,6 @@
 //! Foreign keys where sessions meet, and in COPY. On a PostgreSQL the same holds (`SERIATIM_REFERENCE`).
 
-use crate::cluster::{Cluster, RawClient, Server, Session, Shape, error_of};
+use crate::cluster::{Cluster, RawClient, Server, Shape, error_of};
 use crate::writing::locks::{begun, until_one_waits};
 use bytes::Bytes;
 use futures::SinkExt;
@@ -62,12 +62,7 @@ async fn an_old_snapshot_hides_no_key_that_went() {
     b.run("BEGIN ISOLATION LEVEL REPEATABLE READ").await;
     assert_eq!(b.number("SELECT count(*) FROM devices").await, 4);
     a.run("DELETE FROM devices WHERE id = 4").await;
-    let refused = async |session: &Session| {
-        let insert = session.code("INSERT INTO readings VALUES (4, 1)").await;
-        if insert.is_empty() { session.code("COMMIT").await } else { insert }
-    };
-    // PostgreSQL: 40001, and at the next try the same.
-    assert!(["23503", "40001"].contains(&refused(&b).await.as_str()));
+    assert_eq!(b.code("INSERT INTO readings VALUES (4, 1)").await, "40001");
     b.run("ROLLBACK").await;
     assert_eq!(a.number(LOST).await, 0);
 }

@@ -57,7 +57,13 @@ const UNDETERMINED: &[Rule] = &[
     }),
     ("a statement has several reasons to fail or to wait", |it| {
         let is_stopped = |event: &Event| event.answered > it.round || event.response.error.is_some();
-        let has_two_wrong_names = (it.code(it.ours), it.code(it.theirs)) == (Some("42704"), Some("42710"));
+        let has_two_wrong_names = matches!(
+            (it.code(it.ours), it.code(it.theirs)),
+            (Some("42704"), Some("42710")) | (Some("42P01"), Some("42P07"))
+        );
+        let fails_after_wait = it.code(it.ours) == Some("40001")
+            && it.theirs.answered > it.round
+            && it.ours.response == it.theirs.response;
         let inserts = it
             .ours
             .step
@@ -67,6 +73,7 @@ const UNDETERMINED: &[Rule] = &[
             .filter(|it| matches!(it.action, Action::Insert(_, None)));
         let may_be_batched = inserts.count() > 1;
         has_two_wrong_names
+            || fails_after_wait
             || (is_stopped(it.ours) && is_stopped(it.theirs) && (may_be_batched || has(it.ours, has_several_rows)))
     }),
     ("a deadlock has another victim", |it| it.both_deadlock),
@@ -99,8 +106,27 @@ const DOCUMENTED: &[Rule] = &[
             && has(it.ours, upserts)
             && it.commits_during(it.ours, it.round).any(|event| has(event, removes_keys))
     }),
-    ("an upsert may start again as a new transaction", |it| {
-        it.ours.is_lone_overwrite() && it.code(it.theirs) == Some("40001")
+    ("a write may start again as a new transaction", |it| {
+        it.ours.may_start_again() && it.code(it.theirs) == Some("40001")
+    }),
+    (
+        "An update fails with `23505` if it finds a key both in such a deleted row and in a row of its own transaction",
+        |it| {
+            let updates = |it: &Statement| it.writes().iter().any(|write| write.filter().is_some());
+            (it.code(it.ours), it.code(it.theirs)) == (Some("23505"), Some("40001"))
+                && has(it.ours, updates)
+                && it.commits_during(it.ours, it.round).any(|event| has(event, removes_keys))
+        },
+    ),
+    ("`DETACH … CONCURRENTLY` works in one step", |it| {
+        // So a default partition does not rule it out.
+        it.code(it.theirs) == Some("55000") && it.ours.step.sql().contains("DETACH")
+    }),
+    ("An update that keeps its foreign key never locks that key", |it| {
+        let updates_child =
+            |it: &Statement| it.writes().iter().any(|write| write.table > Table::Parent && write.filter().is_some());
+        let writes_count = it.own().flat_map(|event| &event.step.statements).filter(|it| has_foreign_key(it)).count();
+        it.is_held_up(it.theirs) && has(it.ours, updates_child) && writes_count > 1
     }),
     ("the inserts pipelined just before it fail too", |it| {
         let (ours, theirs) = (&it.ours.response.outputs, &it.theirs.response.outputs);
@@ -122,7 +148,13 @@ const DOCUMENTED: &[Rule] = &[
         let takes_other_locks = |it: &Statement| {
             it.is_ddl() || matches!(it, Statement::Lock(..) | Statement::Other(..)) || has_foreign_key(it)
         };
-        it.is_held_up(it.ours) && it.involves(|it| *it == Statement::RollbackTo) && it.involves(takes_other_locks)
+        // The lock that it has kept also lets a transaction pass those who wait for the table.
+        let has_passed = it.is_held_up(it.theirs)
+            && it.own().any(|event| has(event, |it| *it == Statement::RollbackTo))
+            && it.concurrent().any(|event| event.has_waited() && event.answered >= it.round);
+        (it.is_held_up(it.ours) || has_passed)
+            && it.involves(|it| *it == Statement::RollbackTo)
+            && it.involves(takes_other_locks)
     }),
     ("`FOR NO KEY UPDATE` locks like `FOR UPDATE`, and `FOR KEY SHARE` like `FOR SHARE`", |it| {
         (it.is_held_up(it.ours) || it.code(it.ours) == Some("40001"))
@@ -140,7 +172,10 @@ const DOCUMENTED: &[Rule] = &[
         let has_passed = it.is_held_up(it.ours)
             && it.own().any(|event| has(event, has_query))
             && it.concurrent().any(|event| event.has_waited() && event.answered >= it.round && has(event, excludes));
-        has_passed || (it.is_held_up(it.theirs) && it.involves(excludes) && it.involves(has_query))
+        // A later statement of the step may have waited here too.
+        let query_has_waited = it.theirs.has_waited() && has(it.theirs, has_query);
+        has_passed
+            || ((it.is_held_up(it.theirs) || query_has_waited) && it.involves(excludes) && it.involves(has_query))
     }),
     ("Of two transactions that create the same name, the second fails when it commits", |it| {
         let names = |it: &Statement| matches!(it, Statement::Other(_, sql) if ["CREATE", "RENAME TO", "SET SCHEMA"].iter().any(|it| sql.contains(it)));
@@ -203,7 +238,7 @@ const DOCUMENTED: &[Rule] = &[
     ("`TRUNCATE` and `ALTER TABLE` are allowed while such checks are pending", |it| {
         it.code(it.theirs) == Some("55006")
     }),
-    ("a conflict with a concurrent change of the other table is found at `COMMIT`", |it| {
+    ("Above `READ COMMITTED`, a foreign key must hold both in the snapshot and in the newest rows", |it| {
         let fails = [it.ours, it.theirs].iter().any(|event| matches!(it.code(event), Some("23503" | "40001")));
         let tables = |event: &Event| {
             event.step.statements.iter().flat_map(Statement::writes).map(|it| it.table).collect::<Vec<_>>()

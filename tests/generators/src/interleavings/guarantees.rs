@@ -130,7 +130,8 @@ impl<'a> Search<'a> {
                 continue;
             }
             let position = (at, world.next[session].1);
-            let may_skip = self.statement(position).skips_locked_rows() && (self.is_serial || !is_alone);
+            let may_skip = self.statement(position).skips_locked_rows()
+                && (self.is_serial || !is_alone || self.overlaps_step(&events[at]));
             for skipped_count in 0..=if may_skip { SKIPPED_MAX } else { 0 } {
                 if let Some(end) = self.advance(&world, position, skipped_count).and_then(|next| self.complete(next)) {
                     return Some(end);
@@ -145,7 +146,7 @@ impl<'a> Search<'a> {
     fn deadline(&self, world: &World, event: &Event) -> usize {
         let has_snapshot = world.transactions[event.step.session].as_ref().is_some_and(|it| it.snapshot.is_some());
         let may_be_late = has_snapshot || event.level == Level::ReadCommitted || self.is_serial || self.locks_tables;
-        if may_be_late || event.is_lone_overwrite() { event.answered } else { event.sent }
+        if may_be_late || event.may_start_again() { event.answered } else { event.sent }
     }
 
     /// A step outside a block ends with a commit.
@@ -235,18 +236,25 @@ impl<'a> Search<'a> {
         let causes = [
             ("23503", violates(Constraint::Reference)),
             ("23505", violates(Constraint::Unique) && !keeps_keys),
+            ("23505", is_stale && seen.iter().any(|(_, constraint)| *constraint == Constraint::Unique)),
             ("23514", violates(Constraint::Check) || proposes_bad_row),
             ("3B001", transaction.savepoints.is_empty()),
             ("40001", !reads_committed && *commits_seen < world.commits_count),
             ("40001", event.level == Level::Serializable && self.overlaps_autocommit(event)),
-            ("40P01", others().next().is_some()),
-            ("55P03", is_nowait && others().next().is_some()),
+            ("40P01", others().next().is_some() || self.overlaps_step(event)),
+            ("55P03", is_nowait && (others().next().is_some() || self.overlaps_step(event))),
         ];
         Attempt {
             rows,
             changes: (!(must_fail || is_stale || is_blocked || proposes_bad_row)).then_some(changes),
             causes: causes.into_iter().filter_map(|(code, has_cause)| has_cause.then_some(code)).collect(),
         }
+    }
+
+    /// A step may hold locks before it takes the snapshot of its last run.
+    fn overlaps_step(&self, event: &Event) -> bool {
+        let mut others = self.events.iter().filter(|other| other.transaction != event.transaction);
+        others.any(|other| other.sent <= event.answered && event.sent <= other.answered)
     }
 
     /// The leader notes a write that is sent with its commit before it knows whether that succeeds.

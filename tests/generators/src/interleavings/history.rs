@@ -83,10 +83,11 @@ impl Event {
         self.answered > self.sent
     }
 
-    /// Its whole transaction may start again after a wait.
-    pub fn is_lone_overwrite(&self) -> bool {
+    /// A lone write that meets a conflict only at its commit runs again, as a new transaction.
+    pub fn may_start_again(&self) -> bool {
         let [Statement::Write(write)] = &self.step.statements[..] else { return false };
-        self.is_autocommit && matches!(write.action, Action::Insert(_, Some(OnConflict::Overwrite)))
+        let overwrites = matches!(write.action, Action::Insert(_, Some(OnConflict::Overwrite)));
+        self.is_autocommit && !self.step.is_in_do_block && (overwrites || self.level == Level::Serializable)
     }
 
     pub fn ends_transaction(&self) -> bool {

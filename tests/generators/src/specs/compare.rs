@@ -19,6 +19,8 @@ pub enum Verdict {
     Reordered,
     /// Other steps fail with a conflict. PostgreSQL gives the same results if exactly those are made to fail.
     Conflicts,
+    /// As one of the last two, if PostgreSQL's queries also release their table locks at once.
+    Unlocked,
     /// The results differ otherwise.
     Differs,
     /// The SQL is not supported.
@@ -66,8 +68,7 @@ pub fn judge(steps: &[Step], ours: &Run, theirs: &Run, postgres: &mut Runner) ->
         let waits_alike = ours.events.iter().zip(&theirs.events).all(|(ours, theirs)| ours.waited == theirs.waited);
         return Ok(if waits_alike { Verdict::Same } else { Verdict::Waits });
     }
-    let imitation = ours.order.iter().map(|at| imitated(&steps[*at], &ours.events[*at])).collect::<Vec<_>>();
-    let replay = postgres.run(&imitation)?;
+
     // A transaction that fails here in the end may fail earlier there.
     let is_doomed = |at: usize| {
         let mut later = (at..steps.len()).filter(|later| steps[*later].session == steps[at].session);
@@ -77,11 +78,19 @@ pub fn judge(steps: &[Step], ours: &Run, theirs: &Run, postgres: &mut Runner) ->
     let is_explained = |(at, event): (&usize, &Event)| {
         ours.events[*at].has_conflict() || agrees(*at, event) || (event.code().is_some() && is_doomed(*at))
     };
-    Ok(match ours.order.iter().zip(&replay.events).all(is_explained) {
-        true if ours.events.iter().any(Event::has_conflict) => Verdict::Conflicts,
-        true => Verdict::Reordered,
-        false => Verdict::Differs,
-    })
+    let mut imitation = ours.order.iter().map(|at| imitated(&steps[*at], &ours.events[*at])).collect::<Vec<_>>();
+    if ours.order.iter().zip(&postgres.run(&imitation)?.events).all(is_explained) {
+        return Ok(if ours.events.iter().any(Event::has_conflict) { Verdict::Conflicts } else { Verdict::Reordered });
+    }
+    let holds_locks = |at: usize| ours.events[at].is_in_block && is_plain_query(&steps[at]);
+    for (_, step) in ours.order.iter().zip(&mut imitation).filter(|(at, _)| holds_locks(**at)) {
+        step.sql = format!("SAVEPOINT unlocked; {}; ROLLBACK TO unlocked", step.sql);
+    }
+    let mut replay = postgres.run(&imitation)?;
+    for (_, event) in ours.order.iter().zip(&mut replay.events).filter(|(at, _)| holds_locks(**at)) {
+        event.reply.iter_mut().for_each(|reply| reply.results.retain(|result| !result.columns.is_empty()));
+    }
+    Ok(if ours.order.iter().zip(&replay.events).all(is_explained) { Verdict::Unlocked } else { Verdict::Differs })
 }
 
 /// The step itself, or one that has the same effect as its conflict.
@@ -92,6 +101,11 @@ fn imitated(step: &Step, event: &Event) -> Step {
         false => &step.sql,
     };
     Step { sql: sql.to_owned(), ..step.clone() }
+}
+
+fn is_plain_query(step: &Step) -> bool {
+    let sql = step.sql.to_uppercase();
+    sql.starts_with("SELECT") && !sql.split_whitespace().any(|word| word == "FOR")
 }
 
 fn is_commit(step: &Step) -> bool {

@@ -1,7 +1,7 @@
 //! Runs the permutations of one spec in a database of their own.
 
 use super::spec::{Spec, Step};
-use crate::connection::{Connection, Error, PATIENCE, Reply, Server};
+use crate::connection::{Connection, Error, PATIENCE, Reply, Server, Status};
 use crate::sessions::Sessions;
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,7 @@ const COUNT_SNAPSHOT_WAITS: &str = "CREATE SCHEMA observer; SET search_path = ob
 /// What became of a step.
 #[derive(Debug, Clone, Default)]
 pub struct Event {
+    pub is_in_block: bool,
     pub waited: bool,
     /// `None` if it never ended.
     pub reply: Option<Reply>,
@@ -100,6 +101,7 @@ fn interleave(sessions: &mut Sessions, steps: &[Step]) -> Result<Run, Error> {
         };
         let (sent, mut replies) = (unsent.iter().position(is_ready).map(|at| unsent.remove(at)), Vec::new());
         if let Some(at) = sent {
+            events[at].is_in_block = sessions.connections[steps[at].session].status == Status::InTransaction;
             sessions.send(steps[at].session, &steps[at].sql);
             running.push(at);
         } else {
