@@ -53,6 +53,13 @@ impl Event {
         Event { writing: Writing::Update, set }
     }
 
+    /// The UPDATE of an upsert or a MERGE. In PostgreSQL 15, it fires the triggers on `UPDATE OF` any generated column.
+    pub fn beside_inserts(mut self, table: &TableDef) -> Event {
+        let watched = table.triggers.iter().flat_map(|it| &it.columns).filter_map(|id| table.column_by_id(*id));
+        self.set.extend(watched.filter(|it| matches!(it.source, ColumnSource::Computed(_))).map(|it| it.id));
+        self
+    }
+
     /// Whether a trigger may change columns that the statement does not set.
     fn may_change_any(&self, table: &TableDef) -> bool {
         let has_trigger = table.triggers.iter().any(|trigger| !trigger.after && self.fires(trigger));

@@ -29,7 +29,7 @@ use arrow::datatypes::{Int64Type, SchemaRef};
 use binder::BoundWrite;
 use catalog::CatalogState;
 use datafusion::scalar::ScalarValue;
-use definitions::{ColumnSource, IndexDef, KeyDef, TableDef};
+use definitions::{IndexDef, KeyDef, TableDef};
 use exec::change::{KeyedWrite, conflict_rules};
 use futures::TryStreamExt;
 use gateway::ingest;
@@ -101,12 +101,9 @@ impl Conflict {
         let own = own(&catalog, target, &keyed, incoming, Vec::new());
         let mut sides = Sides::new(bound, &keyed, update.map_or(&[], |update| &update.excluded));
         let set = update.iter().flat_map(|update| &update.set).map(|(id, _)| *id).collect::<Vec<_>>();
-        let mut event = Event::update(table, set);
+        let event = Event::update(table, set);
         let sets_key = update.is_some() && table.keys.iter().any(|key| event.set.iter().any(|id| key.reads(*id)));
-        // In PostgreSQL 15, an upsert fires the triggers on UPDATE OF any generated column.
-        let watched =
-            table.triggers.iter().flat_map(|trigger| &trigger.columns).filter_map(|id| table.column_by_id(*id));
-        event.set.extend(watched.filter(|it| matches!(it.source, ColumnSource::Computed(_))).map(|it| it.id));
+        let event = event.beside_inserts(table);
         let (mut values, mut guarded, mut screened) = (vec![sides.number.read()], None, None);
         let address = bound.write.target.address.iter().map(Column::read).collect::<Vec<_>>();
         if let Some(update) = update {
