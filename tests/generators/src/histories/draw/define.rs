@@ -161,6 +161,7 @@ impl Draw<'_> {
                 column.is_unique = true;
                 match (&column.name, self.shape.below(3)) {
                     (key, _) if column.ty.is("range") => {
+                        table.features.push(Feature::Exclusion);
                         constraint(format!("EXCLUDE USING gist ({key} WITH &&) WHERE (NOT ({spared}))"))
                     }
                     (key, 0) => constraint(format!("UNIQUE ({key}, time)")),

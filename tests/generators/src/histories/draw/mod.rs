@@ -324,7 +324,7 @@ impl History<'_> {
             return;
         }
         let (name, columns) = (self.new_name("copy"), names(&original.writable().collect::<Vec<_>>()));
-        let features = Vec::new();
+        let features = Vec::from_iter(original.has(Feature::Exclusion).then_some(Feature::Exclusion));
         let excluded = self.dice.pick(&["", " EXCLUDING DEFAULTS EXCLUDING CONSTRAINTS"]);
         let copy = Table { name: name.clone(), layout: Layout::Plain, features, ..original.clone() };
         self.commands([
@@ -400,10 +400,10 @@ fn statement(draw: &Draw, within: Within) -> (Step, Option<usize>) {
         format!("INSERT INTO {} ({}) {}", table.name, names(columns), draw.rows(table, columns, 2, values))
     };
     let mut columns = draw.inserted_columns(table);
-    // PostgreSQL has no COPY under a policy, and Seriatim checks the foreign keys of a COPY at commit.
+    // PostgreSQL has no COPY under a policy, and Seriatim checks the foreign keys and exclusions of a COPY later.
     let can_copy = match within {
         Within::Nothing => true,
-        Within::Transaction => !table.has(Feature::ForeignKey),
+        Within::Transaction => !table.has(Feature::ForeignKey) && !table.has(Feature::Exclusion),
         Within::Role => !table.has(Feature::Policy),
     };
     let (protocol, sql) = match draw.shape.below(100) {

@@ -124,7 +124,10 @@ impl Draw<'_> {
                 let limits =
                     [" LIMIT 1", " LIMIT 3", " LIMIT 5 OFFSET 1", " OFFSET 2", " FETCH FIRST 2 ROWS WITH TIES", ""];
                 let order = format!(" ORDER BY {}{}", self.total_order(types), self.shape.pick(&limits));
-                self.select(types, scope) + &optional(order)
+                let select = self.select(types, scope);
+                // PostgreSQL 15 applies WITH TIES to the subquery that it makes of a lone `min` or `max`.
+                let order = if select.contains("GROUP BY ()") { order.replace("WITH TIES", "ONLY") } else { order };
+                select + &optional(order)
             }
             8 if is_sortable => self.select(types, scope).replacen("SELECT", "SELECT DISTINCT", 1),
             9 if is_sortable => self.distinct_on_first(types, scope),
@@ -170,7 +173,7 @@ impl Draw<'_> {
 
     fn select(&self, types: &[Type], scope: &Scope) -> String {
         let (mut from, mut scope) = self.from(self.shape.pick(types), scope);
-        let is_grouped = self.shape.percent(25);
+        let is_grouped = self.shape.percent(30);
         if is_grouped {
             let (clauses, grouped) = self.groups(types, &scope);
             (from, scope) = (from + &clauses, grouped);
@@ -185,9 +188,13 @@ impl Draw<'_> {
 
     /// `GROUP BY` and `HAVING`, and what can be read after them.
     fn groups(&self, types: &[Type], scope: &Scope) -> (String, Scope) {
-        let keys = (0..=self.shape.below(2)).map(|_| self.key(scope)).collect::<Vec<_>>();
+        let keys = (0..self.shape.pick(&[0, 1, 1, 2, 2])).map(|_| self.key(scope)).collect::<Vec<_>>();
         let list = listed(keys.iter().map(|key| &key.sql));
+        // PostgreSQL 15 does not sort by a constant that grouping sets can make NULL.
+        let varies = |key: &Field| scope.own.iter().any(|field| key.sql.contains(&field.sql));
         let (sets, has_sets) = match self.shape.below(10) {
+            _ if keys.is_empty() => ("()".to_owned(), false),
+            _ if !keys.iter().all(varies) => (list, false),
             0 => (format!("{} ({list})", self.shape.pick(&["ROLLUP", "CUBE"])), true),
             1 => (format!("GROUPING SETS (({list}), ({}), ())", keys[0].sql), true),
             _ => (list, false),

@@ -49,6 +49,7 @@ pub enum Feature {
     ForeignKey,
     /// Its foreign key is deferrable.
     Deferrable,
+    Exclusion,
     Trigger,
     Policy,
     /// `NAME_view` takes writes for the table.
