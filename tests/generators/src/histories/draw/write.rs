@@ -215,8 +215,7 @@ impl Draw<'_> {
             return format!("{} = {}", column.name, self.cell(column, table.new_rows(1), Values::Constants));
         }
         self.set_list(table, |column| match self.shape.below(10) {
-            // Through a view, PostgreSQL would store NULL.
-            0 if !column.is_required && !table.has(Feature::View) => "DEFAULT".to_owned(),
+            0 if !column.is_required => "DEFAULT".to_owned(),
             0..4 => self.cell(column, 0, Values::Constants),
             _ if column.is_required => format!("coalesce({}, a.{})", self.value(column.ty, scope, 2), column.name),
             // Repeated sums must not grow until a query overflows.
