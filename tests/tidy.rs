@@ -7,6 +7,8 @@
 
 #[path = "tidy/crates.rs"]
 mod crates;
+#[path = "tidy/modules.rs"]
+mod modules;
 #[path = "tidy/refusals.rs"]
 mod refusals;
 #[path = "tidy/sources.rs"]
@@ -40,6 +42,16 @@ const RULES: &[Rule] = &[
         name: "sizes of crates",
         why: "a crate is what one person keeps in mind, and what each edit in it compiles again",
         check: crate_sizes,
+    },
+    Rule {
+        name: "sizes of folders",
+        why: "a reader finds a file by looking at its folder",
+        check: modules::folder_sizes,
+    },
+    Rule {
+        name: "cycles of imports",
+        why: "modules that import each other can only be read, changed and moved together",
+        check: modules::cycles,
     },
     Rule {
         name: "layers",

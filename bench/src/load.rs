@@ -67,7 +67,7 @@ pub async fn load(url: &str, dialect: Dialect, workload: &Workload, clients: u32
 
 /// # Errors
 /// The server's; and when rows are missing.
-pub async fn settle(url: &str, dialect: Dialect, workload: &Workload) -> Result<Settled> {
+pub async fn finish_load(url: &str, dialect: Dialect, workload: &Workload) -> Result<Settled> {
     let client = connect(url).await?;
     let table = workload.main();
     let compress_s = match dialect {

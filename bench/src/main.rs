@@ -207,7 +207,7 @@ async fn measure(
         restart = Some(Restart { log_mb: log_bytes >> 20, seconds });
         url = cluster.url();
     }
-    let settled = load::settle(&url, dialect, workload).await?;
+    let settled = load::finish_load(&url, dialect, workload).await?;
     println!("{:.2} bytes/row", settled.bytes_per_row.unwrap_or(f64::NAN));
     let kinds = (workload.kinds)(dialect);
     let timings = timing::run(&url, &kinds).await?;

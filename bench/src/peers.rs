@@ -48,7 +48,7 @@ pub fn measure(peer: &Peer, threads: u32, workload: &Workload, store: &Path) -> 
         "threads": threads,
         "create": statements(&|table| table.create(peer.dialect)),
         "load": statements(&|table| table.load(peer.dialect, is_live)),
-        "settle": statements(&|table| if is_live { Vec::new() } else { table.settle(peer.dialect) }),
+        "settle": statements(&|table| if is_live { Vec::new() } else { table.statements_after_load(peer.dialect) }),
         "table": workload.main().name,
         "queries": listed(&(workload.kinds)(peer.dialect)),
     });

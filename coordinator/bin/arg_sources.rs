@@ -94,7 +94,6 @@ fn with_file(given: &[OsString], table: &toml::Table) -> anyhow::Result<Vec<OsSt
 mod tests {
     use super::*;
     use crate::args::Command;
-    use cluster::txn;
 
     fn words(line: &str) -> Vec<OsString> {
         line.split_whitespace().map(OsString::from).collect()
@@ -145,7 +144,7 @@ mod tests {
         let Command::Coordinator(plain) = merged("seriatim coordinator --data-dir d", "").command else {
             panic!("another command");
         };
-        let expected = format!("{:?}", txn::ClusterOptions::default());
+        let expected = format!("{:?}", cluster::ClusterOptions::default());
         assert_eq!(format!("{:?}", plain.sql.timeouts.options()), expected);
         for wrong in ["5", "0s", "soon"] {
             let line = format!("seriatim coordinator --data-dir d --resolve-timeout {wrong}");

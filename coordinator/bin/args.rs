@@ -7,11 +7,9 @@ use crate::memory::{Budget, QueryMemory, WriteMemory};
 use crate::recover::Recover;
 use crate::replication::Replication;
 use crate::security::{CertCommand, MemberTls, SqlTls};
-use crate::server::Joining;
 use anyhow::Context;
 use anyhow::bail;
 use clap::{Parser, Subcommand};
-use cluster::txn;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -243,23 +241,43 @@ pub struct Timeouts {
 }
 
 impl Timeouts {
-    pub fn options(&self) -> txn::ClusterOptions {
-        let timeouts = txn::Timeouts {
+    pub fn options(&self) -> cluster::ClusterOptions {
+        let timeouts = cluster::Timeouts {
             hello: self.node_hello_timeout,
             stage: self.node_stage_timeout,
             commit: self.node_commit_timeout,
             call: self.node_call_timeout,
             disk: self.disk_timeout,
-            ..txn::Timeouts::default()
+            ..cluster::Timeouts::default()
         };
-        txn::ClusterOptions {
+        cluster::ClusterOptions {
             check_interval: self.node_check_interval,
             timeouts,
             resolve_timeout: self.resolve_timeout,
             raft_tick: self.election_timeout / consensus::ELECTION_TICKS,
-            ..txn::ClusterOptions::default()
+            ..cluster::ClusterOptions::default()
         }
     }
+}
+
+#[derive(clap::Args)]
+pub struct Joining {
+    /// Any servers of the cluster that this one joins, on port 5434 unless they say
+    #[arg(long, env = "SERIATIM_JOIN", value_name = "HOST[:PORT],…", value_delimiter = ',')]
+    pub join: Vec<String>,
+
+    /// How long a new server tries to join
+    #[arg(long, default_value = "1min", env = "SERIATIM_JOIN_TIMEOUT", value_name = "TIME", value_parser = duration)]
+    pub join_timeout: Duration,
+
+    /// Where the other servers reach this one. Without --join, it is the first of a cluster [default: --raft-addr, or this
+    /// machine's address on the route to --join]
+    #[arg(long, env = "SERIATIM_ADVERTISE", value_name = "HOST[:PORT]", conflicts_with = "peers")]
+    pub advertise: Option<String>,
+
+    /// Run sessions, but store no rows
+    #[arg(long, env = "SERIATIM_NO_DATA")]
+    pub no_data: bool,
 }
 
 /// # Errors

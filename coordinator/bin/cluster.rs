@@ -2,26 +2,25 @@
 //! Open the data, bind the ports, say where, serve, close in the opposite order.
 
 use crate::args;
-use crate::console::ThisProcess;
 use crate::copy_dir::CopyDir;
-use crate::drain::{POLL_INTERVAL, Signals, StopTimeout};
-use crate::gateway::Gateway;
-use crate::health::{Standing, refusal};
+use crate::drain::{POLL_INTERVAL, Signals, StopTimeout, stop_when_removed};
 use crate::http;
+use crate::http::console::ThisProcess;
+use crate::http::health::{Standing, refusal};
+use crate::lease_loop::LeaseLoop;
 use crate::local_nodes::LocalNodes;
-use crate::options::ClusterOptions;
+use crate::options::{ClusterOptions, cannot_open};
 use crate::safe_to_stop;
 use crate::security::{self, TlsFiles};
 use crate::serve::{Stop, World, announce, bind, guard_address, notify};
-use crate::server::{cannot_open, stop_when_removed};
 use anyhow::{Context, bail};
-use cluster::txn::{Coordinator, Peers, Seat};
 use exec::EngineOptions;
 use frontend::flight::Flight;
 use frontend::http::{Http, HttpOptions};
 use frontend::pg;
 use frontend::pg::ServeOptions;
 use lease::{Grantor, Leases};
+use membership::{Coordinator, Peers, Seat};
 use planner::Engine;
 use proto::frames::Applicant;
 use proto::wire::{FlightConnection, serve_flight, serve_peer};
@@ -40,7 +39,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 /// Parallel streams of one query where the system does not tell how many processors there are.
-const QUERY_PARTITIONS: usize = 2;
+const QUERY_STREAMS: usize = 2;
 
 /// Threads of the coordinator that may read spilled rows at the same time.
 const SPILL_READERS: usize = 16;
@@ -59,7 +58,7 @@ pub struct Cluster {
     sql_addr: SocketAddr,
     coordinator: Arc<Coordinator>,
     local: Arc<LocalNodes>,
-    attached: watch::Receiver<Weak<cluster::txn::Cluster>>,
+    attached: watch::Receiver<Weak<gateway::Cluster>>,
     draining: CancellationToken,
     /// Flight clients are served as long as it lives, also after the port has closed.
     flight_door: Option<mpsc::Sender<FlightConnection>>,
@@ -70,7 +69,7 @@ pub struct Cluster {
     http: Option<http::Port>,
     group: Option<(JoinHandle<()>, Stop)>,
     granting: JoinHandle<()>,
-    gateway: JoinHandle<anyhow::Result<Leases>>,
+    lease_loop: JoinHandle<anyhow::Result<Leases>>,
 }
 
 impl Cluster {
@@ -104,7 +103,7 @@ impl Cluster {
             bytes_max => Some(Spill::open(&options.data_dir.join("coordinator").join("spill"), bytes_max)?),
         };
         let copy_dir = options.copy_dir.as_ref().map(|dir| CopyDir::open(dir, &options.data_dir)).transpose()?;
-        let threads = std::thread::available_parallelism().map_or(QUERY_PARTITIONS, usize::from);
+        let threads = std::thread::available_parallelism().map_or(QUERY_STREAMS, usize::from);
         let workers = Workers::new(threads, SPILL_READERS).context("cannot start query threads")?;
         let process = ThisProcess {
             coordinator: Arc::clone(&coordinator),
@@ -127,7 +126,7 @@ impl Cluster {
             server: coordinator.introduce().member,
             trust: options.trust,
             port: sql_addr.port(),
-            partitions: threads,
+            parallelism: threads,
             connections_max,
             encrypts: tls.is_some(),
             configuration,
@@ -138,7 +137,7 @@ impl Cluster {
         let grantor = Grantor::new(Arc::clone(&coordinator));
         let granting = tokio::spawn(Arc::clone(&grantor).run(applying));
         let alone = options.group.is_none();
-        let gateway = Gateway {
+        let lease_loop = LeaseLoop {
             coordinator: Arc::clone(&coordinator),
             grantor: Arc::clone(&grantor),
             server: Arc::clone(&server),
@@ -147,11 +146,11 @@ impl Cluster {
             options,
             stop: stop.clone(),
         };
-        let mut attached = gateway.attached.subscribe();
-        let gateway = tokio::spawn(gateway.run());
+        let mut attached = lease_loop.attached.subscribe();
+        let lease_loop = tokio::spawn(lease_loop.run());
         if alone && attached.changed().await.is_err() {
             // It says why.
-            gateway.await.context("the coordinator ended badly")??;
+            lease_loop.await.context("the coordinator ended badly")??;
             bail!("the coordinator was stopped before it could start");
         }
         let condition =
@@ -168,7 +167,7 @@ impl Cluster {
             clock: clock.clone(),
             rng: serve_options.rng.clone(),
             process: Arc::new(process),
-            uploads: Arc::new(crate::uploads::Uploads::default()),
+            uploads: Arc::new(crate::http::uploads::Uploads::default()),
             loopback_only: sql_addr.ip().is_loopback(),
         });
         let routes = endpoints.routes().merge(stop_routes);
@@ -196,7 +195,7 @@ impl Cluster {
             http,
             group,
             granting,
-            gateway,
+            lease_loop,
         })
     }
 
@@ -249,7 +248,7 @@ impl Cluster {
     }
 
     async fn close(self) -> anyhow::Result<()> {
-        let leases = self.gateway.await.context("the coordinator ended badly")?;
+        let leases = self.lease_loop.await.context("the coordinator ended badly")?;
         self.serving.await.context("the SQL server ended badly")?;
         drop(self.flight_door);
         self.flight.await.context("the Flight server ended badly")?;

@@ -4,12 +4,17 @@
 //! servers use. `--stop-timeout` bounds all the waiting for transactions together.
 
 use crate::serve::{Stop, notify};
+use membership::Coordinator;
 use node::Node;
+use proto::tls::Encryption;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Within this time the leader has asked a node how it is, and has told the other servers.
 const NOTICE_DELAY: Duration = Duration::from_millis(600);
+/// Between a server's removal and its stop, so that a `remove_server` in one of its own sessions can return.
+const STOP_DELAY: Duration = Duration::from_secs(1);
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Copy, clap::Args)]
@@ -79,5 +84,14 @@ pub async fn drain_node(node: &Node, patience: Duration) {
     };
     if tokio::time::timeout(patience.max(NOTICE_DELAY), idle).await.is_err() {
         tracing::warn!("the data node stops although it is still in use");
+    }
+}
+
+/// Announces this server until the stop, and asks for one when it has been removed from its cluster.
+pub async fn stop_when_removed(coordinator: Arc<Coordinator>, encryption: Encryption, stop: Stop) {
+    if stop.0.run_until_cancelled(coordinator.announce_until_removed(&encryption)).await.is_some() {
+        tracing::warn!("this server was removed from its cluster, and stops");
+        tokio::time::sleep(STOP_DELAY).await;
+        stop.request_drain();
     }
 }

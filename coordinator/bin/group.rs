@@ -1,7 +1,6 @@
 //! The flags for a group of coordinators, and the group as one of them sees it.
 
 use anyhow::{Context, bail};
-use cluster::txn;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
@@ -92,12 +91,12 @@ pub struct Group {
 
 impl Group {
     /// Of a server without `--peers`.
-    pub fn of_directory(group: txn::Group, raft_addr: SocketAddr) -> Group {
+    pub fn of_directory(group: membership::Group, raft_addr: SocketAddr) -> Group {
         Group { member: group.member, voters: group.voters, peers: Vec::new(), raft_addr }
     }
 
-    pub fn group(&self) -> txn::Group {
-        txn::Group { member: self.member, voters: self.voters.clone() }
+    pub fn group(&self) -> membership::Group {
+        membership::Group { member: self.member, voters: self.voters.clone() }
     }
 
     /// The entries of `--peers`.

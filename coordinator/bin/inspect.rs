@@ -21,7 +21,7 @@ pub fn verify(args: &Verify) -> anyhow::Result<()> {
     for (dir, kind) in found {
         let problems = match kind {
             Kind::Node => node_problems(&vfs, &dir),
-            Kind::Coordinator => cluster::txn::verify(&vfs, &dir).err().map(|e| e.to_string()).into_iter().collect(),
+            Kind::Coordinator => sequencer::log::verify(&vfs, &dir).err().map(|e| e.to_string()).into_iter().collect(),
         };
         let verdict = if problems.is_empty() { "whole" } else { "NOT WHOLE" };
         writeln!(out, "{}: {verdict}", dir.display())?;
@@ -57,7 +57,7 @@ fn data_directories(vfs: &dyn Vfs, dir: &Path) -> anyhow::Result<Vec<(PathBuf, K
     for dir in dirs {
         if vfs.exists(&dir.join(storage::manifest::FILE))? {
             found.push((dir, Kind::Node));
-        } else if vfs.exists(&dir.join(cluster::txn::CATALOG))? {
+        } else if vfs.exists(&dir.join(consensus::SNAPSHOT_FILE))? {
             found.push((dir, Kind::Coordinator));
         }
     }

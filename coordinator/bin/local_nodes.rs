@@ -1,11 +1,10 @@
 //! The data nodes that live in a coordinator's process, and how it reaches them and all others.
 
-use crate::options::ClusterOptions;
+use crate::options::{ClusterOptions, cannot_open};
 use crate::serve::{World, bind, guard_address};
-use crate::server::cannot_open;
 use anyhow::Context;
-use cluster::txn;
-use cluster::txn::{NewNode, NodeConnector};
+use cluster::NodeConnector;
+use cluster::admin::NewNode;
 use exec::EngineOptions;
 use node::{Node, NodeOptions, OverGrpc};
 use proto::health::DiskHealth;
@@ -84,7 +83,7 @@ impl LocalNodes {
     }
 
     /// Adds those that the cluster does not have yet.
-    pub async fn attach(&self, core: &Arc<txn::Cluster>) -> anyhow::Result<()> {
+    pub async fn attach(&self, core: &Arc<gateway::Cluster>) -> anyhow::Result<()> {
         for name in self.nodes.keys() {
             if core.catalog().node(name).is_err() {
                 let new = NewNode {

@@ -3,25 +3,24 @@
 //!
 //! `args` what can be said on the command line · `memory`, `group` and `replication` more of its flags · `log_filter` what is
 //! logged · `machine` what the machine has · `allocator` what memory is kept ·
-//! `zones` its time zone rules · `serve` a data node, and what all processes share ·
-//! `cluster` processes with SQL, `local_nodes` the data nodes in them, `server` one on each of several machines · `gateway` their
+//! `zones` its time zone rules · `serve` what all processes share · `data_node` a data node ·
+//! `cluster` processes with SQL, `local_nodes` the data nodes in them, `server` one on each of several machines · `lease_loop` their
 //! leases and the leader's duties · `copy_dir` the files of COPY · `security` certificates and files that say who may come in ·
-//! `http`, `health` and `safe_to_stop` what monitoring asks · `manual` man pages · `demo` the tutorial before your eyes · `inspect` files at
+//! `http` what monitoring and the console ask · `manual` man pages · `demo` the tutorial before your eyes · `inspect` files at
 //! rest · `recover` one surviving server. The commands `sql`, `status`, `export`, `import`, `backup` and `restore` are in the crate `tools`.
 
 mod allocator;
 mod arg_sources;
 mod args;
 mod cluster;
-mod console;
 mod copy_dir;
+mod data_node;
 mod demo;
 mod drain;
-mod gateway;
 mod group;
-mod health;
 mod http;
 mod inspect;
+mod lease_loop;
 mod local_nodes;
 mod log_filter;
 mod machine;
@@ -30,13 +29,12 @@ mod memory;
 mod options;
 mod recover;
 mod replication;
-mod safe_to_stop;
 mod security;
 mod serve;
 mod server;
-mod uploads;
 mod zones;
 
+use http::uploads;
 use anyhow::Context;
 use args::{Args, Command, LogFormat};
 use service::audit;
@@ -147,7 +145,7 @@ fn run(args: Args) -> anyhow::Result<()> {
             Command::Embedded(embedded) => cluster::embedded(embedded).await,
             Command::Server(server) => server::run(server).await,
             Command::Coordinator(coordinator) => cluster::coordinator(coordinator).await,
-            Command::Node(node) => serve::node(node).await,
+            Command::Node(node) => data_node::run(node).await,
             Command::Backup(backup) => backup::write(backup, || Ok(serve::Stop::on_signals()?.0)).await,
             Command::Restore(restore) => backup::restore(restore).await,
             Command::Sql(client) => tools::shell::run(client).await,

@@ -2,14 +2,15 @@
 
 use crate::group::Group;
 use crate::security::TlsFiles;
-use crate::server::Place;
 use crate::{args, memory};
 use anyhow::Context;
-use cluster::txn;
-use proto::NodeName;
+use gateway::BackupDestination;
+use membership::{ServerIdentity, ServerSeat};
 use proto::tls::Encryption;
+use proto::{NodeName, SqlState};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 const SUPERUSER_PASSWORD: &str = "SERIATIM_SUPERUSER_PASSWORD";
 
@@ -38,7 +39,8 @@ pub struct ClusterOptions {
     pub http_addr: Option<SocketAddr>,
     pub copy_dir: Option<PathBuf>,
     pub tls: Option<TlsFiles>,
-    pub core: txn::ClusterOptions,
+    pub backups: Option<Arc<dyn BackupDestination>>,
+    pub core: cluster::ClusterOptions,
 }
 
 impl ClusterOptions {
@@ -62,7 +64,8 @@ impl ClusterOptions {
             copy_dir: None,
             node_addr: None,
             tls: None,
-            core: txn::ClusterOptions::default(),
+            backups: None,
+            core: cluster::ClusterOptions::default(),
         }
     }
 
@@ -99,13 +102,40 @@ impl ClusterOptions {
             http_addr: args.http_addr,
             copy_dir: args.copy_dir,
             tls: args.tls.open()?,
-            core: txn::ClusterOptions {
+            backups,
+            core: cluster::ClusterOptions {
                 replicas: args.replication.options(),
                 history: args.history,
-                backups,
                 ..args.timeouts.options()
             },
             ..ClusterOptions::new(args.data_dir, args.sql_addr)
         })
     }
+}
+
+/// What is known of a server before its directories are opened.
+pub struct Place {
+    pub identity: ServerIdentity,
+    pub address: String,
+    pub seeds: Vec<String>,
+    /// The cluster that it has just joined.
+    pub joined: Option<proto::ClusterId>,
+}
+
+impl Place {
+    pub fn seat(&self, nodes: Vec<(NodeName, u16)>) -> ServerSeat {
+        ServerSeat { identity: self.identity.clone(), address: self.address.clone(), seeds: self.seeds.clone(), nodes }
+    }
+}
+
+/// The error of a directory that cannot be opened, with the way to get over damage in this kind of process.
+pub fn cannot_open(dir: &Path, options: &ClusterOptions, mut error: proto::Error) -> anyhow::Error {
+    if error.code == SqlState::DATA_CORRUPTED {
+        error = error.hint(match (options.servers(), &options.group) {
+            (Some(_), _) => "Move the whole data directory aside and start this server with an empty one. The other servers fill it.",
+            (None, Some(_)) => "The other coordinators go on without this one. To have all again, restore a backup into a new cluster.",
+            (None, None) => "`seriatim verify` lists all the damage. Put good copies of the files back, or restore a backup.",
+        });
+    }
+    anyhow::Error::new(error).context(format!("cannot open {}", dir.display()))
 }

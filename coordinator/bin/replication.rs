@@ -1,7 +1,7 @@
 //! The flags for copies, repair and rebalancing of replicas.
 
 use crate::args::duration;
-use cluster::txn::ReplicaOptions;
+use cluster::ReplicaOptions;
 use std::time::Duration;
 
 #[derive(clap::Args)]

@@ -1,56 +1,14 @@
 //! `seriatim server`: a coordinator and a data node in one process. This file finds its place in a cluster from the flags and
-//! the data directory, and joins one if it has none. `cluster::txn` does the rest.
+//! the data directory, and joins one if it has none. `membership` does the rest.
 
-use crate::args::{self, duration};
+use crate::args::{self, Joining};
 use crate::group::{DEFAULT_PEER_PORT, Group, default_raft_addr, resolve, with_port};
-use crate::options::ClusterOptions;
-use crate::serve::{Stop, World, bind, guard_address};
+use crate::options::{ClusterOptions, Place};
+use crate::serve::{World, bind, guard_address};
 use anyhow::{Context, ensure};
-use cluster::txn::{Coordinator, DEFAULT_NODE_PORT, JoinRequest, ServerIdentity, ServerSeat};
-use proto::tls::Encryption;
-use proto::{NodeName, SqlState};
+use cluster::admin::DEFAULT_NODE_PORT;
+use membership::{JoinRequest, ServerIdentity};
 use std::net::{SocketAddr, UdpSocket};
-use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
-
-/// Between a server's removal and its stop, so that a `remove_server` in one of its own sessions can return.
-const STOP_DELAY: Duration = Duration::from_secs(1);
-
-#[derive(clap::Args)]
-pub struct Joining {
-    /// Any servers of the cluster that this one joins, on port 5434 unless they say
-    #[arg(long, env = "SERIATIM_JOIN", value_name = "HOST[:PORT],…", value_delimiter = ',')]
-    join: Vec<String>,
-
-    /// How long a new server tries to join
-    #[arg(long, default_value = "1min", env = "SERIATIM_JOIN_TIMEOUT", value_name = "TIME", value_parser = duration)]
-    join_timeout: Duration,
-
-    /// Where the other servers reach this one. Without --join, it is the first of a cluster [default: --raft-addr, or this
-    /// machine's address on the route to --join]
-    #[arg(long, env = "SERIATIM_ADVERTISE", value_name = "HOST[:PORT]", conflicts_with = "peers")]
-    advertise: Option<String>,
-
-    /// Run sessions, but store no rows
-    #[arg(long, env = "SERIATIM_NO_DATA")]
-    no_data: bool,
-}
-
-/// What is known of a server before its directories are opened.
-pub struct Place {
-    identity: ServerIdentity,
-    address: String,
-    seeds: Vec<String>,
-    /// The cluster that it has just joined.
-    pub joined: Option<proto::ClusterId>,
-}
-
-impl Place {
-    pub fn seat(&self, nodes: Vec<(NodeName, u16)>) -> ServerSeat {
-        ServerSeat { identity: self.identity.clone(), address: self.address.clone(), seeds: self.seeds.clone(), nodes }
-    }
-}
 
 pub async fn run(args: args::Server) -> anyhow::Result<()> {
     let timeout = args.sql.stop;
@@ -142,25 +100,4 @@ async fn check_ports(options: &ClusterOptions, raft_addr: SocketAddr) -> anyhow:
         bind(address, flag).await?;
     }
     Ok(())
-}
-
-/// Announces this server until the stop, and asks for one when it has been removed from its cluster.
-pub async fn stop_when_removed(coordinator: Arc<Coordinator>, encryption: Encryption, stop: Stop) {
-    if stop.0.run_until_cancelled(coordinator.announce_until_removed(&encryption)).await.is_some() {
-        tracing::warn!("this server was removed from its cluster, and stops");
-        tokio::time::sleep(STOP_DELAY).await;
-        stop.request_drain();
-    }
-}
-
-/// The error of a directory that cannot be opened, with the way to get over damage in this kind of process.
-pub fn cannot_open(dir: &Path, options: &ClusterOptions, mut error: proto::Error) -> anyhow::Error {
-    if error.code == SqlState::DATA_CORRUPTED {
-        error = error.hint(match (options.servers(), &options.group) {
-            (Some(_), _) => "Move the whole data directory aside and start this server with an empty one. The other servers fill it.",
-            (None, Some(_)) => "The other coordinators go on without this one. To have all again, restore a backup into a new cluster.",
-            (None, None) => "`seriatim verify` lists all the damage. Put good copies of the files back, or restore a backup.",
-        });
-    }
-    anyhow::Error::new(error).context(format!("cannot open {}", dir.display()))
 }

@@ -3,7 +3,7 @@
 use crate::sources::Tree;
 
 /// The functions that make such an error without a hint. Their callers add it.
-const CONSTRUCTORS: [&str; 3] = ["unsupported(", "unserved(", "not_allowed("];
+const CONSTRUCTORS: [&str; 2] = ["unsupported(", "not_allowed("];
 
 pub fn refusals_have_hints(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();

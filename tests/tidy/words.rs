@@ -30,13 +30,13 @@ const HOMES: &[Home] = &[
         homes: &["nowhere"],
     },
     // It skips the limits of `syntax::parse`, so it is only for the views that earlier releases stored as text.
-    Home { words: &["stored_statement"], homes: &["engine/syntax/src/", "coordinator/ddl/src/former_views.rs"] },
+    Home { words: &["stored_statement"], homes: &["engine/syntax/src/", "coordinator/ddl/src/former/former_views.rs"] },
     // A syntax tree becomes text again only to be shown.
-    Home { words: &["syntax::print"], homes: &["engine/syntax/", "coordinator/session/src/dispatch.rs"] },
-    // Sessions run on every server, and reach the leader only through `trait Leader`.
+    Home { words: &["syntax::print"], homes: &["engine/syntax/", "coordinator/session/src/routines/statement.rs"] },
+    // Everybody reads a mirror, but only the leader's commits and updates move it.
     Home {
-        words: &["Sequencer", "sequencer()"],
-        homes: &["coordinator/cluster/", "coordinator/lease/", "coordinator/bin/"],
+        words: &["sequence.open(", "sequence.close(", "sequence.raise_to(", "catalog.publish("],
+        homes: &["coordinator/sequencer/", "coordinator/cluster/src/mirror.rs"],
     },
     Home { words: &["pgwire::"], homes: &["coordinator/frontend/src/pg/"] },
     // Who has one can ask a node for everything, which nodes must not.
@@ -59,11 +59,12 @@ pub fn tools_at_home(tree: &Tree) -> Vec<String> {
 }
 
 /// The crates whose asynchronous code `tests/simulation` runs.
-const SIMULATED: [&str; 2] = ["coordinator/cluster/src/", "coordinator/lease/src/"];
+const SIMULATED: [&str; 5] = ["cluster", "gateway", "sequencer", "membership", "lease"];
 
 pub fn repeatable_runs(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
-    let simulated = tree.rust().filter(|file| SIMULATED.iter().any(|folder| file.is_under(folder)));
+    let simulated =
+        tree.rust().filter(|file| SIMULATED.iter().any(|name| file.is_under(&format!("coordinator/{name}/src/"))));
     for file in simulated.filter(|file| !file.is_test() && !file.path.contains("/runtime/")) {
         for ((number, line), (_, next)) in file.product_lines().zip(file.product_lines().skip(1)) {
             if stands_in(line, "tokio::time") || stands_in(line, "tokio::spawn") {

@@ -96,7 +96,7 @@ impl Table {
     }
 
     /// Statements of a peer after the load; not part of its time.
-    pub fn settle(&self, dialect: Dialect) -> Vec<String> {
+    pub fn statements_after_load(&self, dialect: Dialect) -> Vec<String> {
         let name = self.name;
         match (dialect, self.hypertable) {
             (Dialect::ClickHouse, _) => vec![format!("OPTIMIZE TABLE {name} FINAL")],

@@ -111,7 +111,7 @@ pub(crate) fn fragment(snapshot: CommitSeq) -> FragmentRequest {
         time_zone: "UTC".into(),
         styles: 0,
         time_zones: 0,
-        partitions: 1,
+        parallelism: 1,
         now_us: 0,
         shuffle: Default::default(),
         is_brief: false,

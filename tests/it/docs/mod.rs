@@ -12,6 +12,7 @@ mod as_of;
 mod examples;
 mod flags;
 mod links;
+mod listing;
 mod output;
 mod page;
 mod parts;

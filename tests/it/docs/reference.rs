@@ -4,7 +4,7 @@ use super::flags;
 use super::page::Page;
 use super::parts::{Part, Parts, check, code};
 use crate::cluster::{Cluster, Session, Shape, free_addrs};
-use ddl::timescale::functions;
+use management::functions;
 use pgcatalog::ListedFunction;
 use proto::Shortcut;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,8 +47,7 @@ fn the_shortcuts_are_those_of_the_code() {
 #[test]
 fn every_hyperfunction_is_described() {
     let page = Page::read("docs/hyperfunctions.md");
-    let own = tree::signatures::all()
-        .filter(|signature| functions::hyperfunctions::is_hyperfunction(signature.implementation));
+    let own = tree::signatures::all().filter(|signature| hyperfunctions::is_hyperfunction(signature.implementation));
     // Only continuous aggregates call `rollup_of_history`.
     let names =
         own.map(|signature| signature.name).filter(|name| *name != "rollup_of_history").collect::<BTreeSet<_>>();

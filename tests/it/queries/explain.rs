@@ -161,7 +161,7 @@ fn sum(nodes: &[&Value], number: fn(&Value) -> &Value) -> u64 {
 fn times_and_traffic_are_plausible(node: &Value, shape: Shape) {
     let times = &node["Time"];
     let parts = ["decode", "aggregate", "other"].map(|part| times[part].as_f64().unwrap());
-    // A partition computes and reads ahead at the same time.
+    // A stream computes and reads ahead at the same time.
     let threads = 2 * std::thread::available_parallelism().map_or(2, usize::from).max(2);
     let elapsed = node["Actual Total Time"].as_f64().unwrap();
     assert!(parts.iter().sum::<f64>() <= elapsed * threads as f64, "{node}");

@@ -69,7 +69,7 @@ async fn write_last(world: &World, client: &mut Client, mishap: Mishap) {
         client.must(LAST_WRITE).await;
         let old = chunk().preferred().id;
         let add = ReplicaChange::Add { node: third.name.clone(), instead_of: Some(old) };
-        cluster.change(vec![add.of(&chunk(), cluster.sequencer().unwrap().new_replica_id())]).await.unwrap();
+        cluster.change(vec![add.of(&chunk(), world.leader().sequencer.new_replica_id())]).await.unwrap();
         world.until("the copy was in sync", || chunk().nodes().any(|node| *node == third.name)).await;
         cluster.change(vec![ReplicaChange::Replaced.of(&chunk(), old)]).await.unwrap();
         assert_eq!(chunk().in_sync().count(), 2, "a move has left one copy");

@@ -2,7 +2,7 @@
 //! that fail. `ledger` and `hints` hold replicas to their promises, `aggregates` continuous aggregates.
 //!
 //! A seed (`SERIATIM_SEED`; `SERIATIM_ROUNDS` says how many) picks faults and statements. Threads decide the rest, so that a seed
-//! does not repeat exactly. There is one coordinator at a time: elections are simulated in `cluster::txn`.
+//! does not repeat exactly. There is one coordinator at a time: elections are simulated in `tests/simulation`.
 
 mod aggregates;
 mod client;

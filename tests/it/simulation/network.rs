@@ -3,7 +3,7 @@
 use super::dice::Dice;
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::txn::NodeConnector;
+use cluster::NodeConnector;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use node::{Node, NodeOptions};

@@ -4,11 +4,16 @@ use super::client::Client;
 use super::dice::Dice;
 use super::network::{Line, Machine, NEVER, Network};
 use catalog::{CatalogState, ReplicaChange};
-use cluster::txn::{Cluster, ClusterOptions, NewNode};
+use cluster::ClusterOptions;
+use cluster::admin::NewNode;
 use exec::EngineOptions;
 use frontend::pg::{ServeOptions, serve};
+use gateway::Cluster;
+use lease::HeldLease;
+use membership::{Coordinator, Seat};
 use planner::Engine;
 use proto::{ReplicaId, SystemClock, SystemRng};
+use sequencer::Sequencer;
 use service::{Cancels, Configuration};
 use session::{SqlServer, SqlServerOptions};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +35,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Clone)]
 pub struct Leader {
     pub cluster: Arc<Cluster>,
+    pub sequencer: Arc<Sequencer>,
     pub port: u16,
     pub generation: u64,
     disk: SimVfs,
@@ -60,22 +66,25 @@ async fn lead(network: &Network, disk: SimVfs, options: ClusterOptions) -> Leade
         ..options
     };
     let connector = Arc::new(Network { own: generation, ..network.clone() });
-    let cluster = Cluster::open(
+    let coordinator = Coordinator::open(
         Arc::new(disk.clone()),
         clock.clone(),
         rng.clone(),
         Path::new("/coordinator"),
+        Seat::alone(),
         connector,
         options,
     );
-    let (cluster, listener) = (cluster.await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let sequencer = coordinator.unwrap().lead().await.unwrap();
+    let cluster = HeldLease::own(Arc::clone(&sequencer)).cluster;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (port, stop) = (listener.local_addr().unwrap().port(), CancellationToken::new());
     let configuration = Arc::new(Configuration::trusting());
     let options = SqlServerOptions {
         server: 1,
         trust: true,
         port,
-        partitions: 1,
+        parallelism: 1,
         connections_max: 100,
         encrypts: false,
         copy_files: None,
@@ -85,7 +94,7 @@ async fn lead(network: &Network, disk: SimVfs, options: ClusterOptions) -> Leade
     let front = SqlServer::new(engine, clock, rng.clone(), Cancels::new(rng.clone()), options);
     front.attach(Arc::clone(&cluster)).await.unwrap();
     tokio::spawn(serve(listener, Arc::new(front), ServeOptions::new(rng), stop.clone()));
-    Leader { cluster, port, generation, disk, stop }
+    Leader { cluster, sequencer, port, generation, disk, stop }
 }
 
 impl World {
@@ -328,12 +337,12 @@ impl World {
 
     /// Gives its disk as a power cut leaves it.
     fn stop_leader(&self) -> SimVfs {
-        let Leader { cluster, disk, stop, .. } = self.leader();
+        let Leader { sequencer, disk, stop, .. } = self.leader();
         self.network.generation.fetch_add(1, Ordering::SeqCst);
         let next = disk.fork();
         next.restart();
         stop.cancel();
-        tokio::spawn(async move { cluster.close().await });
+        tokio::spawn(async move { sequencer.close().await });
         next
     }
 
@@ -368,7 +377,7 @@ impl World {
         let still = self.traffic.write().await;
         let (cluster, replicas) = (self.leader().cluster, self.replicas_on(machine));
         // A directory that lacks only what the last marker did not cover is not promised to be noticed.
-        let is_marked = cluster.sequencer().unwrap().mark(&cluster.nodes().link(&machine.name).unwrap()).await.is_ok();
+        let is_marked = self.leader().sequencer.mark(&cluster.nodes().link(&machine.name).unwrap()).await.is_ok();
         self.crash(machine, None);
         if !is_marked || !self.has_all_chunks_elsewhere(machine) {
             return self.count("kill");

@@ -4,6 +4,7 @@
 mod extended;
 mod notifications;
 mod npgsql;
+mod positions;
 mod savepoints;
 mod settings;
 mod simple;

@@ -4,7 +4,7 @@ use super::layer::{Damaged, check_size};
 use super::manifest::{Entry, Manifest};
 use super::repository::Repository;
 use catalog::BackupId;
-use cluster::txn::CatalogBackup;
+use gateway::CatalogBackup;
 use proto::{ChunkId, CommitSeq};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;

@@ -1,7 +1,7 @@
 //! `seriatim backup`: one backup over a connection, which begins again if that is lost.
 
 use super::base::Reading;
-use super::source::{Source, code_of};
+use super::source::{SnapshotReader, code_of};
 use super::write::{self, Plan, unless_stopped};
 use super::{Backup, prune, verify};
 use anyhow::Context;
@@ -26,7 +26,7 @@ pub async fn run(
     }
     let base = (!args.full).then_some(if args.trust_base { Reading::Nothing } else { Reading::All });
     let plan = Plan { place: args.repository.clone(), key, base, skip_unavailable: args.skip_unavailable };
-    let mut source = Source::connect(&args.login, &args.as_of).await?;
+    let mut source = SnapshotReader::connect(&args.login, &args.as_of).await?;
     let (stop, mut restarts_count) = (stop_on_signals()?, 0);
     let written = loop {
         match write::run(source, &plan, &stop).await {
@@ -50,14 +50,14 @@ pub async fn run(
     Ok(())
 }
 
-async fn reconnect(args: &Backup) -> anyhow::Result<Source> {
+async fn reconnect(args: &Backup) -> anyhow::Result<SnapshotReader> {
     for _ in 1..RECONNECTS_MAX {
-        match Source::connect(&args.login, &args.as_of).await {
+        match SnapshotReader::connect(&args.login, &args.as_of).await {
             Ok(source) => return Ok(source),
             Err(_) => tokio::time::sleep(RECONNECT_PAUSE).await,
         }
     }
-    Source::connect(&args.login, &args.as_of).await
+    SnapshotReader::connect(&args.login, &args.as_of).await
 }
 
 /// Whether the server has stopped, or the leader has changed.

@@ -2,7 +2,7 @@
 
 use super::layer::Digest;
 use catalog::BackupId;
-use cluster::txn::CatalogBackup;
+use gateway::CatalogBackup;
 use proto::{ChunkId, CommitSeq};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

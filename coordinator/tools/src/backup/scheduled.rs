@@ -4,12 +4,13 @@ use super::base::Reading;
 use super::key::Key;
 use super::prune;
 use super::repository::Repository;
-use super::source::{Source, code_of};
+use super::source::{SnapshotReader, code_of};
 use super::write::{self, Plan, unless_stopped};
 use anyhow::Context;
 use catalog::{BackupPolicy, CatalogChange, Job};
-use cluster::txn::{BackupDestination, Cluster, Snapshot};
+use cluster::Snapshot;
 use futures::future::BoxFuture;
+use gateway::{BackupDestination, Cluster};
 use proto::{Error, Result, SqlState};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -102,7 +103,7 @@ async fn back_up(
     let mut transaction = cluster.begin();
     transaction.go_back(None)?;
     let snapshot = Arc::clone(transaction.snapshot());
-    let written = write::run(Source::Local(Box::new(transaction)), &plan, &stop).await?;
+    let written = write::run(SnapshotReader::Local(Box::new(transaction)), &plan, &stop).await?;
     for gap in &written.gaps {
         tracing::warn!(place = %plan.place, "a backup left out {gap}: it is unavailable");
     }

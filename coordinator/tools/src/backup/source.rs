@@ -3,36 +3,36 @@
 use crate::client::{Login, NO_IDLE_TIMEOUTS};
 use bytes::Bytes;
 use catalog::{BackupId, CatalogChange};
-use cluster::txn::admin::LEASE_LOST;
-use cluster::txn::{Cluster, Transaction};
+use cluster::errors::LEASE_LOST;
 use definitions::ChunkDef;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
+use gateway::{Cluster, Transaction};
 use proto::{ChunkId, CommitSeq, SqlState};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio_postgres::Client;
 
 /// One transaction at one moment.
-pub enum Source {
+pub enum SnapshotReader {
     Remote(Client),
     Local(Box<Transaction>),
 }
 
-impl Source {
-    pub async fn connect(login: &Login, as_of: &str) -> anyhow::Result<Source> {
+impl SnapshotReader {
+    pub async fn connect(login: &Login, as_of: &str) -> anyhow::Result<SnapshotReader> {
         let client = login.connect(login.config("seriatim backup")?.options(NO_IDLE_TIMEOUTS)).await?;
         client.batch_execute("SET statement_timeout = 0; SET TIME ZONE 'UTC'").await?;
         let time = as_of.replace('\'', "''");
         client.batch_execute(&format!("BEGIN AS OF SYSTEM TIME '{time}'; SAVEPOINT chunk")).await?;
-        Ok(Source::Remote(client))
+        Ok(SnapshotReader::Remote(client))
     }
 
     /// An encoded `CatalogBackup`.
     pub async fn catalog(&mut self) -> anyhow::Result<String> {
         Ok(String::from_utf8(match self {
-            Source::Remote(client) => copied(client, "BACKUP CATALOG").await?,
-            Source::Local(transaction) => transaction.catalog_backup()?.encode(),
+            SnapshotReader::Remote(client) => copied(client, "BACKUP CATALOG").await?,
+            SnapshotReader::Local(transaction) => transaction.catalog_backup()?.encode(),
         })?)
     }
 
@@ -40,8 +40,8 @@ impl Source {
     pub async fn unchanged(&mut self, after: CommitSeq) -> anyhow::Result<BTreeSet<ChunkId>> {
         let statement = format!("BACKUP UNCHANGED AFTER {after}");
         let json = match self {
-            Source::Remote(client) => copied(client, &statement).await?,
-            Source::Local(transaction) => transaction.unchanged_chunks(after).await?,
+            SnapshotReader::Remote(client) => copied(client, &statement).await?,
+            SnapshotReader::Local(transaction) => transaction.unchanged_chunks(after).await?,
         };
         Ok(serde_json::from_slice(&json)?)
     }
@@ -53,18 +53,18 @@ impl Source {
         after: CommitSeq,
     ) -> anyhow::Result<BoxStream<'static, anyhow::Result<Bytes>>> {
         Ok(match self {
-            Source::Remote(client) => {
+            SnapshotReader::Remote(client) => {
                 let statement = format!("BACKUP CHUNK {} OF {} AFTER {after}", chunk.id, chunk.table);
                 client.copy_out(statement.as_str()).await?.err_into::<anyhow::Error>().boxed()
             }
-            Source::Local(transaction) => {
+            SnapshotReader::Local(transaction) => {
                 transaction.chunk_backup(chunk.table, chunk.id, after).await?.err_into::<anyhow::Error>().boxed()
             }
         })
     }
 
     pub async fn recover(&mut self) -> anyhow::Result<()> {
-        if let Source::Remote(client) = self {
+        if let SnapshotReader::Remote(client) = self {
             client.batch_execute("ROLLBACK TO chunk").await?;
         }
         Ok(())
@@ -73,11 +73,11 @@ impl Source {
     /// Ends the reading, and lets later backups build on this one.
     pub async fn end(&mut self, id: BackupId) -> anyhow::Result<()> {
         match self {
-            Source::Remote(client) => {
+            SnapshotReader::Remote(client) => {
                 let statement = format!("COMMIT; BACKUP END {}", id.0);
                 client.batch_execute(&statement).await?;
             }
-            Source::Local(transaction) => {
+            SnapshotReader::Local(transaction) => {
                 let cluster: Arc<Cluster> = Arc::clone(transaction.cluster());
                 cluster.change(vec![CatalogChange::NoteBackup(id)]).await?;
             }
@@ -88,8 +88,8 @@ impl Source {
     /// Tells the cluster that a backup with all chunks is in its destination.
     pub async fn complete(&mut self) -> anyhow::Result<()> {
         match self {
-            Source::Remote(client) => client.batch_execute("BACKUP COMPLETE").await?,
-            Source::Local(transaction) => {
+            SnapshotReader::Remote(client) => client.batch_execute("BACKUP COMPLETE").await?,
+            SnapshotReader::Local(transaction) => {
                 let cluster = Arc::clone(transaction.cluster());
                 cluster.complete_backup().await?;
             }

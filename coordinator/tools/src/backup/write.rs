@@ -6,12 +6,12 @@ use super::key::Key;
 use super::layer::LayerWriter;
 use super::manifest::{Entry, Manifest};
 use super::repository::Repository;
-use super::source::{Source, code_of};
+use super::source::{SnapshotReader, code_of};
 use anyhow::{Context, anyhow, ensure};
 use catalog::BackupId;
-use cluster::txn::CatalogBackup;
 use definitions::ChunkDef;
 use futures::TryStreamExt;
+use gateway::CatalogBackup;
 use proto::{ClusterId, CommitSeq, Rng, SqlState, SystemRng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -60,7 +60,7 @@ impl fmt::Display for Written {
     }
 }
 
-pub async fn run(mut source: Source, plan: &Plan, stop: &CancellationToken) -> anyhow::Result<Written> {
+pub async fn run(mut source: SnapshotReader, plan: &Plan, stop: &CancellationToken) -> anyhow::Result<Written> {
     let catalog = unless_stopped(stop, source.catalog()).await?;
     let manifest = Manifest { catalog, layers: BTreeMap::new(), digests: BTreeMap::new(), left_out: BTreeSet::new() };
     let backup = block_in_place(|| manifest.decoded())?;
@@ -88,7 +88,7 @@ pub async fn unless_stopped<T>(
 }
 
 struct Writer {
-    source: Source,
+    source: SnapshotReader,
     repository: Repository,
     cluster: ClusterId,
     id: BackupId,

@@ -39,7 +39,7 @@ use load::server_error;
 use notes::Notes;
 use options::ReadOptions;
 use plan::Plan;
-use source::{Source, has_table_ending};
+use source::{InputFile, has_table_ending};
 use std::io::Write;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -137,7 +137,7 @@ async fn plans(args: &Import) -> anyhow::Result<Vec<Plan>> {
         let (options, label) = (args.read.clone(), path.display().to_string());
         let damaged = format!("{label} cannot be read, and may be damaged");
         let read = move || -> anyhow::Result<Vec<Plan>> {
-            let sources = Source::all_in(&path, &label, &options)?;
+            let sources = InputFile::all_in(&path, &label, &options)?;
             sources
                 .into_iter()
                 .map(|source| Plan::of(source, &options).inspect(|plan| say(&plan.described())))

@@ -7,7 +7,7 @@ use super::objects::{self, Members};
 use super::options::ReadOptions;
 use super::profile::{Hints, Profile};
 use super::record::{Reader, Record};
-use super::source::Source;
+use super::source::InputFile;
 use super::text_rows::{self, is_total};
 use super::time::parts::{self, Combination};
 use super::time::{Form, Order, Surroundings, Survey};
@@ -22,7 +22,7 @@ const TOTALS_MAX: usize = 3;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
-    pub source: Source,
+    pub source: InputFile,
     pub format: Format,
     options: ReadOptions,
     combinations: Vec<Combination>,
@@ -43,7 +43,7 @@ pub enum Format {
 
 impl Format {
     /// With the names of the columns as they are written, and what the format says about their types.
-    pub fn of(source: &Source, options: &ReadOptions) -> anyhow::Result<(Format, Vec<String>, Vec<Profile>)> {
+    pub fn of(source: &InputFile, options: &ReadOptions) -> anyhow::Result<(Format, Vec<String>, Vec<Profile>)> {
         if encoding::is_parquet(&source.path)? {
             let (names, profiles) = parquet::schema(&source.path)?;
             return Ok((Format::Parquet, names, profiles));
@@ -66,12 +66,12 @@ impl Format {
 impl Plan {
     /// # Errors
     /// For what is no table, for values that do not fit their column, and where two readings are likely.
-    pub fn of(source: Source, options: &ReadOptions) -> anyhow::Result<Plan> {
+    pub fn of(source: InputFile, options: &ReadOptions) -> anyhow::Result<Plan> {
         let label = source.label.clone();
         Plan::made(source, options).context(label)
     }
 
-    fn made(source: Source, options: &ReadOptions) -> anyhow::Result<Plan> {
+    fn made(source: InputFile, options: &ReadOptions) -> anyhow::Result<Plan> {
         let (mut format, written, mut profiles) = Format::of(&source, options)?;
         let (mut notes, mut labels, mut zone) = (source.notes.clone(), written.clone(), source.stated_zone.clone());
         if let Format::Text(layout) = &format {
@@ -205,8 +205,8 @@ impl Plan {
             chosen.or(fitting).context("no column fits --time-format; --time-column names the one that should")
         });
         let formatted = formatted.transpose()?;
-        let decimal = options.decimal.or(unanimous(profiles.iter().filter_map(Profile::settled)));
-        let usual_order = unanimous(profiles.iter().filter_map(|profile| profile.times.settled_order()));
+        let decimal = options.decimal.or(unanimous(profiles.iter().filter_map(Profile::proven_decimal)));
+        let usual_order = unanimous(profiles.iter().filter_map(|profile| profile.times.only_order()));
         let is_parted_by_commas = matches!(&self.format, Format::Text(layout) if layout.separator == b',');
         let has_dotted_dates = profiles.iter().any(|profile| profile.times.has_dotted_dates());
         let mut has_other_times = options.time_column.is_some()

@@ -145,7 +145,7 @@ impl Profile {
     }
 
     /// The decimal mark that this column settles for the whole file.
-    pub fn settled(&self) -> Option<Decimal> {
+    pub fn proven_decimal(&self) -> Option<Decimal> {
         match self.fitting()[..] {
             [(decimal, tally)] if tally.has_sure && !self.has_points => Some(decimal),
             _ => None,

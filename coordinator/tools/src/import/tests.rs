@@ -1,7 +1,7 @@
 //! Whole files, from their bytes to the values that would be written. `cases.txt` has most of them.
 
 use super::plan::Plan;
-use super::source::Source;
+use super::source::InputFile;
 use super::upload::options;
 use std::io::{Cursor, Write};
 
@@ -10,7 +10,7 @@ fn read(bytes: &[u8], flags: &str) -> anyhow::Result<(String, Vec<String>)> {
     let (mut file, options) = (tempfile::NamedTempFile::new()?, options(flags));
     file.write_all(bytes)?;
     let (mut report, mut lines) = (String::new(), Vec::new());
-    for source in Source::all_in(file.path(), "file", &options)? {
+    for source in InputFile::all_in(file.path(), "file", &options)? {
         let plan = Plan::of(source, &options)?;
         report += &plan.described();
         let mark = |name: &String| if plan.time_column.as_ref() == Some(name) { "*" } else { "" };

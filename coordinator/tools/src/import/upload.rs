@@ -5,7 +5,7 @@ use super::load::write_row;
 use super::notes::{Notes, WHOLE};
 use super::options::ReadOptions;
 use super::plan::Plan;
-use super::source::Source;
+use super::source::InputFile;
 use super::table::{Table, check_columns, existing_columns, literal};
 use anyhow::{Context, anyhow, ensure};
 use clap::Parser;
@@ -88,7 +88,8 @@ fn prepare(dir: &Path, request: &Request) -> anyhow::Result<Prepared> {
         unpacked_bytes_max: Some(BYTES_MAX),
         ..flags.read
     };
-    let (table, sources) = (Table::named(&request.table)?, Source::all_in(&dir.join(FILE), &request.name, &options)?);
+    let (table, sources) =
+        (Table::named(&request.table)?, InputFile::all_in(&dir.join(FILE), &request.name, &options)?);
     let mut plans = sources.into_iter().map(|source| Plan::of(source, &options)).collect::<anyhow::Result<Vec<_>>>()?;
     let notes = Notes::chosen(&request.notes)?;
     let report = plans.iter().map(Plan::described).chain([notes.remark()]).collect();

@@ -8,7 +8,7 @@ mod text;
 
 use crate::client::Login;
 use anyhow::Context;
-use cluster::txn::status::ClusterStatus;
+use cluster::status::ClusterStatus;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use problems::{Health, Problem};

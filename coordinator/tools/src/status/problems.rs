@@ -1,7 +1,7 @@
 //! What in a status needs an operator, and what to do about it. The alert rules in `docs/examples` have the same limits.
 
 use super::text::{age, bytes};
-use cluster::txn::status::ClusterStatus;
+use cluster::status::ClusterStatus;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -159,7 +159,7 @@ impl Problems {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cluster::txn::status::{MemberReport, NodeReport, OldestTransaction};
+    use cluster::status::{MemberReport, NodeReport, OldestTransaction};
 
     fn severities(change: impl FnOnce(&mut ClusterStatus)) -> Vec<Health> {
         let version = Some("1".to_owned());
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn a_server_whose_data_node_was_never_reached_is_a_problem() {
         let data_node = Some("dn4".to_owned());
-        let member = cluster::txn::status::MemberReport { member: 4, up: true, data_node, ..Default::default() };
+        let member = cluster::status::MemberReport { member: 4, up: true, data_node, ..Default::default() };
         let status = ClusterStatus { members: vec![member], ..ClusterStatus::default() };
         assert_eq!(of(&status, None)[0].message, "data node dn4 of member 4 has not been added");
     }

@@ -2,7 +2,7 @@
 
 use super::Report;
 use super::problems::Health;
-use cluster::txn::status::ClusterStatus;
+use cluster::status::ClusterStatus;
 use std::time::Duration;
 
 pub(super) fn of(report: &Report) -> String {

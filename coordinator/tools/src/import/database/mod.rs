@@ -12,7 +12,7 @@ mod target;
 use super::Import;
 use super::say;
 use anyhow::bail;
-use source::Source;
+use source::SourceDatabase;
 use std::collections::BTreeSet;
 use steps::Step;
 use target::Target;
@@ -61,7 +61,7 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
     }
     let config = args.login.config("seriatim import")?;
     let database = config.get_dbname().unwrap_or_default();
-    let source = Source::open(address, args.source_ca_file.as_deref(), database).await?;
+    let source = SourceDatabase::open(address, args.source_ca_file.as_deref(), database).await?;
     say(&format!("{}: {}\n", printable(&source.name), source.version));
     let mut omissions = Omissions::default();
     let before = steps::read(&source, steps::TABLES).await?;

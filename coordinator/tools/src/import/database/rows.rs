@@ -2,7 +2,7 @@
 //! source, and every other is emptied and copied again.
 
 use super::super::load::{print_progress, server_error};
-use super::source::Source;
+use super::source::SourceDatabase;
 use super::target::Target;
 use anyhow::{Context, bail};
 use bytes::{Bytes, BytesMut};
@@ -53,7 +53,7 @@ impl Table {
 
 /// # Errors
 /// The source's.
-pub async fn tables(source: &Source) -> anyhow::Result<Vec<Table>> {
+pub async fn tables(source: &SourceDatabase) -> anyhow::Result<Vec<Table>> {
     let hypertables = if source.has_timescaledb { source.ask(SLICES).await? } else { Vec::new() };
     let table = |row: &tokio_postgres::Row| {
         let (name, plain, schema): (String, &str, &str) = (row.get(0), row.get(1), row.get(2));
@@ -89,7 +89,7 @@ async fn count(client: &Client, rows: &str) -> anyhow::Result<u64> {
 ///
 /// # Errors
 /// For a table with rows that no import has brought; for rows that are not given or not taken.
-pub async fn copy(source: &Source, target: &Target, table: &Table) -> anyhow::Result<Option<u64>> {
+pub async fn copy(source: &SourceDatabase, target: &Target, table: &Table) -> anyhow::Result<Option<u64>> {
     let Table { name, columns, .. } = table;
     let (begun, whole) = (format!("first rows of {name}"), format!("rows of {name}"));
     if target.is_done(&whole) {
@@ -157,7 +157,7 @@ pub struct Aggregate {
 ///
 /// # Errors
 /// The source's.
-pub async fn aggregates(source: &Source) -> anyhow::Result<Vec<Aggregate>> {
+pub async fn aggregates(source: &SourceDatabase) -> anyhow::Result<Vec<Aggregate>> {
     let rows = if source.has_timescaledb { source.ask(AGGREGATES).await? } else { Vec::new() };
     Ok(rows.iter().map(|row| Aggregate { name: row.get(0), bucket: row.get(1) }).collect())
 }
@@ -166,7 +166,11 @@ pub async fn aggregates(source: &Source) -> anyhow::Result<Vec<Aggregate>> {
 ///
 /// # Errors
 /// When the source has older buckets, whose rows it has dropped; those of either side.
-pub async fn refresh(source: &Source, target: &Target, Aggregate { name, bucket }: &Aggregate) -> anyhow::Result<()> {
+pub async fn refresh(
+    source: &SourceDatabase,
+    target: &Target,
+    Aggregate { name, bucket }: &Aggregate,
+) -> anyhow::Result<()> {
     let (what, literal) = (format!("refresh of {name}"), |text: &str| format!("'{}'", text.replace('\'', "''")));
     if target.is_done(&what) {
         return Ok(());

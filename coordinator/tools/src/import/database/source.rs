@@ -25,7 +25,7 @@ const FACTS: &str = "SELECT pg_catalog.current_database()::text, pg_catalog.curr
 const CHUNKS: &str = "SELECT c.oid FROM _timescaledb_catalog.chunk, pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
     WHERE (nspname, relname) = (schema_name, table_name)";
 
-pub struct Source {
+pub struct SourceDatabase {
     pub client: Client,
     /// Its address without user and password.
     pub name: String,
@@ -36,10 +36,10 @@ pub struct Source {
     target_database: String,
 }
 
-impl Source {
+impl SourceDatabase {
     /// # Errors
     /// When it cannot be reached, or is too old. None tells the password.
-    pub async fn open(address: &str, ca_file: Option<&Path>, target_database: &str) -> anyhow::Result<Source> {
+    pub async fn open(address: &str, ca_file: Option<&Path>, target_database: &str) -> anyhow::Result<SourceDatabase> {
         let form = || anyhow!("the source is written postgres://user:password@host:port/database");
         let (address, verifying) = without_verification(address);
         if address.contains("sslrootcert=") || (verifying.is_some() && ca_file.is_none()) {
@@ -75,7 +75,7 @@ impl Source {
             .replace("{chunks}", if timescaledb.is_some() { CHUNKS } else { "0" });
         let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; SELECT 1; SAVEPOINT start";
         client.batch_execute(begin).await.map_err(|error| server_error(&error))?;
-        Ok(Source {
+        Ok(SourceDatabase {
             name: format!("postgres://{place}/{database}"),
             version: format!(
                 "PostgreSQL {postgres}{}",

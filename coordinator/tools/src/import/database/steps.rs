@@ -3,7 +3,7 @@
 //! A query follows a line `-- step: NAME[, vital][, timescaledb]`. Each of its rows is a [`Step`]: what, relation, statements,
 //! obstacle. `timescaledb` leaves it out where the source is a plain PostgreSQL.
 
-use super::source::Source;
+use super::source::SourceDatabase;
 use anyhow::Context;
 use std::collections::HashSet;
 
@@ -27,7 +27,7 @@ pub struct Step {
 
 /// # Errors
 /// When the source does not answer a query.
-pub async fn read(source: &Source, file: &str) -> anyhow::Result<Vec<Step>> {
+pub async fn read(source: &SourceDatabase, file: &str) -> anyhow::Result<Vec<Step>> {
     let (mut steps, mut seen) = (Vec::new(), HashSet::new());
     for (head, query) in file.split("-- step: ").skip(1).filter_map(|part| part.split_once('\n')) {
         let words = head.split(", ").collect::<Vec<_>>();

@@ -1,7 +1,7 @@
 //! InfluxDB's annotated CSV, both as queries return it and as `influx write` takes it. A file may have several tables, each with
 //! its own annotations and header. They become one table with all their columns.
 
-use super::{Source, json_string, write_object};
+use super::{InputFile, json_string, write_object};
 use crate::import::record::{Record, Records};
 use anyhow::{bail, ensure};
 use std::collections::BTreeMap;
@@ -23,10 +23,10 @@ struct Table {
     header: Option<Record>,
 }
 
-pub(super) fn rows_of(file: &Source) -> anyhow::Result<Source> {
+pub(super) fn rows_of(file: &InputFile) -> anyhow::Result<InputFile> {
     let (mut records, mut table) = (Records::new(file.text()?, b',', 1), Table::default());
     let (mut types, mut stated_zone) = (BTreeMap::<String, &'static str>::new(), None);
-    let rows = Source::temporary(file.label.clone(), |out| {
+    let rows = InputFile::temporary(file.label.clone(), |out| {
         while let Some(mut record) = records.read()? {
             let (first, line) = (record.get(0).to_owned(), record.line);
             if record.is_blank() {
@@ -85,7 +85,7 @@ pub(super) fn rows_of(file: &Source) -> anyhow::Result<Source> {
         }
         Ok(())
     })?;
-    Ok(Source { kind: Some("InfluxDB's annotated CSV"), types, stated_zone, ..rows })
+    Ok(InputFile { kind: Some("InfluxDB's annotated CSV"), types, stated_zone, ..rows })
 }
 
 fn sql_type(annotated: &str) -> Option<&'static str> {

@@ -1,6 +1,6 @@
 //! Zip archives and workbooks. Their largest table is read, with all others that have the same columns.
 
-use super::{Source, has_table_ending, listed};
+use super::{InputFile, has_table_ending, listed};
 use crate::import::options::ReadOptions;
 use crate::import::plan::Format;
 use crate::import::record::COLUMNS_MAX;
@@ -21,19 +21,19 @@ enum Container {
 }
 
 /// A table, with the name of its sheet or file.
-type Named = (String, Source);
+type Named = (String, InputFile);
 
-pub(super) fn open(file: Source, options: &ReadOptions) -> anyhow::Result<Vec<Source>> {
+pub(super) fn open(file: InputFile, options: &ReadOptions) -> anyhow::Result<Vec<InputFile>> {
     let mut room_bytes = options.unpacked_bytes_max.unwrap_or(u64::MAX);
     let tables = match container(&file.path)? {
         Some(Container::Archive) => members(&file, options, &mut room_bytes)?,
         Some(Container::Workbook) => sheets(&file, options.rows_in.as_deref(), &mut room_bytes)?,
         None => return Ok(vec![file.converted(options)?]),
     };
-    let size = |table: &Source| std::fs::metadata(&table.path).map_or(0, |file| file.len());
-    let columns = |table: &Source| Format::of(table, options).ok().map(|(_, names, _)| names);
+    let size = |table: &InputFile| std::fs::metadata(&table.path).map_or(0, |file| file.len());
+    let columns = |table: &InputFile| Format::of(table, options).ok().map(|(_, names, _)| names);
     // A description has one column, and may be longer than the table.
-    let is_prose = |table: &Source| columns(table).is_some_and(|names| names.len() == 1);
+    let is_prose = |table: &InputFile| columns(table).is_some_and(|names| names.len() == 1);
     let largest = tables.iter().map(|(_, table)| table).max_by_key(|table| (!is_prose(table), size(table)));
     let wanted = columns(largest.context("there are no tables in it")?);
     let (mut taken, others) = tables.into_iter().partition::<Vec<Named>, _>(|(_, table)| columns(table) == wanted);
@@ -55,7 +55,7 @@ fn container(path: &Path) -> anyhow::Result<Option<Container>> {
     Ok(Some(if is_workbook { Container::Workbook } else { Container::Archive }))
 }
 
-fn counted(table: Source, room_bytes: &mut u64) -> anyhow::Result<Source> {
+fn counted(table: InputFile, room_bytes: &mut u64) -> anyhow::Result<InputFile> {
     let left = room_bytes.checked_sub(std::fs::metadata(&table.path)?.len());
     *room_bytes = left.context("it holds too much for the console; load it with seriatim import")?;
     Ok(table)
@@ -69,7 +69,7 @@ fn choose(names: &mut Vec<String>, wanted: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn members(file: &Source, options: &ReadOptions, room_bytes: &mut u64) -> anyhow::Result<Vec<Named>> {
+fn members(file: &InputFile, options: &ReadOptions, room_bytes: &mut u64) -> anyhow::Result<Vec<Named>> {
     let mut archive = ZipArchive::new(File::open(&file.path)?)?;
     let all =
         archive.file_names().map(|name| name.map(|name| name.into_owned())).collect::<Result<Vec<String>, _>>()?;
@@ -83,7 +83,7 @@ fn members(file: &Source, options: &ReadOptions, room_bytes: &mut u64) -> anyhow
     names.sort();
     let (options, mut tables) = (ReadOptions { rows_in: None, ..options.clone() }, Vec::new());
     for (index, name) in all.into_iter().enumerate().filter(|(_, name)| names.binary_search(name).is_ok()) {
-        let member = Source::temporary(format!("{}, file {name}", file.label), |out| {
+        let member = InputFile::temporary(format!("{}, file {name}", file.label), |out| {
             std::io::copy(&mut archive.by_index(index)?, out)?;
             Ok(())
         })?;
@@ -98,7 +98,7 @@ fn members(file: &Source, options: &ReadOptions, room_bytes: &mut u64) -> anyhow
     Ok(tables)
 }
 
-fn sheets(file: &Source, wanted: Option<&str>, room_bytes: &mut u64) -> anyhow::Result<Vec<Named>> {
+fn sheets(file: &InputFile, wanted: Option<&str>, room_bytes: &mut u64) -> anyhow::Result<Vec<Named>> {
     ensure!(
         std::fs::metadata(&file.path)?.len() <= WORKBOOK_BYTES_MAX,
         "the workbook is larger than {} MiB; save it as CSV",
@@ -127,7 +127,7 @@ fn sheets(file: &Source, wanted: Option<&str>, room_bytes: &mut u64) -> anyhow::
             right - left < COLUMNS_MAX,
             "sheet {name} has more than {COLUMNS_MAX} columns; --rows-in reads another"
         );
-        let sheet = Source::temporary(format!("{}, sheet {name}", file.label), |out: &mut dyn Write| {
+        let sheet = InputFile::temporary(format!("{}, sheet {name}", file.label), |out: &mut dyn Write| {
             let (mut line, mut fields) = (0, vec![String::new(); right - left + 1]);
             visit_cells(&mut workbook, &name, &mut |row, column, cell| {
                 ensure!(row >= line, "the rows of sheet {name} are out of order; save it again");
@@ -143,7 +143,7 @@ fn sheets(file: &Source, wanted: Option<&str>, room_bytes: &mut u64) -> anyhow::
             })?;
             Ok(writeln!(out, "{}", fields.join(","))?)
         })?;
-        tables.push((name, Source { kind: Some("workbook"), separator: Some(b','), ..counted(sheet, room_bytes)? }));
+        tables.push((name, InputFile { kind: Some("workbook"), separator: Some(b','), ..counted(sheet, room_bytes)? }));
     }
     Ok(tables)
 }

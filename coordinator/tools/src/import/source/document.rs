@@ -1,7 +1,7 @@
 //! The rows inside a single JSON document, as web APIs return them: an array of objects or of arrays, one array for each column,
 //! or an object whose keys are times.
 
-use super::{Source, json_string, listed, write_object};
+use super::{InputFile, json_string, listed, write_object};
 use crate::import::objects::{self, OBJECT_BYTES_MAX, items, parts, string};
 use crate::import::record::COLUMNS_MAX;
 use crate::import::time::{moment, stated_zone};
@@ -39,7 +39,7 @@ struct Search<'a> {
 }
 
 /// `None` if the file's objects are the rows themselves.
-pub(super) fn rows_of(file: &Source, wanted: Option<&str>) -> anyhow::Result<Option<Source>> {
+pub(super) fn rows_of(file: &InputFile, wanted: Option<&str>) -> anyhow::Result<Option<InputFile>> {
     let mut bytes = Vec::new();
     file.text()?.take(OBJECT_BYTES_MAX as u64).read_to_end(&mut bytes)?;
     let Some(text) = std::str::from_utf8(&bytes).ok().map(unwrapped).filter(|text| objects::check(text).is_ok()) else {
@@ -79,14 +79,14 @@ pub(super) fn rows_of(file: &Source, wanted: Option<&str>) -> anyhow::Result<Opt
         return Ok(None);
     }
     let mut rows =
-        Source::temporary(file.label.clone(), |out| chosen.iter().try_for_each(|candidate| candidate.write(out)))?;
+        InputFile::temporary(file.label.clone(), |out| chosen.iter().try_for_each(|candidate| candidate.write(out)))?;
     paths.retain(|other| *other != path && !other.is_empty());
     if !path.is_empty() {
         let others =
             if paths.is_empty() { String::new() } else { format!("; --rows-in also takes {}", listed(&paths)) };
         rows.notes.push(format!("the rows are those of the member {path:?}{others}"));
     }
-    Ok(Some(Source { kind: Some("JSON"), stated_zone: search.zone, ..rows }))
+    Ok(Some(InputFile { kind: Some("JSON"), stated_zone: search.zone, ..rows }))
 }
 
 /// Without the comments above it, and the fence that chats put around it.

@@ -22,7 +22,7 @@ const SAMPLE_BYTES: u64 = 512 << 10;
 const ENDINGS: &str = "csv tsv tab txt psv dat json jsonl ndjson parquet pq gz zst zip xlsx xlsm xlsb xls ods";
 
 #[derive(Debug, Clone)]
-pub struct Source {
+pub struct InputFile {
     /// What people call it.
     pub label: String,
     pub path: PathBuf,
@@ -41,16 +41,16 @@ pub fn has_table_ending(path: &Path) -> bool {
     path.extension().is_some_and(|ending| super::names::is_among(&ending.to_string_lossy().to_lowercase(), ENDINGS))
 }
 
-impl Source {
+impl InputFile {
     /// # Errors
     /// If the file cannot be read, or `--rows-in` names nothing in it.
-    pub fn all_in(path: &Path, label: &str, options: &ReadOptions) -> anyhow::Result<Vec<Source>> {
-        Source::at(path, label.to_owned()).and_then(|file| containers::open(file, options)).context(label.to_owned())
+    pub fn all_in(path: &Path, label: &str, options: &ReadOptions) -> anyhow::Result<Vec<InputFile>> {
+        InputFile::at(path, label.to_owned()).and_then(|file| containers::open(file, options)).context(label.to_owned())
     }
 
-    fn at(path: &Path, label: String) -> anyhow::Result<Source> {
+    fn at(path: &Path, label: String) -> anyhow::Result<InputFile> {
         let (contents, path) = (encoding::looked_over(path)?, path.to_owned());
-        Ok(Source {
+        Ok(InputFile {
             label,
             path,
             contents,
@@ -63,16 +63,16 @@ impl Source {
         })
     }
 
-    fn temporary(label: String, write: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>) -> anyhow::Result<Source> {
+    fn temporary(label: String, write: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>) -> anyhow::Result<InputFile> {
         let mut file = BufWriter::new(NamedTempFile::new().context("cannot create a temporary file")?);
         write(&mut file)?;
         let path = Arc::new(file.into_inner().map_err(|error| error.into_error())?.into_temp_path());
-        let source = Source::at(&path, label)?;
-        Ok(Source { _temporary: Some(path), ..source })
+        let source = InputFile::at(&path, label)?;
+        Ok(InputFile { _temporary: Some(path), ..source })
     }
 
     /// The same file in a form that can be read row by row.
-    fn converted(mut self, options: &ReadOptions) -> anyhow::Result<Source> {
+    fn converted(mut self, options: &ReadOptions) -> anyhow::Result<InputFile> {
         if encoding::is_parquet(&self.path)? {
             return Ok(self);
         }

@@ -168,7 +168,7 @@ impl TimeProfile {
     }
 
     /// Whether the day or the month comes first, if only one of them can.
-    pub fn settled_order(&self) -> Option<Order> {
+    pub fn only_order(&self) -> Option<Order> {
         match self.fitting()[..] {
             [(order, _)] if self.is_written() && order != Order::Ymd => Some(order),
             _ => None,

@@ -1,9 +1,10 @@
 //! How a process with SQL is, for the HTTP port and for clients that it cannot serve.
 
 use crate::http::Condition;
-use cluster::txn::status::gauges;
-use cluster::txn::{Cluster, Coordinator};
+use cluster::status::gauges;
+use gateway::Cluster;
 use lease::Grantor;
+use membership::Coordinator;
 use proto::metrics::Sampled;
 use proto::{Error, SqlState};
 use session::SqlServer;

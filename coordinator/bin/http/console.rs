@@ -1,8 +1,8 @@
 //! What the console learns about this process.
 
 use crate::machine;
-use cluster::txn::Coordinator;
 use frontend::http::Process;
+use membership::Coordinator;
 use std::path::PathBuf;
 use std::sync::Arc;
 use storage::Vfs;

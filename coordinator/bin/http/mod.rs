@@ -1,6 +1,11 @@
 //! The HTTP port: is the process alive, can it do its part, does it lead, and what has it counted. Handlers read what is
 //! known already and ask nobody, so that they answer when a disk or a node does not. A coordinator adds those of `frontend::http`.
 
+pub mod console;
+pub mod health;
+pub mod safe_to_stop;
+pub mod uploads;
+
 use crate::serve::{Stop, bind, guard_address};
 use axum::Router;
 use axum::http::StatusCode;

@@ -6,9 +6,11 @@ use crate::options::ClusterOptions;
 use crate::security;
 use crate::serve::Stop;
 use anyhow::Context;
-use cluster::txn::{Cluster, Coordinator, Sequencer};
-use lease::{Grantor, Leases, OverGrpc};
+use gateway::Cluster;
+use lease::{Grantor, HeldLease, Leases, OverGrpc};
+use membership::Coordinator;
 use proto::SqlState;
+use sequencer::Sequencer;
 use session::SqlServer;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -19,7 +21,7 @@ use tracing::warn;
 /// Between attempts to serve clients under a new lease.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-pub struct Gateway {
+pub struct LeaseLoop {
     pub coordinator: Arc<Coordinator>,
     pub grantor: Arc<Grantor>,
     pub server: Arc<SqlServer>,
@@ -30,7 +32,7 @@ pub struct Gateway {
     pub stop: Stop,
 }
 
-impl Gateway {
+impl LeaseLoop {
     /// Runs until the stop. The leases are to be closed once the sessions have ended.
     ///
     /// # Errors
@@ -60,11 +62,12 @@ impl Gateway {
         duties: &mut JoinSet<()>,
         is_starting: &mut bool,
     ) -> anyhow::Result<()> {
-        let cluster = leases.renew().await.context("the coordinator cannot go on")?;
+        let lease = leases.renew().await.context("the coordinator cannot go on")?;
+        let cluster = &lease.cluster;
         while let Some(ended) = duties.try_join_next() {
             ended.context("a task of the leader ended badly")?;
         }
-        while let Err(error) = self.attach(&cluster, is_starting).await {
+        while let Err(error) = self.attach(&lease, is_starting).await {
             if self.options.group.is_none() || is_final(&error) {
                 return Err(error);
             }
@@ -73,16 +76,20 @@ impl Gateway {
                 return Ok(());
             }
         }
-        self.attached.send_replace(Arc::downgrade(&cluster));
-        if let Some(sequencer) = cluster.sequencer() {
-            self.lead(&cluster, sequencer, duties).await;
+        self.attached.send_replace(Arc::downgrade(cluster));
+        if let Some(sequencer) = &lease.sequencer {
+            self.lead(cluster, sequencer, duties).await;
         }
         Ok(())
     }
 
     /// A new leader first prepares the cluster for all servers.
-    async fn attach(&self, cluster: &Arc<Cluster>, is_starting: &mut bool) -> anyhow::Result<()> {
-        if let Some(sequencer) = cluster.sequencer() {
+    async fn attach(&self, lease: &HeldLease, is_starting: &mut bool) -> anyhow::Result<()> {
+        let cluster = &lease.cluster;
+        if let Some(destination) = &self.options.backups {
+            cluster.back_up_to(destination);
+        }
+        if let Some(sequencer) = &lease.sequencer {
             if self.options.attach {
                 self.local.attach(cluster).await?;
             }
@@ -90,7 +97,7 @@ impl Gateway {
             self.server.begin_leadership(cluster).await.context("cannot prepare the catalog")?;
         }
         if *is_starting {
-            let is_first = || cluster.sequencer().is_some() && !SqlServer::has_superuser_password(cluster);
+            let is_first = || lease.sequencer.is_some() && !SqlServer::has_superuser_password(cluster);
             let password = match &self.options.superuser_password {
                 None if is_first() => security::password(&self.options.data_dir),
                 given => given.clone(),
@@ -99,7 +106,7 @@ impl Gateway {
             applied.context("cannot set the password of role postgres")?;
             *is_starting = false;
         }
-        if let Some(sequencer) = cluster.sequencer() {
+        if let Some(sequencer) = &lease.sequencer {
             self.grantor.open(sequencer);
         }
         Ok(self.server.attach(Arc::clone(cluster)).await?)
