@@ -1,10 +1,10 @@
 //! `seriatim node`, from its start to its clean stop.
 
-use crate::serve::{Stop, World, announce, bind, guard_address, notify};
 use crate::args;
 use crate::drain::{Signals, drain_node};
 use crate::http::{self, Condition};
 use crate::security::{self, TlsFiles};
+use crate::serve::{Stop, World, announce, bind, guard_address, notify};
 use anyhow::Context;
 use exec::EngineOptions;
 use node::{Node, NodeOptions, OverGrpc};
@@ -120,4 +120,3 @@ pub async fn run(args: args::Node) -> anyhow::Result<()> {
     node.close().await.context("closing the node")?;
     Ok(())
 }
-

@@ -1,8 +1,8 @@
-//! `--log` names modules by their paths. The coordinator and the binary consist of several crates, and a level that is set for
-//! one of them, or for a path below it, also applies to those crates.
+//! `--log` names modules by their paths. The coordinator, the store and the binary consist of several crates, and a level that is
+//! set for one of them, or for a path below it, also applies to those crates.
 
-/// A crate, and the path that it also answers to.
-const PARTS: [(&str, &str); 11] = [
+/// A crate, and a path that it also answers to. That path may begin with a crate that comes earlier in the list.
+const PARTS: &[(&str, &str)] = &[
     ("consensus", "coordinator::cluster::raft"),
     ("catalog", "coordinator::cluster::catalog"),
     ("cluster", "coordinator::cluster"),
@@ -14,6 +14,12 @@ const PARTS: [(&str, &str); 11] = [
     ("ddl", "coordinator::sql::session::ddl"),
     ("session", "coordinator::sql::session"),
     ("tools", "seriatim"),
+    ("registry", "gateway"),
+    ("gateway", "cluster::txn::gateway"),
+    ("sequencer", "cluster::txn::sequencer"),
+    ("membership", "cluster::txn"),
+    ("state", "session"),
+    ("wal", "storage"),
 ];
 
 /// Adds the directives for the crates. Of two directives for one crate the later counts, so the more specific come last.
@@ -21,14 +27,20 @@ pub fn with_parts(filter: &str) -> String {
     let mut added = Vec::new();
     for directive in filter.split(',') {
         let (target, rest) = directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
+        let mut targets = vec![target.to_owned()];
         for (name, path) in PARTS {
-            let below =
-                target.strip_prefix(path).or_else(|| (!target.is_empty() && path.starts_with(target)).then_some(""));
-            added.extend(below.map(|below| (target.len(), format!("{name}{below}{rest}"))));
+            let reached = targets.iter().find_map(|target| below(target, path)).map(|below| format!("{name}{below}"));
+            targets.extend(reached);
         }
+        added.extend(targets[1..].iter().map(|reached| (target.len(), format!("{reached}{rest}"))));
     }
     added.sort_by_key(|(length, _)| *length);
     added.into_iter().map(|(_, directive)| directive + ",").chain([filter.to_owned()]).collect()
+}
+
+/// The part of the target that lies below the path. It is empty if the target covers the whole path.
+fn below<'a>(target: &'a str, path: &str) -> Option<&'a str> {
+    target.strip_prefix(path).or_else(|| (!target.is_empty() && path.starts_with(target)).then_some(""))
 }
 
 #[cfg(test)]
@@ -37,17 +49,15 @@ mod tests {
 
     #[test]
     fn a_level_for_the_coordinator_reaches_its_crates() {
-        assert_eq!(with_parts("info,storage=debug"), "info,storage=debug");
+        assert_eq!(with_parts("info,storage=debug"), "wal=debug,info,storage=debug");
+        assert_eq!(with_parts("cluster=debug"), "gateway=debug,sequencer=debug,membership=debug,cluster=debug");
         assert_eq!(with_parts("coordinator::frontend::pg=debug"), "frontend::pg=debug,coordinator::frontend::pg=debug");
         assert_eq!(
             with_parts("coordinator::cluster=warn"),
-            "consensus=warn,catalog=warn,cluster=warn,coordinator::cluster=warn"
+            "consensus=warn,catalog=warn,cluster=warn,gateway=warn,sequencer=warn,membership=warn,coordinator::cluster=warn"
         );
         let both = with_parts("coordinator::service=warn,coordinator=debug");
-        assert!(
-            both.contains("service=debug,frontend=debug,") && both.contains("session=debug,service=warn,"),
-            "{both}"
-        );
+        assert!(both.contains("service=debug,frontend=debug,") && both.contains("state=debug,service=warn,"), "{both}");
         assert_eq!(with_parts("coordinator::jobs=debug"), "jobs=debug,coordinator::jobs=debug");
     }
 }

@@ -34,9 +34,9 @@ mod serve;
 mod server;
 mod zones;
 
-use http::uploads;
 use anyhow::Context;
 use args::{Args, Command, LogFormat};
+use http::uploads;
 use service::audit;
 use std::fs::OpenOptions;
 use std::io::IsTerminal;

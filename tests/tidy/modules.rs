@@ -9,7 +9,9 @@ const CYCLE_MODULES_MAX: usize = 5;
 /// The manual is read through its tables of contents, and people link to its pages, so they stay where they are.
 pub fn folder_sizes(tree: &Tree) -> Vec<String> {
     let mut counts = BTreeMap::<&str, usize>::new();
-    for (folder, _) in tree.files.iter().filter(|file| !file.is_under("docs/")).filter_map(|file| file.path.rsplit_once('/')) {
+    for (folder, _) in
+        tree.files.iter().filter(|file| !file.is_under("docs/")).filter_map(|file| file.path.rsplit_once('/'))
+    {
         *counts.entry(folder).or_default() += 1;
     }
     let large = counts.into_iter().filter(|(_, count)| *count > FOLDER_FILES_MAX);

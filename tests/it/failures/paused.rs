@@ -1,8 +1,8 @@
 //! Work that is held up at a known point because a data node is paused.
 
 use crate::cluster::{Cluster, Member, Shape, binary, scratch_dir, send_signal};
-use crate::writing::locks::{begun, until_one_waits};
 use crate::replicas::until;
+use crate::writing::locks::{begun, until_one_waits};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;

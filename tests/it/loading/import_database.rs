@@ -1,7 +1,7 @@
 //! `seriatim import postgres://…` from the server that `SERIATIM_REFERENCE` names. The source's answers are the right ones.
 
-use crate::cluster::{Cluster, Session, Shape, binary, connect, postgres, scratch_database, scratch_dir};
 use crate::backups::dump::{QUESTIONS, TABLES};
+use crate::cluster::{Cluster, Session, Shape, binary, connect, postgres, scratch_database, scratch_dir};
 use tokio_postgres::Config;
 use tokio_postgres::config::Host;
 

@@ -1,8 +1,8 @@
 //! `pg_stat_statements`, and the waits in `pg_stat_activity`.
 
 use crate::cluster::{Cluster, Shape, free_addrs};
-use crate::writing::locks::begun;
 use crate::replicas::until;
+use crate::writing::locks::begun;
 use bytes::Bytes;
 use futures::SinkExt;
 use std::io::{Read, Write};

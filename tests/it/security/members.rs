@@ -41,9 +41,7 @@ async fn only_members_of_the_cluster_reach_a_node() {
     let fetched = |encryption: &Encryption| {
         let publisher = GrpcPublisher::new(&address, encryption).unwrap();
         let target = proto::NodeIdentity { cluster: proto::ClusterId([0; 16]), name: "n1".into() };
-        async move {
-            publisher.fetch(FetchRequest { from: target, snapshot: CommitSeq(1), exchange: 1, stream: 0 }).await
-        }
+        async move { publisher.fetch(FetchRequest { from: target, snapshot: CommitSeq(1), exchange: 1, stream: 0 }).await }
     };
     let of_node = fetched(&node).await.map(drop).unwrap_err();
     let of_coordinator = fetched(&encryption(&secured, "certs/c.pem")).await.map(drop).unwrap_err();
