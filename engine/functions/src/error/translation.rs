@@ -115,7 +115,8 @@ fn first_line(text: &str) -> String {
 }
 
 /// A part of what DataFusion says, and PostgreSQL's code and words for it.
-const SAID: [(&str, &str, &str); 5] = [
+const SAID: [(&str, &str, &str); 6] = [
+    ("got invalid index", "22003", "integer out of range"),
     ("field position must not be zero", "22023", "field position must not be zero"),
     ("NTILE requires a positive integer", "22014", "argument of ntile must be greater than zero"),
     ("LIMIT must be >=", "2201W", "LIMIT must not be negative"),
