@@ -5,6 +5,7 @@ pub mod column_type;
 pub mod first_of_group;
 pub mod identity;
 pub mod in_set;
+pub mod nested_constant;
 pub(crate) mod raise_error;
 pub mod subquery;
 
@@ -13,7 +14,7 @@ use crate::scalar::Function;
 pub(crate) fn functions() -> Vec<Function> {
     [
         as_of::functions(),
-        vec![column_type::function()],
+        vec![column_type::function(), nested_constant::function()],
         first_of_group::functions(),
         identity::functions(),
         raise_error::functions(),

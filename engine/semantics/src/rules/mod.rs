@@ -12,6 +12,7 @@ mod first_rows;
 mod frames;
 mod guarded_operands;
 mod long_lists;
+mod nested_constants;
 mod numbers_after_sort;
 pub mod numerics;
 pub mod optimizer;

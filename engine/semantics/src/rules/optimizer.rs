@@ -10,6 +10,7 @@ use super::filters::{offset_fences, push_down_filters};
 use super::first_rows::first_rows;
 use super::guarded_operands::guarded_operands;
 use super::long_lists::long_lists;
+use super::nested_constants::nested_constants;
 use super::signed_zeros::signed_zeros;
 use super::typed_nulls::typed_nulls;
 use crate::plans::rule::{LogicalRule, around, logical};
@@ -51,6 +52,7 @@ pub fn optimizer_rules() -> Vec<LogicalRule> {
         logical("union_names", Some(BottomUp), union_names),
         logical("first_rows", Some(BottomUp), first_rows),
         logical("guarded_operands", Some(BottomUp), guarded_operands),
+        logical("nested_constants", Some(BottomUp), nested_constants),
     ]);
     all
 }
