@@ -4,12 +4,12 @@
 
 use crate::physical_planner::OperatorPlanner;
 use crate::rules::guarded_joins::guarded_joins;
-use crate::rules::missed_order::missed_order;
+use crate::rules::missed_order::{missed_order, with_missing_sorts};
 use crate::rules::union_in_turn::unions_in_turn;
 use crate::scans::provider::scanned_table;
 use chrono::DateTime;
 use cost::choose_build_sides;
-use datafusion::common::Result;
+use datafusion::common::{Result, TableReference};
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::session_state::{SessionState, SessionStateBuilder};
@@ -31,8 +31,9 @@ use semantics::rules::optimizer::optimizer_rules;
 use semantics::rules::order::visible_order;
 use semantics::rules::windows::window_calls;
 use std::sync::{Arc, LazyLock};
-use subqueries::{lift_subqueries, seal_subqueries};
+use subqueries::{Tables, lift_subqueries, seal_subqueries};
 
+const LIFT_RULE: &str = "lift_subqueries";
 const SEAL_RULE: &str = "seal_subqueries";
 
 static BASE: LazyLock<SessionState> = LazyLock::new(|| base(&[]));
@@ -94,16 +95,23 @@ pub fn with_session(state: &mut SessionState, sequences: Option<Arc<dyn Sequence
     props.query_execution_start_time = started;
 }
 
-/// Analyzed, and with the inner plans of sub-queries still in sight.
-pub fn unsealed(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+/// Analyzed, and with the inner plans of sub-queries still in sight. `aggregated` is that of [`Tables`].
+pub fn unsealed(plan: LogicalPlan, state: &SessionState, aggregated: Vec<TableReference>) -> Result<LogicalPlan> {
+    let lift = lift_rule(aggregated);
     let rules = state.analyzer().rules.iter().filter(|rule| rule.name() != SEAL_RULE);
+    let rules = rules.map(|rule| if rule.name() == LIFT_RULE { &lift } else { rule });
     Analyzer::with_rules(rules.cloned().collect()).execute_and_check(plan, state.config_options(), |_, _| {})
+}
+
+fn lift_rule(aggregated: Vec<TableReference>) -> Arc<dyn AnalyzerRule + Send + Sync> {
+    let tables = Tables { table_of: scanned_table, aggregated };
+    rule::analyzer(LIFT_RULE, move |plan, config| lift_subqueries(plan, config, &tables))
 }
 
 fn base(omitted_rules: &[&str]) -> SessionState {
     let analyzer = vec![
         rule::analyzer("place_host_calls", place_calls),
-        rule::analyzer("lift_subqueries", |plan, config| lift_subqueries(plan, config, scanned_table)),
+        lift_rule(Vec::new()),
         rule::analyzer("window_calls", window_calls),
         rule::analyzer("equal_values", equal_values),
         rule::analyzer("type_coercion", |plan, config| TypeCoercion::new().analyze(plan, config)),
@@ -123,6 +131,7 @@ fn base(omitted_rules: &[&str]) -> SessionState {
         physical.iter().position(|rule| rule.name() == "ProjectionPushdown").expect("DataFusion has this rule");
     physical.insert(pushdown + 1, rule::physical("missed_order", missed_order));
     physical.insert(0, rule::physical("UnionsInTurn", unions_in_turn));
+    physical.push(rule::physical("missing_sorts", |plan, _| with_missing_sorts(plan)));
     let mut logical = optimizer_rules();
     let rules_count = logical.len() + physical.len();
     logical.retain(|rule| !omitted_rules.contains(&rule.name()));

@@ -5,7 +5,7 @@ use crate::columns::extended;
 use crate::guard::{Tried, asked, both, only_where};
 use crate::node::{Apply, Kind, Parts};
 use crate::outer::{bound, from_inside, once, once_if_read, used};
-use crate::tables::TableOf;
+use crate::tables::Tables;
 use crate::unnest::{self, Asking, Numbers, has_fixed_rows};
 use arrow::datatypes::{Field, Schema};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
@@ -31,7 +31,7 @@ use std::sync::Arc;
 pub struct Lifter<'a> {
     config: &'a ConfigOptions,
     pub numbers: Numbers,
-    pub table_of: TableOf,
+    pub tables: &'a Tables,
     /// Whether sub-queries may become joins.
     pub unnest: bool,
 }
@@ -70,7 +70,7 @@ impl<'a> Place<'a> {
     }
 
     fn asking<'b>(&'b self, lifter: &'b Lifter<'_>) -> Asking<'b> {
-        Asking::new(self.input, self.guard.as_ref(), self.wanted, &lifter.numbers, lifter.table_of)
+        Asking::new(self.input, self.guard.as_ref(), self.wanted, &lifter.numbers, lifter.tables)
             .below(self.is_read_safely)
     }
 }
@@ -102,8 +102,8 @@ pub fn inside(condition: Expr, left: &DFSchema, right: &DFSchema) -> Result<Expr
 }
 
 impl<'a> Lifter<'a> {
-    pub fn new(config: &'a ConfigOptions, table_of: TableOf) -> Lifter<'a> {
-        Lifter { config, table_of, numbers: Numbers::default(), unnest: shortcuts(config).allows(Shortcut::Unnest) }
+    pub fn new(config: &'a ConfigOptions, tables: &'a Tables) -> Lifter<'a> {
+        Lifter { config, tables, numbers: Numbers::default(), unnest: shortcuts(config).allows(Shortcut::Unnest) }
     }
 
     /// `expr` without sub-queries that would have to run more than once.

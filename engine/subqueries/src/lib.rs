@@ -43,5 +43,5 @@ pub use outer::OuterRowExec;
 pub use planner::physical;
 pub use runs::InnerPlans;
 pub use shared::with_buffers;
-pub use tables::{TableOf, unique_keys};
+pub use tables::{TableOf, Tables, unique_keys};
 pub use unnest::PROMQL_NODE;

@@ -5,7 +5,7 @@ use crate::columns::narrowed;
 use crate::expression::{Asked, Lifter, Place, has, inside};
 use crate::node::{Apply, Kind};
 use crate::outer::{from_inside, from_outside, used};
-use crate::tables::TableOf;
+use crate::tables::Tables;
 use crate::unnest::{self, Asking, Reach};
 use crate::wanted;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
@@ -25,11 +25,11 @@ use semantics::rules::shared::SharedRows;
 use std::sync::Arc;
 use tree::stack::with_large_stack;
 
-pub fn lift_subqueries(plan: LogicalPlan, config: &ConfigOptions, table_of: TableOf) -> Result<LogicalPlan> {
+pub fn lift_subqueries(plan: LogicalPlan, config: &ConfigOptions, tables: &Tables) -> Result<LogicalPlan> {
     if !concerned(&plan)? {
         return Ok(plan);
     }
-    let lifted = Lifter::new(config, table_of).plan(plan)?;
+    let lifted = Lifter::new(config, tables).plan(plan)?;
     let mut left = None;
     lifted.apply_with_subqueries(|node| {
         node.apply_expressions(|expr| {
@@ -175,7 +175,7 @@ impl Lifter<'_> {
         match !self.unnest || question.is_asked_once(inner, input.schema())? {
             true => Ok(None),
             false => {
-                unnest::semi(&Asking::new(input, None, wanted, &self.numbers, self.table_of), question, inner, *negated)
+                unnest::semi(&Asking::new(input, None, wanted, &self.numbers, self.tables), question, inner, *negated)
             }
         }
     }
@@ -259,7 +259,7 @@ impl Lifter<'_> {
         // The optimizer will move a condition about the right side below the join, along with the select list that it reads.
         let mut moving = wanted.iter().filter(|it| wanted::reads_only(it, right.schema()));
         let may_move = moving.all(|it| expr_may(Rewrite::Move, it, right.schema()) && plan_may(Rewrite::Move, &right));
-        let asking = Asking::new(&left, None, wanted, &self.numbers, self.table_of);
+        let asking = Asking::new(&left, None, wanted, &self.numbers, self.tables);
         let asking = if is_lateral { asking.below(may_move) } else { asking.reaching(Reach::All) };
         let mut conditions = Vec::new();
         for (own, other) in join.on {

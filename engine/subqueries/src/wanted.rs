@@ -2,6 +2,7 @@
 //! down, and must not fail for an outer row that they drop.
 
 use crate::expression::has;
+use crate::tables::Tables;
 use crate::unnest::exchanged;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, DFSchema, JoinType};
@@ -42,13 +43,14 @@ pub fn of_input(node: &LogicalPlan, wanted: &[Expr], at: usize) -> Vec<Expr> {
 }
 
 /// `plan` with a condition about outer columns below what can fail in it, such as a cast in a view. `None`: it passes nothing of the kind.
-pub fn sunk(plan: &LogicalPlan, condition: &Expr) -> Option<LogicalPlan> {
+pub fn sunk(plan: &LogicalPlan, condition: &Expr, tables: &Tables) -> Option<LogicalPlan> {
     let passed =
         |at: usize| Some((at, of_input(plan, std::slice::from_ref(condition), at).pop().filter(Expr::contains_outer)?));
-    let (at, condition) =
-        (0..plan.inputs().len()).find_map(passed).filter(|_| !matches!(plan, LogicalPlan::Union(_)))?;
+    let (at, condition) = (0..plan.inputs().len())
+        .find_map(passed)
+        .filter(|_| !matches!(plan, LogicalPlan::Union(_)) && !tables.is_stored(plan))?;
     let input = plan.inputs()[at];
-    let input = match (sunk(input, &condition), input) {
+    let input = match (sunk(input, &condition, tables), input) {
         (Some(deeper), _) => deeper,
         (None, _) if node_may(Rewrite::Move, plan) => return None,
         (None, LogicalPlan::Filter(own)) => {

@@ -6,7 +6,7 @@ use super::grouping::{Grouping, invalid};
 use super::layout::Layout;
 use super::matching::{self, Match};
 use crate::context::{Aggregates, Relation, Scope};
-use crate::scans::references::name_of;
+use crate::scans::references::{name_of, reference};
 use crate::state::unsealed;
 use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Result, ScalarValue};
@@ -47,7 +47,10 @@ pub(crate) fn rewritten(
         return Ok(None);
     }
     let rewriter = Rewriter { values, ..Rewriter::new(state, scope)? };
-    let plan = rewriter.rewritten(unsealed(plan.clone(), state)?, Freshness::AsDeclared)?;
+    let source =
+        |it: &Arc<ContinuousDef>| reference(&RelationName::Id { id: it.source, reader: Reader::OwnerOf(it.view) });
+    let sources = rewriter.aggregates.all().values().map(source).collect();
+    let plan = rewriter.rewritten(unsealed(plan.clone(), state, sources)?, Freshness::AsDeclared)?;
     let windows = rewriter.windows.take();
     let sealed =
         (!windows.is_empty() || rewriter.reads_view.get()).then(|| seal_subqueries(plan, state.config_options()));

@@ -16,6 +16,7 @@ use crate::exchange::runtime_inputs::{KeyFilter, RuntimeInputs};
 use crate::exchange::shuffle::ExchangeInput;
 use crate::exchange::subquery_results;
 use crate::join::Join;
+use crate::rules::missed_order::with_missing_sorts;
 use bytes::Bytes;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
@@ -67,7 +68,7 @@ fn cut(plan: Plan, bare: Option<String>, scope: &Scope, options: &ConfigOptions)
     let plan = match whole(&plan).filter(|_| cutter.bare.is_none()) {
         Some(shards) => cutter.gather(plan, &shards, false, "")?,
         // Had the statement asked for an order, the plan would end in a merge.
-        None => cutter.placed(plan)?,
+        None => with_missing_sorts(cutter.placed(plan)?)?,
     };
     scans_declare_no_hash(plan.as_ref())?;
     check_plan_tree_sanity(&plan, &options.optimizer)?;

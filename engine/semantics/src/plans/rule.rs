@@ -20,9 +20,12 @@ use std::sync::Arc;
 pub type LogicalRule = Arc<dyn OptimizerRule + Send + Sync>;
 type Rewritten = Result<Transformed<LogicalPlan>>;
 /// A rule that walks the whole plan itself.
-type Pass<P> = fn(P, &ConfigOptions) -> Result<P>;
+type Pass = fn(Plan, &ConfigOptions) -> Result<Plan>;
 
-pub fn analyzer(name: &str, apply: Pass<LogicalPlan>) -> Arc<dyn AnalyzerRule + Send + Sync> {
+pub fn analyzer(
+    name: &str,
+    apply: impl Fn(LogicalPlan, &ConfigOptions) -> Result<LogicalPlan> + Send + Sync + 'static,
+) -> Arc<dyn AnalyzerRule + Send + Sync> {
     Arc::new(Rule { name: name.to_owned(), order: None, apply })
 }
 
@@ -44,7 +47,7 @@ pub fn around(
     logical(inner.name(), inner.apply_order(), move |plan, config| apply(&kept, plan, config))
 }
 
-pub fn physical(name: &str, apply: Pass<Plan>) -> Arc<dyn PhysicalOptimizerRule + Send + Sync> {
+pub fn physical(name: &str, apply: Pass) -> Arc<dyn PhysicalOptimizerRule + Send + Sync> {
     Arc::new(Rule { name: name.to_owned(), order: None, apply })
 }
 
@@ -60,7 +63,7 @@ impl<F> fmt::Debug for Rule<F> {
     }
 }
 
-impl AnalyzerRule for Rule<Pass<LogicalPlan>> {
+impl<F: Fn(LogicalPlan, &ConfigOptions) -> Result<LogicalPlan>> AnalyzerRule for Rule<F> {
     fn name(&self) -> &str {
         &self.name
     }
@@ -92,7 +95,7 @@ impl<F: Fn(LogicalPlan, &dyn OptimizerConfig) -> Rewritten> OptimizerRule for Ru
     }
 }
 
-impl PhysicalOptimizerRule for Rule<Pass<Plan>> {
+impl PhysicalOptimizerRule for Rule<Pass> {
     fn name(&self) -> &str {
         &self.name
     }

@@ -7,7 +7,7 @@
 use super::{Numbers, Pulled, fills_gaps};
 use crate::guard::only_where;
 use crate::outer::{from_outside, refers};
-use crate::tables::TableOf;
+use crate::tables::Tables;
 use crate::wanted::{reads_only, sunk};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, DFSchema, JoinType, NullEquality, Result};
@@ -45,7 +45,7 @@ pub struct Asking<'a> {
     /// Nor do rows that fail one of these conditions, which drop them later.
     wanted: &'a [Expr],
     pub numbers: &'a Numbers,
-    pub table_of: TableOf,
+    pub tables: &'a Tables,
     reach: Reach,
     /// Set if the inner side reads `rows` from a buffer. The join must then do so too.
     kept: Rc<OnceCell<SharedRows>>,
@@ -57,9 +57,9 @@ impl<'a> Asking<'a> {
         guard: Option<&'a Expr>,
         wanted: &'a [Expr],
         numbers: &'a Numbers,
-        table_of: TableOf,
+        tables: &'a Tables,
     ) -> Asking<'a> {
-        Asking { rows, guard, wanted, numbers, table_of, reach: Reach::Harmless, kept: Rc::default() }
+        Asking { rows, guard, wanted, numbers, tables, reach: Reach::Harmless, kept: Rc::default() }
     }
 
     pub fn schema(&self) -> &'a DFSchema {
@@ -83,7 +83,7 @@ impl<'a> Asking<'a> {
             let guards = self.reach != Reach::All
                 && refers(condition, self.schema())?
                 && expr_may(Rewrite::Move, condition, below.schema());
-            match guards.then(|| sunk(below, condition)).flatten() {
+            match guards.then(|| sunk(below, condition, self.tables)).flatten() {
                 Some(guarded) => input = Some(guarded),
                 None => staying.push(condition.clone()),
             }

@@ -68,7 +68,7 @@ pub fn looked_up(asking: &Asking, inner: &LogicalPlan, kind: Kind) -> Result<Opt
     let side = match &query.rows {
         Rows::Aggregated(aggregate) => aggregated(plan.clone(), &keys, aggregate, &relation)?,
         Rows::First(order) => first(plan.clone(), &keys, &query.outputs, order, &relation)?,
-        Rows::Only => only(plan.clone(), &keys, &query.outputs, &relation, asking.table_of)?,
+        Rows::Only => only(plan.clone(), &keys, &query.outputs, &relation, asking.tables.table_of)?,
     };
     let conditions = keys.iter().zip(&side.keys).map(|((_, own), key)| own.clone().eq(Expr::Column(key.clone())));
     let joined = asking.join(side.plan.clone(), conditions.collect(), kind)?;

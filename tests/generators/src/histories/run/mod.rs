@@ -77,7 +77,8 @@ impl Databases {
     fn run(&mut self, step: &Step) -> Vec<(Side, Outcome)> {
         let mut outcomes = Vec::<(Side, Outcome)>::new();
         for database in &mut self.0 {
-            let is_refused = outcomes.iter().all(|(_, outcome)| outcome.as_ref().is_err_and(is_refusal));
+            let is_refused =
+                outcomes.iter().all(|(_, outcome)| outcome.as_ref().is_err_and(|error| is_refusal(step.kind, error)));
             let is_only_ours = step.kind == Kind::Command && inline(&step.sql, Dialect::Postgres).is_empty();
             if database.side != Side::Postgres || outcomes.is_empty() || !(is_refused || is_only_ours) {
                 outcomes.push((database.side, database.run(step).map(|answer| comparable(step.kind, answer))));
@@ -111,7 +112,7 @@ fn judge(kind: Kind, outcomes: &[(Side, Outcome)]) -> Verdict {
     let ((reference, expected), others) = outcomes.split_last().expect("there is a database");
     let mut verdict = match expected {
         Ok(answer) => Verdict::Same { rows_count: answer.rows.len() },
-        Err(error) if is_refusal(error) => Verdict::Refused(error.clone()),
+        Err(error) if is_refusal(kind, error) => Verdict::Refused(error.clone()),
         Err(error) => Verdict::SameError(error.clone()),
     };
     for (side, found) in others {
@@ -152,7 +153,11 @@ fn code(outcome: &Outcome) -> &str {
 }
 
 /// PostgreSQL does not get what Seriatim refuses. That includes an upsert of a row that a view hides, which it allows before 15.20.
-fn is_refusal(error: &Error) -> bool {
+fn is_refusal(kind: Kind, error: &Error) -> bool {
+    // A continuous aggregate may be refused only when it is defined.
+    if kind != Kind::Command && error.message == "invalid continuous aggregate query" {
+        return false;
+    }
     error.code == "0A000" || (error.code == "55000" && error.message.starts_with("ON CONFLICT DO UPDATE"))
 }
 
