@@ -30,7 +30,7 @@ use facts::Facts;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
 use roles::without_oid;
-use service::Severity;
+use service::{Notice, Severity};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
@@ -360,6 +360,15 @@ pub fn check_setting(name: &str, value: &str) -> Result<()> {
 /// The name as `SHOW ALL` has it: `TimeZone`.
 pub fn spelled(name: &str) -> &str {
     definition(name).map_or(name, |definition| definition.name)
+}
+
+/// The warning for an unknown name with our prefix. Like any name with a dot, it can be set.
+pub fn misspelled(name: &str) -> Option<Notice> {
+    let (prefix, _) = name.split_once('.')?;
+    (prefix.eq_ignore_ascii_case("seriatim") && definition(name).is_none()).then(|| {
+        Notice::warning(SqlState::UNDEFINED_OBJECT, unknown(name).message)
+            .hint("It has no effect. SHOW ALL lists the settings.")
+    })
 }
 
 /// Whether only superusers may set it.

@@ -65,3 +65,15 @@ async fn an_ignored_clause_warns_whenever_it_runs() {
         assert_eq!(warnings(), ["OR IGNORE is ignored"], "{sql}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_misspelled_setting_gives_a_warning() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for (name, expected) in [("seriatim.disable_shortcut", 1), ("seriatim.disable_shortcuts", 0), ("app.tenant", 0)] {
+        for sql in ["SET ? = 'all'", "SELECT set_config('?', 'all', false)", "ALTER DATABASE postgres SET ? = 'all'"] {
+            session.run(&sql.replace('?', name)).await;
+            assert_eq!(session.take_notices().len(), expected, "{sql}: {name}");
+        }
+    }
+}

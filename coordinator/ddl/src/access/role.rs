@@ -210,6 +210,9 @@ pub(crate) async fn store_setting(
         check_settable(name, is_superuser)?;
         if let Some(value) = &value {
             check_default(session, name, value)?;
+            if let Some(warning) = settings::misspelled(name) {
+                session.notice(warning);
+            }
         }
         session
             .change(CatalogChange::SetSetting { scope: scope.clone(), name: name.clone(), value: value.clone() })

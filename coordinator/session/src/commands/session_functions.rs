@@ -24,7 +24,7 @@ pub async fn call(
     args: &Arguments,
 ) -> Result<Option<Vec<Row>>> {
     let row = match args.function.implementation {
-        "set_config" => set_config(txn, nesting, args).await?,
+        "set_config" => set_config(txn, client, nesting, args).await?,
         "pg_reload_conf" => reload(server, txn, client).await?,
         "pg_stat_statements_reset" => reset_statistics(server, txn, args).await?,
         "pg_sleep" | "pg_sleep_for" => {
@@ -55,10 +55,18 @@ pub async fn call(
 }
 
 /// As SET, with its checks. NULL resets the setting.
-async fn set_config(txn: &mut TransactionState, nesting: &Nesting, args: &Arguments) -> Result<Row> {
+async fn set_config(
+    txn: &mut TransactionState,
+    client: &mut Client,
+    nesting: &Nesting,
+    args: &Arguments,
+) -> Result<Row> {
     let name = args.text("setting_name").unwrap_or_default().to_lowercase();
     let value = args.text("new_value").map(str::to_owned);
     setting_statements::assign(txn, nesting, &name, value, args.bool("is_local", false)).await?;
+    if let Some(warning) = settings::misspelled(&name) {
+        client.notice(txn, warning);
+    }
     // A custom setting that was reset has no value to show.
     Ok(vec![Value::text(txn.variables_now().show(&name).unwrap_or_default())])
 }

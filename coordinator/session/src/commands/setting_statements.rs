@@ -20,6 +20,11 @@ pub async fn set(
         let message = "SET LOCAL can only be used in transaction blocks";
         client.notice(txn, Notice::warning(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
     }
+    if let VariableSetStmt::Set { name, .. } = change
+        && let Some(warning) = settings::misspelled(name)
+    {
+        client.notice(txn, warning);
+    }
     match change {
         VariableSetStmt::Set { name, value } => assign(txn, nesting, name, Some(value.clone()), is_local).await,
         VariableSetStmt::FromCurrent(name) => {
