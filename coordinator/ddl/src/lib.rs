@@ -56,7 +56,7 @@ mod validation;
 mod view;
 
 pub use caller::Caller;
-pub use column::column_domain::default as domain_default;
+pub use column::column_domain::{copied_checks as domain_checks, default as domain_default};
 pub use context::{Commits, Context, Refresh, Server, Upkeep};
 pub use database::schema_and_owner;
 pub use errors::{no_relation, not_changeable, unchangeable_chunk};

@@ -68,7 +68,7 @@ pub fn default(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -> 
     rules(catalog, of(catalog, table, column))?.default.clone()
 }
 
-/// Those of the table's checks that the column has from its domain.
+/// Those of the table's checks that the column has from its domain, in the order of their names in the domain.
 pub fn copied_checks<'a>(catalog: &CatalogState, table: &'a TableDef, column: &ColumnDef) -> Vec<&'a CheckDef> {
     let Some(domain) = of(catalog, table, column) else { return Vec::new() };
     let Some(def) = rules(catalog, Some(domain)) else {
@@ -76,7 +76,9 @@ pub fn copied_checks<'a>(catalog: &CatalogState, table: &'a TableDef, column: &C
     };
     let mut left = table.checks.iter().collect::<Vec<_>>();
     let copy = |original| left.iter().rposition(|check| is_copy(check, original, column.id)).map(|at| left.remove(at));
-    def.checks.iter().filter_map(copy).collect()
+    let mut originals = def.checks.iter().collect::<Vec<_>>();
+    originals.sort_by_key(|check| &check.name);
+    originals.into_iter().filter_map(copy).collect()
 }
 
 fn is_copy(check: &CheckDef, original: &CheckDef, column: ColumnId) -> bool {

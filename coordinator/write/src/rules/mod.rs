@@ -35,6 +35,8 @@ pub struct RowRules {
     /// With the places of the columns.
     computed: Option<(Vec<usize>, RowExpressions)>,
     checks: Option<RowExpressions>,
+    /// The oids of the checks that come from domains, column by column.
+    domain_checks: Vec<u32>,
     /// If there are any, rows pass these, and the table itself has only its statement triggers.
     partitions: Option<Arc<PartitionRules>>,
     pending: Arc<Mutex<PendingKeys>>,
@@ -123,6 +125,13 @@ impl RowRules {
             true => None,
             false => Some(RowExpressions::of_table(session, table, &conditions).await?),
         };
+        let catalog = session.catalog().await;
+        let domain_checks = table
+            .columns
+            .iter()
+            .flat_map(|column| ddl::domain_checks(&catalog, table, column))
+            .map(|check| check.oid)
+            .collect();
         Ok(RowRules {
             table: Arc::clone(table),
             event: event.clone(),
@@ -131,6 +140,7 @@ impl RowRules {
             context: session.times()?,
             computed,
             checks,
+            domain_checks,
             partitions: None,
             pending: Arc::clone(&session.state().pending_keys),
             fired: Arc::clone(&session.state().fired),
@@ -273,12 +283,16 @@ impl RowRules {
             (0..outcome.len()).find(|row| outcome.is_valid(*row) && !outcome.value(*row))
         };
         let failing = outcomes.iter().zip(&self.table.checks);
-        let failing = failing.filter_map(|(outcome, check)| Some((fails(outcome)?, &check.name)));
-        // PostgreSQL looks at the constraints of a row in the order of their names.
+        let failing = failing.filter_map(|(outcome, check)| {
+            let (row, turn) = (fails(outcome)?, self.domain_checks.iter().position(|oid| *oid == check.oid));
+            Some((row, turn.is_none(), turn, &check.name))
+        });
+        // PostgreSQL checks a row's domains first, then NOT NULL, and then the table's own constraints in the order of their names.
         match failing.min() {
             None => Ok(()),
-            Some((row, check)) => {
-                check_nulls(&self.table, |place| rows.column(place).slice(0, row + 1).logical_null_count() > 0)?;
+            Some((row, is_own, _, check)) => {
+                let rows_count = row + usize::from(is_own);
+                check_nulls(&self.table, |place| rows.column(place).slice(0, rows_count).logical_null_count() > 0)?;
                 let TableDef { schema, name: table, .. } = &*self.table;
                 let text = format!("new row for relation \"{table}\" violates check constraint \"{check}\"");
                 Err(Error::new(SqlState::CHECK_VIOLATION, text).constraint(check).of_table(schema, table, None))
