@@ -105,11 +105,14 @@ fn hidden(text: &str, depth: usize) -> Option<String> {
     (copied > 0).then_some(shown)
 }
 
-/// Whether a literal is a piece of a statement into which `format` or `||` is about to put a password.
+/// Whether a literal is a piece of a statement into which `format`, `concat` or `||` is about to put a password.
 fn awaits_password(literal: &str, next: Option<&Token>) -> bool {
     let literal = literal.to_ascii_lowercase();
-    let mut rests = literal.split("password ").skip(1).map(|rest| rest.trim_start_matches([' ', '\'']));
-    rests.any(|rest| rest.starts_with('%') || (rest.is_empty() && next.is_some_and(|next| next.is("||"))))
+    let rests = literal.split(WORD).skip(1).filter(|rest| rest.starts_with(char::is_whitespace));
+    let is_continued = next.is_some_and(|next| next.is_any(&["||", ","]));
+    rests
+        .map(|rest| rest.trim_start().trim_start_matches([' ', '\'']))
+        .any(|rest| rest.starts_with('%') || (rest.is_empty() && is_continued))
 }
 
 /// Whether the tokens before a literal announce a password.
@@ -172,6 +175,8 @@ mod tests {
                 "EXECUTE 'ALTER ROLE a PASSWORD ' || quote_literal('x')",
                 "EXECUTE 'ALTER ROLE a PASSWORD ' || quote_literal('********')",
             ),
+            ("format('ALTER ROLE a PASSWORD\n%L', 'x')", "format('ALTER ROLE a PASSWORD\n%L', '********')"),
+            ("concat('ALTER ROLE a PASSWORD ', f('x'))", "concat('ALTER ROLE a PASSWORD ', f('********'))"),
             ("SELECT f(password => U&'x') /*", "SELECT f(password => '********') /*"),
             ("ALTER ROLE é PASSWORD 'é' VALID UNTIL 'é'", "ALTER ROLE é PASSWORD '********' VALID UNTIL 'é'"),
         ] {
