@@ -30,7 +30,7 @@ fn kind(statement: &Statement) -> Kind {
         Statement::Select(_)
         | Statement::Copy(_)
         | Statement::Call(_)
-        | Statement::Do(_)
+        | Statement::Do { .. }
         | Statement::Explain(_)
         | Statement::Transaction(_)
         | Statement::Lock(_)

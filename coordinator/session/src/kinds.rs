@@ -24,7 +24,11 @@ pub fn reads(statement: &Statement) -> bool {
 
 /// Whether it fixes the snapshot of a transaction above READ COMMITTED, even where it does not count as reading.
 pub fn fixes_snapshot(statement: &Statement) -> bool {
-    matches!(statement, Statement::Ddl(_) | Statement::Prepare(_))
+    match statement {
+        Statement::Ddl(_) | Statement::Do { .. } | Statement::Prepare(_) | Statement::Deallocate(_) => true,
+        Statement::Maintenance(maintenance) => maintenance.tag != "CHECKPOINT",
+        _ => false,
+    }
 }
 
 /// In PostgreSQL, every definition reads. The others stay exempt, because earlier releases accepted SET TRANSACTION after them.

@@ -33,6 +33,7 @@ const MISTAKES: &[&str] = &[
     "CREATE FUNCTION f() RETURNS int LANGUAGE sql STABLE ^VOLATILE AS 'SELECT 1'",
     "CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ BEGIN ^EXIT; END $$",
     "CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS 'BEGIN IF true THEN END ^LOOP; END'",
+    "DO $$ BEGIN IF true THEN NULL; END^; $$",
 ];
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

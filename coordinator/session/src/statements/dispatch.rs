@@ -154,7 +154,7 @@ async fn execute_utility(session: &mut Session, statement: &Statement) -> Result
         }
         Statement::Lock(lock) => lock_table::run(txn, nesting, lock).await,
         Statement::Copy(copy) => Box::pin(copy::run(session, copy)).await,
-        Statement::Do(block) => Box::pin(procedure::run(session, block)).await,
+        Statement::Do { body, body_location } => Box::pin(procedure::run(session, body, *body_location)).await,
         Statement::ConstraintsSet { names, deferred } => {
             let names =
                 names.as_ref().map(|names| names.iter().map(QualifiedName::schema_and_name).collect::<Vec<_>>());

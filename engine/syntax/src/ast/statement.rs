@@ -17,7 +17,10 @@ pub enum Statement {
     Copy(Box<CopyStmt>),
     Call(Box<FuncCall>),
     /// The text of a block of PL/pgSQL.
-    Do(String),
+    Do {
+        body: String,
+        body_location: Location,
+    },
     Explain(ExplainStmt),
     Transaction(TransactionStmt),
     Lock(LockStmt),

@@ -3,7 +3,7 @@
 use super::Parser;
 use crate::ast::{CreateStmt, DdlStmt, Ident, Location, QualifiedName, RangeVar, SelectClause, SelectInto, Statement};
 use crate::diagnosis::syntax_error;
-use crate::lexer::Kind;
+use crate::lexer::{Kind, Token};
 use proto::{Error, Result};
 use std::str::FromStr;
 
@@ -124,6 +124,13 @@ pub(super) fn set_once<T>(option: &mut Option<T>, value: T, location: Location) 
 
 pub(super) fn redundant_option(location: Location) -> Error {
     location.mark(syntax_error("conflicting or redundant options"))
+}
+
+/// Where the content of a string begins. A string with escapes has no such place, because they shift what follows them.
+pub(super) fn content_location(string: &Token, content: &str) -> Location {
+    let quote_bytes = string.text.len().saturating_sub(content.len()) / 2;
+    let is_verbatim = string.text.as_bytes()[quote_bytes..].starts_with(content.as_bytes());
+    if is_verbatim { Location::at(string.start + quote_bytes) } else { Location::default() }
 }
 
 #[cfg(test)]

@@ -71,7 +71,7 @@ impl BlockParser<'_> {
     }
 
     fn expect(&mut self, phrase: &str) -> Result<()> {
-        self.cursor.require(phrase).map_err(|_| self.unexpected())
+        phrase.split(' ').try_for_each(|word| self.cursor.require(word)).map_err(|_| self.unexpected())
     }
 
     fn end(&mut self) -> Result<()> {

@@ -37,15 +37,16 @@ use proto::Result;
 use run::Run;
 use service::Outcome;
 use std::sync::Arc;
-use syntax::plpgsql::parse_block;
+use syntax::ast::Location;
+use syntax::plpgsql::parse_block_at;
 use tree::stack::with_large_stack_async;
 
 /// `DO`.
 ///
 /// # Errors
 /// Those of the block and of its statements.
-pub async fn run(session: &mut Session, block: &str) -> Result<Outcome> {
-    let body = Compiled::new(compile::anonymous(&parse_block(block)?));
+pub async fn run(session: &mut Session, block: &str, start: Location) -> Result<Outcome> {
+    let body = Compiled::new(compile::anonymous(&parse_block_at(block, start)?));
     session.nesting.begin_procedure(&mut session.txn).await;
     let (run, is_nested) = (Run::new(&body, Vec::new())?, session.nesting.procedures_depth > 0);
     if is_nested {

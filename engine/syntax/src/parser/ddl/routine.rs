@@ -5,7 +5,7 @@ use crate::ast::{
     Location, ObjectWithArgs, TriggerActionTime, TriggerEvent, TriggerTransition,
 };
 use crate::parser::Parser;
-use crate::parser::statement::{redundant_option, set_once};
+use crate::parser::statement::{content_location, redundant_option, set_once};
 use proto::{Error, Result, SqlState};
 use std::mem::discriminant;
 
@@ -18,10 +18,7 @@ impl Parser<'_> {
             let location = self.location();
             if self.eat("AS") {
                 let (token, text) = (*self.peek(), self.text()?);
-                let quote_bytes = (token.text.len() - text.len()) / 2;
-                if token.text.as_bytes()[quote_bytes..].starts_with(text.as_bytes()) {
-                    body_location = Location::at(token.start + quote_bytes);
-                }
+                body_location = content_location(&token, &text);
                 set_once(&mut body, text, location)?;
             } else if self.eat("LANGUAGE") {
                 set_once(&mut language, self.ident()?, location)?;

@@ -7,7 +7,7 @@ mod setting;
 mod transaction;
 
 use super::Parser;
-use super::statement::set_once;
+use super::statement::{content_location, set_once};
 use crate::ast::{
     ChannelStmt, DeclareCursorStmt, DefElem, DiscardMode, ExecuteStmt, ExplainStmt, FetchDirection, FuncCall, Ident,
     PrepareStmt, Statement,
@@ -35,7 +35,7 @@ impl Parser<'_> {
             () if self.eat_any(EXPLAIN) => self.explain()?,
             () if self.eat("PREPARE") => self.prepare()?,
             () if self.eat_any(&["EXECUTE", "EXEC"]) => self.execute()?,
-            () if self.eat_any(&["DEALLOCATE PREPARE", "DEALLOCATE"]) => Statement::Deallocate(self.name_or_all()?),
+            () if self.eat_before_name("DEALLOCATE", "PREPARE") => Statement::Deallocate(self.name_or_all()?),
             () if self.eat("DECLARE") => self.declare_cursor()?,
             () if self.eat("FETCH") => self.fetch_rows(false)?,
             () if self.eat("MOVE") => self.fetch_rows(true)?,
@@ -62,15 +62,27 @@ impl Parser<'_> {
         Ok(Statement::Call(Box::new(call)))
     }
 
+    /// Reads a keyword and the optional word after it. At the end of the statement, that word is a name and stays.
+    fn eat_before_name(&mut self, keyword: &str, optional: &str) -> bool {
+        let is_next = self.eat(keyword);
+        if is_next && self.eat(optional) && self.is_at_end() {
+            self.next -= 1;
+        }
+        is_next
+    }
+
     fn do_block(&mut self) -> Result<Statement> {
         let (mut is_plpgsql, mut block) = (true, None);
         while !self.is_at_end() {
             match self.after("LANGUAGE", Self::ident)? {
                 Some(language) => is_plpgsql = language.value == "plpgsql",
-                None => block = Some(self.string()?),
+                None => {
+                    let (token, body) = (*self.peek(), self.string()?);
+                    block = Some(Statement::Do { body_location: content_location(&token, &body), body });
+                }
             }
         }
-        block.filter(|_| is_plpgsql).map_or_else(|| self.stop(), |block| Ok(Statement::Do(block)))
+        block.filter(|_| is_plpgsql).map_or_else(|| self.stop(), Ok)
     }
 
     fn explain(&mut self) -> Result<Statement> {
@@ -104,7 +116,7 @@ impl Parser<'_> {
     /// That of EXPLAIN or PREPARE. As an extension, most statements can be prepared.
     fn inner_statement(&mut self) -> Result<Box<Statement>> {
         match if self.sees_preparable() { self.preparable()? } else { self.nested(Self::statement)? } {
-            Statement::Copy(_) | Statement::Do(_) | Statement::Fetch { .. } | Statement::Backup(_) => self.stop(),
+            Statement::Copy(_) | Statement::Do { .. } | Statement::Fetch { .. } | Statement::Backup(_) => self.stop(),
             statement => Ok(Box::new(statement)),
         }
     }

@@ -20,13 +20,13 @@ impl Parser<'_> {
             () if self.eat("ABORT") => TransactionStmt::Rollback { chain: self.and_chain() },
             () if self.eat("ROLLBACK") => {
                 let chain = self.and_chain();
-                match self.eat_any(&["TO SAVEPOINT", "TO"]) {
+                match self.eat_before_name("TO", "SAVEPOINT") {
                     true => TransactionStmt::RollbackTo(self.ident()?),
                     false => TransactionStmt::Rollback { chain },
                 }
             }
             () if self.eat("SAVEPOINT") => TransactionStmt::Savepoint(self.ident()?),
-            () if self.eat_any(&["RELEASE SAVEPOINT", "RELEASE"]) => TransactionStmt::Release(self.ident()?),
+            () if self.eat_before_name("RELEASE", "SAVEPOINT") => TransactionStmt::Release(self.ident()?),
             () => return Ok(None),
         }))
     }
