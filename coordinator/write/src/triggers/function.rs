@@ -14,6 +14,10 @@ use futures::future::BoxFuture;
 use lowering::Surroundings;
 use proto::Result;
 use std::sync::Arc;
+use syntax::lexer::{Kind, Lexer};
+
+/// How deep strings within strings are searched for statements that `EXECUTE` may run.
+const STRINGS_DEPTH_MAX: usize = 4;
 
 pub type Records = [ColumnarValue; 2];
 /// The rows for which WHEN is true; `None` without a condition.
@@ -67,15 +71,14 @@ impl RowFunction {
 
     /// Whether, by its text, it would see in PostgreSQL what its statement has done to the rows before this one.
     pub fn sees_earlier_rows(&self) -> bool {
-        let (body, table) = (self.function.body.to_lowercase().replace('"', ""), self.table.name.to_lowercase());
-        let words =
-            body.split(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | '.')).filter(|word| !word.is_empty());
-        let names_table = |(before, word): (&str, &str)| {
-            ["from", "join", "update", "using"].contains(&before) && word.rsplit('.').next() == Some(&table)
-        };
-        self.body.needs_session()
-            && self.function.volatility == 'v'
-            && words.clone().zip(words.skip(1)).any(names_table)
+        if !self.body.needs_session() || self.function.volatility != 'v' {
+            return false;
+        }
+        let mut words = Vec::new();
+        add_words(&self.function.body, STRINGS_DEPTH_MAX, &mut words);
+        words
+            .windows(2)
+            .any(|pair| ["from", "join", "update", "using", "only"].contains(&&*pair[0]) && pair[1] == self.table.name)
     }
 
     /// NEW and OLD.
@@ -150,4 +153,18 @@ fn unchanged([new, old]: &Records, rows: &Changes) -> Result<ArrayRef> {
 pub(super) fn as_rows(records: &ArrayRef, rows: &RecordBatch) -> Result<RecordBatch> {
     let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(records.len()));
     RecordBatch::try_new_with_options(rows.schema(), records.as_struct().columns().to_vec(), &options).map_err(internal)
+}
+
+/// Adds the keywords and names of a text and of the strings in it. Of a qualified name, only the last part stays.
+fn add_words(text: &str, depth: usize, words: &mut Vec<String>) {
+    for token in Lexer::new(text) {
+        match token.kind {
+            Kind::Word | Kind::QuotedName => words.extend(token.value()),
+            Kind::Punctuation if token.is(".") => drop(words.pop()),
+            Kind::String if depth > 0 => add_words(&token.value().unwrap_or_default(), depth - 1, words),
+            // A piece of a statement may begin with the quote that closes a string of the piece before.
+            Kind::Unterminated if depth > 0 => add_words(&token.text[1..], depth - 1, words),
+            _ => {}
+        }
+    }
 }
