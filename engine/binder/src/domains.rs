@@ -8,7 +8,7 @@ use crate::{Binder, Domain, Environment};
 use proto::{ColumnId, Error, Result, SqlState};
 use syntax::ast::{SelectStmt, TypeName};
 use tree::{ColumnRef, Comparison, DomainRef, Expr, ExprKind, Query, Stored, StoredColumn, Test, Volatility};
-use types::PgType;
+use types::{DIMENSIONS_MAX, PgType};
 
 /// A larger value is not copied, because nested casts would grow exponentially.
 const COPIED_PARTS_MAX: usize = 2000;
@@ -80,8 +80,9 @@ impl DomainType {
     }
 }
 
+/// A type may be written with any number of bounds, but no value has more dimensions than the limit.
 pub(crate) fn array_of(element: &PgType, dimensions: usize) -> PgType {
-    (0..dimensions).fold(element.clone(), |ty, _| PgType::Array(Box::new(ty)))
+    (0..dimensions.min(DIMENSIONS_MAX)).fold(element.clone(), |ty, _| PgType::Array(Box::new(ty)))
 }
 
 impl Binder<'_> {

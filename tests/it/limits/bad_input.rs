@@ -57,6 +57,8 @@ async fn a_deep_or_long_expression_does_not_bring_the_server_down() {
         format!("SELECT 1 WHERE {} 1 = 1", "NOT ".repeat(5000)),
         format!("SELECT {}1{}", "CASE WHEN true THEN ".repeat(5000), " END".repeat(5000)),
         format!("{}SELECT 1{}", "SELECT * FROM (".repeat(2000), ") s".repeat(2000)),
+        format!("SELECT {}1{}", "(SELECT ".repeat(60), ")".repeat(60)),
+        format!("SELECT NULL::int{}", "[]".repeat(60)),
         format!("SELECT 1{}", " UNION ALL SELECT 1".repeat(5000)),
         format!("SELECT 1 IN ({}1)", "2,".repeat(50_000)),
     ];

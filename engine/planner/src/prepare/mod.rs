@@ -1,8 +1,10 @@
 //! Binding and lowering.
 //!
 //! The `planner` calls both, and answers the binder's `lookups`. `promql` finds the table of samples, and `output` describes the result.
+//! `nesting` refuses a plan whose subqueries are too deep.
 
 mod lookups;
+mod nesting;
 mod output;
 mod planner;
 mod promql;

@@ -1,6 +1,7 @@
 //! From a statement to a logical plan. The [`Planner`] is the binder's catalog (`lookups`), and gives lowering the plan of each relation.
 //! A view is bound and lowered by itself, once for each statement that reads it.
 
+use super::nesting::check_nesting;
 use super::output::{OutputColumn, output_columns};
 use crate::bindable::Bindable;
 use crate::context::{Relation, Scope};
@@ -169,6 +170,7 @@ impl<'a> Planner<'a> {
         let outer = self.defines_aggregate.replace(self.is_of_aggregate(&bound.query));
         let plan = lower(&bound.query, self, self.state.config_options()).map_err(from_datafusion)?;
         self.defines_aggregate.set(outer);
+        check_nesting(&plan, 0).map_err(from_datafusion)?;
         // The bounds of a series are computed as it is lowered, also from `now()`.
         if bound.reads_clock || (holds_rows(&plan) && calls_stable(&bound.query)) {
             self.reads_clock.set(true);
