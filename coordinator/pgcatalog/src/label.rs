@@ -1,7 +1,7 @@
 //! What makes a table a hypertable, as a text. `pg_dump` writes it as `SECURITY LABEL FOR seriatim ON TABLE …`, right behind
 //! the table's definition and before its rows; whoever restores the dump gets a hypertable again.
 
-use definitions::{Hypertable, Partitioning, TableDef};
+use definitions::{DimensionKind, Hypertable, TableDef};
 use proto::{Error, Result, SqlState};
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ pub struct HypertableLabel {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub space: Option<(String, u16)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub further: Vec<(String, Partitioning)>,
+    pub further: Vec<(String, DimensionKind)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compression: Option<CompressionLabel>,
 }

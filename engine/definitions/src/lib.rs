@@ -39,7 +39,7 @@ pub use date_parsing::DateParsingContext;
 pub use demand::Demand;
 pub use settings::{AggregateUse, Settings, Shuffling};
 pub use table::{
-    ColumnDef, ColumnSource, Compression, Dimension, ForeignKeyDef, Hypertable, KeyDef, KeyKind, Ordering,
-    Partitioning, ReferenceAction, SpaceDimension, TableDef,
+    ColumnDef, ColumnSource, Compression, Dimension, DimensionKind, ForeignKeyDef, Hypertable, KeyDef, KeyKind,
+    Ordering, ReferenceAction, SpaceDimension, TableDef,
 };
 pub use trigger::{Firing, TriggerDef};

@@ -133,16 +133,16 @@ impl Hypertable {
 
     /// All dimensions, in the order of their numbers.
     pub fn declared(&self) -> impl Iterator<Item = Dimension> {
-        let time = Dimension { column: self.time_column, partitioning: Partitioning::Range(self.slicing.width()) };
+        let time = Dimension { column: self.time_column, partitioning: DimensionKind::Range(self.slicing.width()) };
         let hashed = |space: &SpaceDimension| Dimension {
             column: space.column,
-            partitioning: Partitioning::Hash(space.hash_slices),
+            partitioning: DimensionKind::Hash(space.hash_slices),
         };
         [time].into_iter().chain(self.space.as_ref().map(hashed)).chain(self.further.iter().copied())
     }
 
     /// `None` for a column that is no dimension.
-    pub fn partitioning_of(&self, column: ColumnId) -> Option<Partitioning> {
+    pub fn dimension_kind_of(&self, column: ColumnId) -> Option<DimensionKind> {
         self.declared().find(|dimension| dimension.column == column).map(|dimension| dimension.partitioning)
     }
 
@@ -155,11 +155,11 @@ impl Hypertable {
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Dimension {
     pub column: ColumnId,
-    pub partitioning: Partitioning,
+    pub partitioning: DimensionKind,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub enum Partitioning {
+pub enum DimensionKind {
     /// Into slices of this width.
     Range(i64),
     /// Into so many hash slices.

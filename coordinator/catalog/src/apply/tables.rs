@@ -265,7 +265,7 @@ impl CatalogState {
         let table = self.existing_table(id)?;
         let of_table = table.column_by_id(column).ok_or_else(|| errors::changed_meanwhile("the table"))?;
         if let Some(hypertable) = &table.hypertable {
-            if hypertable.partitioning_of(column).is_some() {
+            if hypertable.dimension_kind_of(column).is_some() {
                 let text = format!("cannot drop column named in partition key: \"{}\"", of_table.name);
                 return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, text));
             }

@@ -163,8 +163,8 @@ pub async fn change_column(
             if table.primary_key().is_some_and(|key| key.columns.contains(&column.id)) {
                 return Err(invalid_table(format!("column \"{name}\" is in a primary key")));
             }
-            let partitioning = table.hypertable.as_ref().and_then(|hypertable| hypertable.partitioning_of(column.id));
-            if matches!(partitioning, Some(definitions::Partitioning::Range(_))) {
+            let partitioning = table.hypertable.as_ref().and_then(|hypertable| hypertable.dimension_kind_of(column.id));
+            if matches!(partitioning, Some(definitions::DimensionKind::Range(_))) {
                 let text = "cannot drop not-null constraint from a time-partitioned column";
                 return Err(Error::new(SqlState::NOT_NULL_TIME_COLUMN, text));
             }

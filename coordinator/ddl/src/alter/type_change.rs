@@ -265,8 +265,8 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
         }
     }
     let Some(hypertable) = &table.hypertable else { return Ok(()) };
-    let partitioning = hypertable.partitioning_of(column.id);
-    if matches!(partitioning, Some(definitions::Partitioning::Hash(_))) {
+    let partitioning = hypertable.dimension_kind_of(column.id);
+    if matches!(partitioning, Some(definitions::DimensionKind::Hash(_))) {
         return Err(Error::new(SqlState::new("TS101"), "cannot change the type of a hash-partitioned column"));
     }
     let same_axis = (is_whole(ty) && is_whole(&column.ty)) || (is_time(ty) && is_time(&column.ty));

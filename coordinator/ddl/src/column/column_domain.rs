@@ -5,7 +5,7 @@ use crate::constraint::checks;
 use crate::{Context, validation};
 use binder::Violation;
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, DomainDef};
-use definitions::{CheckDef, ColumnDef, ColumnDomain, ColumnSource, Partitioning, TableDef};
+use definitions::{CheckDef, ColumnDef, ColumnDomain, ColumnSource, DimensionKind, TableDef};
 use proto::{ColumnId, Error, Result, TableId};
 use tree::{Constant, DomainRef, Expr, ExprKind, Stored};
 
@@ -113,9 +113,9 @@ pub async fn remove(session: &mut dyn Context, table: &TableDef, column: &Column
     }
     let mut alteration = ColumnAlteration { domain: Some(ColumnDomain::None), ..ColumnAlteration::default() };
     if let Some(def) = rules(&catalog, Some(domain)) {
-        let partitioning = table.hypertable.as_ref().and_then(|hypertable| hypertable.partitioning_of(column.id));
+        let partitioning = table.hypertable.as_ref().and_then(|hypertable| hypertable.dimension_kind_of(column.id));
         let is_required = is_required
-            || matches!(partitioning, Some(Partitioning::Range(_)))
+            || matches!(partitioning, Some(DimensionKind::Range(_)))
             || catalog
                 .tree(table.id)
                 .iter()

@@ -5,7 +5,7 @@ use crate::host::{Host, wait};
 use catalog::CatalogChange;
 use ddl::errors::{invalid_value, undefined_column, wrong_object};
 use ddl::{skip_or, width};
-use definitions::{ColumnDef, Dimension, Hypertable, Partitioning, SpaceDimension, TableDef};
+use definitions::{ColumnDef, Dimension, DimensionKind, Hypertable, SpaceDimension, TableDef};
 use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState, TimeSlicing};
 use service::Notice;
@@ -140,7 +140,7 @@ pub fn add_dimension(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
         _ => {}
     }
     let column = column(&table, asked.column)?;
-    let is_new = hypertable.partitioning_of(column.id).is_none();
+    let is_new = hypertable.dimension_kind_of(column.id).is_none();
     // Dimensions have no ids of their own here.
     let id = Value::Int(i64::from(hypertable.id) * 2);
     let row =
@@ -155,7 +155,7 @@ pub fn add_dimension(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
             let space = space_dimension(host, &table, &column.name, hash_slices, hypertable.data_nodes.len())?;
             return place_by(host, &table, Hypertable { space: Some(space), ..hypertable }).map(|()| vec![row]);
         }
-        Some(count) => Partitioning::Hash(checked_hash_slices(count)?),
+        Some(count) => DimensionKind::Hash(checked_hash_slices(count)?),
         None => {
             check_time_type(host, column)?;
             let width = asked.width(args, column)?.expect("an interval was given");
@@ -163,7 +163,7 @@ pub fn add_dimension(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
                 host.notice(not_null_notice(column));
                 wait(host.session.set_not_null(&table, column))?;
             }
-            Partitioning::Range(width)
+            DimensionKind::Range(width)
         }
     };
     let dimension = Dimension { column: column.id, partitioning };
@@ -202,7 +202,7 @@ pub fn set_chunk_time_interval(host: &mut Host<'_>, args: &Arguments) -> Result<
             table: table.id,
             slicing: TimeSlicing::new(width).expect("widths are positive"),
         },
-        false => further(&table, column, Partitioning::Range(width)),
+        false => further(&table, column, DimensionKind::Range(width)),
     })?;
     Ok(vec![void()])
 }
@@ -212,7 +212,7 @@ pub fn set_number_partitions(host: &mut Host<'_>, args: &Arguments) -> Result<Ve
     let hash_slices = checked_hash_slices(args.int("number_partitions")?.unwrap_or_default())?;
     let column = chosen(&table, &hypertable, args, Kind::Space)?;
     if hypertable.space.as_ref().is_none_or(|space| space.column != column.id) {
-        host.change(further(&table, column, Partitioning::Hash(hash_slices)))?;
+        host.change(further(&table, column, DimensionKind::Hash(hash_slices)))?;
         return Ok(vec![void()]);
     }
     if usize::from(hash_slices) < hypertable.data_nodes.len() {
@@ -222,7 +222,7 @@ pub fn set_number_partitions(host: &mut Host<'_>, args: &Arguments) -> Result<Ve
     Ok(vec![void()])
 }
 
-fn further(table: &TableDef, column: &ColumnDef, partitioning: Partitioning) -> CatalogChange {
+fn further(table: &TableDef, column: &ColumnDef, partitioning: DimensionKind) -> CatalogChange {
     CatalogChange::SetFurtherDimension { table: table.id, dimension: Dimension { column: column.id, partitioning } }
 }
 
@@ -236,7 +236,7 @@ enum Kind {
 fn chosen<'t>(table: &'t TableDef, hypertable: &Hypertable, args: &Arguments, kind: Kind) -> Result<&'t ColumnDef> {
     let name = args.text("dimension_name");
     let of_kind =
-        |dimension: &Dimension| matches!(dimension.partitioning, Partitioning::Range(_)) == (kind == Kind::Time);
+        |dimension: &Dimension| matches!(dimension.partitioning, DimensionKind::Range(_)) == (kind == Kind::Time);
     let columns = hypertable.declared().filter(of_kind).filter_map(|dimension| table.column_by_id(dimension.column));
     let mut columns = columns.filter(|column| name.is_none_or(|name| name == column.name));
     match (columns.next(), columns.next()) {

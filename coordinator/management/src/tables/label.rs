@@ -6,7 +6,7 @@ use crate::arguments::Arguments;
 use crate::host::Host;
 use catalog::CatalogChange;
 use ddl::CompressionOptions;
-use definitions::{Ordering, Partitioning, TableDef};
+use definitions::{DimensionKind, Ordering, TableDef};
 use pgcatalog::{CompressionLabel, HypertableLabel, Value};
 use proto::Result;
 
@@ -21,11 +21,11 @@ pub fn apply(label: &HypertableLabel, host: &mut Host<'_>, table: &TableDef) -> 
         ("create_default_indexes", Value::Bool(false)),
     ];
     hypertable::create(host, &Arguments::named("create_hypertable", &arguments))?;
-    let space = label.space.iter().map(|(column, hash_slices)| (column, Partitioning::Hash(*hash_slices)));
+    let space = label.space.iter().map(|(column, hash_slices)| (column, DimensionKind::Hash(*hash_slices)));
     for (column, partitioning) in space.chain(label.further.iter().map(|(column, by)| (column, *by))) {
         let size = match partitioning {
-            Partitioning::Range(width) => ("chunk_time_interval", Value::Int(width)),
-            Partitioning::Hash(count) => ("number_partitions", Value::Int(count.into())),
+            DimensionKind::Range(width) => ("chunk_time_interval", Value::Int(width)),
+            DimensionKind::Hash(count) => ("number_partitions", Value::Int(count.into())),
         };
         let arguments = [relation.clone(), ("column_name", Value::text(column)), size];
         add_dimension(host, &Arguments::named("add_dimension", &arguments))?;

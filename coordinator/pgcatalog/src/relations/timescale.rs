@@ -8,7 +8,7 @@ use crate::schema::Filler;
 use crate::system::{Bytes, DataNodeServer, SystemCatalog};
 use crate::value::{Interval, Row, Value};
 use cluster::leader::wait;
-use definitions::{ColumnDef, Compression, Hypertable, Ordering, Partitioning, TableDef};
+use definitions::{ColumnDef, Compression, DimensionKind, Hypertable, Ordering, TableDef};
 use functions::size_pretty;
 use proto::ColumnId;
 use std::sync::Arc;
@@ -257,11 +257,11 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 continue;
             };
             let (kind, size) = match dimension.partitioning {
-                Partitioning::Range(width) if is_time(&column.ty) => {
+                DimensionKind::Range(width) if is_time(&column.ty) => {
                     ("Time", ("time_interval", Value::Interval(Arc::new(interval(width)))))
                 }
-                Partitioning::Range(width) => ("Time", ("integer_interval", Value::Int(width))),
-                Partitioning::Hash(count) => ("Space", ("num_partitions", Value::Int(count.into()))),
+                DimensionKind::Range(width) => ("Time", ("integer_interval", Value::Int(width))),
+                DimensionKind::Hash(count) => ("Space", ("num_partitions", Value::Int(count.into()))),
             };
             let now = hypertable.integer_now.as_ref().filter(|_| number == 1).map(|(_, name)| name);
             rows.push(fill.row([

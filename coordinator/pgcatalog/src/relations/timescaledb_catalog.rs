@@ -55,11 +55,11 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("column_type", int(column.ty.oid())),
             ]);
             match dimension.partitioning {
-                definitions::Partitioning::Range(width) => {
+                definitions::DimensionKind::Range(width) => {
                     fill.set(&mut row, "aligned", Value::Bool(true));
                     fill.set(&mut row, "interval_length", int(width));
                 }
-                definitions::Partitioning::Hash(count) => {
+                definitions::DimensionKind::Hash(count) => {
                     fill.set(&mut row, "num_slices", int(i64::from(count)));
                     fill.set(&mut row, "partitioning_func_schema", Value::text(FUNCTIONS));
                     fill.set(&mut row, "partitioning_func", Value::text("get_partition_hash"));
