@@ -113,6 +113,7 @@ impl CatalogState {
         Some(match (aspect, subject) {
             (Aspect::Identity, _) => Fact::Oid(oid),
             (Aspect::Definition, _) => self.definition(subject)?,
+            (Aspect::Naming, _) => self.naming(subject)?,
             (Aspect::Columns, Subject::Relation(id)) => {
                 let relation = self.relation_by_id(*id)?;
                 let columns: &[ColumnDef] = match relation {
@@ -138,6 +139,25 @@ impl CatalogState {
             }
             _ => return None,
         })
+    }
+
+    fn naming(&self, subject: &Subject) -> Option<Fact> {
+        let schema = |database: &str, name: &str| self.databases.get(database)?.schemas.get(name);
+        let fact = |(database, within, name): (&str, &str, &str), owner: &str| {
+            Some(Fact::Naming(schema(database, within)?.oid, name.to_owned(), owner.to_owned()))
+        };
+        match subject {
+            Subject::Relation(id) => self.relation_by_id(*id).and_then(|it| fact(it.place(), it.owner())),
+            Subject::Type(oid) => match self.enums.get(oid) {
+                Some(it) => fact((&it.database, &it.schema, &it.ty.name), &it.owner),
+                None => self.domains.get(oid).and_then(|it| fact((&it.database, &it.schema, &it.name), &it.owner)),
+            },
+            Subject::Routine(oid) => {
+                self.function(*oid).and_then(|it| fact((&it.database, &it.schema, &it.name), &it.owner))
+            }
+            Subject::Schema { database, name } => fact((database, name, name), &schema(database, name)?.owner),
+            Subject::Database(_) | Subject::Role(_) | Subject::Job(_) => None,
+        }
     }
 
     fn definition(&self, subject: &Subject) -> Option<Fact> {

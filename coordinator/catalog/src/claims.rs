@@ -75,7 +75,7 @@ impl Claims {
     /// The match has no default, so that a new kind of change must say what it needs.
     fn add(&mut self, catalog: &CatalogState, change: &CatalogChange) {
         use Access::{Amend, Redefine, Use};
-        use Aspect::{Aggregates, Columns, Definition, Dependents, Keys, Placement};
+        use Aspect::{Aggregates, Columns, Definition, Dependents, Keys, Naming, Placement};
         use CatalogChange as C;
         use Subject::{Relation, Routine, Type};
         match change {
@@ -100,7 +100,7 @@ impl Claims {
                 self.role(&schema.owner);
             }
             C::RenameSchema { database, name, .. } | C::DropSchema { database, name } => {
-                self.schema(database, name, Redefine);
+                self.claim(Subject::Schema { database: database.clone(), name: name.clone() }, Redefine, &[Naming]);
             }
             C::SetSchemaOwner { database, name, owner } => {
                 self.schema(database, name, Amend);
@@ -142,7 +142,7 @@ impl Claims {
                 self.expressions(expressions(table).into_iter().map(|(_, stored)| stored));
                 table.query.iter().for_each(|own| self.dependencies(own.query.dependencies()));
             }
-            C::DropTable(id) | C::DropSequence(id) => self.claim(Relation(*id), Redefine, &[Dependents]),
+            C::DropTable(id) | C::DropSequence(id) => self.claim(Relation(*id), Redefine, &[Dependents, Naming]),
             C::Truncate(_) if has_bug("truncate-shares-chunks") => {}
             // It removes all rows, also those that its snapshot does not show.
             C::Truncate(id) => self.claim(Relation(*id), Redefine, &[]),
@@ -246,6 +246,10 @@ impl Claims {
             C::CreateSequence(sequence) => self.sequence(sequence),
             C::AlterSequence(sequence) => {
                 self.claim(Relation(sequence.id), Amend, &[Definition]);
+                // A drop of the table that owns it so far would take it along.
+                if let Some(crate::Relation::Sequence(known)) = catalog.relation_by_id(sequence.id) {
+                    self.accesses.extend(known.owned_by.map(|(table, _)| (Relation(table), Use)));
+                }
                 self.sequence(sequence);
             }
             C::CreateEnum(def) => self.user_type(def),
@@ -261,13 +265,13 @@ impl Claims {
                 self.ty(&def.ty);
                 self.expressions(def.expressions());
             }
-            C::DropEnum(oid) | C::DropDomain(oid) => self.claim(Type(*oid), Redefine, &[Dependents]),
+            C::DropEnum(oid) | C::DropDomain(oid) => self.claim(Type(*oid), Redefine, &[Dependents, Naming]),
             C::CreateFunction(def) => self.function(def),
             C::AlterFunction(def) => {
                 self.claim(Routine(def.oid), Amend, &[Definition, Aggregates]);
                 self.function(def);
             }
-            C::DropFunction(oid) => self.claim(Routine(*oid), Redefine, &[Dependents]),
+            C::DropFunction(oid) => self.claim(Routine(*oid), Redefine, &[Dependents, Naming]),
             C::CreateView(view) => self.view(view),
             C::ReplaceView(view) => {
                 self.claim(Relation(view.id), Redefine, &[Definition]);

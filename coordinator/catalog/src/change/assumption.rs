@@ -48,6 +48,8 @@ pub(crate) enum Aspect {
     Dependents,
     /// No new continuous aggregate calls the function.
     Aggregates,
+    /// It has the same schema, name and owner, by any of which a statement may have chosen it.
+    Naming,
 }
 
 /// The value of an aspect. A definition lacks the parts that others may change meanwhile without harm.
@@ -67,4 +69,6 @@ pub(crate) enum Fact {
     Keys(BTreeSet<u32>),
     /// There may be fewer of them later.
     Dependents(BTreeSet<String>),
+    /// The oid of the schema, the name and the owner.
+    Naming(u32, String, String),
 }
