@@ -11,6 +11,7 @@ use crate::context::Session;
 use crate::rules::pending_keys::{KeyEvent, Keys};
 use arrow::array::BooleanArray;
 use arrow::compute::filter_record_batch;
+use catalog::CatalogState;
 use cluster::locks::Mode;
 use definitions::{ForeignKeyDef, ReferenceAction, TableDef};
 use futures::TryStreamExt;
@@ -28,6 +29,9 @@ const CACHED_KEYS_MAX: usize = 8192;
 const KEY_LOCKS_VERSION: u32 = 24;
 /// How often a removal of keys waits for a transaction that changes a row which still refers to one.
 const WAITS_MAX: usize = 16;
+
+/// The referring table, and the referenced one.
+type Tables = (Arc<TableDef>, Arc<TableDef>);
 
 /// Looks for all keys that are due.
 ///
@@ -61,8 +65,8 @@ pub async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()>
             KeyEvent::Referred => check_referred(session, &keys, at_commit).await?,
             KeyEvent::Deleted | KeyEvent::Updated => {
                 Box::pin(react(session, &keys, at_commit)).await?;
-                if !at_commit && has_missed_commits(session, &keys).await? {
-                    Box::pin(check_new_references(session, &keys)).await?;
+                if !at_commit && let Some(newest) = newest_tables(session, &keys).await? {
+                    Box::pin(check_new_references(session, &keys, newest)).await?;
                 }
             }
         }
@@ -77,8 +81,11 @@ pub async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()>
 }
 
 /// Tables as they are to this transaction; `None` when one went meanwhile.
-async fn tables(session: &mut Session, keys: &Keys) -> Option<(Arc<TableDef>, Arc<TableDef>)> {
-    let catalog = session.catalog().await;
+async fn tables(session: &mut Session, keys: &Keys) -> Option<Tables> {
+    tables_in(&*session.catalog().await, keys)
+}
+
+fn tables_in(catalog: &CatalogState, keys: &Keys) -> Option<Tables> {
     let (referring, referenced) =
         (catalog.table_by_id(keys.table)?.clone(), catalog.table_by_id(keys.key.references)?.clone());
     let is_there = referring.foreign_keys.iter().any(|key| key.oid == keys.key.oid);
@@ -108,16 +115,23 @@ async fn look_anew(session: &mut Session, at_commit: bool) -> Result<()> {
     }
 }
 
-/// Whether the transaction keeps a snapshot that lacks commits. If those have redefined one of the tables, its newest rows cannot be
-/// read by the old definition, and are left to the check at the commit.
-async fn has_missed_commits(session: &mut Session, keys: &Keys) -> Result<bool> {
+/// The tables as they are now, if the transaction keeps a snapshot that lacks commits. If those have changed a column of the foreign
+/// key, the newest rows are left to the check at the commit.
+async fn newest_tables(session: &mut Session, keys: &Keys) -> Result<Option<Tables>> {
     if session.statement().reads_committed {
-        return Ok(false);
+        return Ok(None);
     }
-    let transaction = session.transaction();
+    let (known, transaction) = (tables(session, keys).await, session.transaction());
     let transaction = transaction.lock().await;
-    let is_redefined = [keys.table, keys.key.references].iter().any(|table| transaction.redefined(*table).is_some());
-    Ok(!is_redefined && transaction.newest()?.0.seq() > transaction.snapshot().seq())
+    let (snapshot, catalog) = transaction.newest()?;
+    let Some((known, newest)) = known.zip(tables_in(&catalog, keys)) else { return Ok(None) };
+    let keeps = |known: &TableDef, newest: &TableDef, columns: &[ColumnId]| {
+        columns.iter().all(|id| known.column_by_id(*id) == newest.column_by_id(*id))
+    };
+    let is_alike = keeps(&known.0, &newest.0, &keys.key.columns) && keeps(&known.1, &newest.1, &keys.key.referenced);
+    // The catalog shows a rewritten table a moment before snapshots show its rows.
+    let is_ahead = snapshot.seq() > transaction.snapshot().seq() && snapshot.seq() >= catalog.rewritten();
+    Ok((is_alike && is_ahead).then_some(newest))
 }
 
 async fn check_referred(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()> {
@@ -156,8 +170,8 @@ async fn check_referred(session: &mut Session, keys: &Keys, at_commit: bool) -> 
         return Box::pin(check_unused(session, key, (&referring, &referenced), &missing)).await;
     }
     if !at_commit
-        && has_missed_commits(session, keys).await?
-        && Box::pin(referred.missing_in(session, target.newest())).await?.is_some()
+        && let Some((_, newest)) = newest_tables(session, keys).await?
+        && Box::pin(referred.missing_in(session, Place::newest(&newest, &key.referenced))).await?.is_some()
     {
         return Err(concurrent_update());
     }
@@ -265,13 +279,12 @@ async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()
 }
 
 /// Fails if rows that the snapshot does not show refer to keys which are gone.
-async fn check_new_references(session: &mut Session, keys: &Keys) -> Result<()> {
-    let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
+async fn check_new_references(session: &mut Session, keys: &Keys, (referring, referenced): Tables) -> Result<()> {
     let key = &keys.key;
-    let (source, target) = (Place::new(&referring, &key.columns), Place::new(&referenced, &key.referenced));
+    let (source, target) = (Place::newest(&referring, &key.columns), Place::newest(&referenced, &key.referenced));
     let taken = KeyRows::of(session, &referenced, &key.referenced, &keys.rows, key_types(key, &referenced)).await?;
-    let Some(referred) = taken.present_in(session, source.newest()).await? else { return Ok(()) };
-    let Some(left) = referred.missing_in(session, target.newest()).await? else { return Ok(()) };
+    let Some(referred) = taken.present_in(session, source).await? else { return Ok(()) };
+    let Some(left) = referred.missing_in(session, target).await? else { return Ok(()) };
     match keys.action() {
         ReferenceAction::NoAction | ReferenceAction::Restrict => {
             refuse_removal(session, key, (&referring, &referenced), &left).await

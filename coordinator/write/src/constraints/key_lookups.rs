@@ -53,8 +53,8 @@ impl<'a> Place<'a> {
         Place { table, columns, is_newest: false }
     }
 
-    pub fn newest(self) -> Place<'a> {
-        Place { is_newest: true, ..self }
+    pub fn newest(table: &'a Arc<TableDef>, columns: &'a [ColumnId]) -> Place<'a> {
+        Place { table, columns, is_newest: true }
     }
 }
 
