@@ -1,6 +1,8 @@
 //! FOREIGN KEY constraints: what a statement asks for, and what becomes of them when the other table goes.
 
-use crate::errors::{constraint_exists, no_privilege, no_relation, not_allowed, undefined_column, wrong_object};
+use crate::errors::{
+    constraint_exists, no_privilege, no_relation, not_allowed, undefined_column, undefined_object, wrong_object,
+};
 use crate::names::{checked_name, free_name};
 use crate::{Context, validation};
 use binder::{Violation, are_comparable};
@@ -84,7 +86,10 @@ pub async fn resolved(
     let others = wanted.referred_columns.iter().map(Ident::folded).collect::<Vec<_>>();
     let referred = match (others.is_empty(), referenced.primary_key()) {
         (true, None) => {
-            return Err(invalid(format!("there is no primary key for referenced table \"{}\"", referenced.name)));
+            return Err(undefined_object(format!(
+                "there is no primary key for referenced table \"{}\"",
+                referenced.name
+            )));
         }
         (true, Some(key)) => key.columns.clone(),
         (false, _) => ids(referenced, &others)?,
@@ -210,7 +215,7 @@ pub async fn drop_referring(session: &mut dyn Context, table: TableId, among: &[
 /// Before a table loses rows without a DELETE: if foreign keys refer to it, keeps its writers and those of the referring tables out.
 ///
 /// # Errors
-/// Of locks; `40001` if the snapshot is too old to show all referring tables.
+/// Of locks; `40001` if the snapshot is too old to show which tables refer to it.
 pub async fn lock_referring(session: &mut dyn Context, table: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let Some(root) = catalog.table_by_id(catalog.root_of(table)).cloned() else { return Ok(()) };
@@ -233,7 +238,7 @@ pub async fn lock_referring(session: &mut dyn Context, table: TableId) -> Result
     }
     let transaction = session.transaction();
     let redefined = transaction.lock().await.redefined(root.id);
-    if redefined.is_some_and(|(known, newest)| !newest.referenced_by.is_subset(&known.referenced_by)) {
+    if redefined.is_some_and(|(known, newest)| newest.referenced_by != known.referenced_by) {
         return Err(gateway::redefined(&root.name));
     }
     Ok(())

@@ -308,6 +308,9 @@ pub(super) async fn detach(session: &mut dyn Context, parent: &TableDef, name: &
         let text = "ALTER TABLE ... DETACH CONCURRENTLY cannot run inside a transaction block";
         return Err(Error::new(SqlState::new("25001"), text));
     }
+    if mode == DetachMode::Concurrently && has_default {
+        return Err(wrong_state("cannot detach partitions concurrently when a default partition exists"));
+    }
     locked(session, parent).await?;
     let catalog = session.catalog().await;
     let id = session.find(&catalog, name).ok_or_else(|| no_relation(name))?.id();
@@ -315,15 +318,8 @@ pub(super) async fn detach(session: &mut dyn Context, parent: &TableDef, name: &
         let text = format!("relation \"{}\" is not a partition of relation \"{}\"", name.1, parent.name);
         return Err(Error::new(SqlState::UNDEFINED_TABLE, text));
     };
-    let refusal = match mode {
-        DetachMode::Finalize => Some("there is no pending concurrent detach"),
-        DetachMode::Concurrently if has_default => {
-            Some("cannot detach partitions concurrently when a default partition exists")
-        }
-        DetachMode::Concurrently | DetachMode::Plain => None,
-    };
-    if let Some(text) = refusal {
-        return Err(wrong_state(text));
+    if mode == DetachMode::Finalize {
+        return Err(wrong_state("there is no pending concurrent detach"));
     }
     change(session, id, PartitionChange::Detach).await?;
     for trigger in &table.triggers {
