@@ -65,8 +65,11 @@ impl Session {
         }
         self.protocol.direct_rows = None;
         self.txn.block.queried |= kinds::reads(&parsed.statement);
-        self.txn.block.has_fixed_snapshot |=
-            !self.txn.block.reads_committed() && kinds::fixes_snapshot(&parsed.statement);
+        if !self.txn.block.reads_committed() && kinds::fixes_snapshot(&parsed.statement) {
+            // The snapshot is taken when the transaction is first asked for.
+            self.txn.handle();
+            self.txn.block.has_fixed_snapshot = true;
+        }
         self.txn.note_activity(&prepared.statement.text);
         audit_statement(&self.txn, &parsed.statement, &prepared.statement.text);
         assert!(self.protocol.group.is_none(), "what was gathered is written before anything else");

@@ -26,8 +26,11 @@ pub async fn run(session: &mut Session, statement: &DdlStmt) -> Result<Outcome> 
     };
     loop {
         let seen = session.txn.handle().lock().await.catalog().seq();
-        locks.take(session).await?;
-        let outcome = match ddl::run(session, statement).await {
+        let outcome = match locks.take(session).await {
+            Ok(()) => ddl::run(session, statement).await,
+            Err(error) => Err(error),
+        };
+        let outcome = match outcome {
             // What others have committed during a wait may make its changes impossible. No later statement is to fail for that.
             Ok(outcome) if session.txn.block.reads_committed() => session.txn.refresh().await.map(|()| outcome),
             outcome => outcome,

@@ -83,7 +83,7 @@ pub struct Block {
     first: Characteristics,
     /// Whether a statement has begun that may read anything.
     pub queried: bool,
-    /// Whether DDL or PREPARE has fixed the snapshot. Not all of these count as a query, after which SET TRANSACTION is refused.
+    /// Whether a statement such as DO or PREPARE has fixed the snapshot. Unlike a query, it does not rule out SET TRANSACTION.
     pub has_fixed_snapshot: bool,
     /// Whether rows of a table were read or written. Above READ COMMITTED, the snapshot must not change from then on.
     pub has_read_rows: bool,
