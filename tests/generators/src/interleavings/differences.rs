@@ -59,7 +59,7 @@ const UNDETERMINED: &[Rule] = &[
         let is_stopped = |event: &Event| event.answered > it.round || event.response.error.is_some();
         let has_two_wrong_names = matches!(
             (it.code(it.ours), it.code(it.theirs)),
-            (Some("42704"), Some("42710")) | (Some("42P01"), Some("42P07"))
+            (Some("42704"), Some("42710")) | (Some("42P01" | "42704"), Some("42P07"))
         );
         let fails_after_wait = it.code(it.ours) == Some("40001")
             && it.theirs.answered > it.round
@@ -118,9 +118,26 @@ const DOCUMENTED: &[Rule] = &[
                 && it.commits_during(it.ours, it.round).any(|event| has(event, removes_keys))
         },
     ),
-    ("`DETACH … CONCURRENTLY` works in one step", |it| {
-        // So a default partition does not rule it out.
-        it.code(it.theirs) == Some("55000") && it.ours.step.sql().contains("DETACH")
+    ("Owners cannot revoke their own privileges", |it| {
+        let has_line = |words| it.past.iter().any(|event| event.step.sql().contains(words));
+        let only_outcome_differs = (it.ours.answered, &it.ours.response) == (it.theirs.answered, &it.theirs.response);
+        only_outcome_differs && has_line("OWNER TO") && has_line("REVOKE ALL")
+    }),
+    ("The holder of a lock passes those who wait for it even with `NOWAIT` or `pg_try_advisory_lock`", |it| {
+        it.ours.step.sql().contains("pg_try_")
+            && it.own().any(|event| event.step.sql().contains("lock_shared"))
+            && it.concurrent().any(|event| event.has_waited() && event.answered >= it.round)
+    }),
+    ("`SKIP LOCKED` does not skip a row because of an uncommitted row that refers to it", |it| {
+        let skips = |it: &Statement| it.skips_locked_rows() && it.writes().iter().any(|it| it.table == Table::Parent);
+        let refers = |it: &Statement| it.writes().iter().any(|write| write.table > Table::Parent);
+        it.past.iter().filter(|event| has(event, skips)).any(|skipping| {
+            let before =
+                || it.past.iter().filter(|it| it.transaction != skipping.transaction && it.sent < skipping.sent);
+            let is_open =
+                |of| !before().any(|it| it.transaction == of && it.ends_transaction() && it.answered < skipping.sent);
+            before().any(|event| has(event, refers) && is_open(event.transaction))
+        })
     }),
     ("An update that keeps its foreign key never locks that key", |it| {
         let updates_child =
@@ -239,7 +256,7 @@ const DOCUMENTED: &[Rule] = &[
         it.code(it.theirs) == Some("55006")
     }),
     ("Above `READ COMMITTED`, a foreign key must hold both in the snapshot and in the newest rows", |it| {
-        let fails = [it.ours, it.theirs].iter().any(|event| matches!(it.code(event), Some("23503" | "40001")));
+        let fails = matches!(it.code(it.ours), Some("23503" | "40001"));
         let tables = |event: &Event| {
             event.step.statements.iter().flat_map(Statement::writes).map(|it| it.table).collect::<Vec<_>>()
         };
@@ -358,7 +375,8 @@ fn has_foreign_key(statement: &Statement) -> bool {
 mod tests {
     #[test]
     fn the_manual_names_each_tolerated_difference() {
-        let manual = include_str!("../../../../docs/sql.md").split_whitespace().collect::<Vec<_>>().join(" ");
+        let pages = concat!(include_str!("../../../../docs/sql.md"), include_str!("../../../../docs/privileges.md"));
+        let manual = pages.split_whitespace().collect::<Vec<_>>().join(" ");
         for (quotation, _) in super::DOCUMENTED {
             assert!(manual.contains(quotation), "{quotation}");
         }
