@@ -10,6 +10,7 @@
 //! All integers big-endian. A value is as `typsend` writes it (`types`).
 
 use super::RECORD_BYTES_MAX;
+use crate::parse::malformed;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{Schema, SchemaRef};
 use proto::{Error, Result, SqlState};
@@ -239,10 +240,6 @@ impl BinaryWriter {
 
 fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
     bytes.get(at..at + 4).and_then(|word| word.try_into().ok()).map(u32::from_be_bytes)
-}
-
-fn malformed(message: impl Into<String>) -> Error {
-    Error::new(SqlState::BAD_COPY_FILE_FORMAT, message)
 }
 
 #[cfg(test)]

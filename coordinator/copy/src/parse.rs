@@ -169,7 +169,7 @@ impl BlockParser {
         }
         if !ended {
             while !fields.is_done() && !fields.next()?.ends_record {}
-            let error = malformed("extra data after last expected column".to_owned());
+            let error = malformed("extra data after last expected column");
             return Err(self.at_line(error, block, start, fields.position()));
         }
         Ok(())
@@ -274,7 +274,7 @@ impl Column {
     }
 }
 
-fn malformed(message: String) -> Error {
+pub(crate) fn malformed(message: impl Into<String>) -> Error {
     Error::new(SqlState::BAD_COPY_FILE_FORMAT, message)
 }
 

@@ -45,7 +45,7 @@ pub fn of_table(
     for Numbered { column, always, options } in numbered {
         let place = table.columns.iter().position(|other| other.id == column);
         let place = place.ok_or_else(|| Error::internal("a numbered column is one of its table"))?;
-        if !matches!(table.columns[place].ty, PgType::Int2 | PgType::Int4 | PgType::Int8) {
+        if !table.columns[place].ty.is_integer() {
             return Err(invalid_value("identity column type must be smallint, integer, or bigint"));
         }
         let taken = |name: &str| {
@@ -134,7 +134,7 @@ fn set(sequence: &mut SequenceDef, options: &[SeqOptElem], is_new: bool) -> Resu
     use SeqOptElem as S;
     let last = |of: &dyn Fn(&S) -> Option<Option<i64>>| options.iter().rev().find_map(of);
     if let Some(ty) = options.iter().rev().find_map(|option| if let S::As(ty) = option { Some(ty) } else { None }) {
-        if !matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8) {
+        if !ty.is_integer() {
             return Err(invalid_value("sequence type must be smallint, integer, or bigint"));
         }
         // Bounds that were the type's stay so.

@@ -73,7 +73,7 @@ pub fn instant(argument: Option<&Argument>, context: &TimeContext) -> Result<Opt
 pub fn boundary(argument: Option<&Argument>, ty: &PgType, context: &TimeContext) -> Result<Option<i64>> {
     let Some(argument) = argument.filter(|argument| !argument.value.is_null()) else { return Ok(None) };
     let ty = if *ty == PgType::Uuid { &PgType::Timestamptz } else { ty.unlimited() };
-    let is_integer = matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8);
+    let is_integer = ty.is_integer();
     let given = argument.ty.unlimited();
     let mismatch = || {
         invalid_value(format!("invalid time argument type \"{given}\""))

@@ -4,13 +4,14 @@ use crate::client::Login;
 use crate::client::connection::{Connection, Event};
 use crate::client::interrupts::Interrupts;
 use crate::output_file::OutputFile;
-use crate::shell::{literal, only_statement};
+use crate::shell::only_statement;
 use crate::terminal::tell;
 use anyhow::{Context, bail, ensure};
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 use std::io::{BufWriter, IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::Duration;
+use syntax::literal;
 
 #[derive(clap::Args)]
 pub struct Export {

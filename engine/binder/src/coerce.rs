@@ -96,7 +96,7 @@ impl Binder<'_> {
     pub(crate) fn argument_of(&mut self, clause: &str, value: Expr, ty: &PgType) -> Result<Expr> {
         let value = self.typed_as(value, ty)?;
         // As an extension, these two take an integer other than 0 for true.
-        if matches!(clause, "CASE/WHEN" | "FILTER") && matches!(value.ty, PgType::Int2 | PgType::Int4 | PgType::Int8) {
+        if matches!(clause, "CASE/WHEN" | "FILTER") && value.ty.is_integer() {
             return self.cast(value, ty);
         }
         if !value.ty.same_as(ty) && cast_context(&value.ty, ty).is_none_or(|context| context == Coercion::Explicit) {

@@ -19,7 +19,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
-use functions::error::to_datafusion;
+use functions::error::raise;
 use futures::stream;
 use proto::{
     Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, MetadataSink, OwnChanges,
@@ -51,7 +51,7 @@ pub fn bind(
         if let Some(rows) = leaf.downcast_ref::<ShuffledRows>() {
             let input = request.shuffle.inputs.iter().find(|input| input.input == rows.input).ok_or_else(|| {
                 let message = format!("fragment that is not told who publishes rows {}", rows.input);
-                to_datafusion(Error::new(SqlState::PROTOCOL_VIOLATION, message))
+                raise(Error::new(SqlState::PROTOCOL_VIOLATION, message))
             })?;
             let fetched = FetchExec::new(rows, input, request.snapshot, published.clone())?;
             return Ok(Some(Arc::new(fetched) as Plan));
@@ -59,7 +59,7 @@ pub fn bind(
         let Some(scan) = leaf.downcast_ref::<ChunkScan>() else { return Ok(None) };
         let Some(chunks) = request.scans.iter().find(|chunks| chunks.scan == scan.scan) else {
             let message = format!("fragment without chunks for scan {}", scan.scan);
-            return Err(to_datafusion(Error::new(SqlState::PROTOCOL_VIOLATION, message)));
+            return Err(raise(Error::new(SqlState::PROTOCOL_VIOLATION, message)));
         };
         let mut bound = BoundScan::new(scan, chunks, request, Arc::clone(store), Arc::clone(clock))?;
         bound.tally.chunks_wanted.add(chunks.chunks.len());
@@ -347,7 +347,7 @@ impl ExecutionPlan for BoundScan {
                         return Ok(Some((batch, (ready, reading, lead))));
                     }
                     if let Some(admission) = &admission {
-                        admission.step().await.map_err(to_datafusion)?;
+                        admission.step().await.map_err(raise)?;
                     }
                     let (batches, mut cursor) = match reading {
                         Reading::Waiting(mut verdict, mut cursor) => {

@@ -7,7 +7,7 @@ use arrow::compute::filter_record_batch;
 use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
 use datafusion::common::Result;
 use datafusion::physical_plan::metrics::Time;
-use functions::error::to_datafusion;
+use functions::error::raise;
 use parking_lot::Mutex;
 use proto::{Clock, ColumnId, ColumnPredicate, Error, ReplicaId};
 use resources::admission::Admission;
@@ -62,17 +62,17 @@ impl ChunkQueue {
         let mut request = ChunkRequest { chunk, ..template.clone() };
         if let Some(column) = request.columns.iter_mut().find(|column| column.id == ColumnId::TABLE_OID) {
             let at = template.table_oids.binary_search_by_key(&chunk, |(replica, _)| *replica);
-            let at = at.map_err(|_| to_datafusion(Error::internal("a chunk is read without its tableoid")))?;
+            let at = at.map_err(|_| raise(Error::internal("a chunk is read without its tableoid")))?;
             column.missing = Some(Arc::new(arrow::array::UInt32Array::from(vec![template.table_oids[at].1])));
         }
         let mut pieces = if shared && work.len() < self.streams {
             // Nobody else is to find the queue empty while the chunk is opened.
-            let mut pieces = store.scan(request, self.streams).map_err(to_datafusion)?;
+            let mut pieces = store.scan(request, self.streams).map_err(raise)?;
             work.extend(pieces.drain(1..).map(Work::Piece));
             pieces
         } else {
             drop(work);
-            store.scan(request, 1).map_err(to_datafusion)?
+            store.scan(request, 1).map_err(raise)?
         };
         Ok(pieces.pop())
     }
@@ -142,7 +142,7 @@ pub(crate) fn may_wait(store: &dyn ChunkStore, columns: &[ScanColumn]) -> bool {
 }
 
 pub(crate) fn joined<T>(outcome: Result<Result<T>, tokio::task::JoinError>) -> Result<T> {
-    outcome.unwrap_or_else(|error| Err(to_datafusion(Error::internal(format!("a chunk reader stopped: {error}")))))
+    outcome.unwrap_or_else(|error| Err(raise(Error::internal(format!("a chunk reader stopped: {error}")))))
 }
 
 pub(crate) fn blocking(cursor: Box<Cursor>) -> tokio::task::JoinHandle<Result<Visited>> {
@@ -185,7 +185,7 @@ fn step(cursor: &mut Cursor) -> Result<Option<RecordBatch>> {
             cursor.rows = Some(rows);
             continue;
         };
-        match rows.next().transpose().map_err(to_datafusion)? {
+        match rows.next().transpose().map_err(raise)? {
             None => cursor.rows = None,
             Some(batch) => {
                 let batch = match &cursor.window {

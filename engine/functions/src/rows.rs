@@ -70,7 +70,7 @@ pub fn reshaped(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
             // Arrow would wrap each element in an array of its own.
             let [given, declared] = [values.data_type(), to].map(|ty| crate::lists::innermost(ty).1);
             if given != declared && offsets[0] != offsets[values.len()] && !elements.data_type().is_null() {
-                return Err(crate::error::to_datafusion(types::other_dimensions(given, declared)));
+                return Err(crate::error::raise(types::other_dimensions(given, declared)));
             }
             Ok(Arc::new(ListArray::try_new(Arc::clone(item), offsets, reshaped(&elements, item.data_type())?, nulls)?))
         }

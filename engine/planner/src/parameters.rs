@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use exec::fragment::parameter::{Slot, Values, metadata_of};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use proto::Error;
 use std::sync::Arc;
 use subqueries::Apply;
@@ -143,7 +143,7 @@ impl ScalarUDFImpl for Opaque {
     }
 
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        Err(to_datafusion(Error::internal(format!("parameter {} has no value", self.name))))
+        Err(raise(Error::internal(format!("parameter {} has no value", self.name))))
     }
 }
 

@@ -20,7 +20,7 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, Partitioning, PlanProperties,
     SendableRecordBatchStream,
 };
-use functions::error::{from_datafusion, to_datafusion};
+use functions::error::{from_datafusion, raise};
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
@@ -100,8 +100,7 @@ impl ExecutionPlan for SeriesExec {
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let task =
-            self.decoded_task().ok_or_else(|| to_datafusion(Error::internal("a scan of samples has no task")))?;
+        let task = self.decoded_task().ok_or_else(|| raise(Error::internal("a scan of samples has no task")))?;
         let streams = 0..self.input.output_partitioning().partition_count();
         let inputs = streams.map(|own| self.input.execute(own, Arc::clone(&context))).collect::<Result<Vec<_>>>()?;
         let metrics = BaselineMetrics::new(&self.metrics, partition);
@@ -110,7 +109,7 @@ impl ExecutionPlan for SeriesExec {
             Goal::Samples => run.piece_by_piece(inputs),
             Goal::Leaf(_) | Goal::List(_) => run.output(inputs).into_stream().boxed(),
         };
-        let batches = outputs.map_err(to_datafusion).map_ok(move |(parts, accounts)| {
+        let batches = outputs.map_err(raise).map_ok(move |(parts, accounts)| {
             let metrics = metrics.clone();
             stream::iter(PartWriter(parts).map(move |batch| -> Result<_> {
                 let _held = &accounts;

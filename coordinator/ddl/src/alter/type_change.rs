@@ -248,9 +248,8 @@ fn check_cast(column: &ColumnDef, ty: &PgType, has_using: bool) -> Result<()> {
 
 /// What the table itself does with the column.
 fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()> {
-    let is_whole = |ty: &PgType| matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8);
     let is_time = |ty: &PgType| matches!(ty.unlimited(), PgType::Timestamp | PgType::Timestamptz);
-    if matches!(column.source, ColumnSource::Identity { .. }) && !is_whole(ty) {
+    if matches!(column.source, ColumnSource::Identity { .. }) && !ty.is_integer() {
         return Err(invalid_value("identity column type must be smallint, integer, or bigint"));
     }
     for other in table.columns.iter().filter(|other| other.id != column.id) {
@@ -269,7 +268,7 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
     if matches!(partitioning, Some(definitions::DimensionKind::Hash(_))) {
         return Err(Error::new(SqlState::new("TS101"), "cannot change the type of a hash-partitioned column"));
     }
-    let same_axis = (is_whole(ty) && is_whole(&column.ty)) || (is_time(ty) && is_time(&column.ty));
+    let same_axis = (ty.is_integer() && column.ty.is_integer()) || (is_time(ty) && is_time(&column.ty));
     if partitioning.is_some() && !same_axis {
         return Err(not_allowed(format!(
             "cannot change the type of the column that partitions the hypertable to {ty}"

@@ -15,7 +15,7 @@ const DAYS_PER_MONTH: i64 = 30;
 /// What TimescaleDB says of widths that are not positive or do not fit the column.
 pub fn width(value: &Value, ty: &PgType) -> Result<Option<i64>> {
     let ty = ty.unlimited();
-    let is_integer = matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8);
+    let is_integer = ty.is_integer();
     let width = match value {
         Value::Null => return Ok(None),
         Value::Int(units) => *units,

@@ -9,6 +9,7 @@ use proto::{Error, Result};
 use std::collections::HashMap;
 use std::str::FromStr;
 use std::sync::Arc;
+use syntax::literal;
 use tokio_util::sync::CancellationToken;
 use types::{PgType, UserType};
 
@@ -16,10 +17,6 @@ use types::{PgType, UserType};
 const OF_USERS: &str = "c.relkind IN ('r', 'v', 'm') AND n.nspname NOT IN ('pg_catalog', 'information_schema', \
     'timescaledb_information', 'timescaledb_experimental', '_timescaledb_internal', '_timescaledb_catalog', \
     '_timescaledb_config', '_timescaledb_cache')";
-
-fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
-}
 
 fn first(rows: Vec<Vec<String>>) -> Vec<String> {
     rows.into_iter().filter_map(|row| row.into_iter().next()).collect()

@@ -8,7 +8,6 @@ use definitions::{ChunkDef, ReplicaState, TableDef};
 use proto::{Error, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::PgType;
 
 const LOGGED_TABLES_MAX: usize = 10;
 
@@ -78,7 +77,7 @@ pub fn describe_chunks(catalog: &CatalogState, chunks: &[Arc<ChunkDef>]) -> Vec<
 
 fn time_text(table: &TableDef, time: i64) -> String {
     let column = table.hypertable.as_ref().and_then(|hypertable| table.column_by_id(hypertable.time_column));
-    let is_integer = column.is_some_and(|column| matches!(column.ty, PgType::Int2 | PgType::Int4 | PgType::Int8));
+    let is_integer = column.is_some_and(|column| column.ty.is_integer());
     DateTime::from_timestamp_micros(time)
         .filter(|_| !is_integer)
         .map_or_else(|| time.to_string(), |time| time.to_string())

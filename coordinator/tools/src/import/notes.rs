@@ -5,8 +5,9 @@
 //! Other roles may read that one, so that they do not load the same file again.
 
 use super::load::server_error;
-use super::table::{Table, literal};
+use super::table::Table;
 use anyhow::{Context, bail};
+use syntax::literal;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 

@@ -5,6 +5,7 @@ use super::options::ReadOptions;
 use super::plan::Plan;
 use super::time::moment::DAY_US;
 use anyhow::bail;
+use syntax::literal;
 
 /// Decades of daily values get longer chunks than a week: about this many, unless each has `CHUNK_ROWS` rows.
 const SMALL_CHUNKS_MAX: u64 = 50;
@@ -17,10 +18,6 @@ pub struct Table {
 
 pub fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
-}
-
-pub fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }
 
 impl Table {

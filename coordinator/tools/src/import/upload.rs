@@ -6,13 +6,14 @@ use super::notes::{Notes, WHOLE};
 use super::options::ReadOptions;
 use super::plan::Plan;
 use super::source::InputFile;
-use super::table::{Table, check_columns, existing_columns, literal};
+use super::table::{Table, check_columns, existing_columns};
 use anyhow::{Context, anyhow, ensure};
 use clap::Parser;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
+use syntax::literal;
 
 pub const FILE: &str = "file";
 const REQUEST: &str = "request.json";

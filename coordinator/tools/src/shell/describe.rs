@@ -1,10 +1,11 @@
 //! The queries of `\d` and its relatives.
 
+use super::Shell;
 use super::output::Format;
 use super::statement::Transfer;
-use super::{Shell, literal};
 use crate::terminal::escaped;
 use anyhow::Context;
+use syntax::literal;
 
 /// Of the schema `n`.
 pub const IS_OF_USER: &str = "n.nspname !~ '^(pg_(catalog|toast)|information_schema|_?timescaledb_.*|toolkit_experimental|seriatim(_information)?)$'";

@@ -194,8 +194,3 @@ impl Shell {
         tell(&format!("Connected to database \"{database}\" at {} as \"{user}\".", backend.address));
     }
 }
-
-/// A text as a constant of SQL.
-pub(crate) fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
-}

@@ -191,12 +191,8 @@ fn is_taken(ty: &PgType) -> bool {
     }
 }
 
-fn is_integer(ty: &PgType) -> bool {
-    matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8)
-}
-
 fn is_number(ty: &PgType) -> bool {
-    is_integer(ty) || matches!(ty, PgType::Float4 | PgType::Float8 | PgType::Numeric(_))
+    ty.is_integer() || matches!(ty, PgType::Float4 | PgType::Float8 | PgType::Numeric(_))
 }
 
 fn is_string(ty: &PgType) -> bool {
@@ -210,7 +206,7 @@ fn takes_param(column: &PgType, param: &PgType) -> bool {
     match (param, column) {
         (param, column) if param == column => true,
         (PgType::Text | PgType::Varchar(_), column) => is_string(column),
-        (param, column) if is_integer(param) => is_number(column),
+        (param, column) if param.is_integer() => is_number(column),
         (param, column) if is_float(param) => is_number(column),
         (PgType::Timestamp | PgType::Date, PgType::Timestamp | PgType::Timestamptz) => true,
         _ => false,

@@ -7,7 +7,6 @@ use proto::Result;
 use std::collections::HashSet;
 use syntax::ast::{self, Node, SelectClause, Statement};
 use tree::{Column, Cte, CteRef, FromItem, LockWait, Query, Rows, Select, SetOperation, SetOperator};
-use types::PgType;
 
 /// A query of a WITH, as those who read it see it.
 pub(crate) struct NamedQuery {
@@ -156,8 +155,7 @@ impl Binder<'_> {
         self.pass_added(&mut right, id, &added)?;
         for ((first, overall), number) in types.iter().zip(common_types("UNION", &left, &right)?).zip(1..) {
             // As an extension, wider integers are converted: they fit, or are an error.
-            let is_integer = |ty: &PgType| matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8);
-            if !(first.same_as(&overall) || is_integer(first) && is_integer(&overall)) {
+            if !(first.same_as(&overall) || first.is_integer() && overall.is_integer()) {
                 let (first, overall) = (type_name(first), type_name(&overall));
                 let error = errors::mismatch(format!(
                     "recursive query \"{name}\" column {number} has type {first} in non-recursive term but type {overall} overall"

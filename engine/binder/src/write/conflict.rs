@@ -149,7 +149,7 @@ fn canonical(mut expr: Expr) -> Expr {
         ExprKind::Cast(value, _) if matches!(expr.ty, PgType::Text | PgType::Varchar(None)) && is_text(&value.ty) => {
             *value
         }
-        ExprKind::Cast(value, _) if matches!(value.as_constant(), Some(Constant::Integer(_))) && is_integer(&ty) => {
+        ExprKind::Cast(value, _) if matches!(value.as_constant(), Some(Constant::Integer(_))) && ty.is_integer() => {
             Expr::new(ty, value.kind)
         }
         ExprKind::Cast(value, _) => Expr::new(expr.ty, ExprKind::Cast(value, tree::Coercion::Explicit)),
@@ -157,8 +157,4 @@ fn canonical(mut expr: Expr) -> Expr {
         ExprKind::Compare { left, op: Comparison::Eq, right } if *right == Expr::boolean(false) => left.negated(),
         kind => Expr::new(ty, kind),
     }
-}
-
-fn is_integer(ty: &PgType) -> bool {
-    matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8)
 }

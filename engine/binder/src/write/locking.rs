@@ -171,9 +171,7 @@ fn rows_count(expr: Option<&Expr>) -> Option<RowsCount> {
         None | Some(ExprKind::Constant(Constant::Null)) => Some(RowsCount::Absent),
         Some(ExprKind::Constant(Constant::Integer(count))) => Some(RowsCount::Known(*count)),
         Some(ExprKind::Parameter(at)) => Some(RowsCount::Parameter(*at)),
-        Some(ExprKind::Cast(count, _)) if matches!(count.ty, PgType::Int2 | PgType::Int4 | PgType::Int8) => {
-            rows_count(Some(count))
-        }
+        Some(ExprKind::Cast(count, _)) if count.ty.is_integer() => rows_count(Some(count)),
         Some(_) => None,
     }
 }

@@ -39,7 +39,7 @@ use datafusion_proto::physical_plan::{
     PhysicalPlanNodeExt, PhysicalProtoConverterExtension,
 };
 use datafusion_proto::protobuf::{PhysicalExprNode, PhysicalPlanNode};
-use functions::error::{from_datafusion, to_datafusion};
+use functions::error::{from_datafusion, raise};
 use proto::{ColumnId, Error, LastPoint, SqlState, ipc, version};
 use samples::{Mode, SeriesExec};
 use semantics::as_of::AsOfMergeExec;
@@ -197,7 +197,7 @@ struct Column {
 }
 
 pub(super) fn damaged(what: impl std::fmt::Display) -> datafusion::error::DataFusionError {
-    to_datafusion(Error::internal(format!("damaged operator in a fragment: {what}")))
+    raise(Error::internal(format!("damaged operator in a fragment: {what}")))
 }
 
 fn write_leaf(leaf: &Leaf, fields: Vec<Field>, values: Vec<ArrayRef>, buffer: &mut Vec<u8>) -> Result<()> {
@@ -206,7 +206,7 @@ fn write_leaf(leaf: &Leaf, fields: Vec<Field>, values: Vec<ArrayRef>, buffer: &m
     let row = RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), values, &options)?;
     buffer.extend_from_slice(&u32::try_from(json.len()).map_err(damaged)?.to_le_bytes());
     buffer.extend_from_slice(&json);
-    buffer.extend_from_slice(&ipc::encode_body(&row).map_err(to_datafusion)?);
+    buffer.extend_from_slice(&ipc::encode_body(&row).map_err(raise)?);
     Ok(())
 }
 
@@ -236,7 +236,7 @@ impl PhysicalExtensionCodec for ScanCodec {
             return write_leaf(&leaf, fields.collect(), nulls, buffer);
         }
         let Some(scan) = plan.downcast_ref::<ChunkScan>() else {
-            return Err(to_datafusion(Error::unsupported(format!("sending {} to a data node", plan.name())).hint(
+            return Err(raise(Error::unsupported(format!("sending {} to a data node", plan.name())).hint(
                 "Store the input rows in a temporary table with a simpler query, and compute the rest from that table.",
             )));
         };
@@ -280,7 +280,7 @@ impl PhysicalExtensionCodec for ScanCodec {
         let (length, rest) = buffer.split_first_chunk::<4>().ok_or_else(|| damaged("too short"))?;
         let (json, body) = rest.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or_else(|| damaged("cut"))?;
         let leaf = serde_json::from_slice(json).map_err(damaged)?;
-        let row = ipc::decode_body(Bytes::copy_from_slice(body)).map_err(to_datafusion)?;
+        let row = ipc::decode_body(Bytes::copy_from_slice(body)).map_err(raise)?;
         let header: Header = match leaf {
             Leaf::Scan(header) => header,
             Leaf::Shuffled { input, streams, nullable } => {
@@ -340,7 +340,7 @@ impl PhysicalExtensionCodec for ScanCodec {
     ) -> Result<()> {
         let slot = expr.downcast_ref::<Slot>();
         let slot = slot.ok_or_else(|| {
-            to_datafusion(Error::unsupported(format!("sending {expr} to a data node")).hint(
+            raise(Error::unsupported(format!("sending {expr} to a data node")).hint(
                 "Store the input rows in a temporary table with a simpler query, and compute the rest from that table.",
             ))
         })?;

@@ -6,7 +6,7 @@ use aggregates::windows::ranged::{Ranged, RangedOptions};
 use aggregates::windows::windowed::{WindowedAggregate, WindowedFunction};
 use datafusion::common::Result;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowFunctionDefinition, WindowUDF};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use functions::internal::in_set::{self, InSet};
 use lowering::routine::{self, RoutineFunction};
 use proto::Error;
@@ -44,7 +44,7 @@ pub(super) fn encode_scalar(function: &ScalarUDF, buffer: &mut Vec<u8>) -> Resul
     let definition = match PartialsScalar::of(function) {
         Some(partials) => ScalarDefinition::Partials(partials),
         None if let Some(program) = RoutineFunction::program_of(function) => {
-            ScalarDefinition::Routine(json::encode(program).map_err(to_datafusion)?)
+            ScalarDefinition::Routine(json::encode(program).map_err(raise)?)
         }
         None if let Some(set) = InSet::of(function) => {
             return set.encode().map(|values| buffer.extend_from_slice(&values));
@@ -126,7 +126,7 @@ fn window(name: &str) -> Result<Arc<WindowUDF>> {
 }
 
 fn cannot_travel(name: &str) -> datafusion::error::DataFusionError {
-    to_datafusion(
+    raise(
         Error::unsupported(format!("sending the function {name} to a data node")).hint(
             "Store the input rows in a temporary table with a simpler query, and compute the rest from that table.",
         ),

@@ -15,7 +15,7 @@ use datafusion::physical_expr::expressions::{InListExpr, Literal};
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use proto::{Error, Scalar, ipc};
 use samples::SeriesExec;
 use semantics::plans::Plan;
@@ -166,11 +166,11 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Vec<Scalar>> {
 fn row(field: Field, value: ArrayRef) -> Result<Bytes> {
     let options = RecordBatchOptions::new().with_row_count(Some(1));
     let row = RecordBatch::try_new_with_options(Arc::new(Schema::new(vec![field])), vec![value], &options)?;
-    ipc::encode_body(&row).map_err(to_datafusion)
+    ipc::encode_body(&row).map_err(raise)
 }
 
 fn broken(what: impl fmt::Display) -> DataFusionError {
-    to_datafusion(Error::internal(format!("damaged values of a fragment: {what}")))
+    raise(Error::internal(format!("damaged values of a fragment: {what}")))
 }
 
 /// A value as scans and the wire know it; NULL is none.
@@ -238,10 +238,10 @@ impl Slot {
     /// # Errors
     /// For bytes that another build wrote.
     pub fn decode(bytes: &[u8]) -> Result<Arc<dyn PhysicalExpr>> {
-        let row = ipc::decode_body(Bytes::copy_from_slice(bytes)).map_err(to_datafusion)?;
+        let row = ipc::decode_body(Bytes::copy_from_slice(bytes)).map_err(raise)?;
         let schema = row.schema();
         let field = schema.fields().first().and_then(|field| Some((field.name().parse().ok()?, field)));
-        let (number, field) = field.ok_or_else(|| to_datafusion(Error::internal("damaged parameter in a fragment")))?;
+        let (number, field) = field.ok_or_else(|| raise(Error::internal("damaged parameter in a fragment")))?;
         Ok(Arc::new(Slot { number, field: Arc::new(Field::clone(field).with_nullable(false)) }))
     }
 }
@@ -266,7 +266,7 @@ impl PhysicalExpr for Slot {
     }
 
     fn evaluate(&self, _: &RecordBatch) -> Result<ColumnarValue> {
-        Err(to_datafusion(Error::internal(format!("parameter {} has no value", self.number))))
+        Err(raise(Error::internal(format!("parameter {} has no value", self.number))))
     }
 
     fn children(&self) -> Vec<&Arc<dyn PhysicalExpr>> {

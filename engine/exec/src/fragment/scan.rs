@@ -20,7 +20,7 @@ use datafusion::physical_plan::{
     PlanProperties, SendableRecordBatchStream,
 };
 use definitions::{ChunkDef, TableDef};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use proto::{ColumnId, ColumnPredicate, CommitSeq, Error, LastPoint, ReplicaId};
 use semantics::operator_methods;
 use semantics::plans::{Plan, unordered};
@@ -197,7 +197,7 @@ impl ExecutionPlan for ChunkScan {
         if self.source.as_ref().is_some_and(|source| source.chunks.is_empty()) {
             return Ok(Box::pin(EmptyRecordBatchStream::new(self.schema())));
         }
-        Err(to_datafusion(Error::internal(format!("scan {} was not bound to chunks", self.scan))))
+        Err(raise(Error::internal(format!("scan {} was not bound to chunks", self.scan))))
     }
 }
 
@@ -208,7 +208,7 @@ impl ExecutionPlan for ChunkScan {
 pub fn leaves_declare_no_hash(plan: &dyn ExecutionPlan) -> Result<()> {
     let children = plan.children();
     if children.is_empty() && matches!(plan.output_partitioning(), Partitioning::Hash(..)) {
-        return Err(to_datafusion(Error::internal(format!("{} declares hash partitioning", plan.name()))));
+        return Err(raise(Error::internal(format!("{} declares hash partitioning", plan.name()))));
     }
     children.into_iter().try_for_each(|child| leaves_declare_no_hash(child.as_ref()))
 }

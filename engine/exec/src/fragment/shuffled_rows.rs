@@ -11,7 +11,7 @@ use datafusion::execution::TaskContext;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
-use functions::error::to_datafusion;
+use functions::error::raise;
 use proto::Error;
 use semantics::operator_methods;
 use semantics::plans::Plan;
@@ -70,9 +70,6 @@ impl ExecutionPlan for ShuffledRows {
     operator_methods!(name("ShuffledRows"), properties, leaf, no_expressions);
 
     fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        Err(to_datafusion(Error::internal(format!(
-            "shuffled rows {} were not bound to those who publish them",
-            self.input
-        ))))
+        Err(raise(Error::internal(format!("shuffled rows {} were not bound to those who publish them", self.input))))
     }
 }

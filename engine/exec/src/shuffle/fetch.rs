@@ -15,7 +15,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
-use functions::error::to_datafusion;
+use functions::error::raise;
 use futures::stream::{self, select_all};
 use futures::{StreamExt, TryStreamExt};
 use proto::{
@@ -63,11 +63,11 @@ impl Wanted {
     async fn stream(&self, source: &PublishingNode, schema: &SchemaRef) -> Result<Rows> {
         match source {
             PublishingNode::Here => {
-                self.sources.exchanges.take(self.snapshot, self.exchange, self.stream).map_err(to_datafusion)
+                self.sources.exchanges.take(self.snapshot, self.exchange, self.stream).map_err(raise)
             }
             PublishingNode::Peer(node) => {
                 let name = node.identity.name.clone();
-                let failed = move |error: Error| to_datafusion(error.on_node(&name));
+                let failed = move |error: Error| raise(error.on_node(&name));
                 let messages = self.fetch(node).await.map_err(&failed)?;
                 Ok(rows(messages, Arc::clone(schema)).map_err(failed).boxed())
             }
@@ -144,7 +144,7 @@ impl FetchExec {
     pub fn new(leaf: &ShuffledRows, input: &ShuffledInput, snapshot: CommitSeq, sources: Sources) -> Result<FetchExec> {
         if input.streams.len() != leaf.streams() && !input.sources.is_empty() {
             let text = format!("{} streams for the {} of input {}", input.streams.len(), leaf.streams(), input.input);
-            return Err(to_datafusion(Error::new(SqlState::PROTOCOL_VIOLATION, text)));
+            return Err(raise(Error::new(SqlState::PROTOCOL_VIOLATION, text)));
         }
         let (input, properties) = (input.clone(), Arc::clone(leaf.properties()));
         Ok(FetchExec { sources, snapshot, input, properties, metrics: ExecutionPlanMetricsSet::new() })

@@ -6,7 +6,7 @@ use datafusion::execution::TaskContext;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::{ExecutionPlanProperties, SendableRecordBatchStream};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
@@ -56,7 +56,7 @@ impl Published {
                 biased;
                 batch = rows.next() => Some((batch?, (rows, open))),
                 _ = open.changed() => {
-                    let ended = Err(to_datafusion(Error::internal("the query that published these rows has ended")));
+                    let ended = Err(raise(Error::internal("the query that published these rows has ended")));
                     Some((ended, (stream::empty().boxed(), open)))
                 }
             }
@@ -115,7 +115,7 @@ pub(crate) fn publish(
     // Results of subqueries that came along are above it.
     let exchange = if plan.is::<ScalarSubqueryExec>() { plan.children()[0] } else { plan };
     if !exchange.is::<RepartitionExec>() {
-        return Err(to_datafusion(Error::new(
+        return Err(raise(Error::new(
             SqlState::PROTOCOL_VIOLATION,
             "a fragment that publishes must end in an exchange",
         )));
@@ -130,7 +130,7 @@ pub(crate) fn publish(
     let key = (snapshot.epoch(), number);
     let mut all = exchanges.open.lock();
     if all.contains_key(&key) {
-        return Err(to_datafusion(Error::internal(format!("exchange {number} is published already"))));
+        return Err(raise(Error::internal(format!("exchange {number} is published already"))));
     }
     all.insert(key, streams);
     drop(all);

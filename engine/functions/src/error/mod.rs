@@ -7,11 +7,6 @@ pub use translation::to_error;
 use datafusion::error::DataFusionError;
 use proto::{Error, SqlState};
 
-/// Wraps one of our errors in DataFusion's type.
-pub fn to_datafusion(error: Error) -> DataFusionError {
-    DataFusionError::External(Box::new(error))
-}
-
 /// The error a client sees: ours if one of ours is at the root, else the translation of DataFusion's.
 pub fn from_datafusion(error: DataFusionError) -> Error {
     let mut source: Option<&(dyn std::error::Error + 'static)> = Some(&error);
@@ -47,7 +42,7 @@ mod tests {
     #[test]
     fn our_error_survives_every_wrapping() {
         let ours = Error::new(SqlState::DISK_FULL, "no space");
-        let wrapped = DataFusionError::Shared(Arc::new(to_datafusion(ours.clone()).context("while scanning")));
+        let wrapped = DataFusionError::Shared(Arc::new(raise(ours.clone()).context("while scanning")));
         assert_eq!(from_datafusion(DataFusionError::Context("join".into(), Box::new(wrapped))), ours);
     }
 }

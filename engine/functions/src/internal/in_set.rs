@@ -3,7 +3,7 @@
 //! DataFusion keeps an expression for each item, copies them in every pass, and compares each with each to estimate a
 //! filter. This function costs the same to copy and to print whatever the length, and evaluates as DataFusion's list does.
 
-use crate::error::to_datafusion;
+use crate::error::raise;
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
@@ -62,7 +62,7 @@ impl InSet {
     }
 
     pub fn decode(bytes: &[u8]) -> Result<InSet> {
-        let batch = ipc::decode_body(bytes::Bytes::copy_from_slice(bytes)).map_err(to_datafusion)?;
+        let batch = ipc::decode_body(bytes::Bytes::copy_from_slice(bytes)).map_err(raise)?;
         InSet::new(Arc::clone(batch.column(0)))
     }
 }
@@ -72,7 +72,7 @@ fn batch_of(values: &ArrayRef) -> Result<RecordBatch> {
 }
 
 fn encoded(values: &ArrayRef) -> Result<bytes::Bytes> {
-    ipc::encode_body(&batch_of(values)?).map_err(to_datafusion)
+    ipc::encode_body(&batch_of(values)?).map_err(raise)
 }
 
 impl ScalarUDFImpl for InSet {

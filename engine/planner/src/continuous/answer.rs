@@ -23,7 +23,7 @@ use datafusion::logical_expr::expr::Alias;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, Union, ident, not};
 use definitions::continuous::ContinuousDef;
 use definitions::{ChunkDef, TableDef};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use functions::scalar::cast_to;
 use lowering::lower::numbered_name;
 use proto::{ChunkId, Error, TimeRanges};
@@ -198,7 +198,7 @@ type Table = (Arc<TableDef>, Arc<Vec<Arc<ChunkDef>>>);
 fn table(relation: Option<Relation>) -> Result<Table> {
     match relation {
         Some(Relation::Table { def, chunks }) => Ok((def, chunks)),
-        _ => Err(to_datafusion(Error::internal("a continuous aggregate has lost a table"))),
+        _ => Err(raise(Error::internal("a continuous aggregate has lost a table"))),
     }
 }
 

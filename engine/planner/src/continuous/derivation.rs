@@ -15,7 +15,7 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use definitions::Settings;
 use definitions::continuous::ContinuousDef;
-use functions::error::{from_datafusion, to_datafusion};
+use functions::error::{from_datafusion, raise};
 use functions::options::QueryMemory;
 use proto::{Error, SqlState, TableId, TimeRanges};
 use std::sync::Arc;
@@ -109,7 +109,7 @@ pub(super) fn derive_in(
         return Err(invalid("Its view is gone."));
     };
     let plan = Planner::new(state, scope).and_then(|planner| planner.view(view, &query));
-    let plan = unsealed(plan.map_err(to_datafusion)?, state, Vec::new())?;
+    let plan = unsealed(plan.map_err(raise)?, state, Vec::new())?;
     let (mut found, mut has_groups) = (None, false);
     plan.apply_with_subqueries(|node| {
         if let LogicalPlan::Aggregate(groups) = node {
@@ -122,7 +122,7 @@ pub(super) fn derive_in(
         true => invalid("Below its GROUP BY there may be conditions, inner joins and left joins with the hypertable on the left: no windows, limits, grouping sets, set-returning or volatile functions, and no functions that need the session."),
         false => {
             let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query");
-            to_datafusion(error.hint("Include at least one aggregate function and a GROUP BY clause with time bucket."))
+            raise(error.hint("Include at least one aggregate function and a GROUP BY clause with time bucket."))
         }
     })?;
     let time = match (&grouping.source, rewriter.aggregates.all().get(&source)) {

@@ -12,7 +12,7 @@ use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Aggregate, Between, Expr, Join, LogicalPlan, Projection, ident};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
-use functions::error::to_datafusion;
+use functions::error::raise;
 use lowering::lower::numbered_name;
 use proto::{Error, SqlState};
 use std::sync::Arc;
@@ -238,7 +238,7 @@ fn folded(expr: Expr, simplifier: &ExprSimplifier) -> Expr {
 }
 
 pub(super) fn invalid(detail: impl Into<String>) -> DataFusionError {
-    to_datafusion(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query").hint("Group the hypertable by time_bucket() with plain aggregates, and compute the rest in a view on top of the aggregate.").detail(detail))
+    raise(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query").hint("Group the hypertable by time_bucket() with plain aggregates, and compute the rest in a view on top of the aggregate.").detail(detail))
 }
 
 pub(super) fn paired(pairs: &[(Expr, Expr)], first: &Expr) -> Option<Expr> {

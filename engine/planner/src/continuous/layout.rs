@@ -12,7 +12,7 @@ use arrow::datatypes::{DataType, Fields};
 use datafusion::common::{DataFusionError, Result};
 use datafusion::logical_expr::{Expr, ExprSchemable};
 use definitions::continuous::{Bucket, ContinuousDef};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use proto::{Error, SqlState, TimeRanges};
 use semantics::continuous::{bucket_of, rows_count};
 use types::PgType;
@@ -106,7 +106,7 @@ impl Layout {
                 SqlState::FEATURE_NOT_SUPPORTED,
                 "continuous aggregate view must include a valid time bucket function",
             );
-            return Err(to_datafusion(error.hint("Group by time_bucket() of the time column, with constant arguments. For timestamptz, an offset of days needs a time zone; one of months is an origin.")));
+            return Err(raise(error.hint("Group by time_bucket() of the time column, with constant arguments. For timestamptz, an offset of days needs a time zone; one of months is an origin.")));
         };
         keys.retain(|key| *key != bucket_key);
         let mut states = vec![rows_count()];
@@ -152,5 +152,5 @@ impl Layout {
 pub(super) fn mutable() -> DataFusionError {
     let error =
         Error::new(SqlState::FEATURE_NOT_SUPPORTED, "only immutable functions supported in continuous aggregate view");
-    to_datafusion(error.hint("Keys, conditions and arguments must not depend on the current time, nor on the session's time zone: name one with AT TIME ZONE."))
+    raise(error.hint("Keys, conditions and arguments must not depend on the current time, nor on the session's time zone: name one with AT TIME ZONE."))
 }

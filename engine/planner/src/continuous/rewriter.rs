@@ -14,7 +14,7 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::{Aggregate, LogicalPlan};
 use definitions::AggregateUse;
 use definitions::continuous::ContinuousDef;
-use functions::error::to_datafusion;
+use functions::error::raise;
 use hyperfunctions::Accuracy;
 use proto::{Error, Shortcut, TableId, TimeRanges};
 use semantics::plans::any_node;
@@ -76,9 +76,7 @@ pub(super) struct Rewriter<'a> {
 impl<'a> Rewriter<'a> {
     pub fn new(state: &'a SessionState, scope: &'a Scope) -> Result<Rewriter<'a>> {
         let aggregates = scope.context.relations.aggregates().ok_or_else(|| {
-            to_datafusion(
-                Error::unsupported("continuous aggregates here").hint("Run the aggregate's query on its hypertable."),
-            )
+            raise(Error::unsupported("continuous aggregates here").hint("Run the aggregate's query on its hypertable."))
         })?;
         Ok(Rewriter {
             state,

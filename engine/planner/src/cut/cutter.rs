@@ -274,7 +274,7 @@ impl<'a> Cutter<'a> {
             true => plan.clone(),
             false => SentRows::replaced(plan.clone(), |sent| sent.filled(Vec::new()))?,
         };
-        codec::encode(&travelling).map_err(functions::error::to_datafusion)
+        codec::encode(&travelling).map_err(functions::error::raise)
     }
 }
 

@@ -11,7 +11,7 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
 use exec::fragment::estimate::Estimate;
-use functions::error::to_datafusion;
+use functions::error::raise;
 use proto::Error;
 use semantics::operator_methods;
 use semantics::plans::{Plan, unordered};
@@ -57,6 +57,6 @@ impl ExecutionPlan for SentRows {
     operator_methods!(name("SentRows"), properties, leaf, no_expressions);
 
     fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        Err(to_datafusion(Error::internal(format!("the rows of side {} were not sent along", self.side))))
+        Err(raise(Error::internal(format!("the rows of side {} were not sent along", self.side))))
     }
 }

@@ -18,7 +18,7 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream,
     execute_stream,
 };
-use functions::error::to_datafusion;
+use functions::error::raise;
 use futures::future::{BoxFuture, Shared, WeakShared};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
@@ -229,7 +229,7 @@ impl ExecutionPlan for CollectedExec {
                 Seen::All(rows) => stream::iter([Ok(rows.clone())]).boxed(),
                 Seen::TooMany => {
                     let begun = head.begun.lock().take();
-                    let begun = begun.ok_or_else(|| to_datafusion(Error::internal("a join's side was read twice")))?;
+                    let begun = begun.ok_or_else(|| raise(Error::internal("a join's side was read twice")))?;
                     stream::iter(begun.batches.into_iter().map(Ok)).chain(begun.rest).boxed()
                 }
             };

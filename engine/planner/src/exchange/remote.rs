@@ -22,7 +22,7 @@ use datafusion::physical_plan::{
 use definitions::Settings;
 use exec::fragment::answer::{conformed, conformed_with_codes, cut_short};
 use exec::fragment::metrics::{Answer, FragmentMetrics};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use futures::future::{BoxFuture, Shared, WeakShared};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use parking_lot::Mutex;
@@ -298,7 +298,7 @@ impl ExecutionPlan for RemoteExec {
         let waiting = Arc::clone(&unread);
         stream.spawn(async move {
             let name = &fragment.parts[partition].node;
-            let failed = |error: Error| to_datafusion(error.on_node(name));
+            let failed = |error: Error| raise(error.on_node(name));
             let dispatch = match resolving {
                 Some(resolving) => Some(resolving.await.map_err(DataFusionError::Shared)?),
                 None => None,

@@ -217,7 +217,7 @@ async fn completed(
         Some(results) => subquery_results::with_results(plan, results)?,
         None => plan,
     };
-    let bytes = codec::encode(&plan).map_err(functions::error::to_datafusion)?;
+    let bytes = codec::encode(&plan).map_err(functions::error::raise)?;
     Ok((bytes, parts, learnt))
 }
 

@@ -30,7 +30,7 @@ use crate::context::Scope;
 use datafusion::common::runtime::SpawnedTask;
 use datafusion::common::{DataFusionError, Result};
 use exec::fragment::shuffled_rows::ShuffledRows;
-use functions::error::to_datafusion;
+use functions::error::raise;
 use futures::StreamExt;
 use futures::future::try_join_all;
 use proto::{Error, FragmentMessage, FragmentStream, NodeAddress, NodeName, PublishingNode, Shuffle, ShuffledInput};
@@ -131,11 +131,10 @@ pub(crate) async fn start(input: &ExchangeInput, dispatch: Arc<Dispatch>, scope:
     let remote = input.producer();
     let names = parts.iter().map(|part| part.node.clone()).collect::<Vec<_>>();
     let sources = scope.context.nodes.addresses(&names);
-    let sources =
-        sources.ok_or_else(|| to_datafusion(Error::internal("nodes that do not find each other were to shuffle")))?;
+    let sources = sources.ok_or_else(|| raise(Error::internal("nodes that do not find each other were to shuffle")))?;
     let exchange = scope.context.query.exchange(EXCHANGES.fetch_add(1, Ordering::Relaxed));
     let publishing = parts.iter().enumerate().map(|(at, part)| async move {
-        let failed = |error: Error| to_datafusion(error.on_node(&part.node));
+        let failed = |error: Error| raise(error.on_node(&part.node));
         let inputs = inputs.iter().map(|input| input.for_node(&part.node)).collect();
         let shuffle = Shuffle { publishes: Some(exchange), inputs };
         let request = request(bytes.clone(), remote.fragment.values.clone(), part.scans.clone(), shuffle, scope);

@@ -18,7 +18,7 @@ use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::scalar_subquery::{ScalarSubqueryExec, ScalarSubqueryLink};
 use datafusion::scalar::ScalarValue;
-use functions::error::to_datafusion;
+use functions::error::raise;
 use proto::{ColumnPredicate, Error};
 use semantics::plans::Plan;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ pub(crate) fn results_used(plan: &Plan) -> Result<Option<ScalarSubqueryResults>>
                 if let Some(subquery) = part.downcast_ref::<ScalarSubqueryExpr>() {
                     let results = subquery.results();
                     if used.as_ref().is_some_and(|known| !ScalarSubqueryResults::ptr_eq(known, results)) {
-                        return Err(to_datafusion(Error::internal("a fragment uses subqueries of several levels")));
+                        return Err(raise(Error::internal("a fragment uses subqueries of several levels")));
                     }
                     used = Some(results.clone());
                 }

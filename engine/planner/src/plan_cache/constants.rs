@@ -16,7 +16,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Ope
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use functions::LARGE_BYTES;
 use functions::casts::cast::TIME_CASTS;
-use functions::error::to_datafusion;
+use functions::error::raise;
 use functions::internal::in_set::LIST_ITEMS_MAX;
 use functions::lists::innermost;
 use functions::scalar::{Function, Overload};
@@ -179,8 +179,7 @@ impl Lifter<'_> {
             return Ok(Transformed::yes(parameter.clone()));
         }
         let coerced = self.evaluator.simplifier().coerce(expr.clone(), &DFSchema::empty())?;
-        let value =
-            self.evaluator.value(&coerced).ok_or_else(|| to_datafusion(Error::internal("a constant has no value")))?;
+        let value = self.evaluator.value(&coerced).ok_or_else(|| raise(Error::internal("a constant has no value")))?;
         let (ScalarAndMetadata { value, metadata }, number) = (value, self.parameters_count);
         let ty = value.data_type();
         // A NULL or a truth value removes conditions and scans, and an array becomes an IN list.

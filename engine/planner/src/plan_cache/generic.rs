@@ -13,7 +13,7 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::Optimizer;
 use definitions::{Settings, SettingsKey, Stage};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use parking_lot::Mutex;
 use proto::{Error, Shortcut};
 use semantics::host::{self, HostFunction};
@@ -57,7 +57,7 @@ impl GenericPlan {
     ) -> Result<GenericPlan> {
         // Such calls are made in the order of the statement: one may change what another reads.
         if any_part(lowered, |_, part, _| host::calls_session(part)) && any_part(lowered, is_stable_host_call) {
-            return Err(to_datafusion(Error::internal("it calls the session, and reads its settings or catalog")));
+            return Err(raise(Error::internal("it calls the session, and reads its settings or catalog")));
         }
         let (Analyzed { plan, constants, windows }, aggregates) =
             Basis::of(scope, || analyzed(lowered, evaluator, state, scope))?;

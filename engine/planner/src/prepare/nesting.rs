@@ -4,7 +4,7 @@
 use datafusion::common::Result;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::LogicalPlan;
-use functions::error::to_datafusion;
+use functions::error::raise;
 use proto::{Error, SqlState};
 
 const DEPTH_MAX: usize = 20;
@@ -13,9 +13,7 @@ const DEPTH_MAX: usize = 20;
 pub(super) fn check_nesting(plan: &LogicalPlan, depth: usize) -> Result<TreeNodeRecursion> {
     if depth > DEPTH_MAX {
         let message = format!("subqueries in expressions are nested more than {DEPTH_MAX} levels deep");
-        return Err(to_datafusion(
-            Error::new(SqlState::STATEMENT_TOO_COMPLEX, message).hint("Write some of them as joins."),
-        ));
+        return Err(raise(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message).hint("Write some of them as joins.")));
     }
     plan.apply(|node| node.apply_subqueries(|subquery| check_nesting(subquery, depth + 1)))
 }

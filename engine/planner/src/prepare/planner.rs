@@ -17,7 +17,7 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, SubqueryAlias};
 use definitions::DateParsingContext;
 use definitions::view::ViewQuery;
-use functions::error::{from_datafusion, to_datafusion};
+use functions::error::{from_datafusion, raise};
 use lowering::lower::{self, for_client, lower};
 use proto::{Error, Result, Shortcut, SqlState, TableId};
 use resources::interrupt;
@@ -268,11 +268,11 @@ impl<'a> Planner<'a> {
 
 impl lower::Relations for Planner<'_> {
     fn plan(&self, name: &RelationName) -> datafusion::common::Result<LogicalPlan> {
-        self.source(name).map(|source| source.plan.clone()).map_err(to_datafusion)
+        self.source(name).map(|source| source.plan.clone()).map_err(raise)
     }
 
     fn promql(&self, function: &str, arguments: LogicalPlan) -> datafusion::common::Result<LogicalPlan> {
-        self.promql_call(function, arguments).map_err(to_datafusion)
+        self.promql_call(function, arguments).map_err(raise)
     }
 
     fn defines_aggregate(&self) -> bool {

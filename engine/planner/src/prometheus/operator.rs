@@ -15,7 +15,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream, execute_stream,
 };
-use functions::error::{from_datafusion, to_datafusion};
+use functions::error::{from_datafusion, raise};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use promql::{Budget, Filter, Grid, Query, When};
@@ -183,7 +183,7 @@ impl ExecutionPlan for PromqlExec {
             .and_then(move |row| answer(Arc::clone(&reading), row))
             .try_flatten()
             .inspect_ok(move |batch| metrics.record_output(batch.num_rows()))
-            .map_err(to_datafusion);
+            .map_err(raise);
         let batches = RecordBatchStreamAdapter::new(self.schema(), batches);
         Ok(datafusion::physical_plan::coop::make_cooperative(Box::pin(batches)))
     }

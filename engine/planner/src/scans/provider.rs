@@ -25,7 +25,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
 use definitions::TableDef;
 use exec::fragment::scan::{ChunkScan, RelationName, ScanSource, ScannedColumn};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use futures::future::{BoxFuture, ready};
 use proto::{ColumnId, ColumnPredicate, Error, Shortcut};
 use semantics::plans::{Plan, any_node};
@@ -34,7 +34,7 @@ use types::PgType;
 
 /// The error PostgreSQL gives when a prepared statement's relation changed shape under it.
 pub(crate) fn changed() -> datafusion::error::DataFusionError {
-    to_datafusion(Error::result_changed())
+    raise(Error::result_changed())
 }
 
 pub(crate) fn scope(state: &dyn Session) -> Arc<Scope> {
@@ -102,7 +102,7 @@ impl HypertableProvider {
             let missing = ScalarValue::try_from(self.schema.field(index).data_type())?;
             return Ok(ScannedColumn { id: self.system_columns[index - self.table.columns.len()], missing });
         };
-        let missing = match column.missing_value().map_err(to_datafusion)? {
+        let missing = match column.missing_value().map_err(raise)? {
             Some(value) => ScalarValue::try_from_array(&value, 0)?,
             None => ScalarValue::try_from(&column.ty.arrow())?,
         };

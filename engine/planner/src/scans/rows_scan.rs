@@ -17,7 +17,7 @@ use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBatchStream};
 use exec::fragment::scan::{RelationName, scan_properties};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use futures::StreamExt;
 use proto::{Error, Shortcut};
 use resources::Spool;
@@ -64,7 +64,7 @@ impl RowsScan {
             Some(Relation::Catalog(table)) => {
                 let keys =
                     if scope.shortcuts().allows(Shortcut::ScanPredicates) { self.keys(values)? } else { Vec::new() };
-                table.rows(&self.columns, &keys).map_err(to_datafusion)?
+                table.rows(&self.columns, &keys).map_err(raise)?
             }
             Some(Relation::Rows(rows)) if rows.schema() == self.whole => vec![chosen(&rows)?],
             Some(Relation::Changed { schema, rows, .. } | Relation::Spooled { schema, rows })
@@ -102,10 +102,10 @@ impl ExecutionPlan for RowsScan {
 
     fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let rows = self.spilled.as_ref();
-        let rows = rows.ok_or_else(|| to_datafusion(Error::internal("a template was run without its rows")))?;
+        let rows = rows.ok_or_else(|| raise(Error::internal("a template was run without its rows")))?;
         let columns = self.columns.clone();
         let chosen = move |batch: proto::Result<RecordBatch>| -> Result<RecordBatch> {
-            Ok(batch.map_err(to_datafusion)?.project(&columns)?)
+            Ok(batch.map_err(raise)?.project(&columns)?)
         };
         Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows.batches().into_stream().map(chosen))))
     }

@@ -11,7 +11,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, lit,
 };
 use definitions::continuous::{Bucket, times_of};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use proto::{TimeRange, TimeRanges};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
@@ -96,7 +96,7 @@ impl ScalarUDFImpl for PartialsScalar {
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let arguments =
             call.args.iter().map(|argument| argument.to_array(call.number_rows)).collect::<Result<Vec<_>>>()?;
-        let times = || times_of(&arguments[0]).map_err(to_datafusion);
+        let times = || times_of(&arguments[0]).map_err(raise);
         Ok(ColumnarValue::Array(match self {
             PartialsScalar::InRanges(ranges) => contained(&times()?, ranges),
             PartialsScalar::SpanStart(bucket) => column_of(&span_starts(&times()?, bucket), arguments[0].data_type())?,

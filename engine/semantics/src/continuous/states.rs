@@ -18,7 +18,7 @@ use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{AggregateUDF, Expr, ExprSchemable, ScalarUDF, cast, lit};
 use functions::casts::cast::cast_call;
-use functions::error::to_datafusion;
+use functions::error::raise;
 use functions::types::NUMERIC;
 use hyperfunctions::{Accuracy, ROLLUP, ROLLUP_OF_HISTORY, accuracy_of};
 use proto::Error;
@@ -199,7 +199,7 @@ fn stored(ty: Option<PgType>, name: &str) -> Result<PgType> {
 }
 
 fn unstorable(name: &str) -> datafusion::error::DataFusionError {
-    to_datafusion(
+    raise(
         Error::unsupported(format!("storing the states of this call of {name}"))
             .hint("Store simpler aggregates such as sum and count, and compute the rest in a view on top."),
     )

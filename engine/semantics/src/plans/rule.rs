@@ -11,7 +11,7 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::optimizer::ApplyOrder;
 use datafusion::optimizer::{AnalyzerRule, OptimizerConfig, OptimizerRule};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
-use functions::error::to_datafusion;
+use functions::error::raise;
 use functions::internal::column_type::check_kept;
 use resources::interrupt;
 use std::fmt;
@@ -69,7 +69,7 @@ impl<F: Fn(LogicalPlan, &ConfigOptions) -> Result<LogicalPlan>> AnalyzerRule for
     }
 
     fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
-        interrupt::check().map_err(to_datafusion)?;
+        interrupt::check().map_err(raise)?;
         let before = Arc::clone(plan.schema());
         let analyzed = (self.apply)(plan, config)?;
         check_kept(&self.name, &before, analyzed.schema())?;
@@ -87,7 +87,7 @@ impl<F: Fn(LogicalPlan, &dyn OptimizerConfig) -> Rewritten> OptimizerRule for Ru
     }
 
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Rewritten {
-        interrupt::check().map_err(to_datafusion)?;
+        interrupt::check().map_err(raise)?;
         let before = Arc::clone(plan.schema());
         let rewritten = (self.apply)(plan, config)?;
         check_kept(&self.name, &before, rewritten.data.schema())?;

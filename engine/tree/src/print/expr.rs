@@ -189,7 +189,7 @@ pub(super) fn as_written(expr: &Expr) -> &Expr {
 
 /// PostgreSQL has operators between integers of different widths, and shows no cast there. The binder adds it again.
 pub(super) fn of_mixed_widths<'e>(left: &'e Expr, right: &'e Expr) -> (&'e Expr, &'e Expr) {
-    let is_integer = |expr: &Expr| matches!(expr.ty, PgType::Int2 | PgType::Int4 | PgType::Int8);
+    let is_integer = |expr: &Expr| expr.ty.is_integer();
     let written = (as_written(left), as_written(right));
     let is_one_kept = written.0.ty == left.ty || written.1.ty == right.ty;
     match is_one_kept && [left, right, written.0, written.1].into_iter().all(is_integer) {

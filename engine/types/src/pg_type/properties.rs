@@ -93,6 +93,11 @@ impl PgType {
         matches!(self, Regclass | Regtype | Regproc | Regprocedure | Regnamespace | Regrole)
     }
 
+    #[inline]
+    pub fn is_integer(&self) -> bool {
+        matches!(self, PgType::Int2 | PgType::Int4 | PgType::Int8)
+    }
+
     pub fn is_polymorphic(&self) -> bool {
         matches!(self, PgType::Polymorphic(_))
     }

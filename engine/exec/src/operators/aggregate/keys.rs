@@ -13,7 +13,7 @@ use arrow::datatypes::{ArrowNativeTypeOp, DataType, Schema, TimeUnit, TimestampM
 use datafusion::common::Result;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use functions::error::to_datafusion;
+use functions::error::raise;
 use functions::time::bucket_ranges::Buckets;
 use std::sync::Arc;
 
@@ -124,7 +124,7 @@ impl Keys {
             let Key::Bucket { buckets, data_type, .. } = key else { return Ok(firsts) };
             let starts = firsts.as_primitive::<TimestampMicrosecondType>();
             let starts: TimestampMicrosecondArray =
-                starts.try_unary(|us| buckets.around(us).map(|(start, _)| start).map_err(to_datafusion))?;
+                starts.try_unary(|us| buckets.around(us).map(|(start, _)| start).map_err(raise))?;
             Ok(Arc::new(starts.with_data_type(data_type.clone())) as ArrayRef)
         });
         Ok(Some(Grouped { keys: keys.collect::<Result<_>>()?, ends: Some(ends) }))
@@ -232,7 +232,7 @@ fn split_buckets(times: &[i64], buckets: &Buckets, ends: &[u32]) -> Result<Vec<u
     let (mut split, mut at) = (Vec::with_capacity(ends.len()), 0);
     for end in ends.iter().map(|end| *end as usize) {
         while at < end {
-            let (first, last) = buckets.around(times[at]).map_err(to_datafusion)?;
+            let (first, last) = buckets.around(times[at]).map_err(raise)?;
             at += within(&times[at..end], first, last);
             split.push(at as u32);
         }

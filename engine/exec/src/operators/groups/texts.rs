@@ -6,7 +6,7 @@ use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt32Array};
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::UInt32Type;
 use datafusion::common::Result;
-use functions::error::to_datafusion;
+use functions::error::raise;
 use proto::{Error, SqlState};
 use std::hint::{black_box, select_unpredictable};
 use std::sync::Arc;
@@ -150,7 +150,7 @@ impl Texts {
             at = (at + 1) & (self.slots.len() - 1);
         }
         let end = i32::try_from(self.bytes.len() + text.len()).map_err(|_| {
-            to_datafusion(Error::new(
+            raise(Error::new(
                 SqlState::PROGRAM_LIMIT_EXCEEDED,
                 "the texts that rows are grouped by have more than 2 GiB",
             ))

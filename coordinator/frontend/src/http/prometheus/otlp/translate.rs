@@ -189,7 +189,7 @@ impl Translation {
         let time_ms = point.read((3, "timeUnixNano"), Node::integer)?.cast_signed() / 1_000_000;
         let first_row = self.samples.rows_count();
         for Part { suffix, label, value } in parts(kind, point)? {
-            let (name, label) = (format!("{name}{suffix}"), label.map(|(name, bound)| (name, shown_bound(bound))));
+            let (name, label) = (format!("{name}{suffix}"), label.map(|(name, bound)| (name, promql::decimal(bound))));
             let mut own = vec![(NAME, name.as_str())];
             own.extend(label.as_ref().map(|(name, bound)| (*name, bound.as_str())));
             let value = if is_stale { f64::from_bits(STALE_BITS) } else { value };
@@ -252,12 +252,4 @@ fn parts(kind: Kind, point: Node<'_>) -> Result<Vec<Part>> {
     }
     parts.push(bucket(f64::INFINITY, count));
     Ok(parts)
-}
-
-fn shown_bound(bound: f64) -> String {
-    match bound {
-        f64::INFINITY => "+Inf".to_owned(),
-        f64::NEG_INFINITY => "-Inf".to_owned(),
-        _ => bound.to_string(),
-    }
 }
