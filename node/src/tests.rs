@@ -5,7 +5,7 @@ use arrow::array::{Float64Array, Int32Array, RecordBatch, TimestampMicrosecondAr
 use arrow::compute::{concat_batches, take_record_batch};
 use arrow::util::pretty::pretty_format_batches;
 use definitions::placement::slots_of;
-use definitions::{ChunkDef, ColumnDef, ColumnSource, Hypertable, Settings, SpaceDimension, TableDef};
+use definitions::{ChunkDef, ColumnDef, Hypertable, Settings, SpaceDimension, TableDef};
 use exec::EngineOptions;
 use futures::{StreamExt, TryStreamExt};
 use planner::{Engine, Nodes, QueryContext, Relation, Relations};
@@ -56,23 +56,9 @@ impl Relations for World {
 }
 
 fn table() -> TableDef {
-    let column = |id: u32, name: &str, ty: PgType| ColumnDef {
-        id: ColumnId(id),
-        name: name.into(),
-        ty,
-        nullable: id != 1,
-        default: None,
-        missing: None,
-        comment: None,
-        source: ColumnSource::Given,
-        domain: Default::default(),
-    };
+    let column =
+        |id: u32, name: &str, ty: PgType| ColumnDef { nullable: id != 1, ..ColumnDef::new(ColumnId(id), name, ty) };
     TableDef {
-        id: TableId(16384),
-        database: "d".into(),
-        schema: "public".into(),
-        name: "conditions".into(),
-        owner: "postgres".into(),
         columns: vec![
             column(1, "time", PgType::Timestamptz),
             column(2, "device", PgType::Int4),
@@ -80,33 +66,10 @@ fn table() -> TableDef {
         ],
         next_column: ColumnId(4),
         hypertable: Some(Hypertable {
-            integer_now: None,
-            hides_nodes: false,
-            had_all_nodes: None,
-            further: Vec::new(),
-            id: 1,
-            time_column: ColumnId(1),
-            slicing: TimeSlicing::new(7 * DAY_US).unwrap(),
             space: Some(SpaceDimension { column: ColumnId(2), hash_slices: 2 }),
-            distributed: true,
-            replication_factor: 1,
-            data_nodes: NAMES.map(NodeName::from).to_vec(),
-            chunk_schema: "_timescaledb_internal".into(),
-            chunk_prefix: "_dist_hyper_1".into(),
-            default_indexes: true,
-            compression: None,
+            ..Hypertable::new(1, ColumnId(1), TimeSlicing::new(7 * DAY_US).unwrap(), NAMES.map(NodeName::from).to_vec())
         }),
-        keys: Vec::new(),
-        checks: Vec::new(),
-        triggers: Vec::new(),
-        indexes: Vec::new(),
-        foreign_keys: Vec::new(),
-        referenced_by: Default::default(),
-        query: None,
-        comment: None,
-        security: Default::default(),
-        partition: Default::default(),
-        known_schema: Default::default(),
+        ..TableDef::new(TableId(16384), "d", "public", "conditions", "postgres")
     }
 }
 
@@ -313,22 +276,8 @@ async fn a_fragment_that_is_no_plan_is_an_error() {
     let node = open(&SimVfs::new(3));
     node.attach(NodeIdentity { cluster: CLUSTER, name: "dn1".into() }).await.unwrap();
     let request = FragmentRequest {
-        query: QueryId(1),
-        plan: bytes::Bytes::from_static(b"\xff\xff nonsense"),
-        values: bytes::Bytes::new(),
-        scans: Vec::new(),
-        snapshot: CommitSeq(1),
-        txn: None,
-        time_zone: "UTC".into(),
-        styles: 0,
-        time_zones: 0,
         parallelism: 2,
-        now_us: 0,
-        shuffle: Default::default(),
-        is_brief: false,
-        takes_dictionaries: false,
-        shortcuts: proto::Shortcuts::default(),
-        quota: None,
+        ..FragmentRequest::new(QueryId(1), bytes::Bytes::from_static(b"\xff\xff nonsense"), CommitSeq(1))
     };
     let mut stream = node.execute(request).await.unwrap();
     assert_eq!(stream.next().await.unwrap().unwrap_err().code, SqlState::INTERNAL_ERROR);

@@ -144,19 +144,7 @@ fn each(
 ) {
     let columns = ids.iter().map(|id| ScanColumn { id: *id, field: field(*id), missing: None }).collect();
     let (snapshot, batch_rows) = (CommitSeq(u64::MAX), 64 << 10);
-    let request = ScanRequest {
-        chunk,
-        query: proto::QueryId(0),
-        snapshot,
-        txn: None,
-        columns,
-        predicates,
-        last_point: None,
-        shared: None,
-        bound: None,
-        batch_rows,
-        tally: Arc::default(),
-    };
+    let request = ScanRequest { predicates, ..ScanRequest::new(chunk, snapshot, columns, batch_rows) };
     store.scan(request).unwrap().map(|batch| batch.unwrap()).for_each(visit);
 }
 

@@ -79,19 +79,7 @@ fn insert(store: &Store, number: u64, write: &ChunkWrite) {
 
 fn scan(store: &Store, columns: &[ColumnId]) -> usize {
     let columns = columns.iter().map(|id| ScanColumn { id: *id, field: field(*id), missing: None }).collect();
-    let request = ScanRequest {
-        chunk: CHUNK,
-        query: proto::QueryId(0),
-        snapshot: CommitSeq::MAX,
-        txn: None,
-        columns,
-        predicates: Vec::new(),
-        last_point: None,
-        shared: None,
-        bound: None,
-        batch_rows: 8192,
-        tally: Default::default(),
-    };
+    let request = ScanRequest::new(CHUNK, CommitSeq::MAX, columns, 8192);
     store.scan(request).unwrap().map(|batch| black_box(batch.unwrap()).num_rows()).sum()
 }
 

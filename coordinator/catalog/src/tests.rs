@@ -161,20 +161,10 @@ fn by_temp() -> Compression {
 }
 
 fn retention(id: u32) -> Job {
+    let action = Action::Retention(Age::OfRows(Span { months: 1, ..Span::default() }));
     Job {
-        id,
-        name: None,
-        table: Some(TableId(20_000)),
-        action: Action::Retention(Age::OfRows(Span { months: 1, ..Span::default() })),
-        schedule_interval: Span { days: 1, ..Span::default() },
-        max_runtime: Span::default(),
-        max_retries: -1,
-        retry_period: Span::of_micros(300_000_000),
-        scheduled: true,
-        fixed_schedule: false,
-        initial_start_us: None,
-        time_zone: None,
         next_start_us: Some(7),
+        ..Job::new(id, Some(TableId(20_000)), action, Span { days: 1, ..Span::default() }, Span::of_micros(300_000_000))
     }
 }
 

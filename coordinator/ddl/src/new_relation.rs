@@ -3,9 +3,8 @@
 use crate::Context;
 use crate::errors::invalid_table;
 use catalog::temporary;
-use definitions::{ColumnDef, ColumnSource, TableDef};
+use definitions::{ColumnDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
-use types::PgType;
 
 /// PostgreSQL's own limit.
 const COLUMNS_COUNT_MAX: usize = 1600;
@@ -25,46 +24,11 @@ pub async fn schema_for(session: &mut dyn Context, named: Option<&str>, is_tempo
 
 /// One without columns.
 pub fn new_table(session: &dyn Context, schema: String, name: String) -> TableDef {
-    TableDef {
-        id: TableId(session.new_oid()),
-        database: session.database().to_owned(),
-        schema,
-        name,
-        owner: session.current_user().to_owned(),
-        next_column: id_at(0),
-        columns: Vec::new(),
-        hypertable: None,
-        keys: Vec::new(),
-        checks: Vec::new(),
-        triggers: Vec::new(),
-        indexes: Vec::new(),
-        foreign_keys: Vec::new(),
-        referenced_by: Default::default(),
-        query: None,
-        comment: None,
-        security: Default::default(),
-        partition: Default::default(),
-        known_schema: Default::default(),
-    }
+    TableDef::new(TableId(session.new_oid()), session.database(), &schema, &name, session.current_user())
 }
 
 pub fn id_at(position: usize) -> ColumnId {
     ColumnId(position as u32 + 1)
-}
-
-pub fn new_column(id: ColumnId, name: &str, ty: &PgType) -> ColumnDef {
-    let name = name.to_owned();
-    ColumnDef {
-        id,
-        name,
-        ty: ty.clone(),
-        nullable: true,
-        default: None,
-        missing: None,
-        comment: None,
-        source: ColumnSource::Given,
-        domain: Default::default(),
-    }
 }
 
 pub fn check_columns_count(count: usize) -> Result<()> {

@@ -147,21 +147,8 @@ mod tests {
     const START_US: i64 = 1_706_659_200_000_000;
 
     fn job(schedule_interval: Span, retry_us: i64) -> Job {
-        Job {
-            id: 1000,
-            name: None,
-            table: Some(TableId(20_000)),
-            action: Action::Retention(Age::OfRows(Span { days: 30, ..Span::default() })),
-            schedule_interval,
-            max_runtime: Span::default(),
-            max_retries: -1,
-            retry_period: Span::of_micros(retry_us),
-            scheduled: true,
-            fixed_schedule: false,
-            initial_start_us: None,
-            time_zone: None,
-            next_start_us: None,
-        }
+        let action = Action::Retention(Age::OfRows(Span { days: 30, ..Span::default() }));
+        Job::new(1000, Some(TableId(20_000)), action, schedule_interval, Span::of_micros(retry_us))
     }
 
     fn waits(job: &Job, outcomes: &[bool]) -> Vec<i64> {

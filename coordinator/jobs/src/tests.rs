@@ -80,21 +80,7 @@ async fn world(seed: u64) -> (World, Scheduler, Arc<TestClock>, TableDef) {
 }
 
 fn job(id: u32, table: &TableDef, action: Action) -> Job {
-    Job {
-        id,
-        name: None,
-        table: Some(table.id),
-        action,
-        schedule_interval: Span { days: 1, ..Span::default() },
-        max_runtime: Span::default(),
-        max_retries: -1,
-        retry_period: Span::of_micros(5 * MINUTE_US),
-        scheduled: true,
-        fixed_schedule: false,
-        initial_start_us: None,
-        time_zone: None,
-        next_start_us: None,
-    }
+    Job::new(id, Some(table.id), action, Span { days: 1, ..Span::default() }, Span::of_micros(5 * MINUTE_US))
 }
 
 fn weeks(count: i32) -> Age {

@@ -2,7 +2,7 @@
 //! stored with the row in a column that no statement names; the nodes check them like any other key. A row outside the
 //! condition has NULL there, which equals nothing.
 
-use crate::{ColumnDef, ColumnSource, DateParsingContext, IndexItem};
+use crate::{ColumnDef, DateParsingContext, IndexItem};
 use proto::{ColumnId, Result};
 use serde::{Deserialize, Serialize};
 use tree::signatures::{Argument, CallForm, resolve_function};
@@ -50,17 +50,7 @@ impl ComputedKey {
 
     /// For queries of our own that read them.
     pub fn columns(&self) -> impl Iterator<Item = ColumnDef> {
-        self.stored.iter().map(|(id, ty)| ColumnDef {
-            id: *id,
-            name: format!("\0key{id}"),
-            ty: ty.clone(),
-            nullable: true,
-            default: None,
-            missing: None,
-            comment: None,
-            source: ColumnSource::Given,
-            domain: Default::default(),
-        })
+        self.stored.iter().map(|(id, ty)| ColumnDef::new(*id, format!("\0key{id}"), ty.clone()))
     }
 
     /// The value of each of its stored columns, given the values of the table's columns.

@@ -43,6 +43,21 @@ pub enum ColumnSource {
 }
 
 impl ColumnDef {
+    /// A nullable column without a default.
+    pub fn new(id: ColumnId, name: impl Into<String>, ty: PgType) -> ColumnDef {
+        ColumnDef {
+            id,
+            name: name.into(),
+            ty,
+            nullable: true,
+            default: None,
+            missing: None,
+            comment: None,
+            source: ColumnSource::Given,
+            domain: Default::default(),
+        }
+    }
+
     /// What a row gets that says nothing of the column: its default, or the expression that generates it.
     pub fn expression(&self) -> Option<&Stored> {
         if let ColumnSource::Computed(expression) = &self.source { Some(expression) } else { self.default.as_ref() }
@@ -126,6 +141,27 @@ impl Compression {
 }
 
 impl Hypertable {
+    /// A distributed hypertable with one replica of each chunk, and with time as its only dimension.
+    pub fn new(id: u32, time_column: ColumnId, slicing: TimeSlicing, data_nodes: Vec<NodeName>) -> Hypertable {
+        Hypertable {
+            id,
+            time_column,
+            slicing,
+            data_nodes,
+            further: Vec::new(),
+            distributed: true,
+            hides_nodes: false,
+            replication_factor: 1,
+            had_all_nodes: None,
+            chunk_schema: "_timescaledb_internal".to_owned(),
+            chunk_prefix: format!("_dist_hyper_{id}"),
+            default_indexes: true,
+            compression: None,
+            integer_now: None,
+            space: None,
+        }
+    }
+
     /// Whether functions that report sizes give a row for each node.
     pub fn reports_by_node(&self) -> bool {
         self.distributed && !self.hides_nodes
@@ -305,6 +341,31 @@ impl PartialEq for KnownSchema {
 }
 
 impl TableDef {
+    /// A plain table without columns.
+    pub fn new(id: TableId, database: &str, schema: &str, name: &str, owner: &str) -> TableDef {
+        TableDef {
+            id,
+            database: database.to_owned(),
+            schema: schema.to_owned(),
+            name: name.to_owned(),
+            owner: owner.to_owned(),
+            columns: Vec::new(),
+            next_column: ColumnId(1),
+            hypertable: None,
+            keys: Vec::new(),
+            checks: Vec::new(),
+            triggers: Vec::new(),
+            indexes: Vec::new(),
+            foreign_keys: Vec::new(),
+            referenced_by: Default::default(),
+            query: None,
+            comment: None,
+            security: Default::default(),
+            partition: Default::default(),
+            known_schema: Default::default(),
+        }
+    }
+
     pub fn column(&self, name: &str) -> Option<&ColumnDef> {
         self.columns.iter().find(|column| column.name == name)
     }

@@ -176,6 +176,30 @@ pub struct FragmentRequest {
     pub quota: Option<MemoryQuota>,
 }
 
+impl FragmentRequest {
+    /// A request without scans that belongs to no session: it runs in UTC, in one stream and outside of any transaction.
+    pub fn new(query: QueryId, plan: Bytes, snapshot: CommitSeq) -> FragmentRequest {
+        FragmentRequest {
+            query,
+            plan,
+            snapshot,
+            values: Bytes::new(),
+            scans: Vec::new(),
+            txn: None,
+            time_zone: "UTC".to_owned(),
+            styles: 0,
+            time_zones: 0,
+            parallelism: 1,
+            now_us: 0,
+            shuffle: Shuffle::default(),
+            is_brief: false,
+            takes_dictionaries: false,
+            shortcuts: Shortcuts::default(),
+            quota: None,
+        }
+    }
+}
+
 /// How much query memory the sessions of a role may use together in each process.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct MemoryQuota {

@@ -101,24 +101,7 @@ fn write(chunk: u32, count: i64) -> ChunkWrite {
 
 /// One that is refused or not, but computes nothing.
 pub(crate) fn fragment(snapshot: CommitSeq) -> FragmentRequest {
-    FragmentRequest {
-        query: QueryId(1),
-        plan: bytes::Bytes::from_static(b"no plan"),
-        values: bytes::Bytes::new(),
-        scans: Vec::new(),
-        snapshot,
-        txn: None,
-        time_zone: "UTC".into(),
-        styles: 0,
-        time_zones: 0,
-        parallelism: 1,
-        now_us: 0,
-        shuffle: Default::default(),
-        is_brief: false,
-        takes_dictionaries: false,
-        shortcuts: proto::Shortcuts::default(),
-        quota: None,
-    }
+    FragmentRequest::new(QueryId(1), bytes::Bytes::from_static(b"no plan"), snapshot)
 }
 
 fn assert_code<T: std::fmt::Debug>(result: Result<T, Error>, code: SqlState) {

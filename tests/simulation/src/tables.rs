@@ -162,22 +162,11 @@ pub async fn fetch(
     txn: Option<OwnChanges>,
 ) -> Result<Vec<RecordBatch>> {
     let request = FragmentRequest {
-        query,
-        plan: Default::default(),
-        values: Default::default(),
         scans: vec![ScanChunks { scan: 0, chunks: vec![replica], predicates: Vec::new(), as_of: None }],
-        snapshot,
         txn,
         time_zone: String::new(),
-        styles: 0,
-        time_zones: 0,
-        parallelism: 1,
-        now_us: 0,
-        shuffle: Default::default(),
         is_brief: true,
-        takes_dictionaries: false,
-        shortcuts: proto::Shortcuts::default(),
-        quota: None,
+        ..FragmentRequest::new(query, Default::default(), snapshot)
     };
     let (mut messages, mut batches) = (node.execute(request).await?, Vec::new());
     while let Some(FragmentMessage::Batch(batch)) = messages.try_next().await? {
@@ -202,21 +191,8 @@ pub fn scan(
         let field = Field::new(id.to_string(), ty.arrow(), true).with_metadata([(FIELD_ID, id.to_string())]);
         ScanColumn { id, field, missing: None }
     };
-    let request = ScanRequest {
-        chunk,
-        query: QueryId(0),
-        snapshot,
-        txn,
-        columns: [ColumnId::CHUNK, ColumnId::PART, ColumnId::ROW, ColumnId(1), ColumnId(2), ColumnId(3), ORIGIN]
-            .map(column)
-            .into(),
-        predicates: Vec::new(),
-        last_point: None,
-        shared: None,
-        bound: None,
-        batch_rows: 256,
-        tally: Default::default(),
-    };
+    let ids = [ColumnId::CHUNK, ColumnId::PART, ColumnId::ROW, ColumnId(1), ColumnId(2), ColumnId(3), ORIGIN];
+    let request = ScanRequest { txn, ..ScanRequest::new(chunk, snapshot, ids.map(column).into(), 256) };
     store.scan(request)?.collect()
 }
 

@@ -36,6 +36,25 @@ pub struct Job {
 }
 
 impl Job {
+    /// A job that is due at once, and has no limit on its run time or its retries.
+    pub fn new(id: u32, table: Option<TableId>, action: Action, schedule_interval: Span, retry_period: Span) -> Job {
+        Job {
+            id,
+            table,
+            action,
+            schedule_interval,
+            retry_period,
+            name: None,
+            max_runtime: Span::default(),
+            max_retries: -1,
+            scheduled: true,
+            fixed_schedule: false,
+            initial_start_us: None,
+            time_zone: None,
+            next_start_us: None,
+        }
+    }
+
     /// The database and the owner of a job that is about no table.
     pub fn own_place(&self) -> Option<(&String, &String)> {
         match &self.action {

@@ -5,7 +5,6 @@ use crate::Context;
 use crate::definition::{bind, is_mutable, of_table};
 use crate::errors::{invalid_definition, syntax_error};
 use crate::names::checked_name;
-use crate::new_relation::new_column;
 use crate::sequence::{Numbered, serial_type};
 use crate::type_names::{base_type, declared_domain, domain_of};
 use binder::{DefinedTable, Definition};
@@ -25,7 +24,7 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ast::ColumnDe
     let ty = serial_type(&ast.type_name).or_else(|| domain.map(|domain| domain.ty.clone()));
     let name = checked_name(ast.name.folded())?;
     let ty = ty.map_or_else(|| base_type(session, catalog, &ast.type_name), Ok);
-    let mut column = new_column(id, &name, &ty.map_err(|error| ast.type_name.name.location().mark(error))?);
+    let mut column = ColumnDef::new(id, &name, ty.map_err(|error| ast.type_name.name.location().mark(error))?);
     column.default = domain.and_then(|domain| domain.default.clone());
     for constraint in &ast.constraints {
         match &constraint.kind {

@@ -150,33 +150,17 @@ fn column<'a>(table: &'a TableDef, name: &Ident, option: &str) -> Result<&'a Col
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::new_relation::{id_at, new_column};
+    use crate::new_relation::id_at;
     use proto::TableId;
     use syntax::ast::DefElem;
     use types::PgType;
 
     fn table() -> TableDef {
-        let column = |(n, name): (usize, &str)| new_column(id_at(n), name, &PgType::Int4);
+        let column = |(n, name): (usize, &str)| ColumnDef::new(id_at(n), name, PgType::Int4);
         TableDef {
-            id: TableId(20_000),
-            database: "d".to_owned(),
-            schema: "public".to_owned(),
-            name: "t".to_owned(),
-            owner: "postgres".to_owned(),
             next_column: ColumnId(4),
             columns: ["time", "device", "Temp"].into_iter().enumerate().map(column).collect(),
-            hypertable: None,
-            keys: Vec::new(),
-            checks: Vec::new(),
-            triggers: Vec::new(),
-            indexes: Vec::new(),
-            foreign_keys: Vec::new(),
-            referenced_by: Default::default(),
-            query: None,
-            comment: None,
-            security: Default::default(),
-            partition: Default::default(),
-            known_schema: Default::default(),
+            ..TableDef::new(TableId(20_000), "d", "public", "t", "postgres")
         }
     }
 

@@ -11,7 +11,7 @@ use crate::errors::{invalid_table, syntax_error};
 use crate::hypertable::new_hypertable::NewHypertable;
 use crate::lookup::{check_exist, current};
 use crate::names::checked_name;
-use crate::new_relation::{check_columns, check_columns_count, id_at, new_column, new_table, schema_for};
+use crate::new_relation::{check_columns, check_columns_count, id_at, new_table, schema_for};
 use crate::type_names::column_type;
 use crate::{Context, partition, sequence};
 use catalog::{CatalogChange, CatalogState, SequenceDef, temporary};
@@ -160,7 +160,7 @@ fn columns_of_query(create: &CreateStmt, output: &[service::OutputColumn]) -> Re
         return Err(syntax_error("too many column names were specified"));
     }
     let name = |n: usize| names.get(n).map_or_else(|| output[n].name.clone(), |(given, _)| given.folded());
-    Ok(output.iter().enumerate().map(|(n, column)| new_column(id_at(n), &name(n), &column.ty)).collect())
+    Ok(output.iter().enumerate().map(|(n, column)| ColumnDef::new(id_at(n), name(n), column.ty.clone())).collect())
 }
 
 /// A column that CREATE TABLE AS lists with a type must be the query's own.

@@ -6,7 +6,7 @@ use crate::caller::Name;
 use crate::errors::{no_relation, not_allowed, wrong_object, wrong_state};
 use crate::hypertable::options::{OptionKey, TimescaleOptions};
 use crate::lookup::skip_or;
-use crate::new_relation::{id_at, new_column, new_table};
+use crate::new_relation::{id_at, new_table};
 use crate::{Context, Partials, Refresh, Upkeep};
 use arrow::array::new_null_array;
 use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, ViewDef, temporary};
@@ -327,11 +327,10 @@ async fn put(session: &mut dyn Context, aggregate: ContinuousDef, partials: Tabl
 
 /// Placed as the hypertable is, so that the partials of a series lie on the node of its rows.
 fn partials_table(session: &dyn Context, layout: &Layout, source: &TableDef, former: Option<&TableDef>) -> TableDef {
-    let columns = layout
-        .columns
-        .iter()
-        .enumerate()
-        .map(|(at, (name, ty))| ColumnDef { nullable: at >= Layout::FIRST_KEY, ..new_column(id_at(at), name, ty) });
+    let columns = layout.columns.iter().enumerate().map(|(at, (name, ty))| ColumnDef {
+        nullable: at >= Layout::FIRST_KEY,
+        ..ColumnDef::new(id_at(at), name, ty.clone())
+    });
     let columns = columns.collect::<Vec<_>>();
     let placed = source.hypertable.clone().expect("it is a hypertable");
     let space = placed.space.as_ref().and_then(|space| {

@@ -7,7 +7,7 @@ use crate::errors::{
 };
 use crate::lookup::skip_or;
 use crate::names::checked_name;
-use crate::new_relation::{id_at, new_column, schema_for};
+use crate::new_relation::{id_at, schema_for};
 use catalog::{CatalogChange, CatalogState, Relation, ViewDef, errors, temporary};
 use definitions::ColumnDef;
 use definitions::view::ViewQuery;
@@ -182,7 +182,7 @@ pub async fn bound(session: &mut dyn Context, create: &ViewStmt) -> Result<(View
 
 pub fn columns_of(stored: &StoredQuery) -> Vec<ColumnDef> {
     let columns = stored.query.columns.iter().enumerate();
-    columns.map(|(at, column)| new_column(id_at(at), &column.name, &column.ty.external())).collect()
+    columns.map(|(at, column)| ColumnDef::new(id_at(at), &column.name, column.ty.external())).collect()
 }
 
 /// An enum may have got further labels.

@@ -3,9 +3,7 @@
 use crate::testing::{World, add, begin_insert, insert};
 use bytes::Bytes;
 use cluster::testing::DEVICES;
-use proto::{
-    ClusterId, Error, FragmentRequest, NodeControl, NodeIdentity, NodeName, QueryId, Reaction, Shuffle, SqlState,
-};
+use proto::{ClusterId, Error, FragmentRequest, NodeControl, NodeIdentity, NodeName, QueryId, Reaction, SqlState};
 use std::path::Path;
 use vfs::Vfs;
 
@@ -68,24 +66,7 @@ async fn a_new_chunk_whose_node_is_down_is_planned_again() {
 async fn a_query_that_is_lost_takes_no_node_down_that_still_answers() {
     let (world, cluster, table) = World::with_table(8).await;
     let node = cluster.nodes().get(&"dn1".into()).unwrap();
-    let request = || FragmentRequest {
-        query: QueryId(1),
-        plan: Bytes::new(),
-        values: Bytes::new(),
-        scans: Vec::new(),
-        snapshot: cluster.snapshot(),
-        txn: None,
-        time_zone: "UTC".to_owned(),
-        styles: 0,
-        time_zones: 0,
-        parallelism: 1,
-        now_us: 0,
-        shuffle: Shuffle::default(),
-        is_brief: false,
-        takes_dictionaries: false,
-        shortcuts: proto::Shortcuts::default(),
-        quota: None,
-    };
+    let request = || FragmentRequest::new(QueryId(1), Bytes::new(), cluster.snapshot());
     for is_up in [true, false] {
         let error = node.execute(request()).await.err().expect("every query is lost");
         assert_eq!(error.message, "connection to data node \"dn1\" was lost");

@@ -13,8 +13,8 @@ use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState, TableId};
 use service::{Notice, Severity};
 use std::sync::Arc;
+use types::TimeZone;
 use types::calendar::US_PER_DAY;
-use types::{PgType, TimeZone};
 
 const MINUTE_US: i64 = 60_000_000;
 
@@ -226,21 +226,7 @@ pub fn new_job(host: &Host<'_>, table: Option<TableId>, action: Action, schedule
         Action::Compression(_) => (Span::default(), Span::of_micros(60 * MINUTE_US)),
         _ => (Span::default(), schedule_interval),
     };
-    Job {
-        id: host.session.cluster().new_job_id(),
-        name: None,
-        table,
-        action,
-        schedule_interval,
-        max_runtime,
-        max_retries: -1,
-        retry_period,
-        scheduled: true,
-        fixed_schedule: false,
-        initial_start_us: None,
-        time_zone: None,
-        next_start_us: None,
-    }
+    Job { max_runtime, ..Job::new(host.session.cluster().new_job_id(), table, action, schedule_interval, retry_period) }
 }
 
 fn policy_table(host: &mut Host<'_>, oid: Option<u32>) -> Result<(Arc<TableDef>, Hypertable)> {
@@ -276,7 +262,7 @@ fn age(args: &Arguments, kind: Kind, table: &TableDef, hypertable: &Hypertable) 
 
 fn is_integer(table: &TableDef, hypertable: &Hypertable) -> bool {
     let time = table.column_by_id(hypertable.time_column).expect("a hypertable keeps its time column");
-    matches!(time.ty, PgType::Int2 | PgType::Int4 | PgType::Int8)
+    time.ty.is_integer()
 }
 
 /// Chunks become old one interval after the other; half of it is soon enough to compress them.

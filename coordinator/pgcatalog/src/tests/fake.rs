@@ -2,7 +2,7 @@
 
 use super::super::*;
 use catalog::TypeDef;
-use definitions::{ChunkDef, ColumnDef, ColumnSource, Hypertable, SpaceDimension, TableDef};
+use definitions::{ChunkDef, ColumnDef, Hypertable, SpaceDimension, TableDef};
 use proto::{ChunkId, ColumnId, NodeName, SlotSet, TableId, TimeRange, TimeSlicing};
 use std::sync::Arc;
 use tree::{Constant, Expr, Stored};
@@ -41,40 +41,14 @@ impl Tutorial {
 }
 
 fn column(id: u32, name: &str, ty: PgType, nullable: bool) -> ColumnDef {
-    ColumnDef {
-        id: ColumnId(id),
-        name: name.to_owned(),
-        ty,
-        nullable,
-        default: None,
-        missing: None,
-        comment: None,
-        source: ColumnSource::Given,
-        domain: Default::default(),
-    }
+    ColumnDef { nullable, ..ColumnDef::new(ColumnId(id), name, ty) }
 }
 
 fn table(id: u32, name: &str, columns: Vec<ColumnDef>) -> TableDef {
     TableDef {
-        id: TableId(id),
-        database: "multinode".to_owned(),
-        schema: "public".to_owned(),
-        name: name.to_owned(),
-        owner: "testuser".to_owned(),
         next_column: ColumnId(columns.len() as u32 + 1),
         columns,
-        hypertable: None,
-        keys: Vec::new(),
-        checks: Vec::new(),
-        triggers: Vec::new(),
-        indexes: Vec::new(),
-        foreign_keys: Vec::new(),
-        referenced_by: Default::default(),
-        query: None,
-        comment: None,
-        security: Default::default(),
-        partition: Default::default(),
-        known_schema: Default::default(),
+        ..TableDef::new(TableId(id), "multinode", "public", name, "testuser")
     }
 }
 
@@ -90,21 +64,13 @@ impl SystemCatalog for Tutorial {
             ],
         );
         conditions.hypertable = Some(Hypertable {
-            integer_now: None,
-            hides_nodes: false,
-            had_all_nodes: None,
-            further: Vec::new(),
-            id: 1,
-            time_column: ColumnId(1),
-            slicing: TimeSlicing::new(WEEK_US).unwrap(),
             space: Some(SpaceDimension { column: ColumnId(2), hash_slices: 2 }),
-            distributed: true,
-            replication_factor: 1,
-            data_nodes: vec![NodeName::from("dn1"), NodeName::from("dn2")],
-            chunk_schema: "_timescaledb_internal".to_owned(),
-            chunk_prefix: "_dist_hyper_1".to_owned(),
-            default_indexes: true,
-            compression: None,
+            ..Hypertable::new(
+                1,
+                ColumnId(1),
+                TimeSlicing::new(WEEK_US).unwrap(),
+                vec![NodeName::from("dn1"), NodeName::from("dn2")],
+            )
         });
         let mut id = column(1, "id", PgType::Int4, false);
         id.default = Some(Stored::new(Expr::integer(PgType::Int4, 7), &[]).unwrap());

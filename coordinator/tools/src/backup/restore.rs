@@ -150,19 +150,8 @@ fn scan(store: &Store, chunk: ReplicaId, table: &TableDef) -> anyhow::Result<Chu
     // Rows that are older than a column do not store its value, and the scan repeats it for each of them.
     let missing = columns.iter().filter_map(|column| column.missing.as_ref());
     let row_bytes = stored_bytes + missing.map(|value| value.get_buffer_memory_size() as u64).sum::<u64>();
-    Ok(store.scan(ScanRequest {
-        chunk,
-        query: proto::QueryId(0),
-        snapshot: CommitSeq::MAX,
-        txn: None,
-        columns,
-        predicates: Vec::new(),
-        last_point: None,
-        shared: None,
-        bound: None,
-        batch_rows: (BATCH_BYTES / row_bytes.max(1)).clamp(1, BATCH_ROWS_MAX) as usize,
-        tally: Default::default(),
-    })?)
+    let batch_rows = (BATCH_BYTES / row_bytes.max(1)).clamp(1, BATCH_ROWS_MAX) as usize;
+    Ok(store.scan(ScanRequest::new(chunk, CommitSeq::MAX, columns, batch_rows))?)
 }
 
 /// The next batch is read while the server takes one.

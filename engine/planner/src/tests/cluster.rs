@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use definitions::placement::slots_of;
 use definitions::view::ViewQuery;
-use definitions::{ChunkDef, ColumnDef, ColumnSource, Hypertable, Settings, Shuffling, SpaceDimension, TableDef};
+use definitions::{ChunkDef, ColumnDef, Hypertable, Settings, Shuffling, SpaceDimension, TableDef};
 use exec::fragment::scan::ChunkScan;
 use exec::{ChunkRequest, ChunkRows, ChunkStore, EngineOptions, Executor};
 use futures::TryStreamExt;
@@ -221,17 +221,7 @@ impl Relations for World {
 }
 
 pub fn column(id: u32, name: &str, ty: PgType) -> ColumnDef {
-    ColumnDef {
-        id: ColumnId(id),
-        name: name.into(),
-        ty,
-        nullable: true,
-        default: None,
-        missing: None,
-        comment: None,
-        source: ColumnSource::Given,
-        domain: Default::default(),
-    }
+    ColumnDef::new(ColumnId(id), name, ty)
 }
 
 pub fn hypertable(id: u32, name: &str, nodes: &[&str], days: i64) -> TableDef {
@@ -242,41 +232,18 @@ pub fn hypertable(id: u32, name: &str, nodes: &[&str], days: i64) -> TableDef {
         column(4, "host", PgType::Text),
     ];
     TableDef {
-        id: TableId(id),
-        database: "d".into(),
-        schema: "public".into(),
-        name: name.into(),
-        owner: "postgres".into(),
         columns,
         next_column: ColumnId(5),
         hypertable: Some(Hypertable {
-            integer_now: None,
-            hides_nodes: false,
-            had_all_nodes: None,
-            further: Vec::new(),
-            id,
-            time_column: ColumnId(1),
-            slicing: TimeSlicing::new(days * DAY_US).unwrap(),
             space: Some(SpaceDimension { column: ColumnId(2), hash_slices: nodes.len() as u16 }),
-            distributed: true,
-            replication_factor: 1,
-            data_nodes: nodes.iter().map(|n| NodeName::from(*n)).collect(),
-            chunk_schema: "_timescaledb_internal".into(),
-            chunk_prefix: format!("_dist_hyper_{id}"),
-            default_indexes: true,
-            compression: None,
+            ..Hypertable::new(
+                id,
+                ColumnId(1),
+                TimeSlicing::new(days * DAY_US).unwrap(),
+                nodes.iter().map(|n| NodeName::from(*n)).collect(),
+            )
         }),
-        keys: Vec::new(),
-        checks: Vec::new(),
-        triggers: Vec::new(),
-        indexes: Vec::new(),
-        foreign_keys: Vec::new(),
-        referenced_by: Default::default(),
-        query: None,
-        comment: None,
-        security: Default::default(),
-        partition: Default::default(),
-        known_schema: Default::default(),
+        ..TableDef::new(TableId(id), "d", "public", name, "postgres")
     }
 }
 

@@ -252,22 +252,10 @@ async fn on_first_node(cluster: &Arc<Cluster>, sql: &str) -> Option<Plan> {
     plan.apply(|node| {
         let Some(remote) = node.downcast_ref::<RemoteExec>() else { return Ok(TreeNodeRecursion::Continue) };
         let request = FragmentRequest {
-            query: QueryId(1),
-            plan: remote.fragment.bytes.clone(),
-            values: bytes::Bytes::new(),
             scans: remote.fragment.parts[0].scans.clone(),
-            snapshot: CommitSeq::MAX,
-            txn: None,
-            time_zone: "UTC".into(),
-            styles: 0,
-            time_zones: 0,
             parallelism: 2,
             now_us: START_US,
-            shuffle: Default::default(),
-            is_brief: false,
-            takes_dictionaries: false,
-            shortcuts: proto::Shortcuts::default(),
-            quota: None,
+            ..FragmentRequest::new(QueryId(1), remote.fragment.bytes.clone(), CommitSeq::MAX)
         };
         let task =
             TaskContext::from(&crate::state::session_state(&definitions::Settings::default(), Default::default()));

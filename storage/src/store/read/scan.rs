@@ -8,7 +8,6 @@ use crate::series_index::{IndexScan, Listed, Selector};
 use crate::store::Store;
 use crate::store::spill::rows_under;
 use arrow::array::RecordBatch;
-use arrow::datatypes::SchemaRef;
 use proto::{
     ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, ScanTally, SharedScan, SubTxn,
 };
@@ -44,6 +43,25 @@ pub struct ScanRequest {
     pub batch_rows: usize,
     /// Where to count what it takes.
     pub tally: Arc<ScanTally>,
+}
+
+impl ScanRequest {
+    /// Asks for all rows that the snapshot shows, outside of any query or transaction.
+    pub fn new(chunk: ReplicaId, snapshot: CommitSeq, columns: Vec<ScanColumn>, batch_rows: usize) -> ScanRequest {
+        ScanRequest {
+            chunk,
+            snapshot,
+            columns,
+            batch_rows,
+            query: QueryId(0),
+            txn: None,
+            predicates: Vec::new(),
+            last_point: None,
+            bound: None,
+            shared: None,
+            tally: Arc::default(),
+        }
+    }
 }
 
 /// The rows of one chunk, in no order across batches. Holds what it reads: dropping the chunk does not disturb it.
@@ -176,10 +194,6 @@ impl Store {
 }
 
 impl ChunkScan {
-    pub fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.projection.schema)
-    }
-
     /// The same rows in at most so many pieces of about the same size, for as many readers; in fewer when there are few rows.
     ///
     /// # Errors

@@ -103,6 +103,25 @@ pub(super) fn open(vfs: &SimVfs) -> Store {
     store
 }
 
+/// An attached store on a disk of its own.
+fn new_store() -> (SimVfs, Store) {
+    let vfs = SimVfs::new(1);
+    let store = open(&vfs);
+    (vfs, store)
+}
+
+/// Abandons the store without closing it, restarts the disk, and opens what is left.
+#[track_caller]
+fn after_crash(vfs: &SimVfs, store: Store) -> Store {
+    std::mem::forget(store);
+    vfs.restart();
+    try_open(vfs).unwrap()
+}
+
+fn code<T>(result: Result<T>) -> proto::SqlState {
+    proto::Error::from(result.err().expect("refused")).code
+}
+
 pub(super) fn identity() -> NodeIdentity {
     NodeIdentity { cluster: CLUSTER, name: "dn1".into() }
 }
@@ -147,19 +166,7 @@ pub(super) fn wanted(id: ColumnId) -> ScanColumn {
 }
 
 pub(super) fn request(chunk: u32, snapshot: u64) -> ScanRequest {
-    ScanRequest {
-        chunk: ReplicaId(chunk),
-        query: proto::QueryId(0),
-        snapshot: CommitSeq(snapshot),
-        txn: None,
-        columns: [NUMBER, TIME, HOST, VALUE].map(wanted).to_vec(),
-        predicates: Vec::new(),
-        last_point: None,
-        shared: None,
-        bound: None,
-        batch_rows: 1000,
-        tally: Default::default(),
-    }
+    ScanRequest::new(ReplicaId(chunk), CommitSeq(snapshot), [NUMBER, TIME, HOST, VALUE].map(wanted).to_vec(), 1000)
 }
 
 pub(super) fn rows_of(scan: ChunkScan) -> Result<Vec<Row>> {
