@@ -154,11 +154,6 @@ pub struct Presence {
 }
 
 impl Presence {
-    /// The process number that the client was given.
-    pub fn pid(&self) -> i32 {
-        self.pid
-    }
-
     /// With a cluster, the session ends with that lease, because it holds something that the next leader will not know.
     pub fn pin_to(&mut self, cluster: Option<&Cluster>) {
         let Some(cluster) = cluster else {

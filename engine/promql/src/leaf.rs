@@ -112,14 +112,6 @@ impl Leaf {
         start..self.grid.count_until(*times_ms.end()).max(start)
     }
 
-    /// The labels on which the result depends, unless it may depend on any.
-    pub fn labels_needed(&self) -> Option<&[String]> {
-        match &self.aggregation.as_ref()?.grouping {
-            Grouping::By(names) => Some(names.as_slice()),
-            Grouping::Without(_) => None,
-        }
-    }
-
     /// Whether only the newest sample of each window counts, be it a value or a staleness marker.
     pub fn needs_newest_only(&self) -> bool {
         matches!(self.function, Some(RangeFunction::Instant | RangeFunction::Timestamp))

@@ -22,9 +22,6 @@ pub enum When {
 
 #[derive(Debug, Clone)]
 pub struct Query {
-    text: Arc<str>,
-    when: When,
-    lookback_ms: i64,
     program: Arc<Program>,
 }
 
@@ -36,20 +33,7 @@ impl Query {
     }
 
     pub fn with_lookback(text: &str, when: When, lookback_ms: i64) -> Result<Query> {
-        let program = Arc::new(plan::program(text, when, lookback_ms)?);
-        Ok(Query { text: text.into(), when, lookback_ms, program })
-    }
-
-    pub fn text(&self) -> &str {
-        &self.text
-    }
-
-    pub fn when(&self) -> When {
-        self.when
-    }
-
-    pub fn lookback_ms(&self) -> i64 {
-        self.lookback_ms
+        Ok(Query { program: Arc::new(plan::program(text, when, lookback_ms)?) })
     }
 
     /// No two leaves are equal.

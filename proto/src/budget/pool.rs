@@ -75,19 +75,6 @@ impl Charge {
         }
     }
 
-    /// Appends to a list, and counts the list's growth.
-    ///
-    /// # Errors
-    /// As [`Charge::grow`].
-    #[inline]
-    pub fn push<T>(&mut self, list: &mut Vec<T>, item: T) -> Result<()> {
-        if list.len() == list.capacity() {
-            self.grow(size_of_val(list.as_slice()))?;
-        }
-        list.push(item);
-        Ok(())
-    }
-
     /// Moves the charge out, and leaves an empty one of the same pool.
     pub fn take(&mut self) -> Charge {
         let empty = self.pool.empty_charge();

@@ -10,12 +10,10 @@ use proto::{Error, Result, Shortcut};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::{Column, ColumnRef, Expr, ExprKind, Volatility};
-use types::PgType;
 
 /// It is compiled once, and serves any statement.
 #[derive(Debug)]
 pub struct Expression {
-    ty: PgType,
     /// The slots that it reads, which are the evaluator's inputs.
     reads: Vec<usize>,
     is_volatile: bool,
@@ -46,16 +44,11 @@ impl Expression {
         })?;
         let (reads, inputs): (Vec<_>, Vec<_>) = inputs.into_iter().unzip();
         Ok(Expression {
-            ty: expr.ty.clone(),
             reads,
             is_volatile: expr.volatility() == Volatility::Volatile,
             direct: shortcuts(&around.0).attempt(Shortcut::OwnExpressions, || Direct::of(expr)),
             evaluator: Evaluator::new_in(&[over_columns], &inputs, around)?,
         })
-    }
-
-    pub fn ty(&self) -> &PgType {
-        &self.ty
     }
 
     pub fn reads(&self) -> &[usize] {
