@@ -93,7 +93,7 @@ fn hidden(text: &str, depth: usize) -> Option<String> {
         let mask = match is_secret {
             true => MASK.to_owned(),
             false => match hidden(literal, depth - 1) {
-                Some(inner) => format!("'{}'", inner.replace('\'', "''")),
+                Some(inner) => crate::literal(&inner),
                 None => continue,
             },
         };

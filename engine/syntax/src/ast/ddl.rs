@@ -7,104 +7,43 @@ use super::{
 };
 use types::PgType;
 
+/// In `Createdb`, an option without a value says DEFAULT.
+/// In `AlterGroup`, `ALTER GROUP g ADD USER u` grants the role, and `DROP USER` revokes it.
 #[derive(Debug, Clone, PartialEq)]
 pub enum DdlStmt {
     CreateTable(CreateStmt),
     AlterTable(AlterTableStmt),
-    Partition {
-        parent: QualifiedName,
-        if_exists: bool,
-        partition: QualifiedName,
-        command: PartitionCmd,
-    },
+    Partition { parent: QualifiedName, if_exists: bool, partition: QualifiedName, command: PartitionCmd },
     Truncate(TruncateStmt),
     Index(IndexStmt),
     CreateTrig(CreateTrigStmt),
     View(ViewStmt),
-    RefreshMatView {
-        name: QualifiedName,
-        concurrently: bool,
-        with_data: bool,
-    },
-    CreateSeq {
-        name: QualifiedName,
-        temporary: bool,
-        if_not_exists: bool,
-        options: SeqOptions,
-    },
-    AlterSeq {
-        name: QualifiedName,
-        if_exists: bool,
-        options: SeqOptions,
-    },
-    CreateEnum {
-        name: QualifiedName,
-        labels: Vec<String>,
-    },
-    CreateRange {
-        name: QualifiedName,
-        options: Vec<DefElem<TypeName>>,
-    },
-    AlterEnum {
-        name: QualifiedName,
-        change: EnumChange,
-    },
+    RefreshMatView { name: QualifiedName, concurrently: bool, with_data: bool },
+    CreateSeq { name: QualifiedName, temporary: bool, if_not_exists: bool, options: SeqOptions },
+    AlterSeq { name: QualifiedName, if_exists: bool, options: SeqOptions },
+    CreateEnum { name: QualifiedName, labels: Vec<String> },
+    CreateRange { name: QualifiedName, options: Vec<DefElem<TypeName>> },
+    AlterEnum { name: QualifiedName, change: EnumChange },
     CreateDomain(CreateDomainStmt),
     CreateFunction(CreateFunctionStmt),
-    AlterFunction {
-        routine: ObjectWithArgs,
-        options: Vec<FunctionOption>,
-    },
+    AlterFunction { routine: ObjectWithArgs, options: Vec<FunctionOption> },
     CreateSchema(CreateSchemaStmt),
-    /// An option without a value says DEFAULT.
-    Createdb {
-        name: Ident,
-        if_not_exists: bool,
-        options: Vec<DefElem>,
-    },
-    AlterDatabaseSet {
-        name: Ident,
-        change: VariableSetStmt,
-    },
+    Createdb { name: Ident, if_not_exists: bool, options: Vec<DefElem> },
+    AlterDatabaseSet { name: Ident, change: VariableSetStmt },
     CreateExtension(CreateExtensionStmt),
     CreateRole(CreateRoleStmt),
-    AlterRole {
-        name: Ident,
-        options: RoleOptions,
-    },
-    AlterRoleSet {
-        name: Ident,
-        database: Option<Ident>,
-        change: VariableSetStmt,
-    },
-    /// `ALTER GROUP g ADD USER u` grants the role, and `DROP USER` revokes it.
+    AlterRole { name: Ident, options: RoleOptions },
+    AlterRoleSet { name: Ident, database: Option<Ident>, change: VariableSetStmt },
     AlterGroup(GrantStmt),
     Grant(GrantStmt),
     AlterDefaultPrivileges(AlterDefaultPrivilegesStmt),
-    ReassignOwned {
-        roles: Vec<Ident>,
-        to: Ident,
-    },
-    DropOwned {
-        roles: Vec<Ident>,
-        cascade: bool,
-    },
-    CreatePolicy {
-        policy: PolicyStmt,
-        command: PolicyCommand,
-        permissive: bool,
-    },
-    AlterPolicy {
-        policy: PolicyStmt,
-        new_name: Option<Ident>,
-    },
+    ReassignOwned { roles: Vec<Ident>, to: Ident },
+    DropOwned { roles: Vec<Ident>, cascade: bool },
+    CreatePolicy { policy: PolicyStmt, command: PolicyCommand, permissive: bool },
+    AlterPolicy { policy: PolicyStmt, new_name: Option<Ident> },
     AlterObject(AlterObjectStmt),
     Comment(CommentStmt),
-    SecLabel {
-        provider: Option<String>,
-        relation: QualifiedName,
-        label: String,
-    },
+    SecLabel { provider: Option<String>, relation: QualifiedName, label: String },
     Drop(DropStmt),
 }
 
@@ -215,18 +154,11 @@ pub enum SeqOptElem {
     Cycle(bool),
 }
 
+/// The neighbor comes with whether the new label goes after it.
 #[derive(Debug, Clone, PartialEq)]
 pub enum EnumChange {
-    /// The neighbor comes with whether the new label goes after it.
-    Add {
-        label: String,
-        if_not_exists: bool,
-        neighbor: Option<(String, bool)>,
-    },
-    Rename {
-        old: String,
-        new: String,
-    },
+    Add { label: String, if_not_exists: bool, neighbor: Option<(String, bool)> },
+    Rename { old: String, new: String },
 }
 
 #[derive(Debug, Clone, PartialEq)]

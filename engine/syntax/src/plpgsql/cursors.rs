@@ -34,7 +34,7 @@ impl BlockParser<'_> {
 
     pub(super) fn open(&mut self) -> Result<StmtKind> {
         let call = self.cursor_call()?;
-        if !call.arguments.is_empty() || self.is(";") {
+        if !call.arguments.is_empty() || self.cursor.sees(";") {
             return Ok(StmtKind::Open(call));
         }
         let scrollable = self.scrollable();
@@ -44,8 +44,8 @@ impl BlockParser<'_> {
 
     pub(super) fn fetch(&mut self, moves: bool) -> Result<StmtKind> {
         let start = self.cursor.next;
-        self.skip(|parser| parser.is("FROM") || parser.is("IN"));
-        let has_direction = self.cursor.next > start && (self.is("FROM") || self.is("IN"));
+        self.skip(|parser| parser.cursor.sees_any(&["FROM", "IN"]));
+        let has_direction = self.cursor.next > start && self.cursor.sees_any(&["FROM", "IN"]);
         self.cursor.next = start;
         let (direction, count) = if has_direction { self.direction()? } else { (FetchDirection::Forward(1), None) };
         let _ = self.cursor.eat("FROM") || self.cursor.eat("IN");
@@ -71,7 +71,7 @@ impl BlockParser<'_> {
             () if self.cursor.eat("RELATIVE") => (FetchDirection::Relative(0), true),
             () => {
                 let is_backward = !self.cursor.eat("FORWARD") && self.cursor.eat("BACKWARD");
-                let is_one = self.is("FROM") || self.is("IN");
+                let is_one = self.cursor.sees_any(&["FROM", "IN"]);
                 let count = if is_one { 1 } else { u64::MAX };
                 let direction =
                     if is_backward { FetchDirection::Backward(count) } else { FetchDirection::Forward(count) };

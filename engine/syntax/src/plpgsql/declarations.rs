@@ -8,7 +8,7 @@ use proto::Result;
 impl BlockParser<'_> {
     pub(super) fn declaration(&mut self) -> Result<DeclStmt> {
         let (location, name, scrollable) = (self.cursor.location(), self.name()?, self.scrollable());
-        let kind = if scrollable.is_some() || self.is("CURSOR") {
+        let kind = if scrollable.is_some() || self.cursor.sees("CURSOR") {
             self.expect("CURSOR")?;
             let arguments = self.arguments(|parser| Ok((parser.name()?, parser.type_name()?)))?;
             if !self.cursor.eat("IS") {
@@ -24,7 +24,7 @@ impl BlockParser<'_> {
             let value = if has_value { Some(self.expression(&[])?) } else { None };
             DeclKind::Variable { ty, value, not_null }
         };
-        self.end()?;
+        self.expect(";")?;
         Ok(DeclStmt { name, kind, location })
     }
 

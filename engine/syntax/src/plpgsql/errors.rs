@@ -23,13 +23,13 @@ impl BlockParser<'_> {
     }
 
     pub(super) fn raise(&mut self) -> Result<StmtKind> {
-        if self.is(";") {
+        if self.cursor.sees(";") {
             return Ok(StmtKind::RaiseAgain);
         }
         let levels = ["DEBUG", "LOG", "INFO", "NOTICE", "WARNING", "EXCEPTION"];
         let level = levels.iter().find(|level| self.cursor.eat(level)).map_or("EXCEPTION", |level| *level).to_owned();
         let (mut format, mut args, mut code, mut options) = (self.constant(), Vec::new(), None, Vec::new());
-        if format.is_none() && !self.is("USING") {
+        if format.is_none() && !self.cursor.sees("USING") {
             let condition = if self.cursor.eat("SQLSTATE") { self.constant() } else { self.optional_name() };
             code = Some(condition.ok_or_else(|| self.unexpected())?);
         }

@@ -37,7 +37,7 @@ impl BlockParser<'_> {
         let into = self.list(Self::variable)?;
         self.expect("IN")?;
         let (reverse, start) = (self.cursor.eat("REVERSE"), self.cursor.next);
-        self.skip(|parser| parser.is("LOOP") || parser.is(".."));
+        self.skip(|parser| parser.cursor.sees_any(&["LOOP", ".."]));
         let first = self.cursor.text_since(start);
         if self.cursor.eat("..") {
             let last = self.expression(&["BY", "LOOP"])?;
@@ -50,9 +50,9 @@ impl BlockParser<'_> {
             return Ok(LoopControl::ForI { variable: only(&into, "integer")?, reverse, bounds });
         }
         self.cursor.next = start;
-        if !["SELECT", "VALUES", "EXECUTE", "EXPLAIN"].iter().any(|word| self.is(word))
+        if !self.cursor.sees_any(&["SELECT", "VALUES", "EXECUTE", "EXPLAIN"])
             && let Ok(call) = self.cursor_call()
-            && self.is("LOOP")
+            && self.cursor.sees("LOOP")
             && !reverse
         {
             return Ok(LoopControl::ForC { record: only(&into, "cursor")?, call });
@@ -65,7 +65,7 @@ impl BlockParser<'_> {
     }
 
     pub(super) fn leave(&mut self, exits: bool) -> Result<StmtKind> {
-        let label = if self.is("WHEN") { None } else { self.optional_name() };
+        let label = if self.cursor.sees("WHEN") { None } else { self.optional_name() };
         let meant = self.around.iter().rfind(|(own, is_loop)| if label.is_some() { *own == label } else { *is_loop });
         match (meant.map(|(_, is_loop)| *is_loop), &label) {
             (None, None) if exits => Err(syntax_error("EXIT cannot be used outside a loop, unless it has a label")),

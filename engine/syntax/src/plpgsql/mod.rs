@@ -74,10 +74,6 @@ impl BlockParser<'_> {
         phrase.split(' ').try_for_each(|word| self.cursor.require(word)).map_err(|_| self.unexpected())
     }
 
-    fn end(&mut self) -> Result<()> {
-        self.expect(";")
-    }
-
     fn take_assignment(&mut self) -> bool {
         self.cursor.eat(":=") || self.cursor.eat("=")
     }
@@ -111,8 +107,10 @@ impl BlockParser<'_> {
         Ok(parts)
     }
 
-    fn is(&self, word: &str) -> bool {
-        self.cursor.sees(word)
+    fn diagnostics_target(&mut self) -> Result<Name> {
+        let variable = self.variable()?;
+        self.take_assignment();
+        Ok(variable)
     }
 
     /// The options that begin with `#`.
@@ -163,7 +161,7 @@ impl BlockParser<'_> {
         let label = self.label.take();
         let mut block = Block { label: label.clone(), ..Block::default() };
         if self.cursor.eat("DECLARE") {
-            while !self.is("BEGIN") {
+            while !self.cursor.sees("BEGIN") {
                 if !self.cursor.eat("DECLARE") {
                     block.declared.push(self.declaration()?);
                 }
@@ -192,7 +190,7 @@ impl BlockParser<'_> {
 
     fn stmts(&mut self, stops: &[&str]) -> Result<Vec<Stmt>> {
         let mut stmts = Vec::new();
-        while !stops.iter().any(|stop| self.is(stop)) {
+        while !self.cursor.sees_any(stops) {
             if self.is_done() {
                 return Err(self.unexpected());
             }
@@ -206,9 +204,9 @@ impl BlockParser<'_> {
 
     /// `None` does nothing.
     fn stmt(&mut self) -> Result<Option<StmtKind>> {
-        if self.is("DECLARE") || self.is("BEGIN") {
+        if self.cursor.sees_any(&["DECLARE", "BEGIN"]) {
             let block = self.block()?;
-            self.end()?;
+            self.expect(";")?;
             return Ok(Some(StmtKind::Block(block)));
         }
         let stmt = match () {
@@ -218,13 +216,13 @@ impl BlockParser<'_> {
             () if self.cursor.eat("IF") => return self.condition().map(Some),
             () if self.cursor.eat("CASE") => return self.case().map(Some),
             () if self.cursor.eat("ASSERT") => Some(self.assertion()?),
-            () if ["LOOP", "WHILE", "FOR", "FOREACH"].iter().any(|word| self.is(word)) => Some(self.repetition()?),
+            () if self.cursor.sees_any(&["LOOP", "WHILE", "FOR", "FOREACH"]) => Some(self.repetition()?),
             () if self.cursor.eat("EXIT") => Some(self.leave(true)?),
             () if self.cursor.eat("CONTINUE") => Some(self.leave(false)?),
             () if self.cursor.eat("RETURN QUERY") => Some(StmtKind::ReturnQuery(self.query(&[])?)),
             () if self.cursor.eat("RETURN") => {
                 let is_next = self.cursor.eat("NEXT");
-                let has_value = !self.is(";");
+                let has_value = !self.cursor.sees(";");
                 let value = if has_value { Some(self.expression(&[])?) } else { None };
                 Some(if is_next { StmtKind::ReturnNext(value) } else { StmtKind::Return(value) })
             }
@@ -236,27 +234,18 @@ impl BlockParser<'_> {
                 Some(StmtKind::ExecSql { query: Query::Text(text, using), into, strict })
             }
             () if self.cursor.eat("GET STACKED DIAGNOSTICS") => {
-                let mut items = Vec::new();
-                loop {
-                    let variable = self.variable()?;
-                    self.take_assignment();
-                    items.push((variable, self.name()?));
-                    if !self.cursor.eat(",") {
-                        break Some(StmtKind::GetStackedDiag(items));
-                    }
-                }
+                Some(StmtKind::GetStackedDiag(self.list(|parser| Ok((parser.diagnostics_target()?, parser.name()?)))?))
             }
             () if self.cursor.eat("GET DIAGNOSTICS") || self.cursor.eat("GET CURRENT DIAGNOSTICS") => {
-                let variable = self.variable()?;
-                self.take_assignment();
-                if self.is("PG_CONTEXT") {
+                let variable = self.diagnostics_target()?;
+                if self.cursor.sees("PG_CONTEXT") {
                     return Err(Error::unsupported("PG_CONTEXT in GET DIAGNOSTICS")
                         .hint("Pass the caller's name as an argument."));
                 }
                 self.expect("ROW_COUNT")?;
                 Some(StmtKind::GetDiag(variable))
             }
-            () if self.is("COMMIT") || self.is("ROLLBACK") => {
+            () if self.cursor.sees_any(&["COMMIT", "ROLLBACK"]) => {
                 let commits = self.cursor.eat("COMMIT") || !self.cursor.eat("ROLLBACK");
                 let chain = !self.cursor.eat("AND NO CHAIN") && self.cursor.eat("AND CHAIN");
                 Some(StmtKind::EndTransaction { commits, chain })
@@ -267,26 +256,22 @@ impl BlockParser<'_> {
             () if self.cursor.eat("CLOSE") => Some(StmtKind::Close(self.variable()?)),
             () => Some(self.statement()?),
         };
-        self.end()?;
+        self.expect(";")?;
         Ok(stmt)
     }
 
     fn condition(&mut self) -> Result<StmtKind> {
         self.descend()?;
         let mut branches = Vec::new();
-        loop {
+        while branches.is_empty() || self.cursor.eat_any(&["ELSIF", "ELSEIF"]) {
             let condition = Some(self.expression(&["THEN"])?);
             self.expect("THEN")?;
             branches.push((condition, self.stmts(&["ELSIF", "ELSEIF", "ELSE", "END"])?));
-            if !(self.cursor.eat("ELSIF") || self.cursor.eat("ELSEIF")) {
-                break;
-            }
         }
         if self.cursor.eat("ELSE") {
             branches.push((None, self.stmts(&["END"])?));
         }
-        self.expect("END IF")?;
-        self.end()?;
+        self.expect("END IF ;")?;
         self.depth -= 1;
         Ok(StmtKind::If(branches))
     }
@@ -296,7 +281,7 @@ impl BlockParser<'_> {
         self.descend()?;
         let location = self.cursor.location();
         let name = format!("operand of CASE {}", self.cursor.next);
-        let value = if self.is("WHEN") { None } else { Some(self.expression(&["WHEN"])?) };
+        let value = if self.cursor.sees("WHEN") { None } else { Some(self.expression(&["WHEN"])?) };
         let mut branches = Vec::new();
         while self.cursor.eat("WHEN") {
             let condition = match value {
@@ -308,8 +293,7 @@ impl BlockParser<'_> {
         }
         let none = || vec![failure("20000", None, "case not found", location)];
         branches.push((None, if self.cursor.eat("ELSE") { self.stmts(&["END"])? } else { none() }));
-        self.expect("END CASE")?;
-        self.end()?;
+        self.expect("END CASE ;")?;
         self.depth -= 1;
         let variable =
             value.map(|value| DeclKind::Variable { ty: VariableType::Inferred, value: Some(value), not_null: false });

@@ -73,11 +73,11 @@ impl<'a> BlockParser<'a> {
                 ")" | "]" => depth -= 1,
                 _ if depth > 0 || is_name => {}
                 _ if cases_count == 0 && ends(self) => break,
-                _ if self.is("CASE") => cases_count += 1,
-                _ if self.is("END") => cases_count = cases_count.saturating_sub(1),
+                _ if self.cursor.sees("CASE") => cases_count += 1,
+                _ if self.cursor.sees("END") => cases_count = cases_count.saturating_sub(1),
                 _ => {}
             }
-            is_name = self.is(".") || self.is("AS");
+            is_name = self.cursor.sees_any(&[".", "AS"]);
             self.cursor.next += 1;
         }
     }
@@ -124,8 +124,8 @@ impl<'a> BlockParser<'a> {
     }
 
     pub(super) fn statement(&mut self) -> Result<StmtKind> {
-        let (start, performs) = (self.cursor.next, self.is("PERFORM"));
-        self.skip(|parser| !performs && parser.is("INTO") && !parser.follows(&["INSERT", "MERGE"]));
+        let (start, performs) = (self.cursor.next, self.cursor.sees("PERFORM"));
+        self.skip(|parser| !performs && parser.cursor.sees("INTO") && !parser.follows(&["INSERT", "MERGE"]));
         let before_count = self.cursor.next - start;
         if before_count == 0 {
             return Err(self.unexpected());
@@ -152,7 +152,7 @@ impl<'a> BlockParser<'a> {
         let (start, variable) = (self.cursor.next, self.variable()?);
         let (array, end, mut subscript) = (self.cursor.text_since(start), self.cursor.next, None);
         if self.cursor.eat("[") {
-            self.skip(|parser| parser.is(":"));
+            self.skip(|parser| parser.cursor.sees(":"));
             subscript = Some(read_expression(self.cursor.text_since(end + 1)));
             self.cursor.eat("]");
         }
