@@ -1,16 +1,16 @@
 //! How members connect: the calling side for a gRPC channel, and the listener's connections for a gRPC server, as they come
 //! through the handshake.
 
+use super::connection::Connection;
 use crate::tls::{Arrivals, Caller, Encryption, Member, Socket, reason};
 use futures::Stream;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use std::future::Future;
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -72,10 +72,7 @@ impl Service<Uri> for Connector {
     }
 }
 
-pub(super) struct MemberConnection {
-    socket: Socket,
-    caller: Caller,
-}
+pub(super) type MemberConnection = Connection<Caller>;
 
 /// The listener's connections, of members only.
 pub(super) fn members(
@@ -86,7 +83,7 @@ pub(super) fn members(
         let encryption = encryption.clone();
         async move {
             let (socket, caller) = encryption.accept(socket).await?;
-            Ok(MemberConnection { socket, caller })
+            Ok(MemberConnection { socket, caller, _held: () })
         }
     })
 }
@@ -154,37 +151,5 @@ impl Connected for MemberConnection {
 
     fn connect_info(&self) -> Caller {
         self.caller
-    }
-}
-
-impl AsyncRead for MemberConnection {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, to: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        pin!(&mut self.socket).poll_read(context, to)
-    }
-}
-
-impl AsyncWrite for MemberConnection {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        pin!(&mut self.socket).poll_write(context, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        parts: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        pin!(&mut self.socket).poll_write_vectored(context, parts)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.socket.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        pin!(&mut self.socket).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        pin!(&mut self.socket).poll_shutdown(context)
     }
 }

@@ -4,6 +4,7 @@
 //! `CONNECTION_FAILURE` with `Reaction::Resolve` for calls that change something, `Retry` for the others.
 
 mod client;
+mod connection;
 mod convert;
 mod error;
 mod flight;
