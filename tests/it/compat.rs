@@ -329,8 +329,7 @@ async fn backups_of_later_releases_are_restored_and_take_writes() {
         check_answers(&session, release).await;
         take_writes(&session, release).await;
         drop(session);
-        cluster.kill(Member::Coordinator(0));
-        cluster.restart(Member::Coordinator(0));
+        cluster.kill_and_restart(Member::Coordinator(0));
         check_written(&cluster.connect_after_recovery().await, release).await;
         // The backups of another cluster stay whole beside those of this one.
         backup::run(&cluster, &[], &["backup", place, "--keep", "1"]).unwrap();

@@ -103,8 +103,7 @@ async fn temporary_tables_go_with_their_session_or_its_coordinator() {
     let gone = async { while other.value(COUNT).await != "0" {} };
     tokio::time::timeout(Duration::from_secs(30), gone).await.expect("they go with the session");
     other.run("CREATE TEMP TABLE own (n integer)").await;
-    cluster.kill(Member::Coordinator(0));
-    cluster.restart(Member::Coordinator(0));
+    cluster.kill_and_restart(Member::Coordinator(0));
     let session = cluster.connect_after_recovery().await;
     assert_eq!(session.value(COUNT).await, "0");
     assert_eq!(session.value("SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'pg_temp%'").await, "0");

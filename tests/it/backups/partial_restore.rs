@@ -102,8 +102,7 @@ async fn a_database_comes_back_beside_its_original() {
     assert!(run(&cluster, &[], &["restore", place, "--only-database", "postgres"]).unwrap_err().contains("--as"));
     run(&cluster, &[], &["restore", place, "--only-database", "postgres", "--as", "saved"]).unwrap();
     session.run("DROP TABLE notes, sites, t, p CASCADE; DROP TYPE mood CASCADE; DROP SEQUENCE tickets").await;
-    cluster.kill(Member::Coordinator(0));
-    cluster.restart(Member::Coordinator(0));
+    cluster.kill_and_restart(Member::Coordinator(0));
     cluster.connect_after_recovery().await;
 
     let saved = connect(&cluster.config("saved")).await.unwrap();

@@ -162,14 +162,19 @@ impl Machines {
         status.ends_with(b"200")
     }
 
+    /// The whole answer, with its headers.
+    pub fn http_get(&self, machine: usize, path: &str) -> String {
+        let mut socket = TcpStream::connect(self.http_addr(machine)).unwrap();
+        socket.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
+        std::io::read_to_string(socket).unwrap()
+    }
+
     /// Asks until the body of the answer begins so.
     pub async fn until_http(&self, machine: usize, path: &str, beginning: &str) {
         let (mut ticks, mut answer) = (tokio::time::interval(ASK_INTERVAL), String::new());
         for _ in 0..ASKS_MAX {
             ticks.tick().await;
-            let mut socket = TcpStream::connect(self.http_addr(machine)).unwrap();
-            socket.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
-            answer = std::io::read_to_string(socket).unwrap();
+            answer = self.http_get(machine, path);
             if answer.contains(&format!("\r\n\r\n{beginning}")) {
                 return;
             }

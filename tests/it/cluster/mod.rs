@@ -225,6 +225,11 @@ impl Cluster {
         self.try_restart(member).unwrap_or_else(|why| panic!("{why}"));
     }
 
+    pub fn kill_and_restart(&mut self, member: Member) {
+        self.kill(member);
+        self.restart(member);
+    }
+
     /// # Errors
     /// What the process said when it ended instead of getting ready.
     pub fn try_restart(&mut self, member: Member) -> Result<(), String> {

@@ -80,8 +80,7 @@ async fn raw_rows_are_read_only_where_they_changed() {
     // A new leader learns which chunks have changed: one of a week.
     session.run(REFRESH).await;
     session.run("INSERT INTO raw VALUES ('2024-01-09 10:30', 1, 1)").await;
-    cluster.kill(Member::Coordinator(0));
-    cluster.restart(Member::Coordinator(0));
+    cluster.kill_and_restart(Member::Coordinator(0));
     let session = cluster.connect_after_recovery().await;
     assert_eq!(session.value("SELECT sum(n) FROM hourly").await, "14401");
     let mut pace = tokio::time::interval(std::time::Duration::from_millis(100));
@@ -135,8 +134,7 @@ async fn late_rows_and_retention_do_not_fail_each_other() {
 async fn the_first_late_row_and_retention_do_not_fail_each_other() {
     let (mut cluster, _) = filled(Shape::Processes).await;
     // A new leader knows of no recent writes.
-    cluster.kill(Member::Coordinator(0));
-    cluster.restart(Member::Coordinator(0));
+    cluster.kill_and_restart(Member::Coordinator(0));
     let (writer, session) = (cluster.connect_after_recovery().await, cluster.connect().await);
     writer.run("BEGIN; INSERT INTO raw VALUES ('2024-01-02', 1, 1)").await;
     let retention = begun(session, "SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')");
@@ -189,8 +187,7 @@ async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
                 assert_eq!(session.value(difference).await, "0|1");
             }
             if let Some(victim) = victim {
-                cluster.kill(victim);
-                cluster.restart(victim);
+                cluster.kill_and_restart(victim);
             }
         }
     };

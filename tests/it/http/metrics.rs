@@ -121,8 +121,7 @@ async fn a_role_at_its_limit_still_writes_to_known_series() {
     get(port, "/metrics").is(200, "seriatim_series_limit_dropped_points_total 4");
 
     session.run("RESET ROLE; ALTER ROLE agent SET seriatim.new_series_per_hour = 0").await;
-    cluster.kill(Member::Coordinator(0));
-    cluster.restart(Member::Coordinator(0));
+    cluster.kill_and_restart(Member::Coordinator(0));
     let session = cluster.connect_after_recovery().await;
     write("agent", &["d", "c"], 4).is(400, "1 samples were stored");
     let stored = "SELECT string_agg(labels ->> 'job', '' ORDER BY _series), (SELECT sum(v) FROM m) FROM prometheus";

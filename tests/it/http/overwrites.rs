@@ -56,8 +56,7 @@ async fn nodes_overwrite_recent_and_sealed_rows_as_the_join_does() {
 
     both("ALTER TABLE $T ADD e integer DEFAULT 5; ALTER TABLE $T ALTER e SET DEFAULT 6").await;
     both(&upsert(10)).await;
-    cluster.kill(Member::Coordinator(0));
-    cluster.restart(Member::Coordinator(0));
+    cluster.kill_and_restart(Member::Coordinator(0));
     assert_same(&cluster.connect_after_recovery().await).await;
 }
 

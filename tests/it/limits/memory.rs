@@ -39,8 +39,7 @@ async fn a_transaction_larger_than_write_memory_keeps_its_keys_savepoints_and_re
     assert_eq!(session.lines("FETCH ALL early").await, ["1", "3"]);
     session.run("COMMIT").await;
     for member in cluster.members() {
-        cluster.kill(member);
-        cluster.restart(member);
+        cluster.kill_and_restart(member);
     }
     let session = cluster.connect_after_recovery().await;
     assert_eq!(session.value("SELECT count(*) || ' ' || sum(id * n) FROM t").await, "4000 4002000");

@@ -5,8 +5,6 @@ mod sessions;
 
 use crate::cluster::{Machines, binary};
 use serde_json::Value;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::process::Output;
 
 const EXAMPLES: [&str; 2] =
@@ -33,10 +31,7 @@ fn problems(report: &Value) -> Vec<&str> {
 }
 
 fn metrics(machines: &Machines, machine: usize) -> String {
-    let (mut socket, mut text) = (TcpStream::connect(machines.http_addr(machine)).unwrap(), String::new());
-    socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
-    socket.read_to_string(&mut text).unwrap();
-    text
+    machines.http_get(machine, "/metrics")
 }
 
 /// The first sample of a metric.

@@ -150,8 +150,7 @@ async fn an_index_follows_its_rows_until_it_is_dropped() {
         session.number("SELECT sum(index_bytes)::bigint FROM chunks_detailed_size('events')").await,
         session.number(both).await
     );
-    cluster.kill(Member::Node(0));
-    cluster.restart(Member::Node(0));
+    cluster.kill_and_restart(Member::Node(0));
     let session = cluster.connect_after_recovery().await;
     until("the index after a restart", async || session.number(both).await > bytes).await;
 

@@ -70,8 +70,7 @@ async fn an_open_transaction_outlives_one_node_but_not_both() {
     let other = cluster.connect().await;
     readings(&session, 100).await;
     session.run(&format!("BEGIN; DELETE FROM t WHERE v > 10; SAVEPOINT s; {}", insert(201, 300))).await;
-    cluster.kill(Member::Node(0));
-    cluster.restart(Member::Node(0));
+    cluster.kill_and_restart(Member::Node(0));
     session.run(&format!("ROLLBACK TO s; {}", insert(11, 20))).await;
     assert_eq!(session.lines(SUM).await, ["20|210"]);
     session.run("COMMIT").await;
@@ -80,8 +79,7 @@ async fn an_open_transaction_outlives_one_node_but_not_both() {
 
     session.run(&format!("BEGIN; {}; {SUM}", insert(21, 40))).await;
     for node in [Member::Node(0), Member::Node(1)] {
-        cluster.kill(node);
-        cluster.restart(node);
+        cluster.kill_and_restart(node);
     }
     until(&other, "SELECT ping_data_node('dn1') AND ping_data_node('dn2')", &["t"]).await;
     assert!(["40001", "08006"].contains(&session.code("COMMIT").await.as_str()));

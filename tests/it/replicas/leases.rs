@@ -5,16 +5,12 @@ use super::servers::THREE_UP;
 use crate::cluster::Machines;
 use bytes::Bytes;
 use futures::SinkExt;
-use std::io::Write;
-use std::net::TcpStream;
 use std::pin::pin;
 
 const RUNS: i64 = 40;
 
 fn counter(machines: &Machines, machine: usize, name: &str) -> i64 {
-    let mut socket = TcpStream::connect(machines.http_addr(machine)).unwrap();
-    socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
-    let text = std::io::read_to_string(socket).unwrap();
+    let text = machines.http_get(machine, "/metrics");
     text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).expect(name)
 }
 

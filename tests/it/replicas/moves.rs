@@ -119,8 +119,7 @@ async fn a_move_goes_on_without_its_statement_and_its_coordinator() {
         &[&format!("copying|{from}")],
     )
     .await;
-    cluster.kill(Member::Coordinator(0));
-    cluster.restart(Member::Coordinator(0));
+    cluster.kill_and_restart(Member::Coordinator(0));
     let session = cluster.connect().await;
     until(&session, nodes, &[if from == "dn1" { "dn2" } else { "dn1" }]).await;
     assert_eq!(session.lines("SELECT count(*), sum(n) FROM t").await, ["150000|11250075000"]);

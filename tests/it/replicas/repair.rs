@@ -46,8 +46,7 @@ async fn a_query_that_meets_damage_reads_another_replica() {
     damage(&cluster, "parquet");
     // The node has the good pages in its cache.
     assert_eq!(session.number(RIGHT).await, 5000);
-    cluster.kill(Member::Node(0));
-    cluster.restart(Member::Node(0));
+    cluster.kill_and_restart(Member::Node(0));
     let mut ticks = tokio::time::interval(ASK_INTERVAL);
     while session.code(RIGHT).await.starts_with("08") {
         ticks.tick().await;

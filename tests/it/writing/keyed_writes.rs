@@ -1,8 +1,6 @@
 //! UPDATE, DELETE and upsert by key: they answer as their queries do, and take one call to a node.
 
 use crate::cluster::{Cluster, Machines, Session, Shape, error_of};
-use std::io::Write;
-use std::net::TcpStream;
 use tokio_postgres::SimpleQueryMessage;
 
 const TABLES: &str = "
@@ -136,9 +134,7 @@ async fn a_first_write_that_has_waited_in_vain_can_be_rolled_back() {
 /// Of all three data nodes, without votes and commits.
 fn calls(machines: &Machines) -> u64 {
     let of_machine = |machine| {
-        let mut socket = TcpStream::connect(machines.http_addr(machine)).unwrap();
-        socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
-        let text = std::io::read_to_string(socket).unwrap();
+        let text = machines.http_get(machine, "/metrics");
         text.lines().find_map(|line| line.strip_prefix("seriatim_node_calls_total ")).unwrap().parse::<u64>().unwrap()
     };
     (0..3).map(of_machine).sum()

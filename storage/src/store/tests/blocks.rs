@@ -8,8 +8,7 @@ fn blocks(store: &Store, chunk: u32) -> usize {
 
 #[test]
 fn many_commits_of_one_row_make_few_blocks() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     for n in 1..=3000 {
         insert(&store, n, n, 1, &[row(n as i64, "a", 0.5, n as i64)]).unwrap();
         assert!(blocks(&store, 1) <= 24, "{} blocks after {n} commits", blocks(&store, 1));
@@ -20,8 +19,7 @@ fn many_commits_of_one_row_make_few_blocks() {
 
 #[test]
 fn sizes_that_alternate_make_few_blocks_too() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     let mut count = 0;
     for n in 1..=600 {
         let rows = (0..[1, 100, 7][n as usize % 3]).map(|i| row(i, "a", 0.5, n as i64)).collect::<Vec<_>>();
@@ -35,8 +33,7 @@ fn sizes_that_alternate_make_few_blocks_too() {
 /// Rows are updated by address, at random, while blocks merge and old versions go.
 #[test]
 fn addresses_stay_true_while_blocks_merge() {
-    let vfs = SimVfs::new(1);
-    let mut store = open(&vfs);
+    let (vfs, mut store) = new_store();
     let rng = TestRng(AtomicU64::new(7));
     let hosts = (0..40).map(|host| row(host, "h", 0.5, 0)).collect::<Vec<_>>();
     insert(&store, 1, 1, 1, &hosts).unwrap();
@@ -54,9 +51,7 @@ fn addresses_stay_true_while_blocks_merge() {
             assert!(blocks(&store, 1) <= 24, "{} blocks", blocks(&store, 1));
         }
         if n == 700 {
-            std::mem::forget(store);
-            vfs.restart();
-            store = try_open(&vfs).unwrap();
+            store = after_crash(&vfs, store);
         }
     }
     for sealed in [false, true] {

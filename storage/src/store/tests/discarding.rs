@@ -1,23 +1,14 @@
 //! Parts of a transaction that are taken back: what is left of them, in memory and in the log.
 
+use super::keys::keyed;
 use super::*;
 use crate::vfs::Fault;
-use proto::{SqlState, TxnOutcome, UniqueKey};
+use proto::{SqlState, TxnOutcome};
 
 const FIRST: SubTxn = SubTxn::FIRST;
 const LATER: SubTxn = SubTxn(1);
 const LATEST: SubTxn = SubTxn(2);
 const END: SubTxn = SubTxn(3);
-
-fn keyed(rows: &[Row]) -> ChunkWrite {
-    let mut write = write(1, rows);
-    write.layout.keys = vec![UniqueKey { name: "readings_pkey".to_owned(), columns: vec![HOST, TIME] }];
-    write
-}
-
-fn code<T>(result: Result<T>) -> SqlState {
-    proto::Error::from(result.err().expect("refused")).code
-}
 
 /// Numbers of the rows of chunk 1, as the transaction sees them.
 fn seen_by(store: &Store, number: u64) -> Vec<i64> {
@@ -48,7 +39,7 @@ fn three_parts(vfs: &SimVfs) -> Store {
     let store = open(vfs);
     insert(&store, 1, 1, 1, &[row(1, "a", 1.0, 1), row(2, "a", 1.0, 2), row(3, "a", 1.0, 3)]).unwrap();
     for (sub, number) in [(FIRST, 10), (LATER, 11), (LATEST, 12)] {
-        store.stage(txn(2), sub, vec![keyed(&[row(number, "a", 1.0, number)])]).unwrap();
+        store.stage(txn(2), sub, vec![keyed(1, &[row(number, "a", 1.0, number)])]).unwrap();
     }
     assert_eq!(seen_by(&store, 2), [1, 2, 3, 10, 11, 12]);
     store
@@ -74,13 +65,11 @@ fn rows_of_a_discarded_part_are_gone_at_once_and_after_the_commit() {
             check_memory(&store);
         }
         assert!(store.core.state.lock().bytes < before);
-        store.stage(txn(2), END, vec![keyed(&[row(12, "a", 1.0, 20)])]).unwrap();
+        store.stage(txn(2), END, vec![keyed(1, &[row(12, "a", 1.0, 20)])]).unwrap();
         store.prepare(txn(2)).unwrap();
         assert!(store.discard(txn(2), END..SubTxn(4)).is_err(), "it has voted");
         if restarted {
-            std::mem::forget(store);
-            vfs.restart();
-            store = try_open(&vfs).unwrap();
+            store = after_crash(&vfs, store);
             check_memory(&store);
         }
         store.commit(txn(2), CommitSeq(2), CommitMode::Prepared).unwrap();
@@ -96,7 +85,7 @@ fn parts_are_taken_back_from_any_savepoint_and_again_from_an_earlier_one() {
     let store = three_parts(&vfs);
     store.discard(txn(2), LATEST..END).unwrap();
     assert_eq!(seen_by(&store, 2), [1, 2, 3, 10, 11]);
-    store.stage(txn(2), END, vec![keyed(&[row(13, "a", 1.0, 13)])]).unwrap();
+    store.stage(txn(2), END, vec![keyed(1, &[row(13, "a", 1.0, 13)])]).unwrap();
     store.discard(txn(2), LATER..SubTxn(4)).unwrap();
     assert_eq!(seen_by(&store, 2), [1, 2, 3, 10]);
     store.discard(txn(2), FIRST..SubTxn(5)).unwrap();
@@ -138,9 +127,7 @@ fn a_discarded_removal_leaves_the_row_to_others() {
         // Nothing holds the row any more: it may move, whatever the log still says of its removal.
         store.seal(ReplicaId(1)).unwrap();
         store.prepare(txn(2)).unwrap();
-        std::mem::forget(store);
-        vfs.restart();
-        let store = try_open(&vfs).unwrap();
+        let store = after_crash(&vfs, store);
         store.commit(txn(2), CommitSeq(3), CommitMode::Prepared).unwrap();
         assert_eq!(seen_by(&store, 99), [3, 10, 11, 12]);
         store.close().unwrap();
@@ -152,12 +139,12 @@ fn a_discarded_removal_leaves_the_row_to_others() {
 fn a_discarded_key_is_free_again() {
     let vfs = SimVfs::new(1);
     let store = three_parts(&vfs);
-    let twelve = || vec![keyed(&[row(12, "a", 2.0, 30)])];
+    let twelve = || vec![keyed(1, &[row(12, "a", 2.0, 30)])];
     assert_eq!(code(store.stage(txn(3), FIRST, twelve())), SqlState::LOCK_NOT_AVAILABLE);
     store.abort(txn(3)).unwrap();
     // An upsert: the old row goes, the new one has its key.
     let old = address(&store, 2, 3);
-    store.stage(txn(2), END, vec![removal(1, &[old]), keyed(&[row(3, "a", 9.0, 33)])]).unwrap();
+    store.stage(txn(2), END, vec![removal(1, &[old]), keyed(1, &[row(3, "a", 9.0, 33)])]).unwrap();
     assert_eq!(seen_by(&store, 2), [1, 2, 10, 11, 12, 33]);
     store.discard(txn(2), LATEST..SubTxn(4)).unwrap();
     assert_eq!(seen_by(&store, 2), [1, 2, 3, 10, 11]);
@@ -167,7 +154,7 @@ fn a_discarded_key_is_free_again() {
     store.abort(txn(4)).unwrap();
     store.stage(txn(2), SubTxn(5), twelve()).unwrap();
     store.commit(txn(2), CommitSeq(2), CommitMode::OnePhase).unwrap();
-    let taken = store.stage(txn(6), FIRST, vec![keyed(&[row(3, "a", 1.0, 60)])]);
+    let taken = store.stage(txn(6), FIRST, vec![keyed(1, &[row(3, "a", 1.0, 60)])]);
     assert_eq!(code(taken), SqlState::UNIQUE_VIOLATION, "the old row has kept its key");
     assert_eq!(seen_by(&store, 99), [1, 2, 3, 10, 11, 30]);
 }
@@ -176,9 +163,9 @@ fn a_discarded_key_is_free_again() {
 fn a_transaction_whose_last_part_failed_is_whole_again_without_it() {
     let vfs = SimVfs::new(1);
     let store = three_parts(&vfs);
-    let twin = || vec![keyed(&[row(1, "a", 1.0, 40)])];
+    let twin = || vec![keyed(1, &[row(1, "a", 1.0, 40)])];
     assert_eq!(code(store.stage(txn(2), END, twin())), SqlState::UNIQUE_VIOLATION);
-    let good = || vec![keyed(&[row(40, "a", 1.0, 40)])];
+    let good = || vec![keyed(1, &[row(40, "a", 1.0, 40)])];
     assert!(store.stage(txn(2), END, good()).is_err(), "it lacks rows");
     assert!(store.prepare(txn(2)).is_err());
     store.discard(txn(2), SubTxn(4)..SubTxn(5)).unwrap();
@@ -195,14 +182,12 @@ fn a_transaction_whose_last_part_failed_is_whole_again_without_it() {
 fn a_transaction_all_parts_of_which_failed_can_vote_and_survives_a_restart() {
     let vfs = SimVfs::new(1);
     let store = three_parts(&vfs);
-    let twin = vec![keyed(&[row(1, "a", 1.0, 40)])];
+    let twin = vec![keyed(1, &[row(1, "a", 1.0, 40)])];
     assert_eq!(code(store.stage(txn(3), FIRST, twin)), SqlState::UNIQUE_VIOLATION);
     assert_eq!(store.outcome(txn(3)).unwrap(), TxnOutcome::Staged);
     store.discard(txn(3), FIRST..LATER).unwrap();
     store.prepare(txn(3)).unwrap();
-    std::mem::forget(store);
-    vfs.restart();
-    let store = try_open(&vfs).unwrap();
+    let store = after_crash(&vfs, store);
     assert_eq!(store.status().in_doubt, [txn(3)]);
     store.commit(txn(3), CommitSeq(2), CommitMode::Prepared).unwrap();
     assert_eq!(seen_by(&store, 99), [1, 2, 3]);
@@ -242,9 +227,7 @@ fn a_part_that_the_log_has_no_room_to_take_back_keeps_the_transaction_from_votin
     assert!(store.stage(txn(2), END, vec![write(1, &[row(5, "b", 1.0, 5)])]).is_err());
     store.discard(txn(2), LATEST..END).unwrap();
     store.prepare(txn(2)).unwrap();
-    std::mem::forget(store);
-    vfs.restart();
-    let store = try_open(&vfs).unwrap();
+    let store = after_crash(&vfs, store);
     store.commit(txn(2), CommitSeq(2), CommitMode::Prepared).unwrap();
     assert_eq!(seen_by(&store, 99), [1, 2, 3, 10, 11]);
 }
@@ -269,7 +252,7 @@ fn removals_that_followed_their_rows_go_with_their_part() {
 #[test]
 fn many_small_writes_stay_few_blocks_and_can_still_be_taken_back_one_by_one() {
     let store = open(&SimVfs::new(1));
-    let one = |number: u32| vec![keyed(&[row(number.into(), "a", 1.0, number.into())])];
+    let one = |number: u32| vec![keyed(1, &[row(number.into(), "a", 1.0, number.into())])];
     (0..200).for_each(|number| store.stage(txn(2), SubTxn(number), one(number)).unwrap());
     assert!(store.core.state.lock().staged(txn(2), ReplicaId(1)).unwrap().blocks().len() < 20);
     store.stage(txn(2), SubTxn(200), vec![removal(1, &[address(&store, 2, 7)])]).unwrap();

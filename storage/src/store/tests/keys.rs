@@ -4,7 +4,7 @@ use super::*;
 use arrow::array::Int32Array;
 use proto::{SqlState, UniqueKey};
 
-fn keyed(chunk: u32, rows: &[Row]) -> ChunkWrite {
+pub(super) fn keyed(chunk: u32, rows: &[Row]) -> ChunkWrite {
     let mut write = write(chunk, rows);
     write.layout.keys = vec![UniqueKey { name: "readings_pkey".to_owned(), columns: vec![HOST, TIME] }];
     write
@@ -15,10 +15,6 @@ fn add(store: &Store, number: u64, rows: &[Row]) -> Result<()> {
     store.commit(txn(number), CommitSeq(number), CommitMode::OnePhase)
 }
 
-fn code<T>(result: Result<T>) -> SqlState {
-    proto::Error::from(result.err().expect("refused")).code
-}
-
 fn address(store: &Store, number: i64) -> Address {
     let found = addressed(store, request(1, u64::MAX)).unwrap();
     found.into_iter().find(|(row, _)| row.number == Some(number)).unwrap().1
@@ -26,8 +22,7 @@ fn address(store: &Store, number: i64) -> Address {
 
 #[test]
 fn a_key_is_there_once_wherever_its_row_is() {
-    let vfs = SimVfs::new(1);
-    let mut store = open(&vfs);
+    let (vfs, mut store) = new_store();
     add(&store, 1, &[row(1_577_836_800_000_000, "a", 1.0, 1), row(1, "b", 1.0, 2)]).unwrap();
     for (round, number) in [(0, 10), (1, 11), (2, 12)] {
         let error = add(&store, number, &[row(7, "c", 1.0, 3), row(1_577_836_800_000_000, "a", 2.0, 4)]).unwrap_err();
@@ -38,9 +33,7 @@ fn a_key_is_there_once_wherever_its_row_is() {
         store.abort(txn(number)).unwrap();
         match round {
             0 => {
-                std::mem::forget(store);
-                vfs.restart();
-                store = try_open(&vfs).unwrap();
+                store = after_crash(&vfs, store);
             }
             _ => drop(store.seal(ReplicaId(1)).unwrap()),
         }
@@ -53,8 +46,7 @@ fn a_key_is_there_once_wherever_its_row_is() {
 
 #[test]
 fn null_equals_nothing() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     let none = |number| Row { host: None, ..row(1, "", 1.0, number) };
     add(&store, 1, &[none(1), none(2)]).unwrap();
     add(&store, 2, &[none(3)]).unwrap();
@@ -65,8 +57,7 @@ fn null_equals_nothing() {
 
 #[test]
 fn rows_of_one_transaction_must_differ_too() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     let same = [row(1, "a", 1.0, 1), row(1, "a", 2.0, 2)];
     assert_eq!(code(store.stage(txn(1), SubTxn::FIRST, vec![keyed(1, &same)])), SqlState::UNIQUE_VIOLATION);
     let halves = same.each_ref().map(|row| keyed(1, std::slice::from_ref(row)));
@@ -82,8 +73,7 @@ fn rows_of_one_transaction_must_differ_too() {
 
 #[test]
 fn an_update_removes_the_key_it_adds() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     add(&store, 1, &[row(1, "a", 1.0, 1)]).unwrap();
     for (number, old) in [(2, 1), (3, 2), (4, 3)] {
         let gone = removal(1, &[address(&store, old)]);
@@ -104,8 +94,7 @@ fn an_update_removes_the_key_it_adds() {
 
 #[test]
 fn an_open_transaction_holds_its_keys_until_it_ends() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     store.stage(txn(1), SubTxn::FIRST, vec![keyed(1, &[row(1, "a", 1.0, 1)])]).unwrap();
     assert_eq!(
         code(store.stage(txn(2), SubTxn::FIRST, vec![keyed(1, &[row(1, "a", 2.0, 2)])])),
@@ -161,8 +150,7 @@ fn of_many_that_race_for_a_key_one_wins() {
 
 #[test]
 fn rows_in_time_order_read_no_segment() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     let hour =
         |hour: i64| (0..500).map(|i| row(hour * 1000 + i, &format!("host_{}", i % 9), 1.0, i)).collect::<Vec<_>>();
     for number in 1..=3 {
@@ -215,8 +203,7 @@ fn an_update_goes_on_when_its_row_is_sealed() {
 /// Each row has three versions, in blocks of many rows and of one. Every snapshot shows the one it should.
 #[test]
 fn a_row_in_memory_is_found_by_its_key_without_a_look_at_others() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     let rows = (0..900).map(|n| row(n, &format!("host_{}", n % 7), 0.0, n)).collect::<Vec<_>>();
     add(&store, 1, &rows).unwrap();
     for seq in 2..=41 {

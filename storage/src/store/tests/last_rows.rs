@@ -126,8 +126,7 @@ fn history_is_read_only_for_series_that_have_no_better_row() {
 
 #[test]
 fn last_rows_come_in_batches_as_wide_as_the_reader_wants() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     let rows = (0..24_000).map(|i| row(i, &format!("host_{:04}", i % 1200), 1.0, i)).collect::<Vec<_>>();
     insert(&store, 1, 1, 1, &rows).unwrap();
     store.seal(ReplicaId(1)).unwrap();

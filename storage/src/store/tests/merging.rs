@@ -76,9 +76,7 @@ fn removals_move_along_and_old_addresses_are_refused() {
     assert!(read(&store, 1, 5).unwrap().iter().all(|row| row.number.unwrap() % 10 != 3));
     let moved = store.stage(txn(6), SubTxn::FIRST, vec![removal(1, &[old[0].1])]);
     assert!(matches!(moved, Err(StorageError::Conflict(_))));
-    std::mem::forget(store);
-    vfs.restart();
-    let store = try_open(&vfs).unwrap();
+    let store = after_crash(&vfs, store);
     assert_eq!((read(&store, 1, 4).unwrap().len(), read(&store, 1, 5).unwrap().len()), (400, 360));
     store.close().unwrap();
     assert_eq!(crate::verify(&vfs, Path::new(DIR)), []);

@@ -23,10 +23,6 @@ fn remove(store: &Store, number: u64, seq: u64, chunk: u32, pick: impl Fn(&Row) 
     Ok(count)
 }
 
-fn code<T>(result: Result<T>) -> SqlState {
-    proto::Error::from(result.err().expect("refused")).code
-}
-
 fn numbers(rows: Vec<Row>) -> Vec<i64> {
     let mut numbers = rows.into_iter().map(|row| row.number.unwrap()).collect::<Vec<_>>();
     numbers.sort();
@@ -35,8 +31,7 @@ fn numbers(rows: Vec<Row>) -> Vec<i64> {
 
 #[test]
 fn a_removal_hides_rows_from_later_snapshots_wherever_the_rows_are() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     insert(&store, 1, 1, 1, &rows(100)).unwrap();
     store.seal(ReplicaId(1)).unwrap();
     insert(&store, 2, 2, 1, &[row(5, "x", 1.0, 1000), row(6, "x", 1.0, 1001)]).unwrap();
@@ -52,9 +47,7 @@ fn a_removal_hides_rows_from_later_snapshots_wherever_the_rows_are() {
         match round {
             2 | 3 => assert_eq!(store.seal(ReplicaId(1)).unwrap(), round == 2),
             4 | 5 => {
-                std::mem::forget(store);
-                vfs.restart();
-                store = try_open(&vfs).unwrap();
+                store = after_crash(&vfs, store);
             }
             _ => {}
         }
@@ -65,22 +58,18 @@ fn a_removal_hides_rows_from_later_snapshots_wherever_the_rows_are() {
 
 #[test]
 fn removals_in_the_log_come_back_after_a_restart() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     store.seal(ReplicaId(1)).unwrap();
     insert(&store, 2, 2, 1, &[row(5, "x", 1.0, 1000)]).unwrap();
     remove(&store, 3, 3, 1, |row| row.number == Some(1000) || row.number == Some(3)).unwrap();
-    std::mem::forget(store);
-    vfs.restart();
-    let store = try_open(&vfs).unwrap();
+    let store = after_crash(&vfs, store);
     assert_eq!((read(&store, 1, 2).unwrap().len(), read(&store, 1, 3).unwrap().len()), (11, 9));
 }
 
 #[test]
 fn a_transaction_sees_its_own_removals_and_can_remove_its_own_rows() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     store.stage(txn(2), SubTxn::FIRST, vec![write(1, &[row(1, "own", 1.0, 50), row(2, "own", 1.0, 51)])]).unwrap();
     let picked = |row: &Row| [Some(4), Some(51)].contains(&row.number);
@@ -101,8 +90,7 @@ fn a_transaction_sees_its_own_removals_and_can_remove_its_own_rows() {
 
 #[test]
 fn positions_are_right_when_pages_and_young_rows_are_skipped() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     insert(&store, 1, 1, 1, &rows(90_000)).unwrap();
     insert(&store, 2, 2, 1, &rows(50_000)).unwrap();
     store.seal(ReplicaId(1)).unwrap();
@@ -134,8 +122,7 @@ fn positions_are_right_when_pages_and_young_rows_are_skipped() {
 
 #[test]
 fn who_comes_second_is_told_so() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     let three = |row: &Row| row.number == Some(3);
     let at = addressed(&store, request(1, 1)).unwrap().into_iter().find(|(row, _)| three(row)).unwrap().1;
@@ -183,8 +170,7 @@ fn a_waiting_removal_goes_on_when_the_other_transaction_ends() {
 
 #[test]
 fn rows_that_an_open_transaction_removes_are_not_moved() {
-    let vfs = SimVfs::new(1);
-    let mut store = open(&vfs);
+    let (vfs, mut store) = new_store();
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     insert(&store, 2, 2, 1, &[row(1, "b", 1.0, 100)]).unwrap();
     insert(&store, 3, 3, 1, &[row(1, "c", 1.0, 200)]).unwrap();
@@ -194,9 +180,7 @@ fn rows_that_an_open_transaction_removes_are_not_moved() {
     assert!(!store.seal(ReplicaId(1)).unwrap());
     let stats = store.chunk_stats(&[ReplicaId(1)]).unwrap()[0];
     assert_eq!((stats.rows, stats.segments), (12, 1));
-    std::mem::forget(store);
-    vfs.restart();
-    store = try_open(&vfs).unwrap();
+    store = after_crash(&vfs, store);
     assert!(matches!(read(&store, 1, 3), Err(StorageError::InDoubt { .. })));
     store.commit(txn(4), CommitSeq(4), CommitMode::Prepared).unwrap();
     for _ in 0..2 {
@@ -237,8 +221,7 @@ fn addresses_pin_a_chunk_until_memory_runs_short() {
 
 #[test]
 fn a_dropped_chunk_takes_its_removals_along() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     remove(&store, 2, 2, 1, |row| row.number == Some(1)).unwrap();
     store.seal(ReplicaId(1)).unwrap();
@@ -286,8 +269,7 @@ fn a_chunk_that_is_changed_all_the_time_is_sealed_all_the_same() {
 #[test]
 fn every_snapshot_sees_its_version_of_a_row_that_is_changed_often() {
     const UPDATES: u64 = 500;
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     insert(&store, 1, 1, 1, &[row(1, "a", 0.0, 0), row(2, "b", 0.0, 0)]).unwrap();
     for seq in 2..=UPDATES {
         stage_removal(&store, seq, 1, |row| row.host.as_deref() == Some("a")).unwrap();
@@ -304,8 +286,7 @@ fn every_snapshot_sees_its_version_of_a_row_that_is_changed_often() {
 
 #[test]
 fn locked_rows_stay_where_they_are_until_their_transaction_ends() {
-    let vfs = SimVfs::new(1);
-    let mut store = open(&vfs);
+    let (vfs, mut store) = new_store();
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     let at = addressed(&store, request(1, 1)).unwrap()[0].1;
     let lock = |kind| ChunkWrite { kind, ..removal(1, &[at]) };
@@ -331,9 +312,7 @@ fn locked_rows_stay_where_they_are_until_their_transaction_ends() {
     store.prepare(txn(5)).unwrap();
     store.commit(txn(5), CommitSeq(3), CommitMode::Prepared).unwrap();
     stage(&store, 6, ChunkWrite { kind: WriteKind::Lock, ..removal(1, &[at]) }).unwrap();
-    std::mem::forget(store);
-    vfs.restart();
-    store = try_open(&vfs).unwrap();
+    store = after_crash(&vfs, store);
     assert_eq!(read(&store, 1, 3).unwrap().len(), 9);
     stage(&store, 7, removal(1, &[at])).unwrap();
     store.commit(txn(7), CommitSeq(4), CommitMode::OnePhase).unwrap();
@@ -352,8 +331,7 @@ fn update_again(store: &Store, first: u64, times: u64) {
 
 #[test]
 fn versions_that_nobody_reads_any_more_leave_memory_and_log() {
-    let vfs = SimVfs::new(1);
-    let mut store = open(&vfs);
+    let (vfs, mut store) = new_store();
     insert(&store, 1, 1, 1, &[row(0, "hot", 0.0, 1)]).unwrap();
     let bytes = |store: &Store| store.chunk_stats(&[ReplicaId(1)]).unwrap()[0].delta_bytes;
     let alone = bytes(&store);
@@ -377,17 +355,14 @@ fn versions_that_nobody_reads_any_more_leave_memory_and_log() {
     store.seal(ReplicaId(2)).unwrap();
     assert!(log() < before / 2, "{} files of {before}", log());
     for _ in 0..2 {
-        std::mem::forget(store);
-        vfs.restart();
-        store = try_open(&vfs).unwrap();
+        store = after_crash(&vfs, store);
         assert_eq!(numbers(read(&store, 1, 500).unwrap()), [201]);
     }
 }
 
 #[test]
 fn a_query_never_sees_two_ctids_of_one_row() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     let ctids = |query: u64| -> Result<BTreeSet<String>> {
         let columns =
@@ -407,8 +382,7 @@ fn a_query_never_sees_two_ctids_of_one_row() {
 
 #[test]
 fn vacuumed_rows_that_recovery_brings_back_do_not_ask_for_log_that_is_gone() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     // The first write fills a log file.
     store.stage(txn(1), SubTxn::FIRST, vec![write(1, &[row(0, &"a".repeat(9000), 0.0, 0)])]).unwrap();
     insert(&store, 1, 1, 1, &rows(1)).unwrap();

@@ -68,8 +68,7 @@ fn a_segment_that_cannot_take_the_order_now_stays_as_it_is() {
 /// Somebody looked for rows to change a moment ago. That is no reason not to do what was asked for.
 #[test]
 fn rows_move_although_their_addresses_are_held_and_old_ones_are_refused() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     seal_many(&store, 1..=1);
     let old = addressed(&store, request(1, 1)).unwrap();
     store.seal_sorted(CHUNK, &by_number()).unwrap();

@@ -11,8 +11,7 @@ fn visits(rows: i64) -> Vec<Row> {
 
 #[test]
 fn a_short_time_of_everybody_reads_a_part_of_the_pages() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     let rows = visits(160_000);
     for (seq, part) in (1..).zip(rows.chunks(40_000)) {
         insert(&store, seq, seq, 1, part).unwrap();
@@ -37,8 +36,7 @@ fn a_short_time_of_everybody_reads_a_part_of_the_pages() {
 
 #[test]
 fn a_bound_leaves_out_what_it_excludes_by_then() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     let mut rows = visits(40_000);
     rows.iter_mut().step_by(100).for_each(|row| row.value = None);
     rows[7].value = Some(f64::NAN.to_bits());

@@ -25,8 +25,7 @@ fn a_store_is_bound_once() {
 
 #[test]
 fn a_second_process_is_refused() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     assert!(matches!(try_open(&vfs), Err(StorageError::Locked { .. })));
     drop(store);
     open(&vfs);
@@ -34,8 +33,7 @@ fn a_second_process_is_refused() {
 
 #[test]
 fn prepared_rows_are_invisible_do_not_block_readers_and_survive() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     insert(&store, 1, 5, 1, &[row(1, "a", 1.0, 1)]).unwrap();
     store.stage(txn(2), SubTxn::FIRST, vec![write(1, &[row(2, "a", 2.0, 2)])]).unwrap();
     assert_eq!(store.outcome(txn(2)).unwrap(), TxnOutcome::Staged);
@@ -57,8 +55,7 @@ fn prepared_rows_are_invisible_do_not_block_readers_and_survive() {
 
 #[test]
 fn staged_rows_lost_in_a_restart_cannot_come_back_in_part() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     store.stage(txn(1), SubTxn::FIRST, vec![write(1, &[row(1, "a", 1.0, 1)])]).unwrap();
     vfs.kill_process();
     drop(store);
@@ -74,8 +71,7 @@ fn staged_rows_lost_in_a_restart_cannot_come_back_in_part() {
 
 #[test]
 fn a_commit_is_idempotent_and_remembered_over_seals_and_restarts() {
-    let vfs = SimVfs::new(1);
-    let mut store = open(&vfs);
+    let (vfs, mut store) = new_store();
     insert(&store, 1, 5, 1, &[row(1, "a", 1.0, 1)]).unwrap();
     for _ in 0..3 {
         store.commit(txn(1), CommitSeq(5), CommitMode::Prepared).unwrap();
@@ -92,8 +88,7 @@ fn a_commit_is_idempotent_and_remembered_over_seals_and_restarts() {
 
 #[test]
 fn aborts_are_idempotent_and_late_rows_are_refused() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     store.abort(txn(7)).unwrap();
     assert!(store.stage(txn(7), SubTxn::FIRST, vec![write(1, &[row(1, "a", 1.0, 1)])]).is_err());
     store.stage(txn(8), SubTxn::FIRST, vec![write(1, &[row(1, "a", 1.0, 1)])]).unwrap();
@@ -108,8 +103,7 @@ fn aborts_are_idempotent_and_late_rows_are_refused() {
 
 #[test]
 fn an_older_coordinator_can_only_end_what_it_prepared() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     let old = |number| TxnId { epoch: 1, ..txn(number) };
     let new = |number| TxnId { epoch: 2, ..txn(number) };
     store.stage(old(1), SubTxn::FIRST, vec![write(1, &[row(1, "a", 1.0, 1)])]).unwrap();
@@ -132,8 +126,7 @@ fn an_older_coordinator_can_only_end_what_it_prepared() {
 
 #[test]
 fn a_transaction_that_lacks_rows_cannot_commit() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     let bad = || ChunkWrite { body: bytes::Bytes::from_static(b"noise"), ..write(1, &[]) };
     let good = || write(1, &[row(1, "a", 1.0, 1)]);
     store.stage(txn(1), SubTxn::FIRST, vec![good()]).unwrap();
@@ -149,8 +142,7 @@ fn a_transaction_that_lacks_rows_cannot_commit() {
 
 #[test]
 fn own_staged_rows_are_visible_to_their_transaction_only() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (_vfs, store) = new_store();
     store
         .stage(txn(1), SubTxn::FIRST, vec![write(1, &[row(1, "a", 1.0, 1)]), write(2, &[row(2, "b", 1.0, 2)])])
         .unwrap();
@@ -183,8 +175,7 @@ fn memory_is_bounded_and_sealing_frees_it() {
 
 #[test]
 fn the_log_is_cut_when_its_rows_are_sealed_but_not_below_an_open_transaction() {
-    let vfs = SimVfs::new(1);
-    let store = open(&vfs);
+    let (vfs, store) = new_store();
     store.stage(txn(1), SubTxn::FIRST, vec![write(1, &[row(1, "a", 1.0, 1)])]).unwrap();
     store.prepare(txn(1)).unwrap();
     let rows = (0..100).map(|i| row(i, "b", 1.0, i)).collect::<Vec<_>>();

@@ -130,21 +130,6 @@ fn a_commit_in_one_round_whose_fsync_failed_has_an_unknown_outcome() {
     assert_eq!((error.code, error.reaction), (SqlState::TRANSACTION_RESOLUTION_UNKNOWN, Reaction::Resolve));
 }
 
-/// Segments, removals and unsealed rows, after a restart: no segment is open yet.
-fn half_sealed(seed: u64) -> (SimVfs, Vec<Row>) {
-    let vfs = SimVfs::new(seed);
-    let store = open(&vfs);
-    for number in 1..=5 {
-        transact(&store, number).unwrap();
-        if number % 2 == 0 {
-            store.seal(ReplicaId(1)).unwrap();
-        }
-    }
-    let expected = read(&store, 1, u64::MAX).unwrap();
-    store.close().unwrap();
-    (vfs, expected)
-}
-
 #[test]
 fn a_read_that_fails_fails_its_query_and_no_other() {
     let mut counts = Counts::new("failed reads");
@@ -161,7 +146,7 @@ fn a_read_that_fails_fails_its_query_and_no_other() {
     ];
     for (round, (what, act)) in (0..rounds()).flat_map(|round| acts.map(|act| (round, act))) {
         for step in 0.. {
-            let (vfs, expected) = half_sealed(round * 100 + step);
+            let (vfs, expected) = closed_store(round * 100 + step, 5);
             let store = try_open(&vfs).unwrap();
             vfs.set_fault(Fault::ReadFails(step));
             let outcome = act(&store, key("host_1"));
@@ -180,7 +165,7 @@ fn a_read_that_fails_fails_its_query_and_no_other() {
         }
     }
     for step in 0.. {
-        let (vfs, expected) = half_sealed(step);
+        let (vfs, expected) = closed_store(step, 5);
         vfs.set_fault(Fault::ReadFails(step));
         let opened = try_open(&vfs);
         let Some(strike) = vfs.struck().pop() else { break };

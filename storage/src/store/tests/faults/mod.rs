@@ -35,6 +35,22 @@ fn open(vfs: &SimVfs) -> Store {
     store
 }
 
+/// A closed store with segments, removals and unsealed rows, and what a reader sees. No segment is open after its restart.
+/// With six transactions, there are removals both in a deletes file and in the log.
+fn closed_store(seed: u64, transactions_count: u64) -> (SimVfs, Vec<Row>) {
+    let vfs = SimVfs::new(seed);
+    let store = open(&vfs);
+    for number in 1..=transactions_count {
+        transact(&store, number).unwrap();
+        if number == 2 || number == 4 {
+            store.seal(ReplicaId(1)).unwrap();
+        }
+    }
+    let expected = read(&store, 1, u64::MAX).unwrap();
+    store.close().unwrap();
+    (vfs, expected)
+}
+
 /// One transaction: 40 rows, and an even one removes those of the one before it. Some spill, and some vote first.
 fn transact(store: &Store, number: u64) -> Result<()> {
     let mut writes = vec![write(1, &rows(number))];

@@ -4,21 +4,6 @@ use super::*;
 use crate::manifest::Manifest;
 use std::ops::Range;
 
-/// Segments, removals in a deletes file and in the log, unsealed rows; closed. What a reader sees.
-fn closed_store(seed: u64) -> (SimVfs, Vec<Row>) {
-    let vfs = SimVfs::new(seed);
-    let store = open(&vfs);
-    for number in 1..=6 {
-        transact(&store, number).unwrap();
-        if number == 2 || number == 4 {
-            store.seal(ReplicaId(1)).unwrap();
-        }
-    }
-    let expected = read(&store, 1, u64::MAX).unwrap();
-    store.close().unwrap();
-    (vfs, expected)
-}
-
 /// What the bytes of a file are.
 fn regions(path: &Path, bytes: &[u8], manifest: &Manifest) -> Vec<(&'static str, Range<usize>)> {
     let u32_at = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().unwrap()) as usize;
@@ -56,7 +41,7 @@ fn a_flipped_bit_anywhere_is_found_and_never_changes_an_answer() {
     const FLIPS_PER_REGION: u64 = 80;
     let mut counts = Counts::new("flipped bits, all found");
     for round in 0..rounds() {
-        let (vfs, expected) = closed_store(round);
+        let (vfs, expected) = closed_store(round, 6);
         let manifest = Manifest::load(&vfs, Path::new(DIR)).unwrap().unwrap();
         let mut dice = Dice(round);
         let mut flips = Vec::new();
@@ -96,7 +81,7 @@ fn a_bit_flipped_where_nobody_reads_harms_nobody() {
     let mut counts = Counts::new("flipped bits in files nobody lists");
     let left_over = ["MANIFEST.new", "segments/1-77.parquet", "segments/1-78.deletes"];
     for (round, left_over) in (0..rounds()).flat_map(|round| left_over.map(|name| (round, name))) {
-        let (vfs, expected) = closed_store(round);
+        let (vfs, expected) = closed_store(round, 6);
         let path = Path::new(DIR).join(left_over);
         vfs.create(&path).unwrap();
         vfs.set_contents(&path, b"half a file");
