@@ -1,10 +1,8 @@
 //! Processes that clients speak SQL with: a coordinator, alone or in a group, with the data nodes that live beside it.
 //! Open the data, bind the ports, say where, serve, close in the opposite order.
 
-use crate::args;
 use crate::copy_dir::CopyDir;
 use crate::drain::{POLL_INTERVAL, Signals, StopTimeout, stop_when_removed};
-use crate::http;
 use crate::http::console::ThisProcess;
 use crate::http::health::{Standing, refusal};
 use crate::http::safe_to_stop;
@@ -13,6 +11,7 @@ use crate::local_nodes::LocalNodes;
 use crate::options::{ClusterOptions, cannot_open};
 use crate::security::{self, TlsFiles};
 use crate::serve::{Stop, World, announce, bind, guard_address, notify};
+use crate::{args, http};
 use anyhow::{Context, bail};
 use exec::EngineOptions;
 use frontend::flight::Flight;

@@ -2,10 +2,9 @@
 
 use crate::messages::{ToGateway, ToLeader, append, take};
 use crate::silence::{SILENCE_MAX, receive, with_heartbeats};
-use cluster::InjectedBug;
-use cluster::Mirror;
 use cluster::leader::{Answer, Leader, Notice, Request, Update};
 use cluster::runtime::spawn;
+use cluster::{InjectedBug, Mirror};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::frames::{FramePipe, FrameReceiver, FrameSender};

@@ -38,9 +38,8 @@ pub use extensions::extension_comment;
 pub use functions::{answers, call, call_rows};
 pub use label::{AggregateLabel, CompressionLabel, HypertableLabel};
 pub use registry::{Activity, ActivityDetails};
-pub use relations::constraint_oid;
 pub use relations::oids::chunk as chunk_oid;
-pub use relations::sequence_rows;
+pub use relations::{constraint_oid, sequence_rows};
 pub use schema::is_system_schema;
 pub use system::{
     Bytes, DataNodeServer, Database, ListedArgument, ListedFunction, ListedLock, OpenCursor, PreparedStatement, Role,

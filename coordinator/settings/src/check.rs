@@ -1,8 +1,7 @@
 //! Values on their way in and out: checked and brought to the stored form, shown with their unit.
 
-use super::Variables;
 use super::definitions::{DISABLE_SHORTCUTS, Kind, definition};
-use super::{recorded, unit, unserved, zone};
+use super::{Variables, recorded, unit, unserved, zone};
 use proto::{Error, Result, Shortcuts, SqlState};
 
 pub(super) fn unknown(name: &str) -> Error {

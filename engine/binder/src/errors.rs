@@ -3,7 +3,6 @@
 use crate::Binder;
 use proto::{Error, SqlState};
 use syntax::ast::{self, Location, Node};
-
 use tree::signatures::Unresolved;
 use types::PgType;
 

@@ -6,9 +6,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
-use tree::json;
 use tree::stack::with_large_stack;
-use tree::{Dependencies, StoredQuery};
+use tree::{Dependencies, StoredQuery, json};
 use types::UserType;
 
 /// Cloning and comparing are cheap.

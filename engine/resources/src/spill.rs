@@ -3,9 +3,8 @@
 //! answer after a crash depends on what became of them.
 
 use proto::{Error, Result, SqlState};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// A directory for one process, and how much may be in it.
 #[derive(Debug, Clone)]

@@ -1,7 +1,6 @@
 //! The objects that a stored tree names by their ids. None of them can be dropped without the definition.
 
-use crate::Body;
-use crate::{Call, Constant, Expr, ExprKind, Query, Rows, StoredRelation};
+use crate::{Body, Call, Constant, Expr, ExprKind, Query, Rows, StoredRelation};
 use proto::{ColumnId, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 use types::PgType;

@@ -4,8 +4,7 @@
 //! It is bound once, when it is defined, and names every object by its id. It reads the columns of its own table as parameters:
 //! `Parameter(i)` is the `i`-th of [`Stored::columns`]. So its sub-queries' columns cannot be taken for the table's.
 
-use crate::json;
-use crate::{Dependencies, Expr, ExprKind};
+use crate::{Dependencies, Expr, ExprKind, json};
 use proto::{ColumnId, Error, Result, SqlState};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::convert::Infallible;

@@ -1,7 +1,6 @@
 //! The query of a view, a materialized view or a continuous aggregate, as the catalog keeps it.
 
-use crate::{Body, Query};
-use crate::{Expr, ExprKind, RenamedLabel, Subquery, SubqueryKind};
+use crate::{Body, Expr, ExprKind, Query, RenamedLabel, Subquery, SubqueryKind};
 use proto::Result;
 use serde::{Deserialize, Serialize};
 

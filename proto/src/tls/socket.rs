@@ -1,12 +1,11 @@
 //! A connection with or without TLS, and what is known of it.
 
 use super::identity::{Binding, common_name};
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::{fmt, io};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;

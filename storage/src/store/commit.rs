@@ -5,8 +5,7 @@ use super::record::Kind;
 use super::state::Phase;
 use super::{Core, Store, committed_otherwise, refused};
 use crate::error::{Result, StorageError};
-use proto::failpoint;
-use proto::{CommitMode, CommitSeq, TxnId, TxnStep};
+use proto::{CommitMode, CommitSeq, TxnId, TxnStep, failpoint};
 use std::collections::BTreeSet;
 use wal::Lsn;
 

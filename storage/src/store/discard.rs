@@ -13,8 +13,7 @@ use super::{Core, Store, refused};
 use crate::deletes::RowSet;
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
-use proto::failpoint;
-use proto::{ScanTally, SubTxn, TxnId};
+use proto::{ScanTally, SubTxn, TxnId, failpoint};
 use std::ops::Range;
 
 impl Store {

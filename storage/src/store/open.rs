@@ -1,12 +1,11 @@
 //! Opening: lock, format, manifest, log, unlisted files. In this order, so that each rests on what came before. Damage to
 //! one of these is an error; damage to a file of one chunk closes that chunk (`Damage`), and the others serve.
 
-use super::format;
 use super::maintenance::background;
 use super::private_segment::PrivateSegment;
 use super::record::{Kind, decode};
 use super::state::{Chunk, Damage, Ended, Phase, StagedRemoval, StagedWrite, State, Txn};
-use super::{Core, LOG_DIR, SEGMENTS_DIR, Store, StoreOptions};
+use super::{Core, LOG_DIR, SEGMENTS_DIR, Store, StoreOptions, format};
 use crate::deletes::{self, Part, Removal, RowSet};
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
@@ -14,8 +13,7 @@ use crate::manifest::{Manifest, ManifestFile, Stored};
 use crate::vfs::{DirLock, Vfs};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
-use proto::failpoint;
-use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind};
+use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind, failpoint};
 use segment::{OpenFiles, Segment};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::io;

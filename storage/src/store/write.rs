@@ -19,8 +19,7 @@ use crate::deletes::{Part, Removal};
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
-use proto::failpoint;
-use proto::{ChunkWrite, ClusterId, SubTxn, TxnId, TxnOutcome, WriteKind};
+use proto::{ChunkWrite, ClusterId, SubTxn, TxnId, TxnOutcome, WriteKind, failpoint};
 use std::sync::Arc;
 use wal::Lsn;
 

@@ -14,10 +14,9 @@
 
 mod clients;
 
+use crate::cluster::{Cluster, Session};
 pub use clients::Clients;
 use clients::snapshot;
-
-use crate::cluster::{Cluster, Session};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;

@@ -1,8 +1,7 @@
 //! PostgreSQL's own isolation specs, which `generators::specs` runs.
 
 use super::{on_three_servers, report};
-use crate::cluster::postgres_server;
-use crate::cluster::{Cluster, Shape};
+use crate::cluster::{Cluster, Shape, postgres_server};
 use generators::connection::Server;
 
 /// This is one test, because both runs use the same database and roles on PostgreSQL.

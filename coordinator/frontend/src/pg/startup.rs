@@ -14,9 +14,8 @@ use pgwire::messages::startup::{
 use proto::tls::Origin;
 use proto::{Error, Rng, SqlState};
 use service::login::check_same_role;
-use service::scram;
 use service::scram::Exchange;
-use service::{Authentication, Connector, SqlSession, Startup, audit};
+use service::{Authentication, Connector, SqlSession, Startup, audit, scram};
 use std::collections::BTreeMap;
 use types::utf8;
 

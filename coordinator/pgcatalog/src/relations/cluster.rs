@@ -1,9 +1,8 @@
 //! What belongs to the cluster rather than to one table: roles, databases, servers, extensions, settings, backends.
 
-use super::Maker;
 use super::cells::{int, relation_oid};
 use super::model::Names;
-use super::{TIMESCALEDB_VERSION, oids};
+use super::{Maker, TIMESCALEDB_VERSION, oids};
 use crate::extensions::AVAILABLE;
 use crate::schema::Filler;
 use crate::system::{ListedLock, SystemCatalog};

@@ -1,11 +1,10 @@
 //! What `pg_dump` asks for beside the definitions: which objects come with an extension, and the labels in which a dump keeps
 //! what makes a table a hypertable.
 
-use super::Maker;
 use super::cells::{default_oid, int, relation_oid, rule_oid};
 use super::model::{TIMESCALEDB_SCHEMAS, What, chunk_schemas, classes};
 use super::timescale::hypertables_of;
-use super::{functions, oids, sequences};
+use super::{Maker, functions, oids, sequences};
 use crate::schema::{self, Filler};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};

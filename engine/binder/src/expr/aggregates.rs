@@ -2,9 +2,8 @@
 
 use super::calls::Given;
 use super::sort_key;
-use crate::Binder;
-use crate::errors;
 use crate::scope::{Clause, Role};
+use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
 use syntax::ast::{self, NullTreatment};
 use tree::signatures::{CallForm, Kind, functions};

@@ -6,7 +6,6 @@ use crate::scope::{Clause, Role};
 use crate::unsupported::with_hint;
 use proto::{Error, Result};
 use syntax::ast::{self, Const, Expr as Written, ExprKind as Form, FuncArg};
-
 use tree::signatures::{Argument, CallForm, Kind, Passed, Resolved, Unresolved, functions, resolve_function};
 use tree::{Call, Column, Expr, ExprKind, SetCall, Volatility};
 use types::PgType;

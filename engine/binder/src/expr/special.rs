@@ -2,8 +2,7 @@
 
 use super::calls::Given;
 use super::comparisons::compared_type;
-use crate::Binder;
-use crate::errors;
+use crate::{Binder, errors};
 use proto::Result;
 use syntax::ast::{Expr as Written, TypeName};
 use tree::signatures::functions;

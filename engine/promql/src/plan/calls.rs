@@ -1,8 +1,10 @@
 //! Plans calls of functions. The parser has checked the number of their arguments.
 
 use super::operators::{constant, fold_named};
-use super::{Instruction, LabelSource, Order, Planner, Windows};
-use super::{bare, experimental, invalid, label_name, offset_ms, positive_ms, string, syntax_error};
+use super::{
+    Instruction, LabelSource, Order, Planner, Windows, bare, experimental, invalid, label_name, offset_ms, positive_ms,
+    string, syntax_error,
+};
 use crate::labels::{Labels, NAME};
 use crate::leaf::{Aggregation, Fold, Grid, Grouping, RangeFunction};
 use crate::matcher::{Comparison, Matcher};

@@ -2,8 +2,7 @@
 
 use super::Printer;
 use crate::Constant;
-use types::quote_ident;
-use types::{PgType, UserType, split_array};
+use types::{PgType, UserType, quote_ident, split_array};
 
 pub(super) fn quote_literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))

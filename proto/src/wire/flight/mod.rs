@@ -37,9 +37,8 @@ use arrow_flight::{
     FlightDescriptor, FlightEndpoint, FlightInfo, HandshakeRequest, HandshakeResponse, PollInfo, PutResult,
     SchemaAsIpc, SchemaResult, Ticket,
 };
-use base64::Engine;
-use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use base64::{Engine, alphabet};
 use bytes::Bytes;
 use commands::{command, command_or_sql, ingest, ingest_by_path, query};
 use connection::CallOrigin;

@@ -1,8 +1,7 @@
 //! The simulated disk behind the door that everybody else uses.
 
-use super::Fault;
-use super::SimVfs;
 use super::disk::{Change, Disk, Inode, split};
+use super::{Fault, SimVfs};
 use crate::{DirLock, Vfs, VfsFile};
 use parking_lot::Mutex;
 use std::io;

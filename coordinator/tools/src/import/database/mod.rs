@@ -9,8 +9,7 @@ mod steps;
 mod strangers;
 mod target;
 
-use super::Import;
-use super::say;
+use super::{Import, say};
 use anyhow::bail;
 use source::SourceDatabase;
 use std::collections::BTreeSet;
