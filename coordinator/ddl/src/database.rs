@@ -2,7 +2,7 @@
 
 use crate::access::role;
 use crate::errors::{duplicate_object, no_privilege, no_schema, not_allowed, undefined_object};
-use crate::lookup::{checked_owner, owner_name, skip_or};
+use crate::lookup::{checked_owner, role_name, skip_or};
 use crate::names::checked_name;
 use crate::removal::dependents;
 use crate::removal::drop::{self, Kind};
@@ -81,7 +81,7 @@ fn from_template(
 
 pub async fn set_owner(session: &mut dyn Context, name: &str, owner: &Ident) -> Result<()> {
     let catalog = session.catalog().await;
-    let (database, owner) = (catalog.database(name)?, owner_name(session, owner));
+    let (database, owner) = (catalog.database(name)?, role_name(session, owner));
     session.check_owner_of("database", name, &database.owner).await?;
     if owner == database.owner {
         return Ok(());
@@ -154,7 +154,7 @@ fn checked_schema_name(name: String) -> Result<String> {
 /// The name and the owner of a new schema.
 pub fn schema_and_owner(session: &dyn Context, create: &CreateSchemaStmt) -> (String, String) {
     let owner = match &create.owner {
-        Some(owner) => owner_name(session, owner),
+        Some(owner) => role_name(session, owner),
         None => session.current_user().to_owned(),
     };
     let is_named_after_owner = create.owner.as_ref() == Some(&create.name);

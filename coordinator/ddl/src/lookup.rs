@@ -94,18 +94,18 @@ pub fn table_with<'a>(session: &dyn Context, catalog: &'a CatalogState, name: &N
 }
 
 /// `CURRENT_USER` and its like are who asks.
-pub fn owner_name(session: &dyn Context, owner: &Ident) -> String {
-    match owner.value.as_str() {
-        "current_user" | "current_role" if !owner.is_quoted => session.current_user().to_owned(),
-        "session_user" if !owner.is_quoted => session.session_user().to_owned(),
-        _ => owner.folded(),
+pub fn role_name(session: &dyn Context, role: &Ident) -> String {
+    match role.value.as_str() {
+        "current_user" | "current_role" if !role.is_quoted => session.current_user().to_owned(),
+        "session_user" if !role.is_quoted => session.session_user().to_owned(),
+        _ => role.folded(),
     }
 }
 
 /// # Errors
 /// `42704` for an unknown role, `42501` for one that the current role is no member of.
 pub async fn checked_owner(session: &mut dyn Context, owner: &Ident) -> Result<String> {
-    let owner = owner_name(session, owner);
+    let owner = role_name(session, owner);
     session.check_member_of(&owner).await?;
     Ok(owner)
 }

@@ -3,7 +3,7 @@
 use crate::caller::Name;
 use crate::context::done;
 use crate::errors::no_privilege;
-use crate::lookup::owner_name;
+use crate::lookup::role_name;
 use crate::removal::{dependents, drop};
 use crate::{Context, database, sequence};
 use catalog::{
@@ -17,8 +17,8 @@ use syntax::ast::Ident;
 
 /// `REASSIGN OWNED BY roles TO role`, and without `to` `DROP OWNED BY roles`.
 pub async fn give_up(session: &mut dyn Context, roles: &[Ident], to: Option<&Ident>, cascade: bool) -> Result<Outcome> {
-    let roles = &roles.iter().map(|role| owner_name(session, role)).collect::<Vec<_>>();
-    let to = &to.map(|role| owner_name(session, role));
+    let roles = &roles.iter().map(|role| role_name(session, role)).collect::<Vec<_>>();
+    let to = &to.map(|role| role_name(session, role));
     let command = if to.is_some() { "REASSIGN OWNED" } else { "DROP OWNED" };
     session.check_writable(command)?;
     let (catalog, user) = (session.catalog().await, session.current_user().to_owned());

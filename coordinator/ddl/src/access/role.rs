@@ -3,7 +3,7 @@
 use super::grant::{check_administers, check_takes_members};
 use crate::Context;
 use crate::errors::{invalid_value, no_privilege};
-use crate::lookup::skip_or;
+use crate::lookup::{role_name, skip_or};
 use crate::names::checked_name;
 use catalog::{CatalogChange, Role, RoleAlteration, SettingScope};
 use datafusion::scalar::ScalarValue;
@@ -146,14 +146,6 @@ async fn check_alter_settings(session: &mut dyn Context, role: &Role) -> Result<
 pub(crate) async fn check_comment(session: &mut dyn Context, name: &str) -> Result<()> {
     let reserved = session.catalog().await.role(name)?.superuser.then_some("comment on superusers");
     check_manager(session, reserved, "must have CREATEROLE privilege").await
-}
-
-fn role_name(session: &dyn Context, written: &Ident) -> String {
-    match written.value.as_str() {
-        "current_user" | "current_role" => session.current_user().to_owned(),
-        "session_user" => session.session_user().to_owned(),
-        _ => written.folded(),
-    }
 }
 
 pub async fn alter(session: &mut dyn Context, name: &Ident, options: &RoleOptions) -> Result<&'static str> {

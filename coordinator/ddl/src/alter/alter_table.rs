@@ -7,7 +7,7 @@ use crate::caller::Name;
 use crate::constraint::any_kind::{add_constraint, renamed_part, validate_constraint};
 use crate::constraint::foreign_keys;
 use crate::errors::{undefined_object, wrong_object};
-use crate::lookup::{check_exist, column_of, owned, owner_name, skip_or, table_with};
+use crate::lookup::{check_exist, column_of, owned, role_name, skip_or, table_with};
 use crate::names::checked_name;
 use crate::removal::dependents;
 use crate::routine::trigger;
@@ -116,7 +116,7 @@ pub async fn change_object(session: &mut dyn Context, relation: TableId, wanted:
     let change = match wanted {
         ObjectChange::Rename(name) => CatalogChange::RenameRelation { relation, name: checked_name(name.folded())? },
         ObjectChange::SetSchema(schema) => CatalogChange::SetSchema { relation, schema: schema.folded() },
-        ObjectChange::SetOwner(owner) => CatalogChange::SetOwner { relation, owner: owner_name(session, owner) },
+        ObjectChange::SetOwner(owner) => CatalogChange::SetOwner { relation, owner: role_name(session, owner) },
     };
     session.change_relation(change).await
 }
