@@ -36,9 +36,8 @@ enum Target {
 pub struct Locks(Vec<(Target, Mode)>);
 
 impl Locks {
-    /// `None` for a statement about the whole cluster.
-    pub fn of(statement: &DdlStmt) -> Option<Locks> {
-        of_statement(statement).map(Locks)
+    pub fn of(statement: &DdlStmt) -> Locks {
+        Locks(of_statement(statement))
     }
 
     /// Takes them. A name may stand for another object after a wait, and that one is then locked too.
@@ -84,20 +83,10 @@ impl Locks {
     }
 }
 
-fn of_statement(statement: &DdlStmt) -> Option<Vec<(Target, Mode)>> {
+fn of_statement(statement: &DdlStmt) -> Vec<(Target, Mode)> {
     use Mode::{AccessExclusive, ShareRowExclusive, ShareUpdateExclusive};
     let relation = |name: &QualifiedName, mode| (Target::Relation(name.schema_and_name()), mode);
-    Some(match statement {
-        DdlStmt::Createdb { .. }
-        | DdlStmt::AlterDatabaseSet { .. }
-        | DdlStmt::CreateExtension(_)
-        | DdlStmt::CreateRole(_)
-        | DdlStmt::AlterRole { .. }
-        | DdlStmt::AlterRoleSet { .. }
-        | DdlStmt::AlterObject(AlterObjectStmt { kind: ObjectType::Database, .. })
-        | DdlStmt::Drop(DropStmt {
-            kind: ObjectType::Database | ObjectType::Extension | ObjectType::Tablespace, ..
-        }) => return None,
+    match statement {
         DdlStmt::CreateTable(create) => of_new_table(create),
         DdlStmt::AlterTable(alter) if alter.kind != ObjectType::Table => vec![relation(&alter.name, AccessExclusive)],
         DdlStmt::AlterTable(alter) => {
@@ -106,8 +95,8 @@ fn of_statement(statement: &DdlStmt) -> Option<Vec<(Target, Mode)>> {
                 AlterTableCmd::AddConstraint(constraint) => std::slice::from_ref(constraint),
                 _ => &[],
             });
-            let own = relation(&alter.name, alter.commands.iter().map(of_command).max()?);
-            [own].into_iter().chain(added.filter_map(of_constraint)).collect()
+            let own = alter.commands.iter().map(of_command).max().map(|mode| relation(&alter.name, mode));
+            own.into_iter().chain(added.filter_map(of_constraint)).collect()
         }
         DdlStmt::Partition { parent, partition, command, .. } => match command {
             // The rows of the whole tree are checked, so its writers wait.
@@ -142,7 +131,7 @@ fn of_statement(statement: &DdlStmt) -> Option<Vec<(Target, Mode)>> {
             drop.objects.iter().filter_map(|object| Some((Target::of(drop.kind, object)?, mode))).collect()
         }
         _ => Vec::new(),
-    })
+    }
 }
 
 fn of_command(command: &AlterTableCmd) -> Mode {

@@ -13,7 +13,7 @@ const RUNS_MAX: usize = 100;
 /// # Errors
 /// Those of the statement and of its locks; `40001` if it would have to run again and cannot.
 pub async fn run(session: &mut Session, statement: &DdlStmt) -> Result<Outcome> {
-    let Some(locks) = Locks::of(statement) else { return ddl::run(session, statement).await };
+    let locks = Locks::of(statement);
     // The query of CREATE TABLE AS may have effects that a savepoint does not undo.
     let has_query = matches!(statement, DdlStmt::CreateTable(create) if create.query.is_some());
     let (notices_count, mut runs_count) = (session.client.notices.len(), 0);
