@@ -22,6 +22,7 @@ use semantics::as_of;
 use semantics::plans::{any_expr, filtered, projected};
 use semantics::rules::effects::{expr_may, plan_may};
 use semantics::rules::shared::SharedRows;
+use std::collections::HashMap;
 use std::sync::Arc;
 use tree::stack::with_large_stack;
 
@@ -131,15 +132,37 @@ impl Lifter<'_> {
             .filter_map(|column| node.schema().maybe_index_of_column(column))
             .collect::<Vec<_>>();
         let (mut input, wanted) = (input.clone(), wanted::of_input(&node, wanted, 0));
-        let names = NamePreserver::new(&node);
+        let (names, mut window_keys) = (NamePreserver::new(&node), HashMap::new());
         let exprs = node.expressions().into_iter().enumerate().map(|(at, expr)| {
             let is_read_safely = !at_risk.contains(&at);
             let name = names.save(&expr);
-            let lifted = self.expr(expr, &mut Place { waits, is_read_safely, ..Place::new(&mut input, &wanted) })?;
+            let place = &mut Place { waits, is_read_safely, ..Place::new(&mut input, &wanted) };
+            let lifted = match node {
+                LogicalPlan::Window(_) => self.window_call(expr, &mut window_keys, place)?,
+                _ => self.expr(expr, place)?,
+            };
             Ok(if matches!(lifted, Expr::GroupingSet(_)) { lifted } else { name.restore(lifted) })
         });
         let exprs = exprs.collect::<Result<Vec<_>>>()?;
         node.with_new_exprs(exprs, vec![input])
+    }
+
+    /// The calls of one operator must keep equal keys, so each key is lifted only once.
+    fn window_call(&self, expr: Expr, known: &mut HashMap<Expr, Expr>, place: &mut Place<'_>) -> Result<Expr> {
+        let Expr::WindowFunction(mut call) = expr else {
+            return expr.map_children(|call| self.window_call(call, known, place).map(Transformed::yes)).data();
+        };
+        let params = &mut call.params;
+        for key in params.partition_by.iter_mut().chain(params.order_by.iter_mut().map(|key| &mut key.expr)) {
+            if !known.contains_key(key) {
+                known.insert(key.clone(), self.expr(key.clone(), place)?);
+            }
+            *key = known[key].clone();
+        }
+        for operand in params.args.iter_mut().chain(params.filter.as_deref_mut()) {
+            *operand = self.expr(std::mem::take(operand), place)?;
+        }
+        Ok(Expr::WindowFunction(call))
     }
 
     /// Conditions that need no sub-query come first, then joins, then what must be run for each row that is left.
