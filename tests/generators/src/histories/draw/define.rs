@@ -280,9 +280,11 @@ impl Draw<'_> {
                 format!("ALTER {name} DROP DEFAULT, ALTER {name} TYPE {}", ty.sql)
             }
             (_, 6) => {
-                let Column { name, ty, .. } = &table.columns[added.unwrap_or(FREE_COLUMN)];
+                let Column { name, ty, has_new_default, .. } = &mut table.columns[added.unwrap_or(FREE_COLUMN)];
                 let default = format!("SET DEFAULT {}", self.constant(ty, true));
-                format!("ALTER {name} {}", self.shape.pick(&[&default, &default, "DROP DEFAULT", "DROP NOT NULL"]))
+                let change = self.shape.pick(&[&default, &default, "DROP DEFAULT", "DROP NOT NULL"]);
+                *has_new_default |= change == default;
+                format!("ALTER {name} {change}")
             }
             _ => {
                 let (column, definition) = self.new_column(name.clone(), Origin::Added);

@@ -157,9 +157,15 @@ impl Draw<'_> {
     fn with_common_table(&self, types: &[Type], scope: &Scope) -> String {
         let (name, own_types) = (format!("w{}", self.number()), self.output_types(scope));
         let (relation, query) = (outputs(&name, &own_types), self.query(&own_types, scope));
+        // It may be joined with itself twice, which would make billions of rows out of a few thousand.
+        let query = match query.matches(" JOIN ").count() {
+            0..3 => query,
+            _ => format!("SELECT * FROM ({query}) s ORDER BY {} LIMIT 100", self.total_order(&own_types)),
+        };
         let definition = if self.shape.percent(20) {
             let kept = listed(relation.columns[1..].iter().map(|(name, _)| name));
-            let all = self.shape.pick(&["", " ALL"]);
+            // PostgreSQL finds these duplicates only by hashing, and cannot hash money.
+            let all = if own_types.iter().any(|ty| ty.is("money")) { " ALL" } else { self.shape.pick(&["", " ALL"]) };
             format!(
                 "RECURSIVE {name} AS (({query}) UNION{all} SELECT o1 + 1, {kept} FROM {name} WHERE o1 BETWEEN 1 AND 2)"
             )

@@ -92,6 +92,7 @@ pub struct Column {
     pub origin: Origin,
     pub is_required: bool,
     pub has_domain: bool,
+    pub has_new_default: bool,
     /// Such a column is only set to constants, because PostgreSQL checks keys row by row, and Seriatim after the statement.
     pub is_unique: bool,
 }
@@ -104,6 +105,7 @@ impl Column {
             origin,
             is_required: false,
             has_domain: false,
+            has_new_default: false,
             is_unique: origin == Origin::Fixed,
         }
     }

@@ -36,7 +36,10 @@ pub fn names(columns: &[&Column]) -> String {
 
 impl Draw<'_> {
     pub fn write(&self, table: &Table, allowed: Allowed) -> String {
-        let is_through_view = table.has(Feature::View) && self.shape.percent(50);
+        // Through a view, PostgreSQL prefers the domain's default, and Seriatim the column's.
+        let is_through_view = table.has(Feature::View)
+            && !table.columns.iter().any(|column| column.has_domain && column.has_new_default)
+            && self.shape.percent(50);
         let target = format!("{}{} AS a", table.name, if is_through_view { "_view" } else { "" });
         let visible = if is_through_view { table.lasting() } else { table.clone() };
         let scope = Scope::of(&visible, "a.", if table.is_large() { allowed.min(Allowed::Stable) } else { allowed });
@@ -216,6 +219,8 @@ impl Draw<'_> {
         }
         self.set_list(table, |column| match self.shape.below(10) {
             0 if !column.is_required => "DEFAULT".to_owned(),
+            // PostgreSQL checks a parameter against the domain even if no row is changed.
+            0..4 if column.has_domain && column.is_required => self.cell(column, 0, Values::Finite),
             0..4 => self.cell(column, 0, Values::Constants),
             _ if column.is_required => format!("coalesce({}, a.{})", self.value(column.ty, scope, 2), column.name),
             // Repeated sums must not grow until a query overflows.
