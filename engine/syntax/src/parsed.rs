@@ -39,6 +39,10 @@ impl Parsed {
     /// For other statements, see [`locate`].
     pub fn locate(&self, error: Error) -> Error {
         match self.statement.as_ddl() {
+            None if matches!(self.statement, Statement::Do { .. }) && error.code == SqlState::SYNTAX_ERROR => {
+                let at = self.offset_of(&error);
+                self.pointing(error, at)
+            }
             None | Some(DdlStmt::CreateTable(CreateStmt { query: Some(Statement::Execute(_)), .. })) => {
                 locate(&self.text, self.offset, error)
             }
