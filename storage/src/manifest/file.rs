@@ -64,8 +64,16 @@ impl ManifestFile {
     /// Durable on return.
     ///
     /// # Errors
-    /// The disk's. Whether the edit is there is then unknown, unless the disk was full: then it is not.
+    /// The disk's. Whether the edit is there is then unknown, unless the disk was full: then it is not. After an unknown
+    /// outcome, further edits are refused, because they would follow bytes that a crash can take.
     pub(crate) fn append(&mut self, edit: Edit) -> Result<()> {
+        if !self.stored.is_appendable {
+            return Err(StorageError::Poisoned("the manifest could not be written".to_owned()));
+        }
+        self.write(edit).inspect_err(|error| self.stored.is_appendable &= error.is_disk_full())
+    }
+
+    fn write(&mut self, edit: Edit) -> Result<()> {
         let (path, stored) = (self.dir.join(FILE), &mut self.stored);
         let payload = serde_json::to_vec(&edit).expect("an edit is plain data");
         let length = (payload.len() as u64).to_le_bytes();
@@ -97,7 +105,10 @@ impl ManifestFile {
                 self.vfs.remove(&self.dir.join(NEW_FILE)).ok();
                 Ok(())
             }
-            false => Err(error),
+            false => {
+                self.stored.is_appendable = false;
+                Err(error)
+            }
         })
     }
 

@@ -57,6 +57,20 @@ fn a_crash_or_a_full_disk_loses_no_acknowledged_edit() {
 }
 
 #[test]
+fn no_edit_follows_one_whose_sync_has_failed() {
+    for seed in 0..60 {
+        for fault in [Fault::SyncFails(seed % 20), Fault::DirSyncFails(seed % 20)] {
+            let (vfs, mut file) = made(seed);
+            vfs.set_fault(fault);
+            let before = (0..24).take_while(|id| file.append(new_chunk(*id)).is_ok()).count();
+            let acknowledged = before + usize::from(file.append(new_chunk(99)).is_ok());
+            vfs.restart();
+            assert!((acknowledged..=acknowledged + 1).contains(&open(&vfs).unwrap().chunks.len()), "seed {seed}");
+        }
+    }
+}
+
+#[test]
 fn damage_to_the_last_edit_is_not_taken_for_a_torn_tail() {
     let ((vfs, mut file), path) = (made(1), Path::new(DIR).join(FILE));
     (0..2).for_each(|id| file.append(new_chunk(id)).unwrap());
