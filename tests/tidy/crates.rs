@@ -149,7 +149,7 @@ pub const CRATES: &[Crate] = &[
     Crate {
         name: "frontend",
         folder: "coordinator/frontend",
-        edges: &["proto", "types", "syntax", "promql", "functions", "samples", "exec", "service"],
+        edges: &["proto", "types", "syntax", "promql", "functions", "samples", "exec", "service", "lineprotocol"],
     },
     Crate { name: "settings", folder: "coordinator/settings", edges: &["proto", "types", "definitions", "service"] },
     Crate {
@@ -310,10 +310,12 @@ pub const CRATES: &[Crate] = &[
             "copy",
         ],
     },
+    Crate { name: "lineprotocol", folder: "coordinator/lineprotocol", edges: &[] },
+    Crate { name: "sniffer", folder: "coordinator/sniffer", edges: &["types", "lineprotocol"] },
     Crate {
         name: "tools",
         folder: "coordinator/tools",
-        edges: &["proto", "storage", "types", "syntax", "definitions", "catalog", "cluster", "gateway"],
+        edges: &["proto", "storage", "types", "syntax", "definitions", "catalog", "cluster", "gateway", "sniffer"],
     },
     Crate {
         name: "simulation",
@@ -394,7 +396,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("tonic", &["proto", "generators"]),
     ("prost", &["proto"]),
     ("pgwire", &["frontend"]),
-    ("parquet", &["encodings", "segment", "storage", "copy", "tools"]),
+    ("parquet", &["encodings", "segment", "storage", "copy", "sniffer", "tools"]),
 ];
 
 /// Widely used crates that some of ours must do without.
@@ -445,6 +447,8 @@ const WITHOUT_DATAFUSION: &[&str] = &[
     "lease",
     "plpgsql",
     "copy",
+    "lineprotocol",
+    "sniffer",
     "tools",
     "simulation",
     "generators",

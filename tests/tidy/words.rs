@@ -17,6 +17,7 @@ const HOMES: &[Home] = &[
             "storage/vfs/",
             "proto/src/failpoint/marks.rs",
             "coordinator/bin/",
+            "coordinator/sniffer/",
             "coordinator/tools/",
             "engine/resources/src/spill.rs",
             "engine/resources/src/spool/file.rs",

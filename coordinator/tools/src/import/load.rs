@@ -2,13 +2,12 @@
 //! transaction that also notes the part. Who begins again after an interruption leaves out what is noted.
 
 use super::notes::{Notes, WHOLE};
-use super::plan::Plan;
-use super::record::Record;
 use super::table::Table;
 use crate::client::Login;
 use anyhow::{Context, anyhow, bail};
 use futures::SinkExt;
 use proto::{Clock, SystemClock};
+use sniffer::{Plan, Record};
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};
 use std::pin::pin;

@@ -1,33 +1,12 @@
-//! `seriatim import`: tables as people and devices save them, into a table of the server's. It never guesses silently: what it
-//! has understood is reported, and where two readings are likely it stops and names the flag among its `options`.
+//! `seriatim import`: loads the files that the crate `sniffer` has understood into a table of the server's.
 //!
-//! `source` finds the tables in a file, and `encoding` reads them as text. `layout` and `text_rows` find the rows of delimited
-//! text, `objects` those of JSON and `parquet` those of Parquet, each as a `record`. A `profile` of all values decides what a
-//! `column` is, with the help of `names`, `number` and `time`. `plan` does all that for one file, and `report` says the result.
 //! `table` defines the target, `load` fills it and `notes` records that; `upload` prepares all three for the console. `database`
 //! copies another server's.
 
-mod column;
 mod database;
-mod encoding;
-mod layout;
 mod load;
-mod names;
 mod notes;
-mod number;
-mod objects;
-mod options;
-mod parquet;
-mod plan;
-mod profile;
-mod record;
-mod report;
-mod source;
 mod table;
-#[cfg(test)]
-mod tests;
-mod text_rows;
-mod time;
 pub mod upload;
 
 pub use notes::notes_query;
@@ -37,9 +16,7 @@ use crate::client::Login;
 use anyhow::{Context, bail};
 use load::server_error;
 use notes::Notes;
-use options::ReadOptions;
-use plan::Plan;
-use source::{InputFile, has_table_ending};
+use sniffer::{InputFile, Plan, ReadOptions, has_table_ending};
 use std::io::Write;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;

@@ -1,10 +1,8 @@
 //! The table that the rows go to: its name, and its definition if it is new.
 
 use super::notes::Notes;
-use super::options::ReadOptions;
-use super::plan::Plan;
-use super::time::moment::DAY_US;
 use anyhow::bail;
+use sniffer::{DAY_US, Plan, ReadOptions, wider};
 use syntax::literal;
 
 /// Decades of daily values get longer chunks than a week: about this many, unless each has `CHUNK_ROWS` rows.
@@ -130,15 +128,4 @@ fn widest(plans: &[Plan]) -> Vec<(String, String)> {
         }
     }
     columns.into_iter().map(|(name, ty, _)| (name.to_owned(), ty.to_owned())).collect()
-}
-
-/// The type that holds the values of both.
-pub fn wider<'a>(a: &'a str, b: &'a str) -> &'a str {
-    const NUMBERS: [&str; 6] = ["smallint", "integer", "bigint", "real", "double precision", "numeric"];
-    let are = |types: &[&str]| types.contains(&a) && types.contains(&b);
-    if a == b {
-        return a;
-    }
-    let families: [&[&'static str]; 4] = [&NUMBERS[..3], &NUMBERS[..5], &NUMBERS, &["date", "timestamptz"]];
-    families.into_iter().find(|family| are(family)).map_or("text", |family| family[family.len() - 1])
 }

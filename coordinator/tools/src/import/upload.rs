@@ -3,13 +3,11 @@
 
 use super::load::write_row;
 use super::notes::{Notes, WHOLE};
-use super::options::ReadOptions;
-use super::plan::Plan;
-use super::source::InputFile;
 use super::table::{Table, check_columns, existing_columns};
 use anyhow::{Context, anyhow, ensure};
 use clap::Parser;
 use serde::{Deserialize, Serialize};
+use sniffer::{InputFile, Plan, ReadOptions};
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
@@ -151,9 +149,4 @@ fn words(text: &str) -> anyhow::Result<Vec<String>> {
     ensure!(quote.is_none(), "a quote in the flags is not closed");
     words.retain(|word| !word.is_empty());
     Ok(words)
-}
-
-#[cfg(test)]
-pub(super) fn options(flags: &str) -> ReadOptions {
-    Flags::try_parse_from(words(flags).unwrap()).unwrap().read
 }

@@ -1,7 +1,6 @@
 //! The lines of one measurement on their way into columns. A column's type is the table's, or that of its first value.
 
 use super::Rejected;
-use super::lines::{KEYS_MAX, Line, NAME_BYTES_MAX, Result, Value};
 use crate::http::points::{KEY, NANOS, Points, SERIES, TIME};
 use crate::http::series_limit::{PointKey, Refusal};
 use arrow::array::{
@@ -9,6 +8,7 @@ use arrow::array::{
     TimestampMicrosecondArray,
 };
 use foldhash::{HashMap, HashMapExt, HashSet};
+use lineprotocol::{KEYS_MAX, Line, NAME_BYTES_MAX, Result, Value};
 use proto::metrics::METRICS;
 use service::OutputColumn;
 use std::borrow::Cow;

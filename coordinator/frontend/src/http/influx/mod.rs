@@ -1,7 +1,6 @@
-//! Writes in InfluxDB's line protocol: `lines` reads it, and a `measurement` turns its lines into columns. Lines that are wrong
+//! Writes in InfluxDB's line protocol: `lineprotocol` reads it, and a `measurement` turns its lines into columns. Lines that are wrong
 //! are reported by their numbers, and the others are stored.
 
-mod lines;
 mod measurement;
 
 use super::answer::{failure, in_json, invalid, too_large};
@@ -11,7 +10,7 @@ use super::points::{self, SERIES, WriteContext};
 use super::series_limit;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use lines::{Line, Lines};
+use lineprotocol::{Line, Lines};
 use measurement::Measurement;
 use proto::{Error, Result};
 use serde_json::json;

@@ -1,6 +1,6 @@
 //! Numbers as people write them: with a decimal point or comma, marks between thousands, brackets for what is negative.
 
-use super::names::is_among;
+use crate::names::is_among;
 
 /// Units of measurement in small letters.
 const UNITS: &str = "s ms us ns min h d m mm cm km in ft mi g kg t l ml a ma v mv kv w kw mw gw wh kwh mwh gwh va kva var kvar kvarh ah \

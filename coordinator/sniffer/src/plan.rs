@@ -1,17 +1,17 @@
 //! What an import would do with a file. One pass over the rows finds the types of the columns, and a second places their times.
 
-use super::column::{Column, Kind, is_missing_time};
-use super::layout::{self, Layout};
-use super::names::{Timeliness, has_word, is_made_up, plain_name, timeliness, unique_names};
-use super::objects::{self, Members};
-use super::options::ReadOptions;
-use super::profile::{Hints, Profile};
-use super::record::{Reader, Record};
-use super::source::InputFile;
-use super::text_rows::{self, is_total};
-use super::time::parts::{self, Combination};
-use super::time::{Form, Order, Surroundings, Survey};
-use super::{encoding, parquet};
+use crate::column::{Column, Kind, is_missing_time};
+use crate::layout::{self, Layout};
+use crate::names::{Timeliness, has_word, is_made_up, plain_name, timeliness, unique_names};
+use crate::objects::{self, Members};
+use crate::options::ReadOptions;
+use crate::profile::{Hints, Profile};
+use crate::record::{Reader, Record};
+use crate::source::InputFile;
+use crate::text_rows::{self, is_total};
+use crate::time::parts::{self, Combination};
+use crate::time::{Form, Order, Surroundings, Survey};
+use crate::{encoding, parquet};
 use anyhow::{Context, bail, ensure};
 use std::cmp::Reverse;
 

@@ -1,8 +1,8 @@
 //! A column as it is read and written.
 
-use super::number::{self, Decimal};
-use super::record::Record;
-use super::time::{Form, Timeline};
+use crate::number::{self, Decimal};
+use crate::record::Record;
+use crate::time::{Form, Timeline};
 use anyhow::Context;
 use unicode_normalization::{UnicodeNormalization, is_nfc};
 
@@ -84,4 +84,15 @@ impl Column {
         };
         value.map(Some).with_context(|| format!("column \"{}\": {field:?} is not of type {}", self.name, self.sql_type))
     }
+}
+
+/// The type that holds the values of both.
+pub fn wider<'a>(a: &'a str, b: &'a str) -> &'a str {
+    const NUMBERS: [&str; 6] = ["smallint", "integer", "bigint", "real", "double precision", "numeric"];
+    let are = |types: &[&str]| types.contains(&a) && types.contains(&b);
+    if a == b {
+        return a;
+    }
+    let families: [&[&'static str]; 4] = [&NUMBERS[..3], &NUMBERS[..5], &NUMBERS, &["date", "timestamptz"]];
+    families.into_iter().find(|family| are(family)).map_or("text", |family| family[family.len() - 1])
 }

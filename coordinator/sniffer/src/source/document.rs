@@ -2,9 +2,9 @@
 //! or an object whose keys are times.
 
 use super::{InputFile, json_string, listed, write_object};
-use crate::import::objects::{self, OBJECT_BYTES_MAX, items, parts, string};
-use crate::import::record::COLUMNS_MAX;
-use crate::import::time::{moment, stated_zone};
+use crate::objects::{self, OBJECT_BYTES_MAX, items, parts, string};
+use crate::record::COLUMNS_MAX;
+use crate::time::{moment, stated_zone};
 use anyhow::{Context, ensure};
 use std::io::{Read, Write};
 use std::rc::Rc;

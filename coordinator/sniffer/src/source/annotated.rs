@@ -2,7 +2,7 @@
 //! its own annotations and header. They become one table with all their columns.
 
 use super::{InputFile, json_string, write_object};
-use crate::import::record::{Record, Records};
+use crate::record::{Record, Records};
 use anyhow::{bail, ensure};
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ pub(super) fn rows_of(file: &InputFile) -> anyhow::Result<InputFile> {
                         table.constants.push((record.get(last - 1).to_owned(), json_string(record.get(last))))
                     }
                     "#timezone" => {
-                        stated_zone = crate::import::time::stated_zone("timezone", &record.fields().collect::<String>())
+                        stated_zone = crate::time::stated_zone("timezone", &record.fields().collect::<String>())
                     }
                     _ => {}
                 }
@@ -78,7 +78,7 @@ pub(super) fn rows_of(file: &InputFile) -> anyhow::Result<InputFile> {
                 members.push((name.to_owned(), json_string(value)));
                 if let Some(ty) = sql_type(table.types.get(at)) {
                     let known = types.entry(name.to_owned()).or_insert(ty);
-                    *known = crate::import::table::wider(known, ty);
+                    *known = crate::column::wider(known, ty);
                 }
             }
             write_object(out, &members)?;

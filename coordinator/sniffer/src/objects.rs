@@ -1,7 +1,7 @@
 //! JSON: objects one behind the other, in lines of their own, in an array or just so. Each is a row, its members are columns.
 
-use super::profile::Profile;
-use super::record::{COLUMNS_MAX, Reader, Record};
+use crate::profile::Profile;
+use crate::record::{COLUMNS_MAX, Reader, Record};
 use anyhow::{Context, bail};
 use serde::de::IgnoredAny;
 use std::collections::HashMap;

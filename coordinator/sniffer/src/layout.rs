@@ -2,12 +2,12 @@
 //!
 //! The rows are found first, because they look alike. The header is the line just above them that looks most like names.
 
-use super::column::is_missing;
-use super::names::{Timeliness, is_among, plain_name, timeliness};
-use super::number::{self, Decimal, is_unit};
-use super::options::ReadOptions;
-use super::record::{COLUMNS_MAX, Record, Records, SPACES};
-use super::time::{moment, stated_zone};
+use crate::column::is_missing;
+use crate::names::{Timeliness, is_among, plain_name, timeliness};
+use crate::number::{self, Decimal, is_unit};
+use crate::options::ReadOptions;
+use crate::record::{COLUMNS_MAX, Record, Records, SPACES};
+use crate::time::{moment, stated_zone};
 use anyhow::{Context, bail};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

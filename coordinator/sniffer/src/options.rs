@@ -1,9 +1,9 @@
 //! The flags that say how files are to be read. Each overrides what would be detected.
 
-use super::names::plain_name;
-use super::number::Decimal;
-use super::record::SPACES;
-use super::time::{Form, Order, Zone};
+use crate::names::plain_name;
+use crate::number::Decimal;
+use crate::record::SPACES;
+use crate::time::{Form, Order, Zone};
 use anyhow::{Context, bail};
 use encoding_rs::Encoding;
 
@@ -11,83 +11,83 @@ use encoding_rs::Encoding;
 pub struct ReadOptions {
     /// Between fields: one character, `tab` or `spaces` [default: detected]
     #[arg(long, value_name = "CHARACTER", value_parser = separator)]
-    pub(super) separator: Option<u8>,
+    pub separator: Option<u8>,
 
     /// Of a text, such as `windows-1250` or `shift_jis` [default: detected]
     #[arg(long, value_name = "NAME", value_parser = encoding)]
-    pub(super) encoding: Option<&'static Encoding>,
+    pub encoding: Option<&'static Encoding>,
 
     /// The line with the names of the columns, or 0 if there is none [default: detected]
     #[arg(long, value_name = "LINE")]
-    pub(super) header_line: Option<u64>,
+    pub header_line: Option<u64>,
 
     /// The line of the first row [default: detected]
     #[arg(long, value_name = "LINE")]
-    pub(super) first_row: Option<u64>,
+    pub first_row: Option<u64>,
 
     /// The line of the last row [default: detected]
     #[arg(long, value_name = "LINE")]
-    pub(super) last_row: Option<u64>,
+    pub last_row: Option<u64>,
 
     /// What to do with lines among the rows that lack fields or a time [default: stop]
     #[arg(long, value_name = "ACTION")]
-    pub(super) odd_lines: Option<OddLines>,
+    pub odd_lines: Option<OddLines>,
 
     /// The sheet of a workbook, the file of a zip archive or the JSON member that has the rows [default: the largest]
     #[arg(long, alias = "sheet", value_name = "NAME")]
-    pub(super) rows_in: Option<String>,
+    pub rows_in: Option<String>,
 
     /// The time column, or `none`. Several columns are combined, as in `date,clock` or `year,month,day` [default: detected]
     #[arg(long, value_name = "COLUMN")]
-    pub(super) time_column: Option<String>,
+    pub time_column: Option<String>,
 
     /// Of the time column: a pattern such as `%d.%m.%Y %H:%M`, `unix`, `unix-ms`, `unix-us`, `unix-ns` or `spreadsheet`
     #[arg(long, value_name = "FORMAT", value_parser = Form::named)]
-    pub(super) time_format: Option<Form>,
+    pub time_format: Option<Form>,
 
     /// Of times without an offset, such as `Europe/Berlin` or `+01:00` [default: what the file says, or UTC]
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true, value_parser = Zone::from_flag)]
-    pub(super) time_zone: Option<Zone>,
+    pub time_zone: Option<Zone>,
 
     /// Which offset a repeated or skipped local time gets, if the order of the rows does not tell [default: stop]
     #[arg(long, value_name = "SIDE")]
-    pub(super) clock_change: Option<Side>,
+    pub clock_change: Option<Side>,
 
     /// Which part of a date in numbers comes first [default: detected]
     #[arg(long, value_name = "ORDER")]
-    pub(super) date_order: Option<Order>,
+    pub date_order: Option<Order>,
 
     /// What stands before the fraction of a number [default: detected]
     #[arg(long, value_name = "MARK")]
-    pub(super) decimal: Option<Decimal>,
+    pub decimal: Option<Decimal>,
 
     /// A value that stands for a missing one, such as `-999`
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
-    pub(super) null: Vec<String>,
+    pub null: Vec<String>,
 
     /// Gives a column a type of SQL, as in `serial_number=text`
     #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = column_type)]
-    pub(super) types: Vec<(String, String)>,
+    pub types: Vec<(String, String)>,
 
     /// Takes this column as text, whatever it looks like
     #[arg(long, value_name = "COLUMN")]
-    pub(super) text: Vec<String>,
+    pub text: Vec<String>,
 
     /// Gives a column another name, as in `column_2=price`
     #[arg(long, value_name = "COLUMN=NAME", value_parser = assignment)]
-    pub(super) rename: Vec<(String, String)>,
+    pub rename: Vec<(String, String)>,
 
     /// Leaves this column out; of a database, the rows of this table
     #[arg(long, value_name = "COLUMN")]
-    pub(super) skip: Vec<String>,
+    pub skip: Vec<String>,
 
     /// The names and types of the table's columns, if it exists.
     #[arg(skip)]
-    pub(super) existing: Vec<(String, String)>,
+    pub existing: Vec<(String, String)>,
 
     /// Of all temporary files for one archive or workbook.
     #[arg(skip)]
-    pub(super) unpacked_bytes_max: Option<u64>,
+    pub unpacked_bytes_max: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -104,42 +104,42 @@ pub enum Side {
 }
 
 impl ReadOptions {
-    pub(super) fn new_name<'a>(&'a self, column: &'a str) -> &'a str {
+    pub fn new_name<'a>(&'a self, column: &'a str) -> &'a str {
         self.rename.iter().find(|(old, _)| plain_name(old) == column).map_or(column, |(_, new)| new.as_str())
     }
 
     /// A flag may name a column as the file, the report or `--rename` spells it.
-    pub(super) fn means(&self, given: &str, column: &str) -> bool {
+    pub fn means(&self, given: &str, column: &str) -> bool {
         plain_name(given) == column || given == self.new_name(column)
     }
 
-    pub(super) fn place_of(&self, given: &str, names: &[String]) -> anyhow::Result<usize> {
+    pub fn place_of(&self, given: &str, names: &[String]) -> anyhow::Result<usize> {
         let found = names.iter().position(|name| self.means(given, name));
         found.with_context(|| format!("there is no column \"{given}\"; the columns are {}", names.join(", ")))
     }
 
-    pub(super) fn is_skipped(&self, column: &str) -> bool {
+    pub fn is_skipped(&self, column: &str) -> bool {
         self.skip.iter().any(|given| self.means(given, column))
     }
 
-    pub(super) fn given_type(&self, column: &str) -> Option<&str> {
+    pub fn given_type(&self, column: &str) -> Option<&str> {
         let given = self.types.iter().find(|(given, _)| self.means(given, column)).map(|(_, ty)| ty.as_str());
         given.or_else(|| self.text.iter().any(|given| self.means(given, column)).then_some("text"))
     }
 
     /// The name and the type that the column has in the table.
-    pub(super) fn existing(&self, column: &str) -> Option<&(String, String)> {
+    pub fn existing(&self, column: &str) -> Option<&(String, String)> {
         let name = self.new_name(column);
         let same = self.existing.iter().find(|(own, _)| own == name);
         same.or_else(|| self.existing.iter().find(|(own, _)| plain_name(own) == name))
     }
 
-    pub(super) fn wants_no_time_column(&self) -> bool {
+    pub fn wants_no_time_column(&self) -> bool {
         self.time_column.as_deref() == Some("none")
     }
 
     /// The places of the columns that `--time-column` names.
-    pub(super) fn time_parts(&self, names: &[String]) -> anyhow::Result<Vec<usize>> {
+    pub fn time_parts(&self, names: &[String]) -> anyhow::Result<Vec<usize>> {
         let Some(given) = self.time_column.as_deref().filter(|_| !self.wants_no_time_column()) else {
             return Ok(Vec::new());
         };
@@ -148,7 +148,7 @@ impl ReadOptions {
     }
 
     /// `-999` also stands for `-999.0`.
-    pub(super) fn is_null(&self, field: &str) -> bool {
+    pub fn is_null(&self, field: &str) -> bool {
         let is_zeros = |rest: &str| rest.is_empty() || [".", ","].contains(&rest.trim_end_matches('0'));
         self.null.iter().any(|word| field.strip_prefix(word.as_str()).is_some_and(is_zeros))
     }

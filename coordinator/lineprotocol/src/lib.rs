@@ -1,6 +1,12 @@
+//! InfluxDB's line protocol, as the HTTP port and `seriatim import` read it.
+//!
 //! The syntax: `measurement[,tag=value…] field=value[,…] [time]`. A backslash takes their meaning from commas, blanks and equals
 //! signs, in the name of a measurement or field also from quotes, and within a string from quotes and itself; elsewhere it is a
 //! character.
+//!
+//! Invariants
+//! - A line that is wrong does not keep the following lines from being read.
+//! - Names, values and the number of keys in a line are bounded.
 
 use std::borrow::Cow;
 

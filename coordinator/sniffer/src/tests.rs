@@ -1,9 +1,21 @@
 //! Whole files, from their bytes to the values that would be written. `cases.txt` has most of them.
 
-use super::plan::Plan;
-use super::source::InputFile;
-use super::upload::options;
+use crate::options::ReadOptions;
+use crate::plan::Plan;
+use crate::source::InputFile;
+use clap::Parser;
 use std::io::{Cursor, Write};
+
+fn options(flags: &str) -> ReadOptions {
+    #[derive(Parser)]
+    #[command(no_binary_name = true)]
+    struct Flags {
+        #[command(flatten)]
+        read: ReadOptions,
+    }
+    let words = flags.split('"').enumerate().flat_map(|(at, part)| part.split(move |c| c == ' ' && at % 2 == 0));
+    Flags::try_parse_from(words.filter(|word| !word.is_empty())).unwrap().read
+}
 
 /// The report, and the table: a line of names with their types, and then the rows.
 fn read(bytes: &[u8], flags: &str) -> anyhow::Result<(String, Vec<String>)> {
@@ -25,7 +37,7 @@ fn read(bytes: &[u8], flags: &str) -> anyhow::Result<(String, Vec<String>)> {
 
 #[test]
 fn files_are_read_as_they_were_meant_or_the_flag_is_named() {
-    let cases = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/src/import/cases.txt")).unwrap();
+    let cases = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/src/cases.txt")).unwrap();
     let mut failures = Vec::new();
     for case in cases.split("\n== ").skip(1) {
         let mut parts = case.split("\n=>");

@@ -1,10 +1,10 @@
 //! What a column holds. All of its values are looked at before any is written: so one that does not fit is found before there
 //! is anything to roll back, and `01/02/2026` is a day in February only if some other value says so.
 
-use super::column::{Column, Kind, is_boolean, is_missing, is_missing_time};
-use super::names::is_among;
-use super::number::{self, Decimal};
-use super::time::{Form, Surroundings, TimeProfile};
+use crate::column::{Column, Kind, is_boolean, is_missing, is_missing_time};
+use crate::names::is_among;
+use crate::number::{self, Decimal};
+use crate::time::{Form, Surroundings, TimeProfile};
 use anyhow::{Context, bail};
 
 const DECIMALS: [Decimal; 2] = [Decimal::Point, Decimal::Comma];

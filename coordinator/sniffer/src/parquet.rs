@@ -1,7 +1,7 @@
 //! Parquet files: their columns have types, and nothing is guessed.
 
-use super::profile::Profile;
-use super::record::{Reader, Record};
+use crate::profile::Profile;
+use crate::record::{Reader, Record};
 use anyhow::{Context, anyhow, ensure};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::buffer::NullBuffer;

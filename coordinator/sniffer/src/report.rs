@@ -1,7 +1,7 @@
 //! What was understood of a file, for people.
 
-use super::plan::{Format, Plan};
-use super::record::SPACES;
+use crate::plan::{Format, Plan};
+use crate::record::SPACES;
 use anyhow::Context;
 
 impl Plan {

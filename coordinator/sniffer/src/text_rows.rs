@@ -1,10 +1,10 @@
 //! The rows of a text, and where they end. A legend or totals may follow them, but no line among them is left out silently.
 
-use super::column::is_missing_time;
-use super::layout::{Class, Layout, lines_are};
-use super::names::is_among;
-use super::options::OddLines;
-use super::record::{Reader, Record, Records};
+use crate::column::is_missing_time;
+use crate::layout::{Class, Layout, lines_are};
+use crate::names::is_among;
+use crate::options::OddLines;
+use crate::record::{Reader, Record, Records};
 use anyhow::bail;
 use std::io::BufRead;
 

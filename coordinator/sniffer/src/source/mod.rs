@@ -6,9 +6,9 @@ mod containers;
 mod document;
 mod workbook;
 
-use super::encoding::{self, Contents};
-use super::objects;
-use super::options::ReadOptions;
+use crate::encoding::{self, Contents};
+use crate::objects;
+use crate::options::ReadOptions;
 use anyhow::{Context, ensure};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufWriter, Read, Write};
@@ -38,7 +38,7 @@ pub struct InputFile {
 }
 
 pub fn has_table_ending(path: &Path) -> bool {
-    path.extension().is_some_and(|ending| super::names::is_among(&ending.to_string_lossy().to_lowercase(), ENDINGS))
+    path.extension().is_some_and(|ending| crate::names::is_among(&ending.to_string_lossy().to_lowercase(), ENDINGS))
 }
 
 impl InputFile {

@@ -2,7 +2,7 @@
 
 use super::form::{Form, UNIX_UNITS, by_pattern};
 use super::moment::{self, DAY_US, Moment, ORDERS, Offset, Order};
-use crate::import::names::{Timeliness, has_word, is_made_up, timeliness};
+use crate::names::{Timeliness, has_word, is_made_up, timeliness};
 use anyhow::bail;
 use std::ops::Range;
 

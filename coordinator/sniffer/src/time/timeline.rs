@@ -6,7 +6,7 @@
 use super::form::Form;
 use super::moment::{DAY_US, Moment, Offset, SECOND_US, century_warning};
 use super::zone::Zone;
-use crate::import::options::{ReadOptions, Side};
+use crate::options::{ReadOptions, Side};
 use anyhow::{Context, bail};
 use std::ops::Range;
 use types::TimeZone;

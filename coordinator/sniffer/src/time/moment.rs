@@ -1,7 +1,7 @@
 //! Dates and times as people write them.
 
-use crate::import::names::is_among;
-use crate::import::number::simplified;
+use crate::names::is_among;
+use crate::number::simplified;
 use types::TimeZone;
 use types::calendar::{civil_from_days, days_from_civil, days_in_month};
 

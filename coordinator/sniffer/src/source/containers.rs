@@ -1,9 +1,9 @@
 //! Zip archives and workbooks. Their largest table is read, with all others that have the same columns.
 
 use super::{InputFile, has_table_ending, listed};
-use crate::import::options::ReadOptions;
-use crate::import::plan::Format;
-use crate::import::record::COLUMNS_MAX;
+use crate::options::ReadOptions;
+use crate::plan::Format;
+use crate::record::COLUMNS_MAX;
 use anyhow::{Context, ensure};
 use calamine::{Cell, Data, DataRef, Reader, SheetType, SheetVisible, Sheets};
 use std::fs::File;

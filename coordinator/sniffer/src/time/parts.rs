@@ -3,11 +3,11 @@
 use super::detection::LIKELY_DAYS;
 use super::form::{Form, by_pattern};
 use super::moment::{self, DAY_US, Offset};
-use crate::import::names::{
+use crate::names::{
     HOURS, Timeliness, are_date_and_clock, has_word, is_among, is_made_up, is_only_about_time, timeliness,
 };
-use crate::import::options::ReadOptions;
-use crate::import::record::Record;
+use crate::options::ReadOptions;
+use crate::record::Record;
 use anyhow::bail;
 use std::collections::BTreeSet;
 

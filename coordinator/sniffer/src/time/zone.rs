@@ -1,7 +1,7 @@
 //! The zone of times that have no offset: from a flag, a column's header, or the text above the rows.
 
 use super::moment::{offset_seconds, offset_text};
-use crate::import::names::{has_word, is_among, plain_name};
+use crate::names::{has_word, is_among, plain_name};
 use anyhow::{Context, bail};
 use types::TimeZone;
 

@@ -58,7 +58,7 @@ impl Record {
         self.ends.get(at).filter(|(_, is_value)| *is_value).map(|_| self.get(at))
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.ends.len()
     }
 

@@ -1,0 +1,35 @@
+//! Reads tables as people and devices save them, for `seriatim import`. It knows files, but no server.
+//!
+//! `source` finds the tables in a file, and `encoding` reads them as text. `layout` and `text_rows` find the rows of delimited
+//! text, `objects` those of JSON and `parquet` those of Parquet, each as a `record`. A `profile` of all values decides what a
+//! `column` is, with the help of `names`, `number` and `time`. `plan` does all that for one file, and `report` says the result.
+//!
+//! Invariants
+//! - No guess is silent. The report names what was understood and all that was left out.
+//! - Where two readings are likely, reading stops and names the flag among the `options` that decides.
+
+mod column;
+mod encoding;
+mod layout;
+mod names;
+mod number;
+mod objects;
+mod options;
+mod parquet;
+mod plan;
+mod profile;
+mod record;
+mod report;
+mod source;
+#[cfg(test)]
+mod tests;
+mod text_rows;
+mod time;
+
+pub use column::{Column, Kind, wider};
+pub use names::plain_name;
+pub use options::ReadOptions;
+pub use plan::Plan;
+pub use record::Record;
+pub use source::{InputFile, has_table_ending};
+pub use time::moment::DAY_US;
