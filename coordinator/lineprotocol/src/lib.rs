@@ -9,6 +9,14 @@
 //! - Names, values and the number of keys in a line are bounded.
 
 use std::borrow::Cow;
+use std::collections::HashSet;
+
+pub const TIME: &str = "time";
+/// All tags or labels as one text: the space column.
+pub const SERIES: &str = "_series";
+/// What `time` is too coarse for.
+pub const NANOS: &str = "_nanos";
+pub const KEY: [&str; 3] = [SERIES, TIME, NANOS];
 
 /// Of tables and columns.
 pub const NAME_BYTES_MAX: usize = 63;
@@ -18,6 +26,7 @@ pub const KEYS_MAX: usize = 1597;
 
 /// What is wrong with a line.
 pub type Result<T> = std::result::Result<T, &'static str>;
+pub const OPEN_STRING: &str = "unbalanced quotes";
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value<'a> {
@@ -37,6 +46,44 @@ pub struct Line<'a> {
     pub tags: Vec<(Cow<'a, str>, Cow<'a, str>)>,
     pub fields: Vec<(Cow<'a, str>, Value<'a>)>,
     pub time_ns: i64,
+}
+
+impl Line<'_> {
+    /// Gives a suffix to each field whose name belongs to a tag of its line or to a column of the key.
+    ///
+    /// # Errors
+    /// For names that cannot be columns.
+    pub fn name_columns(&mut self) -> Result<()> {
+        let Line { tags, fields, .. } = self;
+        if tags.iter().any(|(name, _)| KEY.contains(&&**name)) {
+            return Err("time, _series and _nanos cannot be tags");
+        }
+        let is_tag = |name: &str| tags.binary_search_by(|(tag, _)| str::cmp(tag, name)).is_ok();
+        let is_taken = |name: &str| KEY.contains(&name) || is_tag(name);
+        if !fields.iter().any(|(name, _)| is_taken(name)) {
+            return Ok(());
+        }
+        let sent = fields.iter().map(|(name, _)| name.to_string()).collect::<HashSet<_>>();
+        for (name, _) in fields.iter_mut().filter(|(name, _)| is_taken(name)) {
+            let renamed = format!("{name}_field");
+            if renamed.len() > NAME_BYTES_MAX || is_tag(&renamed) || sent.contains(&renamed) {
+                return Err("a field needs the suffix _field, and that name is taken or too long");
+            }
+            *name = Cow::Owned(renamed);
+        }
+        Ok(())
+    }
+
+    /// Appends its value of [`SERIES`].
+    #[inline]
+    pub fn push_series(&self, series: &mut String) {
+        for (at, (name, value)) in self.tags.iter().enumerate() {
+            series.extend((at > 0).then_some(','));
+            push_escaped(series, name);
+            series.push('=');
+            push_escaped(series, value);
+        }
+    }
 }
 
 pub struct Lines<'a> {
@@ -138,12 +185,11 @@ impl<'a> Lines<'a> {
     fn string(&mut self) -> Result<Cow<'a, str>> {
         let mut end = 0;
         loop {
-            end +=
-                self.rest.get(end..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)).ok_or("unbalanced quotes")?;
+            end += self.rest.get(end..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)).ok_or(OPEN_STRING)?;
             match self.rest[end..] {
                 [b'\\', ..] => end += 2,
                 [_] | [_, b',' | b' ' | b'\t' | b'\r' | b'\n', ..] => break,
-                _ => return Err("unbalanced quotes"),
+                _ => return Err(OPEN_STRING),
             }
         }
         let text = &self.rest[..end];
@@ -212,4 +258,14 @@ fn unescaped<'a>(bytes: &'a [u8], escapable: &[u8]) -> Result<Cow<'a, str>> {
         );
     }
     if plain.contains('\0') { Err("a NUL character") } else { Ok(Cow::Owned(plain)) }
+}
+
+/// So that different tags never give the same series. Stored rows depend on this form.
+fn push_escaped(series: &mut String, text: &str) {
+    let mut from = 0;
+    for at in memchr::memchr3_iter(b',', b'=', b'\\', text.as_bytes()) {
+        series.extend([&text[from..at], "\\"]);
+        from = at;
+    }
+    series.push_str(&text[from..]);
 }

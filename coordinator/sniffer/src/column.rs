@@ -1,5 +1,6 @@
 //! A column as it is read and written.
 
+use crate::names::is_among;
 use crate::number::{self, Decimal};
 use crate::record::Record;
 use crate::time::{Form, Timeline};
@@ -9,6 +10,11 @@ use unicode_normalization::{UnicodeNormalization, is_nfc};
 /// What stands for a missing value among numbers and times. Among texts it is a value.
 const MISSING: &str = "na,n/a,n.a.,n/e,n/d,n.d.,n.v.,k.a.,nat,<na>,null,(null),\\n,none,nil,undefined,unavailable,unknown,missing,\
     no data,nodata,not available,m,mm,mq,#n/a,#nv,#div/0!,#value!,#wert!,#ref!,#name?,#num!,#null!";
+
+/// Historians and loggers write a short phrase with one of these words in place of a reading.
+const STATUS_WORDS: &str =
+    "bad fail failed failure fault timeout shutdown shut offline invalid disconnected configure overrange underrange";
+const STATUS_PHRASES: &str = "pt created,scan off,no sample,no result,not connect,not connected,out of serv,out of service,over range,under range,out of range,unit down,arc off-line,comm error";
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Kind {
@@ -44,6 +50,15 @@ pub fn is_missing(field: &str) -> bool {
     field.chars().all(|c| "-–—.,*?/_# ".contains(c)) || !field.ends_with(|c: char| c.is_ascii_digit()) && is_word()
 }
 
+pub fn is_status(field: &str) -> bool {
+    if field.len() > 24 || field.contains(char::is_numeric) {
+        return false;
+    }
+    let field = field.to_lowercase();
+    field.split([' ', '\u{a0}', '_', '-']).any(|word| is_among(word, STATUS_WORDS))
+        || STATUS_PHRASES.split(',').any(|phrase| phrase == field)
+}
+
 pub fn is_missing_time(field: &str) -> bool {
     is_missing(field) || field.eq_ignore_ascii_case("nan")
 }
@@ -72,13 +87,16 @@ impl Column {
             Kind::Text | Kind::Verbatim => Some(written.to_owned()),
             _ if is_missing(field) => return Ok(None),
             Kind::Bool => Some(field.to_ascii_lowercase()),
-            Kind::Number { decimal, has_prefixes } => match number::measured(field) {
-                Some((plain, unit)) if *has_prefixes => {
-                    number::parse(&plain, *decimal).map(|number| number.scaled(number::prefixed(unit).0))
+            Kind::Number { .. } if is_status(field) => return Ok(None),
+            Kind::Number { decimal, has_prefixes } => {
+                match number::measured(field).or_else(|| number::abbreviated(field)) {
+                    Some((plain, unit)) if *has_prefixes => {
+                        number::parse(&plain, *decimal).map(|number| number.scaled(number::prefixed(unit).0))
+                    }
+                    Some((plain, _)) => number::parse(&plain, *decimal).map(|number| number.text),
+                    None => number::parse(field, *decimal).map(|number| number.text),
                 }
-                Some((plain, _)) => number::parse(&plain, *decimal).map(|number| number.text),
-                None => number::parse(field, *decimal).map(|number| number.text),
-            },
+            }
             Kind::Time(_) if is_missing_time(field) => return Ok(None),
             Kind::Time(_) => self.timeline.as_ref().and_then(|timeline| timeline.text(row.number, field)),
         };

@@ -7,6 +7,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 const BUFFER_BYTES: usize = 1 << 20;
+const DETECTION_BYTES: usize = 64 << 10;
 
 /// What a file says when all of it was looked at.
 #[derive(Debug, Clone)]
@@ -14,6 +15,8 @@ pub struct Contents {
     pub encoding: &'static Encoding,
     /// Tells it from other contents.
     pub digest: String,
+    /// After decompression.
+    pub bytes: u64,
 }
 
 /// The bytes of a file, unpacked.
@@ -49,6 +52,7 @@ pub fn looked_over(path: &Path) -> anyhow::Result<Contents> {
     let mut input = unpacked(path)?;
     let (mut is_start, mut hash) = (true, xxhash_rust::xxh3::Xxh3::new());
     let (mut encoding, mut is_utf8, mut left) = (None, true, Vec::new());
+    let (mut bytes, mut legacy) = (0, WINDOWS_1252);
     loop {
         let chunk = input.fill_buf()?;
         if chunk.is_empty() {
@@ -59,6 +63,7 @@ pub fn looked_over(path: &Path) -> anyhow::Result<Contents> {
             encoding = marked(chunk);
         }
         hash.update(chunk);
+        bytes += length as u64;
         if is_utf8 && encoding.is_none() {
             // A character may lie across two chunks.
             left.extend_from_slice(chunk);
@@ -67,13 +72,24 @@ pub fn looked_over(path: &Path) -> anyhow::Result<Contents> {
                 Err(error) if error.error_len().is_none() => {
                     left.drain(..error.valid_up_to());
                 }
-                Err(_) => is_utf8 = false,
+                Err(_) => (is_utf8, legacy) = (false, legacy_encoding(&left)),
             }
         }
         input.consume(length);
     }
-    let plain = if is_utf8 && left.is_empty() { UTF_8 } else { WINDOWS_1252 };
-    Ok(Contents { encoding: encoding.unwrap_or(plain), digest: format!("{:032x}", hash.digest128()) })
+    let plain = if is_utf8 && left.is_empty() { UTF_8 } else { legacy };
+    Ok(Contents { bytes, encoding: encoding.unwrap_or(plain), digest: format!("{:032x}", hash.digest128()) })
+}
+
+/// A few accents and degree signs are too little for statistics. Whole words outside of ASCII show another script.
+fn legacy_encoding(text: &[u8]) -> &'static Encoding {
+    if !text.split(u8::is_ascii).any(|run| run.len() >= 4 && str::from_utf8(run).is_err()) {
+        return WINDOWS_1252;
+    }
+    let mut detector = chardetng::EncodingDetector::new();
+    let start = Encoding::ascii_valid_up_to(text);
+    detector.feed(&text[start..text.len().min(start + DETECTION_BYTES)], false);
+    detector.guess(None, false)
 }
 
 /// By its mark, or by the zeros that UTF-16 has between letters.
@@ -97,16 +113,8 @@ fn marked(start: &[u8]) -> Option<&'static Encoding> {
 /// Of opening it.
 pub fn text(path: &Path, encoding: &'static Encoding) -> anyhow::Result<Box<dyn BufRead + Send>> {
     let input = unpacked(path)?;
-    let decoder = DecodeReaderBytesBuilder::new().encoding(Some(encoding)).bom_override(true).build(Packed(input));
+    let decoder = DecodeReaderBytesBuilder::new().encoding(Some(encoding)).bom_override(true).build(input);
     Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, decoder)))
-}
-
-struct Packed(Box<dyn BufRead + Send>);
-
-impl Read for Packed {
-    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
-        self.0.read(buffer)
-    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! `source` finds the tables in a file, and `encoding` reads them as text. `layout` and `text_rows` find the rows of delimited
 //! text, `objects` those of JSON and `parquet` those of Parquet, each as a `record`. A `profile` of all values decides what a
 //! `column` is, with the help of `names`, `number` and `time`. `plan` does all that for one file, and `report` says the result.
+//! `properties` reads what the lines above a table state, and `time_column` picks the column for a hypertable.
 //!
 //! Invariants
 //! - No guess is silent. The report names what was understood and all that was left out.
@@ -18,6 +19,7 @@ mod options;
 mod parquet;
 mod plan;
 mod profile;
+mod properties;
 mod record;
 mod report;
 mod source;
@@ -25,9 +27,10 @@ mod source;
 mod tests;
 mod text_rows;
 mod time;
+mod time_column;
 
 pub use column::{Column, Kind, wider};
-pub use names::plain_name;
+pub use names::{listed, plain_name};
 pub use options::ReadOptions;
 pub use plan::Plan;
 pub use record::Record;

@@ -87,7 +87,8 @@ pub fn timeliness(name: &str) -> Timeliness {
     } else if is_pure && (has(CLOCKS) || has("ts dt day tag month")) {
         Timeliness::Likely
     } else if has(CLOCKS)
-        || has("ts")
+        || has("ts uts millis nanos")
+        || name.contains("time") && !name.contains("times_") && !name.ends_with("times")
         || name.ends_with("_at")
         || is_pure && !has("open close reading order record transaction trade sample measurement log do")
     {
@@ -95,6 +96,24 @@ pub fn timeliness(name: &str) -> Timeliness {
     } else {
         Timeliness::None
     }
+}
+
+/// Whether it tells when a record was written, rather than when something happened.
+pub fn is_bookkeeping(name: &str) -> bool {
+    ["creat", "update", "modif", "insert", "ingest", "export", "generated", "publish", "login", "signup", "regist"]
+        .iter()
+        .any(|part| name.contains(part))
+}
+
+/// Whether a column has numbers that identify or count something.
+pub fn is_counter(name: &str) -> bool {
+    name.ends_with("id")
+        || has_word(name, DURATIONS)
+        || has_word(name, "no nr number serial key code account order phone bytes size offset freq frequency hz")
+}
+
+pub fn says_utc(name: &str) -> bool {
+    name.split('_').any(|word| ["utc", "gmt"].iter().any(|zone| word.starts_with(zone) || word.ends_with(zone)))
 }
 
 /// True of `start_time`, but not of `time_of_gust`.
@@ -127,4 +146,11 @@ fn words(name: &str) -> impl Iterator<Item = &str> {
         known.map_or([word, ""], |(first, second)| [first, second])
     });
     parted.filter(|word| !word.is_empty())
+}
+
+/// The first of many names.
+pub fn listed(names: &[String]) -> String {
+    const SHOWN_MAX: usize = 20;
+    let shown = names.iter().take(SHOWN_MAX).map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", ");
+    if names.len() > SHOWN_MAX { format!("{shown} and {} more", names.len() - SHOWN_MAX) } else { shown }
 }

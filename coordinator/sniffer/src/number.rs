@@ -19,6 +19,7 @@ pub enum Decimal {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Number {
     pub text: String,
+    /// It is written without decimals. The text of `3.0` is still `3`, which fits a column of integers.
     pub is_whole: bool,
     /// Of its significant part.
     pub digits: usize,
@@ -28,12 +29,19 @@ pub struct Number {
     pub is_padded: bool,
 }
 
+/// A factor, as a power of ten and a power of two.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Prefix {
+    tens: i32,
+    twos: i32,
+}
+
 impl Number {
-    /// Its text after a multiplication by a power of ten.
-    pub fn scaled(self, power: i32) -> String {
+    /// Its text in the unit without the prefix.
+    pub fn scaled(self, Prefix { tens, twos }: Prefix) -> String {
         let (mantissa, exponent) = self.text.split_once('e').unwrap_or((&self.text, "0"));
-        let text = format!("{mantissa}e{}", exponent.parse::<i32>().unwrap_or(0) + power);
-        text.parse::<f64>().map_or(text, |value| value.to_string())
+        let text = format!("{mantissa}e{}", exponent.parse::<i32>().unwrap_or(0) + tens);
+        text.parse::<f64>().map_or(text, |value| (value * 2_f64.powi(twos)).to_string())
     }
 }
 
@@ -131,7 +139,7 @@ pub fn parse(text: &str, decimal: Decimal) -> Option<Number> {
         number.push('e');
         number.push_str(exponent);
     }
-    let significant = digits.trim_start_matches('0').len() + fraction.map_or(0, str::len);
+    let significant = digits.trim_start_matches('0').len() + fraction.filter(|_| !is_whole).map_or(0, str::len);
     let has_one_mark = mantissa.matches([',', '.']).count() == 1;
     let is_doubtful = has_one_mark
         && mantissa.rsplit([',', '.']).next().is_some_and(|end| end.len() == 3)
@@ -140,7 +148,7 @@ pub fn parse(text: &str, decimal: Decimal) -> Option<Number> {
         && mantissa.len() <= 7;
     Some(Number {
         text: number,
-        is_whole,
+        is_whole: is_whole && fraction.is_none(),
         digits: significant,
         is_doubtful,
         is_padded: digits.len() > 1 && digits.starts_with('0'),
@@ -155,11 +163,41 @@ pub fn is_unit(text: &str) -> bool {
     is_short && (has_mark || is_among(&text.to_lowercase(), UNITS))
 }
 
-/// `kWh` as 3 and `Wh`. Metres and grams are left out, because `m` is also a minute and a mile.
-pub fn prefixed(unit: &str) -> (i32, &str) {
+/// Sizes, data rates, and counts such as `1.25M`, whose unit is empty.
+fn amount(unit: &str) -> Option<(Prefix, &'static str)> {
+    let steps = unit.chars().next().and_then(|letter| {
+        "KMGTP".find(letter.to_ascii_uppercase()).filter(|_| letter == 'k' || letter.is_uppercase())
+    });
+    let (steps, rest) = steps.map_or((0, unit), |at| (at as i32 + 1, &unit[1..]));
+    let decimal = Prefix { tens: 3 * steps, twos: 0 };
+    let (prefix, rest) =
+        rest.strip_prefix('i').map_or((decimal, rest), |rest| (Prefix { tens: 0, twos: 10 * steps }, rest));
+    Some(match rest {
+        "bn" if steps == 0 => (Prefix { tens: 9, twos: 0 }, ""),
+        "" if prefix.twos > 0 => (prefix, "bytes"),
+        "" if (1..=2).contains(&steps) => (prefix, ""),
+        "B" | "bytes" | "Bytes" => (prefix, "bytes"),
+        "B/s" | "Bps" => (prefix, "bytes/s"),
+        "bps" | "b/s" | "bit/s" | "bits/s" | "bits/sec" => (prefix, "bit/s"),
+        _ => return None,
+    })
+}
+
+/// Whether the unit is converted even if all values have it, because programs choose its prefix for each value.
+pub fn is_always_scaled(unit: &str) -> bool {
+    amount(unit).is_some() && !is_unit(unit)
+}
+
+/// `kWh` as a thousand and `Wh`. Metres and grams are left out, because `m` is also a minute and a mile.
+pub fn prefixed(unit: &str) -> (Prefix, &str) {
     let prefixes = [('n', -9), ('µ', -6), ('m', -3), ('h', 2), ('k', 3), ('M', 6), ('G', 9)];
-    let mut parted = prefixes.into_iter().filter_map(|(prefix, power)| Some((power, unit.strip_prefix(prefix)?)));
-    parted.find(|(_, base)| is_among(base, "W Wh V A VA Ah Hz Pa bar s")).unwrap_or((0, unit))
+    let mut parted = prefixes
+        .into_iter()
+        .filter_map(|(prefix, power)| Some((Prefix { tens: power, twos: 0 }, unit.strip_prefix(prefix)?)));
+    parted
+        .find(|(_, base)| is_among(base, "W Wh V A VA Ah Hz Pa bar s"))
+        .or_else(|| amount(unit))
+        .unwrap_or((Prefix::default(), unit))
 }
 
 /// `5.2 km` or `-$3` as the number and its unit. One letter right behind a number is rather a part of a name: `12A`.
@@ -174,7 +212,16 @@ pub fn measured(text: &str) -> Option<(String, &str)> {
     let name = unit.trim();
     let stands_apart =
         unit.starts_with(char::is_whitespace) || name.chars().count() > 1 || !name.chars().all(char::is_alphabetic);
-    (!name.is_empty() && stands_apart && is_unit(name)).then(|| (number.to_owned(), name))
+    (!name.is_empty() && stands_apart && (is_unit(name) || amount(name).is_some())).then(|| (number.to_owned(), name))
+}
+
+/// `1.25M` as the number and its letter. Only the other values of its column tell whether it is a number.
+pub fn abbreviated(text: &str) -> Option<(String, &str)> {
+    let number =
+        text.strip_suffix(['k', 'K', 'M', 'B']).filter(|number| number.ends_with(|c: char| c.is_ascii_digit()))?;
+    // There are no fractions of a byte.
+    let is_billions = text.ends_with('B') && number.contains(['.', ',']);
+    Some((number.to_owned(), if is_billions { "bn" } else { &text[number.len()..] }))
 }
 
 #[cfg(test)]

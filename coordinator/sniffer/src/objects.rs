@@ -1,7 +1,10 @@
 //! JSON: objects one behind the other, in lines of their own, in an array or just so. Each is a row, its members are columns.
 
+use crate::names::{Timeliness, plain_name, timeliness};
+use crate::options::ReadOptions;
 use crate::profile::Profile;
-use crate::record::{COLUMNS_MAX, Reader, Record};
+use crate::record::{COLUMNS_MAX, LeftOut, Reader, Record};
+use crate::time::moment;
 use anyhow::{Context, bail};
 use serde::de::IgnoredAny;
 use std::collections::HashMap;
@@ -9,6 +12,9 @@ use std::io::BufRead;
 
 /// Of one object: a brace that is not closed would take the rest of the file.
 pub const OBJECT_BYTES_MAX: usize = 64 << 20;
+
+/// Of the objects around a time.
+const TIME_DEPTH_MAX: usize = 3;
 
 /// What begins a comment, or the fence that chats put around a text: such lines are left out.
 const ASIDE: [u8; 3] = *b"#/`";
@@ -29,9 +35,44 @@ pub struct Members {
     places: HashMap<String, usize>,
     /// Of which columns values are kept as JSON.
     is_json: Vec<bool>,
+    /// The nested objects whose members are columns, because the time is among them.
+    pub opened: Vec<String>,
 }
 
 impl Members {
+    /// Opens the way to the time of the first row. An envelope may have a time of its own, but has few members.
+    fn open(&mut self, object: &str, options: &ReadOptions) {
+        for _ in 0..TIME_DEPTH_MAX {
+            let own = self.values_in(object, "");
+            let is_dated = own.iter().any(|(_, value)| !is_nested(value) && holds_time(value));
+            let inner = own.iter().find(|(name, value)| {
+                let name = plain_name(name);
+                let is_kept = options.existing(&name).is_some()
+                    || options.given_type(&name).is_some()
+                    || options.is_skipped(&name)
+                    || options.new_name(&name) != name;
+                value.starts_with('{')
+                    && holds_time(value)
+                    && !is_kept
+                    && (!is_dated || parts(value).len() > 2 * own.len())
+            });
+            self.opened.extend(inner.map(|(name, _)| name.clone()));
+        }
+    }
+
+    fn values_in<'a>(&self, object: &'a str, prefix: &str) -> Vec<(String, &'a str)> {
+        let mut values = Vec::new();
+        for (mut name, value) in parts(object) {
+            name.insert_str(0, prefix);
+            match value.starts_with('{') && self.opened.contains(&name) {
+                true => values.extend(self.values_in(value, &format!("{name}/"))),
+                false if value == "null" && self.opened.contains(&name) => {}
+                false => values.push((name, value)),
+            }
+        }
+        values
+    }
+
     fn place(&mut self, name: &str) -> anyhow::Result<usize> {
         if let Some(place) = self.places.get(name) {
             return Ok(*place);
@@ -49,16 +90,28 @@ impl Members {
 ///
 /// # Errors
 /// For what is no JSON, and for anything but objects.
-pub fn looked_over(input: impl BufRead) -> anyhow::Result<(Members, Vec<Profile>)> {
+pub fn looked_over(input: impl BufRead, options: &ReadOptions) -> anyhow::Result<(Members, Vec<Profile>)> {
     let (mut objects, mut members) = (Objects::new(input), Members::default());
+    let wants_json = options.existing.iter().any(|(_, ty)| ty.starts_with("json"));
     let mut profiles = Vec::<Profile>::new();
     while let Some((_, object)) = objects.next()? {
-        for (name, value) in parts(&object) {
+        if members.names.is_empty() && !options.wants_no_time_column() && options.rows_in.as_deref() != Some(".") {
+            members.open(&object, options);
+        }
+        for (name, value) in members.values_in(&object, "") {
             let place = members.place(&name)?;
             profiles.resize(members.names.len(), Profile::default());
             let profile = &mut profiles[place];
             match value.as_bytes().first() {
                 Some(b'{' | b'[') => profile.typed = Some("jsonb"),
+                // For a column of JSON, a string that is no JSON itself keeps its quotes.
+                Some(b'"')
+                    if wants_json
+                        && options.existing(&plain_name(&name)).is_some_and(|(_, ty)| ty.starts_with("json"))
+                        && check(&string(value)).is_err() =>
+                {
+                    profile.typed = Some("jsonb")
+                }
                 Some(b'n' | b'"') => {}
                 _ => profile.has_points = true,
             }
@@ -87,7 +140,7 @@ impl<R: BufRead> Reader for Rows<R> {
     fn read(&mut self) -> anyhow::Result<Option<Record>> {
         let Some((line, object)) = self.objects.next()? else { return Ok(None) };
         let mut values = vec![None; self.members.names.len()];
-        for (name, value) in parts(&object) {
+        for (name, value) in self.members.values_in(&object, "") {
             let place = *self.members.places.get(&name).context("the file has changed meanwhile")?;
             values[place] = match value.as_bytes().first() {
                 Some(b'n') => None,
@@ -99,17 +152,22 @@ impl<R: BufRead> Reader for Rows<R> {
         values.iter().for_each(|value| record.push_value(value.as_deref()));
         Ok(Some(record))
     }
+
+    fn notes(&self) -> Vec<String> {
+        Vec::from_iter(self.objects.comments.note("no object"))
+    }
 }
 
 /// The texts of objects, each of them checked.
 struct Objects<R> {
     input: R,
     line: u64,
+    comments: LeftOut,
 }
 
 impl<R: BufRead> Objects<R> {
     fn new(input: R) -> Objects<R> {
-        Objects { input, line: 1 }
+        Objects { input, line: 1, comments: LeftOut::default() }
     }
 
     /// With the line where it begins.
@@ -130,6 +188,11 @@ impl<R: BufRead> Objects<R> {
                     // Between objects of an array.
                     b'[' | b',' | b']' | b' ' | b'\t' | b'\r' | b'\n' => continue,
                     aside if ASIDE.contains(&aside) => {
+                        let rest = self.input.fill_buf()?.iter().take(200).take_while(|byte| **byte != b'\n');
+                        self.comments.add(
+                            self.line,
+                            &String::from_utf8_lossy(&[&byte].into_iter().chain(rest).copied().collect::<Vec<_>>()),
+                        );
                         self.input.skip_until(b'\n')?;
                         self.line += 1;
                         continue;
@@ -181,7 +244,7 @@ pub fn check(object: &str) -> serde_json::Result<()> {
 }
 
 /// Behind the next quote, if any, that is not escaped.
-fn end_of_part(text: &str, in_string: bool) -> usize {
+pub fn end_of_part(text: &str, in_string: bool) -> usize {
     let mut escaped = false;
     for (at, byte) in text.bytes().enumerate() {
         match byte {
@@ -240,4 +303,41 @@ fn end(text: &str, mark: u8) -> usize {
 /// A string without its quotes; one with half a character, which no text has, stays as it is.
 pub fn string(text: &str) -> String {
     serde_json::from_str(text).unwrap_or_else(|_| text.to_owned())
+}
+
+pub fn is_nested(value: &str) -> bool {
+    value.starts_with(['{', '['])
+}
+
+pub fn is_time(text: &str) -> bool {
+    let is_count = [8, 10, 13, 16, 19].contains(&moment::digits(text).0.len())
+        && text.starts_with(['1', '2'])
+        && text.parse::<f64>().is_ok();
+    is_count || moment::in_any_order(text).is_some()
+}
+
+/// Whether an object or an array has a time among its own values.
+pub fn has_time(row: &str) -> bool {
+    let values =
+        if row.starts_with('[') { items(row) } else { parts(row).into_iter().map(|(_, value)| value).collect() };
+    values.into_iter().any(|value| is_time_within(value, 0))
+}
+
+/// Whether the value is a time, or an object with one inside.
+pub fn holds_time(value: &str) -> bool {
+    is_time_within(value, TIME_DEPTH_MAX)
+}
+
+fn is_time_within(value: &str, depth: usize) -> bool {
+    match value.starts_with('{') {
+        // Deep inside, a number needs a name that says so.
+        true => {
+            depth > 0
+                && parts(value).iter().any(|(name, value)| {
+                    is_time_within(value, depth - 1)
+                        && (string(value).parse::<f64>().is_err() || timeliness(&plain_name(name)) > Timeliness::None)
+                })
+        }
+        false => !is_nested(value) && is_time(&string(value)),
+    }
 }

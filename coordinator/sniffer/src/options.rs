@@ -3,7 +3,7 @@
 use crate::names::plain_name;
 use crate::number::Decimal;
 use crate::record::SPACES;
-use crate::time::{Form, Order, Zone};
+use crate::time::{Form, Order, Start, Zone};
 use anyhow::{Context, bail};
 use encoding_rs::Encoding;
 
@@ -33,7 +33,7 @@ pub struct ReadOptions {
     #[arg(long, value_name = "ACTION")]
     pub odd_lines: Option<OddLines>,
 
-    /// The sheet of a workbook, the file of a zip archive or the JSON member that has the rows [default: the largest]
+    /// The sheet of a workbook, the file of a zip archive, the JSON member or the measurement that has the rows [default: the largest]
     #[arg(long, alias = "sheet", value_name = "NAME")]
     pub rows_in: Option<String>,
 
@@ -48,6 +48,14 @@ pub struct ReadOptions {
     /// Of times without an offset, such as `Europe/Berlin` or `+01:00` [default: what the file says, or UTC]
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true, value_parser = Zone::from_flag)]
     pub time_zone: Option<Zone>,
+
+    /// The column that has the zone or the offset of each row's times [default: detected]
+    #[arg(long, value_name = "COLUMN", conflicts_with = "time_format")]
+    pub zone_column: Option<String>,
+
+    /// The date of the first row, for times that lack a date or a year
+    #[arg(long, value_name = "DATE", value_parser = Start::date_us)]
+    pub start_date: Option<i64>,
 
     /// Which offset a repeated or skipped local time gets, if the order of the rows does not tell [default: stop]
     #[arg(long, value_name = "SIDE")]

@@ -2,15 +2,15 @@
 
 use crate::column::{Column, Kind, is_missing_time};
 use crate::layout::{self, Layout};
-use crate::names::{Timeliness, has_word, is_made_up, plain_name, timeliness, unique_names};
+use crate::names::{is_made_up, listed, plain_name, says_utc, timeliness, unique_names};
 use crate::objects::{self, Members};
 use crate::options::ReadOptions;
 use crate::profile::{Hints, Profile};
 use crate::record::{Reader, Record};
 use crate::source::InputFile;
-use crate::text_rows::{self, is_total};
+use crate::text_rows;
 use crate::time::parts::{self, Combination};
-use crate::time::{Form, Order, Surroundings, Survey};
+use crate::time::{Form, Order, Start, Surroundings, Survey, ZoneColumn};
 use crate::{encoding, parquet};
 use anyhow::{Context, bail, ensure};
 use std::cmp::Reverse;
@@ -24,8 +24,10 @@ const TOTALS_MAX: usize = 3;
 pub struct Plan {
     pub source: InputFile,
     pub format: Format,
-    options: ReadOptions,
+    pub(crate) options: ReadOptions,
     combinations: Vec<Combination>,
+    start: Option<Start>,
+    zone_columns: Vec<ZoneColumn>,
     /// Without those that are left out.
     pub columns: Vec<Column>,
     /// The name of the column that a hypertable would be partitioned by.
@@ -53,7 +55,7 @@ impl Format {
             options.header_line.filter(|line| *line > 0).or(options.first_row).unwrap_or(0).saturating_sub(100).max(1);
         let sample = source.sample(start_line)?;
         if objects::begins(&sample) {
-            let (members, profiles) = objects::looked_over(source.text()?)?;
+            let (members, profiles) = objects::looked_over(source.text()?, options)?;
             return Ok((Format::Objects(members.clone()), members.names, profiles));
         }
         let options = ReadOptions { separator: source.separator.or(options.separator), ..options.clone() };
@@ -74,7 +76,21 @@ impl Plan {
     fn made(source: InputFile, options: &ReadOptions) -> anyhow::Result<Plan> {
         let (mut format, written, mut profiles) = Format::of(&source, options)?;
         let (mut notes, mut labels, mut zone) = (source.notes.clone(), written.clone(), source.stated_zone.clone());
+        let mut own_options = options.clone();
+        own_options.time_format.take_if(|_| source.has_converted_times());
+        notes.extend(
+            options
+                .last_row
+                .filter(|_| matches!(format, Format::Text(_)))
+                .map(|last| format!("all after line {last} is left out, as --last-row says")),
+        );
+        if let Format::Objects(members) = &format
+            && !members.opened.is_empty()
+        {
+            notes.push(format!("the members of {} are columns, because a time is among them", listed(&members.opened)));
+        }
         if let Format::Text(layout) = &format {
+            own_options.null.extend(layout.stated_null.clone());
             notes.extend(layout.notes.iter().cloned());
             (labels, zone) = (layout.labels.clone(), layout.stated_zone.clone());
         }
@@ -86,16 +102,36 @@ impl Plan {
             layout.anchor = layout.anchor.filter(|at| !is_text(&names[*at]));
         }
         let (combinations, columns) = (Vec::new(), Vec::new());
-        let mut plan =
-            Plan { source, format, options: options.clone(), combinations, columns, time_column: None, rows: 0, notes };
+        let mut plan = Plan {
+            source,
+            format,
+            options: own_options,
+            start: None,
+            zone_columns: Vec::new(),
+            combinations,
+            columns,
+            time_column: None,
+            rows: 0,
+            notes,
+        };
         let chosen = plan.combine(&mut names, &mut labels, &mut profiles)?;
+        if !matches!(plan.format, Format::Parquet) {
+            plan.complete_times(&mut names, chosen)?;
+        }
         for (given, _) in options.types.iter().chain(&options.rename) {
             options.place_of(given, &names)?;
         }
-        plan.profile(&mut profiles)?;
+        let zone = zone.or(plan.profile(&mut profiles)?);
         plan.columns = plan.decide(&names, &labels, &profiles, chosen)?;
+        let unused =
+            (0..names.len()).filter(|at| !names[*at].is_empty() && plan.columns.iter().all(|own| own.place != *at));
+        let (skipped, empty) =
+            unused.map(|at| names[at].clone()).partition::<Vec<_>, _>(|name| options.is_skipped(name));
+        for (names, why) in [(skipped, "as --skip says"), (empty, "without a name or a value")] {
+            plan.notes.extend((!names.is_empty()).then(|| format!("left out, {why}: the columns {}", listed(&names))));
+        }
         plan.place_times(&labels, zone.as_deref())?;
-        let time_place = plan.choose_time_column(chosen)?;
+        let time_place = plan.choose_time_column(chosen, &profiles)?;
         for column in &mut plan.columns {
             column.name = options
                 .existing(&column.name)
@@ -116,7 +152,7 @@ impl Plan {
             Format::Objects(members) => Box::new(objects::Rows::new(self.source.text()?, members)),
             Format::Parquet => Box::new(parquet::Rows::new(&self.source.path)?),
         };
-        Ok(Rows { plan: self, reader, count: 0 })
+        Ok(Rows { plan: self, reader, start: self.start, count: 0 })
     }
 
     /// What its rows are counted in.
@@ -152,17 +188,48 @@ impl Plan {
         Ok(chosen)
     }
 
-    fn profile(&mut self, profiles: &mut [Profile]) -> anyhow::Result<()> {
+    /// Finds the times that get their date from `--start-date`, or their zone from another column.
+    fn complete_times(&mut self, names: &mut [String], chosen: Option<usize>) -> anyhow::Result<()> {
+        if let Some(date_us) = self.options.start_date {
+            let first = self.rows()?.next().transpose()?.unwrap_or_default();
+            let places = (0..names.len()).filter(|at| {
+                !names[*at].is_empty() && chosen.is_none_or(|chosen| chosen == *at) && Start::is_needed(first.get(*at))
+            });
+            let place = places
+                .min_by_key(|at| Reverse(timeliness(&names[*at])))
+                .context("--start-date needs a column of times that lack a date or a year")?;
+            self.notes.push(format!(
+                "{} begins at --start-date, and passes into the next day or year where it steps back",
+                names[place]
+            ));
+            self.start = Some(Start::new(place, date_us));
+        }
+        let sample = self.rows()?.take(SAMPLE_ROWS).collect::<anyhow::Result<Vec<_>>>()?;
+        self.zone_columns = ZoneColumn::find(names, &sample, &self.options)?;
+        self.notes.extend(self.zone_columns.iter().map(|own| {
+            format!(
+                "{} gets its zone from the column {}{}",
+                names[own.time],
+                names[own.zone],
+                if own.is_merged { ", which is left out" } else { "" }
+            )
+        }));
+        self.zone_columns.iter().filter(|own| own.is_merged).for_each(|own| names[own.zone].clear());
+        Ok(())
+    }
+
+    /// Returns the zone that is stated below the rows.
+    fn profile(&mut self, profiles: &mut [Profile]) -> anyhow::Result<Option<String>> {
         if matches!(self.format, Format::Parquet) && self.combinations.is_empty() {
             self.rows = parquet::rows_count(&self.source.path)?;
-            return Ok(());
+            return Ok(None);
         }
         let (mut rows, mut count, mut held) = (self.rows()?, 0, Vec::<Record>::new());
         let is_text = matches!(self.format, Format::Text(_));
         for row in &mut rows {
             let row = row?;
             let sums_up = || profiles.iter().zip(row.fields()).any(|(profile, field)| profile.is_sum(field));
-            let may_end = is_text && held.len() < TOTALS_MAX && is_total(&row) && (!held.is_empty() || sums_up());
+            let may_end = is_text && held.len() < TOTALS_MAX && row.is_total() && (!held.is_empty() || sums_up());
             held.push(row);
             if may_end {
                 continue;
@@ -175,15 +242,19 @@ impl Plan {
                 count += 1;
             }
         }
-        let notes = rows.reader.notes();
+        let (notes, zone) = (rows.reader.notes(), rows.reader.stated_zone());
         drop(rows);
         self.rows = count;
         self.notes.extend(notes);
         if let (Some(total), Format::Text(layout)) = (held.first(), &mut self.format) {
-            self.notes.push(format!("line {}, which sums up the others, is left out", total.line));
+            self.notes.push(format!(
+                "line {}, which sums up the others, is left out{}",
+                total.line,
+                if held.len() > 1 { ", as are those below it" } else { "" }
+            ));
             layout.end_line = Some(total.line);
         }
-        Ok(())
+        Ok(zone)
     }
 
     fn decide(
@@ -224,9 +295,11 @@ impl Plan {
                     given_order: options.date_order,
                     usual_order,
                     has_other_times,
+                    is_first: at == 0,
                     is_declared,
                 },
                 sql_type: options.given_type(name).or(in_table).or(self.source.types.get(header).copied()),
+                is_type_given: options.given_type(name).is_some(),
                 time_format: options.time_format.as_ref().filter(|_| formatted == Some(at)),
                 decimal,
                 may_group_by_points: has_dotted_dates && !is_parted_by_commas && !header.contains(['°', '%']),
@@ -255,7 +328,7 @@ impl Plan {
         if surveys.is_empty() {
             return Ok(());
         }
-        let says_utc = |number: usize| has_word(&plain_name(&labels[self.columns[number].place]), "utc gmt");
+        let says_utc = |number: usize| says_utc(&plain_name(&labels[self.columns[number].place]));
         if surveys.iter().any(|(number, _)| !says_utc(*number) && self.columns[*number].sql_type != "date") {
             surveys.iter_mut().filter(|(number, _)| says_utc(*number)).for_each(|(_, survey)| survey.trust_header());
         }
@@ -283,52 +356,6 @@ impl Plan {
         }
         Ok(())
     }
-
-    /// The first column of times that has no gap. One with clocks comes before one of dates, and one called `time` before others.
-    fn choose_time_column(&mut self, chosen: Option<usize>) -> anyhow::Result<Option<usize>> {
-        if self.options.wants_no_time_column() || !self.options.existing.is_empty() {
-            return Ok(None);
-        }
-        let candidates = self.columns.iter().filter(|column| chosen.is_none_or(|chosen| chosen == column.place));
-        let candidates = candidates.filter_map(|column| Some((column, column.timeline.as_ref()?)));
-        let best = candidates.min_by_key(|(column, timeline)| {
-            let is_constant = timeline.bounds_us.is_none_or(|(min, max)| min == max);
-            (
-                timeline.empty_line.is_some(),
-                is_constant,
-                column.sql_type == "date",
-                !["time", "timestamp"].contains(&column.name.as_str()),
-            )
-        });
-        let problem = match best.map(|(column, timeline)| (column, timeline.empty_line)) {
-            Some((column, None)) => return Ok(Some(column.place)),
-            Some((column, Some(line))) => {
-                let way_out =
-                    if matches!(self.format, Format::Text(_)) { "; --odd-lines skip leaves such rows out" } else { "" };
-                format!(
-                    "\"{}\" cannot be the time column, because {} {line} has no time{way_out}",
-                    column.name,
-                    self.line()
-                )
-            }
-            None if matches!(self.format, Format::Objects(_))
-                && self.columns.iter().any(|own| own.sql_type == "jsonb") =>
-            {
-                "there is no time column; --time-column makes one, and --rows-in reads the rows inside a member"
-                    .to_owned()
-            }
-            None => {
-                let likely = self.columns.iter().find(|column| timeliness(&column.name) >= Timeliness::Likely);
-                format!(
-                    "there is no time column; --time-column {} and --time-format make one",
-                    likely.map_or("COLUMN", |column| column.name.as_str())
-                )
-            }
-        };
-        ensure!(chosen.is_none(), problem);
-        self.notes.push(format!("warning: {problem}"));
-        Ok(None)
-    }
 }
 
 fn unanimous<T: PartialEq>(mut votes: impl Iterator<Item = T>) -> Option<T> {
@@ -340,6 +367,7 @@ fn unanimous<T: PartialEq>(mut votes: impl Iterator<Item = T>) -> Option<T> {
 pub struct Rows<'a> {
     plan: &'a Plan,
     reader: Box<dyn Reader>,
+    start: Option<Start>,
     count: u64,
 }
 
@@ -358,6 +386,8 @@ impl Iterator for Rows<'_> {
             for combination in combinations {
                 row.replace(combination.place(), &combination.text(&row));
             }
+            self.start.iter_mut().for_each(|start| start.apply(&mut row));
+            self.plan.zone_columns.iter().for_each(|zone| zone.apply(&mut row));
             row.number = self.count;
             self.count += 1;
             row

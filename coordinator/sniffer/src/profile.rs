@@ -1,15 +1,18 @@
 //! What a column holds. All of its values are looked at before any is written: so one that does not fit is found before there
 //! is anything to roll back, and `01/02/2026` is a day in February only if some other value says so.
 
-use crate::column::{Column, Kind, is_boolean, is_missing, is_missing_time};
-use crate::names::is_among;
+use crate::column::{Column, Kind, is_boolean, is_missing, is_missing_time, is_status};
+use crate::names::{has_word, is_among, listed};
 use crate::number::{self, Decimal};
 use crate::time::{Form, Surroundings, TimeProfile};
 use anyhow::{Context, bail};
+use std::collections::BTreeMap;
 
 const DECIMALS: [Decimal; 2] = [Decimal::Point, Decimal::Comma];
 /// So many of a thousand may be something else before a column counts as text.
 const MISFITS_PER_MILLE: u64 = 20;
+/// So many different words of a column are named.
+const WORDS_MAX: usize = 8;
 /// Instruments write these for a missing value.
 const SENTINELS: [f64; 12] =
     [-99.9, -99.99, -999.0, -999.9, -9999.0, -9999.9, -99999.0, -7999.0, -9900.0, 999.9, 9999.0, 9999.9];
@@ -31,6 +34,24 @@ struct Numbers {
     sum: f64,
 }
 
+/// How often the first few words came, and how many came in all.
+#[derive(Debug, Clone, Default)]
+struct Words {
+    counts: BTreeMap<String, u64>,
+    total: u64,
+}
+
+impl Words {
+    fn add(&mut self, word: &str) {
+        self.total += 1;
+        if let Some(count) = self.counts.get_mut(word) {
+            *count += 1;
+        } else if self.counts.len() < WORDS_MAX && word.len() <= 60 {
+            self.counts.insert(word.to_owned(), 1);
+        }
+    }
+}
+
 /// What was seen of a column.
 #[derive(Debug, Clone, Default)]
 pub struct Profile {
@@ -42,13 +63,22 @@ pub struct Profile {
     pub is_marked_as_text: bool,
     pub times: TimeProfile,
     values: u64,
-    /// The first word that stands for a missing value, and how many such words there are.
-    missing: Option<(String, u64)>,
+    /// The words that stand for a missing value.
+    missing: Words,
     /// How many of them only instruments write.
     gaps: u64,
     /// One of them is `M`, which is a size or a code unless the file is a time series.
     has_letter: bool,
     booleans: u64,
+    /// Among numbers, these values are missing too.
+    statuses: Words,
+    /// The values that are neither numbers nor statuses.
+    words: Words,
+    /// The values that begin as a number and end in letters.
+    suffixed_count: u64,
+    /// Some number ends in a single letter, as `1.25M` does.
+    is_abbreviated: bool,
+    has_varied_units: bool,
     /// That of the first number other than 0; empty if it has none.
     unit: Option<String>,
     has_prefixes: bool,
@@ -62,6 +92,8 @@ pub struct Profile {
 pub struct Hints<'a> {
     pub around: Surroundings<'a>,
     pub sql_type: Option<&'a str>,
+    /// By a flag.
+    pub is_type_given: bool,
     pub time_format: Option<&'a Form>,
     pub decimal: Option<Decimal>,
     /// `1.234` may be more than a thousand.
@@ -83,7 +115,7 @@ impl Profile {
             return;
         }
         if is_missing(field) {
-            self.missing.get_or_insert_with(|| (field.to_owned(), 0)).1 += 1;
+            self.missing.add(field);
             self.gaps += u64::from(field == "MM" || field.starts_with("--"));
             self.has_letter |= field.eq_ignore_ascii_case("m");
             return;
@@ -91,7 +123,21 @@ impl Profile {
         self.values += 1;
         self.booleans += u64::from(is_boolean(field));
         let fits = [self.note_number(field), is_missing_time(field) || self.times.note(field)];
-        for (misfit, fits) in self.misfits.iter_mut().zip(fits) {
+        // A column of text need not be searched to its end.
+        let is_status = !fits[0] && self.words.total < 1000 && is_status(field);
+        if is_status {
+            self.statuses.add(field);
+        } else if !fits[0] {
+            self.words.add(field);
+        }
+        let suffix = field.trim_start_matches(|c: char| c.is_ascii_digit() || "-., ".contains(c));
+        self.suffixed_count += u64::from(
+            field.starts_with(char::is_numeric)
+                && field.len() > 3
+                && (1..9).contains(&suffix.len())
+                && !suffix.contains(char::is_numeric),
+        );
+        for (misfit, fits) in self.misfits.iter_mut().zip([fits[0] || is_status, fits[1]]) {
             if misfit.is_none() && !fits {
                 *misfit = Some((line, field.chars().take(60).collect()));
             }
@@ -99,7 +145,9 @@ impl Profile {
     }
 
     fn note_number(&mut self, field: &str) -> bool {
-        let measured = number::measured(field);
+        let abbreviated = number::abbreviated(field);
+        let is_abbreviated = abbreviated.is_some();
+        let measured = abbreviated.or_else(|| number::measured(field));
         let (plain, unit) = measured.as_ref().map_or((field, ""), |(plain, unit)| (plain.as_str(), *unit));
         let mut is_number = false;
         for (tally, decimal) in self.numbers.iter_mut().zip(DECIMALS) {
@@ -110,7 +158,9 @@ impl Profile {
                 if usual != unit && number::prefixed(usual).1 != number::prefixed(unit).1 {
                     return false;
                 }
-                self.has_prefixes |= usual != unit;
+                self.has_varied_units |= usual != unit;
+                self.is_abbreviated |= is_abbreviated || usual != unit && number::prefixed(unit).1.is_empty();
+                self.has_prefixes |= usual != unit || is_abbreviated || number::is_always_scaled(unit);
             }
             (tally.min, tally.max) =
                 if tally.valid == 0 { (value, value) } else { (tally.min.min(value), tally.max.max(value)) };
@@ -132,7 +182,7 @@ impl Profile {
         DECIMALS
             .into_iter()
             .zip(self.numbers)
-            .filter(|(_, tally)| tally.valid > 0 && tally.valid == self.values)
+            .filter(|(_, tally)| tally.valid > 0 && tally.valid + self.statuses.total == self.values)
             .collect()
     }
 
@@ -177,7 +227,7 @@ impl Profile {
             return Ok((Kind::Verbatim, ty));
         }
         if hints.sql_type.is_none() && !hints.around.is_declared {
-            let has_only_gaps = self.values == 0 && self.missing.as_ref().is_some_and(|(_, count)| *count == self.gaps);
+            let has_only_gaps = self.values == 0 && self.gaps > 0 && self.missing.total == self.gaps;
             if hints.around.has_other_times && has_only_gaps {
                 return Ok((Kind::Number { decimal: Decimal::Point, has_prefixes: false }, "double precision"));
             }
@@ -192,6 +242,12 @@ impl Profile {
             return Ok((Kind::Bool, "boolean"));
         }
         if is(NUMBER_TYPES) {
+            if self.statuses.total == self.values {
+                return Ok((Kind::Number { decimal: Decimal::Point, has_prefixes: false }, "double precision"));
+            }
+            if self.has_unclear_letters(name) && !hints.is_type_given && !self.fitting().is_empty() {
+                bail!("do its letters stand for thousands and millions? Say --type {name}=numeric if they do");
+            }
             return self.number(hints)?.with_context(|| self.misfit(0, name));
         }
         let around =
@@ -211,12 +267,19 @@ impl Profile {
         if around.is_declared {
             bail!("{:?} is not a time in a known form. Say --time-column {name} and --time-format", self.times.first);
         }
+        let has_states = self.statuses.total > 0
+            && (!around.has_other_times
+                || has_word(name, "status state result code")
+                || 2 * self.statuses.total > self.values);
+        if has_states || self.has_unclear_letters(name) {
+            return Ok((Kind::Text, "text"));
+        }
         if let Some(number) = self.number(hints)?.filter(|_| !self.is_code()) {
             return Ok(number);
         }
         // A word among numbers is a mistake, not a reason to take all of them for text.
         for (which, valid) in self.valid_counts().into_iter().enumerate() {
-            let misfits = self.values - valid;
+            let misfits = self.values - valid - if which == 0 { self.statuses.total } else { 0 };
             if valid >= 3
                 && misfits > 0
                 && (misfits == 1 || misfits * 1000 <= self.values * MISFITS_PER_MILLE)
@@ -226,6 +289,22 @@ impl Profile {
             }
         }
         Ok((Kind::Text, "text"))
+    }
+
+    /// `12B` may be a seat, `300K` a temperature, and `1.5M` of memory a power of two.
+    fn has_unclear_letters(&self, name: &str) -> bool {
+        let is_count = self.unit.as_ref().is_some_and(|unit| number::prefixed(unit).1.is_empty());
+        let has_fractions = self.numbers.iter().any(|tally| tally.fractions > 0);
+        let is_clear = match is_count {
+            true => {
+                has_word(name, "vol volume count views followers cap")
+                    || self.has_varied_units
+                        && has_fractions
+                        && !has_word(name, "size mem memory used free avail rss disk temp temperature")
+            }
+            false => self.has_varied_units,
+        };
+        self.is_abbreviated && !is_clear
     }
 
     /// Postal codes and the like would lose their zeros as numbers.
@@ -239,10 +318,16 @@ impl Profile {
 
     fn misfit(&self, which: usize, name: &str) -> String {
         let what = ["number", "time"][which];
+        let words = self.words.counts.keys().cloned().collect::<Vec<_>>();
+        let all = if which == 0 && words.len() > 1 {
+            format!(". Its words include {}", listed(&words))
+        } else {
+            String::new()
+        };
         match &self.misfits[which] {
             Some((line, text)) => format!(
                 "{text:?} in line {line} is not a {what} like the others. Say --null {text:?} if it stands for a missing value, \
-                 or --text {name} to take them all as text"
+                 or --text {name} to take them all as text{all}"
             ),
             None => format!("its {what}s are not all written in the same way. Say --text {name} to take them as text"),
         }
@@ -276,10 +361,16 @@ impl Profile {
             Kind::Number { decimal, has_prefixes } => {
                 remarks
                     .extend((*decimal == Decimal::Comma && self.has_commas).then(|| "with a decimal comma".to_owned()));
-                remarks.extend(self.unit.iter().filter(|unit| !unit.is_empty()).map(|unit| match has_prefixes {
-                    true => format!("converted to {}", number::prefixed(unit).1),
-                    false => format!("in {unit}, which is left out"),
-                }));
+                let unit = self.unit.as_deref().unwrap_or_default();
+                remarks.push(match (has_prefixes, number::prefixed(unit).1) {
+                    (true, "") => "converted, with K for thousands, M for millions and B for billions".to_owned(),
+                    (true, base) if base.starts_with("bytes") => {
+                        format!("converted to {base}, with 1000 in a kB and 1024 in a KiB")
+                    }
+                    (true, base) => format!("converted to {base}"),
+                    (false, _) if unit.is_empty() => String::new(),
+                    (false, _) => format!("in {unit}, which is left out"),
+                });
                 let tally = self.numbers[usize::from(*decimal == Decimal::Comma)];
                 let sentinel = [tally.min, tally.max].into_iter().find(|bound| SENTINELS.contains(bound));
                 remarks
@@ -288,7 +379,18 @@ impl Profile {
             Kind::Text if self.is_code() && !self.fitting().is_empty() => {
                 remarks.push("keeps its digits as they are; --type makes it a number".to_owned())
             }
-            Kind::Text if self.values > 0 && self.misfits[0].is_none() && self.fitting().is_empty() => {
+            Kind::Text if self.is_abbreviated && !self.fitting().is_empty() => {
+                remarks.push("numbers with letters; --type reads K as thousands and M as millions".to_owned())
+            }
+            Kind::Text if 2 * self.suffixed_count > self.values => {
+                remarks.push("numbers with units that cannot be converted".to_owned())
+            }
+            Kind::Text if !self.fitting().is_empty() && self.statuses.total > 0 => {
+                remarks.push("numbers and status words; --type makes the words NULL".to_owned())
+            }
+            Kind::Text
+                if self.values > self.statuses.total && self.misfits[0].is_none() && self.fitting().is_empty() =>
+            {
                 remarks.push("numbers, but some with a decimal point and some with a comma".to_owned())
             }
             Kind::Text => {
@@ -302,8 +404,15 @@ impl Profile {
             }
             Kind::Bool | Kind::Verbatim => {}
         }
-        if let Some((word, count)) = self.missing.as_ref().filter(|_| !matches!(kind, Kind::Text | Kind::Verbatim)) {
-            remarks.push(format!("{count} missing, such as {word:?}"));
+        let count = self.missing.total + self.statuses.total;
+        if count > 0 && !matches!(kind, Kind::Text | Kind::Verbatim) {
+            let words = self
+                .missing
+                .counts
+                .iter()
+                .chain(&self.statuses.counts)
+                .map(|(word, count)| format!("{word:?} ({count})"));
+            remarks.push(format!("{count} missing, such as {}", words.collect::<Vec<_>>().join(", ")));
         }
         remarks.retain(|remark| !remark.is_empty());
         remarks

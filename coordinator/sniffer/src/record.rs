@@ -1,6 +1,7 @@
 //! Records, and those of a text with separators, as people and spreadsheets write them: fields with or without quotes, spaces
 //! around them, all three line ends.
 
+use crate::names::is_among;
 use anyhow::bail;
 use std::io::BufRead;
 
@@ -10,6 +11,8 @@ const RECORD_BYTES_MAX: usize = 64 << 20;
 pub const COLUMNS_MAX: usize = 1600;
 /// As a separator, it stands for any run of spaces and tabs.
 pub const SPACES: u8 = b' ';
+const TOTALS: &str = "total totals subtotal sum average avg mean summe gesamt insgesamt gesamtsumme \
+    mittelwert durchschnitt somme totaal";
 
 /// The fields of a record, one behind the other.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -35,6 +38,56 @@ pub trait Reader {
     fn notes(&self) -> Vec<String> {
         Vec::new()
     }
+
+    /// The zone that the lines below the rows state.
+    fn stated_zone(&self) -> Option<String> {
+        None
+    }
+}
+
+/// Lines that are no rows, for the report.
+#[derive(Debug, Default)]
+pub struct LeftOut {
+    /// The first runs of consecutive lines.
+    runs: Vec<(u64, u64)>,
+    /// The lines after those.
+    further_count: u64,
+    first_text: String,
+}
+
+impl LeftOut {
+    pub fn add(&mut self, line: u64, text: &str) {
+        const RUNS_MAX: usize = 10;
+        if self.runs.is_empty() {
+            self.first_text = excerpt(text);
+        }
+        let has_room = self.runs.len() < RUNS_MAX;
+        match self.runs.last_mut() {
+            Some((_, last)) if *last + 1 == line => *last = line,
+            _ if has_room => self.runs.push((line, line)),
+            _ => self.further_count += 1,
+        }
+    }
+
+    /// `what` completes "it is".
+    pub fn note(&self, what: &str) -> Option<String> {
+        let runs = self
+            .runs
+            .iter()
+            .map(|(first, last)| if first == last { first.to_string() } else { format!("{first} to {last}") });
+        let further = if self.further_count > 0 { format!(" and {} more", self.further_count) } else { String::new() };
+        let (lines, text) = (runs.collect::<Vec<_>>().join(", "), &self.first_text);
+        match self.runs[..] {
+            [] => None,
+            [(first, last)] if first == last => Some(format!("line {first} is left out, because it is {what}: {text}")),
+            _ => Some(format!("lines {lines}{further} are left out, because they are {what}s: {text} …")),
+        }
+    }
+}
+
+/// The start of a text, in quotes and without control characters.
+pub fn excerpt(text: &str) -> String {
+    format!("{:?}", text.trim().chars().take(60).collect::<String>())
 }
 
 impl Record {
@@ -73,6 +126,11 @@ impl Record {
         (0..self.len()).map(|at| self.get(at))
     }
 
+    /// Its filled fields, with spaces between them.
+    pub fn joined(&self) -> String {
+        self.fields().filter(|field| !field.is_empty()).collect::<Vec<_>>().join(" ")
+    }
+
     /// An empty text makes the field NULL.
     pub fn replace(&mut self, at: usize, field: &str) {
         let Some((end, _)) = self.ends.get(at).copied() else { return };
@@ -95,6 +153,17 @@ impl Record {
         let first = self.get(0);
         first.starts_with('#')
             && (self.len() == 1 || first.len() == 1 || !first[1..].bytes().all(|byte| byte.is_ascii_hexdigit()))
+    }
+
+    /// Whether a row says that it sums up those above.
+    pub fn is_total(&self) -> bool {
+        let first = self.fields().find(|field| !field.is_empty()).unwrap_or_default();
+        first.len() < 40
+            && first.starts_with(char::is_alphabetic)
+            && first
+                .to_lowercase()
+                .split([' ', ':'])
+                .any(|word| is_among(word, TOTALS) || first.len() <= 4 && is_among(word, "min max"))
     }
 
     /// An empty line, a ruler, or the fence that chats put around a table.
@@ -181,6 +250,17 @@ impl<R: BufRead> Records<R> {
             }
             any = true;
             at = match (at, byte) {
+                // Web servers escape the quotes in their logs.
+                (At::Quoted, b'"')
+                    if has_spaces
+                        && field.ends_with(b"\\")
+                        && (field.contains(&b'"')
+                            || self.input.fill_buf()?.first().is_some_and(u8::is_ascii_graphic)) =>
+                {
+                    field.pop();
+                    field.push(byte);
+                    At::Quoted
+                }
                 (At::Quoted, b'"') => At::Quote,
                 (At::Quoted, _) => {
                     self.line += u64::from(byte == b'\n');
@@ -203,6 +283,15 @@ impl<R: BufRead> Records<R> {
                     return Ok(Some(record));
                 }
                 (At::Start, b' ' | b'\t') if has_spaces => At::Start,
+                (At::Plain, b' ') if has_spaces && is_open_time(&field) => {
+                    field.push(byte);
+                    At::Plain
+                }
+                // A logger that appends may begin each line with a byte order mark.
+                (At::Plain, 0xbf) if field == b"\xef\xbb" => {
+                    field.clear();
+                    At::Start
+                }
                 (_, byte) if byte == self.separator || has_spaces && byte == b'\t' => {
                     finish(&mut record, &mut field, at)?;
                     At::Start
@@ -239,6 +328,13 @@ impl<R: BufRead> Records<R> {
             }
         }
     }
+}
+
+/// Whether it is the first half of `[14/Mar/2026:10:00:01 +0100]` or `[2026-03-14 10:00]`.
+fn is_open_time(field: &[u8]) -> bool {
+    matches!(field, [b'[', b'0'..=b'9', .., b'0'..=b'9'])
+        && !field.contains(&b' ')
+        && field.iter().filter(|byte| b"/-.".contains(byte)).count() >= 2
 }
 
 fn finish(record: &mut Record, field: &mut Vec<u8>, at: At) -> anyhow::Result<()> {

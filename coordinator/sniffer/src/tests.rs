@@ -82,6 +82,7 @@ fn a_table_is_the_same_however_it_was_saved() {
         format!("{header},-,°C,\n{rows}"),
         format!("TOA5,roof,CR6,3,OS,a.CR6,9,Daily\n{header}TS,,Deg C,mm\n,Smp,Avg,Tot\n{rows}"),
         format!("```csv\n{clean}```\n"),
+        clean.lines().map(|line| format!("\u{feff}\"{}\n", line.replacen(',', "\",", 1))).collect(),
         format!("sep=,\n{clean}"),
     ];
     let wanted = [
@@ -111,6 +112,7 @@ fn an_archive_gives_its_largest_table_and_those_like_it() {
     let (report, found) = read(&archive, "").unwrap();
     assert_eq!(found, ["id bigint|v bigint", "1|20", "id bigint|v bigint", "3|400"]);
     assert!(report.contains("\"about.txt\"; --rows-in"), "{report}");
+    assert!(report.contains("unread: \"map.png\""), "{report}");
     assert_eq!(read(&archive, "--rows-in about.txt").unwrap().1, ["x bigint|y bigint", "1|2"]);
     let described = zipped(&[("a.csv", "x,y\n1,2\n"), ("readme.txt", "These are the readings\nof a station.\n")]);
     assert_eq!(read(&described, "").unwrap().1, ["x bigint|y bigint", "1|2"]);
@@ -156,4 +158,24 @@ fn a_small_workbook_that_expands_to_gigabytes_is_refused() {
         <table:table-cell table:number-columns-repeated="1000" office:value="1"/></table:table-row></table:table>"#;
     let error = read(&zipped(&[("content.xml", content)]), "").unwrap_err();
     assert!(format!("{error:#}").contains("too many cells"), "{error:#}");
+}
+
+#[test]
+fn strings_and_messages_keep_their_line_ends() {
+    assert_eq!(read(b"m s=\"a\nm v=1\" 1773482400\n", "").unwrap().1[1..], ["2026-03-14 10:00:00+00|a\nm v=1"]);
+    let (_, log) = read(b"[2026-03-14 10:00:00,5] it failed\n  at main\n[2026-03-14 10:00:01,5] done", "").unwrap();
+    assert_eq!(log[1..], ["2026-03-14 10:00:00.5+00|it failed\n  at main", "2026-03-14 10:00:01.5+00|done"]);
+}
+
+#[test]
+fn another_script_is_not_read_as_western() {
+    let (report, found) = read(&encoding_rs::WINDOWS_1251.encode("комната,температура\nкухня,1\n").0, "").unwrap();
+    assert_eq!(found[1], "кухня|1");
+    assert!(report.contains("windows-1251 is a guess"), "{report}");
+}
+
+#[test]
+fn a_table_after_a_very_long_preamble_is_not_left_out() {
+    let text = format!("day,n\n{}\nv,w,time\n{}", "2026-03-14,1\n".repeat(1000), "1,2,2026-03-14 10:00\n".repeat(1001));
+    assert!(format!("{:#}", read(text.as_bytes(), "").unwrap_err()).contains("a longer table follows from line 1003"));
 }

@@ -2,14 +2,17 @@
 
 use crate::column::is_missing_time;
 use crate::layout::{Class, Layout, lines_are};
-use crate::names::is_among;
+use crate::names::{has_word, plain_name};
 use crate::options::OddLines;
-use crate::record::{Reader, Record, Records};
+use crate::properties;
+use crate::record::{LeftOut, Reader, Record, Records, SPACES, excerpt};
 use anyhow::bail;
 use std::io::BufRead;
 
-const TOTALS: &str = "total totals subtotal sum average avg mean summe gesamt insgesamt gesamtsumme \
-    mittelwert durchschnitt somme totaal";
+/// A last line with one of these words closes a report.
+const CLOSINGS: &str = "end eof ende fin trailer footer rows records lines count checksum generated exported copyright";
+/// So many lines with values below the table may be another table.
+const TABLE_LINES_MIN: u64 = 3;
 
 pub struct Rows<R> {
     records: Records<R>,
@@ -17,17 +20,28 @@ pub struct Rows<R> {
     odd_lines: Option<OddLines>,
     /// The last line of the previous row.
     previous_line: Option<u64>,
-    /// The first line among the rows that was left out, and how many were.
-    skipped: Option<(u64, u64)>,
-    /// The first and the last line below the rows.
-    below: Option<(u64, u64)>,
+    count: u64,
+    /// Among the rows.
+    skipped: LeftOut,
+    /// The note about the lines below the rows.
+    below: Option<String>,
+    stated_zone: Option<String>,
 }
 
 impl<R: BufRead> Rows<R> {
     pub fn new(input: R, layout: &Layout, odd_lines: Option<OddLines>) -> anyhow::Result<Rows<R>> {
         let mut records = Records::new(input, layout.separator, 1);
         records.skip_to(layout.first_line)?;
-        Ok(Rows { records, layout: layout.clone(), odd_lines, previous_line: None, skipped: None, below: None })
+        Ok(Rows {
+            records,
+            layout: layout.clone(),
+            odd_lines,
+            previous_line: None,
+            count: 0,
+            skipped: LeftOut::default(),
+            below: None,
+            stated_zone: None,
+        })
     }
 
     fn next(&mut self) -> anyhow::Result<Option<Record>> {
@@ -48,9 +62,15 @@ impl<R: BufRead> Rows<R> {
         {
             return Some(format!("has {} fields where there are {width} columns", record.len()));
         }
+        if record.is_comment()
+            && self.layout.number_columns.first() == Some(&0)
+            && Class::of(record.get(0)) == Class::Text
+        {
+            return Some("is a comment".to_owned());
+        }
         let date = record.get(self.layout.anchor?).trim();
         let is_dated = match is_missing_time(date) {
-            true => self.odd_lines != Some(OddLines::Skip) && !is_total(record) && has_values(record),
+            true => self.odd_lines != Some(OddLines::Skip) && !record.is_total() && has_values(record),
             false if record.filled_len() > 1 && self.odd_lines.is_none() && date.starts_with(char::is_numeric) => true,
             false => Class::of(date) == Class::Moment,
         };
@@ -65,8 +85,14 @@ impl<R: BufRead> Rows<R> {
             && self.previous_line.is_none_or(|previous| record.line == previous + 1)
             && !record.get(0).is_empty()
             && !record.is_comment()
-            && !is_total(record)
+            && !record.is_total()
             && self.layout.number_columns.iter().all(|at| Class::of(record.get(*at)) != Class::Text)
+    }
+
+    fn note_zone(&mut self, remark: &Record) {
+        if self.stated_zone.is_none() && (remark.filled_len() <= 2 || self.layout.separator == SPACES) {
+            self.stated_zone = properties::zone(&[remark], &[]);
+        }
     }
 
     /// Passes over the rest, which begins with `record`, unless there are rows in it.
@@ -75,13 +101,23 @@ impl<R: BufRead> Rows<R> {
         let is_dated = |record: &Record| anchor.is_some_and(|at| Class::of(record.get(at)) == Class::Moment);
         let is_apart = self.previous_line.is_some_and(|previous| line > previous + 1);
         let is_text = !has_values(record) && !record.get(0).starts_with(char::is_numeric);
-        let is_set_off = is_apart || is_total(record) || is_text && (anchor.is_some() || record.filled_len() == 1);
+        let is_closing = record.filled_len() < self.layout.fields_min
+            && anchor.is_some()
+            && has_word(&plain_name(&record.joined()), CLOSINGS);
+        let is_set_off =
+            is_apart || is_closing || record.is_total() || is_text && (anchor.is_some() || record.filled_len() == 1);
         let (mut is_end, mut last) = (self.previous_line.is_some() && is_set_off && !is_dated(record), line);
+        let mut rich_count = 0;
+        self.note_zone(record);
         while is_end {
             match self.next() {
                 Ok(Some(later)) => {
+                    if rich_count < TABLE_LINES_MIN {
+                        self.note_zone(&later);
+                    }
+                    rich_count += u64::from(later.fields().filter(|field| Class::of(field).is_value()).count() > 1);
                     let is_row =
-                        self.fault(&later).is_none() && (is_dated(&later) || anchor.is_none() && !is_total(&later));
+                        self.fault(&later).is_none() && (is_dated(&later) || anchor.is_none() && !later.is_total());
                     (is_end, last) = (!is_row && (is_apart || !is_dated(&later)), later.line);
                 }
                 Ok(None) => break,
@@ -96,7 +132,16 @@ impl<R: BufRead> Rows<R> {
                 line - 1
             );
         }
-        self.below = Some((line, last));
+        if rich_count > self.count.max(TABLE_LINES_MIN) && !self.layout.is_given {
+            bail!(
+                "a longer table follows from line {line} on. Say --header-line with the line of its names, or --last-row {} for the {} rows above it",
+                line - 1,
+                self.count
+            );
+        }
+        let hint = if rich_count >= TABLE_LINES_MIN { "; --header-line reads a table among them" } else { "" };
+        self.below =
+            Some(format!("{} left out, below the table: {}{hint}", lines_are(line, last), excerpt(&record.joined())));
         Ok(())
     }
 }
@@ -107,39 +152,28 @@ impl<R: BufRead> Reader for Rows<R> {
             let is_header = self.layout.header.iter().any(|line| line.fields().eq(record.fields()));
             match self.fault(&record) {
                 None if !is_header || self.layout.names.len() == 1 => {
+                    self.count += 1;
                     self.previous_line = Some(record.last_line());
                     return Ok(Some(record));
                 }
                 Some(fault) if !is_header && !record.is_comment() && self.odd_lines != Some(OddLines::Skip) => {
                     self.end_at(&record, &fault)?
                 }
-                _ => self.skipped.get_or_insert((record.line, 0)).1 += 1,
+                _ => self.skipped.add(record.line, &record.joined()),
             }
         }
         Ok(None)
     }
 
+    fn stated_zone(&self) -> Option<String> {
+        self.stated_zone.clone()
+    }
+
     fn notes(&self) -> Vec<String> {
-        let among = self.skipped.map(|(first, count)| match count {
-            1 => format!("line {first} is left out, because it is no row"),
-            _ => format!("line {first} and {} more are left out, because they are no rows", count - 1),
-        });
-        let below = self.below.map(|(first, last)| format!("{} left out, below the table", lines_are(first, last)));
-        among.into_iter().chain(below).collect()
+        self.skipped.note("no row").into_iter().chain(self.below.clone()).collect()
     }
 }
 
 fn has_values(record: &Record) -> bool {
     record.fields().any(|field| Class::of(field).is_value())
-}
-
-/// Whether a row says that it sums up those above.
-pub fn is_total(record: &Record) -> bool {
-    let first = record.fields().find(|field| !field.is_empty()).unwrap_or_default();
-    first.len() < 40
-        && first.starts_with(char::is_alphabetic)
-        && first
-            .to_lowercase()
-            .split([' ', ':'])
-            .any(|word| is_among(word, TOTALS) || first.len() <= 4 && is_among(word, "min max"))
 }

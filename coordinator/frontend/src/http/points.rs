@@ -10,18 +10,13 @@ use crate::quoted;
 use arrow::array::{ArrayRef, RecordBatch};
 use datafusion::common::utils::SingleRowListArrayBuilder;
 use exec::client::incoming;
+pub use lineprotocol::{KEY, NANOS, SERIES, TIME};
 use parking_lot::RwLock;
 use proto::{Clock, Error, Result, SqlState};
 use service::{OutputColumn, PointTarget};
 use types::PgType;
 
 pub const SCHEMA: &str = "public";
-pub const TIME: &str = "time";
-/// All tags or labels as one text: the space column.
-pub const SERIES: &str = "_series";
-/// What `time` is too coarse for.
-pub const NANOS: &str = "_nanos";
-pub const KEY: [&str; 3] = [SERIES, TIME, NANOS];
 
 /// Others may define or write the same at the same time.
 const TRIES_MAX: usize = 8;

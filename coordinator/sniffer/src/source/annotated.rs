@@ -1,10 +1,10 @@
 //! InfluxDB's annotated CSV, both as queries return it and as `influx write` takes it. A file may have several tables, each with
 //! its own annotations and header. They become one table with all their columns.
 
-use super::{InputFile, json_string, write_object};
-use crate::record::{Record, Records};
+use super::{InputFile, json_string, listed, write_object};
+use crate::record::{COLUMNS_MAX, Record, Records};
 use anyhow::{bail, ensure};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// They describe the query, not the rows.
 const BOOKKEEPING: [&str; 5] = ["", "result", "table", "_start", "_stop"];
@@ -26,7 +26,8 @@ struct Table {
 pub(super) fn rows_of(file: &InputFile) -> anyhow::Result<InputFile> {
     let (mut records, mut table) = (Records::new(file.text()?, b',', 1), Table::default());
     let (mut types, mut stated_zone) = (BTreeMap::<String, &'static str>::new(), None);
-    let rows = InputFile::temporary(file.label.clone(), |out| {
+    let mut left_out = BTreeSet::new();
+    let mut rows = InputFile::temporary(file.label.clone(), |out| {
         while let Some(mut record) = records.read()? {
             let (first, line) = (record.get(0).to_owned(), record.line);
             if record.is_blank() {
@@ -73,6 +74,7 @@ pub(super) fn rows_of(file: &InputFile) -> anyhow::Result<InputFile> {
                 let value = [record.get(at), table.defaults.get(at)].into_iter().find(|value| !value.is_empty());
                 let Some(value) = value.filter(|_| !is_bookkeeping && !table.types.get(at).starts_with("ignore"))
                 else {
+                    left_out.extend(value.filter(|_| left_out.len() < COLUMNS_MAX).map(|_| name.to_owned()));
                     continue;
                 };
                 members.push((name.to_owned(), json_string(value)));
@@ -85,6 +87,9 @@ pub(super) fn rows_of(file: &InputFile) -> anyhow::Result<InputFile> {
         }
         Ok(())
     })?;
+    if !left_out.is_empty() {
+        rows.notes.push(format!("left out: the columns {}", listed(&Vec::from_iter(left_out))));
+    }
     Ok(InputFile { kind: Some("InfluxDB's annotated CSV"), types, stated_zone, ..rows })
 }
 

@@ -25,9 +25,10 @@ type Named = (String, InputFile);
 
 pub(super) fn open(file: InputFile, options: &ReadOptions) -> anyhow::Result<Vec<InputFile>> {
     let mut room_bytes = options.unpacked_bytes_max.unwrap_or(u64::MAX);
+    let mut unread = Vec::new();
     let tables = match container(&file.path)? {
-        Some(Container::Archive) => members(&file, options, &mut room_bytes)?,
-        Some(Container::Workbook) => sheets(&file, options.rows_in.as_deref(), &mut room_bytes)?,
+        Some(Container::Archive) => members(&file, options, &mut room_bytes, &mut unread)?,
+        Some(Container::Workbook) => sheets(&file, options.rows_in.as_deref(), &mut room_bytes, &mut unread)?,
         None => return Ok(vec![file.converted(options)?]),
     };
     let size = |table: &InputFile| std::fs::metadata(&table.path).map_or(0, |file| file.len());
@@ -37,9 +38,11 @@ pub(super) fn open(file: InputFile, options: &ReadOptions) -> anyhow::Result<Vec
     let largest = tables.iter().map(|(_, table)| table).max_by_key(|table| (!is_prose(table), size(table)));
     let wanted = columns(largest.context("there are no tables in it")?);
     let (mut taken, others) = tables.into_iter().partition::<Vec<Named>, _>(|(_, table)| columns(table) == wanted);
-    if let Some((_, first)) = taken.first_mut().filter(|_| !others.is_empty()) {
-        let others = listed(&others.into_iter().map(|(name, _)| name).collect::<Vec<_>>());
-        first.notes.push(format!("left out, with other columns: {others}; --rows-in reads one of them"));
+    let others = others.into_iter().map(|(name, _)| name).collect::<Vec<_>>();
+    for (names, why) in [(others, "with other columns"), (unread, "unread")] {
+        if let Some((_, first)) = taken.first_mut().filter(|_| !names.is_empty()) {
+            first.notes.push(format!("left out, {why}: {}; --rows-in reads one of them", listed(&names)));
+        }
     }
     Ok(taken.into_iter().map(|(_, table)| table).collect())
 }
@@ -69,19 +72,28 @@ fn choose(names: &mut Vec<String>, wanted: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn members(file: &InputFile, options: &ReadOptions, room_bytes: &mut u64) -> anyhow::Result<Vec<Named>> {
+fn members(
+    file: &InputFile,
+    options: &ReadOptions,
+    room_bytes: &mut u64,
+    unread: &mut Vec<String>,
+) -> anyhow::Result<Vec<Named>> {
     let mut archive = ZipArchive::new(File::open(&file.path)?)?;
     let all =
         archive.file_names().map(|name| name.map(|name| name.into_owned())).collect::<Result<Vec<String>, _>>()?;
     let mut names =
         all.iter().filter(|name| !name.ends_with('/') && !name.starts_with("__MACOSX/")).cloned().collect::<Vec<_>>();
+    // With a single file, the flag may name a part of that file.
+    let inner =
+        options.rows_in.clone().filter(|wanted| names.len() == 1 && choose(&mut names.clone(), wanted).is_err());
     match &options.rows_in {
+        Some(_) if inner.is_some() => {}
         Some(wanted) => choose(&mut names, wanted)?,
-        None if names.len() > 1 => names.retain(|name| has_table_ending(Path::new(name))),
+        None if names.len() > 1 => unread.extend(names.extract_if(.., |name| !has_table_ending(Path::new(name)))),
         None => {}
     }
     names.sort();
-    let (options, mut tables) = (ReadOptions { rows_in: None, ..options.clone() }, Vec::new());
+    let (options, mut tables) = (ReadOptions { rows_in: inner, ..options.clone() }, Vec::new());
     for (index, name) in all.into_iter().enumerate().filter(|(_, name)| names.binary_search(name).is_ok()) {
         let member = InputFile::temporary(format!("{}, file {name}", file.label), |out| {
             std::io::copy(&mut archive.by_index(index)?, out)?;
@@ -90,7 +102,7 @@ fn members(file: &InputFile, options: &ReadOptions, room_bytes: &mut u64) -> any
         match container(&member.path)? {
             Some(kind) => {
                 ensure!(kind == Container::Workbook, "{name} is another archive; unpack the outer one first");
-                tables.extend(sheets(&member, None, room_bytes)?);
+                tables.extend(sheets(&member, options.rows_in.as_deref(), room_bytes, unread)?);
             }
             None => tables.push((name.clone(), counted(member.converted(&options).context(name)?, room_bytes)?)),
         }
@@ -98,7 +110,12 @@ fn members(file: &InputFile, options: &ReadOptions, room_bytes: &mut u64) -> any
     Ok(tables)
 }
 
-fn sheets(file: &InputFile, wanted: Option<&str>, room_bytes: &mut u64) -> anyhow::Result<Vec<Named>> {
+fn sheets(
+    file: &InputFile,
+    wanted: Option<&str>,
+    room_bytes: &mut u64,
+    unread: &mut Vec<String>,
+) -> anyhow::Result<Vec<Named>> {
     ensure!(
         std::fs::metadata(&file.path)?.len() <= WORKBOOK_BYTES_MAX,
         "the workbook is larger than {} MiB; save it as CSV",
@@ -107,8 +124,10 @@ fn sheets(file: &InputFile, wanted: Option<&str>, room_bytes: &mut u64) -> anyho
     let bytes = std::fs::read(&file.path)?;
     let mut workbook = super::workbook::open(&bytes)?;
     let all = workbook.sheets_metadata().iter().filter(|sheet| sheet.typ == SheetType::WorkSheet);
-    let shown = all.filter(|sheet| wanted.is_some() || sheet.visible == SheetVisible::Visible);
-    let mut names = shown.map(|sheet| sheet.name.clone()).collect::<Vec<_>>();
+    let (shown, hidden) =
+        all.partition::<Vec<_>, _>(|sheet| wanted.is_some() || sheet.visible == SheetVisible::Visible);
+    unread.extend(hidden.iter().map(|sheet| sheet.name.clone()));
+    let mut names = shown.iter().map(|sheet| sheet.name.clone()).collect::<Vec<_>>();
     if let Some(wanted) = wanted {
         choose(&mut names, wanted)?;
     }
@@ -195,9 +214,13 @@ fn field(cell: &Data) -> String {
             if shown.split_once('.').is_some_and(|(_, fraction)| fraction.len() == 3) { shown + "0" } else { shown }
         }
         Data::DateTime(time) if time.is_duration() || time.as_f64() <= 1.0 => {
-            let seconds = (time.as_f64().abs() * 86_400.0).round() as u64;
+            let millis = (time.as_f64().abs() * 86_400_000.0).round() as u64;
+            let (seconds, fraction) = (
+                millis / 1000,
+                if millis.is_multiple_of(1000) { String::new() } else { format!(".{:03}", millis % 1000) },
+            );
             let sign = if time.as_f64() < 0.0 { "-" } else { "" };
-            format!("{sign}{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
+            format!("{sign}{:02}:{:02}:{:02}{fraction}", seconds / 3600, seconds / 60 % 60, seconds % 60)
         }
         Data::DateTime(time) => match time.to_ymd_hms_milli() {
             (year, month, day, 0, 0, 0, 0) => format!("{year:04}-{month:02}-{day:02}"),

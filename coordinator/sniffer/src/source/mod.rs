@@ -1,12 +1,17 @@
 //! The tables in a file. What cannot be read row by row is first written to a temporary file that can: the members of an archive
-//! and the sheets of a workbook (`containers`), the rows inside a JSON document (`document`), and InfluxDB's CSV (`annotated`).
+//! and the sheets of a workbook (`containers`), the rows inside a JSON document (`document`), InfluxDB's CSV (`annotated`)
+//! and line protocol (`points`), and the entries of a `log`. So is a pipe, because a file is read several times.
 
 mod annotated;
 mod containers;
 mod document;
+mod log;
+mod points;
+mod shape;
 mod workbook;
 
 use crate::encoding::{self, Contents};
+use crate::names::listed;
 use crate::objects;
 use crate::options::ReadOptions;
 use anyhow::{Context, ensure};
@@ -19,7 +24,7 @@ use tempfile::{NamedTempFile, TempPath};
 /// Of a file that tell how it is laid out.
 const SAMPLE_BYTES: u64 = 512 << 10;
 /// Of the files of a folder or an archive.
-const ENDINGS: &str = "csv tsv tab txt psv dat json jsonl ndjson parquet pq gz zst zip xlsx xlsm xlsb xls ods";
+const ENDINGS: &str = "csv tsv tab txt psv dat json jsonl ndjson lp parquet pq gz zst zip xlsx xlsm xlsb xls ods";
 
 #[derive(Debug, Clone)]
 pub struct InputFile {
@@ -42,10 +47,29 @@ pub fn has_table_ending(path: &Path) -> bool {
 }
 
 impl InputFile {
+    /// The path `-` is standard input.
+    ///
     /// # Errors
     /// If the file cannot be read, or `--rows-in` names nothing in it.
     pub fn all_in(path: &Path, label: &str, options: &ReadOptions) -> anyhow::Result<Vec<InputFile>> {
-        InputFile::at(path, label.to_owned()).and_then(|file| containers::open(file, options)).context(label.to_owned())
+        let label = if label == "-" { "standard input" } else { label };
+        InputFile::opened(path, label.to_owned())
+            .and_then(|file| containers::open(file, options))
+            .context(label.to_owned())
+    }
+
+    fn opened(path: &Path, label: String) -> anyhow::Result<InputFile> {
+        let mut pipe: Box<dyn Read> = match path.to_str() {
+            Some("-" | "/dev/stdin") => Box::new(std::io::stdin()),
+            _ if std::fs::metadata(path)?.is_file() => return InputFile::at(path, label),
+            _ => Box::new(std::fs::File::open(path)?),
+        };
+        InputFile::temporary(label, |out| Ok(std::io::copy(&mut pipe, out).map(drop)?))
+    }
+
+    /// Whether `--time-format` was applied when it was converted.
+    pub(crate) fn has_converted_times(&self) -> bool {
+        self.kind == Some(points::KIND)
     }
 
     fn at(path: &Path, label: String) -> anyhow::Result<InputFile> {
@@ -83,16 +107,34 @@ impl InputFile {
             .iter()
             .any(|mark| sample.trim_start().starts_with(mark));
         ensure!(
-            !is_markup && (controls * 100 <= sample.len() || options.separator.is_some()),
-            "it is not delimited text, JSON, Parquet, a workbook or a zip archive"
+            sample.get(257..263).is_none_or(|mark| !mark.starts_with("ustar") || !sample.contains('\0')),
+            "it is a tar archive; unpack it first"
         );
-        if annotated::begins(&sample) {
-            annotated::rows_of(&self)
-        } else if objects::begins(&sample) {
-            Ok(document::rows_of(&self, options.rows_in.as_deref())?.unwrap_or(self))
+        ensure!(
+            !is_markup && (controls * 100 <= sample.len() || options.separator.is_some()),
+            "it is not delimited text, JSON, line protocol, Parquet, a workbook or a zip archive"
+        );
+        let is_guess = options.encoding.is_none() && self.contents.encoding.output_encoding() != encoding_rs::UTF_8;
+        let guess = is_guess.then(|| format!("{} is a guess; --encoding names another", self.contents.encoding.name()));
+        let is_delimited = options.separator.is_some() || options.header_line.is_some();
+        // A table whose columns have no names was made from the words of such lines.
+        let may_be_log =
+            !is_delimited && options.first_row.or(options.last_row).is_none() && options.existing("column_3").is_none();
+        let mut file = if annotated::begins(&sample) {
+            annotated::rows_of(&self)?
+        } else if objects::begins(document::unwrapped(&sample)) {
+            document::rows_of(self, options)?
+        } else if !is_delimited && points::begins(&sample) {
+            points::rows_of(&self, options)?
+        } else if may_be_log && log::has_pairs(&sample) {
+            log::rows_of_pairs(&self, options)?
+        } else if may_be_log && log::begins(&sample) {
+            log::rows_of(&self)?
         } else {
-            Ok(self)
-        }
+            self
+        };
+        file.notes.extend(guess);
+        Ok(file)
     }
 
     pub fn text(&self) -> anyhow::Result<Box<dyn BufRead + Send>> {
@@ -122,10 +164,4 @@ fn write_object(out: &mut dyn Write, members: &[(String, String)]) -> anyhow::Re
 
 fn json_string(text: &str) -> String {
     serde_json::Value::from(text).to_string()
-}
-
-/// The first of many names.
-fn listed(names: &[String]) -> String {
-    let shown = names.iter().take(8).map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", ");
-    if names.len() > 8 { format!("{shown} and {} more", names.len() - 8) } else { shown }
 }

@@ -2,13 +2,31 @@
 
 use super::form::{Form, UNIX_UNITS, by_pattern};
 use super::moment::{self, DAY_US, Moment, ORDERS, Offset, Order};
-use crate::names::{Timeliness, has_word, is_made_up, timeliness};
+use crate::names::{Timeliness, has_word, is_counter, is_made_up, timeliness};
 use anyhow::bail;
 use std::ops::Range;
 
 /// Times that could be numbers or codes, by their length.
 const PATTERNS: [(usize, &str); 6] =
     [(7, "%Y-%m"), (8, "%Y%m%d"), (10, "%Y%m%d%H"), (12, "%Y%m%d%H%M"), (13, "%Y%m%d%H:%M"), (14, "%Y%m%d%H%M%S")];
+/// Months and quarters. A space in a pattern may be missing in the value.
+const PERIOD_PATTERNS: [&str; 13] = [
+    "%Y/%m",
+    "%m/%Y",
+    "%m-%Y",
+    "%Y M%m",
+    "%Y-M%m",
+    "%Y %b",
+    "%Y-%b",
+    "%b %Y",
+    "%b-%Y",
+    "%Y Q%q",
+    "%Y-Q%q",
+    "Q%q %Y",
+    "%Y年%m月",
+];
+/// 2008 to 2036: counts in this range that ascend in the first column are times, whatever their name is.
+const RECENT_SECONDS: Range<f64> = 1_200_000_000.0..2_100_000_000.0;
 /// On its own, `04:00-05:00` is an interval. Among other values with offsets, it has one too.
 const WITH_OFFSET: &str = "%Y-%m-%d %H:%M%z";
 /// 1990 to 2040, and 1973 to 2100, in seconds since 1970.
@@ -43,6 +61,10 @@ pub struct TimeProfile {
     pub first: String,
     written: [Reading; 3],
     patterned: Reading,
+    /// The one of `PERIOD_PATTERNS` that fits all values.
+    period_pattern: Option<&'static str>,
+    /// The most digits after a third colon.
+    colon_digits_max: usize,
     /// The values as whole numbers.
     counted: Reading,
     /// The values that fit a pattern with a year of two digits.
@@ -90,6 +112,7 @@ pub struct Surroundings<'a> {
     /// That of another column, which leaves no doubt.
     pub usual_order: Option<Order>,
     pub has_other_times: bool,
+    pub is_first: bool,
     /// A flag or the table says that it holds times.
     pub is_declared: bool,
 }
@@ -117,6 +140,15 @@ impl TimeProfile {
     pub fn note(&mut self, field: &str) -> bool {
         if self.count == 0 {
             self.first = field.chars().take(100).collect();
+            self.period_pattern = PERIOD_PATTERNS.into_iter().find(|pattern| by_pattern(field, pattern).is_some());
+        }
+        self.period_pattern = self.period_pattern.filter(|pattern| by_pattern(field, pattern).is_some());
+        if let Some(clock) = field
+            .rsplit([' ', 'T', '-'])
+            .next()
+            .filter(|clock| clock.len() < field.len() && moment::digits(clock).0.len() <= 2 && !clock.contains('+'))
+        {
+            self.colon_digits_max = self.colon_digits_max.max(clock.split(':').nth(3).map_or(0, str::len));
         }
         if self.patterned.valid == self.count && field.len() == self.first.len() && ("1700".."2101").contains(&field) {
             let moment = self.pattern().and_then(|pattern| by_pattern(field, pattern));
@@ -133,7 +165,7 @@ impl TimeProfile {
             self.interval_count += u64::from(field.split(' ').nth(1).and_then(moment::start_of_interval).is_some());
         }
         self.periods.note(field);
-        let whole = field.parse::<i64>().ok().filter(|whole| *whole > 0);
+        let whole = moment::digits(field).0.parse::<i64>().ok().filter(|whole| *whole > 0);
         self.counted.note(whole.map(|local_us| Moment { local_us, has_time: true, offset: Offset::Missing }));
         self.count += 1;
         let mut is_time = false;
@@ -181,6 +213,13 @@ impl TimeProfile {
 
     /// The form of times that are written out, and whether they have clocks.
     pub fn written_form(&self, around: Surroundings<'_>) -> anyhow::Result<(Form, bool)> {
+        if (1..3).contains(&self.colon_digits_max) {
+            bail!(
+                "what is the last part of {:?}? If it is a fraction, say --time-format with a pattern that ends in %S:%f, or else --text {}",
+                self.first,
+                around.name
+            );
+        }
         let Periods { count, has_long, has_overnight, is_certain, has_varied_ends, .. } = self.periods;
         // Beside values such as `08:00+01:00`, all have offsets.
         let are_periods = has_long && is_certain && (count == self.count || self.offset_count < self.count);
@@ -214,11 +253,12 @@ impl TimeProfile {
                 && all.iter().all(|(other, reading)| *other == order || own.travel_us < reading.travel_us / 5)
         });
         prefer(&|order, _, _| order != Order::Mdy || !self.has_dotted_dates());
-        // A year of two digits rarely comes first, unless there are dashes.
-        let has_dashes = moment::digits(&self.first).1.starts_with('-');
+        // A year of two digits comes first if the rows are closest in that order. Dates with dots need more than a tie.
         prefer(&|order, own, all| {
             order != Order::Ymd
-                || all[1..].iter().all(|(_, other)| own.travel_us < other.travel_us.saturating_add(has_dashes.into()))
+                || all[1..]
+                    .iter()
+                    .all(|(_, other)| own.travel_us < other.travel_us.saturating_add((!self.has_dotted_dates()).into()))
         });
         prefer(&|_, own, _| own.is_sorted());
         if fitting[0].0 != Order::Ymd && around.given_order.is_some_and(|given| given != fitting[0].0) {
@@ -241,10 +281,18 @@ impl TimeProfile {
     ) -> anyhow::Result<Option<(Form, bool)>> {
         let Surroundings { name, has_other_times, is_declared, .. } = around;
         let said = if is_declared { Timeliness::Certain } else { timeliness(name) };
-        let is_second_time =
-            said > Timeliness::None && has_word(name, "time ts zeit") && (digits_max > 13 || !has_word(name, "us ns"));
+        let is_second_time = said > Timeliness::None
+            && (has_word(name, "time ts zeit") || name.contains("time") && digits_max >= 13)
+            && (digits_max > 13 || !has_word(name, "us ns"));
         if has_other_times && said < Timeliness::Certain && !is_second_time {
             return Ok(None);
+        }
+        if let Some(pattern) = self.period_pattern.filter(|_| {
+            said > Timeliness::None
+                || around.is_first && !is_counter(name) && !has_word(name, "season")
+                || has_word(name, "quarter")
+        }) {
+            return Ok(Some((Form::Pattern(pattern.to_owned()), false)));
         }
         let lies_in = |range: &Range<f64>, scale: f64| {
             bounds.is_some_and(|(min, max)| range.contains(&(min / scale)) && range.contains(&(max / scale)))
@@ -272,7 +320,14 @@ impl TimeProfile {
             return Ok(Some((Form::Pattern(pattern.to_owned()), self.patterned.has_time)));
         }
         if said == Timeliness::None && name != "column_1" {
-            return Ok(None);
+            // Several series may follow each other.
+            let Reading { rises, falls, .. } = self.counted;
+            let is_series = 4 * rises.min(falls) <= rises.max(falls) && rises + falls >= 2 && !is_counter(name);
+            return match unit_in(&RECENT_SECONDS).filter(|_| is_series) {
+                Some(unit) if around.is_first || is_made_up(name) => Ok(Some((Form::Unix(unit), true))),
+                Some(unit) => ask(UNIX_UNITS[unit].0),
+                None => Ok(None),
+            };
         }
         if let Some(pattern) = self.short_pattern().filter(|_| self.short_count == self.count) {
             return ask(&format!("{pattern} or {}", if self.first.len() == 6 { "%Y%m" } else { "unix" }));

@@ -10,7 +10,7 @@ const DAYS: std::ops::Range<i64> = -719_162..2_932_897;
 /// Each is a thousandth of the one before: its name for `--time-format`, and for people.
 pub const UNIX_UNITS: [(&str, &str); 4] =
     [("unix", "seconds"), ("unix-ms", "milliseconds"), ("unix-us", "microseconds"), ("unix-ns", "nanoseconds")];
-const FIELDS: &str = "YymdejHIMSfpbBaAzZ";
+const FIELDS: &str = "YyqmdejHIMSfpbBaAzZ";
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Form {
@@ -39,7 +39,7 @@ impl Form {
         let are_known = pattern.split('%').skip(1).all(|rest| rest.starts_with(|field: char| FIELDS.contains(field)));
         ensure!(
             are_known && pattern.to_lowercase().contains("%y"),
-            "it takes unix, unix-ms, unix-us, unix-ns, spreadsheet, or a pattern with %Y or %y and any of %m %b %d %j %a %H %I %p %M %S %f %z"
+            "it takes unix, unix-ms, unix-us, unix-ns, spreadsheet, or a pattern with %Y or %y and any of %q %m %b %d %j %a %H %I %p %M %S %f %z"
         );
         Ok(Form::Pattern(pattern))
     }
@@ -114,6 +114,7 @@ pub fn by_pattern(text: &str, pattern: &str) -> Option<Moment> {
             'Y' if part.len() < 4 => return None,
             'Y' | 'y' => year = moment::year(part)?,
             'm' => month = part.parse::<u32>().ok()?,
+            'q' => month = (3 * part.parse::<u32>().ok()?).checked_sub(2)?,
             'b' | 'B' => month = moment::month_named(part)?,
             'd' | 'e' => day = part.parse::<u32>().ok()?,
             'j' => day_of_year = part.parse::<i64>().ok()?,

@@ -54,7 +54,7 @@ const MONTHS: [&str; 12] = [
 const BEFORE_NOON: [&str; 6] = ["am", "a.m.", "a. m.", "a", "vorm.", "dop."];
 const AFTER_NOON: [&str; 6] = ["pm", "p.m.", "p. m.", "p", "nachm.", "odp."];
 const FILLERS: &str = "mon tue tues wed thu thur thurs fri sat sun monday tuesday wednesday thursday friday saturday sunday \
-    mo di mi do fr sa so montag dienstag mittwoch donnerstag freitag samstag sonntag at of um de du";
+    mo di mi do fr sa so montag dienstag mittwoch donnerstag freitag samstag sonntag at @ of um de du";
 
 impl Moment {
     pub fn date_text(&self) -> String {
@@ -88,7 +88,19 @@ pub fn parse(text: &str, order: Order) -> Option<Moment> {
     if !(6..=96).contains(&text.len()) || !text.contains(char::is_numeric) || text.parse::<f64>().is_ok() {
         return None;
     }
-    let mut text = simplified(text);
+    // .NET writes milliseconds since 1970 as `/Date(1773482400000+0100)/`. They are in UTC, whatever the offset is.
+    if let Some(inner) = text.strip_prefix("/Date(").and_then(|rest| rest.strip_suffix(")/")) {
+        let millis =
+            inner[..inner.rfind(['+', '-']).filter(|at| *at > 0).unwrap_or(inner.len())].parse::<i64>().ok()?;
+        return (millis.unsigned_abs() < 1 << 45).then(|| Moment {
+            local_us: millis * 1000,
+            has_time: true,
+            offset: Offset::Seconds(0),
+        });
+    }
+    let inner =
+        [('[', ']'), ('\'', '\'')].into_iter().find_map(|(open, close)| text.strip_prefix(open)?.strip_suffix(close));
+    let mut text = simplified(inner.unwrap_or(text));
     if !text.is_ascii() {
         text = text.replace(['年', '月'], "-").replace('日', " ");
     }
@@ -126,7 +138,11 @@ fn point(text: &str, order: Order) -> Option<Moment> {
         return clock(start, day_us);
     }
     // `2026-01-15-0930` is rather the number of an invoice.
-    clock(time, day_us).filter(|_| time.contains([':', '-']) || !rest.starts_with(['-', '.', ',', ';']))
+    clock(time, day_us).filter(|_| {
+        time.contains([':', '-'])
+            || time.matches('.').count() > 1 && rest.starts_with('-')
+            || !rest.starts_with(['-', '.', ',', ';'])
+    })
 }
 
 /// Of two clocks that are at most an hour apart, as in `10:00-10:15`.
@@ -211,6 +227,12 @@ fn date_with_name(text: &str) -> Option<(i64, &str)> {
             ("", _) if is_among(&word.to_lowercase(), FILLERS) => {}
             ("", _) if month.is_none() => month = Some(month_named(word)?),
             (number, "" | "st" | "nd" | "rd" | "th" | "T") => numbers.push(number),
+            // As in `14MAR2026`.
+            (day, rest) if !day.is_empty() && month.is_none() => {
+                let (name, years) = rest.split_at_checked(3)?;
+                month = Some(month_named(name)?);
+                numbers.extend([day, years]);
+            }
             _ => return None,
         }
     }
@@ -233,6 +255,11 @@ pub fn fraction_us(digits: &str) -> Option<i64> {
 pub fn clock_us(hour: i64, minute: i64, second: i64) -> Option<i64> {
     let exists = hour < 24 && minute < 60 && second <= 60 || (hour, minute, second) == (24, 0, 0);
     exists.then_some(((hour * 60 + minute) * 60 + second) * SECOND_US)
+}
+
+/// Microseconds since midnight, of a clock that is written with a colon.
+pub fn time_of_day(text: &str) -> Option<i64> {
+    clock(text, 0).filter(|_| text.contains(':')).map(|time| time.local_us)
 }
 
 /// A time of the day that starts at `day_us`, with its zone if it has one.
@@ -261,6 +288,10 @@ pub fn clock(text: &str, day_us: i64) -> Option<Moment> {
         && let Some((fraction, later)) = rest.strip_prefix(['.', ',']).map(digits)
     {
         (micros, rest) = (fraction_us(fraction)?, later);
+    } else if parts.len() == 3
+        && let Some((millis, later)) = rest.strip_prefix(':').map(digits).filter(|(millis, _)| !millis.is_empty())
+    {
+        (micros, rest) = (fraction_us(&format!("{millis:0>3}"))?, later);
     }
     let number = |at: usize| parts.get(at).and_then(|part| part.parse::<i64>().ok()).unwrap_or(0);
     let (mut hour, mut rest) = (number(0), rest.trim());
@@ -304,7 +335,7 @@ pub fn offset(text: &str, local_us: i64) -> Option<Offset> {
 
 /// `Z`, `UTC`, `+01`, `-0530` or `GMT+2`. Plus is east of Greenwich.
 pub fn offset_seconds(text: &str) -> Option<i32> {
-    if ["z", "utc", "gmt"].iter().any(|name| text.eq_ignore_ascii_case(name)) {
+    if ["z", "utc", "utcz", "gmt"].iter().any(|name| text.eq_ignore_ascii_case(name)) {
         return Some(0);
     }
     let text = text.strip_prefix("UTC").or(text.strip_prefix("GMT")).unwrap_or(text).trim_start();

@@ -3,8 +3,10 @@
 use super::detection::LIKELY_DAYS;
 use super::form::{Form, by_pattern};
 use super::moment::{self, DAY_US, Offset};
+use super::zone::ABBREVIATIONS;
 use crate::names::{
-    HOURS, Timeliness, are_date_and_clock, has_word, is_among, is_made_up, is_only_about_time, timeliness,
+    HOURS, Timeliness, are_date_and_clock, has_word, is_among, is_bookkeeping, is_counter, is_made_up,
+    is_only_about_time, timeliness,
 };
 use crate::options::ReadOptions;
 use crate::record::Record;
@@ -16,7 +18,6 @@ const MONTHS: &str = "month mo mon mm m monat mois mes mese maand kk";
 const DAYS: &str = "day dy dd d tag jour día dia giorno dag pv";
 const DAYS_OF_YEAR: &str = "doy day_of_year dayofyear jday yday";
 const MINUTES: &str = "minute min mn mi mm mm_2 minuto";
-const ZONES: &str = "tz tz_cd timezone time_zone zeitzone aikavyöhyke utc_offset";
 
 /// What a column adds to the text of a time.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -133,7 +134,7 @@ impl Sample<'_> {
     fn detect(&self) -> Vec<Combination> {
         let (places, mut found) = (0..self.names.len(), Vec::<Combination>::new());
         let is_time = |at: usize| !self.is_date(at) && self.mostly(at, |field| moment::in_any_order(field).is_some());
-        let whole = places.clone().find(|at| is_time(*at));
+        let whole = places.clone().find(|at| is_time(*at) && !is_bookkeeping(&self.names[*at]));
         let dates = places.clone().filter(|at| self.is_date(*at)).collect::<Vec<_>>();
         for (number, date) in dates.iter().enumerate() {
             // `start_date, end_date, start_time, end_time` are paired in their order.
@@ -146,30 +147,9 @@ impl Sample<'_> {
             }
         }
         if found.is_empty() && dates.iter().all(|at| self.is_serial(*at)) && whole.is_none() {
-            found.extend(self.calendar());
+            found.extend(self.calendar().or_else(|| self.unnamed_calendar()));
         }
-        let is_zone = |field: &str| moment::offset(field, 0).is_some();
-        if let Some(zone) = self.named(ZONES, 0).filter(|at| self.mostly(*at, is_zone)) {
-            let is_local = |field: &str| moment::in_any_order(field).is_some_and(|time| time.offset == Offset::Missing);
-            let whole =
-                whole.or(dates.first().copied().filter(|_| found.is_empty())).filter(|at| self.mostly(*at, is_local));
-            // Beside `created_at` or `last_login`, the zone is a user's setting.
-            let whole = whole
-                .filter(|at| is_only_about_time(&self.names[*at]) && !has_word(&self.names[*at], "created updated"));
-            found.extend(
-                whole.map(|at| Combination { name: self.names[at].clone(), parts: vec![(at, Part::After(""))] }),
-            );
-            for own in &mut found {
-                let is_utc = own.places().any(|at| has_word(&self.names[at], "utc gmt"));
-                if !is_utc
-                    && moment::in_any_order(&own.text(&self.rows[0]))
-                        .is_some_and(|time| time.has_time && time.offset == Offset::Missing)
-                {
-                    own.parts.push((zone, Part::After(" ")));
-                }
-            }
-        }
-        found.retain(|own| own.parts.len() > 1);
+
         for at in 1..found.len() {
             if found[..at].iter().any(|earlier| earlier.name == found[at].name) {
                 found[at].name = self.names[found[at].place()].clone();
@@ -189,7 +169,10 @@ impl Sample<'_> {
         let year = self.named(YEARS, 0).filter(|at| self.mostly(*at, |field| moment::year(field).is_some()))?;
         let mut parts = vec![(year, Part::Year)];
         let number = |list: &str, max: u32| self.named(list, 0).filter(|at| self.counts_to(*at, max));
-        match (number(MONTHS, 12), number(DAYS, 31), number(DAYS_OF_YEAR, 366)) {
+        let month = number(MONTHS, 12).or_else(|| {
+            self.named(MONTHS, 0).filter(|at| self.mostly(*at, |field| moment::month_named(field).is_some()))
+        });
+        match (month, number(DAYS, 31), number(DAYS_OF_YEAR, 366)) {
             (Some(month), Some(day), _) => parts.extend([(month, Part::After("-")), (day, Part::After("-"))]),
             (_, _, Some(day)) => parts.push((day, Part::DayOfYear)),
             (Some(month), ..) if year == 0 => {
@@ -200,6 +183,53 @@ impl Sample<'_> {
         let next = parts.iter().map(|(at, _)| at + 1).max()?;
         parts.extend((next..self.names.len().min(next + 2)).find_map(|at| self.clock(at)).into_iter().flatten());
         Some(self.combined(parts))
+    }
+
+    /// Without a header, the values must show it: a year, a month, a day, and as many finer parts as make the rows ascend.
+    fn unnamed_calendar(&self) -> Option<Combination> {
+        let is_year =
+            |field: &str| field.len() == 4 && ("1700".."2101").contains(&field) && moment::year(field).is_some();
+        let year = (0..self.names.len().min(3)).find(|at| is_made_up(&self.names[*at]) && self.mostly(*at, is_year))?;
+        let date = |month: usize| vec![(year, Part::Year), (month, Part::After("-")), (month + 1, Part::After("-"))];
+        let times = |parts: &[(usize, Part)]| {
+            let own = Combination { name: String::new(), parts: parts.to_vec() };
+            self.rows.iter().map(|row| Some(moment::in_any_order(&own.text(row))?.local_us)).collect::<Option<Vec<_>>>()
+        };
+        // The day of the year may stand before the month.
+        let by_day = times(&[(year, Part::Year), (year + 1, Part::DayOfYear)]);
+        let month = if by_day.is_some() && by_day == times(&date(year + 2)) { year + 2 } else { year + 1 };
+        let all =
+            [date(month), (month + 2..).zip([Part::Digits(2), Part::After(":"), Part::After(":")]).collect()].concat();
+        let steps = |count: usize| {
+            times(&all[..count]).map(|times| times.windows(2).map(|pair| pair[1] - pair[0]).collect::<Vec<_>>())
+        };
+        let is_regular = |steps: Vec<i64>| {
+            steps.len() > 1
+                && (1..=DAY_US).contains(&steps[0])
+                && 10 * steps.iter().filter(|step| **step == steps[0]).count() >= 9 * steps.len()
+        };
+        let count = (3..=all.len().min(self.names.len() + 1 - month.min(self.names.len())))
+            .find(|count| steps(*count).is_some_and(is_regular))?;
+        Some(self.combined(all[..count].to_vec()))
+    }
+
+    /// Whether a column has times of day that advance in equal steps, whatever its name is. Sunrises do that too, but from date to date.
+    fn ticks(&self, at: usize) -> bool {
+        let is_written = self.rows.first().is_some_and(|row| {
+            row.get(at).contains(':') || has_word(&self.names[at], "hh hhmm") && row.get(at).len() == 4
+        });
+        let clocks = self
+            .rows
+            .iter()
+            .take(4)
+            .map_while(|row| moment::clock(row.get(at), 0).filter(|_| is_written).map(|time| time.local_us))
+            .collect::<Vec<_>>();
+        let [a, b, c, d] = clocks[..] else { return false };
+        a != b
+            && b - a == c - b
+            && b - a == d - c
+            && (at.saturating_sub(2)..at)
+                .any(|date| self.is_date(date) && self.rows[0].get(date) == self.rows[3].get(date))
     }
 
     fn given(&self, places: &[usize], has_format: bool) -> anyhow::Result<Combination> {
@@ -229,7 +259,7 @@ impl Sample<'_> {
         let name = &self.names[at];
         let is_paired = self.names[at.saturating_sub(2)..at].iter().any(|date| are_date_and_clock(date, name));
         if !is_only_about_time(name) && !is_made_up(name) && !is_paired {
-            return None;
+            return (!is_counter(name) && self.ticks(at)).then(|| vec![(at, Part::After(" "))]);
         }
         let is_clock = |field: &str| {
             let is_number = field.replace(',', ".").parse::<f64>().is_ok();
@@ -238,7 +268,19 @@ impl Sample<'_> {
                 && moment::in_any_order(&format!("2000-01-01 {field}")).is_some_and(|time| time.has_time)
         };
         if self.mostly(at, is_clock) && !self.is_date(at) {
-            return Some(vec![(at, Part::After(" "))]);
+            // Spaces also separate a clock from its `PM` and its zone.
+            let is_zone = |field: &str| {
+                is_among(field, "UTC GMT")
+                    || is_among(field, ABBREVIATIONS)
+                    || field.len() >= 5 && field[1..].starts_with('0') && moment::offset_seconds(field).is_some()
+            };
+            let ends = (at + 1..self.names.len()).take_while(|next| {
+                self.mostly(*next, |field| {
+                    is_among(field, "AM PM am pm") && !self.rows[0].get(at).ends_with(['M', 'm'])
+                        || is_made_up(&self.names[*next]) && field.is_ascii() && is_zone(field)
+                })
+            });
+            return Some([at].into_iter().chain(ends).map(|at| (at, Part::After(" "))).collect());
         }
         if at > 0
             && self.is_serial(at - 1)

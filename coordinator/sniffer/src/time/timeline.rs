@@ -70,6 +70,10 @@ impl Timeline {
         })
     }
 
+    pub fn has_assumed_zone(&self) -> bool {
+        self.zone.as_ref().is_some_and(Zone::is_assumed)
+    }
+
     /// Lines for the report.
     pub fn described(&self) -> Vec<String> {
         let mut lines = Vec::new();
@@ -176,7 +180,9 @@ impl<'a> Survey<'a> {
         self.advance(None)?;
         self.end_run(None)?;
         if self.has_offsets && self.timeline.zone.is_some() && self.options.time_zone.is_none() {
-            bail!("only some of its times have an offset. Say --time-zone for the others");
+            bail!(
+                "only some of its times have an offset. Say --time-zone for the others, and also --zone-column if a column has the offsets"
+            );
         }
         self.timeline.before_change.sort_by_key(|rows| rows.start);
         Ok(self.timeline)

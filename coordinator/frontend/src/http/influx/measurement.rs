@@ -1,14 +1,14 @@
 //! The lines of one measurement on their way into columns. A column's type is the table's, or that of its first value.
 
 use super::Rejected;
-use crate::http::points::{KEY, NANOS, Points, SERIES, TIME};
+use crate::http::points::{NANOS, Points, SERIES, TIME};
 use crate::http::series_limit::{PointKey, Refusal};
 use arrow::array::{
     ArrayRef, BooleanArray, Decimal128Array, Float64Array, Int16Array, Int64Array, StringArray,
     TimestampMicrosecondArray,
 };
-use foldhash::{HashMap, HashMapExt, HashSet};
-use lineprotocol::{KEYS_MAX, Line, NAME_BYTES_MAX, Result, Value};
+use foldhash::{HashMap, HashMapExt};
+use lineprotocol::{KEYS_MAX, Line, Result, Value};
 use proto::metrics::METRICS;
 use service::OutputColumn;
 use std::borrow::Cow;
@@ -45,22 +45,14 @@ impl<'a> Measurement<'a> {
     /// # Errors
     /// For names that cannot be columns.
     pub fn add(&mut self, line: &mut Line<'a>) -> Result<usize> {
-        if line.tags.iter().any(|(name, _)| KEY.contains(&&**name)) {
-            return Err("time, _series and _nanos cannot be tags");
-        }
-        rename_fields(line)?;
+        line.name_columns()?;
         let names = line.tags.iter().map(|(name, _)| name).chain(line.fields.iter().map(|(name, _)| name));
         let room = KEYS_MAX - self.columns.len();
         if names.clone().count() > room && names.filter(|name| !self.positions.contains_key(*name)).count() > room {
             return Err("the measurement has too many tags and fields");
         }
         let start = self.series.len();
-        for (name, value) in &line.tags {
-            self.series.extend((self.series.len() > start).then_some(','));
-            push_escaped(&mut self.series, name);
-            self.series.push('=');
-            push_escaped(&mut self.series, value);
-        }
+        line.push_series(&mut self.series);
         // Mostly the columns come as in the first line.
         let mut at = 0;
         for (name, value) in
@@ -180,25 +172,6 @@ impl Column<'_> {
     }
 }
 
-/// Gives a suffix to each field whose name belongs to a tag of its line or to a column of the key.
-fn rename_fields(line: &mut Line<'_>) -> Result<()> {
-    let Line { tags, fields, .. } = line;
-    let is_tag = |name: &str| tags.binary_search_by(|(tag, _)| str::cmp(tag, name)).is_ok();
-    let is_taken = |name: &str| KEY.contains(&name) || is_tag(name);
-    if !fields.iter().any(|(name, _)| is_taken(name)) {
-        return Ok(());
-    }
-    let sent = fields.iter().map(|(name, _)| name.to_string()).collect::<HashSet<_>>();
-    for (name, _) in fields.iter_mut().filter(|(name, _)| is_taken(name)) {
-        let renamed = format!("{name}_field");
-        if renamed.len() > NAME_BYTES_MAX || is_tag(&renamed) || sent.contains(&renamed) {
-            return Err("a field needs the suffix _field, and that name is taken or too long");
-        }
-        *name = Cow::Owned(renamed);
-    }
-    Ok(())
-}
-
 fn type_of(value: &Value<'_>) -> PgType {
     match value {
         Value::Float(_) => PgType::Float8,
@@ -220,14 +193,4 @@ fn is_of(value: &Value<'_>, ty: &PgType) -> bool {
         PgType::Bool => matches!(value, Value::Boolean(_)),
         _ => matches!(value, Value::Text(_)),
     }
-}
-
-/// So that different tags never give the same series. Stored rows depend on this form.
-fn push_escaped(series: &mut String, text: &str) {
-    let mut from = 0;
-    for at in memchr::memchr3_iter(b',', b'=', b'\\', text.as_bytes()) {
-        series.extend([&text[from..at], "\\"]);
-        from = at;
-    }
-    series.push_str(&text[from..]);
 }

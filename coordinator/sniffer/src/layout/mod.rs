@@ -2,19 +2,20 @@
 //!
 //! The rows are found first, because they look alike. The header is the line just above them that looks most like names.
 
+mod header;
+mod split;
+
 use crate::column::is_missing;
-use crate::names::{Timeliness, is_among, plain_name, timeliness};
+use crate::names::{Timeliness, has_word, is_bookkeeping, is_only_about_time, plain_name, timeliness};
 use crate::number::{self, Decimal, is_unit};
 use crate::options::ReadOptions;
-use crate::record::{COLUMNS_MAX, Record, Records, SPACES};
-use crate::time::{moment, stated_zone};
+use crate::properties;
+use crate::record::{COLUMNS_MAX, Record, SPACES, excerpt};
+use crate::time::moment;
 use anyhow::{Context, bail};
+use split::{Line, Split, may_be_row};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
-
-const SEPARATORS: [u8; 4] = *b"|\t;,";
-/// Records that tell how a file is laid out.
-const SAMPLE_RECORDS: usize = 1000;
+use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Default)]
 pub struct Layout {
@@ -36,6 +37,10 @@ pub struct Layout {
     pub anchor: Option<usize>,
     pub number_columns: Vec<usize>,
     pub stated_zone: Option<String>,
+    /// What the file says that it writes for a missing value.
+    pub stated_null: Option<String>,
+    /// A flag says where the table begins.
+    pub is_given: bool,
     /// Lines that are no rows, and why.
     pub notes: Vec<String>,
 }
@@ -72,29 +77,6 @@ impl Class {
     }
 }
 
-struct Line {
-    record: Record,
-    classes: Vec<Class>,
-}
-
-impl Line {
-    fn class(&self, at: usize) -> Class {
-        self.classes.get(at).copied().unwrap_or(Class::Empty)
-    }
-
-    fn values_count(&self) -> usize {
-        self.classes.iter().filter(|class| class.is_value()).count()
-    }
-}
-
-/// The beginning of a file, split at one separator.
-struct Split {
-    separator: u8,
-    lines: Vec<Line>,
-    /// The number of fields of its rows.
-    width: usize,
-}
-
 /// How the beginning of a file is laid out. `sample` starts in line `start_line`.
 ///
 /// # Errors
@@ -110,85 +92,38 @@ pub fn find(sample: &str, start_line: u64, options: &ReadOptions) -> anyhow::Res
     }
     let table = Table::of(&split, options).context("there are no rows in it")?;
     let mut first = table.first_row(options);
+    let has_periods = options.header_line.or(options.first_row).is_none() && table.names_periods(first);
     let header = match options.header_line {
         Some(0) => None,
         Some(line) => Some(
             split.lines.iter().position(|own| own.record.line == line).context("the line of --header-line is empty")?,
         ),
+        None if has_periods => Some(first),
         None => table.header_above(first)?,
     };
     if let Some(header) = header.filter(|_| options.first_row.is_none()) {
         first = (header + 1..first).find(|at| table.is_sparse_row(&split.lines[*at])).unwrap_or(first.max(header + 1));
+        if !options.wants_no_time_column() {
+            first += table.settings_count(header, first);
+        }
     }
     let mut layout = table.layout(header, first);
     layout.first_line = options.first_row.unwrap_or(layout.first_line);
+    layout.is_given = options.header_line.or(options.first_row).is_some();
+    if let Some(line) =
+        layout.header_line.filter(|_| !layout.is_given && !table.classes.iter().any(|class| class.is_value()))
+    {
+        if options.existing.is_empty() && layout.names.iter().any(|name| name.matches(char::is_numeric).count() > 5) {
+            bail!(
+                "no columns of values were found, and line {line} does not look like names. Say --separator, or --header-line {line} if it has the names, or --header-line 0 if it is a row"
+            );
+        }
+        layout
+            .notes
+            .push("the header is a guess, because all lines are text; --header-line 0 makes it a row".to_owned());
+    }
     layout.end_line = options.last_row.map(|last| last.saturating_add(1));
     Ok(layout)
-}
-
-impl Split {
-    fn at(separator: u8, sample: &str, start_line: u64, options: &ReadOptions) -> Split {
-        let (mut records, mut lines) = (Records::new(sample.as_bytes(), separator, start_line), Vec::<Line>::new());
-        while lines.len() < SAMPLE_RECORDS {
-            match records.read() {
-                Ok(Some(record)) if options.last_row.is_some_and(|last| record.line > last) => break,
-                Ok(Some(record)) if record.is_decoration() => {}
-                Ok(Some(record)) => lines.push(Line { classes: record.fields().map(Class::of).collect(), record }),
-                Ok(None) => break,
-                // What is wrong with a record is said when it is read in earnest.
-                Err(_) => drop(records.skip_line()),
-            }
-        }
-        let mut weights = BTreeMap::<usize, usize>::new();
-        // A header that was named says where the table begins, and another may follow.
-        let count = if options.header_line.or(options.first_row).is_some() { 8 } else { SAMPLE_RECORDS };
-        for line in lines.iter().filter(|line| may_be_row(line, options)).take(count) {
-            let has_moment = line.classes.contains(&Class::Moment);
-            *weights.entry(line.record.len()).or_default() +=
-                1 + 4 * line.values_count().min(4) + 8 * usize::from(has_moment);
-        }
-        let width = weights.into_iter().max_by_key(|(width, weight)| (*weight, *width)).map_or(0, |(width, _)| width);
-        Split { separator, lines, width }
-    }
-
-    /// That with which most lines have the same number of fields, and most fields are values.
-    fn best(sample: &str, start_line: u64, options: &ReadOptions) -> Split {
-        let splits = SEPARATORS.into_iter().map(|separator| Split::at(separator, sample, start_line, options));
-        let best = splits.max_by_key(|split| {
-            let (count, percent) = split.merits();
-            (count * (50 + percent), split.width)
-        });
-        let (best, spaces) = (best.expect("there are separators"), Split::at(SPACES, sample, start_line, options));
-        let ((count, percent), (spaces_count, spaces_percent)) = (best.merits(), spaces.merits());
-        let ends_with_mark = |line: &Line| line.record.fields().any(|field| field.ends_with([',', ';']));
-        let are_decimal_commas =
-            best.separator == b',' && percent < 60 && spaces_percent >= 90 && !spaces.usual().any(ends_with_mark);
-        let is_one_value =
-            best.width == 1 && 2 * best.usual().map(Line::values_count).sum::<usize>() >= best.lines.len();
-        let is_one_text =
-            best.width == 1 && spaces_percent <= 50 && spaces.lines.first().is_some_and(|line| line.record.len() == 1);
-        if !is_one_value && !is_one_text && (spaces_count > 2 * count && spaces_percent >= 40 || are_decimal_commas) {
-            spaces
-        } else {
-            best
-        }
-    }
-
-    fn usual(&self) -> impl Iterator<Item = &Line> {
-        self.lines.iter().filter(|line| line.record.len() == self.width)
-    }
-
-    /// How many lines have the usual width, and how many percent of the fields of those with values are not text.
-    fn merits(&self) -> (usize, usize) {
-        let fields = || self.usual().filter(|line| line.values_count() > 0).flat_map(|line| &line.classes);
-        let percent = 100 * fields().filter(|class| **class != Class::Text).count() / fields().count().max(1);
-        if self.width > 1 { (self.usual().count(), percent) } else { (0, 0) }
-    }
-}
-
-fn may_be_row(line: &Line, options: &ReadOptions) -> bool {
-    let first = options.first_row.unwrap_or(options.header_line.unwrap_or(0).saturating_add(1));
-    line.record.line >= first && !line.record.is_comment()
 }
 
 /// What the rows of a split have in common.
@@ -320,80 +255,47 @@ impl<'a> Table<'a> {
         first
     }
 
-    /// The fields of a line as the names of the columns, if there are as many.
-    fn names_in(&self, line: &Line) -> Option<Vec<String>> {
-        let mut names = line.record.fields().map(str::to_owned).collect::<Vec<_>>();
-        if self.split.separator != SPACES {
-            return (names.len() >= self.used).then_some(names);
-        }
-        names.retain(|name| name != "#");
-        // One name may stand above a date and its clock.
-        if let Some(at) = self.anchor.filter(|_| names.len() + 1 == self.used) {
-            let has_clock = self.split.usual().any(|row| row.record.get(at + 1).contains(':'));
-            if has_clock {
-                names.insert(at, String::new());
-            }
-        }
-        (names.len() == self.used).then_some(names)
-    }
-
-    /// How much a line looks like names: they differ from each other, and are neither units nor serial numbers.
-    fn score(&self, names: &[String]) -> usize {
-        let distinct = names.iter().take(self.split.width).filter(|name| !name.is_empty()).collect::<BTreeSet<_>>();
-        let worth = |name: &&String| match Class::of(name) {
-            _ if is_among(&plain_name(name), "yy mm dd hh") && distinct.iter().any(|other| *other == "DD") => 4,
-            _ if name.starts_with(char::is_numeric) => 1,
-            Class::Text if !is_unit(name) && name.matches(char::is_numeric).count() < 4 && !is_time_pattern(name) => 4,
-            _ => 1_usize,
+    /// Whether a line has dates or consecutive years above columns of numbers.
+    fn names_periods(&self, at: usize) -> bool {
+        let Some(line) = self.split.lines.get(at).filter(|line| self.anchor.is_none() && line.record.filled_len() > 2)
+        else {
+            return false;
         };
-        let names_time = names.iter().any(|name| is_time_name(name));
-        distinct.iter().map(worth).sum::<usize>() + if names_time { 5 } else { 0 }
+        let last = line.record.filled_len() - 1;
+        let year = |back: usize| {
+            line.record
+                .get(last - back)
+                .parse::<usize>()
+                .ok()
+                .filter(|year| (1800..2200).contains(year))
+                .map(|year| year + back)
+        };
+        let are_dates =
+            (last - 1..=last).all(|at| line.class(at) == Class::Moment && self.classes.get(at) == Some(&Class::Number));
+        are_dates || !line.class(0).is_value() && year(0).is_some() && year(0) == year(1) && year(0) == year(2)
     }
 
-    fn header_above(&self, first: usize) -> anyhow::Result<Option<usize>> {
-        let (lines, mut best) = (&self.split.lines, None::<(usize, usize)>);
-        let mut is_in_preamble = false;
-        for at in (0..first.min(lines.len())).rev() {
-            let line = &lines[at];
-            let is_row = self.is_sparse_row(line) && at > 0 && self.classes.iter().any(|class| class.is_value());
-            let filled_count = line.record.fields().filter(|field| !field.is_empty()).count();
-            let names = self.names_in(line).filter(|_| !is_row);
-            let is_apart = || lines[at + 1].record.line > line.record.last_line() + 1;
-            let is_foreign = names.is_none() || line.values_count() > 0 || line.record.filled_len() > self.split.width;
-            if best.is_some() && (is_foreign || is_apart() && !lines[at + 1].record.is_comment()) {
-                break;
-            }
-            let is_remark = line.record.is_comment() && line.record.filled_len() > self.split.width;
-            // Among comments and sentences, some line has the right number of fields by chance.
-            is_in_preamble |= names.is_none() && !is_row && line.values_count() > 0;
-            let is_doubtful = is_in_preamble && (line.record.is_comment() || self.split.separator == SPACES);
-            match names {
-                Some(names) if is_doubtful && !names.iter().any(|name| is_time_name(name)) => break,
-                Some(names) if 2 * filled_count >= self.used && !is_remark => {
-                    let score = self.score(&names);
-                    // Of equals the upper one wins, because units stand below names.
-                    best = best.filter(|(_, known)| *known > score).or(Some((at, score)));
-                }
-                None if !is_row
-                    && self.split.separator != SPACES
-                    && filled_count > 1
-                    && 2 * filled_count > self.used
-                    && line.values_count() == 0
-                    && !line.record.is_comment()
-                    && at == 0 =>
-                {
-                    bail!(
-                        "line {0} has {1} names, but the rows have {2} fields. Say --header-line {0} if it names the first of them, \
-                         or --header-line 0 to do without names",
-                        line.record.line,
-                        line.record.len(),
-                        self.used
-                    );
-                }
-                _ => {}
-            }
-        }
-        Ok(best.map(|(at, _)| at))
+    /// Devices list their settings as rows without a time, before readings that all have one.
+    fn settings_count(&self, header: usize, first: usize) -> usize {
+        let (Some(at), Some(rows)) = (self.anchor, self.split.lines.get(first..)) else { return 0 };
+        let name = plain_name(self.split.lines[header].record.get(at).split('(').next().unwrap_or_default());
+        let count = rows
+            .iter()
+            .take_while(|row| {
+                row.class(at) == Class::Empty && !self.in_value_columns(row).contains(&(Class::Moment, Class::Moment))
+            })
+            .count();
+        let are_readings = rows[count..].iter().all(|row| {
+            row.record.get(at).contains(':')
+                || row.values_count() == 0
+                || row.record.len() < self.used
+                || row.record.is_total()
+        });
+        let is_main_time = is_time_name(&name)
+            && is_only_about_time(&name)
+            && !is_bookkeeping(&name)
+            && !has_word(&name, "end ende to");
+        if are_readings && is_main_time && count < rows.len() { count } else { 0 }
     }
 
     fn layout(&self, header: Option<usize>, first: usize) -> Layout {
@@ -417,14 +319,29 @@ impl<'a> Table<'a> {
         let mut notes = Vec::new();
         for (part, place) in [(above, "above the table"), (block.get(1..).unwrap_or_default(), "below the header")] {
             if let Some((start, end)) = part.first().zip(part.last()) {
-                notes.push(format!("{} left out, {place}", lines_are(start.record.line, end.record.line)));
+                notes.push(format!(
+                    "{} left out, {place}: {}",
+                    lines_are(start.record.line, end.record.line),
+                    excerpt(&start.record.joined())
+                ));
             }
+        }
+        if let Some(row) = block.iter().skip(1).find(|line| self.is_sparse_row(line)) {
+            notes.push(format!("--first-row {} keeps the rows without a time", row.record.line));
         }
         if self.split.width < names.len() {
             notes.push(format!("most rows have only the first {} of {} columns", self.split.width, names.len()));
         }
-        let stated_zone = zone_in(above, self.split.separator).or_else(|| zone_of_typical_year(above, &names));
+        let around = above
+            .iter()
+            .chain(block.iter().skip(1).filter(|line| line.record.is_comment()))
+            .map(|line| &line.record)
+            .collect::<Vec<_>>();
+        let (stated_zone, stated_null) = (properties::zone(&around, &names), properties::null(&around));
+        notes.extend(stated_null.iter().map(|value| format!("{value:?} is NULL, as the file says")));
         Layout {
+            stated_null,
+            is_given: false,
             fields_min: self.split.width.min(names.len()),
             separator: self.split.separator,
             labels: (0..names.len()).map(|at| cells(at).collect::<Vec<_>>().join(" ")).collect(),
@@ -445,39 +362,9 @@ impl<'a> Table<'a> {
     }
 }
 
-fn is_time_pattern(name: &str) -> bool {
-    plain_name(name).split('_').all(|word| is_among(word, "d dd m mm yy yyyy h hh ss tt"))
-}
-
 fn is_time_name(name: &str) -> bool {
     let name = plain_name(name);
     timeliness(&name) >= Timeliness::Likely || name == "year"
-}
-
-/// A property has its value after a colon, in the next field, or in the line below.
-fn zone_in(lines: &[Line], separator: u8) -> Option<String> {
-    lines.iter().enumerate().find_map(|(number, Line { record, .. })| {
-        let text = record.fields().collect::<Vec<_>>().join(" ");
-        let in_text = |text: &str| text.split_once([':', '=']).and_then(|(key, value)| stated_zone(key, value));
-        if text.trim_end().ends_with(" in LST") {
-            return Some("LST".to_owned());
-        }
-        if separator == SPACES {
-            return in_text(&text);
-        }
-        record.fields().enumerate().find_map(|(at, key)| {
-            let below = lines
-                .get(number + 1)
-                .filter(|next| record.filled_len() > 2 && at > 0 && next.record.len() == record.len());
-            in_text(key).or_else(|| stated_zone(key, below.map_or(record.get(at + 1), |next| next.record.get(at))))
-        })
-    })
-}
-
-/// The weather format TMY3 has its offset, without a label, in the fourth field of the line above its header.
-fn zone_of_typical_year(above: &[Line], names: &[String]) -> Option<String> {
-    let is_it = names.len() > 2 && names[..2] == ["Date (MM/DD/YYYY)", "Time (HH:MM)"];
-    stated_zone("timezone", above.last().filter(|_| is_it)?.record.get(3))
 }
 
 pub fn lines_are(first: u64, last: u64) -> String {
