@@ -1,6 +1,7 @@
 //! Bugs that builds with failpoints can be told to have (`proto::failpoint::has_bug`), to prove that the randomized tests would
 //! find them. Those run unchanged, each time in a process of their own. `SERIATIM_BUGS` can name some of them.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 /// Within so many each bug must show.
@@ -70,27 +71,27 @@ fn failure(test: &str, bug: &str, first_seed: u64, rounds: u64) -> Option<String
     (!output.status.success()).then(|| why.chars().take(300).collect())
 }
 
-/// In which life, and how. A life has `rounds` seeds.
+/// The first seed of the life in which the test fails, and how. A life has `rounds` seeds.
 fn found(test: &str, rounds: u64, bug: &str) -> Option<(u64, String)> {
-    (1..=LIVES_MAX).find_map(|life| {
-        let first_seed = (life - 1) * rounds + 1;
-        let why = failure(test, bug, first_seed, rounds)?;
-        assert_eq!(failure(test, "", first_seed, rounds), None, "{test} fails without {bug} too");
-        Some((life, why))
-    })
+    let mut first_seeds = (0..LIVES_MAX).map(|life| life * rounds + 1);
+    first_seeds.find_map(|first_seed| Some((first_seed, failure(test, bug, first_seed, rounds)?)))
 }
 
 fn all_are_found(test: &str, rounds: u64, bugs: &[&str]) {
     let wanted = std::env::var("SERIATIM_BUGS").unwrap_or_else(|_| "all".to_owned());
     let known = [&["all"][..], &OF_REPLICAS, &OF_HINTS, &OF_AGGREGATES, &OF_INTERLEAVINGS, &OF_FAILOVERS].concat();
     assert!(wanted.split(',').all(|bug| known.contains(&bug)), "SERIATIM_BUGS must name some of {known:?}");
-    let is_missed =
-        |bug: &&&str| found(test, rounds, bug).inspect(|(life, why)| println!("{bug}: life {life}: {why}")).is_none();
-    let missed = bugs
-        .iter()
-        .filter(|bug| wanted == "all" || wanted.split(',').any(|one| one == **bug))
-        .filter(is_missed)
-        .collect::<Vec<_>>();
+    let (mut missed, mut controls) = (Vec::new(), BTreeSet::new());
+    for bug in bugs.iter().filter(|bug| wanted == "all" || wanted.split(',').any(|one| one == **bug)) {
+        let Some((first_seed, why)) = found(test, rounds, bug) else {
+            missed.push(bug);
+            continue;
+        };
+        println!("{bug}: from seed {first_seed}: {why}");
+        if controls.insert(first_seed) {
+            assert_eq!(failure(test, "", first_seed, rounds), None, "{test} fails without {bug} too");
+        }
+    }
     assert!(missed.is_empty(), "not found within {LIVES_MAX} lives: {missed:?}");
 }
 
