@@ -90,7 +90,7 @@ pub(crate) async fn checked_grantee(session: &mut dyn Context, name: &Ident) -> 
 /// `0LP01` for one that the kind does not have, `42601` for one that nothing has.
 pub(crate) fn chosen<T: Copy>(privileges: &Privileges, kind: &str, known: &[(&str, T)]) -> Result<Vec<T>> {
     let mut found = Vec::new();
-    for (name, columns) in privileges {
+    for AccessPriv { name: Ident { value: name, .. }, columns } in privileges {
         if !columns.is_empty() {
             return Err(invalid("column privileges are only valid for relations".to_owned()));
         }
@@ -120,7 +120,7 @@ pub(crate) fn chosen_of(
     let known = known.iter().map(|privilege| (privilege.name(), *privilege)).collect::<Vec<_>>();
     let found = chosen(privileges, kind, &known)?;
     // Earlier releases kept these for ALL on any relation.
-    let is_all = !grant && privileges[0].0 == "all" && !["column", "function"].contains(&kind);
+    let is_all = !grant && privileges[0].name.value == "all" && !["column", "function"].contains(&kind);
     Ok(if is_all { [&Privilege::OF_TABLES[..], &[Privilege::Usage]].concat() } else { found })
 }
 
@@ -186,11 +186,11 @@ pub(crate) fn check_takes_members(role: &str) -> Result<()> {
 async fn memberships(
     session: &mut dyn Context,
     granting: &GrantStmt,
-    roles: &[String],
+    roles: &[Ident],
     members: &[Grantee],
 ) -> Result<()> {
     let catalog = session.catalog().await;
-    for role in roles {
+    for Ident { value: role, .. } in roles {
         check_administers(&catalog, session.current_user(), role)?;
         if granting.grant {
             check_takes_members(role)?;
@@ -238,7 +238,7 @@ async fn securables(session: &mut dyn Context, objects: &PrivTarget) -> Result<V
             }
         }
         PrivTarget::InSchemas(kind, schemas) => {
-            for name in schemas {
+            for Ident { value: name, .. } in schemas {
                 let schema = catalog.database(session.database())?.schemas.get(name);
                 let missing = || no_schema(name);
                 let relations =
@@ -266,20 +266,21 @@ fn wanted(
 ) -> Result<Vec<(Privilege, Option<ColumnId>)>> {
     let relation = if let Securable::Relation(id) = object { catalog.relation_by_id(id) } else { None };
     let mut all = Vec::new();
-    for (name, columns) in privileges {
+    for AccessPriv { name, columns } in privileges {
         let (kind, known) = match relation {
             None => ("function", &[Privilege::Execute][..]),
             Some(Relation::Sequence(_)) => ("sequence", &Privilege::OF_SEQUENCES[..]),
             Some(_) if columns.is_empty() => ("table", &Privilege::OF_TABLES[..]),
             Some(_) => ("column", &Privilege::OF_COLUMNS[..]),
         };
-        let named = (name.clone(), if kind == "column" { Vec::new() } else { columns.clone() });
+        let named =
+            AccessPriv { name: name.clone(), columns: if kind == "column" { Vec::new() } else { columns.clone() } };
         let privileges = chosen_of(&[named], kind, known, grant)?;
         let Some(relation) = relation.filter(|_| !columns.is_empty()) else {
             all.extend(privileges.into_iter().map(|privilege| (privilege, None)));
             continue;
         };
-        for column in columns {
+        for Ident { value: column, .. } in columns {
             let (id, _) = relation.column_names().into_iter().find(|(_, name)| name == column).ok_or_else(|| {
                 undefined_column(format!("column \"{column}\" of relation \"{}\" does not exist", relation.name()))
             })?;
@@ -322,7 +323,7 @@ async fn on_object(
     if !granting.grant && grantees.contains(&Grantee::Role(owner.to_owned())) {
         warn_without_effect(session, "revocations from the owner", "An owner always has all privileges.");
     }
-    if passed_count == 0 || (passed_count < wanted.len() && privileges[0].0 != "all") {
+    if passed_count == 0 || (passed_count < wanted.len() && privileges[0].name.value != "all") {
         let described = catalog.described(object);
         warn_not_passed_on(session, described.rsplit(' ').next().unwrap_or_default(), granting.grant, passed_count > 0);
     }

@@ -83,7 +83,7 @@ pub async fn default_privileges(session: &mut dyn Context, alter: &AlterDefaultP
         }
     }
     let database = session.database().to_owned();
-    for schema in &alter.schemas {
+    for Ident { value: schema, .. } in &alter.schemas {
         if !catalog.database(&database)?.schemas.contains_key(schema) {
             return Err(no_schema(schema));
         }
@@ -104,7 +104,7 @@ pub async fn default_privileges(session: &mut dyn Context, alter: &AlterDefaultP
     let (privileges, of_sequences) = (chosen_of(&alter.privileges, kind, known, alter.grant)?, kind == "sequence");
     let schemas = match alter.schemas.is_empty() {
         true => vec![None],
-        false => alter.schemas.iter().cloned().map(Some).collect(),
+        false => alter.schemas.iter().map(Ident::folded).map(Some).collect(),
     };
     for grantee in &alter.grantees {
         let grantee = checked_grantee(session, grantee).await?;

@@ -190,9 +190,9 @@ pub(crate) async fn store_setting(
 ) -> Result<()> {
     let is_superuser = session.is_superuser().await;
     let (names, value) = match change {
-        VariableSetStmt::Set { name, value } => (vec![name], Some(value.clone())),
-        VariableSetStmt::FromCurrent(name) => (vec![name], Some(session.caller().variables.show(name)?)),
-        VariableSetStmt::Reset(name) => (vec![name], None),
+        VariableSetStmt::Set { name, value } => (vec![&name.value], Some(value.clone())),
+        VariableSetStmt::FromCurrent(name) => (vec![&name.value], Some(session.caller().variables.show(&name.value)?)),
+        VariableSetStmt::Reset(name) => (vec![&name.value], None),
         // What only a superuser can set stays, unless a superuser resets it.
         VariableSetStmt::ResetAll => {
             (stored.into_iter().filter(|name| is_superuser || !needs_superuser(name)).collect(), None)

@@ -210,14 +210,14 @@ async fn set_options(session: &mut dyn Context, def: &mut FunctionDef, options: 
             FunctionOption::Volatility(volatility) => def.volatility = *volatility,
             FunctionOption::SecurityDefiner(is_definer) => def.is_definer = *is_definer,
             FunctionOption::Set(VariableSetStmt::Set { name, value }) => {
-                set(session, &mut def.settings, name, value.clone()).await?;
+                set(session, &mut def.settings, &name.value, value.clone()).await?;
             }
             FunctionOption::Set(VariableSetStmt::FromCurrent(name)) => {
-                let value = session.caller().variables.show(name)?;
-                set(session, &mut def.settings, name, value).await?;
+                let value = session.caller().variables.show(&name.value)?;
+                set(session, &mut def.settings, &name.value, value).await?;
             }
             FunctionOption::Set(VariableSetStmt::Reset(name)) => {
-                def.settings.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
+                def.settings.retain(|(other, _)| !other.eq_ignore_ascii_case(&name.value));
             }
             FunctionOption::Set(VariableSetStmt::ResetAll) => def.settings.clear(),
             FunctionOption::ForPlanner => {}

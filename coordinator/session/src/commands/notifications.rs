@@ -4,13 +4,17 @@ use crate::outcomes::done;
 use proto::Result;
 use service::Outcome;
 use state::{Client, TransactionState};
-use syntax::ast::ChannelStmt;
+use syntax::ast::{ChannelStmt, Ident};
 
 pub fn run(txn: &mut TransactionState, client: &Client, command: &ChannelStmt) -> Result<Outcome> {
     let (subscription, pending) = (&client.subscription, &mut txn.block.effects.channels);
     match command {
-        ChannelStmt::Listen(channel) => subscription.listen(pending, channel).and(done("LISTEN")),
-        ChannelStmt::Unlisten(channel) => subscription.unlisten(pending, channel.clone()).and(done("UNLISTEN")),
-        ChannelStmt::Notify { channel, payload } => subscription.notify(pending, channel, payload).and(done("NOTIFY")),
+        ChannelStmt::Listen(channel) => subscription.listen(pending, &channel.value).and(done("LISTEN")),
+        ChannelStmt::Unlisten(channel) => {
+            subscription.unlisten(pending, channel.as_ref().map(Ident::folded)).and(done("UNLISTEN"))
+        }
+        ChannelStmt::Notify { channel, payload } => {
+            subscription.notify(pending, &channel.value, payload).and(done("NOTIFY"))
+        }
     }
 }

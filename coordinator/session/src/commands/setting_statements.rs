@@ -21,17 +21,17 @@ pub async fn set(
         client.notice(txn, Notice::warning(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
     }
     if let VariableSetStmt::Set { name, .. } = change
-        && let Some(warning) = settings::misspelled(name)
+        && let Some(warning) = settings::misspelled(&name.value)
     {
         client.notice(txn, warning);
     }
     match change {
-        VariableSetStmt::Set { name, value } => assign(txn, nesting, name, Some(value.clone()), is_local).await,
+        VariableSetStmt::Set { name, value } => assign(txn, nesting, &name.value, Some(value.clone()), is_local).await,
         VariableSetStmt::FromCurrent(name) => {
-            let value = txn.variables_now().show(name)?;
-            assign(txn, nesting, name, Some(value), is_local).await
+            let value = txn.variables_now().show(&name.value)?;
+            assign(txn, nesting, &name.value, Some(value), is_local).await
         }
-        VariableSetStmt::Reset(name) => assign(txn, nesting, name, None, is_local).await,
+        VariableSetStmt::Reset(name) => assign(txn, nesting, &name.value, None, is_local).await,
         VariableSetStmt::ResetAll => {
             txn.variables.reset_all();
             txn.block.forget_all_local();

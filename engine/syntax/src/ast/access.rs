@@ -40,12 +40,16 @@ pub struct GrantStmt {
     pub location: Location,
 }
 
-/// The name of a privilege, which may be `all`, and its columns.
-pub type AccessPriv = (String, Vec<String>);
+#[derive(Debug, Clone, PartialEq)]
+pub struct AccessPriv {
+    /// It may be `all`.
+    pub name: Ident,
+    pub columns: Vec<Ident>,
+}
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Granted {
-    Roles(Vec<String>),
+    Roles(Vec<Ident>),
     Privileges(Vec<AccessPriv>, PrivTarget),
 }
 
@@ -54,14 +58,14 @@ pub enum Granted {
 pub enum PrivTarget {
     Named(&'static str, Vec<QualifiedName>),
     Routines(&'static str, Vec<ObjectWithArgs>),
-    InSchemas(&'static str, Vec<String>),
+    InSchemas(&'static str, Vec<Ident>),
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct AlterDefaultPrivilegesStmt {
     /// The roles after FOR ROLE.
     pub makers: Vec<Ident>,
-    pub schemas: Vec<String>,
+    pub schemas: Vec<Ident>,
     pub grant: bool,
     pub privileges: Vec<AccessPriv>,
     /// A kind in the plural, such as `tables`.

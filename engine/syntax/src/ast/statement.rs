@@ -35,7 +35,7 @@ pub enum Statement {
     },
     VariableReset(VariableSetStmt),
     /// The name of a setting, or `all`.
-    VariableShow(String),
+    VariableShow(Ident),
     Discard(DiscardMode),
     Prepare(PrepareStmt),
     Execute(ExecuteStmt),
@@ -170,12 +170,12 @@ keywords!(LockMode {
     AccessExclusive = "ACCESS EXCLUSIVE MODE",
 });
 
-/// SET or RESET, of a session, a role, a database or a routine. The name of the setting is in lower case.
+/// SET or RESET, of a session, a role, a database or a routine. The name of the setting is in lower case, and includes its dots.
 #[derive(Debug, Clone, PartialEq)]
 pub enum VariableSetStmt {
-    Set { name: String, value: String },
-    FromCurrent(String),
-    Reset(String),
+    Set { name: Ident, value: String },
+    FromCurrent(Ident),
+    Reset(Ident),
     ResetAll,
 }
 
@@ -215,11 +215,11 @@ pub enum FetchDirection {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum ChannelStmt {
-    Listen(String),
+    Listen(Ident),
     /// `None` stands for `*`.
-    Unlisten(Option<String>),
+    Unlisten(Option<Ident>),
     Notify {
-        channel: String,
+        channel: Ident,
         payload: String,
     },
 }

@@ -32,7 +32,11 @@ impl Parser<'_> {
 
     /// A word or a quoted name, as [`Ident::folded`] gives it.
     pub fn name(&mut self) -> Result<String> {
-        if self.peek().is_name() { Ok(self.ident()?.folded()) } else { self.stop() }
+        Ok(self.located_name()?.value)
+    }
+
+    pub(super) fn located_name(&mut self) -> Result<Ident> {
+        if self.peek().is_name() { self.ident().map(|it| Ident { value: it.folded(), ..it }) } else { self.stop() }
     }
 
     /// A role, `PUBLIC`, `CURRENT_USER` or the like.

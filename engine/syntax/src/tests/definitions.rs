@@ -130,8 +130,8 @@ text!(DdlStmt, |it| match it {
     ),
     DdlStmt::AlterDefaultPrivileges(it) => sql!(
         sql!("ALTER DEFAULT PRIVILEGES", clause("FOR ROLE ", &it.makers)),
-        sql!(clause("IN SCHEMA ", it.schemas.iter().map(quoted)), either(it.grant, "GRANT", "REVOKE")),
-        sql!(privileges(&it.privileges), "ON", it.objects, either(it.grant, "TO", "FROM"), list(&it.grantees))
+        sql!(clause("IN SCHEMA ", &it.schemas), either(it.grant, "GRANT", "REVOKE")),
+        sql!(list(&it.privileges), "ON", it.objects, either(it.grant, "TO", "FROM"), list(&it.grantees))
     ),
     DdlStmt::ReassignOwned { roles, to } => sql!("REASSIGN OWNED BY", list(roles), "TO", to),
     DdlStmt::DropOwned { roles, cascade } => sql!("DROP OWNED BY", list(roles), cascading(*cascade)),
@@ -315,10 +315,10 @@ text!(FunctionOption, |it| match it {
 });
 
 text!(VariableSetStmt, |it| match it {
-    VariableSetStmt::Set { name, value } if name == "search_path" => sql!("SET search_path =", value),
-    VariableSetStmt::Set { name, value } => sql!("SET", quoted(name), "=", literal(value)),
-    VariableSetStmt::FromCurrent(name) => sql!("SET", quoted(name), "FROM CURRENT"),
-    VariableSetStmt::Reset(name) => sql!("RESET", quoted(name)),
+    VariableSetStmt::Set { name, value } if name.value == "search_path" => sql!("SET search_path =", value),
+    VariableSetStmt::Set { name, value } => sql!("SET", quoted(&name.value), "=", literal(value)),
+    VariableSetStmt::FromCurrent(name) => sql!("SET", quoted(&name.value), "FROM CURRENT"),
+    VariableSetStmt::Reset(name) => sql!("RESET", quoted(&name.value)),
     VariableSetStmt::ResetAll => sql!("RESET ALL"),
 });
 
@@ -336,16 +336,14 @@ text!(RoleOptions, |it| {
     )
 });
 
-fn privileges(all: &[AccessPriv]) -> impl Display {
-    list(all.iter().map(|(name, columns)| sql!(quoted(name), around("(", columns.iter().map(quoted), ")"))))
-}
+text!(AccessPriv, |it| sql!(it.name, around("(", &it.columns, ")")));
 
 text!(Granted, |it| match it {
-    Granted::Roles(roles) => sql!(list(roles.iter().map(quoted))),
-    Granted::Privileges(all, PrivTarget::Named(kind, names)) => sql!(privileges(all), "ON", kind, list(names)),
-    Granted::Privileges(all, PrivTarget::Routines(kind, names)) => sql!(privileges(all), "ON", kind, list(names)),
+    Granted::Roles(roles) => sql!(list(roles)),
+    Granted::Privileges(all, PrivTarget::Named(kind, names)) => sql!(list(all), "ON", kind, list(names)),
+    Granted::Privileges(all, PrivTarget::Routines(kind, names)) => sql!(list(all), "ON", kind, list(names)),
     Granted::Privileges(all, PrivTarget::InSchemas(kind, names)) =>
-        sql!(privileges(all), format!("ON ALL {kind}s IN SCHEMA"), list(names.iter().map(quoted))),
+        sql!(list(all), format!("ON ALL {kind}s IN SCHEMA"), list(names)),
 });
 
 text!(PolicyStmt, |it| sql!(

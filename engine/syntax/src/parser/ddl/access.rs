@@ -46,7 +46,9 @@ impl Parser<'_> {
             {
                 match last.kind {
                     Kind::String => *value = last.value()?,
-                    Kind::Word if name.contains('.') && !last.is_any(&["TRUE", "FALSE"]) => last.text.clone_into(value),
+                    Kind::Word if name.value.contains('.') && !last.is_any(&["TRUE", "FALSE"]) => {
+                        last.text.clone_into(value)
+                    }
                     _ => {}
                 }
             }
@@ -98,7 +100,7 @@ impl Parser<'_> {
     pub(super) fn alter_group(&mut self) -> Result<DdlStmt> {
         Ok(DdlStmt::AlterGroup(GrantStmt {
             location: self.location(),
-            subject: Granted::Roles(vec![self.name()?]),
+            subject: Granted::Roles(vec![self.located_name()?]),
             grant: self.one_of([("ADD USER", true), ("DROP USER", false)])?,
             grantees: self.list(Self::role_spec)?,
             option: false,
@@ -112,10 +114,10 @@ impl Parser<'_> {
         let location = self.location();
         let revokes_option = !grant && self.eat_any(&["GRANT OPTION FOR", "ADMIN OPTION FOR"]);
         let privileges = self.list(Self::privilege)?;
-        let subject = if self.sees("ON") || privileges.iter().any(|(_, columns)| !columns.is_empty()) {
+        let subject = if self.sees("ON") || privileges.iter().any(|it| !it.columns.is_empty()) {
             Granted::Privileges(privileges, self.expect("ON", Self::privilege_target)?)
         } else {
-            Granted::Roles(privileges.into_iter().map(|(role, _)| role).collect())
+            Granted::Roles(privileges.into_iter().map(|role| role.name).collect())
         };
         let grantees = self.grantees(grant)?;
         let option = revokes_option || (grant && self.eat_any(&["WITH GRANT OPTION", "WITH ADMIN OPTION"]));
@@ -124,14 +126,15 @@ impl Parser<'_> {
     }
 
     fn privilege(&mut self) -> Result<AccessPriv> {
-        let name = if self.eat("ALL PRIVILEGES") { "all".to_owned() } else { self.name()? };
-        Ok((name, self.enclosed_if_any(Self::name)?))
+        let (has_noise_word, name) = (self.sees("ALL PRIVILEGES"), self.located_name()?);
+        self.next += usize::from(has_noise_word);
+        Ok(AccessPriv { name, columns: self.enclosed_if_any(Self::located_name)? })
     }
 
     fn privilege_target(&mut self) -> Result<PrivTarget> {
         for kind in ["table", "sequence"].into_iter().chain(ROUTINE_KINDS) {
             if self.eat(&format!("ALL {kind}s IN SCHEMA")) {
-                return Ok(PrivTarget::InSchemas(kind, self.list(Self::name)?));
+                return Ok(PrivTarget::InSchemas(kind, self.list(Self::located_name)?));
             }
         }
         // A table may be called `type`.
@@ -158,10 +161,10 @@ impl Parser<'_> {
     }
 
     pub(super) fn default_privileges(&mut self) -> Result<DdlStmt> {
-        let (location, mut schemas) = (self.location(), self.list_after("IN SCHEMA", Self::name)?);
+        let (location, mut schemas) = (self.location(), self.list_after("IN SCHEMA", Self::located_name)?);
         let makers = if self.eat_any(&["FOR ROLE", "FOR USER"]) { self.list(Self::role_spec)? } else { Vec::new() };
         if schemas.is_empty() {
-            schemas = self.list_after("IN SCHEMA", Self::name)?;
+            schemas = self.list_after("IN SCHEMA", Self::located_name)?;
         }
         let grant = self.one_of([("GRANT", true), ("REVOKE", false)])?;
         let (privileges, objects) = (self.list(Self::privilege)?, self.expect("ON", Self::name)?);

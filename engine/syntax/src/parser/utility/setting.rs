@@ -1,6 +1,6 @@
 //! SET, RESET and SHOW. Roles, databases and routines have the same clauses.
 
-use crate::ast::{INTERVAL_FIELDS, Statement, TransactionStmt, VariableSetStmt};
+use crate::ast::{INTERVAL_FIELDS, Ident, Statement, TransactionStmt, VariableSetStmt};
 use crate::lexer::Kind;
 use crate::parser::Parser;
 use proto::Result;
@@ -46,36 +46,43 @@ impl Parser<'_> {
         }
     }
 
-    pub(super) fn shown_setting(&mut self) -> Result<String> {
+    pub(super) fn shown_setting(&mut self) -> Result<Ident> {
         // A scope is an extension, and so is a blank in the place of a dot.
         if self.peek_at(1).is_name() && !self.sees("SESSION AUTHORIZATION") && !self.eat("SESSION") {
             self.skip_ignored("GLOBAL");
         }
-        let name = self.setting_name()?;
-        Ok(if self.is_at_end() { name } else { format!("{name}.{}", self.setting_name()?) })
+        let mut name = self.setting_name()?;
+        if !self.is_at_end() {
+            name.value = format!("{}.{}", name.value, self.setting_name()?.value);
+        }
+        Ok(name)
     }
 
     fn sees_setting_name(&self) -> bool {
         self.peek_at(self.name_length()).is_any(&["=", "TO", "FROM"])
     }
 
-    fn setting_name(&mut self) -> Result<String> {
-        match self.choose(STANDARD_NAMES) {
-            Some(name) => Ok(name.to_owned()),
-            None => Ok(self.qualified_name()?.parts().join(".").to_lowercase()),
-        }
+    fn setting_name(&mut self) -> Result<Ident> {
+        let location = self.location();
+        let value = match self.choose(STANDARD_NAMES) {
+            Some(name) => name.to_owned(),
+            None => self.qualified_name()?.parts().join(".").to_lowercase(),
+        };
+        Ok(Ident { location, ..Ident::new(value) })
     }
 
     fn setting(&mut self) -> Result<VariableSetStmt> {
+        let location = self.location();
+        let located = |name: &str| Ident { location, ..Ident::new(name) };
         if self.eat("ROLE TO DEFAULT") {
-            return Ok(VariableSetStmt::Set { name: "role".to_owned(), value: "none".to_owned() });
+            return Ok(VariableSetStmt::Set { name: located("role"), value: "none".to_owned() });
         }
         let written = self.setting_name()?;
         if self.eat("FROM CURRENT") {
             return Ok(VariableSetStmt::FromCurrent(written));
         }
         let is_generic = self.eat_any(&["=", "TO"]);
-        let name = match written.as_str() {
+        let name = match written.value.as_str() {
             name if is_generic => name,
             name @ ("timezone" | "role") => name,
             "session_authorization" | "authorization" => "session_authorization",
@@ -85,7 +92,7 @@ impl Parser<'_> {
         };
         let is_zone = name == "timezone" && !is_generic;
         if (!self.sees_at(1, ",") && self.eat("DEFAULT")) || (is_zone && self.eat("LOCAL")) {
-            return Ok(VariableSetStmt::Reset(name.to_owned()));
+            return Ok(VariableSetStmt::Reset(located(name)));
         }
         let values = match name {
             _ if is_zone && self.eat("INTERVAL") => vec![self.zone_interval()?],
@@ -93,7 +100,7 @@ impl Parser<'_> {
             "search_path" | "temp_tablespaces" => self.list(|parser| Ok(quote_ident(&parser.setting_value()?)))?,
             _ => self.list(Self::setting_value)?,
         };
-        Ok(VariableSetStmt::Set { name: name.to_owned(), value: values.join(", ") })
+        Ok(VariableSetStmt::Set { name: located(name), value: values.join(", ") })
     }
 
     /// As an extension, `$user` needs no quotes, and any expression stands for its own text.
