@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 use std::fs::{File, Permissions};
-use std::io::{BufWriter, Write};
+use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use tempfile::TempPath;
@@ -32,16 +32,24 @@ impl OutputFile {
         Ok(OutputFile { writer: BufWriter::new(file), path: path.to_owned(), temporary })
     }
 
-    pub fn write(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
-        self.writer.write_all(bytes).with_context(|| failure(&self.path))
-    }
-
     pub fn finish(self) -> anyhow::Result<()> {
         let OutputFile { mut writer, path, temporary } = self;
         writer.flush().with_context(|| failure(&path))?;
         let Some(temporary) = temporary else { return Ok(()) };
         writer.get_ref().sync_all().with_context(|| failure(&path))?;
         temporary.persist(&path).with_context(|| failure(&path))
+    }
+}
+
+impl Write for OutputFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.writer
+            .write(bytes)
+            .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", failure(&self.path))))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.writer.flush()
     }
 }
 

@@ -1,10 +1,12 @@
 //! `seriatim export`, and COPY with `FORMAT parquet`.
 
 use super::{Home, assert_has};
+use crate::cluster::binary;
 use arrow::array::{
     ArrayRef, Date32Array, Int32Builder, Int64Array, ListBuilder, RecordBatch, StringArray, TimestampNanosecondArray,
 };
 use arrow::datatypes::{DataType, TimeUnit};
+use calamine::{Data, Reader, Xlsx};
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use std::fs::File;
@@ -46,6 +48,84 @@ fn exported_rows_come_back_as_they_were() {
         );
         assert_eq!(home.script("csv", &script).unwrap(), format!("count\n{count}\n"));
     }
+}
+
+#[test]
+fn every_format_is_read_by_import() {
+    let home = Home::new();
+    let script = r#"CREATE TABLE t (time timestamptz, id bigint, code text, v float, ok bool); CREATE TABLE back (LIKE t);
+        INSERT INTO t VALUES ('2024-01-02 03:04:05.678Z', 9007199254740993, '007', 1.5, true),
+            ('2024-06-01 12:00Z', -2, E'=1,"ü"\n<b>', NULL, false);
+        ALTER ROLE postgres SET DateStyle = 'ISO, DMY'; ALTER ROLE postgres SET TimeZone = 'Asia/Kolkata'"#;
+    home.script("csv", script).unwrap();
+    let rows = home.script("csv", "TABLE t ORDER BY 1").unwrap();
+    for (file, start) in
+        [("t.csv.gz", 0x1f), ("t.CSV.zst", 0x28), ("t.jsonl", b'{'), ("t.json", b'['), ("t.xlsx", b'P')]
+    {
+        home.run(&["export", file, "--table", "t"]).unwrap();
+        assert_eq!(std::fs::read(home.path(file)).unwrap()[0], start, "{file}");
+        home.run(&["import", file, "--table", "back", "--again"]).unwrap();
+        assert_eq!(home.script("csv", "TABLE back ORDER BY 1; TRUNCATE back").unwrap(), rows, "{file}");
+    }
+
+    // As PostgreSQL's row_to_json gives it, apart from the line break.
+    let query = "SELECT timestamptz '2024-01-01Z' t, 9007199254740993 n, 1.50 d, 'NaN'::real f, E'[1,\\n2]'::json j";
+    home.script("csv", "ALTER ROLE postgres SET DateStyle = German; ALTER ROLE postgres SET TimeZone = 'Asia/Tokyo'")
+        .unwrap();
+    let line = home.run(&["export", "-", "--format", "jsonl", "-q", query]).unwrap();
+    assert_eq!(
+        line.trim_end(),
+        r#"{"t":"2024-01-01T09:00:00+09:00","n":9007199254740993,"d":1.50,"f":"NaN","j":[1, 2]}"#
+    );
+    for (file, query, reason) in [
+        ("no.jsonl", "SELECT 1 a, 2 a", "two columns"),
+        ("no.jsonl", "DELETE FROM t", "returns rows"),
+        ("no.jsonl", "COPY t FROM STDIN", "returns rows"),
+        ("no.xlsx", "DELETE FROM t RETURNING repeat('😀', 16384) AS long", "column \"long\" of row 1"),
+    ] {
+        assert_has(&home.run(&["export", file, "-q", query]).unwrap_err(), &[reason]);
+        assert!(!home.path(file).exists());
+    }
+    assert_eq!(home.script("csv", "SELECT count(*) FROM t").unwrap(), "count\n2\n");
+}
+
+#[test]
+fn text_stays_text_in_a_spreadsheet() {
+    let home = Home::new();
+    let told = |file: &str, query: &str| {
+        String::from_utf8(home.within(binary()).args(["export", file, "-q", query]).output().unwrap().stderr).unwrap()
+    };
+    let text = |text: &str| Data::String(text.to_owned());
+    let (values, expected): (Vec<_>, Vec<_>) = [
+        ("'=1+1'", text("=1+1")),
+        ("'007'", text("007")),
+        ("999999999999999", Data::Float(999_999_999_999_999.0)),
+        ("1000000000000001 AS id", text("1000000000000001")),
+        ("-12.50000000000000000", Data::Float(-12.5)),
+        ("0.1234567890123456", text("0.1234567890123456")),
+        ("0.1::float + 0.2", Data::Float(0.1 + 0.2)),
+        ("0.1::real", Data::Float(0.1)),
+        ("'NaN'::float", text("NaN")),
+        ("NULL", Data::Empty),
+        ("date '1900-02-28'", text("1900-02-28")),
+        ("date '2000-01-01 BC'", text("2000-01-01 BC")),
+        ("true", Data::Bool(true)),
+    ]
+    .into_iter()
+    .unzip();
+    let notes = told("t.xlsx", &format!("SELECT timestamptz '2000-01-01 19:00+01', {}", values.join(", ")));
+    assert_has(&notes, &["Column \"id\": numbers of more than 15 digits"]);
+    let sheet = calamine::open_workbook::<Xlsx<_>, _>(home.path("t.xlsx")).unwrap().worksheet_range("Sheet1").unwrap();
+    let cells = sheet.rows().nth(1).unwrap();
+    assert!(matches!(&cells[0], Data::DateTime(time) if time.as_f64() == 36_526.75), "{cells:?}");
+    assert_eq!(cells[1..], expected);
+
+    let query = r#"SELECT -1 AS "=n", '=1+1' a, '007' b, 'x;=1' c"#;
+    assert_has(&told("t.csv", query), &["--spreadsheet"]);
+    assert_eq!(std::fs::read_to_string(home.path("t.csv")).unwrap(), "=n,a,b,c\n-1,=1+1,007,x;=1\n");
+    assert!(!told("t.csv", "SELECT 'a,=b', -1.5").contains("--spreadsheet"));
+    let guarded = home.run(&["export", "-", "--spreadsheet", "-q", query]).unwrap();
+    assert_eq!(guarded, "\u{feff}\"'=n\",\"a\",\"b\",\"c\"\n-1,\"'=1+1\",\"'007\",\"x;=1\"\n");
 }
 
 #[test]

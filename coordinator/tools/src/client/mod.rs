@@ -1,11 +1,12 @@
 //! What the client commands share: the `login`, with its `url` and its `password_file`, and a `connection` that shows all that
-//! the server says.
+//! the server says. `values` gives its texts their types.
 
 pub(crate) mod connection;
 pub(crate) mod interrupts;
 mod login;
 mod password_file;
 mod url;
+pub(crate) mod values;
 
 pub use login::Login;
 

@@ -1,10 +1,10 @@
 //! Rows as a table, as CSV or as JSON. They are printed a page at a time, so a result may be larger than memory.
 
 use crate::client::connection::{Column, Row};
+use crate::client::values::json_string;
 use crate::terminal::{escaped, shortened};
 use anyhow::Context;
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
-use tokio_postgres::types::Type;
 use unicode_width::UnicodeWidthStr;
 
 /// The rows of a page are aligned with each other.
@@ -128,7 +128,7 @@ impl Page {
                     let room = width.saturating_sub(line.width());
                     let left = if is_header {
                         room / 2
-                    } else if is_number(column) {
+                    } else if column.is_number() {
                         room
                     } else {
                         0
@@ -177,22 +177,13 @@ impl Page {
 
     /// One array of objects, each on a line.
     fn json(&self) -> String {
-        let quoted = |text: &str| serde_json::Value::from(text).to_string();
         let mut text = String::new();
         for (number, row) in (self.printed_count..).zip(&self.rows) {
-            let members = self.columns.iter().zip(row).map(|(column, value)| {
-                let value = match value.as_deref() {
-                    None => "null".to_owned(),
-                    Some(value) if column.type_oid == Type::BOOL.oid() => (value == "t").to_string(),
-                    Some(value) if [Type::JSON.oid(), Type::JSONB.oid()].contains(&column.type_oid) => value.to_owned(),
-                    // JSON has neither NaN nor infinity.
-                    Some(value) if is_number(column) && value.ends_with(|c: char| c.is_ascii_digit()) => {
-                        value.to_owned()
-                    }
-                    Some(value) => quoted(value),
-                };
-                format!("{}:{value}", quoted(&column.name))
-            });
+            let members = self
+                .columns
+                .iter()
+                .zip(row)
+                .map(|(column, value)| format!("{}:{}", json_string(&column.name), column.json(value.as_deref())));
             text += &format!("{}{{{}}}", if number == 0 { "[" } else { ",\n " }, members.collect::<Vec<_>>().join(","));
         }
         text
@@ -201,9 +192,4 @@ impl Page {
 
 fn lines(value: &str) -> Vec<String> {
     escaped(value).split('\n').map(|line| line.replace('\t', "\\t")).collect()
-}
-
-fn is_number(column: &Column) -> bool {
-    let numbers = [Type::INT2, Type::INT4, Type::INT8, Type::FLOAT4, Type::FLOAT8, Type::NUMERIC, Type::OID];
-    numbers.iter().any(|ty| ty.oid() == column.type_oid)
 }

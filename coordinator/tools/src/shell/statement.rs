@@ -10,7 +10,7 @@ use anyhow::{anyhow, bail, ensure};
 use futures::FutureExt;
 use proto::{Clock, SystemClock};
 use std::fs::File;
-use std::io::Read;
+use std::io::{Read, Write};
 
 const COPY_BLOCK_BYTES: usize = 64 << 10;
 /// After these commands, all tables have the names that they had.
@@ -92,7 +92,7 @@ impl Shell {
                     "this format is not text; write it to a file with \\copy"
                 );
             }
-            (Event::CopyData(bytes), Transfer::To(file)) => file.write(&bytes)?,
+            (Event::CopyData(bytes), Transfer::To(file)) => file.write_all(&bytes)?,
             (Event::CopyData(bytes), _) => self.output.write(&bytes)?,
             (Event::Notice(text), _) => tell(&text),
             (Event::Done(tag), _) => self.show_end(&tag, std::mem::replace(phase, Phase::Plain))?,
