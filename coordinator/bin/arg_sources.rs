@@ -4,6 +4,7 @@
 use crate::args::Args;
 use crate::security;
 use anyhow::{Context, bail};
+use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -49,7 +50,13 @@ fn config_of(given: &[OsString]) -> Result<Option<PathBuf>, clap::Error> {
 
 fn args(given: Vec<OsString>) -> Result<Args, clap::Error> {
     let command = Args::command().args_override_self(true).mut_subcommands(|sub| sub.args_override_self(true));
-    Args::from_arg_matches(&command.try_get_matches_from(given)?)
+    let matches = command.try_get_matches_from(given)?;
+    let mut args = Args::from_arg_matches(&matches)?;
+    // The demo's log would come between its statements.
+    if matches.subcommand_name() == Some("demo") && matches.value_source("log") == Some(ValueSource::DefaultValue) {
+        "error".clone_into(&mut args.log);
+    }
+    Ok(args)
 }
 
 /// Without any argument the help is more useful than a complaint. `-h` asks for it too, unless a host follows.

@@ -56,7 +56,7 @@ pub enum LogFormat {
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// A whole cluster in one process, the tutorial run into it before your eyes, then open for psql
+    /// Starts a temporary cluster in one process, shows a short tour of it, and opens the console
     Demo(Demo),
     /// Coordinator and two data nodes in one process, durable: the default for one machine
     Embedded(Embedded),
@@ -72,7 +72,7 @@ pub enum Command {
     Status(Status),
     /// Brings tables of text, as people and spreadsheets save them, into a table; or a whole database of a TimescaleDB
     Import(Import),
-    /// Writes the rows of a table or a query to a CSV or Parquet file
+    /// Writes the rows of a table or a query to a CSV, JSON, Excel or Parquet file
     Export(Export),
     /// Writes the whole cluster, as of one moment, to a folder or to S3: what has changed since the last backup there
     Backup(Backup),
@@ -127,7 +127,11 @@ pub struct Demo {
     #[arg(long)]
     pub no_browser: bool,
 
-    /// Stop after the tutorial instead of waiting for psql
+    /// Show TimescaleDB's multi-node tutorial instead of the tour, in the database `multinode`
+    #[arg(long)]
+    pub tutorial: bool,
+
+    /// Stop after the tour or the tutorial instead of waiting for psql
     #[arg(long)]
     pub exit: bool,
 
@@ -179,9 +183,9 @@ pub struct Sql {
     #[arg(long, env = "SERIATIM_BACKUP_KEY_FILE", value_name = "FILE")]
     pub backup_key_file: Option<PathBuf>,
 
-    /// How far back BEGIN AS OF SYSTEM TIME and `backup --as-of` can read, up to 12h. Removed rows and dropped chunks stay for
-    /// so long
-    #[arg(long, default_value = "0s", env = "SERIATIM_HISTORY", value_name = "TIME", value_parser = history)]
+    /// For how long a mistake can be undone with FOR SYSTEM_TIME AS OF, up to 12h. Removed rows and dropped chunks stay for so
+    /// long, unless a disk runs short
+    #[arg(long, default_value = "20m", env = "SERIATIM_HISTORY", value_name = "TIME", value_parser = history)]
     pub history: Duration,
 
     #[command(flatten)]

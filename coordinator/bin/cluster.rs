@@ -65,6 +65,7 @@ pub struct Cluster {
     flight: JoinHandle<()>,
     health: JoinHandle<()>,
     announcing: JoinHandle<()>,
+    sampling: JoinHandle<Option<()>>,
     http: Option<http::Port>,
     group: Option<(JoinHandle<()>, Stop)>,
     granting: JoinHandle<()>,
@@ -170,8 +171,9 @@ impl Cluster {
             loopback_only: sql_addr.ip().is_loopback(),
         });
         let routes = endpoints.routes().merge(stop_routes);
-        let http =
-            http::serve(http_addr, insecure, tls, condition, routes, endpoints.record_samples(), stop.clone()).await?;
+        let http = http::serve(http_addr, insecure, tls, condition, routes, stop.clone()).await?;
+        // Even without a port of its own, this server appears in the consoles of the others.
+        let sampling = tokio::spawn(stop.0.clone().run_until_cancelled_owned(endpoints.record_samples()));
         let (connections, arriving) = mpsc::channel(BACKLOG);
         serve_options.flight = Some(connections);
         let (cancels, rng) = (serve_options.cancels.clone(), serve_options.rng.clone());
@@ -191,6 +193,7 @@ impl Cluster {
             flight,
             health,
             announcing,
+            sampling,
             http,
             group,
             granting,
@@ -252,6 +255,7 @@ impl Cluster {
         drop(self.flight_door);
         self.flight.await.context("the Flight server ended badly")?;
         self.announcing.await.context("the announcements ended badly")?;
+        self.sampling.await.context("the sampling of metrics ended badly")?;
         self.health.await.context("the watch over health ended badly")?;
         if let Some(http) = self.http {
             http.task.await.context("the HTTP port ended badly")?;
@@ -357,6 +361,7 @@ pub async fn coordinator(args: args::Coordinator) -> anyhow::Result<()> {
 pub async fn serve_sql(options: ClusterOptions, timeout: StopTimeout) -> anyhow::Result<()> {
     let signals = Signals::listen(timeout)?;
     let cluster = signals.starting(Cluster::start(options, signals.stop.clone())).await?;
+    cluster.http_addr().into_iter().for_each(|address| announce("http", address));
     announce("sql", cluster.sql_addr());
     notify("READY=1");
     signals.until_drained(cluster.drain(signals.timeout)).await;

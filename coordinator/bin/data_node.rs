@@ -89,8 +89,8 @@ pub async fn run(args: args::Node) -> anyhow::Result<()> {
     let flight = flight(&args, &node, encryption.clone(), stop.clone()).await?;
     let condition = Arc::new(OpenNode(Arc::clone(&node)));
     let tls = files.as_ref().map(TlsFiles::tls);
-    let http =
-        http::serve(args.http_addr, args.insecure, tls, condition, axum::Router::new(), async {}, stop.clone()).await?;
+    let http = http::serve(args.http_addr, args.insecure, tls, condition, axum::Router::new(), stop.clone()).await?;
+    http.iter().for_each(|port| announce("http", port.address));
     announce("node", address);
     notify("READY=1");
     info!(%address, "serving chunks");

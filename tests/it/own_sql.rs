@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 const FOLDERS: [&str; 4] =
     ["coordinator/bin", "coordinator/frontend/console", "coordinator/frontend/src", "coordinator/tools/src"];
 /// Their SQL is shown to users as an example or as advice.
-const EXAMPLES: [&str; 4] = ["demo/mod.rs", "console/page.js", "console/workbench.js", "status/problems.rs"];
+const EXAMPLES: [&str; 5] =
+    ["demo/tutorial.rs", "demo/wind_farm.rs", "console/page.js", "console/workbench.js", "status/problems.rs"];
 /// Forms of the grammar, which only look like calls.
 const FORMS: [&str; 5] = ["coalesce", "extract", "greatest", "least", "nullif"];
 

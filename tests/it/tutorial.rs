@@ -182,11 +182,11 @@ async fn read_back(session: &Session) {
     }
 }
 
-/// `demo` shows the same statements, and `--exit` ends it after the last.
+/// `demo --tutorial` shows the same statements, and `--exit` ends it after the last.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn the_demo_runs_them_and_shows_what_they_answer() {
     let output = tokio::task::spawn_blocking(|| {
-        crate::cluster::binary().args(["demo", "--sql-addr", "127.0.0.1:0", "--exit"]).output().unwrap()
+        crate::cluster::binary().args(["demo", "--tutorial", "--sql-addr", "127.0.0.1:0", "--exit"]).output().unwrap()
     });
     let output = output.await.unwrap();
     let shown = String::from_utf8_lossy(&output.stdout);
@@ -200,4 +200,18 @@ async fn the_demo_runs_them_and_shows_what_they_answer() {
     ] {
         assert!(shown.contains(line), "\"{line}\" is missing from\n{shown}");
     }
+}
+
+#[test]
+fn the_tour_shows_no_internals_and_uses_both_nodes() {
+    let mut demo = crate::cluster::binary();
+    let output =
+        demo.env_remove("SERIATIM_LOG").args(["demo", "--sql-addr", "127.0.0.1:0", "--exit"]).output().unwrap();
+    let shown = String::from_utf8_lossy(&output.stdout).replace(' ', "");
+    assert_eq!((output.status.code(), &*String::from_utf8_lossy(&output.stderr)), (Some(0), ""), "{shown}");
+    assert!(
+        ["add_data_node", "distributed", "_hyper_", "_materialized"].iter().all(|word| !shown.contains(word)),
+        "{shown}"
+    );
+    assert!(["wind|dn1|", "wind|dn2|", "wind_hourly|dn1|"].iter().all(|row| shown.contains(row)), "{shown}");
 }

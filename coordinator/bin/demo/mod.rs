@@ -1,7 +1,8 @@
-//! `seriatim demo`: an empty embedded cluster, and the tutorial typed into it through its own SQL port, so that what is
-//! shown is what psql would get. Then the console opens, with a `wind_farm` to look at.
+//! `seriatim demo`: an empty embedded cluster, and statements typed into it through its own SQL port, so that what is shown is what
+//! psql would get. They are the tour of a `wind_farm`, or the multi-node `tutorial`. Then the console opens on the wind farm.
 
 mod table;
+mod tutorial;
 mod wind_farm;
 
 use crate::args;
@@ -17,52 +18,23 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use tokio_postgres::{AsyncMessage, Client, NoTls, SimpleQueryMessage};
 
-/// The tutorial, in its order; `\c multinode postgres` is a new connection.
-const TUTORIAL: &[Step] = &[
-    Step::Say("Define the topology"),
-    Step::Sql("CREATE DATABASE multinode"),
-    Step::Connect { database: "multinode", user: "postgres" },
-    Step::Sql("CREATE EXTENSION timescaledb"),
-    Step::Sql("SELECT add_data_node('dn1', host=>'data1.example.com')"),
-    Step::Sql("SELECT add_data_node('dn2', host=>'data2.example.com')"),
-    Step::Sql("SELECT * FROM timescaledb_information.data_node"),
-    Step::Say("Create a new role"),
-    Step::Sql("CREATE ROLE testuser WITH LOGIN PASSWORD 'testpass'"),
-    Step::Sql("SELECT * FROM distributed_exec($$ CREATE ROLE testuser WITH LOGIN PASSWORD 'testpass' $$)"),
-    Step::Sql("GRANT USAGE ON FOREIGN SERVER dn1, dn2 to testuser"),
-    Step::Say("Create the distributed hypertable"),
-    Step::Sql("SET ROLE testuser"),
-    Step::Sql("CREATE TABLE conditions (time timestamptz NOT NULL, device integer, temp float)"),
-    Step::Sql("SELECT create_distributed_hypertable('conditions', 'time', 'device')"),
-    Step::Sql(
-        "INSERT INTO conditions\nSELECT time, (random()*30)::int, random()*80\n\
-         FROM generate_series('2019-01-01 00:00:00'::timestamptz, '2019-02-01 00:00:00', '1 min') AS time",
-    ),
-    Step::Say("View data distribution"),
-    Step::Sql("SELECT * FROM timescaledb_information.hypertable"),
-    Step::Sql("SELECT * FROM hypertable_data_node_relation_size('conditions')"),
-    Step::Sql("SELECT * FROM timescaledb_information.data_node"),
-    Step::Sql("SELECT * FROM conditions"),
-    Step::Say("And what it is for"),
-    Step::Sql(
-        "SELECT time_bucket('1 week', time) AS week, count(*), round(avg(temp)::numeric, 2) AS avg_temp, \
-         last(temp, time) AS last_temp\nFROM conditions GROUP BY week ORDER BY week",
-    ),
-    Step::Sql("EXPLAIN (COSTS OFF) SELECT device, avg(temp) FROM conditions GROUP BY device"),
-];
-
 enum Step {
     Say(&'static str),
     Sql(&'static str),
-    Connect { database: &'static str, user: &'static str },
+    /// It runs without being shown.
+    Quietly(&'static str),
+    Connect {
+        database: &'static str,
+        user: &'static str,
+    },
 }
 
 pub async fn run(args: args::Demo) -> anyhow::Result<()> {
     let started = SystemClock::new();
-    let home = Home::new(args.data_dir)?;
+    let home = Home::new(args.data_dir.clone())?;
     let http_addr = (!args.exit).then_some(args.console_addr);
     let options = ClusterOptions {
-        attach: false,
+        attach: !args.tutorial,
         trust: true,
         http_addr,
         ..ClusterOptions::new(home.path.clone(), args.sql_addr)
@@ -74,22 +46,23 @@ pub async fn run(args: args::Demo) -> anyhow::Result<()> {
         home.path.display()
     ));
 
-    let tutorial = async { tutorial(cluster.sql_addr().port()).await };
+    let (title, steps, database) =
+        if args.tutorial { ("tutorial", tutorial::STEPS, "multinode") } else { ("tour", wind_farm::TOUR, "postgres") };
     tokio::select! {
-        done = tutorial => done?,
+        done = show(cluster.sql_addr().port(), steps) => done?,
         () = stop.requested() => {}
     }
     if !stop.is_requested() {
         let (host, port) = (cluster.sql_addr().ip(), cluster.sql_addr().port());
-        say(&format!("\nThe tutorial took {:.1} s. From another terminal:\n", started.elapsed().as_secs_f64()));
-        say(&format!("    psql -h {host} -p {port} -U postgres multinode\n"));
+        say(&format!("\nThe {title} took {:.1} s. From another terminal:\n", started.elapsed().as_secs_f64()));
+        say(&format!("    psql -h {host} -p {port} -U postgres {database}\n"));
     }
     if let Some(address) = cluster.http_addr() {
         let url = format!("http://{address}/#demo");
         tokio::select! {
             biased;
             () = stop.requested() => {}
-            shown = show_console(cluster.sql_addr().port(), &url, !args.no_browser) => shown?,
+            shown = show_console(cluster.sql_addr().port(), &url, &args) => shown?,
         }
         stop.requested().await;
     }
@@ -97,12 +70,14 @@ pub async fn run(args: args::Demo) -> anyhow::Result<()> {
     cluster.finish().await
 }
 
-async fn show_console(sql_port: u16, url: &str, opens_browser: bool) -> anyhow::Result<()> {
-    let client = connect(sql_port, "multinode", "postgres").await?;
-    wind_farm::create(&client).await.context("cannot create the console's example")?;
+async fn show_console(sql_port: u16, url: &str, args: &args::Demo) -> anyhow::Result<()> {
+    let client = connect(sql_port, "postgres", "postgres").await?;
+    if args.tutorial {
+        wind_farm::create(&client).await.context("cannot create the console's example")?;
+    }
     say(&format!("The console shows the made-up readings of a wind farm:\n\n    {url}\n"));
     say("The cluster stays open until Ctrl-C.");
-    if opens_browser && std::io::stdout().is_terminal() {
+    if !args.no_browser && std::io::stdout().is_terminal() {
         open_browser(url);
     }
     wind_farm::keep_writing(&client).await;
@@ -156,9 +131,9 @@ impl Drop for Home {
     }
 }
 
-async fn tutorial(port: u16) -> anyhow::Result<()> {
+async fn show(port: u16, steps: &[Step]) -> anyhow::Result<()> {
     let mut client = connect(port, "postgres", "postgres").await?;
-    for step in TUTORIAL {
+    for step in steps {
         match step {
             Step::Say(title) => say(&format!("\n-- {title}\n")),
             Step::Connect { database, user } => {
@@ -167,6 +142,7 @@ async fn tutorial(port: u16) -> anyhow::Result<()> {
                     "\\c {database} {user}\nYou are now connected to database \"{database}\" as user \"{user}\".\n"
                 ));
             }
+            Step::Quietly(sql) => client.batch_execute(sql).await?,
             Step::Sql(sql) => run_step(&client, sql).await?,
         }
     }
@@ -208,6 +184,7 @@ fn tag(sql: &str, messages: &[SimpleQueryMessage]) -> String {
     let mut words = sql.split_whitespace();
     match (words.next(), words.next()) {
         (Some("INSERT"), _) => format!("INSERT 0 {}", rows.unwrap_or_default()),
+        (Some("CREATE"), Some("MATERIALIZED")) => "CREATE MATERIALIZED VIEW".to_owned(),
         (Some("CREATE"), Some(what)) => format!("CREATE {what}"),
         (first, _) => first.unwrap_or_default().to_owned(),
     }

@@ -49,7 +49,7 @@ fn readiness(condition: &dyn Condition) -> (StatusCode, String) {
     }
 }
 
-/// Serves until stopped, and runs `beside` for as long. `None` without an address.
+/// Serves until stopped. `None` without an address.
 ///
 /// # Errors
 /// When the address is taken, or reaches beyond this machine without leave.
@@ -59,7 +59,6 @@ pub async fn serve(
     tls: Option<Arc<Tls>>,
     condition: Arc<dyn Condition>,
     more: Router,
-    beside: impl Future<Output = ()> + Send + 'static,
     stop: Stop,
 ) -> anyhow::Result<Option<Port>> {
     let Some(address) = address else { return Ok(None) };
@@ -78,10 +77,7 @@ pub async fn serve(
                 ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
             }),
         );
-    crate::serve::announce("http", address);
     info!(%address, "serving HTTP");
-    let task = tokio::spawn(async move {
-        tokio::join!(frontend::http::serve(listener, routes, tls, stop.0.clone()), stop.0.run_until_cancelled(beside));
-    });
+    let task = tokio::spawn(frontend::http::serve(listener, routes, tls, stop.0.clone()));
     Ok(Some(Port { address, task }))
 }
