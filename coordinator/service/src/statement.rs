@@ -12,8 +12,10 @@ const STATEMENTS_COUNT_MAX: usize = 10_000;
 /// One parsed statement. The wire only passes it back.
 #[derive(Clone)]
 pub struct Statement {
-    /// What monitoring and the logs show of it. Its passwords are masked.
+    /// Its passwords are masked.
     pub text: Arc<str>,
+    /// What the client asked for, if that was not SQL and the statement is our own.
+    pub request: Option<Arc<str>>,
     /// False for statements whose effect must be known when they return (COMMIT): a cancel request waits for them.
     pub interruptible: bool,
     /// The session's own form. `None`: an empty statement.
@@ -22,7 +24,12 @@ pub struct Statement {
 
 impl Statement {
     pub fn empty() -> Statement {
-        Statement { text: "".into(), interruptible: true, body: None }
+        Statement { text: "".into(), request: None, interruptible: true, body: None }
+    }
+
+    /// What monitoring and the logs show of it.
+    pub fn shown(&self) -> &Arc<str> {
+        self.request.as_ref().unwrap_or(&self.text)
     }
 
     pub fn is_empty(&self) -> bool {

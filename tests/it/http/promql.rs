@@ -44,6 +44,9 @@ async fn answers_and_errors_are_those_of_prometheus() {
         ("labels?match[]=none&match[]=up", r#"["__name__","job"]"#),
         ("label/U__j_6f_b/values", r#"["a","b\""]"#),
         ("label/job/values?start=1000000", r#""data":[]"#),
+        ("status/tsdb?end=10", r#""seriesCountByMetricName":[{"name":"up","value":2}]"#),
+        ("status/tsdb?end=10&limit=1", r#""labelValueCountByLabelName":[{"name":"job","value":2}]"#),
+        ("status/tsdb?end=10&match[]=none", r#""numSeries":0"#),
         ("status/buildinfo", r#""version":"3."#),
         ("rules", r#"{"groups":[]}"#),
         ("query_exemplars?query=up", r#""data":[]"#),
@@ -123,7 +126,24 @@ async fn a_slow_query_ends_with_its_timeout_or_its_client() {
     until_queries_run(&session, 1).await;
     let shown =
         session.value("SELECT query FROM pg_stat_activity WHERE application_name = 'panel' AND state = 'active'").await;
-    assert!(shown.contains(SLOW.trim_start_matches("query=")), "{shown}");
+    assert!(shown.starts_with(&SLOW.replace("query=", "PromQL: ")), "{shown}");
     drop(waiting);
     until_queries_run(&session, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn statistics_count_each_expression_whatever_its_time() {
+    let (_cluster, session, port) = started().await;
+    port.post("/write", &[], "climate t=1 1").is(204, "");
+    for form in ["query=up[5m]&time=1", "query=up[5m]&time=2", "query=up[6m]", "query=up{a='--'}+%23+it's"] {
+        port.post("/api/v1/query", &[], form).is(200, "success");
+        // The statement behind the request is then planned again.
+        session.run("CREATE TABLE other (n int); DROP TABLE other").await;
+    }
+    let counted =
+        session.lines("SELECT query, calls FROM pg_stat_statements WHERE query ~* 'promql|^http' ORDER BY 1").await;
+    assert_eq!(
+        counted,
+        ["HTTP write to climate|1", "PromQL: up[5m]|2", "PromQL: up[6m]|1", "PromQL: up{a='--'} # it's|1"]
+    );
 }

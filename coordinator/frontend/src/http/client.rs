@@ -50,7 +50,7 @@ impl Client {
         Ok(())
     }
 
-    /// As `query` for one statement, which monitoring shows as `shown`. That must be SQL with the same meaning.
+    /// As `query` for one statement, which monitoring shows as `shown`.
     pub async fn query_shown_as(
         &mut self,
         sql: &str,
@@ -59,7 +59,7 @@ impl Client {
         reader: Reader<'_>,
     ) -> Result<()> {
         let parsed = self.worker.sql_session().parse(sql)?.pop().expect("the text is one statement");
-        let statement = Statement { text: shown.into(), ..parsed };
+        let statement = Statement { request: Some(shown.into()), ..parsed };
         self.execute(&statement, parameters, &mut Immediate(&mut *reader)).await.map(drop)
     }
 

@@ -1,13 +1,13 @@
 //! The statistics behind `pg_stat_statements`: calls, rows and times for each role, database and normalized statement.
 //!
 //! `normalize` says which statements count as the same, and `execution` follows one to its end. The statistics are kept in
-//! memory only. Texts are stored without their constants.
+//! memory only. SQL is stored without its constants, and PromQL without its times.
 
 mod execution;
 mod normalize;
 
 pub use execution::{Execution, SessionWait, WaitEvent};
-pub use normalize::query_id;
+pub use normalize::{promql_text, query_id};
 
 use parking_lot::Mutex;
 use proto::Clock;

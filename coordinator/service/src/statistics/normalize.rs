@@ -22,6 +22,15 @@ const BEFORE_SIGN: &[&str] = &["select", "where", "and", "or", "between", "when"
 const TYPES_WITH_MODIFIERS: &[&str] =
     &["numeric", "decimal", "varchar", "varying", "char", "character", "bit", "time", "timestamp", "timestamptz"];
 
+/// No SQL statement begins so.
+const PROMQL_PREFIX: &str = "PromQL: ";
+const PROMQL_COMMENT: &str = " # ";
+
+/// What monitoring shows of a PromQL request. Requests count as the same if they differ only in `times`, which has no `#`.
+pub fn promql_text(expression: &str, times: &str) -> String {
+    format!("{PROMQL_PREFIX}{expression}{PROMQL_COMMENT}{times}")
+}
+
 /// Identifies the normalized statement. It is never 0, and does not depend on the process.
 pub fn query_id(sql: &str) -> i64 {
     let add = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME);
@@ -67,8 +76,18 @@ enum Kind {
 
 fn tokens(sql: &str) -> impl Iterator<Item = (Kind, Range<usize>)> {
     let last = (Kind::Symbol, "");
-    Scanner { lexer: Lexer::new(sql).peekable(), first: "", last, depth: 0, positions_depth: None, in_modifiers: false }
-        .take(TOKENS_MAX)
+    let scanner = Scanner {
+        lexer: Lexer::new(sql).peekable(),
+        first: "",
+        last,
+        depth: 0,
+        positions_depth: None,
+        in_modifiers: false,
+    };
+    // PromQL has other strings and comments than SQL, so it is one token.
+    let promql =
+        sql.starts_with(PROMQL_PREFIX).then(|| (Kind::Name, 0..sql.rfind(PROMQL_COMMENT).unwrap_or(sql.len())));
+    scanner.take(if promql.is_some() { 0 } else { TOKENS_MAX }).chain(promql)
 }
 
 struct Scanner<'a> {

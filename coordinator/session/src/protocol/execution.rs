@@ -70,8 +70,8 @@ impl Session {
             self.txn.handle();
             self.txn.block.has_fixed_snapshot = true;
         }
-        self.txn.note_activity(&prepared.statement.text);
-        audit_statement(&self.txn, &parsed.statement, &prepared.statement.text);
+        self.txn.note_activity(prepared.statement.shown());
+        audit_statement(&self.txn, &parsed.statement, prepared.statement.shown());
         assert!(self.protocol.group.is_none(), "what was gathered is written before anything else");
         let mut plan = Plan::of(prepared);
         let (mut own, mut own_plan) = (parsed, None);
@@ -86,8 +86,8 @@ impl Session {
             // It was planned by itself, for its shape was not valid any more: then its values are its own, too.
             own = parsed_anew(&prepared.statement, &own)?;
         }
-        let execution = self.client.start_command(&self.txn, &own.statement, &prepared.statement.text);
-        let measure = Measure::start(&self.server, self.txn.pid, &prepared.statement.text);
+        let execution = self.client.start_command(&self.txn, &own.statement, prepared.statement.shown());
+        let measure = Measure::start(&self.server, self.txn.pid, prepared.statement.shown());
         let texts = self.protocol.texts;
         let outcome = dispatch::execute(self, &own, binder::Variables::NONE, plan, prepared, params, texts).await;
         if let Some(Plan::Shared { unshared, .. }) = Plan::of(prepared) {

@@ -1,8 +1,9 @@
 //! The session as the wire talks to it: parse, prepare, execute, sync.
 //!
 //! `failover` repeats the `execution` of a statement that has lost its lease, and `measure` times it. `points` takes columns that come
-//! without a statement.
+//! without a statement, and `console` has what the console needs beyond SQL.
 
+mod console;
 mod execution;
 mod failover;
 mod measure;
@@ -41,7 +42,7 @@ impl SqlSession for Session {
         let mut cache_key = self.protocol.statement_cache.look_up(&self.txn, sql);
         if let Some(cache_key) = cache_key.take_if(|cache_key| cache_key.any_shape().is_some()) {
             let text = sql.trim().trim_end_matches(';').into();
-            return Ok(vec![Statement { text, interruptible: true, body: Some(Arc::new(cache_key)) }]);
+            return Ok(vec![Statement { text, request: None, interruptible: true, body: Some(Arc::new(cache_key)) }]);
         }
         let parsed = parse_counted(&self.server.engine, sql)?;
         for message in parsed.iter().flat_map(|parsed| &parsed.truncations) {
@@ -50,6 +51,7 @@ impl SqlSession for Session {
         cache_key = cache_key.filter(|_| parsed.len() == 1);
         let statements = parsed.into_iter().map(|parsed| Statement {
             text: syntax::without_passwords(&parsed.text).into(),
+            request: None,
             interruptible: kinds::is_interruptible(&parsed.statement),
             body: Some(match cache_key.take() {
                 Some(cache_key) => Arc::new(Cacheable { parsed: Arc::new(parsed), cache_key }),
@@ -96,6 +98,10 @@ impl SqlSession for Session {
     }
 
     fn points(&mut self) -> Result<&mut dyn service::PointTables> {
+        Ok(self)
+    }
+
+    fn console(&mut self) -> Result<&mut dyn service::console::ConsoleSession> {
         Ok(self)
     }
 

@@ -77,7 +77,7 @@ impl PointTables for Session {
 }
 
 impl Session {
-    async fn begin_call(&mut self) -> Result<()> {
+    pub(super) async fn begin_call(&mut self) -> Result<()> {
         self.txn.block.check_usable()?;
         self.txn.catch_up(&self.client, &mut self.writes).await?;
         self.txn.refresh().await?;
@@ -92,7 +92,7 @@ impl Session {
         columns: Vec<String>,
     ) -> Result<Box<dyn BatchSink>> {
         self.begin_call().await?;
-        self.open_sink(&(schema.map(str::to_owned), table.to_owned()), columns, None).await
+        self.open_sink("Flight SQL", &(schema.map(str::to_owned), table.to_owned()), columns, None).await
     }
 
     async fn open_trusted(
@@ -105,7 +105,7 @@ impl Session {
         self.begin_call().await?;
         let name = (Some(schema.to_owned()), table.to_owned());
         check_trusted_target(&mut self.txn, &name).await?;
-        let sink = self.open_sink(&name, columns, points).await?;
+        let sink = self.open_sink("HTTP", &name, columns, points).await?;
         // The table may have changed while its lock was awaited.
         check_trusted_target(&mut self.txn, &name).await?;
         Ok(sink)
@@ -113,11 +113,12 @@ impl Session {
 
     async fn open_sink(
         &mut self,
+        protocol: &str,
         name: &(Option<String>, String),
         columns: Vec<String>,
         points: Option<&PointTarget>,
     ) -> Result<Box<dyn BatchSink>> {
-        let text = Arc::<str>::from(format!("COPY {} FROM STDIN (columns)", pgcatalog::quote_ident(&name.1)));
+        let text = Arc::<str>::from(format!("{protocol} write to {}", pgcatalog::quote_ident(&name.1)));
         self.txn.note_activity(&text);
         let execution = self.client.start_execution(&self.txn, &text);
         let cluster = Arc::clone(&self.txn.cluster);

@@ -211,7 +211,12 @@ async fn executed(
     values: Vec<ScalarValue>,
 ) -> Result<Outcome> {
     let prepared = Prepared {
-        statement: Text { text: without_passwords(&parsed.text).into(), interruptible: true, body: None },
+        statement: Text {
+            text: without_passwords(&parsed.text).into(),
+            request: None,
+            interruptible: true,
+            body: None,
+        },
         params: typed.params.clone().into(),
         columns: typed.columns.clone().map(Arc::from),
         made_us: session.server.clock.now_us(),

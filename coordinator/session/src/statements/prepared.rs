@@ -44,7 +44,7 @@ pub async fn prepare(
     session.txn.wrote.store(wrote, Ordering::Relaxed);
     let typed = typed.map_err(|error| parsed.locate_bound(error))?;
     let interruptible = kinds::is_interruptible(&parsed.statement);
-    let wire = WireStatement { text: text.clone(), interruptible, body: Some(Arc::new(parsed)) };
+    let wire = WireStatement { text: text.clone(), request: None, interruptible, body: Some(Arc::new(parsed)) };
     session.client.statements.insert(&name, typed.into_prepared(wire, session.server.clock.now_us()))?;
     done("PREPARE")
 }

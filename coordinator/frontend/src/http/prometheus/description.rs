@@ -1,4 +1,4 @@
-//! How a request appears in `pg_stat_activity`, among the slow queries and in the log.
+//! How a request appears in `pg_stat_activity` and `pg_stat_statements`, among the slow queries and in the log.
 
 use chrono::{DateTime, SecondsFormat};
 use promql::{Matcher, When};
@@ -7,8 +7,7 @@ use std::ops::RangeInclusive;
 
 const TEXT_BYTES_MAX: usize = 8 << 10;
 
-/// The request's statement, with a description as a second argument. That is a constant, so `pg_stat_statements` leaves it out.
-pub(super) fn statement(request: &Request) -> String {
+pub(super) fn text(request: &Request) -> String {
     let (what, when) = match request {
         Request::Evaluate { query, when, .. } => (query.clone(), steps(*when)),
         Request::List { listing, selectors, times_ms, .. } => {
@@ -22,8 +21,7 @@ pub(super) fn statement(request: &Request) -> String {
         }
         Request::Read { matchers, times_ms } => (format!("remote read of {}", selector(matchers)), range(times_ms)),
     };
-    let what = what[..what.floor_char_boundary(TEXT_BYTES_MAX)].replace('\'', "''").replace('\0', " ");
-    format!("SELECT * FROM pg_catalog.promql_request($1, '{what} # {when}')")
+    service::statistics::promql_text(&what[..what.floor_char_boundary(TEXT_BYTES_MAX)].replace('\0', " "), &when)
 }
 
 fn selector(matchers: &[Matcher]) -> String {

@@ -78,15 +78,10 @@ pub(super) async fn ask(
 ) -> Result<()> {
     let mut memory = client.memory.take();
     let done = client
-        .query_shown_as(
-            STATEMENT,
-            description::statement(&request),
-            vec![request.encode().into()],
-            &mut |rows, _, _| {
-                memory.grow(2 * bytes_of(rows) + rows.num_rows() * PART_BYTES)?;
-                read_parts(rows)?.into_iter().try_for_each(&mut take).map(|()| true)
-            },
-        )
+        .query_shown_as(STATEMENT, description::text(&request), vec![request.encode().into()], &mut |rows, _, _| {
+            memory.grow(2 * bytes_of(rows) + rows.num_rows() * PART_BYTES)?;
+            read_parts(rows)?.into_iter().try_for_each(&mut take).map(|()| true)
+        })
         .await;
     client.memory = memory;
     client.end(done).await

@@ -171,7 +171,7 @@ impl SqlSession for Session {
         let texts = lower.split(';').map(str::trim).filter(|text| !text.is_empty());
         let statement = |text: &str| {
             let interruptible = text != "commit slowly";
-            Statement { text: text.into(), interruptible, body: Some(Arc::new(())) }
+            Statement { text: text.into(), request: None, interruptible, body: Some(Arc::new(())) }
         };
         Ok(texts.map(statement).collect())
     }
