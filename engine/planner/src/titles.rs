@@ -62,7 +62,7 @@ pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
         return Title::new(kind).with("Partial Mode", step);
     }
     if let Some(scan) = plan.downcast_ref::<ChunkScan>() {
-        let table = scan.source.as_ref().map_or("?", |source| &source.table.name);
+        let table = scan.source.as_ref().map_or("?", |source| source.shown_name());
         return Title::new("Seq Scan").on(table);
     }
     if let Some(join) = plan.downcast_ref::<HashJoinExec>() {

@@ -45,6 +45,8 @@ pub struct ScannedColumn {
 #[derive(Debug, Clone)]
 pub struct ScanSource {
     pub table: Arc<TableDef>,
+    /// The name of the continuous aggregate whose partials the table holds.
+    pub aggregate: Option<String>,
     pub chunks: Vec<Arc<ChunkDef>>,
     /// How many chunks the table has; the others were excluded.
     pub chunks_total: usize,
@@ -59,6 +61,11 @@ pub struct ScanSource {
 }
 
 impl ScanSource {
+    /// The name that users know the table by.
+    pub fn shown_name(&self) -> &str {
+        self.aggregate.as_ref().unwrap_or(&self.table.name)
+    }
+
     fn table_oids(&self, columns: &[ScannedColumn]) -> Arc<[(ReplicaId, u32)]> {
         if columns.iter().all(|column| column.id != ColumnId::TABLE_OID) {
             return Arc::default();

@@ -13,6 +13,8 @@ use crate::exchange::runtime_inputs::Outcome;
 use crate::exchange::shuffle::ExchangeInput;
 use crate::prometheus::PromqlExec;
 use crate::titles::{Title, operator};
+use datafusion::common::tree_node::TreeNode;
+use datafusion::logical_expr::Expr;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
@@ -23,6 +25,7 @@ use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
 use proto::{PredicateKind, ScanTotals};
 use resources::cooperative;
+use semantics::continuous::ranges_of;
 use std::time::Duration;
 use subqueries::{ApplyExec, OuterRowExec};
 
@@ -253,6 +256,10 @@ impl Walk<'_> {
             node.tell_text("Rows", "from one end of time on, until there are enough");
         }
         excluded(scan, node);
+        if let Some(time) = obscured_time(scan) {
+            let why = format!("the condition computes with \"{time}\"; compare the column itself with constants");
+            node.tell_text("No chunks excluded by time", why);
+        }
     }
 
     /// What a scan had to read of it.
@@ -314,6 +321,26 @@ fn excluded(scan: &ChunkScan, node: &mut PlanNode) {
     if excluded > 0 {
         node.tell("Chunks excluded during planning", Value::Count(excluded as u64));
     }
+}
+
+/// The time column, if nothing bounds it although a condition on it alone, such as `to_char(time, …) = …`, seems meant to.
+fn obscured_time(scan: &ChunkScan) -> Option<&str> {
+    let source = scan.source.as_ref().filter(|source| source.aggregate.is_none())?;
+    let (_, time) = source.table.time_column()?;
+    let computes = |part: &Expr| match part {
+        Expr::ScalarFunction(_) | Expr::Cast(_) => part.any_column_refs(),
+        Expr::BinaryExpr(binary) => binary.op.is_numerical_operators() && part.any_column_refs(),
+        _ => false,
+    };
+    let obscures = |filter: &Expr| {
+        let has = |test: &dyn Fn(&Expr) -> bool| filter.exists(|part| Ok(test(part))).unwrap_or(false);
+        // Conditions on sets of ranges are our own.
+        filter.column_refs().iter().all(|column| column.name == time.name)
+            && has(&computes)
+            && !has(&|part| ranges_of(part).is_some())
+    };
+    let is_bounded = scan.predicates.iter().any(|predicate| predicate.column == time.id);
+    (!is_bounded && source.filters.iter().any(obscures)).then_some(&time.name)
 }
 
 /// Whether an inner plan waits for the values of its outer row only.

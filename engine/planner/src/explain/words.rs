@@ -83,7 +83,7 @@ pub(crate) fn details(plan: &dyn ExecutionPlan) -> Vec<(&'static str, Value)> {
 pub(crate) fn rows_of(plan: &dyn ExecutionPlan) -> String {
     fn tables(plan: &dyn ExecutionPlan, names: &mut Vec<String>) {
         if let Some(source) = plan.downcast_ref::<ChunkScan>().and_then(|scan| scan.source.as_ref()) {
-            names.push(source.table.name.clone());
+            names.push(source.shown_name().to_owned());
         }
         if let Some(remote) = plan.downcast_ref::<RemoteExec>() {
             tables(remote.fragment.plan.as_ref(), names);

@@ -200,7 +200,11 @@ impl Located {
         let excluding = if excludes { &predicates[..] } else { &[] };
         let (chunks_total, chunks) = (chunks.len(), bounds::surviving(&table, &chunks, excluding));
         let (relation, filters) = (name.clone(), filters.to_vec());
-        let mut source = ScanSource { table, chunks, chunks_total, relation, filters, as_of, estimate: None };
+        let aggregate = scope.context.relations.aggregates().and_then(|aggregates| {
+            aggregates.all().values().find(|own| own.partials == table.id).map(|own| aggregates.name(own.view))
+        });
+        let mut source =
+            ScanSource { table, aggregate, chunks, chunks_total, relation, filters, as_of, estimate: None };
         if let Some(statistics) = scope.statistics.of(source.table.id) {
             conditions.retain(|condition| {
                 bounds::predicates(&source.table, zone, std::slice::from_ref(condition)).is_empty()
