@@ -28,7 +28,7 @@ pub fn due_chunks(catalog: &CatalogState, job: &Job, now: i64) -> Result<Due> {
         Action::Call(_) | Action::Backup(_) | Action::Refresh { .. } => false,
     };
     if matches!(job.action, Action::Compression(_)) && hypertable.compression.is_none() {
-        let message = format!("compression not enabled on hypertable \"{}\"", table.name);
+        let message = format!("compression not enabled on hypertable \"{}\"", catalog.shown_name(&table));
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
             .hint("Enable compression with ALTER TABLE … SET (timescaledb.compress), or remove the policy."));
     }

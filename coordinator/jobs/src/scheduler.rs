@@ -91,14 +91,15 @@ impl Scheduler {
         } else {
             return;
         };
-        let Err(error) = outcome else { return tracing::debug!(job = id, "job done") };
+        let purpose = catalog.job_purpose(job);
+        let Err(error) = outcome else { return tracing::debug!(job = id, purpose, "job done") };
         proto::mark!("retry: a job has failed");
-        tracing::warn!(job = id, %error, "job failed");
+        tracing::warn!(job = id, purpose, %error, "job failed");
         let (record, given_up) = history.end(job, self.clock.now_us(), Some(&error));
         let mut changes = vec![record];
         // As it is now: somebody may have altered it while it ran.
         if let Some(current) = self.cluster.catalog().job(id).filter(|_| given_up) {
-            tracing::warn!(job = id, "job failed too often and is paused");
+            tracing::warn!(job = id, purpose, "job failed too often and is paused");
             changes.push(CatalogChange::AlterJob(Job { scheduled: false, ..Job::clone(current) }));
         }
         if let Err(error) = self.cluster.change(changes).await {

@@ -21,7 +21,7 @@ use std::sync::Arc;
 pub fn compress(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (table, hypertable, chunk) = host.chunk(args.oid("uncompressed_chunk"))?;
     host.check_owner(&table)?;
-    check_enabled(&table, &hypertable)?;
+    check_enabled(&host.name_of(&table), &hypertable)?;
     let name = chunk.name(&hypertable);
     if chunk.compressed && args.takes("recompress") && !args.bool("recompress", false) {
         let message = format!("chunk \"{name}\" is already compressed");
@@ -47,7 +47,7 @@ pub(crate) fn seal(host: &mut Host<'_>, table: &TableDef, chunk: &ChunkDef) -> R
 pub fn decompress(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (table, hypertable, chunk) = host.chunk(args.oid("uncompressed_chunk"))?;
     host.check_owner(&table)?;
-    check_enabled(&table, &hypertable)?;
+    check_enabled(&host.name_of(&table), &hypertable)?;
     if !chunk.compressed {
         let message = format!("chunk \"{}\" is not compressed", chunk.name(&hypertable));
         if !args.bool("if_compressed", true) {
@@ -60,9 +60,9 @@ pub fn decompress(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     Ok(vec![vec![object(&chunk)]])
 }
 
-fn check_enabled<'a>(table: &TableDef, hypertable: &'a Hypertable) -> Result<&'a Compression> {
+fn check_enabled<'a>(name: &str, hypertable: &'a Hypertable) -> Result<&'a Compression> {
     hypertable.compression.as_ref().ok_or_else(|| {
-        wrong_state(format!("compression not enabled on \"{}\"", table.name))
+        wrong_state(format!("compression not enabled on \"{name}\""))
             .detail(
                 "It is not possible to compress chunks on a hypertable or continuous aggregate that does not have \
                  compression enabled.",

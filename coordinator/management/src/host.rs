@@ -66,9 +66,7 @@ impl Host<'_> {
 
     /// How messages call the table: partials by the name of their aggregate.
     pub(crate) fn name_of(&mut self, table: &TableDef) -> String {
-        let catalog = self.catalog();
-        let view = catalog.aggregate_in(table.id).and_then(|aggregate| catalog.relation_by_id(aggregate.view));
-        view.map_or_else(|| table.name.clone(), |view| view.name().to_owned())
+        self.catalog().shown_name(table).to_owned()
     }
 
     /// The user's function or procedure that a `regproc` argument names, if it takes these types.
@@ -100,7 +98,7 @@ impl Host<'_> {
     pub(crate) fn own_distributed(&mut self, oid: Option<u32>) -> Result<(Arc<TableDef>, Hypertable)> {
         let (table, hypertable) = self.own_hypertable(oid)?;
         if !hypertable.distributed {
-            let message = format!("hypertable \"{}\" is not distributed", table.name);
+            let message = format!("hypertable \"{}\" is not distributed", self.name_of(&table));
             return Err(Error::new(SqlState::HYPERTABLE_NOT_DISTRIBUTED, message));
         }
         Ok((table, hypertable))

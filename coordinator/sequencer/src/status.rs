@@ -26,6 +26,10 @@ impl Sequencer {
         let age_seconds = |since_us: i64| now_us.saturating_sub(since_us).max(0) as f64 / 1e6;
         let others = self.transactions().into_iter().filter(|open| open.pid.is_none() || open.pid != asking_pid);
         let oldest = others.filter_map(|open| Some((open.since_us?, open.pid))).min();
+        let (history_seconds, history_shortened) = {
+            let history = self.history.lock();
+            (Some(history.seconds() as f64), history.shortage())
+        };
         ClusterStatus {
             cluster: self.id.to_string(),
             cluster_version: catalog.cluster_version(),
@@ -38,6 +42,8 @@ impl Sequencer {
                 .map(|(since_us, pid)| OldestTransaction { pid, age_seconds: age_seconds(since_us) }),
             failing_jobs: failing_jobs(&catalog),
             backup_age_seconds: catalog.last_backup_us().map(age_seconds),
+            history_seconds,
+            history_shortened,
         }
     }
 
@@ -85,6 +91,7 @@ fn failing_jobs(catalog: &CatalogState) -> Vec<FailingJob> {
         let last = catalog.job_log(job.id).iter().max_by_key(|run| run.number).cloned();
         FailingJob {
             id: job.id,
+            purpose: Some(catalog.job_purpose(job)),
             database: catalog.job_owner(job).map(|(database, _)| database.clone()),
             sqlstate: last.and_then(|run| run.error).map(|(code, _)| code),
         }

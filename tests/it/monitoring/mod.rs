@@ -87,7 +87,11 @@ async fn status_and_metrics_follow_a_cluster_from_health_to_the_loss_of_all_serv
     );
     machines.until(leader, &noticed).await.run(insert).await;
     let found = problems(&status(&machines)).join("\n");
-    for part in [format!("member {} is down", first + 1), format!("job {job} failed"), "too few replicas".to_owned()] {
+    for part in [
+        format!("member {} is down", first + 1),
+        format!("job {job} failed (call of fails)"),
+        "too few replicas".to_owned(),
+    ] {
         assert!(found.contains(&part), "{found}");
     }
     let (of_leader, of_follower) = (metrics(&machines, leader), metrics(&machines, second));

@@ -106,6 +106,41 @@ fn scripts_print_whole_values_in_each_format() {
 }
 
 #[test]
+fn descriptions_views_and_plans_use_the_names_of_the_user() {
+    let home = Home::new();
+    let script = r#"CREATE TABLE m (time timestamptz, v int); SELECT create_hypertable('m', 'time');
+        CREATE INDEX "by ON v" ON m (v); INSERT INTO m VALUES ('2024-01-01', 1);
+        CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS SELECT sum(v), time_bucket('1 day', time) AS day FROM m GROUP BY 2;
+        SELECT add_continuous_aggregate_policy('daily', NULL, NULL, interval '1 hour', initial_start => '2999-01-01')"#;
+    home.script("csv", script).unwrap();
+    for (command, expected) in [
+        ("\\d", "continuous aggregate"),
+        ("\\d m", "    by ON v (v)\n"),
+        ("\\d daily", "Policy [1000], every 01:00:00"),
+        ("TABLE timescaledb_information.jobs", "daily"),
+        ("TABLE timescaledb_information.job_stats", "daily"),
+        ("TABLE seriatim_information.replicas", "daily"),
+        ("SELECT column_name FROM timescaledb_information.dimensions", "day"),
+        ("SELECT compress_chunk(c) FROM show_chunks('daily') c", "not enabled on \"daily\""),
+        ("EXPLAIN SELECT * FROM daily", "Seq Scan on daily"),
+    ] {
+        let shown = home.script("table", command).unwrap_or_else(|error| error);
+        assert_has(&shown, &[expected]);
+        assert!(["_materialized", "btree", "blocker"].iter().all(|word| !shown.contains(word)), "{shown}");
+    }
+    for (condition, is_blamed) in [
+        ("to_char(time, 'YYYY') = '2024'", true),
+        ("extract(dow FROM time) = 1", true),
+        ("extract(dow FROM time) = 1 AND time > '2020-01-01'", false),
+        ("time::date = '2024-01-01'", false),
+        ("time <> '2020-01-01' AND abs(v) = 1", false),
+    ] {
+        let plan = home.script("csv", &format!("EXPLAIN SELECT * FROM m WHERE {condition}")).unwrap();
+        assert_eq!(plan.contains("No chunks excluded by time"), is_blamed, "{plan}");
+    }
+}
+
+#[test]
 fn client_commands_connect_as_libpq_does() {
     let (home, closed) = (Home::new(), free_addrs(1)[0]);
     let (address, port) = (home.server.address(), home.server.address().port());

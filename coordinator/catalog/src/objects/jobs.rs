@@ -136,6 +136,20 @@ impl Job {
     }
 }
 
+impl crate::CatalogState {
+    /// What a job does, in the names of its user: `refresh of hourly`.
+    pub fn job_purpose(&self, job: &Job) -> String {
+        let table = job.table.and_then(|id| self.table_by_id(id)).map_or("", |table| self.shown_name(table));
+        match &job.action {
+            Action::Retention(_) => format!("retention of {table}"),
+            Action::Compression(_) => format!("compression of {table}"),
+            Action::Refresh { .. } => format!("refresh of {table}"),
+            Action::Call(call) => format!("call of {}", call.name),
+            Action::Backup(_) => "backup".to_owned(),
+        }
+    }
+}
+
 /// Backs up the whole cluster. The servers know the destination and the key.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct BackupPolicy {

@@ -142,8 +142,10 @@ impl CatalogState {
             self.edit_node(node)?.draining = is_leaving;
         }
         if let Some(table) = nodes.iter().filter(|_| is_leaving).find_map(|node| self.table_that_needs(node)) {
-            let text =
-                format!("insufficient number of data nodes for table \"{}\" without server {number}", table.name);
+            let text = format!(
+                "insufficient number of data nodes for table \"{}\" without server {number}",
+                self.shown_name(table)
+            );
             return Err(Error::new(SqlState::INSUFFICIENT_DATA_NODES, text)
                 .hint("Add another server first, or lower the replication factor."));
         }

@@ -38,6 +38,12 @@ impl CatalogState {
         self.aggregates.values().find(|aggregate| aggregate.partials == partials)
     }
 
+    /// The name that users know the table by: for partials, that of their aggregate.
+    pub fn shown_name<'a>(&'a self, table: &'a TableDef) -> &'a str {
+        let view = self.aggregate_in(table.id).and_then(|aggregate| self.views.get(&aggregate.view));
+        view.map_or(&table.name, |view| &view.name)
+    }
+
     pub fn partials_of(&self, aggregate: &ContinuousDef) -> &Arc<TableDef> {
         &self.tables[&aggregate.partials]
     }
@@ -50,7 +56,7 @@ impl CatalogState {
     /// The spans in which the aggregate's source may have rows.
     pub fn extent(&self, aggregate: &ContinuousDef) -> TimeRanges {
         aggregate.bucket.spans_around(&match self.aggregates.get(&aggregate.source) {
-            Some(lower) => lower.bucket.starts_of(&self.extent(lower).union(&lower.coverage.archived)),
+            Some(lower) => lower.bucket.starts_of(&self.extent(lower).union(&lower.coverage.irreplaceable())),
             None => self.chunks(aggregate.hypertable).slices().map(|slice| slice.time).collect(),
         })
     }
@@ -112,15 +118,17 @@ impl CatalogState {
         if self.aggregate(view)?.coverage.version != coverage.version {
             return Err(errors::changed_meanwhile("the continuous aggregate"));
         }
-        let erased = self.aggregate(view)?.coverage.archived.without(&coverage.archived).intersection(&coverage.kept());
+        let former = &self.aggregate(view)?.coverage;
+        let erased = former.irreplaceable().without(&coverage.irreplaceable()).intersection(&coverage.kept());
+        let imported = coverage.imported.buckets.without(&former.imported.buckets);
         self.edit_coverages(|aggregate| aggregate.view == view, |_| coverage.clone());
-        self.follow_erased_history(view, erased);
+        self.follow_history(view, erased.union(&imported));
         self.rewritten = self.seq;
         Ok(())
     }
 
-    /// The aggregates that are built on the view have counted its history in these spans. No change of a chunk tells them.
-    fn follow_erased_history(&mut self, view: TableId, spans: TimeRanges) {
+    /// The view's history has changed in these spans. No change of a chunk tells the aggregates that are built on it.
+    fn follow_history(&mut self, view: TableId, spans: TimeRanges) {
         if spans.is_empty() {
             return;
         }

@@ -29,6 +29,10 @@ pub struct ClusterStatus {
     pub failing_jobs: Vec<FailingJob>,
     /// `None` before the first backup.
     pub backup_age_seconds: Option<f64>,
+    /// How far back the past can be read.
+    pub history_seconds: Option<f64>,
+    /// Why less of it is kept than was asked for.
+    pub history_shortened: Option<String>,
 }
 
 /// The figures are `None` while the node is down.
@@ -65,6 +69,8 @@ pub struct FailingJob {
     pub id: u32,
     pub database: Option<String>,
     pub sqlstate: Option<String>,
+    /// Such as `refresh of hourly`. A leader of an earlier release does not say.
+    pub purpose: Option<String>,
 }
 
 /// The replicas of all databases. A healthy one is in sync, undamaged, not garbage, and on a node that is up.

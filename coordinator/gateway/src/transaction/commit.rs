@@ -98,7 +98,7 @@ impl Transaction {
             };
             for chunk in self.base.chunks(id).iter().filter(|chunk| ids.contains(&chunk.id)) {
                 let (name, start, end) = (chunk.name(hypertable), shown(chunk.time.start()), shown(chunk.time.end()));
-                tracing::info!(table = %table.name, chunk = %name, %start, %end, job, "dropped a chunk");
+                tracing::info!(table = %self.base.shown_name(table), chunk = %name, %start, %end, job, "dropped a chunk");
             }
         }
     }

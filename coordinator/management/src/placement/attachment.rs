@@ -29,7 +29,7 @@ pub fn attach(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     }
     let attached = vec![vec![id.clone(), id, Value::text(name.as_str())]];
     if hypertable.data_nodes.contains(name) {
-        let message = format!("data node \"{name}\" is already attached to hypertable \"{}\"", table.name);
+        let message = format!("data node \"{name}\" is already attached to hypertable \"{}\"", host.name_of(&table));
         skip_or(
             host.session,
             args.bool("if_not_attached", false),
@@ -71,7 +71,7 @@ pub fn detach(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         let (table, _) = host.own_distributed(Some(named))?;
         tables.retain(|other| other.id == table.id);
         if tables.is_empty() {
-            let message = format!("data node \"{name}\" is not attached to hypertable \"{}\"", table.name);
+            let message = format!("data node \"{name}\" is not attached to hypertable \"{}\"", host.name_of(&table));
             skip_or(
                 host.session,
                 args.bool("if_attached", false),
@@ -115,7 +115,7 @@ pub fn delete(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
 
 /// `force` accepts fewer replicas than the factor, never the loss of the last one.
 fn leave(host: &mut Host<'_>, args: &Arguments, table: &TableDef, node: &NodeName, how: &Leaving) -> Result<()> {
-    let (catalog, name, force) = (host.catalog(), &table.name, args.bool("force", false));
+    let (catalog, name, force) = (host.catalog(), host.name_of(table), args.bool("force", false));
     let Leaving { participle, gerund } = how;
     let held =
         catalog.chunks(table.id).iter().filter_map(|chunk| Some((chunk, chunk.replica_on(node)?))).collect::<Vec<_>>();

@@ -55,8 +55,10 @@ pub fn set_factor(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let factor = fitting(factor(args)?, &table, hypertable.data_nodes.len())?;
     host.change(CatalogChange::SetReplicationFactor { table: Some(table.id), factor })?;
     if host.catalog().chunks(table.id).iter().any(|chunk| chunk.nodes().count() < factor.into()) {
-        let warning =
-            Notice::warning(SqlState::new("01000"), format!("hypertable \"{}\" is under-replicated", table.name));
+        let warning = Notice::warning(
+            SqlState::new("01000"),
+            format!("hypertable \"{}\" is under-replicated", host.name_of(&table)),
+        );
         let hint = "They are being copied: see seriatim_information.replicas.";
         host.notice(warning.detail(format!("Some chunks have less than {factor} replicas.")).hint(hint));
     }
@@ -122,7 +124,7 @@ pub fn copy(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         return Err(invalid_value(format!("chunk \"{name}\" already exists on destination data node \"{to}\"")));
     }
     if !host.catalog().placement(&table).nodes.contains(&to) {
-        let message = format!("data node \"{to}\" is not attached to hypertable \"{}\"", table.name);
+        let message = format!("data node \"{to}\" is not attached to hypertable \"{}\"", host.name_of(&table));
         return Err(Error::new(SqlState::DATA_NODE_NOT_ATTACHED, message)
             .hint("A node that is being drained counts as detached."));
     }

@@ -33,17 +33,7 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     }),
     ("pg_get_triggerdef", |catalogs, args| {
         let pretty = args.get(1).is_some_and(Value::is_true);
-        if let Some(text) = own_trigger(catalogs, &args[0], pretty) {
-            return Ok(Value::text(text));
-        }
-        let Some(table) = catalogs.lookup_value("pg_trigger", "oid", &args[0], "tgrelid") else {
-            return Ok(Value::Null);
-        };
-        let table = relation_name(catalogs, &table, pretty);
-        Ok(Value::text(format!(
-            "CREATE TRIGGER ts_insert_blocker BEFORE INSERT ON {table} FOR EACH ROW EXECUTE FUNCTION \
-             _timescaledb_functions.insert_blocker()"
-        )))
+        Ok(Value::opt_text(own_trigger(catalogs, &args[0], pretty)))
     }),
     ("pg_get_function_result", |catalogs, args| {
         if let Some(own) = own(catalogs, &args[0]) {

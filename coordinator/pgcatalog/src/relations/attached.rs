@@ -9,23 +9,10 @@ use crate::value::{Row, Value};
 use definitions::Firing;
 use std::collections::BTreeSet;
 
-/// Hypertables show the trigger that keeps rows out of the table itself.
 pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let hypertables = catalog.tables().into_iter().filter(|table| table.hypertable.is_some());
-    let rows = hypertables.map(|table| {
-        fill.row([
-            ("oid", int(oids::trigger(table.id))),
-            ("tgrelid", int(table.id.0)),
-            ("tgname", Value::text("ts_insert_blocker")),
-            ("tgfoid", int(oids::INSERT_BLOCKER)),
-            // ROW, BEFORE, INSERT.
-            ("tgtype", int(7)),
-            ("tgenabled", char('O')),
-        ])
-    });
     let tables = catalog.tables();
     let own = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table, trigger)));
-    let own = own.map(|(table, trigger)| {
+    let rows = own.map(|(table, trigger)| {
         let enabled = match trigger.firing {
             Firing::Origin => 'O',
             Firing::Replica => 'R',
@@ -54,7 +41,7 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("tgnewtable", Value::opt_text(trigger.new_table.clone())),
         ])
     });
-    rows.chain(own).collect()
+    rows.collect()
 }
 
 /// The oids of all that comments may be about and that is still there.

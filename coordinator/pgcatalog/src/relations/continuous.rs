@@ -2,17 +2,30 @@
 
 use crate::SystemCatalog;
 use crate::schema::Filler;
+use crate::system::View;
 use crate::value::{Row, Value};
 use definitions::TableDef;
 use std::sync::Arc;
 
 /// The users' tables, and those of partials, which only TimescaleDB's views show.
 pub(crate) fn tables_with_partials(catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
-    catalog
-        .tables()
-        .into_iter()
-        .chain(catalog.views().into_iter().filter_map(|view| Some(view.continuous?.1)))
-        .collect()
+    catalog.tables().into_iter().chain(catalog.views().iter().filter_map(partials).map(Arc::new)).collect()
+}
+
+/// The same tables, with partials under the name of their aggregate.
+pub(super) fn tables_and_aggregates(catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
+    let renamed = |view: View| partials(&view).map(|table| TableDef { schema: view.schema, name: view.name, ..table });
+    catalog.tables().into_iter().chain(catalog.views().into_iter().filter_map(renamed).map(Arc::new)).collect()
+}
+
+/// Their time column is called as the view calls its bucket.
+fn partials(view: &View) -> Option<TableDef> {
+    let (aggregate, stored) = view.continuous.as_ref()?;
+    let mut table = TableDef::clone(stored);
+    if let Some((name, _)) = aggregate.bucket_column.and_then(|at| view.columns.get(at)) {
+        table.columns[stored.time_column()?.0].name.clone_from(name);
+    }
+    Some(table)
 }
 
 pub(super) fn aggregates(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {

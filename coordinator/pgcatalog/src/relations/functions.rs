@@ -72,7 +72,7 @@ fn oids_in(text: &str) -> Value {
 
 /// The oids of the functions that come with the extension.
 pub(super) fn of_timescaledb(catalog: &dyn SystemCatalog) -> impl Iterator<Item = u32> {
-    [oids::INSERT_BLOCKER].into_iter().chain((0..catalog.functions().len()).map(oids::function))
+    (0..catalog.functions().len()).map(oids::function)
 }
 
 fn procedure_row(fill: &Filler, oid: Value, name: &str, schema: i64, language: i32) -> Row {
@@ -181,10 +181,6 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         rows.push(row);
     }
     if catalog.timescaledb() {
-        let mut blocker = procedure(int(oids::INSERT_BLOCKER), "insert_blocker", "_timescaledb_functions", C);
-        fill.set(&mut blocker, "prorettype", int(TRIGGER));
-        fill.set(&mut blocker, "provolatile", char('v'));
-        rows.push(blocker);
         for (position, function) in catalog.functions().iter().enumerate() {
             let mut row = procedure(int(oids::function(position)), function.name, "public", C);
             let (arguments, names) = (&function.arguments, function.arguments.iter().map(|a| Value::text(a.name)));

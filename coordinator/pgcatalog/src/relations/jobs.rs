@@ -1,4 +1,4 @@
-//! TimescaleDB's views of jobs, in their 2.13 shape.
+//! TimescaleDB's views of jobs, in their 2.13 shape. A policy of a continuous aggregate has the name of its view.
 
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 type Entry = (Arc<Job>, Option<History>, Option<Arc<TableDef>>);
 
 fn entries(catalog: &dyn SystemCatalog) -> Vec<Entry> {
-    let tables = super::continuous::tables_with_partials(catalog);
+    let tables = super::continuous::tables_and_aggregates(catalog);
     let table_of = |job: &Job| tables.iter().find(|table| Some(table.id) == job.table).cloned();
     catalog.jobs().into_iter().map(|(job, history)| (job.clone(), history, table_of(&job))).collect()
 }
@@ -68,6 +68,7 @@ pub(super) fn policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = entries(catalog).into_iter().filter_map(|(job, _, table)| {
         let (table, every) = (table?, job.schedule_interval);
         let view = views.iter().find(|view| view.continuous.iter().any(|(_, partials)| partials.id == table.id))?;
+        let (_, partials) = view.continuous.as_ref()?;
         Some(fill.row([
             ("relation_name", Value::text(&view.name)),
             ("relation_schema", Value::text(&view.schema)),
@@ -75,8 +76,8 @@ pub(super) fn policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("proc_schema", Value::text(job.procedure().0)),
             ("proc_name", Value::text(job.procedure().1)),
             ("config", Value::opt_text(job.config(table.hypertable.as_ref()?.id))),
-            ("hypertable_schema", Value::text(&table.schema)),
-            ("hypertable_name", Value::text(&table.name)),
+            ("hypertable_schema", Value::text(&partials.schema)),
+            ("hypertable_name", Value::text(&partials.name)),
         ]))
     });
     rows.collect()

@@ -96,7 +96,7 @@ impl Index {
 /// PostgreSQL checks foreign keys with triggers, so `pg_dump` and `psql` look for them only in tables that have some.
 pub(super) fn has_triggers(table: &TableDef) -> bool {
     let has_foreign_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
-    has_foreign_keys || table.hypertable.is_some() || !table.triggers.is_empty()
+    has_foreign_keys || !table.triggers.is_empty()
 }
 
 /// Chunks of distributed hypertables are foreign tables on the access node.

@@ -15,7 +15,6 @@ pub(crate) const TIMESCALEDB_FDW: u32 = 15_111;
 /// Above those of PostgreSQL's own objects, which no dump creates.
 pub(crate) const TIMESCALEDB_EXTENSION: u32 = 0x6000_0001;
 pub(crate) const PLPGSQL_EXTENSION: u32 = 13_559;
-pub(crate) const INSERT_BLOCKER: u32 = 15_121;
 /// PostgreSQL's own.
 /// Of rows that say what new relations are granted, which have no oids of their own.
 pub(crate) const DEFAULT_ACLS: u32 = 0x6100_0000;
@@ -49,10 +48,6 @@ pub(crate) fn chunk_schema(table: TableId) -> u32 {
 /// Index `number` of a table, below 4.
 pub(crate) fn index(table: TableId, number: u32) -> u32 {
     0x8000_0000 | table.0 << 2 | number
-}
-
-pub(crate) fn trigger(table: TableId) -> u32 {
-    0x3000_0000 | table.0
 }
 
 /// The constraint that an index serves.

@@ -2,7 +2,7 @@
 
 use super::Maker;
 use super::cells::int;
-use super::continuous::tables_with_partials;
+use super::continuous::{tables_and_aggregates, tables_with_partials};
 use crate::quote_ident;
 use crate::schema::Filler;
 use crate::system::{Bytes, DataNodeServer, SystemCatalog};
@@ -388,7 +388,7 @@ fn replication(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn replicas(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let number = |number: Option<u64>| number.map_or(Value::Null, |number| Value::Int(number as i64));
     let mut rows = Vec::new();
-    for table in tables_with_partials(catalog) {
+    for table in tables_and_aggregates(catalog) {
         for chunk in catalog.chunks(table.id) {
             let name = table.hypertable.as_ref().map_or(Value::Null, |hypertable| Value::text(chunk.name(hypertable)));
             rows.extend(chunk.replicas.iter().map(|replica| {

@@ -146,7 +146,7 @@ fn replicas_on<'a>(catalog: &'a CatalogState, node: &NodeName) -> std::vec::Into
 }
 
 fn table_name<'a>(catalog: &'a CatalogState, chunk: &ChunkDef) -> &'a str {
-    catalog.table_by_id(chunk.table).map_or("", |table| &table.name)
+    catalog.table_by_id(chunk.table).map_or("", |table| catalog.shown_name(table))
 }
 
 fn stale_error(def: &NodeDef) -> Error {

@@ -11,7 +11,7 @@ use syntax::literal;
 pub const IS_OF_USER: &str = "n.nspname !~ '^(pg_(catalog|toast)|information_schema|_?timescaledb_.*|toolkit_experimental|seriatim(_information)?)$'";
 
 /// What follows the columns of the relation `$oid`: a heading, and the query of its lines.
-const SECTIONS: [(&str, &str); 6] = [
+const SECTIONS: [(&str, &str); 7] = [
     (
         "Hypertable dimensions",
         "SELECT d.column_name || coalesce(', in chunks of ' || coalesce(d.time_interval::text, d.integer_interval::text),
@@ -25,7 +25,23 @@ const SECTIONS: [(&str, &str); 6] = [
         "Constraints",
         "SELECT conname || ' ' || pg_catalog.pg_get_constraintdef(oid) FROM pg_catalog.pg_constraint WHERE conrelid = $oid ORDER BY 1",
     ),
-    ("Indexes", "SELECT pg_catalog.pg_get_indexdef(indexrelid) FROM pg_catalog.pg_index WHERE indrelid = $oid ORDER BY 1"),
+    // `btree` is only what PostgreSQL's clients expect an ordinary index to be called.
+    (
+        "Indexes",
+        r#"SELECT c.relname || CASE WHEN i.indisunique THEN ' UNIQUE ' ELSE ' ' END
+             || pg_catalog.regexp_replace(pg_catalog.pg_get_indexdef(c.oid), '^CREATE (UNIQUE )?INDEX ("[^"]*"|[^" ])+ ON (ONLY )?("[^"]*"|[^" ])+ (USING btree )?', '')
+         FROM pg_catalog.pg_index i JOIN pg_catalog.pg_class c ON c.oid = i.indexrelid
+         WHERE i.indrelid = $oid
+           AND c.oid NOT IN (SELECT conindid FROM pg_catalog.pg_constraint WHERE conrelid = $oid AND contype IN ('p', 'u', 'x'))
+         ORDER BY 1"#,
+    ),
+    (
+        "Jobs",
+        "SELECT j.application_name || CASE WHEN j.scheduled THEN ', every ' || j.schedule_interval::text ELSE ', paused' END
+         FROM timescaledb_information.jobs j JOIN pg_catalog.pg_namespace n ON n.nspname = j.hypertable_schema
+         JOIN pg_catalog.pg_class c ON c.relnamespace = n.oid AND c.relname = j.hypertable_name
+         WHERE c.oid = $oid ORDER BY j.job_id",
+    ),
     (
         "Triggers",
         "SELECT pg_catalog.pg_get_triggerdef(oid) FROM pg_catalog.pg_trigger WHERE tgrelid = $oid AND NOT tgisinternal ORDER BY 1",
@@ -79,12 +95,14 @@ pub fn list(command: &str, pattern: &str) -> Option<String> {
     let relations = |kinds: &str| {
         format!(
             r#"SELECT n.nspname AS "Schema", c.relname AS "Name",
-                CASE WHEN h.hypertable_name IS NOT NULL THEN 'hypertable' WHEN c.relkind = 'v' THEN 'view'
+                CASE WHEN h.hypertable_name IS NOT NULL THEN 'hypertable'
+                     WHEN a.view_name IS NOT NULL THEN 'continuous aggregate' WHEN c.relkind = 'v' THEN 'view'
                      WHEN c.relkind = 'm' THEN 'materialized view' WHEN c.relkind = 'S' THEN 'sequence'
                      WHEN c.relkind IN ('i', 'I') THEN 'index' ELSE 'table' END AS "Type",
                 pg_catalog.pg_get_userbyid(c.relowner) AS "Owner"
             FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
             LEFT JOIN timescaledb_information.hypertables h ON h.hypertable_schema = n.nspname AND h.hypertable_name = c.relname
+            LEFT JOIN timescaledb_information.continuous_aggregates a ON a.view_schema = n.nspname AND a.view_name = c.relname
             WHERE c.relkind IN ({kinds}) AND {} ORDER BY 1, 2"#,
             in_schema("c.relname")
         )

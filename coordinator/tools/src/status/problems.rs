@@ -135,7 +135,12 @@ impl Problems {
         for job in &status.failing_jobs {
             let place = job.database.as_ref().map(|name| format!(" in database {name}")).unwrap_or_default();
             let remedy = format!("See timescaledb_information.job_errors{place}.");
-            self.warn(format!("the last run of job {} failed", job.id), &remedy);
+            let purpose = job
+                .purpose
+                .as_ref()
+                .map(|purpose| format!(" ({})", crate::terminal::escaped(purpose)))
+                .unwrap_or_default();
+            self.warn(format!("the last run of job {} failed{purpose}", job.id), &remedy);
         }
         let remedy = "Run `seriatim backup`, and check what should have run it.";
         match (backup_age_max, status.backup_age_seconds) {
