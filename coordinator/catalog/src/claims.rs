@@ -115,6 +115,10 @@ impl Claims {
                     self.database(database);
                 }
             },
+            C::SaveQuery { role, database, .. } => {
+                self.role(role);
+                self.database(database);
+            }
             C::CreateRole(role) => role.member_of.iter().for_each(|name| self.role(name)),
             C::AlterRole { name, .. } => self.role(name),
             C::DropRole(name) => self.claim(Subject::Role(name.clone()), Redefine, &[]),

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use service::Notice;
 use service::cancel::server_of;
+use service::console::SAMPLES;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -32,6 +33,7 @@ enum Question {
     CloseResting { role: String },
     Owner { pid: i32 },
     Signal { pid: i32, signal: Signal },
+    Samples { count: usize },
 }
 
 /// What the servers have replied.
@@ -91,6 +93,11 @@ impl SessionRegistry {
         Ok(found.map(|found| found.contains(&true)))
     }
 
+    /// The latest samples of each server's metrics. A server of an earlier release stays silent.
+    pub async fn samples(&self, cluster: &Cluster, count: usize) -> Result<Vec<Value>> {
+        Ok(self.ask::<Vec<Value>>(cluster, None, Question::Samples { count }).await?.value.concat())
+    }
+
     /// Asks one server, or all of them.
     async fn ask<T: DeserializeOwned>(
         &self,
@@ -139,6 +146,7 @@ impl SessionRegistry {
                 self.cancels.close_resting(&role).await;
                 Value::Null
             }
+            Question::Samples { count } => SAMPLES.latest(count, self.server).into(),
             Question::Owner { pid } => json!(self.with_session(pid, |session| session.role_name(cluster))),
             Question::Signal { pid, signal: Signal::Cancel } => json!(self.cancels.cancel_backend(pid)),
             Question::Signal { pid, signal: Signal::Terminate } => json!(self.cancels.terminate_backend(pid)),

@@ -169,6 +169,11 @@ impl SqlSession for Checked {
         Ok(self)
     }
 
+    /// Its texts are only stored, and never read as names or as SQL.
+    fn console(&mut self) -> Result<&mut dyn crate::console::ConsoleSession> {
+        self.0.console()
+    }
+
     fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {
         self.0.write_gathered()
     }

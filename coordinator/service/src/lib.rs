@@ -18,6 +18,7 @@ pub mod access;
 pub mod audit;
 pub mod cancel;
 mod configuration;
+pub mod console;
 mod copy_files;
 mod endpoints;
 pub mod input;

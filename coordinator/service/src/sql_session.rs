@@ -202,6 +202,12 @@ pub trait SqlSession: Send {
         Err(Error::unsupported("writing points").hint("Write the rows with INSERT."))
     }
 
+    /// # Errors
+    /// `0A000` if this kind of session does not serve the console.
+    fn console(&mut self) -> Result<&mut dyn crate::console::ConsoleSession> {
+        Err(Error::unsupported("the console").hint("Use a PostgreSQL client such as psql."))
+    }
+
     /// Ends the implicit transaction, if one is open: commits it, or rolls it back after `fail`.
     ///
     /// # Errors

@@ -82,6 +82,19 @@ pub fn leaves_failed_block(statement: &Statement) -> bool {
     )
 }
 
+/// Whether a statement changes nothing outside of its session, provided that its writes and its calls are refused as they occur.
+pub fn stays_in_session(statement: &Statement) -> bool {
+    matches!(
+        statement,
+        Statement::Select(_)
+            | Statement::Explain(_)
+            | Statement::VariableShow(_)
+            | Statement::VariableSet { .. }
+            | Statement::VariableReset(_)
+            | Statement::Transaction(TransactionStmt::Rollback { .. })
+    )
+}
+
 /// The action of a statement that changes what the session keeps. Another role's code must not do that.
 pub fn changes_session(statement: &Statement) -> Option<&'static str> {
     Some(match statement {

@@ -52,7 +52,7 @@ impl Client {
             catalog: Arc::clone(catalog),
             database: txn.database.clone(),
             search_path: txn.caller().usable_path(catalog),
-            is_read_only: txn.block.characteristics.read_only,
+            is_read_only: txn.is_read_only(),
             role: txn.current_user().to_owned(),
             given: Arc::clone(&self.given),
         })

@@ -2,6 +2,7 @@
 //! what they say; real agents, HTTPS and the way to the leader are in `tests/clients/examples.py`.
 
 mod admission;
+mod console;
 mod lines;
 mod metrics;
 mod neighbours;
@@ -58,7 +59,7 @@ impl Port {
         socket
     }
 
-    fn post(self, path: &str, headers: &[&str], body: impl AsRef<[u8]>) -> Answer {
+    pub fn post(self, path: &str, headers: &[&str], body: impl AsRef<[u8]>) -> Answer {
         Answer::of(self.begin(path, headers, body.as_ref().len(), body.as_ref()))
     }
 
@@ -68,7 +69,7 @@ impl Port {
     }
 }
 
-async fn started() -> (Cluster, Session, Port) {
+pub async fn started() -> (Cluster, Session, Port) {
     let addr = free_addrs(1)[0];
     let cluster = Cluster::start_with(Shape::Embedded, &["--http-addr", &addr.to_string()]).await;
     let session = cluster.connect().await;
@@ -242,4 +243,23 @@ async fn the_console_loads_a_file_once_atomically_and_as_its_sender() {
         assert_eq!(send(more).is(200, "").json()["loaded"], loaded);
     }
     assert_eq!(session.number("SELECT sum(kwh)::bigint FROM meter").await, 140_000);
+
+    session.run("TRUNCATE meter; GRANT SELECT, INSERT, UPDATE ON meter TO visitor").await;
+    assert_eq!(send("u=visitor").is(200, "").json()["loaded"], 1);
+    let send = |rows: &str, more: &str| {
+        let path = format!("/console/import?db=postgres&name=b.csv&table=meter&u=visitor&{more}");
+        port.post(&path, &[], format!("{file}{rows}"))
+    };
+    for (more, loaded) in [("dry_run=yes", 0), ("", 1)] {
+        assert_eq!(
+            send("15.01.2026 11:00;1\n", more).is(200, "1 rows are in the table already").json()["loaded"],
+            loaded
+        );
+    }
+    send("15.01.2026 11:00;2\n", "").is(400, "--key time --duplicates replace");
+    assert_eq!(
+        send("15.01.2026 11:00;2\n", "options=--key=time+--duplicates=replace").is(200, "").json()["replaced"],
+        1
+    );
+    assert_eq!(session.number("SELECT sum(kwh)::bigint FROM meter").await, 70_002);
 }

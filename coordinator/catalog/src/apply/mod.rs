@@ -1,10 +1,11 @@
 //! `CatalogState::apply`: databases, roles and nodes here, relations and chunks in `tables`,
-//! constraints and indexes in `constraints`, jobs in `jobs`, replicas in `placement`.
+//! constraints and indexes in `constraints`, jobs in `jobs`, replicas in `placement`, and the console's `saved_queries`.
 //!
 //! Every branch checks first and changes last, so that a refused change leaves no trace.
 
 mod constraints;
 mod jobs;
+mod saved_queries;
 mod tables;
 
 use crate::objects::Settings;
@@ -23,13 +24,7 @@ impl CatalogState {
     /// All changes of one commit, or none.
     pub fn apply_commit(&mut self, seq: CommitSeq, changes: &[CatalogChange]) -> Result<()> {
         let mut next = self.clone();
-        next.seq = next.seq.max(seq);
-        changes.iter().try_for_each(|change| next.apply(change))?;
-        let is_new_with_rows = |change: &CatalogChange| matches!(change, CatalogChange::AddChunk(chunk) if self.table_by_id(chunk.table).is_none());
-        if changes.iter().any(is_new_with_rows) {
-            next.rewritten = next.seq;
-        }
-        next.end_useless_hints();
+        next.replay(seq, changes)?;
         *self = next;
         Ok(())
     }
@@ -89,6 +84,7 @@ impl CatalogState {
             C::SetSetting { scope, name, value } => self.set_setting(scope, name, value.as_ref()),
             C::CreateRole(role) => self.create_role(role),
             C::AlterRole { name, alteration } => self.alter_role(name, alteration),
+            C::SaveQuery { role, database, name, definition } => self.save_query(role, database, name, definition),
             C::DropRole(name) => self.drop_role(name),
             C::GrantRole { role, member } => self.grant_role(role, member),
             C::RevokeRole { role, member } => {
@@ -246,10 +242,11 @@ impl CatalogState {
         Arc::make_mut(&mut self.functions).retain(|_, own| own.database != name);
         self.retain_jobs(|job| !matches!(&job.action, Action::Call(call) if call.database == name));
         Arc::make_mut(&mut self.databases).remove(name);
-        if self.roles.values().any(|role| role.database_settings.contains_key(name)) {
-            Arc::make_mut(&mut self.roles).values_mut().for_each(|role| {
+        for role in Arc::make_mut(&mut self.roles).values_mut() {
+            if role.database_settings.contains_key(name) || role.saved_queries.contains_key(name) {
                 Arc::make_mut(role).database_settings.remove(name);
-            });
+                Arc::make_mut(role).saved_queries.remove(name);
+            }
         }
         Ok(())
     }
@@ -482,7 +479,8 @@ impl CatalogState {
     /// The replicas are those of a chunk that the table has lost.
     pub(crate) fn add_garbage_of(&mut self, table: TableId, replicas: &[Replica]) {
         self.add_garbage(replicas);
-        if let Some(database) = self.tables.get(&table).and_then(|table| self.databases.get(&table.database)) {
+        let permanent = self.tables.get(&table).filter(|table| !crate::temporary::is_temporary(&table.schema));
+        if let Some(database) = permanent.and_then(|table| self.databases.get(&table.database)) {
             Arc::make_mut(&mut self.garbage_databases)
                 .extend(replicas.iter().map(|replica| (replica.id, database.oid)));
         }

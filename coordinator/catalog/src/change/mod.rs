@@ -418,4 +418,11 @@ pub enum CatalogChange {
     Server(ServerChange),
     /// Refused unless they hold. It comes first in a request to commit, and is not logged.
     Assume(Vec<Assumption>),
+    /// Replaces the role's query of this name. `None` removes it.
+    SaveQuery {
+        role: String,
+        database: String,
+        name: String,
+        definition: Option<String>,
+    },
 }

@@ -93,7 +93,7 @@ impl Extraction<'_> {
         database
     }
 
-    /// Those of `ALTER ROLE … IN DATABASE`.
+    /// Those of `ALTER ROLE … IN DATABASE`, and the saved queries.
     fn role_settings(&mut self) -> Vec<CatalogChange> {
         let mut changes = Vec::new();
         for role in self.backup.roles() {
@@ -102,6 +102,11 @@ impl Extraction<'_> {
                 let database = self.selection.new_database.clone();
                 let scope = SettingScope::RoleInDatabase { role: role.name.clone(), database };
                 changes.push(CatalogChange::SetSetting { scope, name: name.clone(), value: Some(value.clone()) });
+            }
+            for (name, definition) in role.saved_queries.get(&self.selection.database).cloned().unwrap_or_default() {
+                self.roles.insert(role.name.clone());
+                let (role, database) = (role.name.clone(), self.selection.new_database.clone());
+                changes.push(CatalogChange::SaveQuery { role, database, name, definition: Some(definition) });
             }
         }
         changes

@@ -57,6 +57,9 @@ pub struct Role {
     pub settings: Settings,
     /// `ALTER ROLE … IN DATABASE … SET`, by database.
     pub database_settings: BTreeMap<String, Settings>,
+    /// The console's queries, by database and name. Only the console reads their definitions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub saved_queries: BTreeMap<String, BTreeMap<String, String>>,
     pub comment: Option<String>,
 }
 
@@ -81,6 +84,7 @@ impl Role {
             replication: false,
             settings: Settings::new(),
             database_settings: BTreeMap::new(),
+            saved_queries: BTreeMap::new(),
             comment: None,
         }
     }

@@ -23,7 +23,7 @@ mod seats;
 mod series_limit;
 mod server;
 
-pub use console::{Process, ReadUpload, Upload, UploadReader, UploadedRows};
+pub use console::{Imported, Importer, Process, Upload, UploadSession};
 pub use server::serve;
 
 use super::worker::Worker;
@@ -33,7 +33,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use axum::routing::{MethodFilter, any, get, on, post};
 use client::Client;
-use console::{Call, Samples, TOKEN_HEADER, Tokens};
+use console::{Call, TOKEN_HEADER, Tokens};
 use points::{WriteContext, WriteState};
 use prometheus::Api;
 use proto::tls::Origin;
@@ -53,7 +53,7 @@ pub struct HttpOptions {
     pub clock: Arc<dyn Clock>,
     pub rng: Arc<dyn Rng>,
     pub process: Arc<dyn Process>,
-    pub uploads: Arc<dyn UploadReader>,
+    pub uploads: Arc<dyn Importer>,
     /// Strangers cannot reach the SQL port: nor may they reach data here.
     pub loopback_only: bool,
 }
@@ -91,7 +91,6 @@ pub struct Http {
     options: HttpOptions,
     logins: Logins,
     tokens: Tokens,
-    samples: Samples,
     writes: WriteState,
     seats: Seats,
 }
@@ -102,7 +101,6 @@ impl Http {
             options,
             logins: Logins::default(),
             tokens: Tokens::default(),
-            samples: Samples::default(),
             writes: WriteState::default(),
             seats: Seats::default(),
         })
@@ -110,7 +108,7 @@ impl Http {
 
     /// Records the figures for the console's graphs, until it is dropped.
     pub async fn record_samples(self: Arc<Self>) {
-        self.samples.record(&self.options.process, &*self.options.clock).await;
+        console::record(&self.options.process, &*self.options.clock).await;
     }
 
     pub fn routes(self: &Arc<Self>) -> Router {
@@ -143,12 +141,14 @@ impl Http {
             }
             routes = routes.route(&format!("{prefix}/v1/metrics"), to(Endpoint::Otlp));
         }
+        for (path, api) in Api::PATHS {
+            routes = routes.route(&format!("/console/{path}"), to(Endpoint::Console(Call::Promql(api))));
+        }
         routes
             .route("/console/login", to(Endpoint::Console(Call::Login)))
             .route("/console/logout", log_out)
             .route("/console/sql", to(Endpoint::Console(Call::Sql)))
-            .route("/console/query", to(Endpoint::Console(Call::Promql(Api::Query))))
-            .route("/console/query_range", to(Endpoint::Console(Call::Promql(Api::QueryRange))))
+            .route("/console/saved", to(Endpoint::Console(Call::Saved)))
             .route("/console/metrics", to(Endpoint::Console(Call::Metrics)))
             .route("/console/import", to(Endpoint::Console(Call::Import)))
             .route("/write", to(Endpoint::Lines(influx::Api::V1AndV2)))
@@ -199,9 +199,8 @@ impl Http {
                     Endpoint::Console(Call::Import) => {
                         console::import(&mut client, &request, body, &*self.options.uploads).await
                     }
-                    Endpoint::Console(Call::Metrics) => {
-                        Ok(in_json(StatusCode::OK, &self.samples.to_json(&*self.options.clock)))
-                    }
+                    Endpoint::Console(Call::Metrics) => console::samples(&mut client, &request).await,
+                    Endpoint::Console(Call::Saved) => console::saved(&mut client, &request, &body).await,
                     Endpoint::Console(Call::Login) => {
                         let token = self.tokens.issue(login, &*self.options.rng, self.options.clock.elapsed());
                         Ok(in_json(StatusCode::OK, &json!({"token": token})))

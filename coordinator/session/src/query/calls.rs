@@ -105,6 +105,9 @@ fn answer<'a>(
                 return answer;
             }
         };
+        if function.volatility == Volatility::Volatile && function.implementation != "set_config" {
+            session.txn.check_effects_allowed(function.name)?;
+        }
         let mut results = Vec::with_capacity(call.rows_count);
         for values in argument_rows(&call)? {
             let given = values.into_iter().zip(&call.arguments);

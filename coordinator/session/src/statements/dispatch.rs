@@ -5,7 +5,7 @@ use super::plan::{Plan, Typed};
 use super::{backup, control, copy, cursor_statements, ddl_statements, explain, prepared, schema_elements};
 use crate::commands::{lock_table, notifications, setting_statements};
 use crate::dml;
-use crate::kinds::changes_session;
+use crate::kinds::{changes_session, stays_in_session};
 use crate::outcomes::done;
 use crate::query::{self, locking};
 use crate::renewal::Renewal;
@@ -65,7 +65,7 @@ pub async fn prepare(
         }
         Statement::Call(call) => Box::pin(routines::prepare_call(session, call, variables, declared)).await?,
         Statement::Fetch { cursor, moves: false, .. } => Typed::utility(session.cursors.columns(&cursor.folded())),
-        Statement::VariableShow(variable) => Typed::utility(Some(setting_statements::show_columns(variable))),
+        Statement::VariableShow(name) => Typed::utility(Some(setting_statements::show_columns(&name.value))),
         Statement::Execute(execute) => Typed::utility(prepared::execute_columns(&session.client.statements, execute)),
         _ => Typed::utility(None),
     })
@@ -84,6 +84,9 @@ pub async fn execute(
 ) -> Result<Outcome> {
     for warning in &parsed.warnings {
         session.client.notice(&session.txn, Notice::warning(warning.code, &warning.message));
+    }
+    if !stays_in_session(&parsed.statement) {
+        session.txn.check_effects_allowed("this statement")?;
     }
     if let Some(action) = changes_session(&parsed.statement) {
         session.nesting.check_unrestricted(action)?;
@@ -140,7 +143,7 @@ async fn execute_utility(session: &mut Session, statement: &Statement) -> Result
         Statement::VariableReset(change) => {
             setting_statements::set(txn, client, nesting, change, false).await.and(done("RESET"))
         }
-        Statement::VariableShow(name) => setting_statements::show(&txn.variables_now(), name),
+        Statement::VariableShow(name) => setting_statements::show(&txn.variables_now(), &name.value),
         Statement::Discard(mode) => Box::pin(setting_statements::discard(txn, client, cursors, nesting, *mode)).await,
         Statement::Execute(execute) => Box::pin(prepared::execute(session, execute)).await,
         Statement::Deallocate(name) => prepared::deallocate(&mut client.statements, name.as_ref()),

@@ -51,6 +51,8 @@ pub struct TransactionState {
     pub open: Option<SharedTransaction>,
     /// Whether a statement that may change something ran in the open transaction.
     pub wrote: AtomicBool,
+    /// The session runs statements that nobody has confirmed, so nothing outside of it may change.
+    pub forbids_effects: bool,
     pub temporary: Temporary,
     merged_catalog: Option<MergedCatalog>,
 }
@@ -95,6 +97,7 @@ impl TransactionState {
             block: Block::default(),
             open: None,
             wrote: AtomicBool::new(false),
+            forbids_effects: false,
             temporary: Temporary::default(),
             merged_catalog: None,
         }
@@ -252,7 +255,17 @@ impl TransactionState {
     }
 
     pub fn check_not_read_only(&self, what: &str) -> Result<()> {
-        if self.block.characteristics.read_only { Err(read_only(what)) } else { Ok(()) }
+        if self.is_read_only() { Err(read_only(what)) } else { Ok(()) }
+    }
+
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.block.characteristics.read_only || self.forbids_effects
+    }
+
+    /// # Errors
+    /// `25006` if the session forbids effects.
+    pub fn check_effects_allowed(&self, what: &str) -> Result<()> {
+        if self.forbids_effects { Err(read_only(what)) } else { Ok(()) }
     }
 }
 

@@ -1,17 +1,20 @@
 //! The server's side of the console, whose page is in this crate's folder `console/`.
 //!
 //! `files` serves the page, and `sql` runs its statements. `tokens` keeps a login over a reload, and `samples` has the figures for
-//! its graphs. `import` loads files.
+//! its graphs. `range` puts the page's time range into a statement, `saved` keeps a role's queries, and `import` loads files.
 
 mod files;
 mod import;
+mod range;
 mod samples;
+mod saved;
 mod sql;
 mod tokens;
 
 pub use files::files;
-pub use import::{ReadUpload, Upload, UploadReader, UploadedRows, import};
-pub use samples::Samples;
+pub use import::{Imported, Importer, Upload, UploadSession, import};
+pub use samples::{record, samples};
+pub use saved::saved;
 pub use sql::{author, check_may_plan_as, run};
 pub use tokens::{TOKEN_HEADER, Tokens};
 
@@ -22,6 +25,7 @@ pub enum Call {
     Sql,
     Promql(super::prometheus::Api),
     Metrics,
+    Saved,
     Import,
 }
 

@@ -1,84 +1,81 @@
 //! The last hour of this process's metrics, so that the console's graphs have a past when it is opened.
 
 use super::Process;
-use parking_lot::Mutex;
-use proto::Clock;
+use crate::http::answer::in_json;
+use crate::http::client::Client;
+use crate::http::request::Request;
+use axum::http::StatusCode;
+use axum::response::Response;
 use proto::metrics::{BOUNDS_US, METRICS};
-use serde_json::{Value, json};
-use std::collections::VecDeque;
+use proto::{Clock, Result};
+use serde_json::json;
+use service::console::{SAMPLES, Sample};
 use std::sync::Arc;
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(5);
-const SAMPLES_MAX: usize = 720;
 
 type Histogram = [u64; BOUNDS_US.len() + 1];
 
-#[derive(Default)]
-pub struct Samples(Mutex<VecDeque<Sample>>);
-
-/// The counters are totals since the start.
-struct Sample {
+/// The counters since the start.
+struct Totals {
     elapsed: Duration,
     statements: Histogram,
     errors: u64,
     rows_written: u64,
     log_bytes: u64,
     segment_bytes: u64,
-    memory_bytes: Option<u64>,
-    disk_free_bytes: Option<u64>,
 }
 
-impl Samples {
-    /// Takes samples until it is dropped.
-    pub async fn record(&self, process: &Arc<dyn Process>, clock: &dyn Clock) {
-        loop {
-            let process = Arc::clone(process);
-            let usage = tokio::task::spawn_blocking(move || (process.memory_bytes(), process.disk_free_bytes()));
-            let (memory_bytes, disk_free_bytes) = usage.await.unwrap_or_default();
-            self.add(Sample {
-                elapsed: clock.elapsed(),
-                statements: METRICS.statement_counts(),
-                errors: METRICS.errors_count(),
-                rows_written: METRICS.rows_written.value(),
-                log_bytes: METRICS.log_bytes.value(),
-                segment_bytes: METRICS.segment_bytes.value(),
-                memory_bytes,
-                disk_free_bytes,
-            });
-            tokio::time::sleep(INTERVAL).await;
+/// The samples of all servers. The parameter `latest` limits how many each gives.
+pub async fn samples(client: &mut Client, request: &Request) -> Result<Response> {
+    let count = request.parameter("latest").and_then(|count| count.parse().ok()).unwrap_or(usize::MAX);
+    let samples = client.worker.sql_session().console()?.samples(count).await?;
+    Ok(in_json(StatusCode::OK, &samples.into()))
+}
+
+/// Takes samples until it is dropped.
+pub async fn record(process: &Arc<dyn Process>, clock: &dyn Clock) {
+    let mut before = Totals::now(clock);
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let process = Arc::clone(process);
+        let usage = tokio::task::spawn_blocking(move || (process.memory_bytes(), process.disk_free_bytes()));
+        let (memory_bytes, disk_free_bytes) = usage.await.unwrap_or_default();
+        let after = Totals::now(clock);
+        let mut sample = after.rates_since(&before);
+        sample["time"] = (clock.now_us() / 1_000_000).into();
+        (sample["memory_bytes"], sample["disk_free_bytes"]) = (memory_bytes.into(), disk_free_bytes.into());
+        SAMPLES.add(sample);
+        before = after;
+    }
+}
+
+impl Totals {
+    fn now(clock: &dyn Clock) -> Totals {
+        Totals {
+            elapsed: clock.elapsed(),
+            statements: METRICS.statement_counts(),
+            errors: METRICS.errors_count(),
+            rows_written: METRICS.rows_written.value(),
+            log_bytes: METRICS.log_bytes.value(),
+            segment_bytes: METRICS.segment_bytes.value(),
         }
     }
 
-    fn add(&self, sample: Sample) {
-        let mut samples = self.0.lock();
-        if samples.len() == SAMPLES_MAX {
-            samples.pop_front();
-        }
-        samples.push_back(sample);
-    }
-
-    /// One object for each interval, with counters as rates for a second. The times ascend even if the clock was set back.
-    pub fn to_json(&self, clock: &dyn Clock) -> Value {
-        let start_seconds = clock.now_us() as f64 / 1e6 - clock.elapsed().as_secs_f64();
-        let samples = self.0.lock();
-        let intervals = samples.iter().zip(samples.iter().skip(1)).map(|(before, after)| {
-            let rate = |count: u64| count as f64 / (after.elapsed - before.elapsed).as_secs_f64();
-            let statements: Histogram = std::array::from_fn(|at| after.statements[at] - before.statements[at]);
-            json!({
-                "time": (start_seconds + after.elapsed.as_secs_f64()).round(),
-                "statements": rate(statements.iter().sum()),
-                "errors": rate(after.errors - before.errors),
-                "rows_written": rate(after.rows_written - before.rows_written),
-                "log_bytes": rate(after.log_bytes - before.log_bytes),
-                "segment_bytes": rate(after.segment_bytes - before.segment_bytes),
-                "p50_us": quantile_us(&statements, 0.5),
-                "p99_us": quantile_us(&statements, 0.99),
-                "memory_bytes": after.memory_bytes,
-                "disk_free_bytes": after.disk_free_bytes,
-            })
-        });
-        intervals.collect()
+    /// The rates are per second.
+    fn rates_since(&self, before: &Totals) -> Sample {
+        let rate = |count: u64| count as f64 / (self.elapsed - before.elapsed).as_secs_f64();
+        let statements: Histogram = std::array::from_fn(|at| self.statements[at] - before.statements[at]);
+        json!({
+            "statements": rate(statements.iter().sum()),
+            "errors": rate(self.errors - before.errors),
+            "rows_written": rate(self.rows_written - before.rows_written),
+            "log_bytes": rate(self.log_bytes - before.log_bytes),
+            "segment_bytes": rate(self.segment_bytes - before.segment_bytes),
+            "p50_us": quantile_us(&statements, 0.5),
+            "p99_us": quantile_us(&statements, 0.99),
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! The console's statements, and their results as JSON.
 
 use super::Process;
+use super::range::Expansion;
 use crate::http::answer::{Lines, in_json};
 use crate::http::client::{Client, RowSink};
 use crate::http::points::literal;
@@ -43,7 +44,7 @@ pub async fn check_may_plan_as(viewer: &mut Client, author: &str) -> Result<()> 
 }
 
 /// The result of the last statement; with the parameter `explain`, the plan of the only one. With `stream`, the rows of a
-/// large result go ahead of the answer in `lines`.
+/// large result go ahead of the answer in `lines`. With `read_only`, the statements can have no effect.
 pub async fn run(
     client: &mut Client,
     request: &Request,
@@ -51,11 +52,13 @@ pub async fn run(
     process: &dyn Process,
     lines: Lines,
 ) -> Result<Response> {
-    client.memory.grow(body.len())?;
+    client.memory.grow(2 * body.len())?;
     let prefix = if request.parameter("explain").is_some() { "EXPLAIN (FORMAT JSON) " } else { "" };
-    let done = last_result(client, prefix, utf8(body)?, request.parameter("stream").map(|_| lines)).await;
-    let done = done.map_err(|mut error| {
-        error.position = error.position.and_then(|position| position.checked_sub(prefix.len() as u32));
+    let expansion = Expansion::new(utf8(body)?, |name| request.parameter(name))?;
+    let (is_read_only, lines) = (request.parameter("read_only").is_some(), request.parameter("stream").map(|_| lines));
+    let done = last_result(client, prefix, &expansion.sql, is_read_only, lines).await.map_err(|mut error| {
+        let position = error.position.and_then(|position| position.checked_sub(prefix.len() as u32));
+        error.position = position.map(|position| expansion.written_position(position));
         error
     });
     let mut result = client.end(done).await?;
@@ -65,19 +68,28 @@ pub async fn run(
         return Err(error.hint("Each run has a session of its own: end it with COMMIT."));
     }
     result["notices"] = sql_session.take_notices().into_iter().map(|notice| notice.message).collect();
+    result["uses_range"] = expansion.uses_range().into();
     let (leader, coordinators) = process.leadership();
     (result["leader"], result["coordinators"]) = (leader.into(), coordinators.into());
     Ok(in_json(StatusCode::OK, &result))
 }
 
-async fn last_result(client: &mut Client, prefix: &str, sql: &str, mut lines: Option<Lines>) -> Result<Value> {
+async fn last_result(
+    client: &mut Client,
+    prefix: &str,
+    sql: &str,
+    is_read_only: bool,
+    mut lines: Option<Lines>,
+) -> Result<Value> {
     let (statements, explains) = (client.worker.sql_session().parse(&[prefix, sql].concat())?, !prefix.is_empty());
-    if explains {
-        if statements.len() != 1 {
-            return Err(Error::new(SqlState::SYNTAX_ERROR, "only one statement can be explained"));
-        }
-        // It may be somebody else's slow query.
+    if explains && statements.len() != 1 {
+        return Err(Error::new(SqlState::SYNTAX_ERROR, "only one statement can be explained"));
+    }
+    // What is explained may be somebody else's slow query.
+    let is_read_only = is_read_only || explains;
+    if is_read_only {
         client.run("BEGIN READ ONLY", Vec::new()).await?;
+        client.worker.sql_session().console()?.forbid_effects();
     }
     let (mut shown, mut tag, mut columns) = (Shown::new(None), String::new(), [].into());
     let statements = statements.iter().filter(|statement| !statement.is_empty()).collect::<Vec<_>>();
@@ -85,7 +97,7 @@ async fn last_result(client: &mut Client, prefix: &str, sql: &str, mut lines: Op
         shown = Shown::new(lines.take_if(|_| number == statements.len()));
         (tag, columns) = client.execute(statement, Vec::new(), &mut shown).await?;
     }
-    if explains {
+    if is_read_only {
         client.run("ROLLBACK", Vec::new()).await?;
     }
     let columns =

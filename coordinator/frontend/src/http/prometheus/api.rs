@@ -2,7 +2,7 @@
 
 use super::json::{self, Found};
 use super::parameters::{Parameters, refused_parameter};
-use super::{QUERY_BYTES_PER_BYTE, metadata, source};
+use super::{QUERY_BYTES_PER_BYTE, cardinality, metadata, source};
 use crate::http::answer::{Lines, invalid};
 use crate::http::client::Client;
 use crate::http::request::Request;
@@ -15,6 +15,9 @@ use tokio::task::block_in_place;
 
 /// The timeout of a request that names none. Prometheus has the same default.
 const TIMEOUT_MS: i64 = 120_000;
+/// Without a start, series are counted over this time, which is about what Prometheus holds in memory.
+const COUNTED_MS: i64 = 2 * 3_600_000;
+const COUNTS_MAX: i64 = 10_000;
 /// The release of Prometheus whose language is implemented. Clients choose features by it.
 const VERSION: &str = "3.14.0";
 
@@ -26,6 +29,7 @@ pub enum Api {
     Labels,
     LabelValues,
     Metadata,
+    Cardinality,
     Build,
     Rules,
     Exemplars,
@@ -33,13 +37,14 @@ pub enum Api {
 
 impl Api {
     /// The paths under `/api/v1/`.
-    pub const PATHS: [(&'static str, Api); 9] = [
+    pub const PATHS: [(&'static str, Api); 10] = [
         ("query", Api::Query),
         ("query_range", Api::QueryRange),
         ("series", Api::Series),
         ("labels", Api::Labels),
         ("label/{name}/values", Api::LabelValues),
         ("metadata", Api::Metadata),
+        ("status/tsdb", Api::Cardinality),
         ("status/buildinfo", Api::Build),
         ("rules", Api::Rules),
         ("query_exemplars", Api::Exemplars),
@@ -85,6 +90,13 @@ async fn find(client: &mut Client, api: Api, request: &Request, parameters: &Par
         Api::Metadata => {
             let limit = usize::try_from(parameters.integer("limit", -1)?).ok();
             Found::Other(metadata::list(client, parameters.text("metric"), limit).await?)
+        }
+        Api::Cardinality => {
+            let end_ms = parameters.time_ms("end", Some(now_ms))?;
+            let start_ms = parameters.time_ms("start", Some(end_ms.saturating_sub(COUNTED_MS)))?;
+            let limit = parameters.integer("limit", 10)?.clamp(1, COUNTS_MAX) as usize;
+            let series = source::series(client, &selectors, start_ms..=end_ms).await?;
+            Found::Other(block_in_place(|| cardinality::statistics(&series, limit, &mut client.memory))?)
         }
         Api::Build => Found::Other(json!({
             "version": VERSION, "revision": concat!("seriatim-", env!("CARGO_PKG_VERSION")),

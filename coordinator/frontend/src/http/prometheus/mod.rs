@@ -4,6 +4,7 @@
 //! The query `api` reads its `parameters`, asks the `source`, and answers in `json`. Monitoring shows its `description`.
 
 mod api;
+mod cardinality;
 mod description;
 mod json;
 mod metadata;
