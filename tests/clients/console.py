@@ -44,6 +44,7 @@ def walk(page: Page, url: str, name: str) -> None:
     enter(page, "Password", "secret", "Tab")
     enter(page, "Database", "metrics", "Enter")
     expect(page.locator("#figures")).to_contain_text("Data nodes up3 of 3")
+    expect(page.locator("#servers tbody tr")).to_contain_text(["iB"] * 3)
     expect(page.locator("#tables")).to_contain_text("public.°C")
     expect(page.locator("#jobs")).to_contain_text("Retention Policy")
     look(page, f"{name}-cluster")
@@ -54,7 +55,8 @@ def walk(page: Page, url: str, name: str) -> None:
     enter(page, "Statements", WAVES, "Control+Enter")
     expect(page.locator("#picture .u-label")).to_have_count(4)
     expect(page.locator(".u-legend")).to_contain_text(f"web 2{MARKUP}")
-    expect(page.locator("img")).to_have_count(0)
+    # CodeMirror puts an empty image beside the hint of an empty editor.
+    expect(page.locator("img:not(.cm-widgetBuffer)")).to_have_count(0)
     look(page, f"{name}-chart")
     enter(page, "Statements", f"SET statement_timeout = '1s'; {SLOW}", "Control+Enter")
     expect(page.get_by_role("alert")).to_contain_text("statement timeout")

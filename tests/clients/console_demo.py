@@ -7,6 +7,7 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
+import console_dashboard
 import psycopg
 from console import MARKUP, look
 from playwright.sync_api import expect, sync_playwright
@@ -28,16 +29,16 @@ def run(page, sql, status):
 def the_editor_completes_and_points_at_errors(page):
     run(page, f'CREATE TABLE "{MARKUP}" ("Odd name" integer)', "CREATE TABLE")
     page.get_by_label("Filter tables").fill("odd")
-    expect(page.locator("summary")).to_have_text([f'"{MARKUP}" table'])
-    page.locator("summary").click()
+    expect(page.locator("#schema summary")).to_have_text([f'"{MARKUP}" table'])
+    page.locator("#schema summary").click()
     page.get_by_role("button", name="Odd name", exact=True).click()
-    expect(page.locator(".cm-content")).to_contain_text(')"Odd name"')
+    expect(page.locator("#editor .cm-content")).to_contain_text(')"Odd name"')
     for text, key, offer in [("SELECT * FROM turb", "i", "turbines"), ("TABLE turbines ORDER BY rat", "e", "rated_kw")]:
         write(page, text)
         page.keyboard.type(key)
         expect(page.locator(".cm-completionLabel").first).to_have_text(offer)
     run(page, "SELECT 1;\nSELECT '😀', nope FROM wind;", "Failed at line 2")
-    expect(page.locator(".cm-lintRange")).to_have_text("nope")
+    expect(page.locator("#editor .cm-lintRange")).to_have_text("nope")
     page.keyboard.press("Control+Home")
     page.keyboard.press("Shift+End")
     page.keyboard.press("Control+Enter")
@@ -78,7 +79,7 @@ def a_reload_keeps_login_text_and_history(page):
     run(page, "CREATE ROLE keeper PASSWORD 'hidden'", "CREATE ROLE")
     write(page, "SELECT 'unfinished'")
     page.reload()
-    expect(page.locator(".cm-content")).to_have_text("SELECT 'unfinished'")
+    expect(page.locator("#editor .cm-content")).to_have_text("SELECT 'unfinished'")
     expect(page.locator("#history button").first).to_contain_text("AS volume")
     expect(page.locator("#schema")).to_contain_text("wind hypertable")
     assert "hidden" not in page.evaluate("JSON.stringify([localStorage, sessionStorage])")
@@ -86,10 +87,13 @@ def a_reload_keeps_login_text_and_history(page):
 
 def promql_is_shown_as_chart_and_table(page, url):
     samples = [((1704067200 + second) * 1000, 2 * second) for second in range(0, 3601, 30)]
-    server = Server(f"{url.split('/')[2]}/db/multinode")
+    server = Server(f"{url.split('/')[2]}/db/postgres")
     server.write([({"__name__": "hits_total", "host": host}, samples) for host in [MARKUP, "b"]])
     page.get_by_role("link", name="PromQL").click()
-    page.get_by_label("ending now").fill("2024-01-01T01:00")
+    page.get_by_label("Time range").select_option("Fixed range")
+    page.locator("#from").fill("2024-01-01T00:00")
+    page.locator("#to").fill("2024-01-01T01:00")
+    page.get_by_role("button", name="Apply").click()
     page.get_by_label("Expression").fill("rate(hits_total[5m]")
     page.keyboard.press("Control+Enter")
     expect(page.get_by_role("alert")).to_contain_text("parse error")
@@ -98,9 +102,9 @@ def promql_is_shown_as_chart_and_table(page, url):
     expect(page.locator("#curves .u-label")).to_have_text(["Time", f'{{host="{MARKUP}"}}', '{host="b"}'])
     look(page, "promql")
     page.get_by_label("Expression").fill('hits_total{host="b"}')
-    page.get_by_label("Time range").select_option("One instant")
+    page.get_by_label("Only at the end").check()
     page.get_by_role("button", name="Evaluate").click()
-    expect(page.locator("#points td")).to_have_text(['hits_total{host="b"}', "2024-01-01 01:00:00", "7200"])
+    expect(page.locator("#points td")).to_have_text(['hits_total{host="b"}', "2024-01-01 01:00:00+00", "7200"])
 
 
 def a_dropped_file_is_previewed_and_loaded(page, session):
@@ -116,18 +120,30 @@ def a_dropped_file_is_previewed_and_loaded(page, session):
     found = session.execute("SELECT min(time)::text, sum(kwh)::float FROM my_meter").fetchone()
     assert found == ("2024-01-15 09:00:00+00", 3.75), found
 
+    data = page.evaluate_handle(drop, "time;kWh\n2024-01-15 10:00;1,5\n2024-01-15 11:00;2,5\n2024-01-15 12:00;1\n")
+    page.dispatch_event("body", "drop", {"dataTransfer": data})
+    expect(page.get_by_text("1 rows are in the table already")).to_be_visible()
+    page.get_by_label("--key").fill("time")
+    page.get_by_label("--duplicates").select_option("replace")
+    page.get_by_role("button", name="Preview").click()
+    page.get_by_role("button", name="Import").click()
+    expect(page.locator("#progress")).to_contain_text("1 were replaced")
+    assert session.execute("SELECT sum(kwh)::float FROM my_meter").fetchone() == (5.0,)
+
 
 def the_operator_sees_chunks_and_cancels(page, session):
     page.get_by_role("link", name="Cluster").click()
-    page.get_by_label("Chunks of").select_option("public.conditions")
-    replicas = "SELECT count(*) FROM seriatim_information.replicas WHERE table_name = 'conditions'"
+    page.get_by_label("Chunks of").select_option("public.wind_hourly")
+    expect(page.locator("#servers")).to_contain_text("leader")
+    expect(page.locator("[data-view=cluster]")).not_to_contain_text(re.compile("_materialized|_internal|compressed"))
+    replicas = "SELECT count(*) FROM seriatim_information.replicas WHERE table_name = 'wind_hourly'"
     expect(page.locator("#map [role=img]")).to_have_count(session.execute(replicas).fetchone()[0])
     with ThreadPoolExecutor() as threads:
         sleeping = threads.submit(session.execute, "SELECT pg_sleep(100)")
         page.get_by_role("link", name="Activity").click()
         page.get_by_role("row").filter(has_text="pg_sleep").get_by_role("button", name="Cancel").click()
         assert isinstance(sleeping.exception(), psycopg.errors.QueryCanceled)
-    for title in ["Rows written", "Statements per", "Latency", "Memory", "Free disk"]:
+    for title in ["Rows written", "Statements per", "Latency, median", "Memory", "Free disk"]:
         value = page.locator("#graphs section").filter(has_text=title).locator(".u-value").nth(1)
         expect(value).to_have_text(re.compile("[1-9]"))
 
@@ -137,10 +153,10 @@ def walk(page, url, session):
     page.on("pageerror", lambda error: faults.append(error))
     page.goto(url)
     expect(page.locator("#picture")).to_contain_text("ridge · wind_ms (right)")
-    page.locator("summary").filter(has_text="wind").click()
+    page.locator("#schema summary").filter(has_text="wind hypertable").click()
     page.locator("#picture .u-over").hover()
     # The content security policy must let the editor have its styles.
-    expect(page.locator(".cm-scroller")).to_have_css("display", "flex")
+    expect(page.locator("#editor .cm-scroller")).to_have_css("display", "flex")
     look(page, "demo")
     the_editor_completes_and_points_at_errors(page)
     all_rows_can_be_seen_and_saved(page)
@@ -149,13 +165,16 @@ def walk(page, url, session):
     the_operator_sees_chunks_and_cancels(page, session)
     a_dropped_file_is_previewed_and_loaded(page, session)
     promql_is_shown_as_chart_and_table(page, url)
+    console_dashboard.walk(page, session)
     for scheme, width in [("dark", 1280), ("light", 375)]:
         page.emulate_media(color_scheme=scheme)
         page.set_viewport_size({"width": width, "height": 900})
-        for tab in ["cluster", "activity", "promql", "import"]:
-            page.locator(f"a[href='#{tab}']").click()
-            expect(page.locator(f"[data-view={tab}]")).to_be_visible()
+        for tab in ["cluster", "activity", "dashboard", "sql", "promql", "import"]:
+            page.locator(f"nav a[href='#{tab}']").click()
+            expect(page.locator(f"main > [data-view={tab}]")).to_be_visible()
             look(page, f"demo-{tab}-{width}")
+    tops = {link.bounding_box()["y"] for link in page.locator("nav a").all()}
+    assert len(tops) == 1 and page.evaluate("tabs.scrollWidth <= tabs.clientWidth"), "the tabs do not fit on one line"
     expect(page.locator("img")).to_have_count(0)
     assert not faults, faults
 
@@ -167,10 +186,12 @@ def main():
         try:
             port = next(line for line in demo.stdout if "psql -h" in line).split()[4]
             url = next(line for line in demo.stdout if "#demo" in line).strip()
-            session = psycopg.connect(host="127.0.0.1", port=port, user="postgres", dbname="multinode", autocommit=True)
+            session = psycopg.connect(host="127.0.0.1", port=port, user="postgres", dbname="postgres", autocommit=True)
             browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=["--disable-gpu"])
+            context = browser.new_context(viewport={"width": 1280, "height": 900}, timezone_id="Asia/Kolkata")
+            context.grant_permissions(["clipboard-read", "clipboard-write"])
             with session:
-                walk(browser.new_page(viewport={"width": 1280, "height": 900}), url, session)
+                walk(context.new_page(), url, session)
         finally:
             demo.terminate()
 

@@ -1,13 +1,12 @@
-// The SQL editor, on CodeMirror. It lives in a shadow root, where its styles need no exception from the content security policy.
+// The editor of SQL and PromQL, on CodeMirror. It lives in a shadow root, where its styles need no exception from the content security policy.
 
-import { byId } from "./elements.js";
 import * as cm from "./vendor/libraries.min.js";
 
 const { EditorView, tags } = cm;
 
 const COLOURS = cm.HighlightStyle.define([
-  { tag: [tags.keyword, tags.null, tags.bool], color: "var(--accent)" },
-  { tag: tags.typeName, color: "hsl(275 65% var(--shade))" },
+  { tag: [tags.keyword, tags.null, tags.bool, tags.function(tags.variableName)], color: "var(--accent)" },
+  { tag: [tags.typeName, tags.labelName], color: "hsl(275 65% var(--shade))" },
   { tag: tags.string, color: "hsl(145 60% calc(var(--shade) - 8%))" },
   { tag: tags.number, color: "hsl(25 85% var(--shade))" },
   { tag: tags.comment, color: "var(--quiet)", fontStyle: "italic" },
@@ -16,8 +15,9 @@ const THEME = EditorView.theme({
   "&": { maxHeight: "45vh", border: "1px solid var(--line)", borderRadius: "6px", background: "var(--page)" },
   "&.cm-focused": { outline: "2px solid var(--accent)" },
   ".cm-scroller": { font: ".9rem/1.5 ui-monospace, monospace" },
-  ".cm-content": { minHeight: "8rem", caretColor: "var(--text)" },
+  ".cm-content": { minHeight: "var(--editor-height)", caretColor: "var(--text)" },
   ".cm-gutters": { border: "none", background: "none", color: "var(--quiet)" },
+  ".cm-placeholder": { color: "var(--quiet)" },
   ".cm-tooltip": { border: "1px solid var(--line)", background: "var(--card)" },
 });
 
@@ -25,19 +25,32 @@ export class Editor {
   #language = new cm.Compartment();
   #view;
 
-  /** @param {{run: () => unknown, changed: (text: string) => void}} listeners */
-  constructor({ run, changed }) {
-    const root = byId("editor").attachShadow({ mode: "open" });
+  /**
+   * @param {HTMLElement} place
+   * @param {{label: string, hint?: string, run: () => unknown, changed: (text: string) => void}} options
+   */
+  constructor(place, { label, hint, run, changed }) {
+    const root = place.attachShadow({ mode: "open" });
     const runKeys = ["Ctrl-Enter", "Meta-Enter"].map((key) => ({ key, run: () => (run(), true) }));
     const extensions = [
       cm.keymap.of([...runKeys, { key: "Tab", run: cm.acceptCompletion }, ...cm.defaultKeymap, ...cm.historyKeymap]),
       [cm.history(), cm.lineNumbers(), cm.bracketMatching(), cm.autocompletion({ icons: false })],
       [THEME, cm.syntaxHighlighting(COLOURS), EditorView.lineWrapping],
       this.#language.of(cm.sql({ dialect: cm.PostgreSQL })),
-      EditorView.contentAttributes.of({ "aria-label": "Statements" }),
+      EditorView.contentAttributes.of({ "aria-label": label }),
+      hint ? cm.placeholder(hint) : [],
       EditorView.updateListener.of((update) => update.docChanged && changed(update.state.doc.toString())),
     ];
     this.#view = new EditorView({ root, parent: root, extensions });
+  }
+
+  text() {
+    return this.#view.state.doc.toString();
+  }
+
+  /** @param {import("@codemirror/state").Extension} language */
+  setLanguage(language) {
+    this.#view.dispatch({ effects: this.#language.reconfigure(language) });
   }
 
   /** The selection, or else the whole text, and where it begins. */
@@ -98,6 +111,6 @@ export class Editor {
     };
     const schema = Object.fromEntries(entries.map(({ path, options }) => [path, options]));
     const language = cm.sql({ dialect: cm.PostgreSQL, schema, defaultSchema: "public", upperCaseKeywords: true });
-    this.#view.dispatch({ effects: this.#language.reconfigure([language, cm.PostgreSQL.language.data.of({ autocomplete })]) });
+    this.setLanguage([language, cm.PostgreSQL.language.data.of({ autocomplete })]);
   }
 }

@@ -25,8 +25,9 @@ export const quiet = (text) => element("span", { class: "quiet" }, text);
 /** @type {(text: string, onclick: () => unknown, attributes?: Record<string, string>) => HTMLButtonElement} */
 export const button = (text, onclick, attributes = {}) => Object.assign(element("button", { type: "button", ...attributes }, text), { onclick });
 
-/** @param {unknown} error Null removes the message. */
+/** @param {unknown} error Null removes the message. A request that the page has cancelled is no error. */
 export function report(error) {
+  if (error instanceof Error && error.name === "AbortError") return;
   byId("error").hidden = !error;
   byId("error").textContent = error instanceof Error ? error.message : "";
 }

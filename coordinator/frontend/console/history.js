@@ -9,7 +9,7 @@ const TEXT_LENGTH_MAX = 20_000;
 const key = (name) => JSON.stringify([name, login?.user, login?.database]);
 
 /** @param {string} text A text that may hold a password is never stored. */
-const mayKeep = (text) => text.length <= TEXT_LENGTH_MAX && !/password/i.test(text);
+export const mayKeep = (text) => text.length <= TEXT_LENGTH_MAX && !/password/i.test(text);
 
 /** @type {(name: string, text: string) => void} */
 function store(name, text) {

@@ -17,6 +17,16 @@ function discardPreview() {
   byId("progress").replaceChildren();
 }
 
+/**
+ * The flag that a field of the form stands for, quoted as for a shell.
+ * @param {string} name
+ * @param {string} id
+ */
+function flag(name, id) {
+  const value = field(id).value.trim();
+  return value && `--${name}='${value.replaceAll("'", `'"'"'`)}'`;
+}
+
 /** @param {boolean} isPreview */
 async function send(isPreview) {
   discardPreview();
@@ -25,8 +35,7 @@ async function send(isPreview) {
   const [file, table, sent] = [field("file").files?.[0], field("target").value, version];
   if (!file) throw new Error("Choose a file first.");
   if (file.size > FILE_BYTES_MAX) throw new Error("The file has more than 25 MB. Compress it with gzip or zip, or load it with seriatim import.");
-  const zone = field("zone").value.trim();
-  const options = (zone && `--time-zone=${zone} `) + field("flags").value;
+  const options = [flag("time-zone", "zone"), flag("key", "import-key"), flag("duplicates", "duplicates"), field("flags").value].join(" ");
   byId("progress").textContent = isPreview ? "Reading…" : "Loading…";
   const request = post("import", { name: file.name, table, options, dry_run: isPreview ? "yes" : "" }, { body: file });
   const answer = await (await request.finally(() => byId("progress").replaceChildren())).json();
@@ -35,7 +44,8 @@ async function send(isPreview) {
   field("load").disabled = !isPreview;
   if (isPreview) return showTable(byId("sample"), answer, "The file has no rows.");
   const relation = table.split(".").map((part) => `"${part.replaceAll('"', '""')}"`).join(".");
-  byId("progress").append(`${count(answer.loaded)} rows were loaded. `, button("Show rows", () => openStatement(`SELECT * FROM ${relation} LIMIT 1000`)));
+  const replaced = answer.replaced ? `, and ${count(answer.replaced)} were replaced` : "";
+  byId("progress").append(`${count(answer.loaded)} rows were loaded${replaced}. `, button("Show rows", () => openStatement(`SELECT * FROM ${relation} LIMIT 1000`)));
 }
 
 function previewNewFile() {

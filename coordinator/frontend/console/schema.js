@@ -9,6 +9,8 @@ import { count } from "./values.js";
  * @typedef {{schema: string, name: string, sql: string, kind: string, columns: {name: string, sql: string, type: string}[]}} Relation
  */
 
+/** The tables in which the server keeps notes of its own, as a pattern in SQL. */
+export const BOOKKEEPING = "'^(_prometheus_metadata|seriatim_imports(_[0-9]+)?)$'";
 const COLUMNS = `SELECT n.nspname, c.relname, c.oid::regclass::text,
     CASE WHEN h.hypertable_name IS NOT NULL THEN 'hypertable' WHEN c.relkind IN ('v', 'm') THEN 'view' ELSE 'table' END,
     a.attname, pg_catalog.quote_ident(a.attname), pg_catalog.format_type(a.atttypid, a.atttypmod)
@@ -16,7 +18,7 @@ const COLUMNS = `SELECT n.nspname, c.relname, c.oid::regclass::text,
     LEFT JOIN timescaledb_information.hypertables h ON h.hypertable_schema = n.nspname AND h.hypertable_name = c.relname
   WHERE c.relkind IN ('r', 'p', 'v', 'm') AND a.attnum > 0 AND NOT a.attisdropped
     AND pg_catalog.has_any_column_privilege(c.oid, 'SELECT, INSERT, UPDATE')
-    AND n.nspname !~ '^(pg_|_?timescaledb_|information_schema$|seriatim_information$)'
+    AND n.nspname !~ '^(pg_|_?timescaledb_|information_schema$|seriatim_information$)' AND c.relname !~ ${BOOKKEEPING}
   ORDER BY n.nspname <> 'public', n.nspname, c.relname, a.attnum`;
 const SHOWN_MAX = 200;
 

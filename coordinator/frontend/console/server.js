@@ -4,7 +4,8 @@
  * @typedef {{name: string, type: string}} Column
  * @typedef {(string | null)[]} Row
  * @typedef {{columns: Column[], rows: Row[]}} Rows
- * @typedef {Rows & {tag: string, truncated: boolean, notices: string[], leader: number, coordinators: number}} Result
+ * @typedef {Rows & {tag: string, notices: string[], uses_range: boolean, step?: number}} Answer Of SQL or PromQL.
+ * @typedef {Answer & {truncated: boolean, leader: number, coordinators: number}} Result
  * @typedef {{message: string, sqlstate: string, detail?: string, hint?: string, position?: number}} Failure
  */
 
@@ -17,6 +18,7 @@ export class ServerError extends Error {
     super([`${message} (${sqlstate})`, detail, hint].filter(Boolean).join("\n"));
     /** The number of the character that the error is about, from 1. */
     this.position = position;
+    this.isRefusedEffect = sqlstate === "25006";
   }
 }
 
@@ -40,6 +42,14 @@ export async function logIn(user, password, database) {
   const { token } = await (await post("login", {}, {}, { user, password, database })).json();
   sessionStorage.setItem("login", JSON.stringify({ user, database, token }));
   login = { user, password, database, token };
+}
+
+/** @param {string} database The page loads again in this database, if the role may connect to it. */
+export async function changeDatabase(database) {
+  const next = { user: login?.user ?? "", database, token: login?.token };
+  await post("saved", {}, {}, next);
+  sessionStorage.setItem("login", JSON.stringify(next));
+  location.reload();
 }
 
 export async function logOut() {

@@ -1,7 +1,7 @@
 // Rows as a table, one page at a time.
 
 import { button, element, quiet } from "./elements.js";
-import { count, isNumber } from "./values.js";
+import { count, hasZone, inChosenZone, isNumber, rounded } from "./values.js";
 
 /** @import { Row, Rows } from "./server.js" */
 /** @typedef {Record<string, (value: string, row: Row) => Node | string>} Formats By the name of the column. */
@@ -9,6 +9,12 @@ import { count, isNumber } from "./values.js";
 const PAGE_ROWS = 200;
 /** A longer value is shown in full when its reader asks. */
 const VALUE_LENGTH_MAX = 500;
+
+let showsAllDigits = false;
+
+/** Each table fills its cells again. */
+const reformat = () => document.querySelectorAll("tbody").forEach((body) => body.dispatchEvent(new Event("reformat")));
+addEventListener("zonechange", reformat);
 
 /** @param {string} value */
 function shortened(value) {
@@ -39,10 +45,22 @@ function pager(page, rowsCount, turn) {
 export function showTable(place, { columns, rows }, whenEmpty, formats) {
   if (rows.length === 0) return place.replaceChildren(quiet(whenEmpty));
   const alignments = columns.map((column) => ({ class: isNumber(column) ? "number" : "" }));
+  const allDigits = element("input", { type: "checkbox" });
+  const rounding = element("label", { class: "quiet digits", hidden: "" }, allDigits, " Show all digits");
+  allDigits.onchange = () => {
+    showsAllDigits = allDigits.checked;
+    reformat();
+  };
   /** @type {(value: string | null, at: number, row: Row) => HTMLElement} */
   const cell = (value, at, row) => {
+    if (value === null) return element("td", alignments[at], quiet(formats ? "–" : "NULL"));
+    // A type such as numeric(20,10) says how many digits matter.
+    if (!formats && /^(double precision|numeric)$/.test(columns[at].type) && rounded(value) !== value) {
+      rounding.hidden = false;
+      if (!showsAllDigits) return element("td", { ...alignments[at], title: value }, rounded(value));
+    }
     const format = formats?.[columns[at].name] ?? shortened;
-    return element("td", alignments[at], value === null ? quiet(formats ? "–" : "NULL") : format(value, row));
+    return element("td", alignments[at], format(hasZone(columns[at]) ? inChosenZone(value) : value, row));
   };
   const head = element("tr", {}, ...columns.map(({ name, type }, at) => element("th", { ...alignments[at], title: type }, name)));
   const body = element("tbody", {});
@@ -50,11 +68,12 @@ export function showTable(place, { columns, rows }, whenEmpty, formats) {
   /** @param {number} page */
   const turn = (page) => {
     body.replaceChildren(...rows.slice((page - 1) * PAGE_ROWS, page * PAGE_ROWS).map((row) => element("tr", {}, ...row.map(cell))));
-    scroller.scrollTop = 0;
+    [scroller.scrollTop, allDigits.checked] = [0, showsAllDigits];
   };
-  const page = Math.min(place.querySelector("input")?.valueAsNumber || 1, Math.ceil(rows.length / PAGE_ROWS));
+  const page = () => Math.min(place.querySelector(".pager")?.querySelector("input")?.valueAsNumber || 1, Math.ceil(rows.length / PAGE_ROWS));
   const { scrollLeft = 0, scrollTop = 0 } = place.querySelector(".scroll") ?? {};
-  turn(page);
-  place.replaceChildren(scroller, rows.length > PAGE_ROWS ? pager(page, rows.length, turn) : "");
+  turn(page());
+  body.addEventListener("reformat", () => turn(page()));
+  place.replaceChildren(scroller, rows.length > PAGE_ROWS ? pager(page(), rows.length, turn) : "", rounding);
   scroller.scrollTo(scrollLeft, scrollTop);
 }

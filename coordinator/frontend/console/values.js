@@ -1,6 +1,21 @@
 // Values as the server sends them, as people read them, and as SQL and CSV spell them.
 
+import { field } from "./elements.js";
+
 /** @import { Column, Rows } from "./server.js" */
+
+/** A fraction with more digits than this was computed, not measured. */
+const DIGITS_MAX = 12;
+/** @type {Intl.NumberFormatOptions} */
+const ROUNDING = { maximumSignificantDigits: 6, maximumFractionDigits: 3, roundingPriority: "morePrecision" };
+const ROUNDED = new Intl.NumberFormat("en", { ...ROUNDING, useGrouping: false });
+
+export const compareNames = new Intl.Collator("en", { numeric: true }).compare;
+
+export const isLocalTime = () => field("clock").value === "local";
+
+/** @param {Column} column */
+export const hasZone = (column) => /^timestamp.* with time zone$/.test(column.type);
 
 /** @param {Column} column */
 export const isNumber = (column) => /^(smallint|integer|bigint|real|double precision|numeric)[^\]]*$/.test(column.type);
@@ -17,10 +32,36 @@ export function seconds(text) {
 }
 
 /** @param {number} seconds */
-export const timeText = (seconds) => new Date(Math.round(seconds * 1000)).toISOString().replace("T", " ").replace(/(\.000)?Z$/, "");
+const localOffsetMinutes = (seconds) => Math.round(-new Date(seconds * 1000).getTimezoneOffset());
+
+/** @param {number} seconds */
+export function timeText(seconds, isLocal = isLocalTime()) {
+  const shifted = seconds + (isLocal ? 60 * localOffsetMinutes(seconds) : 0);
+  return new Date(Math.round(shifted * 1000)).toISOString().replace("T", " ").replace(/(\.000)?Z$/, "");
+}
 
 /** @param {string} time */
 export const withoutFraction = (time) => time.replace(/\.\d+/, "");
+
+/** @param {string} time A `timestamptz` of the server. For local time, it gets the browser's offset and keeps its microseconds. */
+export function inChosenZone(time) {
+  const moment = seconds(withoutFraction(time));
+  if (!isLocalTime() || Number.isNaN(moment)) return time;
+  const minutes = localOffsetMinutes(moment);
+  const offset = timeText(60 * Math.abs(minutes), false).slice(11, minutes % 60 ? 16 : 13);
+  return `${timeText(moment)}${/\.\d+/.exec(time) ?? ""}${minutes < 0 ? "-" : "+"}${offset}`;
+}
+
+/** @param {string} number A long fraction keeps six significant digits, and at least three decimal places. */
+export function rounded(number) {
+  const [digits, ...exponent] = number.split("e");
+  if (!digits.includes(".") || digits.replace(/^[-0.]+(?=[1-9])|[-.]/g, "").length <= DIGITS_MAX) return number;
+  // A text is formatted exactly, even if no float could hold it.
+  return [ROUNDED.format(/** @type {`${number}`} */ (digits)), ...exponent].join("e");
+}
+
+/** @param {string | number} number */
+export const numberText = (number) => rounded(String(number)).replace(/\d+/, (whole) => BigInt(whole).toLocaleString("en"));
 
 /** @param {string | number} number */
 export const count = (number) => Number(number).toLocaleString("en");

@@ -1,28 +1,67 @@
 // The SQL tab: it runs the editor's statements and shows their result.
 
-import { showChart } from "./chart.js";
+import { Chart } from "./charts/chart.js";
 import { Editor } from "./editor.js";
 import { button, byId, element, report } from "./elements.js";
 import * as history from "./history.js";
+import { copyLink, showLink } from "./links.js";
 import { plan } from "./plan.js";
+import { choice, currentSpan, placeholders } from "./range.js";
+import { offerToSave, syncSaved } from "./saved.js";
 import { fetchRelations, showSchema } from "./schema.js";
 import { ask, ServerError } from "./server.js";
 import { showTable } from "./table.js";
 import { count, csv } from "./values.js";
 
-const EXAMPLE = `SELECT time, sin(extract(epoch FROM time) / 9000) AS wave
-FROM generate_series(now() - interval '1 day', now(), interval '10 minutes') AS time`;
+const EXAMPLE = `SELECT time, sin(extract(epoch FROM time) / 400) AS wave
+FROM generate_series($from, $to, $step) AS time`;
 
-const editor = new Editor({ run: () => run(), changed: history.keepDraft });
-/** @type {AbortController | null} */
+const editor = new Editor(byId("editor"), { label: "Statements", run: () => run(), changed });
+const chart = new Chart(byId("picture"), { height: 300, kindChanged: updateLink });
+/** @type {{request: AbortController, isAutomatic: boolean} | null} */
 let running = null;
+/** @type {{from: number, text: string, choice: import("./range.js").Choice | null} | null} The query of the result, and the range if it uses that. */
+let shown = null;
+/** The name under which the query was opened or saved. */
+let name = "";
 /** The role whose slow query was put into the editor. Plans are made as that role until the viewer runs something. */
 let author = "";
 
-export async function showWorkbench() {
-  if (!editor.statements().text) editor.replace(history.draft() || EXAMPLE);
+/** @returns {import("./links.js").Fields} */
+const fields = () => ({ name, text: editor.statements().text, chart: chart.kind });
+
+/** @param {string} text */
+function changed(text) {
+  history.keepDraft(text);
+  showLink("sql", null);
+}
+
+function followRange() {
+  if (shown?.choice && shown.choice !== choice) run({ isAutomatic: true, statements: shown });
+}
+
+function updateLink() {
+  const text = editor.text();
+  if (shown?.text === text && history.mayKeep(text)) showLink("sql", { ...fields(), text });
+}
+
+/** @param {import("./links.js").Fields} linked */
+export function openWorkbench(linked) {
+  if (!editor.text()) editor.replace(history.draft() || EXAMPLE);
   editor.focus();
+  if (!linked.text) return;
+  // The history keeps the text that the link replaces.
+  if (![EXAMPLE, linked.text].includes(editor.text())) history.add(editor.text().trim());
+  [name, chart.kind] = [linked.name ?? "", linked.chart ?? ""];
+  editor.replace(linked.text);
+  run({ isAutomatic: true });
+}
+
+export async function showWorkbench() {
+  followRange();
+  updateLink();
   showHistory();
+  await syncSaved();
   await refreshSchema();
 }
 
@@ -33,8 +72,8 @@ export async function showWorkbench() {
 export function openStatement(sql, role = "") {
   location.hash = "sql";
   editor.replace(sql);
-  author = role;
-  run(role !== "");
+  [author, name, chart.kind] = [role, "", ""];
+  run({ explains: role !== "" });
 }
 
 async function refreshSchema() {
@@ -50,35 +89,44 @@ function showHistory() {
 /** @param {...string} parts */
 const say = (...parts) => (byId("status").textContent = parts.join(" · "));
 
-async function run(explains = false) {
-  if (running) return;
+/** A run is automatic if a link or a new time range has started it. The server lets it have no effect, so any other run may replace it. */
+async function run({ explains = false, isAutomatic = false, statements: { from, text } = editor.statements() } = {}) {
+  if (running && !running.isAutomatic) return;
+  running?.request.abort();
   if (!explains) author = "";
-  const [{ from, text }, started, role] = [editor.statements(), performance.now(), author];
-  const { signal } = (running = new AbortController());
-  if (!role) history.add(text.trim());
+  const [started, role, span, chosen] = [performance.now(), author, currentSpan(), choice];
+  const { signal } = (running = { request: new AbortController(), isAutomatic }).request;
+  if (!role && !isAutomatic) history.add(text.trim());
   showHistory();
   report(null);
   editor.clearError();
-  for (const id of ["picture", "result"]) byId(id).replaceChildren();
+  shown = null;
+  chart.clear();
+  byId("result").replaceChildren();
   [byId("cancel").hidden, byId("download").hidden] = [false, true];
   say("Running…");
   try {
-    const parameters = { explain: explains ? "yes" : "", role };
+    const parameters = { explain: explains ? "yes" : "", read_only: isAutomatic ? "yes" : "", role, ...placeholders(span) };
     const result = await ask(text, { parameters, signal, progress: (rows) => say(`${count(rows)} rows so far…`) });
     const outcome = result.truncated ? `Stopped after ${count(result.rows.length)} rows: use seriatim export to get all` : result.tag;
     say(outcome + (role && ` as ${role}`), `${Math.round(performance.now() - started)} ms`, ...result.notices);
     if (explains) showPlan(result);
-    else if (result.columns.length) showRows(result);
+    else if (result.columns.length) showRows(result, span);
+    if (result.tag.startsWith("SELECT") && result.columns.length) shown = { from, text, choice: result.uses_range ? chosen : null };
+    updateLink();
     if (/create|alter|drop/i.test(text)) refreshSchema().catch(report);
   } catch (error) {
-    say(signal.aborted ? "Cancelled" : "Failed");
-    report(signal.aborted ? null : error);
-    if (error instanceof ServerError && error.position) {
+    if (signal !== running?.request.signal) return;
+    const needsConsent = isAutomatic && error instanceof ServerError && error.isRefusedEffect;
+    say(signal.aborted ? "Cancelled" : needsConsent ? "Not run" : "Failed");
+    report(needsConsent ? new Error("This text would change something, so it was not run. Read all of it before you press Run.") : error);
+    if (error instanceof ServerError && error.position && !needsConsent) {
       // The server counts characters, and the editor counts UTF-16 units.
       say(`Failed at ${editor.markError(from + [...text].slice(0, error.position - 1).join("").length, error.message)}`);
     }
   }
   [byId("cancel").hidden, running] = [true, null];
+  followRange();
 }
 
 /** @param {import("./server.js").Result} result */
@@ -88,8 +136,8 @@ function showPlan(result) {
   tree.scrollTo((tree.scrollWidth - tree.clientWidth) / 2, 0);
 }
 
-/** @param {import("./server.js").Result} result */
-function showRows(result) {
+/** @type {(result: import("./server.js").Result, span: import("./range.js").Span) => void} */
+function showRows(result, span) {
   showTable(byId("result"), result, "No rows.");
   byId("download").hidden = false;
   byId("download").onclick = () => {
@@ -97,12 +145,14 @@ function showRows(result) {
     element("a", { href, download: result.truncated ? "first-rows.csv" : "result.csv" }).click();
     URL.revokeObjectURL(href);
   };
-  showChart(byId("picture"), result);
+  chart.show(result, result.uses_range ? span : undefined);
 }
 
 byId("run").onclick = () => run();
-byId("explain").onclick = () => run(true);
-byId("cancel").onclick = () => running?.abort();
+byId("explain").onclick = () => run({ explains: true });
+byId("cancel").onclick = () => running?.request.abort();
+byId("save-sql").onclick = () => offerToSave("sql", fields(), (saved) => say(`Saved as ${(name = saved)}`)).catch(report);
+byId("link-sql").onclick = () => copyLink(byId("link-sql"), "sql", fields());
 byId("forget").onclick = () => {
   history.clear();
   showHistory();

@@ -22,7 +22,7 @@ fn trigger_on(table: &str) -> String {
 
 /// The first query of the map of chunks, as the page's script has it.
 fn console_query() -> String {
-    let script = include_str!("../../../coordinator/frontend/console/chunks.js");
+    let script = include_str!("../../../coordinator/frontend/console/cluster/chunks.js");
     let between = |start: &str, end: char| script.split_once(start).unwrap().1.split_once(end).unwrap().0;
     between("const HYPERTABLES = `", '`').replace("${NAME}", between("const NAME = \"", '"'))
 }
@@ -157,12 +157,13 @@ async fn code_needs_more_trust_than_data() {
     session.run("CREATE TABLE readings (time timestamptz, temp float8); GRANT ALL ON readings TO PUBLIC").await;
     for (first, second) in [("app", "postgres"), ("postgres", "app")] {
         let file = dir.path().join(format!("{first}.csv")).display().to_string();
-        std::fs::write(&file, format!("{CSV}2025-01-07 09:00,{}\n", first.len())).unwrap();
+        std::fs::write(&file, format!("time,temp\n2025-01-0{0} 09:00,1.5\n2025-01-0{0} 10:00,2.5\n", first.len()))
+            .unwrap();
         let import = |role: &str| {
             run(&cluster, &[("PGUSER", role), ("PGDATABASE", "postgres")], &["import", &file, "--table", "readings"])
         };
         import(first).unwrap();
-        assert!(import(second).unwrap_err().contains("--again"));
+        assert!(import(second).unwrap().contains("2 rows are in the table already"));
     }
     assert_eq!(session.number("SELECT count(*) FROM readings").await, 4);
 }

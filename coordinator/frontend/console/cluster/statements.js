@@ -1,19 +1,19 @@
 // The lists of running statements and of slow ones.
 
-import { button, byId, element, report } from "./elements.js";
-import { lookUp, OWN_MARK } from "./server.js";
-import { showTable } from "./table.js";
-import { literal, withoutFraction } from "./values.js";
-import { openStatement } from "./workbench.js";
+import { button, byId, element, report } from "../elements.js";
+import { lookUp, OWN_MARK } from "../server.js";
+import { showTable } from "../table.js";
+import { literal, withoutFraction } from "../values.js";
+import { openStatement } from "../workbench.js";
 
 const RUNNING = `SELECT query_start AS "Action", pid AS "Process",
     pg_catalog.round(extract(epoch FROM pg_catalog.now() - query_start), 1) AS "Seconds",
     query AS "Statement", usename AS "Role", datname AS "Database", state AS "State", wait_event AS "Waits for"
-  FROM pg_stat_activity WHERE state <> 'idle' AND pid <> pg_catalog.pg_backend_pid() ORDER BY query_start`;
+  FROM pg_stat_activity WHERE state <> 'idle' AND pid <> pg_catalog.pg_backend_pid() AND query NOT LIKE '${OWN_MARK}%' ORDER BY query_start`;
 const SLOW = `SELECT query AS "Plan", duration_ms AS "ms", query AS "Statement", usename AS "Role", started AS "Started"
   FROM seriatim_information.slow_queries WHERE datname = pg_catalog.current_database() AND query NOT LIKE '${OWN_MARK}%' ORDER BY duration_ms DESC`;
 
-/** @type {import("./table.js").Formats} */
+/** @type {import("../table.js").Formats} */
 const FORMATS = {
   Started: withoutFraction,
   Statement: (text) => element("code", {}, text),

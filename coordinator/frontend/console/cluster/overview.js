@@ -1,11 +1,18 @@
-// The Cluster tab: nodes, tables and jobs.
+// The Cluster tab: servers, nodes, tables and jobs.
 
+import { byId, element } from "../elements.js";
+import { BOOKKEEPING } from "../schema.js";
+import { lookUp } from "../server.js";
+import { showTable } from "../table.js";
+import { count, size, withoutFraction } from "../values.js";
 import { showChunks } from "./chunks.js";
-import { byId, element } from "./elements.js";
-import { lookUp } from "./server.js";
-import { showTable } from "./table.js";
-import { count, size, withoutFraction } from "./values.js";
+import { fetchSamples } from "./graphs.js";
 
+const SERVERS = `SELECT server::text AS "Server", CASE WHEN NOT up THEN 'down' WHEN leaving THEN 'leaving' ELSE 'up' END AS "State",
+    role AS "Role", address AS "Address", data_node AS "Data node", version AS "Version"
+  FROM seriatim_information.servers ORDER BY server`;
+/** The further columns of a server, and their fields in its latest sample. */
+const LOAD = { "Statements/s": "statements", "Rows written/s": "rows_written", Memory: "memory_bytes", "Free disk": "disk_free_bytes" };
 const NODES = `SELECT n.node_name AS "Node", CASE WHEN n.node_up THEN 'up' ELSE 'down' END AS "State", pg_catalog.count(r.state) AS "Replicas",
     pg_catalog.count(CASE WHEN r.state <> 'in sync' OR NOT r.node_up THEN 1 END) AS "Behind or away", pg_catalog.sum(r.total_bytes) AS "Disk"
   FROM timescaledb_information.data_node n LEFT JOIN seriatim_information.replicas r ON r.node_name = n.node_name GROUP BY 1, 2 ORDER BY 1`;
@@ -13,7 +20,8 @@ const TABLES = `SELECT table_schema || '.' || table_name AS "Table", pg_catalog.
     pg_catalog.sum(n) AS "Rows", pg_catalog.sum(bytes) AS "Disk"
   FROM (SELECT table_schema, table_name, pg_catalog.count(CASE WHEN state = 'in sync' AND node_up THEN 1 END) AS copies,
       pg_catalog.max(num_rows) AS n, pg_catalog.sum(total_bytes) AS bytes
-    FROM seriatim_information.replicas GROUP BY table_schema, table_name, chunk_name) chunks GROUP BY 1 ORDER BY 1`;
+    FROM seriatim_information.replicas WHERE table_name !~ ${BOOKKEEPING}
+    GROUP BY table_schema, table_name, chunk_name) chunks GROUP BY 1 ORDER BY 1`;
 const JOBS = `SELECT j.application_name AS "Job", j.hypertable_name AS "Table", j.schedule_interval AS "Every", s.last_run_status AS "Last run",
     s.total_failures AS "Failures", s.next_start AS "Next start"
   FROM timescaledb_information.jobs j LEFT JOIN timescaledb_information.job_stats s ON s.job_id = j.job_id ORDER BY j.job_id`;
@@ -21,18 +29,22 @@ const JOBS = `SELECT j.application_name AS "Job", j.hypertable_name AS "Table", 
 /** @type {(text: string, isBad: boolean) => HTMLElement} */
 const flagged = (text, isBad) => element("span", { class: isBad ? "bad" : "" }, text);
 
-/** @type {import("./table.js").Formats} */
+/** @type {import("../table.js").Formats} */
 const FORMATS = {
-  State: (state) => flagged(state, state !== "up"),
+  State: (state) => flagged(state, state === "down"),
   "Behind or away": (replicas) => flagged(replicas, replicas !== "0"),
   "Fewest copies": (copies) => flagged(copies, copies === "0"),
   "Last run": (status) => flagged(status, status === "Failed"),
   Rows: count,
+  "Statements/s": (rate) => count(Number(rate).toFixed(1)),
+  "Rows written/s": (rate) => count(Number(rate).toFixed(1)),
+  Memory: size,
+  "Free disk": size,
   Disk: size,
   "Next start": withoutFraction,
 };
 
-/** @type {(result: import("./server.js").Rows, at: number) => number} */
+/** @type {(result: import("../server.js").Rows, at: number) => number} */
 const total = ({ rows }, at) => rows.reduce((sum, row) => sum + Number(row[at]), 0);
 
 /** @type {(bad: number, all: number) => HTMLElement} */
@@ -40,8 +52,14 @@ const share = (bad, all) => flagged(`${all - bad} of ${all}`, bad > 0);
 
 export async function showCluster() {
   const [nodes, tables, jobs] = await Promise.all([NODES, TABLES, JOBS].map(lookUp));
+  const [servers, samples] = await Promise.all([lookUp(SERVERS), fetchSamples(1)]);
+  servers.columns.push(...Object.keys(LOAD).map((name) => ({ name, type: "double precision" })));
+  for (const row of servers.rows) {
+    const sample = samples.find(({ server }) => String(server) === row[0]);
+    row.push(...Object.values(LOAD).map((name) => sample?.[name]?.toString() ?? null));
+  }
   const figures = {
-    Leader: `no. ${nodes.leader} of ${nodes.coordinators}`,
+    "Servers up": share(servers.rows.filter(([, state]) => state === "down").length, servers.rows.length),
     "Data nodes up": share(nodes.rows.filter(([, state]) => state !== "up").length, nodes.rows.length),
     "Replicas in sync": share(total(nodes, 3), total(nodes, 2)),
     Chunks: count(total(tables, 1)),
@@ -50,6 +68,7 @@ export async function showCluster() {
   };
   const cards = Object.entries(figures).map(([name, value]) => element("div", { class: "card" }, element("dt", {}, name), element("dd", {}, value)));
   byId("figures").replaceChildren(...cards);
+  showTable(byId("servers"), servers, "", FORMATS);
   showTable(byId("nodes"), nodes, "None yet: see add_data_node.", FORMATS);
   showTable(byId("tables"), tables, "No table of this database has rows yet.", FORMATS);
   showTable(byId("jobs"), jobs, "No policies or jobs.", FORMATS);

@@ -1,10 +1,11 @@
 // A result as lines over time: one for each column of numbers and each combination of the other columns.
 
-import { isNumber, seconds } from "./values.js";
+import { hasZone, isNumber, seconds } from "../values.js";
 
-/** @import { Rows } from "./server.js" */
+/** @import { Rows } from "../server.js" */
 /** @typedef {{name: string, column: number, points: [number, number | null][]}} Series */
 
+const PRICES = ["open", "high", "low", "close"];
 const SERIES_MAX = 24;
 /** Columns get separate axes when their values differ by more than this factor. */
 const AXIS_FACTOR = 10;
@@ -47,7 +48,24 @@ export function seriesOf({ columns, rows }) {
   }
   const series = [...groups.values()].flat();
   for (const { points } of series) points.sort(([a], [b]) => a - b);
-  return { series, isPartial };
+  return { series, isPartial, hasZone: time >= 0 && hasZone(columns[time]) };
+}
+
+/** @type {(result: Rows) => number[]} The columns with names such as `open` or `open_price`, in the order of a candle. */
+const priceColumns = ({ columns }) => PRICES.map((price) => columns.findIndex((column) => isNumber(column) && column.name.toLowerCase().split(/[_ ]/).includes(price)));
+
+/** @param {Rows} result */
+export const namesCandles = (result) => !priceColumns(result).includes(-1);
+
+/**
+ * The series of the first group, beginning with open, high, low and close. Without these names, the order of the columns counts.
+ * @param {Series[]} series
+ * @param {Rows} result
+ */
+export function candleOrder(series, result) {
+  const group = series.slice(0, new Set(series.map(({ column }) => column)).size);
+  const named = namesCandles(result) ? priceColumns(result).flatMap((at) => group.filter(({ column }) => column === at)) : [];
+  return group.length < PRICES.length ? null : [...new Set([...named, ...group])];
 }
 
 /**

@@ -1,32 +1,31 @@
 // The map of a hypertable's chunks. Time runs from left to right, and each node has a row with its replicas.
 
-import { byId, element, field, quiet, report } from "./elements.js";
-import { lookUp } from "./server.js";
-import { count, literal, size } from "./values.js";
+import { byId, element, field, quiet, report } from "../elements.js";
+import { lookUp } from "../server.js";
+import { compareNames, count, inChosenZone, literal, size } from "../values.js";
 
-/** @import { Row } from "./server.js" */
+/** @import { Row } from "../server.js" */
 
-const NAME = "pg_catalog.quote_ident(hypertable_schema) || '.' || pg_catalog.quote_ident(hypertable_name)";
-const HYPERTABLES = `SELECT ${NAME} FROM timescaledb_information.hypertables WHERE num_chunks > 0 ORDER BY num_chunks DESC, 1`;
+const NAME = "pg_catalog.quote_ident(table_schema) || '.' || pg_catalog.quote_ident(table_name)";
+const HYPERTABLES = `SELECT ${NAME} FROM seriatim_information.replicas WHERE chunk_name IS NOT NULL GROUP BY 1 ORDER BY pg_catalog.count(*) DESC, 1`;
 const SLICES_MAX = 200;
 
 /** @param {string} table */
 const replicasOf = (table) => `SELECT * FROM (
   SELECT pg_catalog.dense_rank() OVER (ORDER BY c.range_start DESC, c.range_start_integer DESC) AS age, r.node_name, c.chunk_name,
     coalesce(c.range_start::text, c.range_start_integer::text) AS since, coalesce(c.range_end::text, c.range_end_integer::text) AS until,
-    CASE WHEN r.node_up THEN r.state ELSE 'away' END AS state, c.is_compressed, r.num_rows, r.total_bytes
+    CASE WHEN r.node_up THEN r.state ELSE 'away' END AS state, r.num_rows, r.total_bytes
   FROM timescaledb_information.chunks c JOIN seriatim_information.replicas r ON r.chunk_name = c.chunk_name WHERE ${NAME} = ${literal(table)}
 ) replicas WHERE age <= ${SLICES_MAX} ORDER BY age DESC, chunk_name`;
 
 /** @param {string | null} time */
-const brief = (time) => String(time).replace(" 00:00:00+00", "");
+const brief = (time) => inChosenZone(String(time)).replace(" 00:00:00+00", "");
 
 /** @param {Row} replica */
-function tile([, node, chunk, since, until, state, isCompressed, rows, bytes]) {
+function tile([, node, , since, until, state, rows, bytes]) {
   const amount = rows === null || bytes === null ? "" : `, ${count(rows)} rows, ${size(bytes)}`;
-  const text = `${chunk} on ${node}: ${brief(since)} to ${brief(until)}, ${state}${amount}`;
-  const kind = state !== "in sync" ? "behind" : isCompressed === "t" ? "compressed" : "plain";
-  const made = element("span", { class: kind, role: "img", "aria-label": text });
+  const text = `${brief(since)} to ${brief(until)} on ${node}: ${state}${amount}`;
+  const made = element("span", { class: state === "in sync" ? "synced" : "behind", role: "img", "aria-label": text });
   made.onpointerenter = () => (byId("chunk").textContent = text);
   return made;
 }
@@ -34,7 +33,7 @@ function tile([, node, chunk, since, until, state, isCompressed, rows, bytes]) {
 /** @param {Row[]} replicas The oldest comes first. */
 function map(replicas) {
   const slices = Number(replicas[0][0]);
-  const nodes = [...new Set(replicas.map(([, node]) => String(node)))].sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
+  const nodes = [...new Set(replicas.map(([, node]) => String(node)))].sort(compareNames);
   const lanes = nodes.flatMap((node) => {
     const cells = Array.from({ length: slices }, () => element("div", {}));
     for (const replica of replicas.filter(([, own]) => own === node)) cells[slices - Number(replica[0])].append(tile(replica));

@@ -1,0 +1,100 @@
+// The chart of a result, with its controls.
+
+import { button, element, quiet } from "../elements.js";
+import { zoomTo } from "../range.js";
+import { aligned, plot } from "./plot.js";
+import { candleOrder, namesCandles, rightColumns, seriesOf } from "./series.js";
+
+/** @import { Span } from "../range.js" */
+/** @import { Answer } from "../server.js" */
+
+const KINDS = { lines: "Lines", bars: "Bars", points: "Points", candles: "Candles", table: "Table only" };
+
+export class Chart {
+  /** A key of `KINDS`. With any other text, the result's columns decide. */
+  kind = "";
+  #figure;
+  #options;
+  /** @type {Map<string, boolean>} The columns that the viewer has put on an axis, and whether that is the right one. */
+  #sides = new Map();
+  /** @type {{layout: string, drawn: ReturnType<typeof plot>} | null} */
+  #shown = null;
+
+  /**
+   * @param {HTMLElement} figure
+   * @param {{height: number, kindChanged?: () => void}} options A chart without the listener has no controls.
+   */
+  constructor(figure, options) {
+    this.#figure = figure;
+    this.#options = options;
+  }
+
+  clear() {
+    this.#shown = null;
+    this.#figure.replaceChildren();
+  }
+
+  /**
+   * Returns whether anything is drawn. New values of the same series leave the legend and the pointer as they are.
+   * @param {Answer} result
+   * @param {Span} [span] The page's time range, which zooming then changes.
+   */
+  show(result, span) {
+    const { series: all, isPartial, hasZone } = seriesOf(result);
+    const isChosen = Object.hasOwn(KINDS, this.kind);
+    if (!all.some(({ points }) => points.filter(([, value]) => value !== null).length > (isChosen ? 0 : 1))) {
+      this.clear();
+      return false;
+    }
+    const candles = candleOrder(all, result);
+    const wanted = isChosen ? this.kind : namesCandles(result) ? "candles" : "lines";
+    const kind = wanted === "candles" && !candles ? "lines" : wanted;
+    const series = kind === "table" ? [] : (kind === "candles" && candles) || all;
+    const [right, fixed] = [rightColumns(series), kind === "candles" ? 4 : 0];
+    const lines = series.map(({ name, column }, at) => {
+      const title = result.columns[column].name;
+      return { name, title, isRight: at >= fixed && (this.#sides.get(title) ?? right.has(column)) };
+    });
+    const isInSpan = !span || all.some(({ points }) => points.some(([time]) => time >= span.from && time <= span.to));
+    const hasRepeats = series.some(({ points }) => points.some(([time], at) => time === points[at - 1]?.[0]));
+    const notes = [
+      kind !== wanted && "Candles need four columns of numbers: open, high, low and close.",
+      series.length > 0 && (isPartial || series.length < all.length) && `Only the first ${series.length} series are drawn.`,
+      hasRepeats && "Some rows share a time, and not all of their values may be drawn.",
+      !isInSpan && !result.uses_range && "No row is in the time range, so all rows are drawn.",
+    ].filter(Boolean);
+    const layout = JSON.stringify([kind, lines, hasZone, notes]);
+    if (this.#shown?.layout !== layout) {
+      const place = element("div", {});
+      const controls = this.#options.kindChanged ? this.#controls(wanted, lines.slice(fixed), !span && kind !== "table", () => this.show(result, span)) : [];
+      this.#figure.replaceChildren(place, element("figcaption", {}, ...controls, quiet(notes.join(" "))));
+      this.#shown = kind === "table" ? null : { layout, drawn: plot(place, lines, { height: this.#options.height, kind, hasZone, zoom: span && zoomTo }) };
+    }
+    // The server has compared times without a zone in the zone of its session, which may not be UTC.
+    const clips = hasZone || !result.uses_range;
+    this.#shown?.drawn.update(aligned(series.map(({ points }) => points), result.step), isInSpan ? span : undefined, clips);
+    return this.#shown !== null;
+  }
+
+  /** @type {(kind: string, lines: {title: string, isRight: boolean}[], hasOwnZoom: boolean, redraw: () => void) => (Node | string)[]} */
+  #controls(kind, lines, hasOwnZoom, redraw) {
+    const kinds = element("select", { "aria-label": "Kind of chart" }, ...Object.entries(KINDS).map(([key, name]) => new Option(name, key, false, key === kind)));
+    kinds.onchange = () => {
+      this.kind = kinds.value;
+      redraw();
+      this.#figure.querySelector("select")?.focus();
+      this.#options.kindChanged?.();
+    };
+    const sides = [...new Map(lines.map(({ title, isRight }) => [title, isRight]))].map(([title, isRight]) => {
+      const box = element("input", { type: "checkbox" });
+      box.checked = isRight;
+      box.onchange = () => {
+        this.#sides.set(title, box.checked);
+        redraw();
+      };
+      return element("label", {}, box, ` ${title}`);
+    });
+    const zoom = [button("Zoom in", () => this.#shown?.drawn.zoomIn()), button("Reset zoom", () => this.#shown?.drawn.reset())];
+    return [kinds, ...(hasOwnZoom ? zoom : []), ...(sides.length > 1 || lines[0]?.isRight ? ["Right axis:", ...sides] : [])];
+  }
+}
