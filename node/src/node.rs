@@ -348,8 +348,8 @@ impl NodeQueries for Node {
 
 #[async_trait]
 impl NodeChunks for Node {
-    async fn advance_horizon(&self, horizon: CommitSeq) -> Result<()> {
-        self.stored(move |store| store.advance_horizon(horizon)).await
+    async fn advance_horizon(&self, horizon: CommitSeq, oldest_read: CommitSeq) -> Result<()> {
+        self.stored(move |store| store.advance_horizon(horizon, oldest_read)).await
     }
 
     async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {

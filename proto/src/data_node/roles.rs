@@ -189,8 +189,9 @@ pub trait NodeQueries: Send + Sync + 'static {
 /// The upkeep of chunks, and facts about their committed rows.
 #[async_trait]
 pub trait NodeChunks: Send + Sync + 'static {
-    /// No older snapshot than this one is read any more: rows that were removed before it may go for good.
-    async fn advance_horizon(&self, horizon: CommitSeq) -> Result<()>;
+    /// No snapshot older than `horizon` is read any more: rows that were removed before it may go for good. Those from there to
+    /// `oldest_read` are kept only for reads of the past.
+    async fn advance_horizon(&self, horizon: CommitSeq, oldest_read: CommitSeq) -> Result<()>;
 
     /// Chunks the node does not have are left out.
     async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>>;

@@ -350,8 +350,11 @@ impl NodeQueries for GrpcNode {
 
 #[async_trait]
 impl NodeChunks for GrpcNode {
-    async fn advance_horizon(&self, horizon: CommitSeq) -> Result<()> {
-        self.client().advance_horizon(v1::HorizonRequest { seq: horizon.0 }).await.map_err(retry)?;
+    async fn advance_horizon(&self, horizon: CommitSeq, oldest_read: CommitSeq) -> Result<()> {
+        self.client()
+            .advance_horizon(v1::HorizonRequest { seq: horizon.0, oldest_read: oldest_read.0 })
+            .await
+            .map_err(retry)?;
         Ok(())
     }
 

@@ -184,7 +184,8 @@ impl Service for Adapter<dyn DataNode> {
     }
 
     async fn advance_horizon(&self, request: Request<v1::HorizonRequest>) -> Reply<v1::Empty> {
-        empty(self.node.advance_horizon(CommitSeq(request.into_inner().seq)).await)
+        let v1::HorizonRequest { seq, oldest_read } = request.into_inner();
+        empty(self.node.advance_horizon(CommitSeq(seq), CommitSeq(oldest_read)).await)
     }
 
     async fn chunk_stats(&self, request: Request<v1::ChunksRequest>) -> Reply<v1::ChunkStatsReply> {

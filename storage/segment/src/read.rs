@@ -182,6 +182,10 @@ impl SegmentScan {
 
     /// The wanted ones of these rows; `others` holds the columns of the parquet crate. `None` when there are none.
     fn batch(&mut self, ranges: &[Range<u32>], others: Option<RecordBatch>) -> Result<Option<RecordBatch>> {
+        if self.view.hidden.as_ref().is_some_and(|hidden| ranges.iter().all(|rows| hidden.contains_range(rows.clone())))
+        {
+            return Ok(None);
+        }
         let left = self
             .searched
             .as_ref()

@@ -135,6 +135,7 @@ fn decode(bytes: &[u8], chunk: ReplicaId) -> Result<ChunkDeletes, (usize, String
         Arc::make_mut(deletes.entry(part).or_default()).add(seq, &rows);
         at = end;
     }
+    deletes.values_mut().for_each(|removed| Arc::make_mut(removed).shrink_to_fit());
     match at == bytes.len() {
         true => Ok(deletes),
         false => Err(bad(at, "the file is longer than its sets")),

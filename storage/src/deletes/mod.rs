@@ -12,7 +12,7 @@ mod file;
 
 pub use file::DeletesRecord;
 pub(crate) use file::{file_name, load, write};
-pub(crate) use segment::address::{Part, PartView, ctids, is_address};
+pub(crate) use segment::address::{Part, PartDeletes, PartView, ctids, is_address};
 
 use crate::error::{Result, StorageError};
 use arrow::array::{Array, AsArray, Int64Array, RecordBatch};
@@ -22,13 +22,11 @@ use proto::data_node::FIELD_ID;
 use proto::{ColumnId, CommitSeq};
 use roaring::RoaringBitmap;
 use segment::SegmentRecord;
+use segment::address::SET_OVERHEAD_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Bound, Range};
 use std::sync::Arc;
 use wal::Lsn;
 
-/// What a set costs beyond its serialized size.
-const SET_OVERHEAD_BYTES: usize = 256;
 /// A set is searched for runs of consecutive rows when it has gained so many rows at once.
 const RUN_ROWS_MIN: u64 = if cfg!(test) { 3 } else { 256 };
 
@@ -51,13 +49,6 @@ pub(crate) struct DeltaRemoval {
     /// The log is needed from here on as long as the removal is not sealed.
     pub(crate) first_lsn: Lsn,
     pub(crate) commit_lsn: Lsn,
-}
-
-/// Committed removals of one part.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct PartDeletes {
-    all: Arc<RoaringBitmap>,
-    by_seq: BTreeMap<CommitSeq, Arc<RoaringBitmap>>,
 }
 
 /// Committed removals of a chunk's segments. Shared with readers.
@@ -147,64 +138,23 @@ fn address_column(batch: &RecordBatch, id: ColumnId) -> Result<Int64Array> {
     Ok(column.as_primitive::<Int64Type>().clone())
 }
 
-impl PartDeletes {
-    pub(crate) fn add(&mut self, seq: CommitSeq, rows: &RoaringBitmap) {
-        if rows.is_empty() {
-            return;
-        }
-        *Arc::make_mut(&mut self.all) |= rows;
-        *Arc::make_mut(self.by_seq.entry(seq).or_default()) |= rows;
-    }
-
-    pub(crate) fn all(&self) -> &RoaringBitmap {
-        &self.all
-    }
-
-    pub(crate) fn by_seq(&self) -> impl Iterator<Item = (CommitSeq, &RoaringBitmap)> {
-        self.by_seq.iter().map(|(seq, rows)| (*seq, rows.as_ref()))
-    }
-
-    /// The removals that are left when some removed rows are gone for good; positions close the gaps.
-    pub(crate) fn leaving_out(&self, gone: &RoaringBitmap) -> PartDeletes {
-        let mut left = PartDeletes::default();
-        for (seq, rows) in self.by_seq() {
-            let rows = rows - gone;
-            // A position sinks by the number of rows that go before it.
-            left.add(seq, &rows.iter().map(|row| row - gone.rank(row) as u32).collect());
-        }
-        left
-    }
-
-    /// Which commit removed the last of these rows; `None` while one is left.
-    pub(crate) fn all_removed_by(&self, rows: &Range<u32>) -> Option<CommitSeq> {
-        let count = |removed: &RoaringBitmap| removed.range_cardinality(rows.clone());
-        if rows.is_empty() || count(&self.all) < rows.len() as u64 {
-            return None;
-        }
-        self.by_seq.iter().rev().find(|(_, removed)| count(removed) > 0).map(|(seq, _)| *seq)
-    }
-
-    /// What a snapshot does not see.
-    pub(crate) fn hidden(&self, snapshot: CommitSeq) -> Arc<RoaringBitmap> {
-        let mut hidden = Arc::clone(&self.all);
-        // Readers are mostly young, so that little comes after them; and no row is removed twice.
-        let later = self.by_seq.range((Bound::Excluded(snapshot), Bound::Unbounded));
-        later.for_each(|(_, rows)| *Arc::make_mut(&mut hidden) -= rows.as_ref());
-        hidden
-    }
+/// The commit that has removed the last row of the segment, which only older snapshots need from then on.
+pub(crate) fn emptied_by(deletes: &ChunkDeletes, segment: &SegmentRecord) -> Option<CommitSeq> {
+    let removed = deletes.get(&Part::segment(segment.number))?;
+    removed.last_commit(CommitSeq::MAX).filter(|_| removed.all().len() == segment.rows)
 }
 
 /// Leaves out what was removed by some commits.
 pub(crate) fn without(deletes: &ChunkDeletes, seqs: &BTreeSet<CommitSeq>) -> ChunkDeletes {
     let mut kept = ChunkDeletes::new();
     for (part, removed) in deletes {
-        if !removed.by_seq.keys().any(|seq| seqs.contains(seq)) {
+        if !seqs.first().is_some_and(|first| removed.within(*first..).any(|(seq, _)| seqs.contains(&seq))) {
             kept.insert(*part, Arc::clone(removed));
             continue;
         }
         let mut left = PartDeletes::default();
-        removed.by_seq().filter(|(seq, _)| !seqs.contains(seq)).for_each(|(seq, rows)| left.add(seq, rows));
-        if !left.all.is_empty() {
+        removed.by_seq().filter(|(seq, _)| !seqs.contains(seq)).for_each(|(seq, rows)| left.add(seq, &rows));
+        if !left.all().is_empty() {
             kept.insert(*part, Arc::new(left));
         }
     }
@@ -213,7 +163,7 @@ pub(crate) fn without(deletes: &ChunkDeletes, seqs: &BTreeSet<CommitSeq>) -> Chu
 
 /// Rows that are removed, of all parts.
 pub(crate) fn count(deletes: &ChunkDeletes) -> u64 {
-    deletes.values().map(|part| part.all.len()).sum()
+    deletes.values().map(|part| part.all().len()).sum()
 }
 
 /// Whether every removed row is one of a segment; in words if not.
@@ -221,7 +171,7 @@ pub(crate) fn check(deletes: &ChunkDeletes, segments: &[SegmentRecord]) -> Resul
     deletes.iter().try_for_each(|(part, removed)| {
         let segment = segments.iter().find(|segment| Part::segment(segment.number) == *part);
         let segment = segment.ok_or_else(|| format!("rows of segment {} are removed, which is not listed", part.0))?;
-        match removed.all.max().is_some_and(|row| u64::from(row) >= segment.rows) {
+        match removed.all().max().is_some_and(|row| u64::from(row) >= segment.rows) {
             true => Err(format!("a row behind the last of segment {} is removed", part.0)),
             false => Ok(()),
         }
@@ -249,11 +199,11 @@ pub(crate) fn carried<'a>(
     let mut new_position = vec![0u32; if order.is_some() { base as usize } else { 0 }];
     order.into_iter().flatten().zip(0..).for_each(|(old, new)| new_position[*old as usize] = new);
     let place = |old: u32| if order.is_some() { new_position[old as usize] } else { old };
-    let mut by_seq: BTreeMap<CommitSeq, RoaringBitmap> = BTreeMap::new();
-    for (old, seq) in removed {
-        by_seq.entry(seq).or_default().insert(place(old));
+    removed.sort_unstable_by_key(|(old, seq)| (*seq, place(*old)));
+    for same in removed.chunk_by(|a, b| a.1 == b.1) {
+        moved.add(same[0].1, &same.iter().map(|(old, _)| place(*old)).collect());
     }
-    by_seq.iter().for_each(|(seq, rows)| moved.add(*seq, rows));
+    moved.shrink_to_fit();
     moved
 }
 

@@ -6,6 +6,7 @@ use arrow::array::{ArrayRef, BooleanArray, BooleanBufferBuilder, Int64Array};
 use proto::{ColumnId, CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
 use segment::Seqs;
+use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use wal::Lsn;
@@ -101,9 +102,12 @@ impl DeltaBlock {
         if !self.writes.parts.contains(&part) {
             return None;
         }
+        self.place(part).map(|at| (&self.writes.list[at].1, self.range(at)))
+    }
+
+    fn place(&self, part: Part) -> Option<usize> {
         let at = self.writes.places.binary_search_by_key(&part, |(part, _)| *part).ok()?;
-        let at = self.writes.places[at].1 as usize;
-        Some((&self.writes.list[at].1, self.range(at)))
+        Some(self.writes.places[at].1 as usize)
     }
 
     fn range(&self, at: usize) -> Range<u32> {
@@ -188,26 +192,36 @@ impl DeltaBlock {
 
     /// What is left without some of the writes: none, or as it was, or a new block.
     pub(super) fn without(self, leaves: impl Fn(&DeltaWrite) -> bool) -> Option<DeltaBlock> {
-        let stays = self.writes.list.iter().map(|(_, write)| !leaves(write)).collect::<Vec<_>>();
-        if !stays.contains(&false) {
-            return Some(self);
-        }
-        if !stays.contains(&true) {
-            return None;
+        let staying = (0..self.writes.list.len()).filter(|at| !leaves(&self.writes.list[*at].1)).collect::<Vec<_>>();
+        self.keeping(&staying)
+    }
+
+    /// What is left with only these writes.
+    pub(super) fn only(&self, parts: &BTreeSet<Part>) -> Option<DeltaBlock> {
+        let mut staying =
+            parts.range(self.writes.parts.clone()).filter_map(|part| self.place(*part)).collect::<Vec<_>>();
+        staying.sort_unstable();
+        self.keeping(&staying)
+    }
+
+    /// `staying` has ascending places in the list of writes.
+    fn keeping(&self, staying: &[usize]) -> Option<DeltaBlock> {
+        if staying.is_empty() || staying.len() == self.writes.list.len() {
+            return staying.first().map(|_| self.clone());
         }
         let (mut mask, mut gone) = (BooleanBufferBuilder::new(self.len() as usize), RoaringBitmap::new());
-        let mut list = Vec::new();
-        let mut next = 0;
-        for (at, stays) in stays.into_iter().enumerate() {
-            let range = self.range(at);
-            mask.append_n(range.len(), stays);
-            if stays {
-                list.push((next, self.writes.list[at].1));
-                next += range.len() as u32;
-            } else {
-                gone.insert_range(range);
-            }
+        let mut keep = |rows: Range<u32>| {
+            gone.insert_range(mask.len() as u32..rows.start);
+            mask.append_n(rows.start as usize - mask.len(), false);
+            mask.append_n(rows.len(), true);
+        };
+        let (mut list, mut next) = (Vec::with_capacity(staying.len()), 0);
+        for at in staying {
+            list.push((next, self.writes.list[*at].1));
+            next += self.range(*at).len() as u32;
+            keep(self.range(*at));
         }
+        keep(self.len()..self.len());
         let rows = Arc::new(self.rows.filtered(&BooleanArray::new(mask.finish(), None)));
         let deletes = Arc::new(self.deletes.leaving_out(&gone));
         Some(DeltaBlock { rows, writes: Arc::new(Writes::new(list)), deletes })

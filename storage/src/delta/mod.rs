@@ -9,7 +9,7 @@
 //! is `rows`, with statistics and an index for each `column`.
 //!
 //! A `scan` has a `view` of each block. It skips rows by a `filter`, a `lookup` of their key, their `metadata`, or because only
-//! `last_rows` or `selected` series are wanted.
+//! `last_rows` or `selected` series are wanted. Versions that only reads of the past need are `retired`.
 
 mod block;
 mod budget;
@@ -22,6 +22,7 @@ mod intake;
 mod last_rows;
 mod lookup;
 mod metadata;
+mod retired;
 mod rows;
 mod scan;
 mod selected;
@@ -36,6 +37,7 @@ pub(crate) use column::{compact, integers, is_integer};
 pub(crate) use dictionary::{Dictionary, SharedEntries};
 pub(crate) use intake::Intakes;
 pub(crate) use lookup::KeyLookup;
+pub(crate) use retired::Retired;
 pub(crate) use rows::{DeltaRows, bounds};
 pub(crate) use scan::DeltaScan;
 pub(crate) use selected::KeyDictionary;
@@ -163,6 +165,11 @@ impl Delta {
             let removed = block.deletes().all();
             !removed.is_empty() && rows.iter().any(|row| removed.contains(range.start + row))
         })
+    }
+
+    /// Blocks with only these writes.
+    pub(crate) fn only(&self, parts: &BTreeSet<Part>) -> Vec<DeltaBlock> {
+        self.blocks.iter().filter_map(|block| block.only(parts)).collect()
     }
 
     /// Forgets writes.

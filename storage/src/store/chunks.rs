@@ -1,11 +1,23 @@
 //! Whole chunks: their sizes, and their end.
 
 use super::Store;
+use super::state::Chunk;
 use crate::deletes;
 use crate::error::{Result, StorageError};
 use crate::manifest::Edit;
 use proto::{ChunkStats, CommitSeq, ReplicaId};
 use std::collections::BTreeSet;
+
+impl Chunk {
+    /// The youngest commit of which something is there.
+    pub(super) fn last_commit(&self) -> CommitSeq {
+        let added = self.segments.iter().map(|segment| CommitSeq(segment.record.seq_max));
+        let added = added.chain(self.delta.writes().map(|write| write.seq));
+        let removed = self.deletes.values().filter_map(|deletes| deletes.last_commit(CommitSeq::MAX));
+        let removed = removed.chain(self.removals.iter().map(|removal| removal.seq)).chain(self.retired.last_commit());
+        added.chain(removed).max().unwrap_or_default()
+    }
+}
 
 impl Store {
     /// Sizes of chunks; those that never had rows here are left out. Rows are those that the latest commit left.
@@ -42,12 +54,8 @@ impl Store {
             let Some(chunk) = state.chunks.get(id).filter(|chunk| chunk.damage.is_none()) else {
                 return state.commit_seq_max;
             };
-            let sealed = chunk.segments.iter().map(|segment| CommitSeq(segment.record.seq_max));
-            let added = sealed.chain(chunk.delta.writes().map(|write| write.seq));
-            let removed = chunk.deletes.values().flat_map(|deletes| deletes.by_seq().map(|(seq, _)| seq));
-            let removed = removed.chain(chunk.removals.iter().map(|removal| removal.seq));
             // The horizon stands for removals that went with their rows.
-            added.chain(removed).fold(chunk.horizon, CommitSeq::max)
+            chunk.last_commit().max(chunk.horizon)
         };
         Ok(chunks.iter().map(last).collect())
     }

@@ -204,6 +204,7 @@ fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &BTreeSet<Strin
         unlogged_count: 0,
         marks: VecDeque::new(),
         oldest_snapshot: CommitSeq::ZERO,
+        oldest_read: CommitSeq::ZERO,
         vacuumed: manifest.vacuumed,
         vacuumable: BTreeSet::new(),
     }

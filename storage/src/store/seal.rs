@@ -6,24 +6,30 @@
 //! the next recovery. Which removals? The same: and so the position is taken so low that no row before it is removed by
 //! a logged transaction that is open, or commits behind it. While the rows move, who wants to remove one waits.
 //!
-//! The same position tells which adopted segments the seal lists (`spill`).
+//! The same position tells which adopted segments the seal lists (`spill`). Retired writes get segments of their own, which
+//! readers of the present never open.
 
 use super::relocation::Relocation;
-use super::state::{Chunk, Phase, State};
+use super::state::{Chunk, Phase, State, Txn};
 use super::{Core, Store};
-use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part};
+use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part, Removal};
 use crate::delta::{DeltaBlock, SharedEntries, Stamp};
 use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::{ChunkEdit, Edit, Replaced};
+use parking_lot::MutexGuard;
 use proto::metrics::METRICS;
 use proto::{ChunkLayout, ReplicaId};
 use segment::{Segment, SegmentRecord, SegmentRows, Shape};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use wal::Lsn;
 
 /// Dictionary-encoded rows of one segment may be so many times `segment_bytes_max` once they are decoded.
 const DECODED_FACTOR: usize = 4;
+/// How long writers are held up for the commits in flight, and how long they are left alone if those do not end.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+const DRAIN_PAUSE: Duration = Duration::from_secs(20);
 
 impl Store {
     /// Seals what the chunk holds unsealed; whether there was anything.
@@ -54,6 +60,7 @@ struct Sealing {
     before: Lsn,
     layout: ChunkLayout,
     blocks: Vec<DeltaBlock>,
+    retired: Vec<DeltaBlock>,
     /// All removals of rows in segments that are to be in the deletes file.
     deletes: ChunkDeletes,
     /// There are some that no deletes file holds yet.
@@ -94,13 +101,14 @@ impl Core {
     /// `None` when there is nothing to seal.
     fn sealable(&self, id: ReplicaId, cause: Cause) -> Option<Sealing> {
         let mut state = self.state.lock();
+        self.drain(&mut state, id);
         if cause == Cause::Pressed {
             unlog_claimants(&mut state, id);
         }
         let before = self.movable_before(&state, id)?;
         let chunk = state.chunks.get_mut(&id)?;
-        let blocks = chunk.delta.before(before);
-        let deletes_due = chunk.removals.iter().any(|removal| removal.commit_lsn < before);
+        let (blocks, retired) = (chunk.delta.before(before), chunk.retired.before(before));
+        let deletes_due = !retired.is_empty() || chunk.removals.iter().any(|removal| removal.commit_lsn < before);
         let adopted = chunk.adopted.iter().filter(|adopted| adopted.commit_lsn < before);
         let adopted = adopted.map(|adopted| adopted.segment.record.clone()).collect::<Vec<_>>();
         if blocks.is_empty() && adopted.is_empty() && !deletes_due {
@@ -109,7 +117,32 @@ impl Core {
         chunk.moving_before = before;
         let later = chunk.removals.iter().filter(|removal| removal.commit_lsn >= before);
         let deletes = deletes::without(&chunk.deletes, &later.map(|removal| removal.seq).collect());
-        Some(Sealing { cause, adopted, before, layout: chunk.layout.clone(), blocks, deletes, deletes_due })
+        Some(Sealing { cause, adopted, before, layout: chunk.layout.clone(), blocks, retired, deletes, deletes_due })
+    }
+
+    /// Each version of a row is removed by the commit that adds the next. So a claim on the newest one keeps all retired ones from
+    /// being sealed, and a busy row is always claimed. This stops new claims, and waits for those that cannot be unlogged.
+    fn drain(&self, state: &mut MutexGuard<State>, id: ReplicaId) {
+        let started = self.clock.elapsed();
+        let is_due = |chunk: &&mut Chunk| !chunk.retired.is_empty() && chunk.undrained_until <= started;
+        let Some(chunk) = state.chunks.get_mut(&id).filter(is_due) else { return };
+        chunk.moving_before = Lsn(u64::MAX);
+        unlog_claimants(state, id);
+        let limit = DRAIN_TIMEOUT.min(self.options.lock_wait_max) / 2;
+        let mut wait_for_all = |is_awaited: &dyn Fn(&State, &Txn) -> bool| {
+            let is_busy = |state: &mut State| state.txns.values().any(|txn| is_awaited(state, txn));
+            !self.changed.wait_while_for(state, is_busy, limit).timed_out()
+        };
+        let is_drained = wait_for_all(&|state, txn| !txn.is_unlogged() && claims_delta(state.chunks.get(&id), id, txn))
+            && {
+                let end = self.log.end();
+                wait_for_all(&|_, txn| matches!(txn.phase, Phase::Committing { floor } if floor < end))
+            };
+        if let Some(chunk) = state.chunks.get_mut(&id) {
+            chunk.moving_before = Lsn(0);
+            chunk.undrained_until = if is_drained { started } else { started + DRAIN_PAUSE };
+        }
+        self.changed.notify_all();
     }
 
     /// The log position up to which the chunk's changes can be sealed.
@@ -120,15 +153,27 @@ impl Core {
             _ => None,
         });
         let mut before = in_flight.min().unwrap_or_else(|| self.log.end());
-        let staged =
-            state.txns.values().filter(|txn| !txn.is_unlogged()).flat_map(|txn| txn.claims(id)).collect::<Vec<_>>();
+        let first_write = |before: Lsn, removal: &Arc<Removal>| {
+            let writes = removal.parts.iter().filter_map(|(part, _)| chunk.delta.find(*part));
+            writes.map(|(_, write, _)| write.commit_lsn).fold(before, Lsn::min)
+        };
+        before = state
+            .txns
+            .values()
+            .filter(|txn| !txn.is_unlogged())
+            .flat_map(|txn| txn.claims(id))
+            .fold(before, first_write);
         loop {
-            let later = chunk.removals.iter().filter(|removal| removal.commit_lsn >= before);
-            let later = later.map(|removal| &removal.removal).chain(staged.iter().copied());
-            let writes = later.flat_map(|removal| &removal.parts).filter_map(|(part, _)| chunk.delta.find(*part));
-            match writes.map(|(_, write, _)| write.commit_lsn).filter(|commit| *commit < before).min() {
-                Some(commit) => before = commit,
-                None => return Some(before),
+            let former = before;
+            // From the newest on, one pass follows all versions of a row.
+            for removal in chunk.removals.iter().rev() {
+                if removal.commit_lsn >= before {
+                    before = first_write(before, &removal.removal);
+                }
+            }
+            before = chunk.retired.boundary(before);
+            if before == former {
+                return Some(before);
             }
         }
     }
@@ -148,9 +193,11 @@ impl Core {
 
     fn write_files(&self, id: ReplicaId, sealing: &Sealing, written: &mut Written) -> Result<()> {
         let (vfs, dir) = (self.vfs.as_ref(), self.segments_dir());
-        for blocks in segments_of(&sealing.blocks, self.options.segment_bytes_max) {
+        let [current, retired] =
+            [&sealing.blocks, &sealing.retired].map(|all| segments_of(all, self.options.segment_bytes_max));
+        for (at, blocks) in current.iter().chain(&retired).enumerate() {
             let number = self.next_number();
-            let rows = rows_of(&blocks, number);
+            let rows = rows_of(blocks, number);
             written.paths.push(dir.join(segment::file_name(id, number)));
             let (record, order) = segment::write(vfs, &dir, id, number, &sealing.layout, rows)?;
             let removed = blocks.iter().map(|block| (block.len() as usize, Some(block.deletes())));
@@ -159,7 +206,9 @@ impl Core {
                 written.carried.insert(Part::segment(number), Arc::new(carried));
             }
             written.segments.push(record);
-            written.relocations.push(Relocation::new(id, number, &blocks, order.as_ref()));
+            if at < current.len() {
+                written.relocations.push(Relocation::new(id, number, blocks, order.as_ref()));
+            }
         }
         if sealing.deletes_due {
             let mut all = sealing.deletes.clone();
@@ -206,7 +255,7 @@ impl Core {
         let bytes = chunk.delta_bytes();
         chunk.leave_delta(before, written.carried);
         chunk.delta_since = self.clock.elapsed();
-        let is_addressed = state.chunks[&id].is_addressed(self.clock.elapsed(), state.oldest_snapshot);
+        let is_addressed = state.chunks[&id].is_addressed(self.clock.elapsed(), state.oldest_read);
         state.bytes = state.bytes + state.chunks[&id].delta_bytes() - bytes;
         for relocation in written.relocations {
             state.relocate(&relocation);
@@ -230,6 +279,7 @@ impl Chunk {
     /// Forgets what was sealed.
     fn leave_delta(&mut self, before: Lsn, carried: ChunkDeletes) {
         self.delta.forget_before(before);
+        self.retired.forget_before(before);
         Arc::make_mut(&mut self.deletes).extend(carried);
         self.removals.retain(|removal| removal.commit_lsn >= before);
         self.removals_bytes = self.removals.iter().map(|removal| removal.removal.bytes).sum();
@@ -240,12 +290,14 @@ impl Chunk {
 
 /// Unlogs the transactions that remove or lock unsealed rows of the chunk, and have not voted.
 fn unlog_claimants(state: &mut State, id: ReplicaId) {
-    let Some(chunk) = state.chunks.get(&id) else { return };
-    for entry in state.txns.values_mut().filter(|entry| entry.may_spill()) {
-        if entry.claims(id).flat_map(|rows| &rows.parts).any(|(part, _)| chunk.delta.find(*part).is_some()) {
-            entry.unlog();
-        }
-    }
+    let chunk = state.chunks.get(&id);
+    state.txns.values_mut().filter(|entry| entry.may_spill() && claims_delta(chunk, id, entry)).for_each(Txn::unlog);
+}
+
+fn claims_delta(chunk: Option<&Chunk>, id: ReplicaId, txn: &Txn) -> bool {
+    chunk.is_some_and(|chunk| {
+        txn.claims(id).flat_map(|rows| &rows.parts).any(|(part, _)| chunk.delta.find(*part).is_some())
+    })
 }
 
 /// The rows of the segment with this number, which takes over the stamp of the blocks. Texts stay dictionary-encoded.

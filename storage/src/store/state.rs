@@ -8,7 +8,7 @@ use super::relocation::Relocations;
 use super::relog::Logging;
 use super::staged::StagedChunk;
 use crate::deletes::{ChunkDeletes, DeletesRecord, DeltaRemoval, Part, Removal};
-use crate::delta::{Delta, DeltaRows};
+use crate::delta::{Delta, DeltaRows, Retired};
 use crate::error::{Result, StorageError};
 use crate::manifest::ChunkSet;
 use parking_lot::Mutex;
@@ -54,9 +54,11 @@ pub(super) struct State {
     pub(super) marks: VecDeque<(Duration, CommitSeq)>,
     /// No older one is read any more.
     pub(super) oldest_snapshot: CommitSeq,
+    /// Only reads of the past use an older one.
+    pub(super) oldest_read: CommitSeq,
     /// The youngest commit whose removals left memory with their rows.
     pub(super) vacuumed: CommitSeq,
-    /// Chunks with dead writes.
+    /// Chunks with dead or retired writes.
     pub(super) vacuumable: BTreeSet<ReplicaId>,
     /// `vacuumed` when the store was opened: the horizon of chunks of which nothing was left then.
     pub(super) vacuumed_at_start: CommitSeq,
@@ -69,6 +71,9 @@ pub(super) struct State {
 pub(super) struct Chunk {
     pub(super) layout: ChunkLayout,
     pub(super) delta: Delta,
+    pub(super) retired: Retired,
+    /// Until then, no seal makes writers wait for the commits in flight: the last one has waited in vain.
+    pub(super) undrained_until: Duration,
     /// All committed removals of rows in segments; the delta keeps its own. Shared with readers.
     pub(super) deletes: Arc<ChunkDeletes>,
     /// Those of both that are in no deletes file.
@@ -187,6 +192,8 @@ impl Chunk {
         Chunk {
             layout,
             delta: Delta::default(),
+            retired: Retired::default(),
+            undrained_until: Duration::ZERO,
             deletes: Arc::default(),
             removals: Vec::new(),
             removals_bytes: 0,
@@ -264,9 +271,9 @@ impl Chunk {
         self.moving_before = Lsn(0);
     }
 
-    /// Of the delta and of removals that no deletes file has.
+    /// Of the delta, of retired writes and of removals that no deletes file has.
     pub(super) fn delta_bytes(&self) -> usize {
-        self.delta.bytes() + self.removals_bytes
+        self.delta.bytes() + self.retired.bytes() + self.removals_bytes
     }
 
     /// Hides rows from snapshots at or above the commit. Whether a write of the delta has none left.
@@ -282,7 +289,7 @@ impl Chunk {
 
     /// Whether there is anything that only the log keeps.
     pub(super) fn unsealed(&self) -> bool {
-        !self.delta.is_empty() || !self.removals.is_empty() || !self.adopted.is_empty()
+        !self.delta.is_empty() || !self.retired.is_empty() || !self.removals.is_empty() || !self.adopted.is_empty()
     }
 
     pub(super) fn note_growth(&mut self, now: Duration) {
@@ -400,6 +407,11 @@ impl State {
         self.chunks.get(&id).map_or(Ok(()), Chunk::check)
     }
 
+    /// Rows of the chunk that were removed up to this commit may be gone, even if nothing else is left of it.
+    pub(super) fn horizon_of(&self, id: ReplicaId) -> CommitSeq {
+        self.chunks.get(&id).map_or(self.vacuumed_at_start, |chunk| chunk.horizon)
+    }
+
     /// The log is needed from here on; `None` when nothing in memory needs it. What is `leaving` does not count.
     pub(super) fn log_needed(&self, leaving: Option<(ReplicaId, Lsn)>) -> Option<Lsn> {
         let delta = self.chunks.iter().flat_map(|(id, chunk)| {
@@ -407,7 +419,8 @@ impl State {
             let removals = chunk.removals.iter().map(|removal| (removal.commit_lsn, removal.first_lsn));
             let adopted = chunk.adopted.iter().map(|adopted| (adopted.commit_lsn, adopted.first_lsn));
             let staying = move |commit: Lsn| leaving.is_none_or(|(chunk, before)| *id != chunk || commit >= before);
-            writes.chain(removals).chain(adopted).filter(move |(commit, _)| staying(*commit)).map(|(_, first)| first)
+            let all = writes.chain(removals).chain(adopted).chain(chunk.retired.log_positions());
+            all.filter(move |(commit, _)| staying(*commit)).map(|(_, first)| first)
         });
         self.txns.values().map(|txn| txn.first_lsn).chain(delta).min()
     }

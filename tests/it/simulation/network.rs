@@ -269,7 +269,7 @@ calls! {
 
 calls! {
     NodeChunks [
-        Retry advance_horizon(horizon: CommitSeq) -> ();
+        Retry advance_horizon(horizon: CommitSeq, oldest_read: CommitSeq) -> ();
         Retry chunk_stats(chunks: Vec<ReplicaId>) -> Vec<ChunkStats>;
         Retry set_indexes(list: proto::IndexList) -> ();
         Retry index_sizes() -> Vec<proto::IndexSize>;

@@ -149,8 +149,8 @@ impl NodeQueries for Link {
 
 #[async_trait]
 impl NodeChunks for Link {
-    async fn advance_horizon(&self, horizon: CommitSeq) -> Result<()> {
-        self.ask(|node| async move { node.advance_horizon(horizon).await }).await
+    async fn advance_horizon(&self, horizon: CommitSeq, oldest_read: CommitSeq) -> Result<()> {
+        self.ask(|node| async move { node.advance_horizon(horizon, oldest_read).await }).await
     }
 
     async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {

@@ -424,7 +424,7 @@ impl NodeQueries for FakeNode {
 
 #[async_trait]
 impl NodeChunks for FakeNode {
-    async fn advance_horizon(&self, _: CommitSeq) -> Result<()> {
+    async fn advance_horizon(&self, _: CommitSeq, _: CommitSeq) -> Result<()> {
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 //! (`delta::watermarks`), and others only with the blocks and segments of their time.
 
 use super::sealed_keys::SplitKeys;
-use crate::deletes::{ChunkDeletes, Part, PartView};
+use crate::deletes::{ChunkDeletes, Part, PartView, emptied_by};
 use crate::delta::{Arrival, DeltaRows};
 use crate::error::{Result, StorageError};
 use crate::keys::KeyRows;
@@ -113,11 +113,12 @@ impl Probe {
         state: &'a State,
         write: &StagedWrite,
     ) -> impl Iterator<Item = &'a Arc<Segment>> {
-        let is_timed = self.time_column(write).is_some();
+        let (is_timed, chunk) = (self.time_column(write).is_some(), state.chunks.get(&write.chunk));
         state.all_segments(write.chunk).filter(move |segment| {
             let suspects = self.suspect_times(|arrival| arrival.covers_segment(segment.record.number));
             (!is_timed || overlap(segment.record.time, suspects))
                 && self.searched.binary_search(&segment.record.number).is_err()
+                && chunk.is_none_or(|chunk| emptied_by(&chunk.deletes, &segment.record).is_none())
         })
     }
 

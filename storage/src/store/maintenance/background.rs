@@ -225,6 +225,8 @@ impl Core {
             // of the whole node for ever.
             let overdue = now.saturating_sub(chunk.delta_since) >= self.options.seal_age + 2 * self.options.address_pin
                 || chunk.delta_bytes() >= 2 * self.options.seal_bytes
+                || chunk.retired.bytes() > self.options.seal_bytes / 2
+                || chunk.retired.log_positions().any(|(commit_lsn, _)| commit_lsn < log_kept)
                 || chunk.delta.writes().next().is_some_and(|write| write.commit_lsn < log_kept)
                 || chunk.removals.first().is_some_and(|removal| removal.commit_lsn < log_kept);
             chunk.unsealed() && chunk.damage.is_none() && !tried.contains(*id) && (pressed || due || overdue)

@@ -2,7 +2,8 @@
 //! sealing, readers and writers; all meet it only when the new segment takes the place of the old ones.
 //!
 //! Which segments? Four or more of about one size and the same columns; or one of which more than a fifth is removed for
-//! good; or one that is asked for (`reorder`). What a merge has in memory is bounded by `segment_bytes_max`.
+//! good; or one that is asked for (`reorder`). What a merge has in memory is bounded by `segment_bytes_max`. A segment
+//! whose rows are all removed goes as a whole (`expiry`), and is mixed with others only if it is tiny.
 //!
 //! Optimistic: if by then somebody removed a row of the old segments, or may be about to, the new one is thrown away and
 //! made again later. A removal whose log record names an old segment is never outlived by it: such segments wait until
@@ -35,6 +36,8 @@ const FILLING_SMALL_BYTES: u64 = 16 << 10;
 const FILLING_TIME: Duration = Duration::from_secs(60);
 /// A segment is rewritten when one in so many of its rows is removed for good.
 const REMOVED_PART: u64 = 5;
+/// A segment of removed rows stays apart if it has so many.
+const APART_ROWS_MIN: u64 = 1024;
 /// A chunk with more small segments is merged even if somebody may hold addresses of its rows.
 const PINNED_SEGMENTS_MAX: usize = 64;
 
@@ -81,10 +84,10 @@ impl Core {
             chunks.sort();
             chunks
         };
-        let (mut merged, mut failure) = (0, None);
+        let (mut merged, mut failure, surplus) = (0, None, self.over_budget());
         for id in chunks {
             while !self.closing.load(Ordering::SeqCst) {
-                let due = self.mergeable(id);
+                let due = self.expired(id, surplus).transpose().or_else(|| self.mergeable(id).transpose()).transpose();
                 match due.and_then(|due| due.map_or(Ok(false), |merging| self.merge(id, &merging))) {
                     Ok(true) => merged += 1,
                     Ok(false) => break,
@@ -191,10 +194,12 @@ impl Core {
             };
             same && !claimed.contains(&part) && chunk.rows_of(part).is_some()
         });
-        if !unchanged || !merging.asked && is_held {
+        // Nobody can claim a row that is removed.
+        let moves_rows = merged.segment.is_some();
+        if !unchanged || moves_rows && !merging.asked && is_held {
             return None;
         }
-        chunk.moving.extend(merging.parts());
+        chunk.moving.extend(merging.parts().filter(|_| moves_rows));
         let unsealed = chunk.removals.iter().map(|removal| removal.seq).collect();
         let mut deletes = deletes::without(&chunk.deletes, &unsealed);
         let old = merging.parts().collect::<HashSet<_>>();
@@ -279,8 +284,7 @@ impl Merging {
         let mut gathered = Gathered { rows, deletes: Vec::new(), left_out: CommitSeq::ZERO };
         for (input, deletes) in self.inputs.iter().zip(&self.deletes) {
             let gone = deletes.as_ref().map(|deletes| deletes.hidden(self.horizon)).filter(|gone| !gone.is_empty());
-            let seqs = deletes.iter().flat_map(|deletes| deletes.by_seq()).map(|(seq, _)| seq);
-            let left_out = seqs.filter(|seq| *seq <= self.horizon).max();
+            let left_out = deletes.as_ref().and_then(|deletes| deletes.last_commit(self.horizon));
             gathered.left_out = gathered.left_out.max(left_out.unwrap_or(CommitSeq::ZERO));
             let left = deletes.as_ref().map(|deletes| match &gone {
                 Some(gone) => deletes.leaving_out(gone),
@@ -379,15 +383,16 @@ fn due(
     small_bytes: u64,
     options: &crate::store::StoreOptions,
 ) -> Vec<Arc<Segment>> {
-    let worn = segments.iter().find(|segment| {
+    let is_emptied = |segment: &Segment| deletes::emptied_by(deletes, &segment.record).is_some();
+    let worn = segments.iter().filter(|segment| !is_emptied(segment)).find(|segment| {
+        let is_much = |count: u64| count * REMOVED_PART > segment.record.rows;
         let removed = deletes.get(&Part::segment(segment.record.number));
-        let gone = removed.map_or(0, |removed| removed.hidden(horizon).len());
-        gone * REMOVED_PART > segment.record.rows
+        removed.is_some_and(|removed| is_much(removed.all().len()) && is_much(removed.hidden_count(horizon)))
     });
     if let Some(worn) = worn {
         return vec![Arc::clone(worn)];
     }
-    let mut sized = segments.iter().collect::<Vec<_>>();
+    let mut sized = segments.iter().filter(|it| it.record.rows < APART_ROWS_MIN || !is_emptied(it)).collect::<Vec<_>>();
     sized.sort_by_key(|segment| segment.record.raw_bytes);
     for (at, smallest) in sized.iter().enumerate() {
         let (bytes_max, mut bytes) = (smallest.record.raw_bytes.max(small_bytes) * SIZE_FACTOR, 0);
@@ -409,14 +414,15 @@ fn is_held(state: &State, id: ReplicaId, now: Duration, options: &crate::store::
     let Some(chunk) = state.chunks.get(&id) else { return false };
     let small_bytes = (options.segment_bytes_max / options.merge_segments_min) as u64;
     let small = chunk.segments.iter().filter(|segment| segment.record.raw_bytes < small_bytes);
-    chunk.is_addressed(now, state.horizon(now, options.snapshot_age_max))
+    let small = small.filter(|segment| deletes::emptied_by(&chunk.deletes, &segment.record).is_none());
+    chunk.is_addressed(now, state.horizon(now, options.snapshot_age_max).max(state.oldest_read))
         && (small.count() <= PINNED_SEGMENTS_MAX
             || chunk.is_scanned_for_addresses()
             || state.txns.values().any(|txn| txn.is_unlogged() && !txn.removals(id).is_empty()))
 }
 
 impl Chunk {
-    /// Whether somebody may hold addresses of its rows. No snapshot in use is older than `horizon`.
+    /// Whether somebody may hold addresses of its rows. No writer has a snapshot older than `horizon`.
     pub(in crate::store) fn is_addressed(&self, now: Duration, horizon: CommitSeq) -> bool {
         self.pinned_until > now
             || self.is_scanned_for_addresses()

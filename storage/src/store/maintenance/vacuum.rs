@@ -1,5 +1,6 @@
 //! Vacuum: versions of rows that no snapshot shows any more leave memory before they are sealed, so that a small table that
-//! is updated all the time stays small. Those in segments are left out when the segments are merged.
+//! is updated all the time stays small. Those in segments are left out when the segments are merged. Versions that only the
+//! history shows are retired (`delta::Retired`).
 //!
 //! The log still has them, and their removals behind them. When its beginning is cut off, it may have a removal without
 //! the rows: these were gone, and recovery passes over it.
@@ -14,10 +15,10 @@ use std::sync::Arc;
 use wal::Lsn;
 
 impl Store {
-    /// No older snapshot than this one is read any more, nor will be.
-    pub fn advance_horizon(&self, horizon: CommitSeq) -> Result<(), StorageError> {
+    /// No snapshot older than `horizon` is read any more, nor will be. Only reads of the past use one older than `oldest_read`.
+    pub fn advance_horizon(&self, horizon: CommitSeq, oldest_read: CommitSeq) -> Result<(), StorageError> {
         self.core.check()?;
-        let any = self.core.state.lock().vacuum(horizon);
+        let any = self.core.state.lock().vacuum(horizon, oldest_read);
         if any {
             self.core.changed.notify_all();
         }
@@ -26,21 +27,24 @@ impl Store {
 }
 
 impl State {
-    /// Whether anything went.
-    fn vacuum(&mut self, horizon: CommitSeq) -> bool {
+    /// Whether memory was freed.
+    fn vacuum(&mut self, horizon: CommitSeq, oldest_read: CommitSeq) -> bool {
         self.oldest_snapshot = self.oldest_snapshot.max(horizon);
-        let mut any = false;
+        self.oldest_read = self.oldest_snapshot.max(oldest_read);
+        let bytes_before = self.bytes;
         for id in std::mem::take(&mut self.vacuumable) {
             let Some(chunk) = self.chunks.get_mut(&id) else { continue };
-            let bytes = chunk.delta_bytes();
-            any |= chunk.vacuum(self.oldest_snapshot);
-            self.bytes = self.bytes + chunk.delta_bytes() - bytes;
-            self.vacuumed = self.vacuumed.max(chunk.horizon);
-            if !chunk.dead.is_empty() {
+            // A seal in progress counts on finding what it took.
+            if !chunk.moves() {
+                let bytes = chunk.delta_bytes();
+                self.vacuumed = self.vacuumed.max(chunk.vacuum(self.oldest_snapshot, self.oldest_read));
+                self.bytes = self.bytes + chunk.delta_bytes() - bytes;
+            }
+            if !chunk.dead.is_empty() || !chunk.retired.is_empty() {
                 self.vacuumable.insert(id);
             }
         }
-        any
+        self.bytes < bytes_before
     }
 
     /// In recovery, before the transaction commits: what it removes of batches that are not here, and lie before the log's
@@ -64,23 +68,39 @@ impl State {
 }
 
 impl Chunk {
-    /// Whether anything went.
-    fn vacuum(&mut self, horizon: CommitSeq) -> bool {
-        let due = self.dead.iter().take_while(|(removed_by, _)| *removed_by <= horizon).copied().collect::<Vec<_>>();
-        let Some((last, _)) = due.last() else { return false };
-        // A seal in progress counts on finding what it took.
-        if self.moves() {
-            return false;
+    /// Returns the last commit whose removals have gone with their rows.
+    fn vacuum(&mut self, horizon: CommitSeq, oldest_read: CommitSeq) -> CommitSeq {
+        let mut forgotten = self.retired.expire(horizon).unwrap_or_default();
+        let (mut gone, mut retiring) = (BTreeSet::new(), BTreeSet::new());
+        while let Some(&(removed_by, part)) = self.dead.first().filter(|(removed_by, _)| *removed_by <= oldest_read) {
+            self.dead.pop_first();
+            gone.insert(part);
+            if removed_by <= horizon {
+                forgotten = forgotten.max(removed_by);
+            } else {
+                retiring.insert(part);
+            }
         }
         // Whoever comes with an older snapshot all the same must not get a wrong answer.
-        self.horizon = self.horizon.max(*last);
-        self.dead.retain(|(removed_by, _)| removed_by > last);
-        let gone = due.into_iter().map(|(_, part)| part).collect::<BTreeSet<_>>();
+        self.horizon = self.horizon.max(forgotten);
+        if gone.is_empty() {
+            return forgotten;
+        }
+        let (blocks, mut removals) = (self.delta.only(&retiring), Vec::new());
         self.delta.forget(&gone);
-        let delta = &self.delta;
-        let stays = |part: &Part| part.is_segment() || !gone.contains(part) && delta.find(*part).is_some();
-        self.removals.retain(|removal| removal.removal.parts.iter().any(|(part, _)| stays(part)));
-        self.removals_bytes = self.removals.iter().map(|removal| removal.removal.bytes).sum();
-        true
+        self.removals.retain(|it| {
+            let mut parts = it.removal.parts.iter().map(|(part, _)| *part);
+            // Recovery may leave a removal without rows.
+            if parts.len() > 0 && !parts.clone().any(|part| !part.is_segment() && gone.contains(&part)) {
+                return true;
+            }
+            removals
+                .extend(parts.clone().any(|part| retiring.contains(&part)).then_some((it.first_lsn, it.commit_lsn)));
+            let stays = parts.any(|part| part.is_segment() || self.delta.find(part).is_some());
+            self.removals_bytes -= if stays { 0 } else { it.removal.bytes };
+            stays
+        });
+        self.retired.add(blocks, removals, horizon);
+        forgotten
     }
 }

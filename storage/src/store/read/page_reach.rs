@@ -15,7 +15,8 @@ impl Store {
         let (segments, mut unpaged) = {
             let state = self.core.state.lock();
             let Some(chunk) = state.chunks.get(&chunk) else { return edge };
-            let blocks = chunk.delta.blocks().iter().filter_map(|block| block.rows.time).collect::<Vec<_>>();
+            let blocks = chunk.delta.blocks().iter().chain(chunk.retired.removed_after(proto::CommitSeq::ZERO));
+            let blocks = blocks.filter_map(|block| block.rows.time).collect::<Vec<_>>();
             (Arc::clone(&chunk.segments), blocks)
         };
         let (bottom, mut firsts) = (rank(edge), Vec::new());

@@ -134,11 +134,11 @@ impl Store {
         let projection = Projection::new(request.columns.clone());
         let (segments, selector, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
             let visible = self.visible(&request, &projection)?;
-            let old_enough = visible.segments.iter().filter(|segment| segment.record.seq_min <= request.snapshot.0);
+            let shown = visible.segments.iter().filter(|segment| !visible.hidden.covers(segment));
             // The numbers of private segments may be given again.
             let time = visible.time.filter(|_| visible.private.is_empty());
             let selector = time.and_then(|time| Selector::of(&request, time, &core.series));
-            let in_time = old_enough.filter(|segment| selector.as_ref().is_none_or(|it| it.overlaps(&segment.record)));
+            let in_time = shown.filter(|segment| selector.as_ref().is_none_or(|it| it.overlaps(&segment.record)));
             let wanted = in_time.chain(visible.private.iter().map(|private| &private.segment));
             let opened = core.open_segments(request.chunk, wanted, &request.tally)?;
             if let Some(opened) = opened {

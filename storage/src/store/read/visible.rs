@@ -1,6 +1,6 @@
 //! What a reader sees of a chunk, taken in one look under the state lock.
 
-use crate::deletes::{ChunkDeletes, Part, PartView, RowSet};
+use crate::deletes::{ChunkDeletes, Part, PartView, RowSet, emptied_by};
 use crate::delta::{DeltaBlock, DeltaRows, KeyLookup};
 use crate::error::{Result, StorageError};
 use crate::store::private_segment::PrivateSegment;
@@ -30,7 +30,7 @@ impl Store {
         txn: Option<TxnId>,
     ) -> Option<(i64, i64)> {
         let state = self.core.state.lock();
-        state.check_readable(chunk, txn).ok()?;
+        state.check_readable(chunk, txn).ok().filter(|()| snapshot >= state.horizon_of(chunk))?;
         let mut bounds = (i64::MAX, i64::MIN);
         let mut also =
             |more: Option<(i64, i64)>| more.map(|(min, max)| bounds = (bounds.0.min(min), bounds.1.max(max)));
@@ -42,13 +42,13 @@ impl Store {
             also(private.segment.record.time.filter(|_| private.layout.time == Some(time)))?;
         }
         if let Some(chunk) = state.chunks.get(&chunk) {
-            if chunk.layout.time != Some(time) || snapshot < chunk.horizon {
+            if chunk.layout.time != Some(time) {
                 return None;
             }
             for segment in chunk.segments.iter() {
                 also(segment.record.time)?;
             }
-            for block in chunk.delta.blocks() {
+            for block in chunk.delta.blocks().iter().chain(chunk.retired.removed_after(snapshot)) {
                 also(of_rows(&block.rows))?;
             }
         }
@@ -76,6 +76,12 @@ pub(in crate::store) struct Hidden {
 }
 
 impl Hidden {
+    /// Whether all of the segment's rows came after the snapshot, or went before it.
+    pub(in crate::store) fn covers(&self, segment: &Segment) -> bool {
+        segment.record.seq_min > self.snapshot.0
+            || emptied_by(&self.deletes, &segment.record).is_some_and(|seq| seq <= self.snapshot)
+    }
+
     pub(in crate::store) fn view(&self, part: Part) -> PartView {
         let committed = self.deletes.get(&part).map(|deletes| deletes.hidden(self.snapshot));
         let own = self.own.iter().filter_map(|own| own.get(&part));
@@ -137,10 +143,12 @@ impl Store {
         let staged = request.txn.and_then(|own| state.staged(own.txn, request.chunk));
         let own = staged.zip(request.txn).map(|(staged, own)| staged.hidden(own.until));
         let chunk = state.chunks.get(&request.chunk);
-        if chunk.is_some_and(|chunk| request.snapshot < chunk.horizon) {
+        if request.snapshot < state.horizon_of(request.chunk) {
             return Err(StorageError::SnapshotTooOld { chunk: request.chunk, snapshot: request.snapshot });
         }
-        let blocks = chunk.into_iter().flat_map(|chunk| chunk.delta.blocks());
+        let blocks = chunk
+            .into_iter()
+            .flat_map(|chunk| chunk.retired.removed_after(request.snapshot).chain(chunk.delta.blocks()));
         let blocks = blocks.chain(staged.into_iter().flat_map(|staged| staged.blocks()));
         let delta = blocks.cloned().collect();
         let segments = chunk.map(|chunk| Arc::clone(&chunk.segments)).unwrap_or_default();

@@ -16,7 +16,6 @@ use proto::{CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
 use replication::frame::{self, ExportHead, bad};
 use replication::hints::{HINTED_REMOVALS, holds_hints};
 use replication::identity;
-use roaring::RoaringBitmap;
 use segment::OpenSegment;
 use std::collections::HashMap;
 use std::iter::once;
@@ -45,11 +44,15 @@ impl Store {
     pub fn export(&self, id: ReplicaId, after: CommitSeq, until: CommitSeq) -> Result<Frames, StorageError> {
         let seqs = CommitSeq(after.0 + 1)..=until;
         let history = self.core.history(id, None, |segment, deletes| {
-            overlaps(segment, &seqs) || within(deletes, &seqs).next().is_some()
+            overlaps(segment, &seqs) || deletes.within(seqs.clone()).next().is_some()
         })?;
         history.check_snapshot(until)?;
-        let removals =
-            history.runs.iter().flat_map(|run| within(run.deletes(), &seqs)).map(|(_, rows)| rows.len()).sum::<u64>();
+        let removals = history
+            .runs
+            .iter()
+            .flat_map(|run| run.deletes().within(seqs.clone()))
+            .map(|(_, rows)| rows.len())
+            .sum::<u64>();
         let table = history.layout.as_ref().map(|layout| layout.table);
         let has_forgotten = history.horizon > after && !table.is_some_and(holds_hints) && !has_bug("horizon-ignored");
         if after > CommitSeq::ZERO && (has_forgotten || removals > removals_max() as u64) {
@@ -76,10 +79,6 @@ pub(super) fn removals_max() -> usize {
     proto::budget::share(BUDGET_BYTES_PER_REMOVAL, 0..=REMOVALS_MAX)
 }
 
-fn within<'a>(deletes: &'a PartDeletes, seqs: &'a Seqs) -> impl Iterator<Item = (CommitSeq, &'a RoaringBitmap)> {
-    deletes.by_seq().filter(|(seq, _)| seqs.contains(seq))
-}
-
 fn or_error(frames: Result<Frames>) -> Frames {
     frames.unwrap_or_else(|error| Box::new(once(Err(error))))
 }
@@ -90,7 +89,10 @@ fn frames_of(run: &Run, seqs: Seqs) -> Result<Frames> {
     {
         return Ok(file(segment, deletes, &seqs));
     }
-    let removed = within(run.deletes(), &seqs).flat_map(|(seq, rows)| rows.iter().map(move |row| (row, seq)));
+    let removed = run
+        .deletes()
+        .within(seqs.clone())
+        .flat_map(|(seq, rows)| rows.into_owned().into_iter().map(move |row| (row, seq)));
     let removed = removed.collect::<HashMap<_, _>>();
     let batches = if run.may_have(&seqs) { run.matching(&[])? } else { run.at(&removed.keys().collect())? };
     let changes = move |versions: Versions| -> Result<Frames> {
@@ -108,7 +110,7 @@ fn frames_of(run: &Run, seqs: Seqs) -> Result<Frames> {
 
 fn file(segment: &Arc<OpenSegment>, deletes: &PartDeletes, seqs: &Seqs) -> Frames {
     let mut payloads = Vec::<Vec<u8>>::new();
-    for (seq, rows) in within(deletes, seqs) {
+    for (seq, rows) in deletes.within(seqs.clone()) {
         let mut payload = payloads.pop_if(|last| last.len() < PIECE_BYTES).unwrap_or_default();
         payload.put_u64_le(seq.0);
         rows.serialize_into(&mut payload).expect("memory takes every write");

@@ -62,9 +62,12 @@ impl Core {
             let private = own.map(|own| own.segments().to_vec()).unwrap_or_default();
             let chunk = state.chunks.get(&replica);
             runs.extend(chunk.into_iter().flat_map(|chunk| chunk.delta.blocks()).cloned().map(Run::Block));
+            // A transaction looks only for rows that it can claim.
+            let retired = chunk.filter(|_| txn.is_none()).map(|chunk| chunk.retired.removed_after(CommitSeq::ZERO));
+            runs.extend(retired.into_iter().flatten().cloned().map(Run::Block));
             let layout = chunk.map(|chunk| chunk.layout.clone());
             let keys = layout.as_ref().or_else(|| own?.layout()).map(|layout| layout.keys.clone()).unwrap_or_default();
-            let horizon = chunk.map_or(state.vacuumed_at_start, |chunk| chunk.horizon);
+            let horizon = state.horizon_of(replica);
             let (segments, deletes) =
                 chunk.map(|chunk| (Arc::clone(&chunk.segments), Arc::clone(&chunk.deletes))).unwrap_or_default();
             drop(state);

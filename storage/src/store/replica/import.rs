@@ -231,8 +231,8 @@ impl Import {
         let ExportHead { after, until, .. } = self.head;
         state.check_epoch(until.epoch())?;
         let is_ahead = |chunk: &Chunk| match self.is_whole() {
-            true => chunk.caught_up >= until || last_commit(chunk) > until,
-            false => chunk.caught_up > after || last_commit(chunk) > after,
+            true => chunk.caught_up >= until || chunk.last_commit() > until,
+            false => chunk.caught_up > after || chunk.last_commit() > after,
         };
         if !self.is_complete {
             Err(self.refused("the export was cut short"))
@@ -381,12 +381,4 @@ fn writers(state: &State, id: ReplicaId) -> Vec<(proto::TxnId, Phase)> {
     let writers =
         state.txns.iter().filter(|(_, txn)| txn.chunks().any(|chunk| chunk == id) || txn.claims(id).next().is_some());
     writers.map(|(id, txn)| (*id, txn.phase)).collect()
-}
-
-/// The youngest commit of which something is there.
-fn last_commit(chunk: &Chunk) -> CommitSeq {
-    let added = chunk.segments.iter().map(|segment| CommitSeq(segment.record.seq_max));
-    let added = added.chain(chunk.delta.writes().map(|write| write.seq));
-    let removed = chunk.deletes.values().flat_map(|deletes| deletes.by_seq().map(|(seq, _)| seq));
-    added.chain(removed).chain(chunk.removals.iter().map(|removal| removal.seq)).max().unwrap_or_default()
 }

@@ -47,7 +47,8 @@ impl Core {
             candidates = index.find(self, &hashes)?;
         }
         let history =
-            self.history(write.chunk, Some(txn), |segment, _| match index.covered.contains(&segment.number) {
+            self.history(write.chunk, Some(txn), |segment, deletes| match index.covered.contains(&segment.number) {
+                _ if deletes.all().len() == segment.rows => false,
                 true => candidates.contains_key(&segment.number),
                 false => groups.iter().any(|group| may_be_in(&group.bounds, segment, write.layout.time)),
             })?;

@@ -40,7 +40,7 @@ impl Store {
             // Rows that were removed up to the horizon may have left no trace.
             let chunk = state.chunks.get(&request.chunk).filter(|chunk| chunk.horizon <= request.after);
             let Some(chunk) = chunk else { return Ok(None) };
-            (chunk.layout.time, Stored::all_of(chunk).collect::<Vec<_>>())
+            (chunk.layout.time, Stored::all_of(chunk, request.after).collect::<Vec<_>>())
         };
         let Some((time, bounds)) = time.zip(hull(all.iter().map(Stored::time))) else { return Ok(None) };
         let mut changed = Vec::new();
@@ -88,9 +88,9 @@ impl Store {
                 }
             }
         }
-        for (seq, rows) in stored.deletes().into_iter().flat_map(|deletes| deletes.by_seq()) {
+        for (seq, rows) in stored.deletes().into_iter().flat_map(|deletes| deletes.within(request.after..)) {
             if seq > request.after && !has_bug("series-of-removals-missed") {
-                changed |= rows;
+                changed |= rows.as_ref();
             }
         }
         Ok(Some(changed))

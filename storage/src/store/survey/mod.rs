@@ -6,7 +6,7 @@ mod sample;
 
 use super::Core;
 use super::state::Chunk;
-use crate::deletes::{Part, PartDeletes, PartView};
+use crate::deletes::{Part, PartDeletes, PartView, emptied_by};
 use crate::delta::DeltaBlock;
 use crate::error::Result;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
@@ -25,11 +25,17 @@ enum Stored {
 }
 
 impl Stored {
-    fn all_of(chunk: &Chunk) -> impl Iterator<Item = Stored> {
-        let segments = chunk.segments.iter().map(move |segment| {
+    /// At least the parts with a row that was there after this commit.
+    fn all_of(chunk: &Chunk, after: CommitSeq) -> impl Iterator<Item = Stored> {
+        let segments = chunk
+            .segments
+            .iter()
+            .filter(move |it| emptied_by(&chunk.deletes, &it.record).is_none_or(|seq| seq > after));
+        let segments = segments.map(move |segment| {
             Stored::Segment(Arc::clone(segment), chunk.deletes.get(&Part::segment(segment.record.number)).cloned())
         });
-        segments.chain(chunk.delta.blocks().iter().cloned().map(Stored::Block))
+        let blocks = chunk.delta.blocks().iter().chain(chunk.retired.removed_after(after));
+        segments.chain(blocks.cloned().map(Stored::Block))
     }
 
     fn rows_count(&self) -> u32 {

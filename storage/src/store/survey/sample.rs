@@ -8,7 +8,7 @@ use crate::deletes;
 use crate::error::{Result, StorageError};
 use crate::store::Store;
 use proto::statistics::{ChunkExtent, ColumnSample, Sample, SampleRequest, sample_key};
-use proto::{ReplicaId, Scalar};
+use proto::{CommitSeq, ReplicaId, Scalar};
 use roaring::RoaringBitmap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -49,7 +49,7 @@ impl Store {
         let chunk = state.chunks.get(&id).filter(|chunk| chunk.damage.is_none())?;
         let sealed = chunk.segments.iter().map(|segment| segment.record.rows).sum::<u64>();
         let rows = sealed - deletes::count(&chunk.deletes) + chunk.delta.rows_count();
-        Some(ChunkExtent { rows, time: hull(Stored::all_of(chunk).map(|stored| stored.time())) })
+        Some(ChunkExtent { rows, time: hull(Stored::all_of(chunk, CommitSeq::MAX).map(|stored| stored.time())) })
     }
 
     /// The segments and blocks from which rows are drawn.
@@ -60,7 +60,7 @@ impl Store {
         let mut all = Vec::new();
         for (id, _) in chunks.into_iter().take(CHUNKS_MAX) {
             let state = self.core.state.lock();
-            for stored in state.chunks.get(id).into_iter().flat_map(Stored::all_of) {
+            for stored in state.chunks.get(id).into_iter().flat_map(|chunk| Stored::all_of(chunk, CommitSeq::MAX)) {
                 let rank = random(all.len() as u64, 1) / u64::from(stored.rows_count().max(1));
                 all.push((rank, *id, stored));
             }

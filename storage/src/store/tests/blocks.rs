@@ -47,7 +47,7 @@ fn addresses_stay_true_while_blocks_merge() {
         store.commit(txn(n), CommitSeq(n), CommitMode::OnePhase).unwrap();
         model.insert(time, n as i64);
         if n % 100 == 0 {
-            store.advance_horizon(CommitSeq(n - 5)).unwrap();
+            store.advance_horizon(CommitSeq(n - 5), CommitSeq(n - 5)).unwrap();
             assert!(blocks(&store, 1) <= 24, "{} blocks", blocks(&store, 1));
         }
         if n == 700 {

@@ -15,6 +15,7 @@ mod recent;
 mod removing;
 mod reordering;
 mod replicas;
+mod retired;
 mod selectors;
 mod short_series;
 mod spilling;

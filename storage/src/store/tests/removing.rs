@@ -338,14 +338,14 @@ fn versions_that_nobody_reads_any_more_leave_memory_and_log() {
     update_again(&store, 2, 200);
     assert!(bytes(&store) > 10 * alone, "{} {alone}", bytes(&store));
     // Somebody still reads what was there after the hundredth commit.
-    store.advance_horizon(CommitSeq(100)).unwrap();
+    store.advance_horizon(CommitSeq(100), CommitSeq(100)).unwrap();
     assert_eq!(numbers(read(&store, 1, 100).unwrap()), [100]);
     assert_eq!(numbers(read(&store, 1, 201).unwrap()), [201]);
     assert_eq!(
         code(read(&store, 1, 50)),
         code::<()>(Err(StorageError::SnapshotTooOld { chunk: ReplicaId(1), snapshot: CommitSeq(50) }))
     );
-    store.advance_horizon(CommitSeq(201)).unwrap();
+    store.advance_horizon(CommitSeq(201), CommitSeq(201)).unwrap();
     // The last version, and the removal of the one before it.
     assert!(bytes(&store) < 3 * alone, "{} {alone}", bytes(&store));
     // Another chunk is sealed, and the log cut off before what is needed.
@@ -387,7 +387,7 @@ fn vacuumed_rows_that_recovery_brings_back_do_not_ask_for_log_that_is_gone() {
     store.stage(txn(1), SubTxn::FIRST, vec![write(1, &[row(0, &"a".repeat(9000), 0.0, 0)])]).unwrap();
     insert(&store, 1, 1, 1, &rows(1)).unwrap();
     remove(&store, 2, 2, 1, |_| true).unwrap();
-    store.advance_horizon(CommitSeq(2)).unwrap();
+    store.advance_horizon(CommitSeq(2), CommitSeq(2)).unwrap();
     drop(store);
     for _ in 0..2 {
         let store = open(&vfs);

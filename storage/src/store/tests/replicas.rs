@@ -114,7 +114,7 @@ fn a_replica_and_its_hints_show_the_rows_of_every_snapshot() {
             for replica in [&one, &third] {
                 replica.store().commit(txn(seq), CommitSeq(seq), CommitMode::Prepared).unwrap();
             }
-            third.store().advance_horizon(CommitSeq(seq)).unwrap();
+            third.store().advance_horizon(CommitSeq(seq), CommitSeq(seq)).unwrap();
             match dice.below(6) {
                 0 | 1 => third.store().chunks().into_iter().for_each(|id| _ = third.store().seal(id).unwrap()),
                 2 => drop(third.store().merge_due().unwrap()),
@@ -154,7 +154,7 @@ fn replicas_show_the_same_rows_at_every_snapshot_whatever_one_has_missed() {
                 (3, _) => either.restart(),
                 (4, _) => {
                     horizon += dice.below(seq - horizon + 1);
-                    either.store().advance_horizon(CommitSeq(horizon)).unwrap();
+                    either.store().advance_horizon(CommitSeq(horizon), CommitSeq(seq)).unwrap();
                 }
                 (5, None) => std::mem::swap(&mut one, &mut other),
                 (6, None) => behind = Some(seq),
@@ -234,7 +234,7 @@ fn removals_of_a_chunk_that_left_no_trace_still_reach_the_other_replica() {
     [&one, &other].into_iter().for_each(|replica| insert(replica.store(), 1, seq, replica.id, &old).unwrap());
     one.stage(2, removal(1, &[addressed(one.store(), request(1, seq)).unwrap()[0].1])).unwrap();
     one.store().commit(txn(2), CommitSeq(seq + 1), CommitMode::OnePhase).unwrap();
-    one.store().advance_horizon(CommitSeq(seq + 1)).unwrap();
+    one.store().advance_horizon(CommitSeq(seq + 1), CommitSeq(seq + 1)).unwrap();
     // Rows of another chunk push the two commits out of the log.
     (3..30).for_each(|number| insert(one.store(), number, seq + number, 9, &old).unwrap());
     one.store().seal(ReplicaId(9)).unwrap();

@@ -190,9 +190,9 @@ fn compaction_waits_for_a_scan_of_addresses_and_for_the_snapshot_of_a_large_one(
     let scan = store.scan(ScanRequest { columns: vec![wanted(ColumnId::ROW)], ..request(1, 2) }).unwrap();
     assert_eq!(store.merge_due().unwrap(), 0);
     scan.for_each(drop);
-    store.advance_horizon(CommitSeq(2)).unwrap();
+    store.advance_horizon(CommitSeq(2), CommitSeq(2)).unwrap();
     assert_eq!(store.merge_due().unwrap(), 0);
-    store.advance_horizon(CommitSeq(3)).unwrap();
+    store.advance_horizon(CommitSeq(3), CommitSeq(3)).unwrap();
     assert_eq!(store.merge_due().unwrap(), 1);
 }
 

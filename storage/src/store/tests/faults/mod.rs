@@ -166,12 +166,16 @@ fn name(path: &Path) -> &str {
 
 /// What a damaged directory answers: an error that names one of the files, or the rows as they were. Never others.
 fn is_found_out(vfs: &SimVfs, expected: &[Row], damaged: &[&Path], context: &str) -> bool {
-    let answer = try_open(vfs).and_then(|store| read(&store, 1, u64::MAX));
+    let answer = try_open(vfs).and_then(|store| {
+        assert_eq!(read(&store, 1, u64::MAX)?, expected, "{context}: other rows");
+        // Only older snapshots read a segment whose rows are all removed.
+        (1..LAST).try_for_each(|snapshot| match read(&store, 1, snapshot) {
+            Err(StorageError::SnapshotTooOld { .. }) => Ok(()),
+            other => other.map(drop),
+        })
+    });
     match answer {
-        Ok(found) => {
-            assert_eq!(found, expected, "{context}: other rows");
-            false
-        }
+        Ok(()) => false,
         Err(error) => {
             let text = error.to_string();
             assert!(damaged.iter().any(|path| text.contains(name(path))), "{context}: {text}");

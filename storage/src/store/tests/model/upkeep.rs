@@ -93,7 +93,8 @@ impl Life {
         };
         let before = unsealed(self);
         self.twin.floor = self.dice.below(self.seq + 1).max(self.twin.floor);
-        self.store().advance_horizon(CommitSeq(self.twin.floor)).unwrap();
+        let oldest_read = CommitSeq(self.seq.saturating_sub(self.dice.below(3)));
+        self.store().advance_horizon(CommitSeq(self.twin.floor), oldest_read).unwrap();
         if unsealed(self) < before {
             self.counts.add("vacuum");
         }

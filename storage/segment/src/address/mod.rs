@@ -1,5 +1,9 @@
 //! Where a row lies: in a segment, or in a batch that the log holds.
 
+mod deletes;
+
+pub use deletes::{PartDeletes, SET_OVERHEAD_BYTES};
+
 use arrow::array::{ArrayRef, BooleanArray, BooleanBufferBuilder, Int64Array, StringArray};
 use proto::{ColumnId, ReplicaId};
 use roaring::RoaringBitmap;
