@@ -9,7 +9,7 @@
 //! From the bottom up:
 //! - `objects/` has the definitions, `state` one version of all of them, and `change/` what can happen to that.
 //! - `schema/`, `access/` and `placement/` have the rules of one subject each. `apply/` routes a change to them.
-//! - `claims` and `assumptions` keep concurrent changes apart, and `publish` shows the newest state.
+//! - `claims` and `assumptions` keep concurrent changes apart, and `publish` shows the newest state. `past` has the earlier ones.
 //! - `restore` and `extract/` take over the catalog of a backup, or a part of it.
 //! - [`search_path`], [`temporary`] and [`row_security`] say what names and policies mean to a session.
 //!
@@ -29,6 +29,7 @@ mod claims;
 pub mod errors;
 mod extract;
 mod objects;
+mod past;
 mod placement;
 mod publish;
 mod restore;
@@ -56,6 +57,7 @@ pub use objects::{
     SequencePosition, ServerDef, Servers, Slice, Span, TypeDef, ViewDef, everybody, node_of_member, predefined,
     sequence_of,
 };
+pub use past::{PastCatalog, Versions};
 pub use placement::{Loss, Placement, VACANT, is_second_copy};
 pub use publish::Catalog;
 pub use schema::{Dependent, Object, SIMPLE_CASE_VERSION, expressions, inherited_column, row_fields};

@@ -156,7 +156,7 @@ impl CatalogState {
         self.rewritten = former.seq;
         self.mock_secret = self.mock_secret.or(former.mock_secret);
         self.servers = Arc::clone(&former.servers);
-        self.garbage_databases = Arc::default();
+        (self.garbage_databases, self.secured_since) = Default::default();
         self.hints = Arc::clone(&former.hints);
         self.end_hints(|_, _| true);
         self.forget_refresh_points();

@@ -9,6 +9,7 @@ use proto::{Error, Result, SqlState, TableId};
 use tree::Stored;
 
 /// Those of one table for one role.
+#[derive(PartialEq)]
 pub struct Policies<'a>(Vec<&'a PolicyDef>);
 
 /// Which of a policy's conditions.

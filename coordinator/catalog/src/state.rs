@@ -91,6 +91,9 @@ pub struct CatalogState {
     pub(crate) rewritten: CommitSeq,
     #[serde(default)]
     pub(crate) servers: Arc<Servers>,
+    /// In a catalog of the past: the tables that have got another owner or other row security since.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) secured_since: BTreeSet<TableId>,
     /// After `with_rights_of`: the tables whose later policies read something that this catalog lacks.
     #[serde(skip)]
     pub(crate) outdated_policies: BTreeSet<TableId>,
@@ -203,6 +206,7 @@ impl CatalogState {
             views: Arc::default(),
             grants: Arc::default(),
             chunks: Arc::default(),
+            secured_since: BTreeSet::new(),
             garbage: Arc::default(),
             garbage_databases: Arc::default(),
             hints: Arc::default(),
@@ -437,6 +441,8 @@ impl CatalogState {
     }
 
     /// The oid of the only database whose sessions may still read this garbage. `None`: those of any.
+    ///
+    /// It is known for the chunks that a permanent table has lost, which are the only garbage that the history needs.
     pub fn garbage_database(&self, replica: ReplicaId) -> Option<u32> {
         self.garbage_databases.get(&replica).copied()
     }

@@ -4,7 +4,7 @@
 //! - A sequence is given once. The upper bits are the coordinator's epoch, whose record is durable before the first one
 //!   is given: so later epochs are above all earlier ones, although one-round commits leave no record.
 //! - `snapshot` never goes back, and no open commit is at or below it.
-//! - On the leader `oldest` never goes back. No snapshot that is held is below it.
+//! - On the leader `oldest` goes back only for a reader of the history. No snapshot that is held is below it.
 //! - Only the leader opens sequences. A gateway elsewhere raises its copy to the snapshots that it is sent.
 
 use crate::InjectedBug;
@@ -134,7 +134,7 @@ impl Sequence {
         Snapshot::held(&self.readers, former.database, || self.snapshot())
     }
 
-    /// A snapshot that the previous leader, or the other side of a lease, has held until now.
+    /// A snapshot that the history, or the other side of a lease, has held until now.
     pub fn inherit(&self, seq: CommitSeq, database: Option<u32>) -> Arc<Snapshot> {
         Snapshot::held(&self.readers, database, || seq)
     }
@@ -148,7 +148,7 @@ impl Sequence {
         oldest.into_iter().collect()
     }
 
-    /// No older snapshot is read, now or later.
+    /// No older snapshot is read now. Later, only one from the history can be.
     pub fn oldest(&self) -> CommitSeq {
         self.oldest_in(None)
     }

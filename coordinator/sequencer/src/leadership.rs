@@ -18,6 +18,8 @@ const NODES_TIMEOUT: Duration = Duration::from_secs(1);
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the others wait for a node that does not answer.
 const HORIZON_TIMEOUT: Duration = Duration::from_secs(1);
+/// From this wire version on, nodes set aside the versions of rows that only the history shows.
+const RETIRING_WIRE: u32 = 24;
 
 impl Sequencer {
     /// Begins where the log ends, as the only one who writes it: brings up the nodes that answer soon, and goes on watching
@@ -43,6 +45,7 @@ impl Sequencer {
         let sequencer = Arc::new(Sequencer::new(clocks, options, log, machine, epoch, connector));
         // The log keeps changes to the catalog only from its first record of the history on.
         if !has_history {
+            sequencer.age_history();
             sequencer.record_history().await;
         }
         let checked = sequencer.watch();
@@ -153,18 +156,36 @@ impl Sequencer {
 
     /// Tells the nodes, as long as the cluster is there, which versions of rows may go.
     fn advance_horizon(self: &Arc<Self>) {
-        let mut told = CommitSeq::ZERO;
+        let mut told = (CommitSeq::ZERO, CommitSeq::ZERO);
         self.repeat(self.options.horizon_interval, move |sequencer| {
-            sequencer.history.lock().note_moment(&sequencer);
-            let horizon = sequencer.sequence.oldest();
-            let is_news = std::mem::replace(&mut told, horizon) < horizon;
+            let kept_from = sequencer.age_history();
+            let oldest_read = sequencer.sequence.oldest();
+            let horizon = oldest_read.min(kept_from);
+            let is_news = std::mem::replace(&mut told, (horizon, oldest_read)) != (horizon, oldest_read);
             async move {
                 let up = sequencer.nodes.all().into_iter().filter(|link| is_news && link.is_up());
-                let calls = join_all(up.map(|link| async move { link.advance_horizon(horizon).await }));
+                let calls = join_all(up.map(|link| async move { link.advance_horizon(horizon, oldest_read).await }));
                 // One that misses it hears the next.
                 let _ = timeout(HORIZON_TIMEOUT, calls).await;
             }
         });
+    }
+
+    /// Lets the past go that is too old or has no room, and returns the history's horizon.
+    fn age_history(&self) -> CommitSeq {
+        let catalog = self.catalog();
+        let disks = catalog.nodes().filter_map(|node| {
+            let (_, usage) = self.nodes.link(&node.name).ok().filter(|link| link.is_up())?.report()?;
+            Some((node.name.clone(), usage))
+        });
+        let is_old =
+            |name| !self.nodes.link(name).is_ok_and(|link| link.report().is_some() && link.protocol() >= RETIRING_WIRE);
+        let has_old_node = catalog.cluster_version() < RETIRING_WIRE && catalog.nodes().any(|node| is_old(&node.name));
+        let (disks, mut history) = (disks.collect::<Vec<_>>(), self.history.lock());
+        history.awaits_upgrade = has_old_node && history.recorded_oldest.is_none();
+        history.follow_disks(disks.into_iter());
+        history.note_moment(self);
+        history.horizon()
     }
 
     /// One round of housekeeping. The watch calls it; tests may.
@@ -188,7 +209,7 @@ impl Sequencer {
         let (record, oldest, newest) = {
             let history = self.history.lock();
             let Some(record) = history.unrecorded() else { return };
-            (record, history.oldest.clone(), history.moments.back().map(|(_, seq)| *seq))
+            (record, history.oldest(), history.oldest().and(history.moments.back()).map(|(_, seq)| *seq))
         };
         let appended = self.tip.lock().apply_once(&record, || self.log.append(&record));
         let Ok(position) = appended else { return };

@@ -5,3 +5,4 @@ pub mod backup_policies;
 pub mod dump;
 pub mod partial_restore;
 pub mod snapshots;
+pub mod undo;

@@ -113,7 +113,7 @@ fn segments_count(dir: &Path) -> usize {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_snapshot_keeps_only_the_dropped_chunks_of_its_own_database() {
-    let cluster = Cluster::start_with(Shape::Embedded, &["--node-check-interval", "50ms"]).await;
+    let cluster = Cluster::start_with(Shape::Embedded, &["--node-check-interval", "50ms", "--history", "0s"]).await;
     let (own, reader) = (cluster.connect().await, cluster.connect().await);
     own.run("CREATE DATABASE other").await;
     let other = connect(&cluster.config("other")).await.unwrap();

@@ -177,3 +177,27 @@ async fn a_query_that_fills_the_disk_it_spills_to_fails_alone() {
     session.run("INSERT INTO t VALUES ('2024-01-01', 1, 1, 1, 'x')").await;
     assert_eq!(session.value("SELECT count(*) FROM t").await, (ROWS + 1).to_string());
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
+async fn history_gives_way_even_if_the_log_has_no_room_to_say_so() {
+    let (dir, server) = (scratch_dir(), Member::Coordinator(0));
+    let disk = SmallDisk::mount(member_dir(dir.path(), server), 64);
+    let mut cluster = Cluster::start_in(dir, Shape::Embedded, &[]).await;
+    let session = cluster.connect().await;
+    table(&session).await;
+    session.run(&format!("{}; ALTER TABLE t SET (timescaledb.compress)", insert(0))).await;
+    session.run("SELECT compress_chunk(c) FROM show_chunks('t') c").await;
+    let past = format!("SELECT count(*) FROM t FOR SYSTEM_TIME AS OF '{}'", session.value("SELECT now()").await);
+    session.run("DROP TABLE t").await;
+    assert_eq!(session.value(&past).await, "2000");
+    disk.fill();
+    while session.code("COMMENT ON SCHEMA public IS 'filling the log'").await != FULL {}
+    let has_segments = || std::fs::read_dir(disk.dir.join("dn1/segments")).unwrap().next().is_some();
+    for _ in (0..600).take_while(|_| has_segments()) {
+        session.run("SELECT pg_sleep(0.1)").await;
+    }
+    assert!(!has_segments());
+    assert_eq!(session.code(&past).await, "72000");
+    assert!(cluster.log(server).contains("the history is shortened"));
+}

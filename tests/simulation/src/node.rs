@@ -1,6 +1,6 @@
 //! A data node: the real store, behind calls that may be late or lost. A task does the work of the store's threads.
 
-use crate::executor::{Host, Simulated, between, percent, sleep, sleep_ms, spawn};
+use crate::executor::{Host, Simulated, between, now, percent, sleep, sleep_ms, spawn};
 use crate::network::{Trouble, lost};
 use crate::world::{Node, World};
 use crate::{by_key, tables};
@@ -169,7 +169,11 @@ impl Connection {
 #[async_trait]
 impl NodeControl for Connection {
     async fn hello(&self) -> Result<NodeStatus> {
-        let (status, process) = self.call(Reaction::Retry, |node| Ok((node.store.status(), node.process))).await?;
+        let (mut status, process) = self.call(Reaction::Retry, |node| Ok((node.store.status(), node.process))).await?;
+        if let Some((_, free)) = self.world.short_disk.lock().filter(|(index, _)| *index == self.index) {
+            (status.usage.disk_bytes, status.usage.disk_free_bytes) = (100, free);
+            *self.world.last_shortage.lock() = Some(now());
+        }
         self.bind_to(process)?;
         Ok(status)
     }
@@ -293,10 +297,10 @@ impl NodeQueries for Connection {
 
 #[async_trait]
 impl NodeChunks for Connection {
-    async fn advance_horizon(&self, horizon: CommitSeq) -> Result<()> {
+    async fn advance_horizon(&self, horizon: CommitSeq, oldest_read: CommitSeq) -> Result<()> {
         let advance = move |node: &mut Node| {
             node.horizon = node.horizon.max(horizon);
-            node.store.advance_horizon(horizon)
+            node.store.advance_horizon(horizon, oldest_read)
         };
         self.call(Reaction::Retry, advance).await
     }

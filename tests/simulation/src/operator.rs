@@ -8,12 +8,14 @@ use crate::tables::UPDATED;
 use crate::updates;
 use catalog::{CatalogChange, ReplicaChange, ServerChange};
 use gateway::Cluster;
-use proto::{Clock, Result, SqlState};
+use proto::{Clock, Error, Result, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Clocks that differ by more disagree.
 const OFFSET_MAX_US: i64 = 60_000_000;
+/// For so long a leader may go by a node's last report.
+const REPORT_AGE_MAX: Duration = Duration::from_secs(5);
 
 pub async fn move_chunk(session: &Session, cluster: &Arc<Cluster>) -> Result<()> {
     let mut txn = session.begin(cluster).await?;
@@ -71,15 +73,21 @@ pub fn check_retention(session: &Session, cluster: &Cluster) {
 pub async fn read_past(session: &Session, cluster: &Arc<Cluster>) -> Result<()> {
     let (world, table, mut txn) = (&session.world, one_of(&UPDATED), session.begin(cluster).await?);
     let moment = now().saturating_sub(Duration::from_millis(between(0..2000)));
-    if let Err(error) = txn.go_back(Some(true_time_us(moment))) {
+    let check_refusal = |error: &Error| {
+        if error.code != SqlState::SNAPSHOT_TOO_OLD {
+            return;
+        }
+        if world.last_shortage.lock().is_some_and(|reported| moment < reported + REPORT_AGE_MAX) {
+            return world.count("past given up for a short disk");
+        }
         let is_kept = now() < moment + world.options.history / 2 && world.history.lock().had_commits_by(moment);
-        assert!(error.code != SqlState::SNAPSHOT_TOO_OLD || !is_kept, "the history has lost {moment:?}: {error:?}");
-        return Err(error);
-    }
+        assert!(!is_kept, "the history has lost {moment:?}: {error:?}");
+    };
+    txn.go_back(Some(true_time_us(moment))).inspect_err(check_refusal)?;
     let snapshot = txn.snapshot().seq();
     world.history.lock().check_moment(moment, snapshot, cluster.epoch());
     if txn.catalog().table_by_id(table).is_some() {
-        let rows = updates::read(&mut txn, table).await?;
+        let rows = updates::read(&mut txn, table).await.inspect_err(check_refusal)?;
         world.model.lock().observations.push(Observation::new(txn.catalog(), snapshot, Scope::Table(table), rows));
         world.count("read of the past");
     }

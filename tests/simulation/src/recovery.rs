@@ -82,6 +82,14 @@ fn check_servers(world: &World, catalog: &CatalogState) -> Result<(), String> {
     Ok(())
 }
 
+/// The history keeps no replica that has moved.
+pub fn check_moved_replicas(world: &World) -> Result<(), String> {
+    let catalog = check_leases(world)?.catalog();
+    let moved = catalog.garbage().values().flatten().find(|(id, _)| catalog.garbage_database(**id).is_none());
+    ensure!(moved.is_none(), "a replica that has moved is left: {moved:?}");
+    Ok(())
+}
+
 /// The nodes may forget old versions of rows, and have dropped the replicas that nobody needs.
 pub fn check_cleanup(world: &World, snapshot: CommitSeq) -> Result<(), String> {
     let catalog = check_leases(world)?.catalog();

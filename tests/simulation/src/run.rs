@@ -1,9 +1,10 @@
 //! One run: the cluster starts, clients work while faults strike, and then it must recover and have the right rows.
 
 use crate::appends::{self, Write};
-use crate::executor::{Host, now, percent, sleep, sleep_ms, spawn};
+use crate::executor::{Host, now, one_of, percent, sleep, sleep_ms, spawn};
 use crate::faults::{self, Scenario};
 use crate::session::{EXTRA_SESSION, Session};
+use crate::workload::Workload;
 use crate::world::{MACHINES_MAX, Stage, World};
 use crate::{recovery, server, tables};
 use catalog::node_of_member;
@@ -31,6 +32,7 @@ pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<InjectedBug
         strike_until(world, scenario, end_if(scenario.overlaps())),
         add_machines_until(world, end_if(world.workload.has_joins())),
         faults::upset_clock_until(world, end_if(world.workload.has_wrong_clock())),
+        fill_disks_until(world, end_if(world.workload == Workload::History)),
     );
 
     *world.stage.lock() = Stage::Settling;
@@ -50,6 +52,10 @@ pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<InjectedBug
     let lost_count = world.history.lock().check_all(&last);
     (0..lost_count).for_each(|_| world.count("asynchronous commit lost"));
     world.model.lock().check(&world.history.lock().sequences);
+    if world.workload == Workload::History {
+        eventually(|| recovery::check_moved_replicas(world)).await;
+        *world.short_disk.lock() = Some((0, 0));
+    }
     eventually(|| recovery::check_cleanup(world, snapshot)).await;
 }
 
@@ -81,6 +87,15 @@ async fn add_machines_until(world: &Arc<World>, end: Duration) {
             add_machine(world, next);
             next += 1;
         }
+    }
+}
+
+async fn fill_disks_until(world: &World, end: Duration) {
+    while now() + Duration::from_secs(3) < end {
+        sleep_ms(1000..4000).await;
+        *world.short_disk.lock() = percent(40).then(|| (one_of(&world.machines()), one_of(&[5, 5, 13])));
+        sleep_ms(100..1000).await;
+        *world.short_disk.lock() = None;
     }
 }
 

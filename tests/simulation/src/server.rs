@@ -170,6 +170,7 @@ async fn run_session(session: Session, activity: Activity) {
                 operator::check_retention(session, cluster);
                 operator::read_past(session, cluster).await
             }
+            Activity::ReadPast => operator::read_past(session, cluster).await,
             Activity::Define | Activity::Move | Activity::ChangeServers | Activity::BackUp => Ok(()),
         };
         if let Err(error) = outcome {

@@ -14,8 +14,8 @@ use std::ops::Range;
 use std::process::Command;
 use tracing_subscriber::fmt::format::Writer;
 
-/// Each workload comes once. Eighty seeds in a row pair each with each scenario.
-const SEEDS: u64 = 10;
+/// Each workload comes once. Eighty-eight seeds in a row pair each with each scenario.
+const SEEDS: u64 = 11;
 /// Most bugs show within the first few.
 const SEEDS_PER_BUG_MAX: u64 = 300;
 
@@ -29,6 +29,7 @@ const EXPECTED: &[&str] = &[
     "compaction",
     "DDL",
     "move",
+    "past given up for a short disk",
     "read of own changes",
     "read of the past",
     "retention refused for a wrong clock",
@@ -115,6 +116,7 @@ const NAMED_BUGS: &[(&str, Workload, Scenario)] = &[
     ("leader-keeps-its-vote", Workload::Membership, Scenario::Delays),
     ("any-clock-drops-rows", Workload::Clocks, Scenario::Delays),
     ("history-by-own-clock", Workload::Clocks, Scenario::Delays),
+    ("history-fills-disk", Workload::History, Scenario::Delays),
     ("changed-chunk-not-backed-up", Workload::Backups, Scenario::Delays),
     ("removals-not-exported", Workload::Backups, Scenario::Delays),
 ];

@@ -14,6 +14,8 @@ pub enum Workload {
     /// The wall clock of one machine jumps.
     Clocks,
     Backups,
+    /// The past outlasts the run and its moves, unless a disk runs short.
+    History,
     Everything,
 }
 
@@ -28,12 +30,13 @@ pub enum Activity {
     ChangeServers,
     UseClock,
     BackUp,
+    ReadPast,
 }
 
 impl Workload {
-    pub const ALL: [Workload; 10] = {
+    pub const ALL: [Workload; 11] = {
         use Workload::*;
-        [Appends, Asynchronous, Updates, Definitions, Moves, Membership, Growth, Clocks, Backups, Everything]
+        [Appends, Asynchronous, Updates, Definitions, Moves, Membership, Growth, Clocks, Backups, History, Everything]
     };
 
     /// Each server has one session for each of these.
@@ -48,6 +51,7 @@ impl Workload {
             Self::Membership => &[Update, ChangeServers],
             Self::Clocks => &[Update, UseClock],
             Self::Backups => &[Update, BackUp],
+            Self::History => &[Update, Define, Move, ReadPast],
             Self::Everything => &[Append, AppendAsynchronously, Update, Define, Move, ChangeServers, UseClock, BackUp],
         }
     }

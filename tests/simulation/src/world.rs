@@ -75,6 +75,10 @@ pub struct World {
     pub backup: Mutex<Backup>,
     pub counts: Mutex<Counts>,
     pub stage: Mutex<Stage>,
+    /// A node that reports less free space than 100 %, and how much.
+    pub short_disk: Mutex<Option<(usize, u64)>>,
+    /// When the last such report was made.
+    pub last_shortage: Mutex<Option<Duration>>,
     disks: BTreeMap<Host, SimVfs>,
     critical_steps: BTreeMap<Host, Notify>,
 }
@@ -87,7 +91,11 @@ impl World {
             resolve_timeout: Duration::from_secs(one_of(&[1, 5])),
             log_bytes_max: one_of(&[8 << 10, 1 << 20]),
             reserve_bytes: 0,
-            history: Duration::from_secs(if workload.has_wrong_clock() { 4 } else { 0 }),
+            history: Duration::from_secs(match workload {
+                Workload::History => 1200,
+                _ if workload.has_wrong_clock() => 4,
+                _ => 0,
+            }),
             replicas: ReplicaOptions {
                 replace_after: Duration::from_secs(one_of(&[1, 300])),
                 ..ReplicaOptions::default()
@@ -109,6 +117,8 @@ impl World {
             model: Mutex::default(),
             backup: Mutex::default(),
             counts: Mutex::default(),
+            short_disk: Mutex::default(),
+            last_shortage: Mutex::default(),
             stage: Mutex::new(Stage::Starting),
             disks: hosts().map(|host| (host, SimVfs::new(between(0..u64::MAX)))).collect(),
             critical_steps: hosts().map(|host| (host, Notify::new())).collect(),

@@ -45,6 +45,10 @@ const OF_CLUSTER: &[Definition<ClusterStatus>] = &[
     ("seriatim_backup_age_seconds", "The age of the last complete backup, if there is one.", |all| {
         all.backup_age_seconds
     }),
+    ("seriatim_history_seconds", "How far back the past can be read.", |all| all.history_seconds),
+    ("seriatim_history_shortened", "1 if less of the past is kept than was asked for.", |all| {
+        Some(f64::from(all.history_shortened.is_some()))
+    }),
     ("seriatim_nodes", "The data nodes of the cluster.", |all| Some(all.nodes.len() as f64)),
     ("seriatim_nodes_up", "The data nodes that are up.", |all| {
         Some(all.nodes.iter().filter(|node| node.up).count() as f64)

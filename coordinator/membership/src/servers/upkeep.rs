@@ -129,7 +129,7 @@ impl Coordinator {
             }
             let since = earlier.get(node).copied().unwrap_or(now);
             empty_since.insert(node.clone(), since);
-            let is_read = sequencer.node_up(node) && catalog.garbage().get(node).is_some_and(|left| !left.is_empty());
+            let is_read = sequencer.node_up(node) && sequencer.is_garbage_read(node);
             !is_read || now >= since + READERS_TIMEOUT
         };
         for server in catalog.servers().all() {

@@ -84,7 +84,8 @@ impl Sequencer {
         let position = appended.inspect_err(|_| self.sequence.close(seq))?;
         if !changes.is_empty() {
             *self.newest.write() = Arc::clone(&tip.catalog);
-            self.history.lock().note_catalog(&tip.catalog);
+            let changes = Arc::<[CatalogChange]>::from(changes);
+            self.history.lock().catalogs.push(&tip.catalog, Arc::clone(&changes));
             self.new_chunks.published(added_chunks(&changes));
             self.catalog_log.lock().note(seq, changes, self.sequence.oldest());
         }

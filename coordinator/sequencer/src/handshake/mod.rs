@@ -18,8 +18,8 @@ use cluster::{Link, within};
 use consensus::DIVERGENCE_REMEDY;
 use futures::future::{join_all, try_join};
 use proto::{
-    ClusterId, CommitMode, CommitSeq, Error, NodeControl, NodeStatus, NodeTransactions, Reaction, ReplicaId, Result,
-    SqlState, failpoint,
+    ClusterId, CommitMode, CommitSeq, Error, NodeControl, NodeName, NodeStatus, NodeTransactions, Reaction, ReplicaId,
+    Result, SqlState, failpoint,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -254,13 +254,27 @@ impl Sequencer {
         (self.id, self.epoch)
     }
 
+    /// Whether a transaction may still read a replica that the node has lost. The history does not count.
+    pub fn is_garbage_read(&self, node: &NodeName) -> bool {
+        let catalog = self.catalog();
+        let mut garbage = catalog.garbage().get(node).into_iter().flatten();
+        garbage.any(|(id, dropped)| {
+            catalog.garbage_database(*id).is_none_or(|own| *dropped > self.sequence.oldest_in(Some(own)))
+        })
+    }
+
     /// Has nodes remove dropped chunks that no reader can reach any more: no snapshot from before the drop is held. Old
-    /// catalogs do not count: a prepared statement keeps one for as long as its session lives.
+    /// catalogs do not count: a prepared statement keeps one for as long as its session lives. The history needs no replica that
+    /// has moved, because its successor has the removed rows too.
     pub(crate) async fn drop_garbage(self: &Arc<Self>) {
         let catalog = self.catalog();
+        let kept_from = self.history.lock().horizon();
         let mut oldest = std::collections::BTreeMap::new();
         let mut reachable_from = |replica: ReplicaId| {
-            *oldest.entry(catalog.garbage_database(replica)).or_insert_with_key(|own| self.sequence.oldest_in(*own))
+            *oldest.entry(catalog.garbage_database(replica)).or_insert_with_key(|own| {
+                let read_from = self.sequence.oldest_in(*own);
+                if own.is_some() { read_from.min(kept_from) } else { read_from }
+            })
         };
         for (name, chunks) in catalog.garbage() {
             let droppable = chunks.iter().filter(|(replica, dropped)| **dropped <= reachable_from(**replica));

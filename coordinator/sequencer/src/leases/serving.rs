@@ -78,7 +78,7 @@ impl Holdings {
             Request::Moment { time_us, known } => {
                 let Moment { time_us, snapshot: held, catalog } =
                     sequencer.history.lock().moment(sequencer, time_us)?;
-                let catalog = Some(catalog).filter(|catalog| catalog.seq() != known);
+                let catalog = Some(catalog.build(&sequencer.catalog())?).filter(|catalog| catalog.seq() != known);
                 let snapshot = SharedSnapshot {
                     seq: held.seq(),
                     database: None,

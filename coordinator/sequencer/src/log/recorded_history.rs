@@ -1,7 +1,7 @@
 //! The part of the replicated state from which a new leader rebuilds its `history`: when each snapshot was the newest, the catalog
 //! of the oldest one, and the changes to it since.
 
-use catalog::{CatalogChange, CatalogState};
+use catalog::{CatalogChange, CatalogState, Versions};
 use proto::CommitSeq;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -33,7 +33,7 @@ impl RecordedHistory {
     /// With further moments, and without what is before `oldest`. `None` if this release refuses a change of an earlier one.
     pub(crate) fn advanced(mut self, moments: &[(i64, CommitSeq)], oldest: CommitSeq) -> Option<RecordedHistory> {
         while let Some((seq, changes)) = self.commits.pop_front_if(|(seq, _)| *seq <= oldest) {
-            Arc::make_mut(&mut self.base).apply_commit(seq, &changes).ok()?;
+            Arc::make_mut(&mut self.base).replay(seq, &changes).ok()?;
         }
         let (first, last) = (oldest.max(self.base.seq()), self.moments.back().map(|(_, seq)| *seq));
         self.moments.extend(moments.iter().filter(|(_, seq)| Some(*seq) > last));
@@ -44,14 +44,11 @@ impl RecordedHistory {
         Some(self)
     }
 
-    /// All versions of the catalog, the oldest first. `None` unless they lead to `newest`.
-    pub(crate) fn catalogs(&self, newest: &CatalogState) -> Option<VecDeque<Arc<CatalogState>>> {
-        let (mut catalog, mut all) = (Arc::clone(&self.base), VecDeque::from([Arc::clone(&self.base)]));
-        for (seq, changes) in &self.commits {
-            Arc::make_mut(&mut catalog).apply_commit(*seq, changes).ok()?;
-            all.push_back(Arc::clone(&catalog));
-        }
-        (catalog.seq() == newest.seq()).then_some(all)
+    /// All versions of the catalog. `None` unless they lead to `newest`.
+    pub(crate) fn catalogs(&self, newest: &CatalogState) -> Option<Versions> {
+        let mut all = Versions::new(&self.base);
+        self.commits.iter().try_for_each(|(seq, changes)| all.replay(*seq, Arc::clone(changes))).ok()?;
+        (all.newest().seq() == newest.seq()).then_some(all)
     }
 }
 

@@ -23,9 +23,9 @@ impl CatalogLog {
     }
 
     /// Under the commit lock. No mirror is older than the snapshot `oldest`.
-    pub(crate) fn note(&mut self, seq: CommitSeq, changes: Vec<CatalogChange>, oldest: CommitSeq) {
+    pub(crate) fn note(&mut self, seq: CommitSeq, changes: Arc<[CatalogChange]>, oldest: CommitSeq) {
         self.changes_count += changes.len();
-        self.commits.push_back((seq, changes.into()));
+        self.commits.push_back((seq, changes));
         while let Some((seq, changes)) =
             self.commits.pop_front_if(|(seq, _)| *seq <= oldest || self.changes_count > CHANGES_MAX)
         {

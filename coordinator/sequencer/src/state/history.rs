@@ -1,38 +1,51 @@
-//! The recent past: which snapshot was the newest at what time, and which catalog belongs to it. Holding the oldest of these
-//! snapshots keeps removed rows and dropped chunks on the nodes.
+//! The recent past: which snapshot was the newest at what time, and which catalog belongs to it. The nodes keep the removed
+//! rows and dropped chunks that these snapshots show. It is no reader, so nothing else waits for it.
 //!
 //! It is in the leader's memory, and is recorded in the log for the next leader (`recorded_history`).
 //!
 //! Invariants
 //! - What the durable log says can be read is still on the nodes: a snapshot is released only after a record has given it up.
+//!   A full disk takes no record, so that does not hold while a disk is short. A node refuses a read of what it no longer has.
 //! - Times are those that a majority of the voters agrees on. Without one, they follow the monotonic clock.
 
 use crate::log::{Machine, Record, thinned};
-use catalog::{CatalogState, ChunkKey};
+use catalog::{PastCatalog, Versions};
 use cluster::{Mirror, Sequence, Snapshot};
-use proto::{Clock, CommitSeq, Error, Result, SqlState};
+use proto::{Clock, CommitSeq, Error, NodeName, NodeUsage, Result, SqlState};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// With more commits than this, 64 MiB of them, or more versions of the catalog, the history is shorter than was asked for.
+/// So many moments are kept, at 16 bytes each, and fewer for less than an hour. Of more, those close together are thinned out.
 const MOMENTS_MAX: usize = 4 << 20;
-const CATALOGS_MAX: usize = 4096;
+/// The history is shortened if more commits than this have changed the catalog, with more changes than this between them.
+const CATALOG_COMMITS_MAX: usize = 4096;
+const CATALOG_CHANGES_MAX: usize = 50_000;
+/// A disk is short if less than this part of it is free, and less than so many bytes. At half of that, no past is kept.
+const SHORT_PART: u64 = 4;
+const SHORT_BYTES: u64 = 4 << 30;
 /// One record has about this many moments at most.
 const RECORDED_MAX: usize = 64;
 /// A time that differs by more from what the monotonic clock leads to expect has jumped.
 const JUMP_MIN_US: i64 = 2_000_000;
 
 pub(crate) struct History {
+    wanted_us: i64,
+    /// Less while a disk is short.
     length_us: i64,
+    short_disk: Option<NodeName>,
+    /// None is begun while a data node may be of the previous release, where it would make updates ever slower.
+    pub(crate) awaits_upgrade: bool,
+    /// The time up to which it was last given up for changes to the catalog.
+    crowded_us: i64,
+    /// What `shortage` said when it was last logged.
+    logged: Option<String>,
     /// From when on each snapshot was the newest; ascending in both, never empty.
     pub(crate) moments: VecDeque<(i64, CommitSeq)>,
-    /// That of the first moment; `None` when no past is kept.
-    pub(crate) oldest: Option<Arc<Snapshot>>,
     /// That of the first moment and all later ones, durable or not.
-    catalogs: VecDeque<Arc<CatalogState>>,
+    pub(crate) catalogs: Versions,
     /// The oldest and the newest snapshot that the durable log knows.
-    pub(crate) recorded_oldest: Option<Arc<Snapshot>>,
+    pub(crate) recorded_oldest: Option<CommitSeq>,
     pub(crate) recorded_newest: Option<CommitSeq>,
     /// The latest time that was noted, and the monotonic clock then.
     noted: (i64, Duration),
@@ -53,7 +66,7 @@ struct Jump {
 pub(crate) struct Moment {
     pub(crate) time_us: i64,
     pub(crate) snapshot: Arc<Snapshot>,
-    pub(crate) catalog: Arc<CatalogState>,
+    pub(crate) catalog: PastCatalog,
 }
 
 impl History {
@@ -67,9 +80,7 @@ impl History {
     ) -> History {
         let recorded = machine.history.as_ref();
         let recorded = recorded.and_then(|past| Some((past.moments.clone(), past.catalogs(&machine.catalog)?)));
-        let (mut moments, mut catalogs) = recorded.unwrap_or_default();
-        catalogs.pop_back();
-        catalogs.push_back(Arc::clone(&machine.catalog));
+        let (mut moments, catalogs) = recorded.unwrap_or_else(|| (VecDeque::new(), Versions::new(&machine.catalog)));
         // Moments that were recorded during a jump are no later than those that follow them.
         for at in (1..moments.len()).rev() {
             moments[at - 1].0 = moments[at - 1].0.min(moments[at].0);
@@ -78,33 +89,74 @@ impl History {
             (moments.back().copied(), agreed_us.unwrap_or_else(|| clock.now_us()), clock.elapsed());
         let jump = last.filter(|(last_us, _)| agreed_us.is_none() && now_us > *last_us);
         moments.push_back((last.map_or(now_us, |(last_us, _)| now_us.max(last_us)), sequence.snapshot()));
-        let recorded_oldest =
-            (machine.history.is_some() || !length.is_zero()).then(|| sequence.inherit(moments[0].1, None));
         History {
+            wanted_us: length.as_micros() as i64,
             length_us: length.as_micros() as i64,
+            short_disk: None,
+            awaits_upgrade: false,
+            crowded_us: i64::MIN,
+            logged: None,
+            recorded_oldest: machine.history.as_ref().map(|_| moments[0].1),
             moments,
-            oldest: recorded_oldest.clone().filter(|_| !length.is_zero()),
             catalogs,
-            recorded_oldest,
             recorded_newest: last.map(|(_, seq)| seq),
             noted: (now_us, elapsed),
             jump: jump.map(|(last_us, after)| Jump { ahead_us: now_us - last_us, after, at: elapsed }),
         }
     }
 
-    /// What the log lacks, if anything.
-    pub(crate) fn unrecorded(&self) -> Option<Record> {
-        let (recorded, oldest) = (self.recorded_oldest.as_ref()?.seq(), self.oldest.as_ref().map(|it| it.seq()));
-        let known_count = self.moments.partition_point(|(_, seq)| Some(*seq) <= self.recorded_newest);
-        let moments = thinned(&self.moments.range(known_count..).copied().collect::<Vec<_>>(), RECORDED_MAX);
-        (!moments.is_empty() || oldest != Some(recorded)).then_some(Record::History { moments, oldest })
+    /// The oldest snapshot that can be read. `None` when no past is kept.
+    pub(crate) fn oldest(&self) -> Option<CommitSeq> {
+        (self.length_us > 0).then_some(self.moments[0].1)
     }
 
-    /// Under the commit lock.
-    pub(crate) fn note_catalog(&mut self, catalog: &Arc<CatalogState>) {
-        if self.catalogs.back().is_none_or(|last| last.seq() < catalog.seq()) {
-            self.catalogs.push_back(Arc::clone(catalog));
+    /// The oldest snapshot that the nodes must keep for it. Ask for the readers afterwards, or one may come in between.
+    pub(crate) fn horizon(&self) -> CommitSeq {
+        let recorded = self.recorded_oldest.filter(|_| self.short_disk.is_none());
+        recorded.into_iter().chain(self.oldest()).fold(CommitSeq::MAX, CommitSeq::min)
+    }
+
+    /// What the log lacks, if anything.
+    pub(crate) fn unrecorded(&self) -> Option<Record> {
+        let oldest = self.oldest();
+        let known_count =
+            self.moments.partition_point(|(_, seq)| oldest.is_none() || Some(*seq) <= self.recorded_newest);
+        let moments = thinned(&self.moments.range(known_count..).copied().collect::<Vec<_>>(), RECORDED_MAX);
+        (!moments.is_empty() || oldest != self.recorded_oldest).then_some(Record::History { moments, oldest })
+    }
+
+    /// Shortens the history in step with the fullest disk, so that the latest mistakes can be undone the longest.
+    pub(crate) fn follow_disks(&mut self, disks: impl Iterator<Item = (NodeName, NodeUsage)>) {
+        let lengths = disks.filter(|(_, usage)| usage.disk_bytes > 0).map(|(node, usage)| {
+            let share =
+                2.0 * usage.disk_free_bytes as f64 / (usage.disk_bytes / SHORT_PART).min(SHORT_BYTES) as f64 - 1.0;
+            ((self.wanted_us as f64 * share.clamp(0.0, 1.0)) as i64, Some(node))
+        });
+        let shortest =
+            lengths.filter(|_| !proto::failpoint::has_bug("history-fills-disk")).fold((self.wanted_us, None), Ord::min);
+        (self.length_us, self.short_disk) = if self.awaits_upgrade { (0, None) } else { shortest };
+        let shortage = self.shortage();
+        match (&self.logged, &shortage) {
+            (None, Some(reason)) => tracing::warn!(reason, "the history is shortened"),
+            (Some(_), None) => tracing::info!("the history is no longer shortened"),
+            _ => {}
         }
+        self.logged = shortage;
+    }
+
+    /// Why less is kept than was asked for.
+    pub(crate) fn shortage(&self) -> Option<String> {
+        if self.awaits_upgrade && self.wanted_us > 0 {
+            return Some("a data node may still be of the previous release".to_owned());
+        }
+        let is_crowded = self.crowded_us > self.noted.0 - self.wanted_us;
+        let disk = self.short_disk.as_ref().map(|node| format!("the disk of data node {node} is nearly full"));
+        disk.or_else(|| is_crowded.then(|| "definitions change too often".to_owned()))
+    }
+
+    /// How far back it can be read.
+    pub(crate) fn seconds(&self) -> i64 {
+        (self.noted.0 - self.moments[0].0).clamp(0, self.length_us) / 1_000_000
     }
 
     /// Returns what time it is.
@@ -140,17 +192,21 @@ impl History {
             self.moments.push_back((now_us, snapshot));
         }
         let kept_us = self.jump.as_ref().map_or(0, |jump| jump.ahead_us) + self.length_us;
-        while let Some(&(next_us, next)) = self.moments.get(1)
-            && (next_us <= now_us - kept_us || self.moments.len() > MOMENTS_MAX || self.catalogs.len() > CATALOGS_MAX)
-        {
+        while let Some(&(next_us, next)) = self.moments.get(1) {
+            if next_us > now_us - kept_us {
+                let (commits_count, changes_count) = self.catalogs.counts_after(self.moments[0].1);
+                if commits_count <= CATALOG_COMMITS_MAX || changes_count <= CATALOG_CHANGES_MAX {
+                    break;
+                }
+                self.crowded_us = next_us;
+            }
             self.moments.pop_front();
-            self.catalogs.drain(..self.catalog_at(next));
-            self.oldest = self.oldest.as_ref().map(|oldest| oldest.later(next));
+            self.catalogs.forget_before(next);
         }
-    }
-
-    fn catalog_at(&self, snapshot: CommitSeq) -> usize {
-        self.catalogs.partition_point(|catalog| catalog.seq() <= snapshot).saturating_sub(1)
+        let count_max = if self.wanted_us < 3_600_000_000 { MOMENTS_MAX / 4 } else { MOMENTS_MAX };
+        if self.moments.len() >= count_max {
+            self.moments = thinned(self.moments.make_contiguous(), count_max / 2).into();
+        }
     }
 
     /// `None`: now.
@@ -163,48 +219,35 @@ impl History {
             None => mirror.sequence.read(),
             Some(time_us) => {
                 let at = self.moments.partition_point(|(since_us, _)| *since_us <= time_us).checked_sub(1);
-                let Some((oldest, at)) = self.oldest.as_ref().zip(at) else {
-                    let agreed_us = mirror.agreed_now_us().unwrap_or(now_us);
-                    let seconds = (agreed_us - self.moments[0].0).clamp(0, self.length_us) / 1_000_000;
+                let Some(at) = self.oldest().and(at) else {
+                    let reason = self.shortage().map(|reason| format!(", because {reason}")).unwrap_or_default();
                     return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
-                        .detail(format!("The history goes back {seconds} seconds."))
-                        .hint("The flag --history says how much is kept."));
+                        .detail(format!("The history goes back {} seconds{reason}.", self.seconds()))
+                        .hint("Give a later time, or restore a backup. The flag --history says how much is kept."));
                 };
                 if self.moments[at].1 < mirror.catalog().rewound() {
                     return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
                         .detail("The cluster or one of its chunks has been restored since."));
                 }
-                oldest.later(self.moments[at].1)
+                mirror.sequence.inherit(self.moments[at].1, None)
             }
         };
-        let catalog = Arc::clone(&self.catalogs[self.catalog_at(snapshot.seq())]);
-        check_nodes(&catalog, &mirror.catalog())?;
+        let catalog = self.catalogs.at(snapshot.seq());
         Ok(Moment { time_us: time_us.unwrap_or(now_us), snapshot, catalog })
     }
 
     /// After each commit, before its client hears of it; and now and then, so that the past goes.
     pub(crate) fn note_moment(&mut self, mirror: &Mirror) {
         // Without a past to read, a commit need not pay for comparing clocks.
-        let agreed_us = if self.length_us == 0 { None } else { mirror.agreed_now_us() };
+        let agreed_us = if self.wanted_us == 0 { None } else { mirror.agreed_now_us() };
         self.note(agreed_us, mirror.clock.elapsed(), mirror.sequence.snapshot());
     }
-}
-
-/// A node that has taken the name of a deleted one has never heard of that one's dropped chunks, and would show them as empty.
-fn check_nodes(then: &CatalogState, today: &CatalogState) -> Result<()> {
-    for node in then.nodes().filter(|node| today.node(&node.name).is_ok_and(|now| now.oid != node.oid)) {
-        let mut dropped = then.all_chunks().filter(|chunk| today.chunk(ChunkKey::of(chunk)).is_none());
-        if dropped.any(|chunk| chunk.replica_on(&node.name).is_some()) {
-            return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
-                .detail(format!("Data node \"{}\" had chunks of that time, and has been deleted since.", node.name)));
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use catalog::{CatalogChange, CatalogState, Role};
     use cluster::testing::{FixedClock, NEW_YEAR_US};
     use proto::ClusterId;
 
@@ -221,6 +264,44 @@ mod tests {
             history.note(now_us, Duration::from_secs(second.unsigned_abs()), seq);
         }
         history.moments.iter().map(|(time_us, _)| (time_us - NEW_YEAR_US) / SECOND_US).collect()
+    }
+
+    /// A history of 1,000 seconds in which commit N comes in second N / `rate`, and replaces the role `r` with one of oid N.
+    fn churned(commits_count: u32, rate: u32) -> History {
+        let mut first = CatalogState::new(ClusterId::NONE);
+        let create = |oid: u32| CatalogChange::CreateRole(Role::new(oid, "r"));
+        first.apply(&create(0)).unwrap();
+        let (length, machine) = (Duration::from_secs(1000), Machine::new(first));
+        let mut history = History::new(length, Some(NEW_YEAR_US), &FixedClock, &Sequence::new(0), &machine);
+        for number in 1..=commits_count {
+            let (seq, elapsed) = (CommitSeq(number.into()), Duration::from_secs(number.into()) / rate);
+            history.catalogs.replay(seq, [CatalogChange::DropRole("r".to_owned()), create(number)].into()).unwrap();
+            history.note(Some(NEW_YEAR_US + elapsed.as_micros() as i64), elapsed, seq);
+        }
+        history
+    }
+
+    #[test]
+    fn frequent_definitions_shorten_it_only_at_their_limit_and_each_version_comes_back() {
+        let history = churned(30_000, 100);
+        assert_eq!((history.oldest(), history.seconds()), (Some(CommitSeq(5000)), 250));
+        assert_eq!(history.shortage().unwrap(), "definitions change too often");
+        for number in [5000, 5119, 5120, 5121, 29_999, 30_000_u32] {
+            let then = history.catalogs.at(CommitSeq(number.into())).build(history.catalogs.newest()).unwrap();
+            assert_eq!(then.role("r").unwrap().oid, number);
+        }
+    }
+
+    #[test]
+    fn the_oldest_past_gives_way_first_and_does_not_wait_for_the_log() {
+        let mut history = churned(1000, 1);
+        history.recorded_oldest = history.oldest();
+        for (free_gib, horizon) in [(4_u64, CommitSeq(0)), (3, CommitSeq(500)), (2, CommitSeq::MAX)] {
+            let usage = NodeUsage { disk_bytes: 1 << 40, disk_free_bytes: free_gib << 30, ..NodeUsage::default() };
+            history.follow_disks([("dn1".into(), usage), ("unknown".into(), NodeUsage::default())].into_iter());
+            history.note(None, Duration::from_secs(1000), CommitSeq(1000));
+            assert_eq!((history.horizon(), history.shortage().is_some()), (horizon, free_gib < 4));
+        }
     }
 
     #[test]

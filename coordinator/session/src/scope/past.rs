@@ -1,7 +1,9 @@
 //! `FROM t FOR SYSTEM_TIME AS OF '…'`: a table of the past in a statement of the present. Its name, columns and rows are those of
 //! that time. Privileges and policies are today's, and a table that has been dropped since is only its owner's to read.
+//! Others see no more than they could at that time: rows may have been removed so that the table could be shared.
 
 use super::relations::StatementRelations;
+use catalog::row_security::Policies;
 use catalog::search_path::find;
 use catalog::temporary::is_temporary;
 use catalog::{CatalogState, Privilege, Relation as Found, Securable};
@@ -13,7 +15,7 @@ use functions::scalar_value::parse_scalar;
 use gateway::Cluster;
 use pgcatalog::SystemCatalog;
 use planner::{Relation, Restricted};
-use proto::{Error, Result, SqlState};
+use proto::{ColumnId, Error, Result, SqlState};
 use std::sync::{Arc, Weak};
 use tree::{Reader, RelationName};
 use types::{PgType, TimeContext};
@@ -93,17 +95,31 @@ fn visible_part(
         (&relations.catalog, relations.host.system.current_user(), Securable::Relation(table.id));
     let Some(current) = today.table_by_id(table.id) else {
         today.check_usage(&role, &table.database, &table.schema)?;
-        let owner = |catalog: &CatalogState| catalog.role(&table.owner).ok().map(|owner| owner.oid);
-        let is_owner = owner(then) == owner(today) && today.acts_as(&role, &table.owner);
-        return match today.is_superuser(&role) || (is_owner && !today.is_under_policies(&role, table)) {
+        let owner = same_role(&table.owner, then, today).filter(|_| !then.is_secured_since(table.id));
+        let owned =
+            owner.filter(|owner| today.acts_as(&role, owner)).map(|owner| TableDef { owner, ..TableDef::clone(table) });
+        return match today.is_superuser(&role) || owned.is_some_and(|table| !today.is_under_policies(&role, &table)) {
             true => Ok(None),
             false => Err(then.denied(object).detail("The table has been dropped, with its privileges and policies.")),
         };
     };
-    if !today.may_reach(&role, table.id) || !today.may_with_columns(&role, table.id, Privilege::Select, &[]) {
-        return Err(then.denied(object));
+    let (is_owner, former) = (today.acts_as(&role, &current.owner), same_role(&role, today, then));
+    let may_read = |columns: &[ColumnId]| {
+        let may = |catalog: &CatalogState, role: &str| {
+            catalog.may_reach(role, table.id) && catalog.may_with_columns(role, table.id, Privilege::Select, columns)
+        };
+        may(today, &role) && (is_owner || former.as_ref().is_some_and(|role| may(then, role)))
+    };
+    if !may_read(&[]) {
+        return Err(then.denied(object).detail("The privilege is needed both now and at that time."));
     }
     let hides_rows = today.is_under_policies(&role, current);
+    if let Some(former) = former.as_ref().filter(|_| !is_owner)
+        && let Some(policies) = Policies::of(then, table, former, true)?
+        && Some(policies) != Policies::of(today, current, &role, true)?
+    {
+        return Err(then.denied(object).detail("Other policies applied at that time."));
+    }
     let conditions =
         if hides_rows { relations.policy_conditions(current, &role, &[PolicyCommand::Select])? } else { Vec::new() };
     for read in conditions.iter().flatten().flat_map(|condition| condition.columns()) {
@@ -112,8 +128,8 @@ fn visible_part(
         }
     }
     let hidden = table.columns.iter().filter(|column| match current.column_by_id(column.id) {
-        Some(_) => !today.may_with_columns(&role, table.id, Privilege::Select, &[column.id]),
-        None => !today.acts_as(&role, &current.owner),
+        Some(_) => !may_read(&[column.id]),
+        None => !is_owner,
     });
     let hidden_columns = hidden.map(|column| column.name.clone()).collect::<Vec<_>>();
     Ok((hides_rows || !hidden_columns.is_empty()).then(|| Restricted {
@@ -125,6 +141,12 @@ fn visible_part(
         hidden_columns,
         shown_as: then.described(object),
     }))
+}
+
+/// What a role of one catalog is called in another. One that was created again under its name is not the same.
+fn same_role(name: &str, from: &CatalogState, to: &CatalogState) -> Option<String> {
+    let oid = from.role(name).ok()?.oid;
+    to.roles().find(|role| role.oid == oid).map(|role| role.name.clone())
 }
 
 /// A timestamp, or a negative interval from now; `None` for `now`.

@@ -75,6 +75,7 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
         None => age(oldest.age_seconds),
     });
     let jobs = status.failing_jobs.iter().map(|job| job.id.to_string()).collect::<Vec<_>>();
+    let reason = status.history_shortened.as_ref().map(|reason| format!(", because {reason}")).unwrap_or_default();
     let rows = [
         (
             "Chunks:",
@@ -85,6 +86,7 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
         ("Unsafe to stop:", unsafe_to_stop(status)),
         ("Oldest transaction:", oldest),
         ("Failing jobs:", (!jobs.is_empty()).then(|| jobs.join(", "))),
+        ("History:", status.history_seconds.map(|seconds| age(seconds) + &reason)),
         ("Last backup:", status.backup_age_seconds.map(|seconds| format!("{} ago", age(seconds)))),
     ];
     aligned(&rows.map(|(label, value)| [label.to_owned(), value.unwrap_or_else(|| "none".to_owned())]))

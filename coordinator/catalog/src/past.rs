@@ -1,0 +1,192 @@
+//! Earlier versions of the catalog. Few are kept whole, because each has its own copy of every map that was changed. The others are
+//! made again from the changes, so that memory grows with those and not with the size of the catalog.
+
+use crate::temporary::is_temporary;
+use crate::{CatalogChange, CatalogState, ChunkKey};
+use definitions::{ChunkDef, Replica};
+use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// A whole version is kept after so many changes.
+const REPLAYED_MAX: usize = 1024;
+
+pub struct Versions {
+    /// Ascending, and never empty.
+    whole: VecDeque<Arc<CatalogState>>,
+    /// All that follow the first of those.
+    commits: VecDeque<Commit>,
+    newest: Arc<CatalogState>,
+    /// Of all commits so far.
+    changes_count: usize,
+}
+
+struct Commit {
+    seq: CommitSeq,
+    changes: Arc<[CatalogChange]>,
+    changes_before: usize,
+    /// The chunks whose replicas it has changed, as it left them.
+    placed: Vec<Arc<ChunkDef>>,
+    /// The tables whose owner or row security it has changed.
+    secured: Vec<TableId>,
+}
+
+/// What it takes to make one version, which is then done without a lock.
+pub struct PastCatalog {
+    base: Arc<CatalogState>,
+    commits: Vec<(CommitSeq, Arc<[CatalogChange]>)>,
+    placed_since: BTreeMap<ChunkId, Arc<ChunkDef>>,
+    secured_since: BTreeSet<TableId>,
+}
+
+impl Versions {
+    pub fn new(first: &Arc<CatalogState>) -> Versions {
+        Versions {
+            whole: [Arc::clone(first)].into(),
+            commits: VecDeque::new(),
+            newest: Arc::clone(first),
+            changes_count: 0,
+        }
+    }
+
+    pub fn newest(&self) -> &Arc<CatalogState> {
+        &self.newest
+    }
+
+    /// Adds the version that the changes have made of the newest one.
+    pub fn push(&mut self, catalog: &Arc<CatalogState>, changes: Arc<[CatalogChange]>) {
+        self.newest = Arc::clone(catalog);
+        self.note(changes);
+    }
+
+    /// The same, if that version is not at hand.
+    ///
+    /// # Errors
+    /// As [`CatalogState::replay`].
+    pub fn replay(&mut self, seq: CommitSeq, changes: Arc<[CatalogChange]>) -> Result<()> {
+        Arc::make_mut(&mut self.newest).replay(seq, &changes)?;
+        self.note(changes);
+        Ok(())
+    }
+
+    fn note(&mut self, changes: Arc<[CatalogChange]>) {
+        let (mut placed, mut secured, changes_before) = (Vec::new(), Vec::new(), self.changes_count);
+        for change in changes.iter() {
+            match change {
+                CatalogChange::ChangeReplica { chunk, .. } => placed.extend(self.newest.chunk(*chunk).cloned()),
+                CatalogChange::SetOwner { relation: table, .. } | CatalogChange::SetRowSecurity { table, .. } => {
+                    secured.push(*table)
+                }
+                _ => {}
+            }
+        }
+        self.changes_count += changes.len();
+        self.commits.push_back(Commit { seq: self.newest.seq, changes, changes_before, placed, secured });
+        if self.changes_count / REPLAYED_MAX > changes_before / REPLAYED_MAX {
+            self.whole.push_back(Arc::clone(&self.newest));
+        }
+    }
+
+    /// No version for an older snapshot will be asked for.
+    pub fn forget_before(&mut self, snapshot: CommitSeq) {
+        if self.newest.seq <= snapshot && !self.commits.is_empty() {
+            *self = Versions::new(&self.newest);
+        }
+        while self.whole.get(1).is_some_and(|next| next.seq <= snapshot) {
+            self.whole.pop_front();
+            self.commits.drain(..self.first_after(self.whole[0].seq));
+        }
+    }
+
+    /// How many commits follow the snapshot, and how many changes they have.
+    pub fn counts_after(&self, snapshot: CommitSeq) -> (usize, usize) {
+        let first = self.first_after(snapshot);
+        (
+            self.commits.len() - first,
+            self.commits.get(first).map_or(0, |first| self.changes_count - first.changes_before),
+        )
+    }
+
+    /// The version with exactly the commits that the snapshot shows.
+    pub fn at(&self, snapshot: CommitSeq) -> PastCatalog {
+        let base =
+            self.whole.iter().chain([&self.newest]).rfind(|whole| whole.seq <= snapshot).unwrap_or(&self.whole[0]);
+        let missing = self.commits.range(self.first_after(base.seq)..).take_while(|commit| commit.seq <= snapshot);
+        let later = self.commits.range(self.first_after(snapshot)..);
+        let mut placed_since = BTreeMap::new();
+        placed_since.extend(later.clone().flat_map(|commit| &commit.placed).map(|chunk| (chunk.id, Arc::clone(chunk))));
+        PastCatalog {
+            base: Arc::clone(base),
+            commits: missing.map(|commit| (commit.seq, Arc::clone(&commit.changes))).collect(),
+            placed_since,
+            secured_since: later.flat_map(|commit| &commit.secured).copied().collect(),
+        }
+    }
+
+    fn first_after(&self, seq: CommitSeq) -> usize {
+        self.commits.partition_point(|commit| commit.seq <= seq)
+    }
+}
+
+impl PastCatalog {
+    /// Chunks that have been dropped since get the replicas that they had last, because no others are kept for the history.
+    /// Nothing is kept of temporary tables.
+    ///
+    /// # Errors
+    /// 72000 if a node would be asked for a dropped chunk of a deleted node with its name. It would show that as empty.
+    pub fn build(self, today: &CatalogState) -> Result<Arc<CatalogState>> {
+        let mut then = Arc::unwrap_or_clone(self.base);
+        self.commits.iter().try_for_each(|(seq, changes)| then.replay(*seq, changes))?;
+        then.secured_since = self.secured_since;
+        for (table, chunks) in Arc::clone(&then.chunks).iter() {
+            if today.chunks.get(table).is_some_and(|now| Arc::ptr_eq(now, chunks)) {
+                continue;
+            }
+            for chunk in chunks.iter().filter(|chunk| today.chunk(ChunkKey::of(chunk)).is_none()) {
+                if then.table_by_id(*table).is_none_or(|table| is_temporary(&table.schema)) {
+                    Arc::make_mut(&mut then.chunks).remove(table);
+                    // One that something depends on stays, without rows.
+                    let _ = then.apply(&CatalogChange::DropTable(*table));
+                    break;
+                }
+                let last = self.placed_since.get(&chunk.id).unwrap_or(chunk);
+                then.replace_chunk(chunk.with(remaining_replicas(last, today)?));
+            }
+        }
+        Ok(Arc::new(then))
+    }
+}
+
+/// If all their nodes have been deleted, the replicas stay listed, and only a read of this chunk fails.
+fn remaining_replicas(dropped: &ChunkDef, today: &CatalogState) -> Result<Vec<Replica>> {
+    let (kept, lost): (Vec<_>, Vec<_>) = dropped.in_sync().cloned().partition(|replica| today.is_garbage(replica));
+    match lost.iter().find(|replica| today.node(&replica.node).is_ok()) {
+        _ if !kept.is_empty() => Ok(kept),
+        None => Ok(lost),
+        Some(replica) => Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
+            .detail(format!("Data node \"{}\" no longer has the chunks of that time.", replica.node))),
+    }
+}
+
+impl CatalogState {
+    /// As `apply_commit`, without the copies that let it be taken back.
+    ///
+    /// # Errors
+    /// As `apply`. The state is of no use afterwards.
+    pub fn replay(&mut self, seq: CommitSeq, changes: &[CatalogChange]) -> Result<()> {
+        let is_new_with_rows = |change: &CatalogChange| matches!(change, CatalogChange::AddChunk(chunk) if self.table_by_id(chunk.table).is_none());
+        let rewrites = changes.iter().any(is_new_with_rows);
+        self.seq = self.seq.max(seq);
+        changes.iter().try_for_each(|change| self.apply(change))?;
+        if rewrites {
+            self.rewritten = self.seq;
+        }
+        self.end_useless_hints();
+        Ok(())
+    }
+
+    /// Of a catalog of the past: whether the table has got another owner or other row security since.
+    pub fn is_secured_since(&self, table: TableId) -> bool {
+        self.secured_since.contains(&table)
+    }
+}
