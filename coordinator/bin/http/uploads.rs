@@ -1,21 +1,17 @@
 //! Files that are dropped on the console. Each is read by a child process with limits, one at a time, so that no file can use up
 //! the memory of the server.
 
+use async_trait::async_trait;
 use bytes::Bytes;
-use frontend::http::{ReadUpload, Upload, UploadReader, UploadedRows};
+use frontend::http::{Imported, Importer, Upload, UploadSession};
 use futures::future::BoxFuture;
-use futures::stream::BoxStream;
-use futures::{StreamExt, TryStreamExt};
 use proto::{Error, Result, SqlState};
 use rlimit::Resource;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::time::Duration;
-use tempfile::TempDir;
-use tokio::io::AsyncReadExt;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tools::import::{Table, notes_query, upload};
+use tokio::sync::Mutex;
+use tools::import::{Connection, RowReader, SqlError, upload};
 
 /// Makes this program the child, and names the folder that it shares with the server.
 pub const FOLDER_VARIABLE: &str = "SERIATIM_UPLOAD_FOLDER";
@@ -23,17 +19,14 @@ const MEMORY_BYTES_MAX: u64 = 512 << 20;
 const CPU_SECONDS_MAX: u64 = 120;
 const WAIT_MAX: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-const BLOCK_BYTES: usize = 1 << 20;
 
+#[derive(Default)]
 pub struct Uploads {
-    turn: Arc<Semaphore>,
+    /// The next upload waits until this one's files are gone.
+    turn: Mutex<()>,
 }
 
-/// The next upload waits until this one's files are gone.
-struct Folder {
-    dir: TempDir,
-    _turn: OwnedSemaphorePermit,
-}
+struct Session<'a>(UploadSession<'a>);
 
 /// It does not outlive its request.
 struct Child(std::process::Child);
@@ -45,58 +38,52 @@ impl Drop for Child {
     }
 }
 
-impl Default for Uploads {
-    fn default() -> Uploads {
-        Uploads { turn: Arc::new(Semaphore::new(1)) }
-    }
-}
-
-impl UploadReader for Uploads {
-    fn columns_query(&self, table: &str) -> Result<String> {
-        Table::named(table).map(|table| table.columns_query()).map_err(|error| invalid(error.to_string()))
-    }
-
-    fn notes_query(&self, table: &str) -> Result<String> {
-        Table::named(table).map(|table| notes_query(Some(&table))).map_err(|error| invalid(error.to_string()))
-    }
-
-    fn read(&self, upload: Upload) -> BoxFuture<'_, Result<ReadUpload>> {
+impl Importer for Uploads {
+    fn import<'a>(&'a self, upload: Upload, session: UploadSession<'a>) -> BoxFuture<'a, Result<Imported>> {
         Box::pin(async move {
-            let turn = tokio::time::timeout(WAIT_MAX, Arc::clone(&self.turn).acquire_owned()).await;
-            let Ok(Ok(turn)) = turn else {
+            let (Upload { name, contents, table, flags, is_preview }, mut session) = (upload, Session(session));
+            let Ok(_turn) = tokio::time::timeout(WAIT_MAX, self.turn.lock()).await else {
                 return Err(Error::new(SqlState::TOO_MANY_CONNECTIONS, "another file is being imported"));
             };
+            let existing = upload::existing_columns(&mut session, &table).await.map_err(refused)?;
+            let request = upload::Request { name, table, flags, existing, is_preview };
             let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-            let folder = Arc::new(Folder {
-                dir: tempfile::Builder::new().permissions(private).tempdir().map_err(failed)?,
-                _turn: turn,
-            });
-            if !run_child(folder.dir.path(), upload).await.map_err(failed)? {
+            let dir = tempfile::Builder::new().permissions(private).tempdir().map_err(failed)?;
+            if !run_child(dir.path(), &request, contents).await.map_err(failed)? {
                 let error = Error::new(
                     SqlState::PROGRAM_LIMIT_EXCEEDED,
                     "the file is damaged, or takes too much memory or time for the console",
                 );
                 return Err(error.hint("Load it with seriatim import."));
             }
-            let upload::Prepared { report, columns, rows, setup, loads } =
-                upload::outcome(folder.dir.path()).map_err(failed)?.map_err(invalid)?;
-            let loads = loads.into_iter().enumerate().map(|(place, (claim, copy))| UploadedRows {
-                claim,
-                copy,
-                text: blocks(Arc::clone(&folder), place),
-            });
-            Ok(ReadUpload { report, columns, first_rows: rows, setup, loads: loads.collect() })
+            let mut prepared = upload::outcome(dir.path()).map_err(failed)?.map_err(invalid)?;
+            let (loaded, replaced) = prepared.load(&mut session, dir.path(), &request).await.map_err(refused)?;
+            let upload::Prepared { report, columns, rows: first_rows, .. } = prepared;
+            Ok(Imported { report, columns, first_rows, loaded, replaced })
         })
     }
 }
 
+#[async_trait]
+impl Connection for Session<'_> {
+    async fn run(&mut self, sql: &str) -> anyhow::Result<u64> {
+        Ok(self.0.run(sql, Vec::new(), &mut |_| Ok(())).await.map_err(SqlError)?)
+    }
+
+    async fn read(&mut self, sql: &str, parameters: Vec<String>, reader: RowReader<'_>) -> anyhow::Result<()> {
+        self.0.run(sql, parameters, &mut |row| reader(row).map_err(refused)).await.map_err(SqlError)?;
+        Ok(())
+    }
+
+    async fn copy(&mut self, sql: &str, text: Bytes) -> anyhow::Result<u64> {
+        Ok(self.0.copy(sql, text).await.map_err(SqlError)?)
+    }
+}
+
 /// Returns whether it has ended well.
-async fn run_child(
-    dir: &Path,
-    Upload { name, contents, table, existing, notes, flags, is_preview }: Upload,
-) -> anyhow::Result<bool> {
+async fn run_child(dir: &Path, request: &upload::Request, contents: Vec<u8>) -> anyhow::Result<bool> {
     tokio::fs::write(dir.join(upload::FILE), contents).await?;
-    upload::Request { name, table, flags, existing, notes, is_preview }.write(dir)?;
+    request.write(dir)?;
     // During an upgrade, the program's own path may lead to another release.
     let program = if cfg!(target_os = "linux") { PathBuf::from("/proc/self/exe") } else { std::env::current_exe()? };
     let mut command = Command::new(program);
@@ -130,17 +117,11 @@ pub fn read_as_child(dir: &Path) -> anyhow::Result<()> {
     upload::run(dir)
 }
 
-fn blocks(folder: Arc<Folder>, place: usize) -> BoxStream<'static, Result<Bytes>> {
-    let next = move |(folder, file): (Arc<Folder>, Option<tokio::fs::File>)| async move {
-        let mut file = match file {
-            Some(file) => file,
-            None => tokio::fs::File::open(folder.dir.path().join(place.to_string())).await?,
-        };
-        let mut block = Vec::with_capacity(BLOCK_BYTES);
-        let count = file.read_buf(&mut block).await?;
-        Ok::<_, std::io::Error>((count > 0).then(|| (Bytes::from(block), (folder, Some(file)))))
-    };
-    futures::stream::try_unfold((folder, None), next).map_err(failed).boxed()
+/// Keeps the SQLSTATE, and puts the file and its lines before the message.
+fn refused(error: anyhow::Error) -> Error {
+    let Some(SqlError(cause)) = error.downcast_ref() else { return invalid(format!("{error:#}")) };
+    let places = error.chain().take_while(|link| !link.is::<SqlError>()).map(|place| format!("{place}: "));
+    Error { message: places.collect::<String>() + &cause.message, position: None, ..cause.clone() }
 }
 
 fn invalid(message: String) -> Error {

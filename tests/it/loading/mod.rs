@@ -4,3 +4,5 @@ pub mod copy;
 pub mod copy_files;
 pub mod import;
 pub mod import_database;
+pub mod import_pipes;
+pub mod import_twice;

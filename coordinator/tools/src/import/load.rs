@@ -1,24 +1,25 @@
-//! Rows on their way to the server: read once more, converted and copied by several connections at once, each part in a
-//! transaction that also notes the part. Who begins again after an interruption leaves out what is noted.
+//! The command's way of loading: several connections at once, each part in a transaction that also notes the part. After an
+//! interruption, the same command leaves out what is noted.
 
-use super::notes::{Notes, WHOLE};
-use super::table::Table;
+use super::connection::{Connection, texts};
+use super::input::{Input, PART_ROWS};
+use super::job::{Destination, Job, LOADED_BEFORE};
+use super::notes::WHOLE;
+use super::say;
+use super::write::{BEGIN, Written};
 use crate::client::Login;
-use anyhow::{Context, anyhow, bail};
-use futures::SinkExt;
+use anyhow::Context;
+use futures::TryStreamExt;
+use futures::future::try_join_all;
 use proto::{Clock, SystemClock};
-use sniffer::{Plan, Record};
-use std::collections::BTreeSet;
+use sniffer::Plan;
 use std::io::{IsTerminal, Write};
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::Mutex;
 use tokio_postgres::Client;
 
-/// Of one transaction. The same each time, so that parts have the same numbers.
-const PART_ROWS: usize = 20_000;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// # Errors
@@ -29,175 +30,95 @@ pub async fn connect(login: &Login) -> anyhow::Result<Client> {
     login.connect(&config).await
 }
 
-/// What the server said.
-pub fn server_error(error: &tokio_postgres::Error) -> anyhow::Error {
-    match error.as_db_error() {
-        Some(db) => {
-            let detail = db.detail().map(|detail| format!(" ({detail})")).unwrap_or_default();
-            anyhow!("{}{detail} [{}]", db.message(), db.code().code())
-        }
-        None => anyhow!("{error}"),
-    }
-}
-
-struct Part {
-    number: i64,
-    rows: Vec<Record>,
-}
-
-/// Loads a file. Returns how many rows were new.
+/// Loads the files one after the other, so that each is compared with those before it.
 ///
 /// # Errors
 /// Of the first row that the server does not take, with its line. What was loaded before stays, and is not loaded twice.
-pub async fn load(
-    plan: Plan,
-    table: &Table,
-    notes: &Notes,
+/// `client` may be left in a transaction.
+pub async fn load_all(
+    mut client: &Client,
+    plans: Vec<Plan>,
+    destination: &Destination<'_>,
     login: &Login,
     connections: usize,
-    again: bool,
-) -> anyhow::Result<u64> {
-    let client = connect(login).await?;
-    let (contents, target) = (plan.source.contents.digest.clone(), table.sql());
-    if again {
-        let forget = format!("DELETE FROM {} WHERE contents = $1 AND target = $2", notes.name);
-        client.execute(&forget, &[&contents, &target]).await.map_err(|error| server_error(&error))?;
+) -> anyhow::Result<()> {
+    if let Some(key) = destination.lock_key()
+        && texts::<1>(&mut client, &format!("SELECT pg_catalog.pg_try_advisory_lock({key})::text")).await? != [["true"]]
+    {
+        say("waiting for another import into this table\n");
+        client.run(&format!("SELECT pg_catalog.pg_advisory_lock({key})")).await?;
     }
-    let noted = format!("SELECT part FROM {} WHERE contents = $1 AND target = $2", notes.name);
-    let noted = client.query(&noted, &[&contents, &target]).await.map_err(|error| server_error(&error))?;
-    let noted = noted.iter().map(|row| row.get(0)).collect::<BTreeSet<i64>>();
-    if noted.contains(&WHOLE) {
-        return Ok(0);
-    }
-    let (plan, done) = (Arc::new(plan), Arc::new(AtomicU64::new(0)));
-    let (sender, receiver) = mpsc::channel::<Part>(connections);
-    let receiver = Arc::new(tokio::sync::Mutex::new(receiver));
-    let reader = {
-        let plan = Arc::clone(&plan);
-        tokio::task::spawn_blocking(move || read(&plan, &noted, &sender))
-    };
-    let mut loaders = tokio::task::JoinSet::<anyhow::Result<()>>::new();
-    for _ in 0..connections {
-        let (plan, done, receiver) = (Arc::clone(&plan), Arc::clone(&done), Arc::clone(&receiver));
-        let client = connect(login).await?;
-        let (statement, note, target) = (table.copy_statement(&plan), notes.insert(), target.clone());
-        loaders.spawn(async move {
-            loop {
-                let Some(part) = receiver.lock().await.recv().await else { return Ok(()) };
-                copy(&client, &plan, &statement, &note, &target, &part).await?;
-                done.fetch_add(part.rows.len() as u64, Ordering::Relaxed);
-            }
-        });
-    }
-    drop(receiver);
-    let clock = SystemClock::new();
-    let mut ended = pin!(async {
-        while let Some(loader) = loaders.join_next().await {
-            loader.context("a loader stopped")??;
-        }
-        anyhow::Ok(())
-    });
-    let is_watched = std::io::stderr().is_terminal();
-    loop {
-        match tokio::time::timeout(PROGRESS_INTERVAL, &mut ended).await {
-            Ok(ended) => {
-                ended?;
+    let parts_max = plans.iter().map(|plan| (plan.rows as usize).div_ceil(PART_ROWS)).max().unwrap_or(0);
+    let mut others = Vec::new();
+    for _ in 1..connections.min(parts_max) {
+        match connect(login).await {
+            Ok(other) => others.push(other),
+            Err(error) => {
+                say(&format!("going on with fewer connections: {error:#}\n"));
                 break;
             }
-            Err(_) if is_watched => progress(&plan, done.load(Ordering::Relaxed), clock.elapsed()),
-            Err(_) => {}
         }
     }
+    // The connection that holds the lock loads too, so the import fails if the lock is lost.
+    let clients = std::iter::once(client).chain(&others).collect::<Vec<_>>();
+    for plan in plans {
+        let label = plan.source.label.clone();
+        match destination.plan(&mut client, Input::of(plan, clients.len())).await.context(label.clone())? {
+            Some(job) => say(&format!("{label}: {}\n", load(&clients, job, destination).await.context(label.clone())?)),
+            None => say(&format!("{label}: {LOADED_BEFORE}\n")),
+        }
+    }
+    Ok(())
+}
+
+async fn load(clients: &[&Client], job: Job, destination: &Destination<'_>) -> anyhow::Result<Written> {
+    let Job { writer, parts, remarks, follows_notes, can_resume } = job;
+    say(&remarks);
+    let (writer, parts, done) = (&writer, &Mutex::new(parts), &AtomicU64::new(0));
+    let clients = if can_resume { clients } else { &clients[..1] };
+    let loaders = clients.iter().copied().map(|mut client| async move {
+        let (mut written, mut is_open) = (Written::default(), false);
+        while let Some(part) = async { parts.lock().await.try_next().await }.await? {
+            let (number, rows_count) = (part.number, part.rows_count);
+            if !is_open {
+                client.run(BEGIN).await?;
+            }
+            written += writer.write(&mut client, part).await?;
+            if follows_notes {
+                destination.note(&mut client, writer, number, rows_count).await?;
+            }
+            is_open = !can_resume;
+            if can_resume {
+                client.run("COMMIT").await?;
+            }
+            done.fetch_add(rows_count, Ordering::Relaxed);
+        }
+        if is_open {
+            client.run("COMMIT").await?;
+        }
+        anyhow::Ok(written)
+    });
+    let (mut ended, rows_count) = (pin!(try_join_all(loaders)), writer.outline.rows_count);
+    let (clock, is_watched) = (SystemClock::new(), std::io::stderr().is_terminal());
+    let each = loop {
+        match tokio::time::timeout(PROGRESS_INTERVAL, &mut ended).await {
+            Ok(ended) => break ended,
+            Err(_) if is_watched => progress(rows_count, done.load(Ordering::Relaxed), clock.elapsed()),
+            Err(_) => {}
+        }
+    };
     if is_watched {
         print_progress("\r\u{1b}[K");
     }
-    reader.await.context("the reader stopped")??;
-    let whole = notes.insert();
-    let rows = i64::try_from(plan.rows).unwrap_or(i64::MAX);
-    client.execute(&whole, &[&contents, &target, &WHOLE, &rows]).await.map_err(|error| server_error(&error))?;
-    Ok(done.load(Ordering::Relaxed))
+    let (mut written, mut first) = (Written::default(), clients[0]);
+    each?.into_iter().for_each(|own| written += own);
+    destination.note(&mut first, writer, WHOLE, rows_count).await?;
+    Ok(written)
 }
 
-/// Blocks as long as all loaders are busy.
-fn read(plan: &Plan, noted: &BTreeSet<i64>, sender: &mpsc::Sender<Part>) -> anyhow::Result<()> {
-    let mut rows = plan.rows()?;
-    for number in 0.. {
-        let part = Part { number, rows: rows.by_ref().take(PART_ROWS).collect::<anyhow::Result<_>>()? };
-        let is_last = part.rows.len() < PART_ROWS;
-        // Without loaders there is nothing more to do: they say why they left.
-        if !part.rows.is_empty() && !noted.contains(&number) && sender.blocking_send(part).is_err() {
-            return Ok(());
-        }
-        if is_last {
-            break;
-        }
-    }
-    Ok(())
-}
-
-async fn copy(
-    client: &Client,
-    plan: &Plan,
-    statement: &str,
-    note: &str,
-    target: &str,
-    part: &Part,
-) -> anyhow::Result<()> {
-    let (file, contents, mut text) = (&plan.source.label, &plan.source.contents.digest, String::new());
-    part.rows.iter().try_for_each(|row| write_row(plan, row, &mut text))?;
-    let copied = async {
-        client.batch_execute("BEGIN").await?;
-        let sink = client.copy_in(statement).await?;
-        let mut sink = pin!(sink);
-        sink.send(bytes::Bytes::from(text)).await?;
-        sink.finish().await?;
-        client.execute(note, &[&contents, &target, &part.number, &(part.rows.len() as i64)]).await?;
-        client.batch_execute("COMMIT").await
-    };
-    copied.await.map_err(|error| {
-        // `COPY t, line 3, column v`, counted from the part's first row.
-        let place = error.as_db_error().and_then(|db| db.where_()).and_then(|place| {
-            let (_, rest) = place.split_once(", line ")?;
-            let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
-            part.rows.get(digits.parse::<usize>().ok()?.checked_sub(1)?).map(|row| row.line)
-        });
-        let first = part.rows.first().map_or(0, |row| row.line);
-        let last = part.rows.last().map_or(0, |row| row.line);
-        let line = plan.line();
-        let lines = place.map_or_else(|| format!("{line}s {first} to {last}"), |at| format!("{line} {at}"));
-        server_error(&error).context(format!("{file}, {lines}"))
-    })
-}
-
-/// Adds a line of COPY.
-pub fn write_row(plan: &Plan, row: &Record, text: &mut String) -> anyhow::Result<()> {
-    let origin = || format!("{}, {} {}", plan.source.label, plan.line(), row.line);
-    for (place, column) in plan.columns.iter().enumerate() {
-        if place > 0 {
-            text.push('\t');
-        }
-        let Some(value) = column.value_in(row).with_context(origin)? else {
-            text.push_str("\\N");
-            continue;
-        };
-        for c in value.chars() {
-            match c {
-                '\\' => text.push_str("\\\\"),
-                '\t' => text.push_str("\\t"),
-                '\n' => text.push_str("\\n"),
-                '\r' => text.push_str("\\r"),
-                '\0' => bail!("{}: column \"{}\": SQL has no texts with a zero byte", origin(), column.name),
-                c => text.push(c),
-            }
-        }
-    }
-    text.push('\n');
-    Ok(())
-}
-
-fn progress(plan: &Plan, done: u64, elapsed: Duration) {
+fn progress(rows_count: u64, done: u64, elapsed: Duration) {
     const WIDTH: u64 = 30;
-    let of = plan.rows.max(1);
+    let of = rows_count.max(1);
     let bar = (0..WIDTH).map(|at| if at * of < done * WIDTH { '#' } else { '.' }).collect::<String>();
     let rate = done as f64 / elapsed.as_secs_f64().max(0.001);
     print_progress(&format!("\r[{bar}] {:3}%  {done} rows, {rate:.0}/s ", done * 100 / of));

@@ -1,32 +1,48 @@
 //! `seriatim import`: loads the files that the crate `sniffer` has understood into a table of the server's.
 //!
-//! `table` defines the target, `load` fills it and `notes` records that; `upload` prepares all three for the console. `database`
-//! copies another server's.
+//! 1. `table` names the table, and defines it if it is new. Each file becomes an `input`.
+//! 2. A `job` asks the `notes` what was loaded of it before, and looks at the `target` as the role sees it.
+//! 3. `duplicates` compares the input with the stored rows of its `extent`, as the `options` say.
+//! 4. `write` adds and replaces rows, a part at a time.
+//!
+//! All of that needs only a `connection`. `load` runs it for the command, and `upload` for the console. `database` copies another
+//! server's database instead.
 
+mod connection;
 mod database;
+mod duplicates;
+mod extent;
+mod input;
+mod job;
 mod load;
 mod notes;
+mod options;
 mod table;
+mod target;
 pub mod upload;
+mod write;
 
-pub use notes::notes_query;
-pub use table::Table;
+pub use connection::{Connection, RowReader, SqlError};
 
 use crate::client::Login;
 use anyhow::{Context, bail};
-use load::server_error;
+use connection::server_error;
+use job::Destination;
 use notes::Notes;
+use options::LoadOptions;
 use sniffer::{InputFile, Plan, ReadOptions, has_table_ending};
 use std::io::Write;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
+use table::Table;
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio_postgres::Client;
 
 #[derive(clap::Args)]
 pub struct Import {
-    /// CSV and the like, JSON, Parquet, workbooks and archives, or folders of them. Or a database of a TimescaleDB or a PostgreSQL:
-    /// `postgres://user@host:port/database`, whose password may be the environment variable SERIATIM_SOURCE_PASSWORD
+    /// CSV and the like, JSON, Parquet, line protocol, workbooks and archives, or folders of them; `-` is standard input. Or a
+    /// database of a TimescaleDB or a PostgreSQL: `postgres://user@host:port/database`, whose password may be
+    /// the environment variable SERIATIM_SOURCE_PASSWORD
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
 
@@ -49,9 +65,8 @@ pub struct Import {
     #[command(flatten)]
     read: ReadOptions,
 
-    /// Loads a file although it was loaded before
-    #[arg(long)]
-    again: bool,
+    #[command(flatten)]
+    load: LoadOptions,
 
     /// Encrypts the connection to a source database, and takes only one with a certificate of the CA in this file
     #[arg(long, value_name = "FILE")]
@@ -79,26 +94,27 @@ pub async fn run(mut args: Import) -> anyhow::Result<()> {
     }
     let name = args.table.clone().context("--table NAME says where the rows go; --dry-run writes nothing")?;
     let (table, client) = (Table::named(&name)?, load::connect(&args.login).await?);
-    let listed = client.query(&table.columns_query(), &[]).await.map_err(|error| server_error(&error))?;
-    args.read.existing = table::existing_columns(&listed.iter().map(|row| row.get(0)).collect::<Vec<String>>());
+    let connection = &mut &client;
+    args.read.existing = table.columns(connection).await?;
     let is_new = args.read.existing.is_empty();
     if is_new && !args.create {
         bail!("there is no table \"{name}\"; --create makes it");
     }
     let mut plans = plans(&args).await?;
-    let notes = Notes::open(&client, Some(&table)).await?;
-    say(&notes.remark());
+    let notes = Notes::open(connection, Some(&table)).await?;
+    say(&notes.as_ref().map(Notes::remark).unwrap_or_default());
+    let destination =
+        Destination { table: &table, notes: notes.as_ref(), options: &args.load, temporary_bytes_max: usize::MAX };
     if is_new {
-        let definition = block_in_place(|| table.definition(&mut plans, &args.read, &notes))?;
-        client.batch_execute(&definition).await.map_err(|error| server_error(&error))?;
+        let definition = block_in_place(|| table.definition(&mut plans, &args.read, &args.load))?;
+        connection.run(write::BEGIN).await?;
+        destination.create(connection, &definition).await?;
+        connection.run("COMMIT").await?;
     } else {
         plans.iter().try_for_each(|plan| table::check_columns(plan, &args.read.existing))?;
-        for plan in plans.iter().filter(|_| !args.again) {
-            let checked = client.batch_execute(&notes.guard(&plan.source.contents.digest, &table)).await;
-            checked.map_err(|error| server_error(&error)).with_context(|| plan.source.label.clone())?;
-        }
     }
-    let loaded = load_all(plans, &table, &notes, &args).await;
+    let connections = args.connections.or_else(|| std::thread::available_parallelism().ok()).map_or(2, usize::from);
+    let loaded = load::load_all(&client, plans, &destination, &args.login, connections).await;
     if loaded.is_err()
         && is_new
         && let Err(error) = drop_if_empty(&client, &table).await
@@ -125,22 +141,10 @@ async fn plans(args: &Import) -> anyhow::Result<Vec<Plan>> {
     Ok(plans)
 }
 
-async fn load_all(plans: Vec<Plan>, table: &Table, notes: &Notes, args: &Import) -> anyhow::Result<()> {
-    let connections = args.connections.or_else(|| std::thread::available_parallelism().ok()).map_or(2, usize::from);
-    for plan in plans {
-        let (name, rows) = (plan.source.label.clone(), plan.rows);
-        match load::load(plan, table, notes, &args.login, connections, args.again).await? {
-            0 if rows > 0 => say(&format!("{name}: was loaded before; --again loads it once more\n")),
-            loaded => say(&format!("{name}: {loaded} rows loaded\n")),
-        }
-    }
-    Ok(())
-}
-
 /// A table with rows stays, so that the same command can continue.
 async fn drop_if_empty(client: &Client, table: &Table) -> Result<(), tokio_postgres::Error> {
     let table = table.sql();
-    client.batch_execute(&format!("BEGIN; SET LOCAL lock_timeout = '10s'; LOCK TABLE {table}")).await?;
+    client.batch_execute(&format!("ROLLBACK; BEGIN; SET LOCAL lock_timeout = '10s'; LOCK TABLE {table}")).await?;
     if client.query(&format!("SELECT 1 FROM {table} LIMIT 1"), &[]).await?.is_empty() {
         client.batch_execute(&format!("DROP TABLE {table}")).await?;
     }
@@ -160,11 +164,16 @@ fn files(given: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
         // macOS and Excel leave such files beside the real ones.
         let is_hidden =
             |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(['.', '~']));
-        tables.retain(|path| has_table_ending(path) && !is_hidden(path));
+        tables.retain(|path| !is_hidden(path));
+        tables.sort();
+        let others = tables.extract_if(.., |path| !has_table_ending(path));
+        let others = others.map(|path| path.display().to_string()).collect::<Vec<_>>();
+        if !others.is_empty() {
+            say(&format!("left out, unless you name them: {}\n", sniffer::listed(&others)));
+        }
         if tables.is_empty() {
             bail!("there are no tables in {}", path.display());
         }
-        tables.sort();
         files.extend(tables);
     }
     Ok(files)

@@ -1,6 +1,7 @@
 //! The table that the rows go to: its name, and its definition if it is new.
 
-use super::notes::Notes;
+use super::connection::{Connection, texts};
+use super::options::LoadOptions;
 use anyhow::bail;
 use sniffer::{DAY_US, Plan, ReadOptions, wider};
 use syntax::literal;
@@ -10,8 +11,8 @@ const SMALL_CHUNKS_MAX: u64 = 50;
 const CHUNK_ROWS: u64 = 100_000;
 
 pub struct Table {
-    schema: String,
-    name: String,
+    pub schema: String,
+    pub name: String,
 }
 
 pub fn quoted(name: &str) -> String {
@@ -29,43 +30,45 @@ impl Table {
         Ok(Table { schema: schema.to_owned(), name: name.to_owned() })
     }
 
-    pub(super) fn sql(&self) -> String {
+    pub fn sql(&self) -> String {
         format!("{}.{}", quoted(&self.schema), quoted(&self.name))
     }
 
-    /// Gives one text for each column: its type, a colon and its name.
-    pub fn columns_query(&self) -> String {
-        format!(
-            "SELECT data_type::text || ':' || column_name::text FROM information_schema.columns \
+    /// The names and types of its columns. There are none if it does not exist, or the role has no privilege on it.
+    pub async fn columns(&self, connection: &mut dyn Connection) -> anyhow::Result<Vec<(String, String)>> {
+        let query = format!(
+            "SELECT column_name::text, data_type::text FROM information_schema.columns \
              WHERE table_schema = {} AND table_name = {} AND is_generated = 'NEVER' ORDER BY ordinal_position",
             literal(&self.schema),
             literal(&self.name)
-        )
+        );
+        Ok(texts::<2>(connection, &query).await?.into_iter().map(Into::into).collect())
     }
 
-    /// The statements that make it for these files. A file whose column gets a wider type is read again as that. The notes
-    /// must exist by then. Blocks.
-    pub(super) fn definition(
-        &self,
-        plans: &mut [Plan],
-        options: &ReadOptions,
-        notes: &Notes,
-    ) -> anyhow::Result<String> {
+    /// The statements that make it for these files. A file whose column gets a wider type is read again as that. Blocks.
+    pub fn definition(&self, plans: &mut [Plan], options: &ReadOptions, load: &LoadOptions) -> anyhow::Result<String> {
         let (columns, table) = (widest(plans), self.sql());
-        let items = columns.iter().map(|(name, ty)| format!("{} {ty}", quoted(name))).collect::<Vec<_>>().join(", ");
-        // An earlier table of this name has left its notes.
-        let mut sql =
-            format!("CREATE TABLE {table} ({items}); DELETE FROM {} WHERE target = {}", notes.name, literal(&table));
         let has_it = |plan: &Plan, time: &str| {
             plan.columns
                 .iter()
                 .any(|own| own.name == time && own.timeline.as_ref().is_some_and(|times| times.empty_line.is_none()))
         };
         let mut times = plans.iter().filter_map(|plan| plan.time_column.as_deref());
-        if let Some(time) = times.find(|time| plans.iter().all(|plan| plan.rows == 0 || has_it(plan, time))) {
+        let time = times.find(|time| plans.iter().all(|plan| plan.rows == 0 || has_it(plan, time)));
+        let mut items = columns.iter().map(|(name, ty)| format!("{} {ty}", quoted(name))).collect::<Vec<_>>();
+        let names = columns.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>();
+        // A hypertable can have no unique key without its time. Such a key holds only for this import.
+        if let Some(key) =
+            load.key_in(&names)?.filter(|key| time.is_none_or(|time| key.iter().any(|at| names[*at] == time)))
+        {
+            items.push(format!("UNIQUE ({})", key.iter().map(|at| quoted(&names[*at])).collect::<Vec<_>>().join(", ")));
+        }
+        let mut sql = format!("CREATE TABLE {table} ({})", items.join(", "));
+        if let Some(time) = time {
             let (table, days) = (literal(&table), chunk_days(plans, time));
             sql += &format!(
-                "; SELECT pg_catalog.create_hypertable({table}, {}, chunk_time_interval => interval '{days} days')",
+                "; SELECT pg_catalog.create_hypertable({table}, {}, chunk_time_interval => interval '{days} days', \
+                 create_default_indexes => false)::text",
                 literal(time)
             );
         }
@@ -77,20 +80,6 @@ impl Table {
         }
         Ok(sql)
     }
-
-    pub(super) fn copy_statement(&self, plan: &Plan) -> String {
-        let names = plan.columns.iter().map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ");
-        format!("COPY {} ({names}) FROM STDIN", self.sql())
-    }
-}
-
-/// Names and types, from the result of `Table::columns_query`.
-pub fn existing_columns(listed: &[String]) -> Vec<(String, String)> {
-    listed
-        .iter()
-        .filter_map(|column| column.split_once(':'))
-        .map(|(ty, name)| (name.to_owned(), ty.to_owned()))
-        .collect()
 }
 
 /// # Errors
@@ -98,7 +87,8 @@ pub fn existing_columns(listed: &[String]) -> Vec<(String, String)> {
 pub fn check_columns(plan: &Plan, existing: &[(String, String)]) -> anyhow::Result<()> {
     match plan.columns.iter().find(|own| existing.iter().all(|(name, _)| *name != own.name)) {
         Some(own) => bail!(
-            "{}: the table has no column \"{1}\"; --skip {1} leaves it out, and --rename gives it another name",
+            "{}: the table has no column \"{1}\"; --skip {1} leaves it out, and --rename gives it another name. \
+             A role sees only the columns on which it has a privilege",
             plan.source.label,
             own.name
         ),

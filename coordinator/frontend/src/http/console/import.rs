@@ -1,112 +1,111 @@
-//! Loads a file that was dropped on the console, in one transaction of the request's session.
+//! Hands a file that was dropped on the console to the importer, together with the request's session.
 
 use crate::http::answer::in_json;
-use crate::http::client::Client;
+use crate::http::client::{Client, RowSink};
 use crate::http::request::Request;
+use arrow::array::{Array, AsArray, RecordBatch};
 use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
-use futures::TryStreamExt;
+use datafusion::scalar::ScalarValue;
+use exec::client::incoming;
 use futures::future::BoxFuture;
-use futures::stream::BoxStream;
 use proto::{Error, Result};
 use serde_json::json;
-use service::Outcome;
+use service::{Outcome, OutputColumn};
+use types::{PgType, TimeContext};
 
-/// Reads files as `seriatim import` does, where a hostile one cannot harm the server.
-pub trait UploadReader: Send + Sync + 'static {
-    /// The query for `Upload::existing`.
-    fn columns_query(&self, table: &str) -> Result<String>;
-
-    /// The query for `Upload::notes`.
-    fn notes_query(&self, table: &str) -> Result<String>;
-
-    fn read(&self, upload: Upload) -> BoxFuture<'_, Result<ReadUpload>>;
+/// Imports files as `seriatim import` does, and reads them where a hostile one cannot harm the server.
+pub trait Importer: Send + Sync + 'static {
+    fn import<'a>(&'a self, upload: Upload, session: UploadSession<'a>) -> BoxFuture<'a, Result<Imported>>;
 }
 
 pub struct Upload {
     pub name: String,
     pub contents: Vec<u8>,
     pub table: String,
-    pub existing: Vec<String>,
-    /// The tables in which the import could note what it has loaded.
-    pub notes: Vec<String>,
-    /// Those of `seriatim import` that say how to read a file.
+    /// Those of `seriatim import` that say how to read a file, and what to do with duplicates.
     pub flags: String,
     pub is_preview: bool,
 }
 
-pub struct ReadUpload {
+pub struct Imported {
     pub report: String,
     /// Names and types.
     pub columns: Vec<(String, String)>,
     pub first_rows: Vec<Vec<Option<String>>>,
-    /// The statements that create what is missing.
-    pub setup: String,
-    pub loads: Vec<UploadedRows>,
+    pub loaded: u64,
+    pub replaced: u64,
 }
 
-pub struct UploadedRows {
-    /// Notes them as loaded, and gives no row if they were before.
-    pub claim: String,
-    pub copy: String,
-    pub text: BoxStream<'static, Result<Bytes>>,
-}
+/// Each call is a transaction, unless `BEGIN` has opened one. That is rolled back if it is still open when the request ends.
+pub struct UploadSession<'a>(&'a mut Client);
+
+/// Takes rows as texts.
+type TextReader<'a> = &'a mut (dyn FnMut(&[Option<&str>]) -> Result<()> + Send);
+
+struct Texts<'a>(TextReader<'a>);
 
 pub async fn import(
     client: &mut Client,
     request: &Request,
     contents: Vec<u8>,
-    reader: &dyn UploadReader,
+    importer: &dyn Importer,
 ) -> Result<Response> {
     let [name, table, flags, dry_run] =
         ["name", "table", "options", "dry_run"].map(|key| request.parameter(key).unwrap_or_default());
-    let (existing, is_preview) = (client.texts(&reader.columns_query(&table)?).await?, !dry_run.is_empty());
-    let notes = client.texts(&reader.notes_query(&table)?).await?;
-    let ReadUpload { mut report, columns, first_rows, setup, loads } =
-        reader.read(Upload { name, contents, table, existing, notes, flags, is_preview }).await?;
-    let mut loaded = 0;
-    if !is_preview {
-        let done = load(client, &setup, loads, &mut report).await;
-        loaded = client.end(done).await?;
-    }
+    let upload = Upload { name, contents, table, flags, is_preview: !dry_run.is_empty() };
+    let Imported { report, columns, first_rows, loaded, replaced } =
+        importer.import(upload, UploadSession(client)).await?;
     let columns = columns.into_iter().map(|(name, ty)| json!({"name": name, "type": ty})).collect::<Vec<_>>();
-    Ok(in_json(StatusCode::OK, &json!({"report": report, "columns": columns, "rows": first_rows, "loaded": loaded})))
+    let answer =
+        json!({"report": report, "columns": columns, "rows": first_rows, "loaded": loaded, "replaced": replaced});
+    Ok(in_json(StatusCode::OK, &answer))
 }
 
-async fn load(client: &mut Client, setup: &str, loads: Vec<UploadedRows>, report: &mut String) -> Result<u64> {
-    client.run(setup, Vec::new()).await?;
-    let mut loaded = 0;
-    for rows in loads {
-        let mut is_new = false;
-        client
-            .query(&rows.claim, Vec::new(), &mut |claimed, _, _| {
-                is_new |= claimed.num_rows() > 0;
-                Ok(true)
-            })
-            .await?;
-        match is_new {
-            true => loaded += copy(client, rows).await?,
-            false => report.push_str("It was loaded before, at least in part; --again loads it once more.\n"),
-        }
-    }
-    Ok(loaded)
-}
-
-async fn copy(client: &mut Client, UploadedRows { copy, mut text, .. }: UploadedRows) -> Result<u64> {
-    let (mut watch, sql_session) = (client.worker.watch(&client.gone), client.worker.sql_session());
-    let work = async {
-        let no_copy = || Error::internal("an upload has no COPY");
-        let statement = sql_session.parse(&copy)?.into_iter().next().ok_or_else(no_copy)?;
-        let prepared = sql_session.prepare(&statement, &[]).await?;
-        sql_session.announce_pipelined();
-        let Outcome::CopyIn(mut sink) = sql_session.execute(&prepared, Vec::new()).await? else {
-            return Err(no_copy());
+impl UploadSession<'_> {
+    /// Runs statements whose parameters are texts. Returns the number of rows in the last one's command tag.
+    pub async fn run(&mut self, sql: &str, parameters: Vec<String>, reader: TextReader<'_>) -> Result<u64> {
+        let parameters = parameters.into_iter().map(ScalarValue::from).collect::<Vec<_>>();
+        let work = async {
+            let (mut tag, mut sink) = (String::new(), Texts(reader));
+            for statement in self.0.worker.sql_session().parse(sql)? {
+                tag = self.0.execute(&statement, parameters.clone(), &mut sink).await?.0;
+            }
+            Ok(tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0))
         };
-        while let Some(bytes) = text.try_next().await? {
-            sink.write(bytes).await?;
+        let done = work.await;
+        self.0.end(done).await
+    }
+
+    /// Runs a `COPY … FROM STDIN`.
+    pub async fn copy(&mut self, sql: &str, text: Bytes) -> Result<u64> {
+        let (mut watch, sql_session) = (self.0.worker.watch(&self.0.gone), self.0.worker.sql_session());
+        let work = async {
+            let no_copy = || Error::internal("an upload has no COPY");
+            let statement = sql_session.parse(sql)?.into_iter().next().ok_or_else(no_copy)?;
+            let prepared = sql_session.prepare(&statement, &[]).await?;
+            sql_session.announce_pipelined();
+            let Outcome::CopyIn(mut sink) = sql_session.execute(&prepared, Vec::new()).await? else {
+                return Err(no_copy());
+            };
+            sink.write(text).await?;
+            sink.finish().await
+        };
+        let done = watch.guard(work).await;
+        self.0.end(done).await
+    }
+}
+
+impl RowSink for Texts<'_> {
+    async fn take(&mut self, rows: &RecordBatch, _: &[OutputColumn], context: &TimeContext) -> Result<bool> {
+        let columns = rows.columns().iter().map(|column| incoming(column, &PgType::Text, context));
+        let columns = columns.collect::<Result<Vec<_>>>()?;
+        for row in 0..rows.num_rows() {
+            let values =
+                columns.iter().map(|column| column.is_valid(row).then(|| column.as_string::<i32>().value(row)));
+            (self.0)(&values.collect::<Vec<_>>())?;
         }
-        sink.finish().await
-    };
-    watch.guard(work).await
+        Ok(true)
+    }
 }

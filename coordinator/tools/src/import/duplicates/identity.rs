@@ -1,0 +1,81 @@
+//! What makes a row of the file the same as a stored row.
+
+use super::matching::Hashes;
+use crate::import::input::Row;
+use crate::import::target::{Class, Target};
+use std::collections::BTreeSet;
+use xxhash_rust::xxh3::xxh3_128;
+
+/// The values from which a key is guessed.
+const SAMPLE_VALUES: usize = 20_000;
+
+/// Columns are given by their places in the file.
+pub struct Identity {
+    /// That of `--key`, or else the table's.
+    pub key: Option<Vec<usize>>,
+    /// In the table's key, NULL differs from NULL, so a row with one has no key. In `--key`, it is a value like any other.
+    are_nulls_distinct: bool,
+    /// The time and the columns that seem to name the series, or all columns if there is no time. This guess leads to
+    /// warnings, questions and advice, but it never makes two rows the same.
+    likely_key: Vec<usize>,
+    /// The likely key tells the first rows of the file apart.
+    pub is_likely_unique: bool,
+}
+
+impl Identity {
+    pub fn new(target: &Target, given: Option<Vec<usize>>, first_rows: &[Row]) -> Identity {
+        let all = Vec::from_iter(0..target.columns.len());
+        let sample = &first_rows[..first_rows.len().min(SAMPLE_VALUES / all.len())];
+        let distinct = |key: &[usize]| {
+            let hashes = sample.iter().map(|row| hash(key.iter().map(|at| row.values[*at].as_deref())));
+            hashes.collect::<BTreeSet<_>>().len()
+        };
+        let (are_nulls_distinct, key) = (given.is_none(), given.or_else(|| target.key.clone()));
+        let Some(time) = target.time else {
+            return Identity { key, are_nulls_distinct, likely_key: all, is_likely_unique: false };
+        };
+        let class = |at: usize| target.columns[at].class;
+        let mut likely_key = vec![time];
+        likely_key.extend(all.iter().filter(|at| **at != time && class(**at) == Class::Label));
+        let mut keys_count = distinct(&likely_key);
+        for &at in all.iter().filter(|at| **at != time && !matches!(class(**at), Class::Float | Class::Label)) {
+            let count = distinct(&[&likely_key[..], &[at]].concat());
+            // The file of one sensor has the same number in every row.
+            if count > keys_count || class(at) == Class::Integer && distinct(&[at]) == 1 {
+                likely_key.push(at);
+                keys_count = count;
+            }
+        }
+        Identity { key, are_nulls_distinct, likely_key, is_likely_unique: keys_count == distinct(&all) }
+    }
+
+    /// A stored row is of interest only if it has the values of a row of the file in these columns.
+    pub fn columns(&self) -> &[usize] {
+        self.key.as_ref().unwrap_or(&self.likely_key)
+    }
+
+    /// Their names with commas between them, as one word of a shell.
+    pub fn names(&self, target: &Target) -> String {
+        let names = self.columns().iter().map(|at| target.columns[*at].name.as_str()).collect::<Vec<_>>().join(",");
+        match names.chars().all(|c| c.is_alphanumeric() || "_,".contains(c)) {
+            true => names,
+            false => format!("'{}'", names.replace('\'', "'\"'\"'")),
+        }
+    }
+
+    pub fn hashes(&self, row: &[Option<&str>]) -> Hashes {
+        let of = |places: &Vec<usize>| hash(places.iter().map(|at| row[*at]));
+        let key = self.key.as_ref().filter(|key| !self.are_nulls_distinct || key.iter().all(|at| row[*at].is_some()));
+        Hashes { key: key.map(of), likely_key: of(&self.likely_key), values: hash(row.iter().copied()) }
+    }
+}
+
+/// NULL and the end of a value are bytes that UTF-8 does not have.
+fn hash<'a>(values: impl Iterator<Item = Option<&'a str>>) -> u128 {
+    let mut bytes = Vec::with_capacity(128);
+    for value in values {
+        bytes.extend_from_slice(value.map_or(&[0xfe], str::as_bytes));
+        bytes.push(0xff);
+    }
+    xxh3_128(&bytes)
+}

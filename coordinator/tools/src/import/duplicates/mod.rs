@@ -1,0 +1,239 @@
+//! Finds the rows of a file that the table has already, before any is written, and decides whether the import may go on.
+//!
+//! `identity` says which rows are the same. The server converts the file's values to the table's types, and sends the stored rows
+//! of the file's extent. `matching` pairs the two with a `sorter`. So each side is read once, in whatever order the file is, and
+//! the role needs no table to stage rows in. The price is 48 bytes of temporary space for each row of either side.
+
+mod identity;
+mod matching;
+mod sorter;
+
+pub use matching::{Verdict, Verdicts};
+
+use super::connection::{Connection, SqlError, texts};
+use super::extent::{Extent, between};
+use super::input::{Input, batches};
+use super::options::{Action, LoadOptions};
+use super::target::{Class, Target};
+use anyhow::{Context, bail};
+use futures::TryStreamExt;
+use identity::Identity;
+use matching::{Counts, Hashes, Matching};
+use proto::SqlState;
+use sniffer::DAY_US;
+use std::collections::BTreeSet;
+use tokio::task::block_in_place;
+
+#[derive(Default)]
+pub struct Comparison {
+    /// Without them, all rows count as new.
+    pub verdicts: Option<Verdicts>,
+    /// The places of the key's columns.
+    pub key: Vec<usize>,
+    /// The table may have rows that the role could not compare.
+    pub is_partial: bool,
+    /// Lines for the report.
+    pub remarks: Vec<String>,
+}
+
+/// `loaded` has the parts that an interrupted import has left in the table.
+///
+/// # Errors
+/// 23505 if the user has to choose, 42501 if the role may not read what the flags need, and the server's.
+pub async fn compare(
+    connection: &mut dyn Connection,
+    target: &Target,
+    input: &Input,
+    options: &LoadOptions,
+    loaded: &BTreeSet<i64>,
+    temporary_bytes_max: usize,
+) -> anyhow::Result<Comparison> {
+    let (action, given) = (options.action(), options.key_in(&input.outline.columns)?);
+    if action == Some(Action::Add) {
+        return Ok(Comparison::default());
+    }
+    let mut parts = (input.parts)();
+    let mut part = parts.try_next().await?;
+    let Some(first_rows) = &part else { return Ok(Comparison::default()) };
+    let identity = block_in_place(|| Identity::new(target, given, first_rows));
+    let mut comparison = limits(target, &identity, options)?;
+    // With a key and a flag, the rows of the file are also compared with each other.
+    let is_requested = identity.key.is_some() && *options != LoadOptions::default();
+    if !target.can_read(identity.columns())
+        || !is_requested && !may_overlap(connection, target, input, &identity).await?
+    {
+        return Ok(comparison);
+    }
+
+    connection.run("SET extra_float_digits = 1; SET DateStyle = ISO").await?;
+    let mut matching = Matching::new(loaded, action == Some(Action::Replace), temporary_bytes_max);
+    let mut extent = Extent::new(target, identity.columns());
+    while let Some(rows) = part {
+        for rows in batches(&rows) {
+            let converted = target.convert(connection, rows, |row, values| {
+                extent.add(values);
+                matching.add_from_file(row.number, identity.hashes(values))
+            });
+            converted.await.with_context(|| input.outline.lines(rows))?;
+        }
+        part = parts.try_next().await?;
+    }
+    read_stored(connection, target, extent, &identity, &mut matching).await?;
+    let (mut counts, verdicts) = block_in_place(|| matching.finish())?;
+    if identity.key.is_some() {
+        counts.similar = 0;
+    }
+    if let Some(question) = question(&counts, target, &identity, action) {
+        bail!(SqlError::new(SqlState::UNIQUE_VIOLATION, format!("nothing was loaded: {question}")));
+    }
+    comparison.remarks.extend(remarks(&counts, target, &identity, action));
+    if target.has_trigger {
+        comparison.remarks.push("warning: rows that the table's trigger has changed are not recognized".to_owned());
+    }
+    Ok(Comparison { verdicts: Some(verdicts), ..comparison })
+}
+
+/// Refuses flags that cannot be obeyed, and warns of what the role cannot see.
+fn limits(target: &Target, identity: &Identity, options: &LoadOptions) -> anyhow::Result<Comparison> {
+    let action = options.action();
+    if action == Some(Action::Replace) && identity.key.is_none() {
+        let example = identity.is_likely_unique.then(|| format!(", as in --key {}", identity.names(target)));
+        bail!("--duplicates replace needs --key with the columns that identify a row{}", example.unwrap_or_default());
+    }
+    let key = identity.key.clone().unwrap_or_else(|| (0..target.columns.len()).collect());
+    let is_enforced = target.key.as_ref().is_some_and(|own| own.iter().all(|at| key.contains(at)));
+    let hidden = key.iter().map(|at| &target.columns[*at]).find(|column| !column.is_readable);
+    let limit = hidden.map(|column| format!("this role may not read the column \"{}\"", column.name));
+    let needs_reading = match action {
+        Some(Action::Replace) => true,
+        Some(_) => !target.has_arbiters || !is_enforced && !options.key.is_empty(),
+        None => !is_enforced && !options.key.is_empty(),
+    };
+    if let Some(limit) = limit.as_ref().filter(|_| needs_reading) {
+        let text = format!(
+            "{limit}, so it cannot find the rows that are there already. It needs SELECT on the columns of --key; \
+             for skipping, a unique key on the table is enough"
+        );
+        bail!(SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+    }
+    let warning = match limit {
+        Some(limit) => Some(format!(
+            "warning: {limit}, so rows that are there already may be added a second time. \
+             GRANT SELECT or a unique key on the table prevents that"
+        )),
+        None => {
+            target.has_policies.then(|| "rows that row-level security hides from this role are not compared".into())
+        }
+    };
+    let (is_partial, remarks) = (warning.is_some(), Vec::from_iter(warning.filter(|_| !is_enforced)));
+    Ok(Comparison { verdicts: None, key, is_partial, remarks })
+}
+
+/// Whether the table has any row near the file's times. No clock is two days off UTC.
+async fn may_overlap(
+    connection: &mut dyn Connection,
+    target: &Target,
+    input: &Input,
+    identity: &Identity,
+) -> anyhow::Result<bool> {
+    let time = target.time.filter(|at| identity.columns().contains(at) && target.columns[*at].class == Class::Time);
+    let near = time.and_then(|at| {
+        let (first, last) = input.outline.bounds_us[at]?;
+        Some(between(&target.columns[at], (first.saturating_sub(2 * DAY_US), last.saturating_add(2 * DAY_US))))
+    });
+    let any = format!("SELECT ''::text FROM {} AS t WHERE {} LIMIT 1", target.name, near.as_deref().unwrap_or("true"));
+    Ok(!texts::<1>(connection, &any).await?.is_empty())
+}
+
+async fn read_stored(
+    connection: &mut dyn Connection,
+    target: &Target,
+    extent: Extent<'_>,
+    identity: &Identity,
+    matching: &mut Matching<'_>,
+) -> anyhow::Result<()> {
+    let values =
+        target.list(|_, own| if own.is_readable { own.comparable(&own.stored()) } else { "NULL::text".into() });
+    let sees_all = target.columns.iter().all(|column| column.is_readable);
+    // Values that the role may not read are equal to no others.
+    let mut add = |row: &[Option<&str>]| {
+        let hashes = identity.hashes(row);
+        matching.add_stored(if sees_all { hashes } else { Hashes { values: 0, ..hashes } })
+    };
+    for condition in extent.conditions() {
+        let query = format!("SELECT {values} FROM {} AS t WHERE {condition}", target.name);
+        connection.read(&query, Vec::new(), &mut add).await?;
+    }
+    Ok(())
+}
+
+/// Why the import cannot go on without another flag.
+fn question(counts: &Counts, target: &Target, identity: &Identity, action: Option<Action>) -> Option<String> {
+    let [stored, changed, contradicted, several] =
+        [Verdict::Stored, Verdict::Changed, Verdict::Contradicted, Verdict::ReplacesSeveral].map(|it| counts.of(it));
+    let (key, similar) = (identity.names(target), counts.similar);
+    let has_unknown_values = target.has_other_columns || target.columns.iter().any(|column| !column.is_readable);
+    // An overlap is a run of rows with times, on which the file and the table agree. Other rows can be equal by chance.
+    let may_be_chance =
+        identity.key.is_none() && (target.time.is_none() || counts.isolated * 2 > stored || similar > 0);
+    Some(match action {
+        Some(Action::Replace) if counts.ambiguous > 0 || several > 0 && has_unknown_values => format!(
+            "{several} rows would each replace several rows of the table, which {key} does not tell apart. \
+             Name more columns with --key, or delete those rows first"
+        ),
+        None if changed > 0 => format!(
+            "{} rows are in the table already, and {changed} of them have the same {key} but other values. \
+             Say --duplicates skip to keep the table's values, or --duplicates replace to take the file's",
+            stored + changed
+        ),
+        None if contradicted > 0 => format!(
+            "{contradicted} rows have the {key} of another row of the file, but other values. Name more columns with --key, \
+             or say --duplicates skip to keep the first of such rows, or --duplicates replace to keep the last"
+        ),
+        None if stored > 0 && similar > 0 && identity.is_likely_unique => format!(
+            "{stored} rows are in the table already, and {similar} more have the {key} of a row there but other values. \
+             Say --key {key} --duplicates replace to take the file's values, --key {key} --duplicates skip to keep the \
+             table's, or --duplicates add to add all rows"
+        ),
+        None if stored > 0 && may_be_chance => format!(
+            "{stored} rows are in the table already, or equal to rows there by chance. \
+             Say --duplicates skip to leave them out, or --duplicates add to add all rows"
+        ),
+        _ => return None,
+    })
+}
+
+/// What becomes of the rows that are not simply new.
+fn remarks(counts: &Counts, target: &Target, identity: &Identity, action: Option<Action>) -> Vec<String> {
+    let key = identity.names(target);
+    let advice = if action.is_none() && identity.key.is_none() {
+        " as with --duplicates skip; --again would add them too"
+    } else {
+        ""
+    };
+    let (changed, kept) = match action {
+        Some(Action::Replace) => ("which are replaced", "last"),
+        _ => ("and are skipped", "first"),
+    };
+    let remark = |verdict: Verdict| {
+        let count = Some(counts.of(verdict)).filter(|count| *count > 0)?;
+        Some(match verdict {
+            Verdict::Stored => format!("{count} rows are in the table already, and are skipped{advice}"),
+            Verdict::Changed => format!("{count} rows are in the table already with other values, {changed}"),
+            Verdict::ReplacesSeveral => format!("{count} rows each replace several rows with the same {key}"),
+            Verdict::Repeated => format!("{count} rows repeat another row of the file, and are skipped"),
+            Verdict::Contradicted => format!(
+                "warning: {count} rows have the {key} of another row of the file, but other values; only the {kept} counts"
+            ),
+        })
+    };
+    let similar = (counts.similar > 0).then(|| {
+        let unique = if identity.is_likely_unique { key.as_str() } else { "COLUMNS" };
+        format!(
+            "warning: {} rows are added although the table has their {key} already, with other values. \
+             If they are corrections, import the file with --key {unique} --duplicates replace",
+            counts.similar
+        )
+    });
+    matching::VERDICTS.into_iter().filter_map(remark).chain(similar).collect()
+}

@@ -1,0 +1,175 @@
+//! Imports of rows that the table has already, and imports by roles with few privileges.
+
+use crate::backups::backup::run;
+use crate::cluster::{Cluster, Session, Shape, binary, scratch_dir};
+
+struct Importer {
+    cluster: Cluster,
+    session: Session,
+}
+
+impl Importer {
+    async fn start() -> Importer {
+        let cluster = Cluster::start(Shape::Embedded).await;
+        Importer { session: cluster.connect().await, cluster }
+    }
+
+    fn import(&self, role: &str, files: &[String], flags: &str) -> Result<String, String> {
+        let dir = scratch_dir();
+        let paths = (0..files.len()).map(|at| dir.path().join(format!("{at}.csv")).display().to_string());
+        let paths = paths.collect::<Vec<_>>();
+        paths.iter().zip(files).for_each(|(path, text)| std::fs::write(path, text).unwrap());
+        let arguments = ["import", "--table", "t"].into_iter().chain(paths.iter().map(String::as_str));
+        let arguments = arguments.chain(flags.split_whitespace()).collect::<Vec<_>>();
+        run(&self.cluster, &[("PGUSER", role), ("PGDATABASE", "postgres")], &arguments)
+    }
+
+    #[track_caller]
+    fn loads(&self, role: &str, rows: &str, flags: &str, words: &str) {
+        let said = self.import(role, &[file(rows)], flags).unwrap();
+        assert!(said.contains(words), "{said}");
+    }
+
+    #[track_caller]
+    fn stops(&self, role: &str, rows: &str, flags: &str, words: &str) {
+        let said = self.import(role, &[file(rows)], flags).unwrap_err();
+        assert!(said.contains(words), "{said}");
+    }
+
+    /// In the form that `file` takes.
+    async fn rows(&self) -> String {
+        let rows = "SELECT concat(extract(day FROM time), ',', sensor, ',', v) FROM t ORDER BY time, sensor, v";
+        self.session.lines(rows).await.join(" ")
+    }
+}
+
+/// Each word is a row: a day of March, a sensor and a value.
+fn file(rows: &str) -> String {
+    let lines = rows.split(' ').map(|row| format!("2026-03-0{}\n", row.replacen(',', " 10:00,", 1)));
+    format!("time,sensor,v\n{}", lines.collect::<String>())
+}
+
+const ADMIN: &str = "postgres";
+const TABLE: &str = "CREATE TABLE t (time timestamptz, sensor text, v float8); SELECT create_hypertable('t', 'time')";
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn without_flags_equal_rows_are_skipped_one_to_one_and_doubts_stop_the_import() {
+    let it = Importer::start().await;
+    let said =
+        it.import(ADMIN, &[file("1,a,0.5 2,,1.5 2,,1.5"), file("2,,1.50 2,,1.5 2,,1.5 3,a,")], "--create").unwrap();
+    assert!(said.contains("2 rows are in the table already") && said.contains("2 rows loaded"), "{said}");
+    let said = it.import(ADMIN, &[file("1,b,0.5 3,b,")], "").unwrap();
+    assert!(!said.contains("already"), "{said}");
+    it.stops(ADMIN, "1,a,0.5 3,a,7.5 4,a,1", "", "--key time,sensor --duplicates replace");
+    it.stops(ADMIN, "1,c,1 1,a,0.5 2,c,1", "", "by chance");
+    it.stops(ADMIN, "9,a,0.5", "--skip time", "by chance");
+    assert_eq!(it.rows().await, "1,a,0.5 1,b,0.5 2,,1.5 2,,1.5 2,,1.5 3,a, 3,b,");
+
+    it.session.run("DELETE FROM t WHERE v IS DISTINCT FROM 0.5").await;
+    it.loads(ADMIN, "1,b,0.5 3,b,", "", "was loaded before");
+    it.loads(ADMIN, "1,b,0.5 3,b,", "--duplicates skip", "1 rows loaded");
+    it.loads(ADMIN, "1,b,0.5", "--duplicates add", "1 rows loaded");
+    it.loads(ADMIN, "1,a,2.5", "", "If they are corrections");
+    assert_eq!(it.rows().await, "1,a,0.5 1,a,2.5 1,b,0.5 1,b,0.5 3,b,");
+    it.stops(ADMIN, "1,a,2.5", "--key time --duplicates replace", "does not tell apart");
+    it.loads(ADMIN, "1,a,2.5", "--key time,sensor --duplicates replace", "1 replaced");
+    assert_eq!(it.rows().await, "1,a,2.5 1,b,0.5 1,b,0.5 3,b,");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_key_skips_or_replaces_whether_or_not_the_table_has_it() {
+    let it = Importer::start().await;
+    it.session.run(&format!("{TABLE}; ALTER TABLE t ADD note text")).await;
+    it.stops(ADMIN, "1,a,1 1,a,2 1,,3", "--duplicates replace", "needs --key");
+    it.stops(ADMIN, "1,a,1 1,a,2 1,,3", "--key time,sensor", "another row of the file");
+    it.loads(ADMIN, "1,a,1 1,a,2 1,,3", "--key time,sensor --duplicates skip", "only the first");
+    it.loads(ADMIN, "1,,4 1,b,4", "--key Time,sensor --duplicates skip", "1 rows loaded");
+    assert_eq!(it.rows().await, "1,a,1 1,b,4 1,,3");
+    it.session.run("UPDATE t SET note = 'kept'").await;
+    it.loads(ADMIN, "1,a,5 1,,6 1,a, 9,a,7", "--key time,sensor --duplicates replace", "1 rows loaded, 2 replaced");
+    assert_eq!(it.rows().await, "1,a, 1,b,4 1,,6 9,a,7");
+    assert_eq!(it.session.number("SELECT count(note) FROM t").await, 3);
+
+    it.session.run("DROP TABLE t").await;
+    it.loads(ADMIN, "1,a,1 1,,1", "--create --key time,sensor", "2 rows loaded");
+    it.loads(ADMIN, "1,a,1 1,,1 1,,2 2,a,2", "", "2 rows loaded");
+    it.stops(ADMIN, "1,a,1 2,a,3 3,a,3", "", "2 rows are in the table already, and 1 of them");
+    it.loads(ADMIN, "1,a,1 2,a,3 3,a,3", "--duplicates replace", "1 rows loaded, 1 replaced");
+    assert_eq!(it.rows().await, "1,a,1 1,,1 1,,2 2,a,3 3,a,3");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn values_are_compared_as_the_table_stores_them() {
+    let it = Importer::start().await;
+    let columns = "time timestamptz(0), a numeric(4, 1), b numeric, c real, d char(5), e json, f varchar(3)";
+    it.session.run(&format!("CREATE TABLE t ({columns})")).await;
+    let import = |row: &str, flags: &str| it.import(ADMIN, &[format!("time,a,b,c,d,e,f\n2026-03-01 {row}\n")], flags);
+    import("10:00:00.2+00,1.26,1.5,0.1,x\\',{},abc", "").unwrap();
+    import("11:00:00.1+01,1.31,1.50,0.100000001,x\\',{},abc", "").unwrap();
+    assert!(
+        import("10:00:00+00,1.3,1.5,0.1,x,{},abcd", "--key time --duplicates replace").unwrap_err().contains("22001")
+    );
+    assert_eq!(it.session.number("SELECT count(*) FROM t").await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn every_role_that_may_insert_can_import() {
+    let it = Importer::start().await;
+    it.session.run(TABLE).await;
+    let roles = "REVOKE CREATE ON SCHEMA public FROM PUBLIC; REVOKE TEMP ON DATABASE postgres FROM PUBLIC;
+        CREATE ROLE blind LOGIN; CREATE ROLE narrow LOGIN; CREATE ROLE b LOGIN; GRANT INSERT ON t TO blind;
+        GRANT INSERT (time, sensor, v), SELECT (time, sensor), UPDATE (v) ON t TO narrow; GRANT ALL ON t TO b";
+    it.session.run(roles).await;
+    it.loads("blind", "1,a,1", "", "may be added a second time");
+    it.stops("blind", "1,a,1", "--duplicates skip", "42501");
+    it.loads(ADMIN, "2,a,2", "", "1 rows loaded");
+    it.loads("narrow", "2,a, 3,a,3", "--key time,sensor --duplicates replace", "1 rows loaded, 1 replaced");
+    it.session.run("ALTER TABLE t ADD UNIQUE (time, sensor)").await;
+    it.stops("blind", "3,a,3 4,a,4", "", "1 rows have a key that is in the table already");
+    it.loads("blind", "3,a,3 4,a,4", "--duplicates skip", "1 rows loaded, 1 skipped");
+
+    let policies = "ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON t USING (sensor = current_user);
+        CREATE POLICY recent ON t AS RESTRICTIVE FOR UPDATE USING (time > '2026-03-06')";
+    it.session.run(policies).await;
+    it.loads("b", "5,b,5", "", "1 rows loaded");
+    it.loads("b", "5,b,5 6,b,6", "", "1 rows are in the table already");
+    it.loads("b", "6,b,7", "--duplicates replace", "1 replaced");
+    it.stops("b", "5,b,8 6,b,8", "--duplicates replace", "1 rows cannot be replaced");
+    it.stops("b", "1,a,9", "--duplicates replace", "row-level security");
+    assert_eq!(it.rows().await, "1,a,1 2,a, 3,a,3 4,a,4 5,b,5 6,b,7");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn two_imports_at_once_do_not_both_add_a_row() {
+    let (it, dir) = (Importer::start().await, scratch_dir());
+    it.session.run(TABLE).await;
+    let holder = it.cluster.connect().await;
+    holder.run("BEGIN; LOCK TABLE t IN SHARE MODE").await;
+    let mut imports = ["1,a,1 2,a,2", "2,a,2 3,a,3"].map(|rows| {
+        let (path, address) = (dir.path().join(rows), it.cluster.sql_addr().to_string());
+        std::fs::write(&path, file(rows)).unwrap();
+        binary()
+            .args(["import", "--table", "t", "--sql-addr", &address])
+            .arg(path)
+            .stdout(std::process::Stdio::null())
+            .spawn()
+            .unwrap()
+    });
+    let waiting =
+        "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query !~ 'seriatim_imports'";
+    while it.session.number(waiting).await < 2 && imports.iter_mut().all(|own| own.try_wait().unwrap().is_none()) {}
+    holder.run("COMMIT").await;
+    assert!(imports.iter_mut().all(|own| own.wait().unwrap().success()));
+    assert_eq!(it.rows().await, "1,a,1 2,a,2 3,a,3");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_import_that_could_not_be_resumed_loads_all_rows_or_none() {
+    let it = Importer::start().await;
+    let table = "CREATE TABLE t (n integer CHECK (n < 2)); REVOKE CREATE ON SCHEMA public FROM PUBLIC;
+        CREATE ROLE blind LOGIN; GRANT INSERT ON t TO blind";
+    it.session.run(table).await;
+    let two_parts = format!("n\n{}2\n", "1\n".repeat(20_000));
+    assert!(it.import("blind", &[two_parts], "--connections 1").unwrap_err().contains("t_n_check"));
+    assert_eq!(it.session.number("SELECT count(*) FROM t").await, 0);
+}
