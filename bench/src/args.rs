@@ -38,6 +38,8 @@ pub enum Command {
     Ticks(EventsArgs),
     /// Ingest by line protocol.
     Lines(LinesArgs),
+    /// `seriatim import` of rows that span one day and 400 days, for the first time and again.
+    Import(PlaceArgs),
     /// Processor time for single-row INSERTs with and without foreign keys.
     ForeignKeys(ForeignKeysArgs),
     /// One COPY and one UPDATE that are far larger than memory, beside a writer of single rows.

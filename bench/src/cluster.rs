@@ -227,10 +227,10 @@ impl Cluster {
     ///
     /// # Errors
     /// When it fails; its stderr is shown.
-    pub fn time_command(&self, name: &str, path: &Path) -> Result<Duration> {
+    pub fn time_command(&self, words: &[&str], path: &Path) -> Result<Duration> {
         let (mut command, started) = (Command::new(&self.binary), Instant::now());
-        command.arg(name).arg(path).args(["--sql-addr", &self.sql_addr().to_string()]).stdout(Stdio::null());
-        ensure!(command.status()?.success(), "{name} failed");
+        command.args(words).arg(path).args(["--sql-addr", &self.sql_addr().to_string()]).stdout(Stdio::null());
+        ensure!(command.status()?.success(), "{} failed", words[0]);
         Ok(started.elapsed())
     }
 

@@ -2,7 +2,7 @@
 //! times the 15 queries, `events` does the same with visits of a web shop; `--peers` adds DuckDB and ClickHouse on the same
 //! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs,
 //! `pgbench` what writers that meet do, `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
-//! joins, `lines` ingest by line protocol, `foreign-keys` what such a key costs a row, `large` jobs larger than memory.
+//! joins, `lines` ingest by line protocol, `import` that of files, `foreign-keys` what such a key costs a row, `large` jobs larger than memory.
 //! `scale-out` shows how the work divides among servers. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
 //!
 //! It is not a test, and it speaks what clients speak. Only `kernels` calls our code directly, to measure the vector loops.
@@ -18,6 +18,7 @@ mod commits;
 mod dashboard;
 mod flamegraph;
 mod foreign_keys;
+mod import;
 mod kernels;
 mod large;
 mod lines;
@@ -55,6 +56,7 @@ fn main() -> Result<()> {
         }
         Command::Metrics(args) => runtime.block_on(metrics::run(&args)),
         Command::Lines(args) => runtime.block_on(lines::run(&args)),
+        Command::Import(args) => runtime.block_on(import::run(&args)),
         Command::ForeignKeys(args) => runtime.block_on(foreign_keys::run(&args)),
         Command::Kernels => {
             kernels::run();

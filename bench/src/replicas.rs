@@ -93,10 +93,10 @@ async fn bulk(binary: &Path, scratch: &Path, mib: u64) -> Result<()> {
     println!("{} in chunks", value(&client, "SELECT pg_size_pretty(hypertable_size('bulk'))").await?);
 
     println!("writing and syncing as much: {:.1?}", disk_time(scratch, mib)?);
-    println!("backup: {:.1?}", cluster.time_command("backup", &folder)?);
+    println!("backup: {:.1?}", cluster.time_command(&["backup"], &folder)?);
     let grown = mib + mib.div_ceil(100);
     fill(&client, mib..grown).await?;
-    println!("backup after 1 % new rows: {:.1?}", cluster.time_command("backup", &folder)?);
+    println!("backup after 1 % new rows: {:.1?}", cluster.time_command(&["backup"], &folder)?);
 
     let rest = async {
         tokio::time::sleep(2 * SAMPLE).await;
@@ -118,7 +118,7 @@ async fn bulk(binary: &Path, scratch: &Path, mib: u64) -> Result<()> {
     std::fs::remove_dir_all(first)?;
 
     let cluster = Cluster::start(binary, &scratch.join("second"), Mode::Processes(3), false).await?;
-    println!("restore: {:.1?}", cluster.time_command("restore", &folder)?);
+    println!("restore: {:.1?}", cluster.time_command(&["restore"], &folder)?);
     let rows = value(&connect(&cluster.url()).await?, "SELECT count(*) FROM bulk").await?;
     ensure!(rows == (grown << 10).to_string(), "{rows} rows were restored");
     Ok(())
