@@ -117,6 +117,7 @@ pub enum Upkeep {
     RebuildKeys,
     Job(Arc<Job>),
     Refresh(Refresh),
+    ImportBuckets(ImportBuckets),
     DropChunks(TableId, Vec<Arc<ChunkDef>>),
     /// Has a job's check function look at its configuration, as the job's owner.
     CheckConfig {
@@ -132,6 +133,15 @@ pub struct Refresh {
     pub window: TimeRanges,
     /// Also what is not dirty is computed again, from the source's rows alone: they replace history.
     pub force: bool,
+}
+
+pub struct ImportBuckets {
+    pub view: TableId,
+    /// A table with the columns of the view. Its rows outside of `buckets` are ignored.
+    pub rows: TableId,
+    pub buckets: TimeRanges,
+    /// Whether some of the buckets may have been imported before.
+    pub replaces: bool,
 }
 
 /// Whether long work may commit what it has done so far.

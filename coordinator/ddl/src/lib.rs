@@ -57,7 +57,7 @@ mod view;
 
 pub use caller::Caller;
 pub use column::column_domain::{copied_checks as domain_checks, default as domain_default};
-pub use context::{Commits, Context, Refresh, Server, Upkeep};
+pub use context::{Commits, Context, ImportBuckets, Refresh, Server, Upkeep};
 pub use database::schema_and_owner;
 pub use errors::{no_relation, not_changeable, unchangeable_chunk};
 pub use former::{former_keys, upgrade};
@@ -72,4 +72,5 @@ pub use rewrite::value_for;
 pub use routine::routines;
 pub use statement::run;
 pub use type_names::column_type;
+pub use view::imported::import_buckets;
 pub use view::partials::Partials;

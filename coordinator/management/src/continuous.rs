@@ -1,14 +1,16 @@
-//! `refresh_continuous_aggregate`, and `set_integer_now_func`, without which policies on integer time do not know what is old.
+//! `refresh_continuous_aggregate`, `import_buckets`, and `set_integer_now_func`, without which policies on integer time do not know
+//! what is old.
 
 use crate::arguments::{Arguments, void};
 use crate::host::Host;
 use crate::value::boundary;
 use catalog::CatalogChange;
-use ddl::errors::{duplicate_object, invalid_value, not_allowed};
-use ddl::{Refresh, Upkeep};
+use ddl::errors::{duplicate_object, invalid_value, not_allowed, wrong_object};
+use ddl::{ImportBuckets, Refresh, Upkeep};
 use definitions::continuous::ContinuousDef;
 use pgcatalog::Row;
 use proto::{Result, TimeRanges};
+use service::Notice;
 use std::sync::Arc;
 
 /// The aggregate that the first argument names, which is the session's.
@@ -37,10 +39,35 @@ pub fn refresh(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
             .detail("The refresh window must cover at least one bucket of data.")
             .hint("Align the refresh window with the bucket time zone or use at least two buckets."));
     }
-    host.afterwards.upkeep.push(Upkeep::Refresh(Refresh {
+    let force = args.bool("force", false);
+    let unchanged = window.intersection(&aggregate.coverage.imported.buckets).intersection(&catalog.extent(&aggregate));
+    if !unchanged.is_empty() && (!force || window.contains(i64::MIN)) {
+        let text = format!("the imported buckets of \"{}\" are not refreshed", host.relation_name(aggregate.view.0));
+        let hint = "A forced refresh of a window with a start discards them, and counts only the rows that exist now.";
+        host.notice(Notice::notice(text).hint(hint));
+    }
+    host.afterwards.upkeep.push(Upkeep::Refresh(Refresh { view: aggregate.view, window, force }));
+    Ok(vec![void()])
+}
+
+pub fn import_buckets(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (aggregate, catalog, context) = (owned(host, args)?, host.catalog(), host.session.times()?);
+    let rows = host.table(args.oid("from_table"))?;
+    if catalog.aggregate_in(rows.id).is_some() {
+        return Err(wrong_object(format!("\"{}\" is not a table", host.name_of(&rows))));
+    }
+    let (_, time) = catalog.partials_of(&aggregate).time_column().expect("partials are a hypertable");
+    let read = |name| boundary(args.argument(name), &time.ty, &context);
+    let bounds = read("first_bucket")?.zip(read("last_bucket")?);
+    let Some((first, last)) = bounds.filter(|(first, last)| i64::MIN < *first && first <= last && *last < i64::MAX)
+    else {
+        return Err(invalid_value("invalid range of buckets").hint("Give two finite times, the earlier one first."));
+    };
+    host.afterwards.upkeep.push(Upkeep::ImportBuckets(ImportBuckets {
         view: aggregate.view,
-        window,
-        force: args.bool("force", false),
+        rows: rows.id,
+        buckets: aggregate.bucket.buckets_around(&TimeRanges::between(first, last + 1)),
+        replaces: args.bool("replace_if_exists", false),
     }));
     Ok(vec![void()])
 }

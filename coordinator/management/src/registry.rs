@@ -91,6 +91,7 @@ pub fn function_of(args: &Arguments) -> Function {
         "add_continuous_aggregate_policy" => runs(policies::add_refresh),
         "remove_continuous_aggregate_policy" => runs(policies::remove_refresh),
         "refresh_continuous_aggregate" => runs(continuous::refresh),
+        "import_buckets" => runs(continuous::import_buckets),
         "set_integer_now_func" => runs(continuous::set_integer_now).locking(ShareUpdateExclusive),
         "add_backup_policy" => runs(backups::add),
         "add_job" => runs(jobs::add),

@@ -1,7 +1,9 @@
-//! A random life of a hypertable with continuous aggregates: writes of every kind, refreshes of any window, retention, rollbacks and
-//! deaths. A plain table, the *twin*, gets the same writes and only marks the rows that retention drops. After every step:
+//! A random life of a hypertable with continuous aggregates: writes of every kind, refreshes of any window, retention, imports,
+//! rollbacks and deaths. A plain table, the *twin*, gets the same writes and only marks the rows that retention drops.
+//! After every step:
 //!
-//! - A real-time view equals its definition over the twin, also one that is built on another.
+//! - A real-time view equals its definition over the twin, also one that is built on another. Where buckets were imported, it
+//!   equals the imported rows instead.
 //! - A query of the hypertable, which aggregates may answer, equals the same over the twin's unmarked rows.
 //!
 //! At the end, after a refresh of everything, the partials alone give the same, and a second refresh finds nothing to do.
@@ -102,17 +104,28 @@ struct Life {
     /// Each name with its definition over the twin.
     views: Vec<(String, String)>,
     rows_count: i64,
+    /// No chunk after this minute has been dropped.
+    dropped_until: i64,
 }
 
 impl Life {
     async fn begin(seed: u64) -> Life {
         let (cluster, rng) = (Cluster::start(Shape::Processes).await, StdRng::seed_from_u64(seed));
         let session = cluster.connect().await;
-        let mut life = Life { rng, cluster, session, queries: Vec::new(), views: Vec::new(), rows_count: 0 };
+        let mut life = Life {
+            rng,
+            cluster,
+            session,
+            queries: Vec::new(),
+            views: Vec::new(),
+            rows_count: 0,
+            dropped_until: -3 * MINUTES,
+        };
         life.run(&format!(
             "CREATE TABLE raw (time timestamptz NOT NULL, device integer NOT NULL, id bigint, v integer, f float, price numeric(8,2), tag text,
                 dropped boolean DEFAULT false, UNIQUE (device, time, id));
              CREATE TABLE twin (LIKE raw INCLUDING ALL);
+             CREATE TABLE imports (name text, low timestamptz, high timestamptz);
              CREATE TABLE rooms AS SELECT n % 3 AS device, 'r' || n % 2 AS room FROM generate_series(1, 4) n;
              SELECT create_distributed_hypertable('raw', 'time', 'device', chunk_time_interval => interval '3 days', replication_factor => {});
              ALTER TABLE raw SET (timescaledb.compress)",
@@ -139,7 +152,10 @@ impl Life {
     async fn create(&mut self, query: String, over_twin: String) {
         let (name, data) = (format!("v{}", self.views.len()), self.pick(&["", "", "WITH NO DATA"]));
         self.run(&format!("CREATE MATERIALIZED VIEW {name} WITH (timescaledb.continuous) AS {query} {data}")).await;
-        self.views.push((name, over_twin));
+        self.run(&format!("CREATE TABLE {name}_imported AS {over_twin} WITH NO DATA")).await;
+        let model = format!("SELECT * FROM ({over_twin}) v WHERE NOT EXISTS (SELECT FROM imports WHERE name = '{name}' AND bucket BETWEEN low AND high)
+             UNION ALL TABLE {name}_imported");
+        self.views.push((name, model));
     }
 
     async fn step(&mut self) {
@@ -179,7 +195,7 @@ impl Life {
             at(from),
             at(from + length)
         );
-        match self.rng.random_range(0..14) {
+        match self.rng.random_range(0..16) {
             0..3 => self.insert(length / 30, from, length).await,
             3 => self.on_both(&format!("DELETE FROM @ WHERE {rows}")).await,
             4 => self.on_both(&format!("UPDATE @ SET v = v + 7, tag = 'u', f = NULL WHERE {rows}")).await,
@@ -197,15 +213,46 @@ impl Life {
                 .await
             }
             8 => {
+                self.dropped_until = self.dropped_until.max(from / 2);
                 self.run(&format!("SELECT drop_chunks('raw', older_than => {})", at(from / 2))).await;
                 self.run("UPDATE twin SET dropped = true WHERE NOT dropped AND id NOT IN (SELECT id FROM raw)").await;
             }
+            9 | 10 => self.import(from, length).await,
             _ => {
-                let (time, view) = (at(from), self.rng.random_range(0..self.views.len()));
-                let window = self.pick(&["NULL, NULL", "NULL, @", "@, NULL", "@, NULL, true"]).replace('@', &time);
+                let (forced, view) = (self.rng.random_bool(0.25), self.rng.random_range(0..self.views.len()));
+                // The twin cannot forget the history that a forced refresh would remove.
+                let time = at(if forced { from.max(self.dropped_until) } else { from });
+                let window = if forced { "@, NULL, true" } else { self.pick(&["NULL, NULL", "NULL, @", "@, NULL"]) };
+                let window = window.replace('@', &time);
+                if forced {
+                    self.run(&format!(
+                        "DELETE FROM v{view}_imported WHERE bucket >= {time};
+                         UPDATE imports SET high = least(high, {time} - interval '1 second') WHERE name = 'v{view}'"
+                    ))
+                    .await;
+                }
                 self.run(&format!("CALL refresh_continuous_aggregate('v{view}', {window})")).await;
             }
         }
+    }
+
+    /// Imports some buckets with other counts than they have. It stays clear of the history of dropped chunks, which would refuse it.
+    async fn import(&mut self, from: i64, minutes: i64) {
+        let ((name, model), start) = (self.views.choose(&mut self.rng).unwrap().clone(), at(from));
+        let end = at(from + 2 * minutes);
+        self.run(&format!(
+            "CREATE TABLE given AS SELECT * FROM ({model}) v WHERE bucket >= {} AND bucket <= {end}
+                AND bucket >= coalesce((SELECT max(bucket) FROM ({model}) v WHERE bucket <= {start}), '-infinity');
+             UPDATE given SET n = n + 1000",
+            at(self.dropped_until)
+        ))
+        .await;
+        if let [Some(low), Some(high)] = &self.session.rows("SELECT min(bucket), max(bucket) FROM given").await[0][..] {
+            self.run(&format!("CALL import_buckets('{name}', 'given', '{low}', '{high}', replace_if_exists => true);
+                 INSERT INTO imports VALUES ('{name}', '{low}', '{high}');
+                 DELETE FROM {name}_imported WHERE bucket BETWEEN '{low}' AND '{high}'; INSERT INTO {name}_imported TABLE given")).await;
+        }
+        self.run("DROP TABLE given").await;
     }
 
     async fn insert(&mut self, count: i64, from: i64, minutes: i64) {

@@ -10,7 +10,7 @@ use crate::new_relation::{id_at, new_table};
 use crate::{Context, Partials, Refresh, Upkeep};
 use arrow::array::new_null_array;
 use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, ViewDef, temporary};
-use definitions::continuous::{ContinuousDef, Coverage};
+use definitions::continuous::{ContinuousDef, Coverage, Imported};
 use definitions::{ColumnDef, Compression, DateParsingContext, Hypertable, Ordering, SpaceDimension, TableDef};
 use futures::TryStreamExt;
 use planner::{Layout, Maintenance};
@@ -173,20 +173,25 @@ impl Former {
                 .hint("Drop the continuous aggregate, and create it again."));
         }
         aggregate.coverage = Coverage { version: coverage.version + 1, ..coverage.clone() };
+        let (kept, imported) = self.partials.table.columns.split_at(self.layout.columns.len());
+        table = with_imported_columns(table, imported.iter().cloned());
+        let columns = layout.columns_in(&self.layout);
+        let hides_bucket = !coverage.imported.is_empty() && layout.shown_bucket != self.layout.shown_bucket;
+        if hides_bucket || (columns.is_none() && !coverage.irreplaceable().is_empty()) {
+            let text = "cannot change the bucket, keys or conditions of a continuous aggregate that has history";
+            return Err(wrong_state(text).detail("Rows that it was made of have been dropped."));
+        }
+        if !coverage.imported.is_empty() {
+            session.notice(Notice::notice("imported buckets keep their values, and have NULL in new columns"));
+        }
         if layout.stores_as(&self.layout) {
             table.columns.clone_from(&self.partials.table.columns);
             return put(session, aggregate, table).await;
-        }
-        let columns = layout.columns_in(&self.layout);
-        if columns.is_none() && !coverage.archived.is_empty() {
-            let text = "cannot change the bucket, keys or conditions of a continuous aggregate that has history";
-            return Err(wrong_state(text).detail("Rows that it was made of have been dropped."));
         }
         if columns.iter().flatten().any(Option::is_none) && !coverage.archived.is_empty() {
             session.notice(Notice::notice("new aggregate functions do not count the rows that were dropped before"));
         }
         // Where states are only appended, the partials stay as they are, with NULL in the new columns.
-        let kept = &self.partials.table.columns;
         if columns
             .as_ref()
             .is_some_and(|columns| columns.iter().take(kept.len()).copied().eq((0..kept.len()).map(Some)))
@@ -203,7 +208,8 @@ impl Former {
             Coverage { refreshed, stale, kept_from, rows_count: 0, partials_count: 0, ..aggregate.coverage };
         session.change(CatalogChange::Truncate(table.id)).await?;
         put(session, aggregate, table.clone()).await?;
-        let Some(columns) = columns else { return Ok(()) };
+        let Some(mut columns) = columns else { return Ok(()) };
+        columns.extend((kept.len()..kept.len() + imported.len()).map(Some));
         while let Some(batch) = self.history.try_next().await? {
             let column = |(at, own): (&Option<usize>, &ColumnDef)| {
                 at.map_or_else(|| new_null_array(&own.ty.arrow(), batch.num_rows()), |at| batch.column(at).clone())
@@ -320,7 +326,7 @@ fn check_functions(catalog: &CatalogState, view: &ViewDef) -> Result<()> {
         .detail(format!("The function {} is not declared IMMUTABLE.", function.name)))
 }
 
-async fn put(session: &mut dyn Context, aggregate: ContinuousDef, partials: TableDef) -> Result<()> {
+pub(super) async fn put(session: &mut dyn Context, aggregate: ContinuousDef, partials: TableDef) -> Result<()> {
     let chunks = session.catalog().await.chunks(aggregate.hypertable).iter().map(|chunk| ChunkKey::of(chunk)).collect();
     session.change(CatalogChange::PutAggregate { aggregate: Box::new(aggregate), partials, chunks }).await
 }
@@ -360,6 +366,20 @@ fn partials_table(session: &dyn Context, layout: &Layout, source: &TableDef, for
     });
     table.hypertable.iter_mut().for_each(|own| own.space.clone_from(&space));
     TableDef { next_column: ColumnId(columns.len() as u32 + 1), columns, ..table }
+}
+
+/// The table of partials with these columns for imported buckets, in the place of any that it had.
+pub(super) fn with_imported_columns(mut table: TableDef, columns: impl Iterator<Item = ColumnDef>) -> TableDef {
+    table.columns.retain(|column| Imported::position_of(column.id).is_none());
+    for column in columns {
+        let mut name = format!("imported_{}", column.id);
+        while table.column(&name).is_some() {
+            name.push('_');
+        }
+        table.next_column = table.next_column.max(ColumnId(column.id.0 + 1));
+        table.columns.push(ColumnDef { name, ..column });
+    }
+    table
 }
 
 /// `None`: as it was.

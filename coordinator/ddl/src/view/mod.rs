@@ -1,6 +1,7 @@
-//! Views, materialized views and continuous aggregates. `partials` and `series_refresh` write the stored state of the last.
+//! Views, materialized views and continuous aggregates. `partials`, `series_refresh` and `imported` write the stored state of the last.
 
 pub mod continuous;
+pub mod imported;
 pub mod materialized;
 pub mod partials;
 pub mod plain_view;

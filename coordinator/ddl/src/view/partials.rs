@@ -1,7 +1,7 @@
 //! One aggregate's partials while a transaction changes them.
 
 use crate::Context;
-use arrow::array::{ArrayRef, AsArray, RecordBatch};
+use arrow::array::{ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::compute::sum;
 use arrow::datatypes::Int64Type;
 use catalog::{CatalogChange, CatalogState};
@@ -12,7 +12,7 @@ use futures::TryStreamExt;
 use gateway::ingest::Addresses;
 use planner::{Layout, Maintenance};
 use proto::failpoint::has_bug;
-use proto::{Error, Result, TableId, TimeRange, TimeRanges};
+use proto::{Error, Result, SqlState, TableId, TimeRange, TimeRanges};
 use service::RowStream;
 use std::sync::Arc;
 
@@ -59,7 +59,7 @@ impl Partials {
         let changed = transaction.secure_changes(&aggregate).await?;
         let own = aggregate.spans_of(&transaction.change_view().own_times(&catalog, &aggregate)).coarsened(RANGES_MAX);
         let dirty = transaction.change_view().dirty(&catalog, &aggregate).union(&former_rule);
-        let stale = dirty.intersection(&aggregate.coverage.kept());
+        let stale = dirty.intersection(&aggregate.coverage.computed());
         let coverage = Coverage { refreshed: snapshot.seq(), stale, former_rule, ..aggregate.coverage.clone() };
         Ok(Partials { table: Arc::clone(catalog.partials_of(&aggregate)), aggregate, coverage, changed, own })
     }
@@ -108,6 +108,30 @@ impl Partials {
         Ok(())
     }
 
+    /// Removes the imported rows of these buckets, which then follow the source again.
+    ///
+    /// # Errors
+    /// `54000` if that leaves too many ranges.
+    pub async fn clear_imported(&mut self, session: &mut dyn Context, buckets: &TimeRanges) -> Result<()> {
+        let imported = &self.coverage.imported.buckets;
+        let (cleared, left) = (imported.intersection(buckets), imported.without(buckets));
+        if cleared.is_empty() {
+            return Ok(());
+        }
+        self.coverage.stale = self.coverage.stale.union(&cleared);
+        self.set_imported(left)?;
+        self.remove(session, Maintenance::Locate { live: cleared, history: TimeRanges::default() }).await
+    }
+
+    pub(crate) fn set_imported(&mut self, buckets: TimeRanges) -> Result<()> {
+        if buckets.iter().len() > RANGES_MAX {
+            let text = format!("imported buckets cannot form more than {RANGES_MAX} ranges of time");
+            return Err(Error::new(SqlState::new("54000"), text).hint("Choose a range that covers several of them."));
+        }
+        self.coverage.imported.buckets = buckets;
+        Ok(())
+    }
+
     /// Removes what a `Maintenance::Locate` finds.
     pub(crate) async fn remove(&self, session: &mut dyn Context, locate: Maintenance) -> Result<()> {
         let mut rows = self.query(session, locate).await?;
@@ -130,7 +154,10 @@ impl Partials {
         Ok(())
     }
 
-    pub async fn write(session: &mut dyn Context, table: &TableDef, columns: Vec<ArrayRef>) -> Result<()> {
+    /// The columns for imported buckets may be left out.
+    pub async fn write(session: &mut dyn Context, table: &TableDef, mut columns: Vec<ArrayRef>) -> Result<()> {
+        let (missing, rows_count) = (&table.columns[columns.len()..], columns[Layout::START].len());
+        columns.extend(missing.iter().map(|column| new_null_array(&column.ty.arrow(), rows_count)));
         let batch =
             RecordBatch::try_new(table.schema(), columns).map_err(|error| Error::internal(error.to_string()))?;
         session.transaction().lock().await.write(table, batch).await.map(drop)
@@ -148,9 +175,10 @@ impl Partials {
         session.transaction().lock().await.flush().await?;
         let view = self.aggregate.view;
         let version = session.catalog().await.aggregate(view)?.coverage.version;
-        let (split, kept) = (self.coverage.split.coarsened(RANGES_MAX), self.coverage.kept());
+        self.coverage.imported.buckets = self.coverage.imported.buckets.intersection(&self.coverage.kept());
+        let (split, computed) = (self.coverage.split.coarsened(RANGES_MAX), self.coverage.computed());
         let [stale, archived, split] =
-            [&self.coverage.stale, &self.coverage.archived, &split].map(|spans| spans.intersection(&kept));
+            [&self.coverage.stale, &self.coverage.archived, &split].map(|spans| spans.intersection(&computed));
         session
             .change(CatalogChange::SetCoverage {
                 view,

@@ -205,6 +205,7 @@ impl Context for Session {
                 Upkeep::RebuildKeys => rebuild_former_keys(&self.server, &self.txn, &mut self.client).await,
                 Upkeep::Job(job) => self.run_job(&job, commits).await,
                 Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
+                Upkeep::ImportBuckets(import) => Box::pin(ddl::import_buckets(self, import)).await,
                 Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits).await,
                 Upkeep::CheckConfig { owner, check, config } => {
                     self.check_config(&owner, &check, config.as_deref()).await

@@ -25,7 +25,9 @@ pub async fn refill(
 ) -> Result<u64> {
     session.txn.exclude_writers(table, Mode::AccessExclusive).await?;
     let would_lose = |aggregate: &Arc<definitions::continuous::ContinuousDef>| {
-        aggregate.materialized_only || !aggregate.coverage.archived.is_empty() || aggregate.coverage.kept_from.is_some()
+        aggregate.materialized_only
+            || !aggregate.coverage.irreplaceable().is_empty()
+            || aggregate.coverage.kept_from.is_some()
     };
     if session.txn.catalog().await.aggregates_over(table.id).any(would_lose) {
         return Err(Error::unsupported(

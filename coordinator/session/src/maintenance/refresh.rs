@@ -22,6 +22,7 @@ enum Replaced {
     Nothing,
     /// That of buckets which have rows again. A window without a start would otherwise erase all that retention has left.
     BucketsWithRows,
+    /// Imported buckets too.
     Everything,
 }
 
@@ -90,8 +91,11 @@ impl Session {
     async fn refresh_step(&mut self, refresh: &mut Refresh, replaced: Replaced, slices: u64) -> Result<Option<u64>> {
         let (mut partials, catalog) = (Partials::open(self, refresh.view).await?, self.txn.catalog().await);
         let aggregate = Arc::clone(&partials.aggregate);
+        if replaced == Replaced::Everything {
+            Box::pin(partials.clear_imported(self, &refresh.window)).await?;
+        }
         let forced = if refresh.force {
-            catalog.extent(&aggregate).union(&partials.coverage.archived).intersection(&partials.coverage.kept())
+            catalog.extent(&aggregate).union(&partials.coverage.archived).intersection(&partials.coverage.computed())
         } else {
             TimeRanges::default()
         };

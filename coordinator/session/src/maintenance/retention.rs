@@ -126,7 +126,7 @@ impl Session {
     async fn archive(&mut self, partials: &mut Partials, going: &Rows, staying: &Rows) -> Result<()> {
         let is_untracked = partials.aggregate.has_untracked_source(self.txn.catalog().await.aggregates());
         let (bucket, coverage) = (&partials.aggregate.bucket, &mut partials.coverage);
-        let spans = bucket.spans_around(&going.times).intersection(&coverage.kept());
+        let spans = bucket.spans_around(&going.times).intersection(&coverage.computed());
         let split = spans.intersection(&bucket.spans_around(&staying.times.union(&coverage.archived)));
         let anew = if is_untracked { spans.clone() } else { spans.intersection(&coverage.stale).union(&split) };
         (coverage.archived, coverage.split) = (coverage.archived.union(&spans), coverage.split.union(&split));

@@ -9,6 +9,7 @@
 //! - A group has one *live* partial in a span that is not dirty, which equals the aggregate of its rows there.
 //! - Partials of rows that retention has dropped are *history*: those in `archived` spans whose column `late` is false. Only a forced
 //!   refresh changes them: it removes them. Live partials in these spans have `late` set.
+//! - [`Imported`] buckets have no partials, are never dirty, and answer no query of the hypertable.
 
 mod bucket;
 
@@ -19,7 +20,7 @@ use arrow::array::{Array, AsArray, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Date32Type, Int64Type, TimeUnit};
 use parking_lot::Mutex;
-use proto::{CommitSeq, Error, Result, TableId, TimeRanges};
+use proto::{ColumnId, CommitSeq, Error, Result, TableId, TimeRanges};
 use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -87,11 +88,45 @@ pub struct Coverage {
     pub archived: TimeRanges,
     /// Where a group may have several partials: history and a live one, or history of several drops.
     pub split: TimeRanges,
+    #[serde(default, skip_serializing_if = "Imported::is_empty")]
+    pub imported: Imported,
     /// Retention on the aggregate itself: what is before is neither shown nor refreshed.
     pub kept_from: Option<i64>,
     /// Rows that refreshes have aggregated, and partials that they have made of them.
     pub rows_count: u64,
     pub partials_count: u64,
+}
+
+/// Buckets for which an aggregate stores finished rows of its view, as another database has computed them. An average or a row that
+/// has passed HAVING cannot be turned back into states, so the source's rows do not count there until a forced refresh.
+///
+/// The rows are in the table of partials, whose replicas, backups and retention they share. They have their bucket as the start,
+/// NULL for all keys and states, and their other values in further columns after those.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Imported {
+    /// Whole buckets, within `Coverage::kept` and outside of `Coverage::archived`.
+    pub buckets: TimeRanges,
+    /// Which column of the view is the bucket.
+    pub bucket_column: usize,
+}
+
+impl Imported {
+    /// Leaves room for states that are added later.
+    const FIRST_COLUMN_ID: u32 = 20_000;
+
+    pub fn is_empty(&self) -> bool {
+        self.buckets.is_empty()
+    }
+
+    /// The column of the table of partials that holds the view's column at this position.
+    pub fn column_id(position: usize) -> ColumnId {
+        ColumnId(Imported::FIRST_COLUMN_ID + position as u32)
+    }
+
+    /// The inverse of `column_id`. `None` for a column of the partials themselves.
+    pub fn position_of(column: ColumnId) -> Option<usize> {
+        column.0.checked_sub(Imported::FIRST_COLUMN_ID).map(|position| position as usize)
+    }
 }
 
 impl ContinuousDef {
@@ -110,6 +145,16 @@ impl ContinuousDef {
 impl Coverage {
     pub fn kept(&self) -> TimeRanges {
         TimeRanges::between(self.kept_from.unwrap_or(i64::MIN), i64::MAX)
+    }
+
+    /// Where the aggregate follows its source.
+    pub fn computed(&self) -> TimeRanges {
+        self.kept().without(&self.imported.buckets)
+    }
+
+    /// Where it stores what cannot be computed from its source again.
+    pub fn irreplaceable(&self) -> TimeRanges {
+        self.archived.union(&self.imported.buckets)
     }
 }
 

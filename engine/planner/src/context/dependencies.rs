@@ -5,6 +5,7 @@ use super::restricted::Restricted;
 use super::scope::{Answer, Scope};
 use arrow::datatypes::SchemaRef;
 use definitions::TableDef;
+use definitions::continuous::Imported;
 use definitions::view::ViewQuery;
 use proto::TableId;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ pub struct Dependencies {
 impl Dependencies {
     pub(crate) fn of(scope: &Scope) -> Dependencies {
         Dependencies {
-            relations: scope.used().into_iter().map(used).collect(),
+            relations: scope.used().into_iter().map(|relation| used(relation, scope)).collect(),
             answers: scope.answers(),
             volatile_reads: scope.volatile_reads.lock().clone(),
         }
@@ -73,18 +74,18 @@ enum Used {
     Table(Arc<TableDef>),
     Target(Arc<TableDef>),
     Changed(SchemaRef),
-    View(TableId, ViewQuery),
+    View(TableId, ViewQuery, Option<Imported>),
     Restricted(Arc<Restricted>),
     Rows(SchemaRef),
     Catalog(SchemaRef),
 }
 
-fn used((name, relation): (RelationName, Relation)) -> (RelationName, Used) {
+fn used((name, relation): (RelationName, Relation), scope: &Scope) -> (RelationName, Used) {
     let used = match relation {
         Relation::Table { def, .. } | Relation::Past { def, .. } => Used::Table(def),
         Relation::Target { def, .. } => Used::Target(def),
         Relation::Changed { schema, .. } => Used::Changed(schema),
-        Relation::View { id, query } => Used::View(id, query),
+        Relation::View { id, query } => Used::View(id, query, scope.imported(id).map(|(_, imported)| imported.clone())),
         Relation::Restricted(part) => Used::Restricted(part),
         Relation::Catalog(table) => Used::Catalog(table.schema()),
         Relation::Spooled { schema, .. } => Used::Rows(schema),
@@ -106,7 +107,9 @@ fn is_unchanged((name, before): &(RelationName, Used), scope: &Scope) -> bool {
         (Used::Table(a), Some(Relation::Table { def: b, .. } | Relation::Past { def: b, .. })) => same_table(a, &b),
         (Used::Target(a), Some(Relation::Target { def: b, .. })) => same_table(a, &b),
         (Used::Changed(a), Some(Relation::Changed { schema: b, .. })) => *a == b,
-        (Used::View(view, a), Some(Relation::View { id, query: b })) => *view == id && *a == b,
+        (Used::View(view, a, imported), Some(Relation::View { id, query: b })) => {
+            *view == id && *a == b && imported.as_ref() == scope.imported(id).map(|(_, now)| now)
+        }
         (Used::Restricted(a), Some(Relation::Restricted(b))) => *a == b,
         (Used::Catalog(a), Some(Relation::Catalog(b))) => Arc::ptr_eq(a, &b.schema()),
         (Used::Rows(a), Some(Relation::Spooled { schema: b, .. })) => *a == b,

@@ -3,6 +3,7 @@
 use super::relations::{QueryContext, Relation};
 use super::restricted::Restricted;
 use cost::{StatisticsCache, TableStatistics};
+use definitions::continuous::Imported;
 use parking_lot::Mutex;
 use proto::{Result, Shortcut, Shortcuts, TableId};
 use std::collections::HashMap;
@@ -82,6 +83,12 @@ impl Scope {
             _ => self.context.relations.relation(name),
         };
         found.or_insert_with(look_up).clone()
+    }
+
+    /// The imported buckets of a view that has any, and the table that holds their rows.
+    pub fn imported(&self, view: TableId) -> Option<(TableId, &Imported)> {
+        let aggregate = self.context.relations.aggregates()?.all().get(&view)?;
+        Some((aggregate.partials, &aggregate.coverage.imported)).filter(|(_, imported)| !imported.is_empty())
     }
 
     /// A relation that the planner itself has named.

@@ -21,7 +21,7 @@ use datafusion::common::metadata::FieldMetadata;
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::expr::Alias;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, Union, ident, not};
-use definitions::continuous::ContinuousDef;
+use definitions::continuous::{ContinuousDef, Imported};
 use definitions::{ChunkDef, TableDef};
 use functions::error::raise;
 use functions::scalar::cast_to;
@@ -153,7 +153,8 @@ impl Rewriter<'_> {
         provider: NewProvider,
     ) -> Result<LogicalPlan> {
         let (def, chunks) = table(self.aggregates.unchecked(&RelationName::unchecked(aggregate.partials)))?;
-        if !def.columns.iter().map(|column| column.ty.arrow()).eq(layout.columns.iter().map(|(_, ty)| ty.arrow())) {
+        let own = def.columns.iter().filter(|column| Imported::position_of(column.id).is_none());
+        if !own.map(|column| column.ty.arrow()).eq(layout.columns.iter().map(|(_, ty)| ty.arrow())) {
             return Err(self.unanswerable(aggregate, "its partials have other columns than its definition needs"));
         }
         let scan = self.scan(def, chunks, provider)?;

@@ -4,6 +4,7 @@
 //! ```text
 //! bucket | late | keys, in the order of GROUP BY and then of the joins | count(*) | states, in the order of the calls
 //! ```
+//! The table may have further columns for imported buckets.
 
 use super::calls::{StoredCall, stored_type};
 use super::grouping::{Grouping, any_part, is_of_source};
@@ -23,7 +24,7 @@ pub struct Layout {
     /// As `ContinuousDef::bucket_column`.
     pub bucket_column: Option<usize>,
     /// The same, whatever else the rows of the view depend on. `None`: no aggregate can be built on it.
-    pub(super) shown_bucket: Option<usize>,
+    pub shown_bucket: Option<usize>,
     /// Of the partials. A key that is a column of the source has its name.
     pub columns: Vec<(String, PgType)>,
     pub(super) time: Expr,
@@ -40,7 +41,7 @@ pub struct Layout {
 impl Layout {
     /// Positions among `columns`.
     pub const START: usize = 0;
-    pub(super) const LATE: usize = 1;
+    pub const LATE: usize = 1;
     pub const FIRST_KEY: usize = 2;
 
     /// The position of `count(*)`.

@@ -29,9 +29,9 @@ pub enum Maintenance {
         /// Where `late` is set.
         late: TimeRanges,
     },
-    /// The addresses of the live partials in some spans, and of the history in some.
+    /// The addresses of the live partials or imported rows in some spans, and of the history in some.
     Locate { live: TimeRanges, history: TimeRanges },
-    /// All columns of all history.
+    /// All columns of all history and of all imported buckets.
     History,
     /// A `Compute` or a `Locate` for these series only.
     Only(Series, Box<Maintenance>),
@@ -70,9 +70,12 @@ impl Maintenance {
                 projected(partials, ADDRESS.iter().map(|(name, _)| ident(*name)).collect())
             }
             Maintenance::Only(..) => internal_err!("a query of a refresh is limited twice"),
-            Maintenance::History => {
-                rewriter.partials(aggregate, &layout, (&none, &aggregate.coverage.archived), HypertableProvider::new)
-            }
+            Maintenance::History => rewriter.partials(
+                aggregate,
+                &layout,
+                (&none, &aggregate.coverage.irreplaceable()),
+                HypertableProvider::new,
+            ),
         }
     }
 }

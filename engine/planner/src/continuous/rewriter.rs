@@ -141,13 +141,13 @@ impl<'a> Rewriter<'a> {
             return Err(self.unanswerable(aggregate, "it reads its source with different conditions"));
         }
         self.reads_view.set(true);
-        let kept = aggregate.coverage.kept();
+        let computed = aggregate.coverage.computed();
         let dirty = match aggregate.materialized_only && freshness == Freshness::AsDeclared {
             true => TimeRanges::default(),
             false => self.aggregates.dirty(aggregate),
         };
-        let raw = dirty.union(&self.outdated(aggregate, &layout)).intersection(&kept);
-        let (live, history) = (kept.without(&raw), kept.intersection(&aggregate.coverage.archived));
+        let raw = dirty.union(&self.outdated(aggregate, &layout)).intersection(&computed);
+        let (live, history) = (computed.without(&raw), computed.intersection(&aggregate.coverage.archived));
         self.answered(Answer { aggregate, layout, grouping, found, live, history, raw })
     }
 
@@ -221,7 +221,7 @@ impl<'a> Rewriter<'a> {
         ));
         let clean = aggregate
             .spans_of(times)
-            .intersection(&aggregate.coverage.kept())
+            .intersection(&aggregate.coverage.computed())
             .without(&self.aggregates.dirty(aggregate).union(&self.outdated(aggregate, &layout)));
         let live = aggregate.bucket.spans_within(&exact).intersection(&clean);
         if live.is_empty() {

@@ -79,6 +79,8 @@ fn origin(plan: &LogicalPlan, index: usize) -> Option<&str> {
         LogicalPlan::TableScan(scan) => return Some(scan.projected_schema.field(index).name().as_str()),
         LogicalPlan::SubqueryAlias(alias) => return origin(&alias.input, index),
         LogicalPlan::Filter(filter) => return origin(&filter.input, index),
+        // The other input has imported buckets, which no row of the table changes.
+        LogicalPlan::Union(union) => return origin(&union.inputs[0], index),
         LogicalPlan::Projection(projection) => (&projection.expr[index], &projection.input),
         LogicalPlan::Aggregate(groups) => (groups.group_expr.get(index)?, &groups.input),
         _ => return None,

@@ -158,7 +158,7 @@ impl<'a> Planner<'a> {
         })
     }
 
-    fn lowered(&self, bound: &BoundQuery) -> Result<LogicalPlan> {
+    pub(super) fn lowered(&self, bound: &BoundQuery) -> Result<LogicalPlan> {
         // What a continuous aggregate stores must not depend on a setting.
         let inlines =
             self.scope.shortcuts().takes_always(Shortcut::FunctionInlining) || self.is_of_aggregate(&bound.query);
@@ -251,7 +251,9 @@ impl<'a> Planner<'a> {
             }
             Relation::Rows(rows) => scan(name, RowsProvider::new(name.clone(), rows.schema()))?,
             Relation::View { id, query } => {
-                named(name, self.view_source(id, &query, matches!(name, RelationName::Locked(_)))?)?
+                let view = self.view_source(id, &query, matches!(name, RelationName::Locked(_)))?;
+                let plan = self.with_imported(id, view.plan).map_err(from_datafusion)?;
+                named(name, PlannedRelation { columns: view.columns, plan })?
             }
             Relation::Restricted(part) => {
                 let PlannedRelation { columns, plan } = self.nested(|environment| part.bind(environment))?;

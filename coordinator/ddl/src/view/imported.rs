@@ -1,0 +1,113 @@
+//! Gives a continuous aggregate finished rows for some of its buckets (`definitions::continuous::Imported`).
+
+use super::continuous::{put, with_imported_columns};
+use crate::context::ImportBuckets;
+use crate::errors::{not_allowed, wrong_state};
+use crate::{Context, Partials};
+use arrow::array::{ArrayRef, BooleanArray, RecordBatch, new_null_array};
+use arrow::compute::filter_record_batch;
+use binder::BoundQuery;
+use catalog::{Relation, ViewDef, errors};
+use cluster::locks::Mode;
+use definitions::continuous::{ContinuousDef, Coverage, Imported, times_of};
+use definitions::{ColumnDef, TableDef};
+use futures::StreamExt;
+use planner::Layout;
+use proto::{Error, Result, SqlState, TimeRanges};
+use std::sync::Arc;
+use tree::{Builder, Column, FromItem, Reader, RelationName};
+use types::PgType;
+
+/// The first cluster version whose servers all read imported buckets.
+const IMPORTED_VERSION: u32 = 24;
+
+/// # Errors
+/// `42804` for a table with other columns than the aggregate's, `55000` if history would be lost, `0A000` for an aggregate whose rows
+/// cannot be told by their buckets, and those of reading the table.
+pub async fn import_buckets(session: &mut dyn Context, import: ImportBuckets) -> Result<()> {
+    session.lock(&[(import.rows, Mode::AccessShare)]).await?;
+    let catalog = Partials::lock(session, &[import.view]).await?;
+    catalog.check_version(IMPORTED_VERSION, "importing buckets")?;
+    let (Some(Relation::View(view)), Some(rows)) =
+        (catalog.relation_by_id(import.view), catalog.table_by_id(import.rows))
+    else {
+        return Err(errors::changed_meanwhile("the continuous aggregate or the table"));
+    };
+    let mut aggregate = ContinuousDef::clone(catalog.aggregate(view.id)?);
+    let layout = Layout::of_view(view.id, aggregate.source, &session.query_context().await?)?;
+    let has_records = view.columns.iter().any(|column| *column.ty.innermost().0 == PgType::Record);
+    let bucket_column = layout.shown_bucket.filter(|_| !has_records).ok_or_else(|| {
+        not_allowed(format!("cannot import buckets into continuous aggregate \"{}\"", view.name))
+            .hint("It must show its bucket, and have no windows, limits, gap filling or columns of type record.")
+    })?;
+    let buckets = import.buckets.intersection(&aggregate.coverage.kept());
+    check_columns(view, rows)?;
+    check_buckets(view, &aggregate.coverage, &buckets, import.replaces)?;
+
+    // As a change of its own, so that the aggregates above this one follow where buckets are only replaced.
+    let mut partials = Partials::open(session, view.id).await?;
+    partials.clear_imported(session, &buckets).await?;
+    partials.close(session).await?;
+
+    let columns = view.columns.iter().enumerate().filter(|(at, _)| *at != bucket_column);
+    let columns = columns.map(|(at, column)| ColumnDef::new(Imported::column_id(at), &column.name, column.ty.clone()));
+    let table = with_imported_columns(TableDef::clone(catalog.partials_of(&aggregate)), columns);
+    aggregate.coverage.clone_from(&session.catalog().await.aggregate(view.id)?.coverage);
+    aggregate.coverage.version += 1;
+    put(session, aggregate, table).await?;
+
+    let mut partials = Partials::open(session, view.id).await?;
+    partials.clear(session, &buckets, &TimeRanges::default()).await?;
+    partials.set_imported(partials.coverage.imported.buckets.union(&buckets))?;
+    partials.coverage.imported.bucket_column = bucket_column;
+    let (table, added) = (Arc::clone(&partials.table), Imported { buckets, bucket_column });
+    let batches = session.rows(Arc::new(all_rows(rows))).await?.map(move |batch| stored(&batch?, &added, &table));
+    session.insert(&partials.table, batches.boxed()).await?;
+    partials.close(session).await
+}
+
+fn check_columns(view: &ViewDef, rows: &TableDef) -> Result<()> {
+    let is_same = |(own, other): (&ColumnDef, &ColumnDef)| own.name == other.name && own.ty.same_as(&other.ty);
+    if view.columns.len() == rows.columns.len() && view.columns.iter().zip(&rows.columns).all(is_same) {
+        return Ok(());
+    }
+    let text = format!("table \"{}\" has other columns than continuous aggregate \"{}\"", rows.name, view.name);
+    Err(Error::new(SqlState::DATATYPE_MISMATCH, text).hint("Their names, types and order must be the same."))
+}
+
+fn check_buckets(view: &ViewDef, coverage: &Coverage, buckets: &TimeRanges, replaces: bool) -> Result<()> {
+    let has = |what| wrong_state(format!("continuous aggregate \"{}\" already has {what} in this range", view.name));
+    if !buckets.intersection(&coverage.archived).is_empty() {
+        return Err(has("history of dropped chunks").hint("A forced refresh of the range removes that history."));
+    }
+    if !replaces && !buckets.intersection(&coverage.imported.buckets).is_empty() {
+        return Err(has("imported buckets").hint("Call import_buckets with replace_if_exists => true to replace them."));
+    }
+    Ok(())
+}
+
+/// With the privileges and policies of the session's role.
+fn all_rows(table: &TableDef) -> BoundQuery {
+    let (name, mut builder) = (RelationName::Id { id: table.id, reader: Reader::Session }, Builder::default());
+    let row = table.columns.iter().map(|column| builder.column(&column.name, column.ty.clone())).collect::<Vec<_>>();
+    let values = row.iter().map(Column::read).collect();
+    BoundQuery::of(builder.select(values, Some(FromItem::relation(&table.name, name, row)), None))
+}
+
+/// Those rows of the view that are in the `added` buckets, as rows of the table of partials.
+fn stored(rows: &RecordBatch, added: &Imported, table: &TableDef) -> Result<RecordBatch> {
+    let internal = |error: arrow::error::ArrowError| Error::internal(error.to_string());
+    let starts = times_of(rows.column(added.bucket_column).as_ref())?;
+    let is_added = BooleanArray::from_unary(&starts, |start| added.buckets.contains(start));
+    let rows = filter_record_batch(rows, &is_added).map_err(internal)?;
+    let columns = table.columns.iter().enumerate().map(|(at, column)| {
+        let values: ArrayRef = match (at, Imported::position_of(column.id)) {
+            (Layout::START, _) => Arc::clone(rows.column(added.bucket_column)),
+            (Layout::LATE, _) => Arc::new(BooleanArray::from(vec![false; rows.num_rows()])),
+            (_, Some(position)) => Arc::clone(rows.column(position)),
+            (_, None) => new_null_array(&column.ty.arrow(), rows.num_rows()),
+        };
+        (&column.name, values, true)
+    });
+    RecordBatch::try_from_iter_with_nullable(columns).map_err(internal)
+}

@@ -1,0 +1,81 @@
+//! The view of a continuous aggregate with imported buckets: its query UNION ALL the imported rows. The query has no rows in those
+//! buckets, because the rewriter answers its GROUP BY only within `Coverage::computed`.
+
+use super::planner::Planner;
+use crate::context::Relation;
+use crate::continuous::Layout;
+use binder::BoundQuery;
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::logical_expr::{Expr, LogicalPlan, Sort, Union};
+use definitions::continuous::Imported;
+use functions::error::raise;
+use functions::scalar::cast_to;
+use proto::{Error, TableId};
+use semantics::continuous::in_ranges;
+use semantics::plans::{filtered, projected};
+use std::sync::Arc;
+use tree::{Builder, Coercion, ExprKind, FromItem, RelationName};
+use types::PgType;
+
+impl Planner<'_> {
+    /// `query` is the plan of any view. Its names and Arrow types stay, since the partials of other aggregates depend on them.
+    pub(super) fn with_imported(&self, view: TableId, query: LogicalPlan) -> Result<LogicalPlan> {
+        let Some((partials, imported)) = self.scope.imported(view) else { return Ok(query) };
+        let (rows, schema) = (self.imported_rows(partials, imported, &query)?, Arc::clone(query.schema()));
+        let (query, mut order) = match query {
+            LogicalPlan::Sort(Sort { expr, input, fetch: None }) => (Arc::unwrap_or_clone(input), expr),
+            unsorted => (unsorted, Vec::new()),
+        };
+        let arm = |plan: LogicalPlan| {
+            let columns = plan.schema().iter().zip(schema.fields()).map(|(own, wanted)| {
+                cast_to(Expr::Column(own.into()), own.1.data_type(), wanted.data_type()).alias(wanted.name())
+            });
+            let columns = columns.collect();
+            projected(plan, columns).map(Arc::new)
+        };
+        let union = LogicalPlan::Union(Union::try_new_with_loose_types(vec![arm(query)?, arm(rows)?])?);
+        if order.is_empty() {
+            return Ok(union);
+        }
+        for key in &mut order {
+            let over_union = |part| match part {
+                Expr::Column(own) => Ok(Transformed::yes(column_of(&union, schema.index_of_column(&own)?))),
+                other => Ok(Transformed::no(other)),
+            };
+            key.expr = key.expr.clone().transform_up(over_union).data()?;
+        }
+        Ok(LogicalPlan::Sort(Sort { expr: order, input: Arc::new(union), fetch: None }))
+    }
+
+    /// With the columns of `query`. One that was added after the import is NULL.
+    fn imported_rows(&self, partials: TableId, imported: &Imported, query: &LogicalPlan) -> Result<LogicalPlan> {
+        let (name, mut builder) = (RelationName::unchecked(partials), Builder::default());
+        let Some(Relation::Table { def, .. }) = self.scope.relation(&name) else {
+            return Err(raise(Error::internal("a continuous aggregate has lost its table")));
+        };
+        let row = def.columns.iter().map(|column| builder.column(&column.name, column.ty.clone())).collect::<Vec<_>>();
+        let values = query.schema().fields().iter().enumerate().map(|(at, field)| {
+            let stored = match at == imported.bucket_column {
+                true => Some(Layout::START),
+                false => def.columns.iter().position(|column| column.id == Imported::column_id(at)),
+            };
+            match (stored.map(|stored| row[stored].read()), PgType::from_field(field)) {
+                (Some(value), Some(ty)) if value.ty != ty => {
+                    tree::Expr::new(ty, ExprKind::Cast(Box::new(value), Coercion::Assignment))
+                }
+                (Some(value), _) => value,
+                (None, ty) => tree::Expr::null(ty.unwrap_or(PgType::Unknown)),
+            }
+        });
+        let values = values.collect();
+        let select = builder.select(values, Some(FromItem::relation(&def.name, name, row)), None);
+        let rows = self.lowered(&BoundQuery::of(select)).map_err(raise)?;
+        let condition = in_ranges(column_of(&rows, imported.bucket_column), &imported.buckets);
+        filtered(rows, vec![condition])
+    }
+}
+
+fn column_of(plan: &LogicalPlan, position: usize) -> Expr {
+    Expr::Column(plan.schema().qualified_field(position).into())
+}
