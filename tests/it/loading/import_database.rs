@@ -176,3 +176,54 @@ async fn hypertables_come_with_aggregates_and_policies() {
         ])
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn aggregates_keep_the_buckets_whose_rows_are_gone() {
+    let sides = Sides::start().await;
+    for statement in include_str!("import_history.sql").split_terminator(";\n") {
+        sides.source.run(statement).await;
+    }
+    let (done, said) = sides.import(&[]);
+    let (ahead, _) = said.split_once("public.rooms: 8 rows").expect(&said);
+    for line in [
+        "public.hourly: 17280 rows from 2024-08-30 00:00:00+00 to 2024-11-27 23:00:00+00 will be copied",
+        "public.hundreds: 1 row at 300 may change",
+        "left out: history of public.unnamed",
+        "will be left out: view public.products",
+    ] {
+        assert!(!done && ahead.contains(line), "{line}: {said}");
+    }
+    assert_eq!(sides.target.value("SELECT count(*) FROM hourly").await, "23080");
+    sides.source.run("CALL refresh_continuous_aggregate('hundreds', 300, 400)").await;
+    let questions = [
+        "TABLE hourly ORDER BY 1, 2",
+        "SELECT * FROM daily WHERE day >= '2024-11-01' ORDER BY 1, 2",
+        "TABLE monthly ORDER BY 1",
+        r#"TABLE "Berlin's {bucket}""#,
+        "TABLE peaks ORDER BY 1, 2",
+        "TABLE sides ORDER BY 1, 2",
+        "TABLE total",
+        "TABLE yearly",
+        "TABLE hundreds ORDER BY 1",
+    ];
+    sides.agree(&questions).await;
+    sides.agree(&["SELECT time_bucket('1 month', time), count(*), sum(kwh) FROM power GROUP BY 1 ORDER BY 1"]).await;
+
+    // As if the import had been interrupted before it had finished any aggregate.
+    assert!(sides.target.run("DELETE FROM seriatim_imports WHERE target LIKE 'refresh of %'").await > 0);
+    sides.source.run("DROP MATERIALIZED VIEW products").await;
+    let (_, said) = sides.import(&[]);
+    assert!(said.contains("rows of history: 17280") && !said.contains("same command"), "{said}");
+    sides.target.run("SELECT drop_chunks('power', older_than => timestamptz '2024-12-15')").await;
+    sides.agree(&questions).await;
+
+    // The month that has lost nothing goes on.
+    for side in [&sides.source, &sides.target] {
+        side.run("INSERT INTO power VALUES ('2024-12-28 04:45+00', 1, 5, 230)").await;
+        for view in ["hourly", "daily", "monthly"] {
+            side.run(&format!("CALL refresh_continuous_aggregate('{view}', '2024-12-01', NULL)")).await;
+        }
+    }
+    sides.agree(&["TABLE monthly ORDER BY 1"]).await;
+}

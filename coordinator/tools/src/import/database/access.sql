@@ -1,4 +1,13 @@
--- Who owns and may use what, and the jobs. `steps.rs` says what a query gives.
+-- What needs the filled aggregates, who owns and may use what, and the jobs. `steps.rs` says what a query gives.
+
+-- step: materialized views of continuous aggregates, timescaledb
+WITH RECURSIVE readers (id) AS (
+    SELECT c.oid FROM timescaledb_information.continuous_aggregates JOIN relations c ON (nspname, relname) = (view_schema, view_name)
+    UNION
+    SELECT ev_class FROM readers JOIN pg_depend ON refclassid = 'pg_class'::regclass AND refobjid = id
+        JOIN pg_rewrite r ON classid = 'pg_rewrite'::regclass AND objid = r.oid)
+SELECT format('rows of %s', c.name), c.name, ARRAY[format('REFRESH MATERIALIZED VIEW %s', c.name)], NULL
+FROM relations c JOIN readers ON id = c.oid WHERE relkind = 'm' AND relispopulated ORDER BY c.oid;
 
 -- step: owners of relations, vital
 SELECT format('owner of %s', c.name), c.name, ARRAY[format('ALTER %s %s OWNER TO %s',

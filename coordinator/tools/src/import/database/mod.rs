@@ -1,8 +1,10 @@
 //! `seriatim import postgres://…`: a database of a TimescaleDB or a PostgreSQL, into one of the server's.
 //!
 //! `source` the database at one snapshot · `steps` its definitions, as statements that the queries in `*.sql` make of its
-//! catalog · `target` what was done already · `strangers` what others have put there · `rows` the rows of a table, slice by slice.
+//! catalog · `target` what was done already · `strangers` what others have put there · `rows` the rows of a table, slice by slice ·
+//! `aggregates` the buckets of continuous aggregates.
 
+mod aggregates;
 mod rows;
 mod source;
 mod steps;
@@ -10,11 +12,12 @@ mod strangers;
 mod target;
 
 use super::{Import, say};
+use aggregates::Aggregate;
 use anyhow::bail;
 use source::SourceDatabase;
 use std::collections::BTreeSet;
 use steps::Step;
-use target::Target;
+use target::{Attempt, Target};
 
 /// A step may need one behind it, as a view needs a function that reads another view. Chains are never this long.
 const PASSES_MAX: usize = 20;
@@ -26,15 +29,47 @@ pub fn is_address(text: &str) -> bool {
 /// What was not brought over.
 #[derive(Default)]
 struct Omissions {
-    count: usize,
+    attempt: Attempt,
+    /// Of those that were tried and refused.
+    refused_count: usize,
+    /// Of those that were not tried, because they have no counterpart here.
+    impossible_count: usize,
     /// Those that are missing or incomplete. Nothing more is done about them: no trigger, no privilege, no job.
     relations: BTreeSet<String>,
 }
 
 impl Omissions {
     fn add(&mut self, what: &str, why: &str) {
-        self.count += 1;
+        self.refused_count += 1;
+        let verdict = if self.attempt == Attempt::Trial { "will be left out" } else { "left out" };
+        say(&format!("{verdict}: {}: {}\n", printable(what), printable(why)));
+    }
+
+    fn add_impossible(&mut self, what: &str, why: &str) {
+        self.impossible_count += 1;
         say(&format!("left out: {}: {}\n", printable(what), printable(why)));
+    }
+
+    /// Names the steps that have an obstacle, and returns the others.
+    fn possible(&mut self, mut steps: Vec<Step>) -> Vec<Step> {
+        for step in steps.extract_if(.., |step| step.obstacle.is_some()) {
+            self.add_impossible(&step.what, &step.obstacle.unwrap_or_default());
+            self.relations.extend(step.relation.filter(|_| step.vital));
+        }
+        steps
+    }
+
+    fn outcome(&self) -> anyhow::Result<()> {
+        let (refused, impossible) = (self.refused_count, self.impossible_count);
+        match refused {
+            0 if impossible == 0 => Ok(()),
+            0 => bail!("{impossible} left out, which cannot be copied; everything else is complete"),
+            _ => bail!(
+                "{} left out, with all that belongs to a table or view among them; {refused} of them can follow with the same command, \
+             but only after you have fixed the cause",
+                refused + impossible
+            ),
+        }
     }
 
     fn add_step(&mut self, step: &Step, why: &str) {
@@ -55,36 +90,45 @@ fn printable(text: &str) -> String {
 /// # Errors
 /// When either side cannot be reached, and at the end when anything was left out.
 pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
-    if args.table.is_some() || args.again || args.files.len() > 1 {
-        bail!("a database is brought over whole and once: it takes no --table, no --again and no files beside it");
+    if args.table.is_some() || args.load != Default::default() || args.files.len() > 1 {
+        bail!(
+            "a database is brought over whole and once: it takes no --table, --again, --key or --duplicates, and no files beside it"
+        );
     }
     let config = args.login.config("seriatim import")?;
     let database = config.get_dbname().unwrap_or_default();
     let source = SourceDatabase::open(address, args.source_ca_file.as_deref(), database).await?;
     say(&format!("{}: {}\n", printable(&source.name), source.version));
     let mut omissions = Omissions::default();
-    let before = steps::read(&source, steps::TABLES).await?;
-    let definitions = steps::read(&source, steps::DEFINITIONS).await?;
-    let access = steps::read(&source, steps::ACCESS).await?;
+    let before = omissions.possible(steps::read(&source, steps::TABLES).await?);
+    let definitions = omissions.possible(steps::read(&source, steps::DEFINITIONS).await?);
+    let mut access = omissions.possible(steps::read(&source, steps::ACCESS).await?);
     let mut tables = rows::tables(&source).await?;
     if let Some(unknown) = args.read.skip.iter().find(|name| tables.iter().all(|table| !table.is_called(name))) {
         bail!("--skip {unknown}: the source has no such table");
     }
-    tables.retain(|table| !args.read.skip.iter().any(|name| table.is_called(name)));
+    let skipped = tables.extract_if(.., |table| args.read.skip.iter().any(|name| table.is_called(name)));
+    let skipped = skipped.map(|table| table.name).collect::<Vec<_>>();
+    let all = before.iter().chain(&definitions).chain(&access).collect::<Vec<_>>();
     if args.dry_run {
-        for step in before.iter().chain(&definitions).chain(&access) {
-            match &step.obstacle {
-                Some(why) => omissions.add(&step.what, why),
-                None => say(&format!("{}\n", printable(&step.what))),
-            }
-        }
+        all.iter().for_each(|step| say(&format!("{}\n", printable(&step.what))));
+        announce(&aggregates::read(&source, None).await?, &skipped, &mut omissions);
         return Ok(());
     }
     let target = Target::open(&args.login, &source.name).await?;
     say(&target.notes.remark());
-    let all = before.iter().chain(&definitions).chain(&access).collect::<Vec<_>>();
     strangers::check(&target.client, &all).await?;
-    apply(&target, before, &mut omissions).await?;
+    let aggregates = aggregates::read(&source, Some(&target)).await?;
+    announce(&aggregates, &skipped, &mut omissions);
+    apply(&target, &before, &mut omissions).await?;
+    if target.is_new() {
+        // The rows may take hours, so what the server will refuse after them is found out now.
+        let mut trial =
+            Omissions { attempt: Attempt::Trial, relations: omissions.relations.clone(), ..Omissions::default() };
+        target.client.batch_execute("BEGIN").await?;
+        apply(&target, &definitions, &mut trial).await?;
+        target.recover().await?;
+    }
     for table in &tables {
         if omissions.relations.contains(&table.name) {
             continue;
@@ -100,37 +144,59 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
             }
         }
     }
-    apply(&target, definitions, &mut omissions).await?;
-    for view in rows::aggregates(&source).await? {
-        if !omissions.relations.contains(&view.name)
-            && let Err(error) = rows::refresh(&source, &target, &view).await
-        {
-            source.recover().await?;
-            omissions.add(&format!("history of {}", view.name), &format!("{error:#}"));
+    apply(&target, &definitions, &mut omissions).await?;
+    for aggregate in &aggregates {
+        let Aggregate { name, source: input, .. } = aggregate;
+        if [name, input].iter().all(|relation| !omissions.relations.contains(*relation)) {
+            match aggregate.fill(&source, &target).await {
+                Ok(count) => {
+                    say(&format!("{}: refreshed; rows of history: {count}\n", printable(name)));
+                    continue;
+                }
+                Err(error) => {
+                    source.recover().await?;
+                    target.recover().await?;
+                    omissions.add(&format!("history of {name}"), &format!("{error:#}"));
+                }
+            }
+            // What it dropped would become history here, and stand in the way of the source's.
+            let retention = format!("(policy_retention of {input})");
+            for job in access.extract_if(.., |step| step.what.ends_with(&retention) && !target.is_done(&step.what)) {
+                omissions.add(&job.what, &format!("it waits for the history of {name}"));
+            }
         }
+        omissions.relations.insert(name.clone());
     }
-    apply(&target, access, &mut omissions).await?;
-    match omissions.count {
-        0 => Ok(()),
-        count => bail!(
-            "{count} left out, with all that belongs to a table or view among them; the same command tries those again"
-        ),
+    apply(&target, &access, &mut omissions).await?;
+    omissions.outcome()
+}
+
+/// Says what will become of the aggregates' buckets. The rows of the `skipped` tables are not copied.
+fn announce(aggregates: &[Aggregate], skipped: &[String], omissions: &mut Omissions) {
+    for aggregate in aggregates {
+        let Aggregate { name, source, .. } = aggregate;
+        let lacks_rows = skipped.contains(source).then(|| format!("the skipped rows of {source} will not count in it"));
+        for remark in aggregate.remarks().into_iter().chain(lacks_rows) {
+            say(&format!("{}: {}\n", printable(name), printable(&remark)));
+        }
+        if let Some(why) = aggregate.loss() {
+            omissions.add_impossible(&format!("history of {name}"), &why);
+        }
     }
 }
 
 /// Takes the steps in their order, and those that failed again for as long as that gets one further.
-async fn apply(target: &Target, mut steps: Vec<Step>, omissions: &mut Omissions) -> anyhow::Result<()> {
+async fn apply(target: &Target, steps: &[Step], omissions: &mut Omissions) -> anyhow::Result<()> {
+    let mut steps = steps.iter().collect::<Vec<_>>();
     for pass in 1..=PASSES_MAX {
         let (mut failed, mut waiting, mut advanced) = (Vec::new(), BTreeSet::new(), false);
         for step in steps.drain(..) {
-            if omissions.concern(&step) {
+            if omissions.concern(step) {
                 continue;
             }
-            if let Some(why) = &step.obstacle {
-                omissions.add_step(&step, why);
-            } else if step.relation.as_ref().is_some_and(|relation| waiting.contains(relation)) {
+            if step.relation.as_ref().is_some_and(|relation| waiting.contains(relation)) {
                 failed.push((step, None));
-            } else if let Err(why) = target.apply(&step).await? {
+            } else if let Err(why) = target.apply(step, omissions.attempt).await? {
                 waiting.extend(step.relation.clone().filter(|_| step.vital));
                 failed.push((step, Some(why)));
             } else {

@@ -1,7 +1,8 @@
 //! The rows of a table, one slice of time after the other. After an interruption a slice stays that has as many rows as at the
 //! source, and every other is emptied and copied again.
 
-use super::super::load::{print_progress, server_error};
+use super::super::connection::server_error;
+use super::super::load::print_progress;
 use super::source::SourceDatabase;
 use super::target::Target;
 use anyhow::{Context, bail};
@@ -9,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use futures::{SinkExt, TryStreamExt};
 use std::io::IsTerminal;
 use std::pin::pin;
-use tokio_postgres::{Client, CopyOutStream};
+use tokio_postgres::Client;
 
 /// Of one transaction, as text.
 const TRANSACTION_BYTES: usize = 16 << 20;
@@ -27,12 +28,6 @@ const SLICES: &str = "SELECT pg_catalog.format('%I.%I', hypertable_schema, hyper
     FROM timescaledb_information.chunks c WHERE (c.hypertable_schema, c.hypertable_name) = (d.hypertable_schema, d.hypertable_name) \
     GROUP BY range_start, range_start_integer ORDER BY range_start, range_start_integer OFFSET 1) \
     FROM timescaledb_information.dimensions d WHERE dimension_number = 1";
-
-/// Each with its column of buckets.
-const AGGREGATES: &str = "SELECT name, pg_catalog.quote_ident(column_name) FROM timescaledb_information.continuous_aggregates \
-    JOIN relations c ON (nspname, relname) = (view_schema, view_name) JOIN timescaledb_information.dimensions d \
-    ON (d.hypertable_schema, d.hypertable_name) = (materialization_hypertable_schema, materialization_hypertable_name) \
-    WHERE dimension_number = 1 ORDER BY c.oid";
 
 pub struct Table {
     /// `schema.name` as SQL reads it.
@@ -115,9 +110,9 @@ pub async fn copy(source: &SourceDatabase, target: &Target, table: &Table) -> an
         if there > 0 {
             target.client.execute(&format!("DELETE FROM {ours}"), &[]).await.map_err(|error| server_error(&error))?;
         }
-        let rows = source.client.copy_out(&format!("COPY (SELECT {columns} FROM {theirs}) TO STDOUT")).await;
-        let rows = rows.map_err(|error| server_error(&error)).context("the source")?;
-        total += pass_on(rows, &target.client, &format!("COPY {name} ({columns}) FROM STDIN")).await?;
+        total +=
+            pass_on(source, &format!("SELECT {columns} FROM {theirs}"), &target.client, &format!("{name} ({columns})"))
+                .await?;
     }
     let found = count(&target.client, name).await?;
     if found != total {
@@ -127,8 +122,15 @@ pub async fn copy(source: &SourceDatabase, target: &Target, table: &Table) -> an
     Ok(Some(total))
 }
 
-/// The source sends a message for each row.
-async fn pass_on(rows: CopyOutStream, client: &Client, statement: &str) -> anyhow::Result<u64> {
+/// Copies the rows of a query `into` a table and its list of columns. Returns their number.
+///
+/// # Errors
+/// Those of either side.
+pub async fn pass_on(source: &SourceDatabase, query: &str, client: &Client, into: &str) -> anyhow::Result<u64> {
+    let statement = &format!("COPY {into} FROM STDIN");
+    // The source sends a message for each row.
+    let rows = source.client.copy_out(&format!("COPY ({query}) TO STDOUT")).await;
+    let rows = rows.map_err(|error| server_error(&error)).context("the source")?;
     let mut rows = pin!(rows.map_err(|error| server_error(&error).context("the source")));
     let (mut count, mut next) = (0, rows.try_next().await?);
     while next.is_some() {
@@ -146,50 +148,6 @@ async fn pass_on(rows: CopyOutStream, client: &Client, statement: &str) -> anyho
         count += sink.finish().await.map_err(|error| server_error(&error))?;
     }
     Ok(count)
-}
-
-pub struct Aggregate {
-    pub name: String,
-    bucket: String,
-}
-
-/// The continuous aggregates, each behind those that it reads.
-///
-/// # Errors
-/// The source's.
-pub async fn aggregates(source: &SourceDatabase) -> anyhow::Result<Vec<Aggregate>> {
-    let rows = if source.has_timescaledb { source.ask(AGGREGATES).await? } else { Vec::new() };
-    Ok(rows.iter().map(|row| Aggregate { name: row.get(0), bucket: row.get(1) }).collect())
-}
-
-/// Computes it from the rows that were brought.
-///
-/// # Errors
-/// When the source has older buckets, whose rows it has dropped; those of either side.
-pub async fn refresh(
-    source: &SourceDatabase,
-    target: &Target,
-    Aggregate { name, bucket }: &Aggregate,
-) -> anyhow::Result<()> {
-    let (what, literal) = (format!("refresh of {name}"), |text: &str| format!("'{}'", text.replace('\'', "''")));
-    if target.is_done(&what) {
-        return Ok(());
-    }
-    let refresh = format!("CALL pg_catalog.refresh_continuous_aggregate({}, NULL, NULL)", literal(name));
-    target.client.batch_execute(&refresh).await.map_err(|error| server_error(&error))?;
-    let first = target.client.query_one(&format!("SELECT pg_catalog.min({bucket})::text FROM {name}"), &[]).await;
-    let first = first.map_err(|error| server_error(&error))?.get::<_, Option<String>>(0);
-    let rows = |up_to| {
-        first.as_ref().map_or_else(|| name.clone(), |first| format!("{name} WHERE {bucket} {up_to} {}", literal(first)))
-    };
-    match count(&source.client, &rows("<")).await.context("the source")? {
-        0 => target.note(&what).await.map_err(|error| server_error(&error)),
-        // The first bucket here may have lost some of its raw rows, too.
-        lost => bail!(
-            "the source has {lost} older rows, whose raw rows it has dropped; \\copy (SELECT * FROM {}) saves them",
-            rows("<=")
-        ),
-    }
 }
 
 #[cfg(test)]

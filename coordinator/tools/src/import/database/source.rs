@@ -1,6 +1,6 @@
 //! The database that is brought over, at one snapshot. Nothing is written to it.
 
-use super::super::load::server_error;
+use super::super::connection::server_error;
 use crate::client_tls::{self, SslMode};
 use anyhow::{Context, anyhow, bail};
 use std::path::Path;

@@ -3,7 +3,7 @@
 //! The source's definitions call functions by plain names, and an object that exists already stays as it is. So a role that may
 //! create in the target could otherwise get the rows, or have its code run as the importer.
 
-use super::super::load::server_error;
+use super::super::connection::server_error;
 use super::super::notes::TRUSTS_OWNER;
 use super::printable;
 use super::steps::Step;

@@ -1,6 +1,7 @@
 //! The database that takes another, and its notes of what is done: each in the transaction that did it.
 
-use super::super::load::{self, server_error};
+use super::super::connection::server_error;
+use super::super::load;
 use super::super::notes::Notes;
 use super::steps::Step;
 use crate::client::Login;
@@ -10,6 +11,16 @@ use tokio_postgres::Client;
 
 /// Of a schema, a role or another object, a relation, a function, a hypertable.
 const EXISTS: [&str; 5] = ["42P06", "42710", "42P07", "42723", "TS110"];
+const LOST: &str = "the connection to the server is lost; the same command goes on";
+
+#[derive(Clone, Copy, Default, PartialEq)]
+pub enum Attempt {
+    /// Each step is a transaction.
+    #[default]
+    Final,
+    /// All steps are in one transaction, which the caller rolls back.
+    Trial,
+}
 
 pub struct Target {
     pub client: Client,
@@ -25,10 +36,17 @@ impl Target {
         let client = load::connect(login).await?;
         let prepare = "SET search_path = public; SET DateStyle = 'ISO'; SET statement_timeout = 0";
         client.batch_execute(prepare).await.map_err(|error| server_error(&error))?;
-        let notes = Notes::open(&client, None).await?;
+        let notes = Notes::open(&mut &client, None).await?;
+        let notes = notes
+            .context("this role can neither use nor create seriatim_imports, in which the import notes its progress")?;
         let done = client.query(&format!("SELECT target FROM {} WHERE contents = $1", notes.name), &[&source]).await;
         let done = done.map_err(|error| server_error(&error))?.iter().map(|row| row.get(0)).collect();
         Ok(Target { client, notes, source: source.to_owned(), done })
+    }
+
+    /// Whether no earlier run has done anything.
+    pub fn is_new(&self) -> bool {
+        self.done.is_empty()
     }
 
     pub fn is_done(&self, what: &str) -> bool {
@@ -49,12 +67,16 @@ impl Target {
     ///
     /// # Errors
     /// When the connection is gone.
-    pub async fn apply(&self, step: &Step) -> anyhow::Result<Result<(), String>> {
+    pub async fn apply(&self, step: &Step, attempt: Attempt) -> anyhow::Result<Result<(), String>> {
         if self.is_done(&step.what) {
             return Ok(Ok(()));
         }
-        let Err(error) = self.transaction(step).await else { return Ok(Ok(())) };
-        self.recover().await?;
+        let [begin, commit, rollback] = match attempt {
+            Attempt::Final => ["BEGIN", "COMMIT", "ROLLBACK"],
+            Attempt::Trial => ["SAVEPOINT step", "RELEASE step", "ROLLBACK TO step; RELEASE step"],
+        };
+        let Err(error) = self.transaction(step, begin, commit).await else { return Ok(Ok(())) };
+        self.client.batch_execute(rollback).await.context(LOST)?;
         // Somebody has made by hand what cannot be made as it is at the source.
         let is_there = async |name: &String| {
             let found = self.client.query_one("SELECT pg_catalog.to_regclass($1) IS NOT NULL", &[name]).await;
@@ -74,22 +96,19 @@ impl Target {
         Ok(if exists { Ok(()) } else { Err(server_error(&error).to_string()) })
     }
 
-    async fn transaction(&self, step: &Step) -> Result<(), tokio_postgres::Error> {
-        self.client.batch_execute("BEGIN").await?;
+    async fn transaction(&self, step: &Step, begin: &str, commit: &str) -> Result<(), tokio_postgres::Error> {
+        self.client.batch_execute(begin).await?;
         for statement in &step.statements {
             // As a prepared statement, which is one at most whatever the source's texts hold.
             self.client.execute(statement, &[]).await?;
         }
         self.note(&step.what).await?;
-        self.client.batch_execute("COMMIT").await
+        self.client.batch_execute(commit).await
     }
 
     /// # Errors
     /// When the connection is gone.
     pub async fn recover(&self) -> anyhow::Result<()> {
-        self.client
-            .batch_execute("ROLLBACK")
-            .await
-            .context("the connection to the server is lost; the same command goes on")
+        self.client.batch_execute("ROLLBACK").await.context(LOST)
     }
 }

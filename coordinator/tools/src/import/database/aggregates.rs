@@ -1,0 +1,171 @@
+//! The contents of continuous aggregates. Buckets whose rows the source has dropped are copied as it stores them, with
+//! `import_buckets`. All others are computed from the copied rows.
+
+use super::super::connection::server_error;
+use super::rows::pass_on;
+use super::source::SourceDatabase;
+use super::target::Target;
+use anyhow::Context;
+use tokio_postgres::Row;
+
+/// About so many rows are imported in one transaction.
+const PIECE_ROWS: &str = "1000000";
+/// The server takes 1,000 ranges. Beyond this number, neighbours are joined with the buckets between them.
+const PIECES_MAX: &str = "500";
+const STAGING: &str = "pg_temp.seriatim_buckets";
+
+pub struct Aggregate {
+    pub name: String,
+    /// The hypertable or the aggregate that it reads.
+    pub source: String,
+    /// A row of `aggregates.sql`. Its texts are SQL: the relation of the `stored` rows, the view with the `direct` query if that may be
+    /// run, the `bucket`, the `columns` that can be copied, and the Toolkit's `states`, which cannot. `obstacle` says why nothing can.
+    facts: Row,
+    /// The ranges to copy, in their order.
+    history: Vec<Buckets>,
+    /// The buckets that the source has not refreshed since their rows changed.
+    outdated: Option<Buckets>,
+}
+
+struct Buckets {
+    first: String,
+    last: String,
+    rows_count: i64,
+    /// No row is later than the last one, so that this may not be complete yet.
+    is_open: bool,
+}
+
+/// Those that no earlier run has filled, each after the one that it reads. The source computes each of them once.
+///
+/// # Errors
+/// The source's.
+pub async fn read(source: &SourceDatabase, target: Option<&Target>) -> anyhow::Result<Vec<Aggregate>> {
+    let rows = if source.has_timescaledb { source.ask(include_str!("aggregates.sql")).await? } else { Vec::new() };
+    let mut all = Vec::new();
+    for facts in rows {
+        let (name, lower): (String, Option<String>) = (facts.get("name"), facts.get("lower"));
+        let source_name = lower.unwrap_or_else(|| facts.get("input"));
+        let mut aggregate = Aggregate { name, source: source_name, facts, history: Vec::new(), outdated: None };
+        if !target.is_some_and(|target| target.is_done(&aggregate.done())) {
+            let found = aggregate.find_history(source).await;
+            found.with_context(|| format!("cannot read the source's {}", super::printable(&aggregate.name)))?;
+            all.push(aggregate);
+        }
+    }
+    Ok(all)
+}
+
+impl Aggregate {
+    /// Where the aggregate's query cannot be run, the source's chunks alone tell what is gone.
+    async fn find_history(&mut self, source: &SourceDatabase) -> anyhow::Result<()> {
+        let direct = self.facts.get("direct");
+        let mut rows = source.client.query(&self.history_query(direct), &[]).await;
+        if rows.is_err() && direct.is_some() {
+            source.recover().await?;
+            rows = source.client.query(&self.history_query(None), &[]).await;
+        }
+        for row in rows.map_err(|error| server_error(&error))? {
+            let buckets = Buckets {
+                first: row.get("first"),
+                last: row.get("last"),
+                rows_count: row.get("rows_count"),
+                is_open: row.get("is_open"),
+            };
+            match row.get("is_copied") {
+                true => self.history.push(buckets),
+                false => self.outdated = Some(buckets),
+            }
+        }
+        Ok(())
+    }
+
+    /// Fills the template in one pass, because names may contain braces.
+    fn history_query(&self, direct: Option<&str>) -> String {
+        let parts = include_str!("history.sql").split(['{', '}']).enumerate().map(|(at, part)| match part {
+            text if at % 2 == 0 => text,
+            "computed" => direct.unwrap_or_else(|| self.facts.get("stored")),
+            "is_compared" => direct.map_or("false", |_| "true"),
+            "piece_rows" => PIECE_ROWS,
+            "pieces_max" => PIECES_MAX,
+            fact => self.facts.get::<_, Option<&str>>(fact).unwrap_or_default(),
+        });
+        parts.collect()
+    }
+
+    /// What will happen to its buckets, other than being computed with the same result.
+    pub fn remarks(&self) -> Vec<String> {
+        let mut remarks = Vec::new();
+        if let Some((first, last)) = self.copied().first().zip(self.copied().last()) {
+            let rows = described(self.history.iter().map(|piece| piece.rows_count).sum(), &first.first, &last.last);
+            remarks.push(format!("{rows} will be copied as history, because raw rows are gone there"));
+        }
+        if let Some(open) = self.copied().iter().find(|piece| piece.is_open) {
+            remarks.push(format!("new rows will not count in the bucket {}, which may be the current one", open.last));
+        }
+        if let Some(Buckets { first, last, rows_count, .. }) = &self.outdated {
+            let rows = described(*rows_count, first, last);
+            remarks.push(format!("{rows} may change, as in a refresh at the source"));
+        }
+        remarks
+    }
+
+    /// Why some of its history cannot be copied, and how to save it.
+    pub fn loss(&self) -> Option<String> {
+        let (first, last) = (&self.history.first()?.first, &self.history.last()?.last);
+        let why = match (self.obstacle(), self.facts.get::<_, Option<&str>>("states")) {
+            (Some(obstacle), _) => obstacle.to_owned(),
+            (None, states) => format!("the Toolkit's states in {} cannot be read here, and will be NULL", states?),
+        };
+        Some(format!("{why}; export its rows from {first} to {last} at the source to keep them"))
+    }
+
+    /// Returns how many rows it has copied. After an interruption it copies all of them again.
+    ///
+    /// # Errors
+    /// Those of either side, also if the aggregate here has history from somewhere else in the same buckets.
+    pub async fn fill(&self, source: &SourceDatabase, target: &Target) -> anyhow::Result<u64> {
+        let [columns, stored, bucket] =
+            ["columns", "stored", "bucket"].map(|fact| self.facts.get::<_, Option<&str>>(fact).unwrap_or_default());
+        let (name, view, begun) = (&self.name, literal(&self.name), format!("first history of {}", self.name));
+        let run =
+            async |statement: &str| target.client.execute(statement, &[]).await.map_err(|error| server_error(&error));
+        let (is_resumed, mut count) = (target.is_done(&begun), 0);
+        for piece in self.copied() {
+            let (first, last) = (literal(&piece.first), literal(&piece.last));
+            run("BEGIN").await?;
+            run(&format!("CREATE TEMPORARY TABLE {STAGING} AS SELECT * FROM {name} WITH NO DATA")).await?;
+            let query = format!("SELECT {columns} FROM {stored} AS rows WHERE {bucket} BETWEEN {first} AND {last}");
+            count += pass_on(source, &query, &target.client, &format!("{STAGING} ({columns})")).await?;
+            run(&format!("CALL pg_catalog.import_buckets({view}, '{STAGING}', {first}, {last}, {is_resumed})")).await?;
+            run(&format!("DROP TABLE {STAGING}")).await?;
+            target.note(&begun).await.map_err(|error| server_error(&error))?;
+            run("COMMIT").await?;
+        }
+        let refresh = format!("CALL pg_catalog.refresh_continuous_aggregate({view}, NULL, NULL)");
+        target.client.batch_execute(&refresh).await.map_err(|error| server_error(&error))?;
+        target.note(&self.done()).await.map_err(|error| server_error(&error))?;
+        Ok(count)
+    }
+
+    fn obstacle(&self) -> Option<&str> {
+        self.facts.get("obstacle")
+    }
+
+    fn copied(&self) -> &[Buckets] {
+        if self.obstacle().is_some() { &[] } else { &self.history }
+    }
+
+    /// The note that it has been filled.
+    fn done(&self) -> String {
+        format!("refresh of {}", self.name)
+    }
+}
+
+fn described(rows_count: i64, first: &str, last: &str) -> String {
+    let rows = if rows_count == 1 { "1 row".to_owned() } else { format!("{rows_count} rows") };
+    if first == last { format!("{rows} at {first}") } else { format!("{rows} from {first} to {last}") }
+}
+
+fn literal(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
