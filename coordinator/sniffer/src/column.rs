@@ -59,8 +59,13 @@ pub fn is_status(field: &str) -> bool {
         || STATUS_PHRASES.split(',').any(|phrase| phrase == field)
 }
 
+/// Whether it is no point in time. The infinities are kept, and the others become NULL.
 pub fn is_missing_time(field: &str) -> bool {
-    is_missing(field) || field.eq_ignore_ascii_case("nan")
+    is_missing(field) || field.eq_ignore_ascii_case("nan") || is_infinite(field)
+}
+
+fn is_infinite(field: &str) -> bool {
+    matches!(field, "infinity" | "-infinity")
 }
 
 pub fn is_boolean(field: &str) -> bool {
@@ -97,6 +102,7 @@ impl Column {
                     None => number::parse(field, *decimal).map(|number| number.text),
                 }
             }
+            Kind::Time(_) if is_infinite(field) => Some(field.to_owned()),
             Kind::Time(_) if is_missing_time(field) => return Ok(None),
             Kind::Time(_) => self.timeline.as_ref().and_then(|timeline| timeline.text(row.number, field)),
         };

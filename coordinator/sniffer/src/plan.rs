@@ -95,6 +95,19 @@ impl Plan {
             (labels, zone) = (layout.labels.clone(), layout.stated_zone.clone());
         }
         let mut names = unique_names(&written, &mut notes);
+        // A table that was made without a header calls its columns by their places.
+        if !options.existing.is_empty()
+            && options.existing.iter().all(|(name, _)| is_made_up(name) || name == "time" || name == "date")
+            && options.rename.is_empty()
+            && names.iter().enumerate().any(|(at, name)| {
+                options.existing(name).is_none()
+                    && !options.is_skipped(name)
+                    && options.existing(&format!("column_{}", at + 1)).is_some()
+            })
+        {
+            names = unique_names(&vec![String::new(); names.len()], &mut notes);
+            notes.push("the columns are matched by their places, as the table names them".to_owned());
+        }
         if let Format::Text(layout) = &mut format {
             let is_text = |name: &str| {
                 options.given_type(name).or(options.existing(name).map(|(_, ty)| ty.as_str())) == Some("text")
@@ -296,6 +309,7 @@ impl Plan {
                     usual_order,
                     has_other_times,
                     is_first: at == 0,
+                    is_in_table: in_table.is_some(),
                     is_declared,
                 },
                 sql_type: options.given_type(name).or(in_table).or(self.source.types.get(header).copied()),

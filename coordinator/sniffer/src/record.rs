@@ -283,10 +283,7 @@ impl<R: BufRead> Records<R> {
                     return Ok(Some(record));
                 }
                 (At::Start, b' ' | b'\t') if has_spaces => At::Start,
-                (At::Plain, b' ') if has_spaces && is_open_time(&field) => {
-                    field.push(byte);
-                    At::Plain
-                }
+
                 // A logger that appends may begin each line with a byte order mark.
                 (At::Plain, 0xbf) if field == b"\xef\xbb" => {
                     field.clear();
@@ -328,13 +325,6 @@ impl<R: BufRead> Records<R> {
             }
         }
     }
-}
-
-/// Whether it is the first half of `[14/Mar/2026:10:00:01 +0100]` or `[2026-03-14 10:00]`.
-fn is_open_time(field: &[u8]) -> bool {
-    matches!(field, [b'[', b'0'..=b'9', .., b'0'..=b'9'])
-        && !field.contains(&b' ')
-        && field.iter().filter(|byte| b"/-.".contains(byte)).count() >= 2
 }
 
 fn finish(record: &mut Record, field: &mut Vec<u8>, at: At) -> anyhow::Result<()> {

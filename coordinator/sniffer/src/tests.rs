@@ -19,7 +19,12 @@ fn options(flags: &str) -> ReadOptions {
 
 /// The report, and the table: a line of names with their types, and then the rows.
 fn read(bytes: &[u8], flags: &str) -> anyhow::Result<(String, Vec<String>)> {
-    let (mut file, options) = (tempfile::NamedTempFile::new()?, options(flags));
+    read_for_table(bytes, flags, &[])
+}
+
+fn read_for_table(bytes: &[u8], flags: &str, columns: &[(&str, &str)]) -> anyhow::Result<(String, Vec<String>)> {
+    let existing = columns.iter().map(|(name, ty)| ((*name).to_owned(), (*ty).to_owned())).collect();
+    let (mut file, options) = (tempfile::NamedTempFile::new()?, ReadOptions { existing, ..options(flags) });
     file.write_all(bytes)?;
     let (mut report, mut lines) = (String::new(), Vec::new());
     for source in InputFile::all_in(file.path(), "file", &options)? {
@@ -178,4 +183,18 @@ fn another_script_is_not_read_as_western() {
 fn a_table_after_a_very_long_preamble_is_not_left_out() {
     let text = format!("day,n\n{}\nv,w,time\n{}", "2026-03-14,1\n".repeat(1000), "1,2,2026-03-14 10:00\n".repeat(1001));
     assert!(format!("{:#}", read(text.as_bytes(), "").unwrap_err()).contains("a longer table follows from line 1003"));
+}
+
+#[test]
+fn an_existing_table_decides_how_a_file_is_read() {
+    let rows =
+        |text: &str, columns: &[(&str, &str)]| read_for_table(text.as_bytes(), "", columns).unwrap().1.join("\n");
+    assert_eq!(rows("day\n17/06/09", &[("day", "date")]), "day date\n2009-06-17");
+    let unnamed = [("column_1", "text"), ("column_2", "text")];
+    assert_eq!(rows("#fields\ta\tb\n1\t2\n3\t4", &unnamed), "column_1 text|column_2 text\n1|2\n3|4");
+    assert_eq!(rows(r#"{"doc": {"at": "2026-03-14"}}"#, &[("doc", "jsonb")]), "doc jsonb\n{\"at\": \"2026-03-14\"}");
+    assert_eq!(
+        rows("time,tz\n2026-03-14 10:00,CET", &[("time", "timestamptz"), ("tz", "text")]),
+        "time timestamptz|tz text\n2026-03-14 10:00:00+01|CET"
+    );
 }

@@ -10,7 +10,7 @@ use crate::names::{Timeliness, has_word, is_bookkeeping, is_only_about_time, pla
 use crate::number::{self, Decimal, is_unit};
 use crate::options::ReadOptions;
 use crate::properties;
-use crate::record::{COLUMNS_MAX, Record, SPACES, excerpt};
+use crate::record::{COLUMNS_MAX, Record, excerpt};
 use crate::time::moment;
 use anyhow::{Context, bail};
 use split::{Line, Split, may_be_row};
@@ -39,7 +39,7 @@ pub struct Layout {
     pub stated_zone: Option<String>,
     /// What the file says that it writes for a missing value.
     pub stated_null: Option<String>,
-    /// A flag says where the table begins.
+    /// A flag or an existing table says which rows are meant.
     pub is_given: bool,
     /// Lines that are no rows, and why.
     pub notes: Vec<String>,
@@ -109,11 +109,11 @@ pub fn find(sample: &str, start_line: u64, options: &ReadOptions) -> anyhow::Res
     }
     let mut layout = table.layout(header, first);
     layout.first_line = options.first_row.unwrap_or(layout.first_line);
-    layout.is_given = options.header_line.or(options.first_row).is_some();
+    layout.is_given = options.header_line.or(options.first_row).is_some() || !options.existing.is_empty();
     if let Some(line) =
         layout.header_line.filter(|_| !layout.is_given && !table.classes.iter().any(|class| class.is_value()))
     {
-        if options.existing.is_empty() && layout.names.iter().any(|name| name.matches(char::is_numeric).count() > 5) {
+        if layout.names.iter().any(|name| name.matches(char::is_numeric).count() > 5) {
             bail!(
                 "no columns of values were found, and line {line} does not look like names. Say --separator, or --header-line {line} if it has the names, or --header-line 0 if it is a row"
             );
@@ -189,6 +189,7 @@ impl<'a> Table<'a> {
         match self.anchor {
             Some(at) => {
                 line.class(at) == Class::Moment
+                    || line.record.get(at).ends_with("infinity")
                     || line.record.len() >= self.used
                         && moment::digits(line.record.get(at)).0.len() > 1
                         && line.values_count() > 0

@@ -129,9 +129,20 @@ fn choose<'a>(all: &'a [Part<'a>], text: &str, options: &ReadOptions) -> anyhow:
     };
     let likely = all.iter().filter(|part| !is_detail(part)).collect::<Vec<_>>();
     // A table that exists says which part is meant.
+    let filled_count = |part: &Part<'_>| {
+        let names = part.candidates[0]
+            .row(0)
+            .into_iter()
+            .map(|(name, _)| plain_name(&name))
+            .filter(|name| !options.is_skipped(name));
+        let (known, unknown) = names.partition::<Vec<_>, _>(|name| options.existing(name).is_some());
+        (known.len(), unknown.is_empty())
+    };
     let fitting = likely
         .iter()
-        .find(|part| part.candidates[0].row(0).iter().all(|(name, _)| options.existing(&plain_name(name)).is_some()));
+        .rev()
+        .max_by_key(|part| filled_count(part))
+        .filter(|part| 2 * filled_count(part).0 > options.existing.len() && filled_count(part).1);
     let Some(best) = fitting.or(likely.first()).copied() else { return Ok(None) };
     let is_rival = |other: &&&Part<'_>| match other.has_times {
         _ if best.includes(other) || other.is_within(best) => false,
@@ -378,16 +389,19 @@ fn date_in(name: &str, value: &str) -> Option<String> {
 
 impl Candidate<'_> {
     fn row(&self, at: usize) -> Members {
-        [self.shape.row(at), self.place.labels.to_vec()].concat()
+        let (mut row, mut taken) = ([self.shape.row(at), self.place.labels.to_vec()].concat(), HashSet::new());
+        for (place, (name, _)) in row.iter_mut().enumerate() {
+            if !taken.insert(name.clone()) {
+                *name = format!("{name}_{}", place + 1);
+            }
+        }
+        row
     }
 
     fn write(&self, clock_and_date: Option<(String, String)>, out: &mut dyn Write) -> anyhow::Result<()> {
         for at in 0..self.shape.len() {
-            let (mut row, mut taken) = (self.row(at), HashSet::new());
-            for (place, (name, value)) in row.iter_mut().enumerate() {
-                if !taken.insert(name.clone()) {
-                    *name = format!("{name}_{}", place + 1);
-                }
+            let mut row = self.row(at);
+            for (name, value) in &mut row {
                 *value = match &clock_and_date {
                     Some((clock, date)) if clock == name => json_string(&format!("{date} {}", string(value))),
                     // Each row is one line. A string has no raw line ends.

@@ -113,6 +113,7 @@ pub struct Surroundings<'a> {
     pub usual_order: Option<Order>,
     pub has_other_times: bool,
     pub is_first: bool,
+    pub is_in_table: bool,
     /// A flag or the table says that it holds times.
     pub is_declared: bool,
 }
@@ -253,12 +254,13 @@ impl TimeProfile {
                 && all.iter().all(|(other, reading)| *other == order || own.travel_us < reading.travel_us / 5)
         });
         prefer(&|order, _, _| order != Order::Mdy || !self.has_dotted_dates());
-        // A year of two digits comes first if the rows are closest in that order. Dates with dots need more than a tie.
+        // A year of two digits comes first if the rows are closest in that order. A tie is a question, except for dates with dots,
+        // and for those with slashes that go into an existing table: a daily import must not stop.
+        let asks_at_tie =
+            !self.has_dotted_dates() && (!around.is_in_table || moment::digits(&self.first).1.starts_with('-'));
         prefer(&|order, own, all| {
             order != Order::Ymd
-                || all[1..]
-                    .iter()
-                    .all(|(_, other)| own.travel_us < other.travel_us.saturating_add((!self.has_dotted_dates()).into()))
+                || all[1..].iter().all(|(_, other)| own.travel_us < other.travel_us.saturating_add(asks_at_tie.into()))
         });
         prefer(&|_, own, _| own.is_sorted());
         if fitting[0].0 != Order::Ymd && around.given_order.is_some_and(|given| given != fitting[0].0) {

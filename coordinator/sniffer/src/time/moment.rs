@@ -98,8 +98,9 @@ pub fn parse(text: &str, order: Order) -> Option<Moment> {
             offset: Offset::Seconds(0),
         });
     }
-    let inner =
-        [('[', ']'), ('\'', '\'')].into_iter().find_map(|(open, close)| text.strip_prefix(open)?.strip_suffix(close));
+    let inner = [('[', ']'), ('\'', '\'')]
+        .into_iter()
+        .find_map(|(open, close)| Some(text.strip_prefix(open)?.trim_end_matches(close)));
     let mut text = simplified(inner.unwrap_or(text));
     if !text.is_ascii() {
         text = text.replace(['年', '月'], "-").replace('日', " ");

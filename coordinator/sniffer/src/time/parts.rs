@@ -146,6 +146,20 @@ impl Sample<'_> {
                 found.push(self.combined([vec![self.date(*date)], clock].concat()));
             }
         }
+        // Spaces split `[14/Mar/2026:10:00:01 +0100]` in two.
+        let is_split = |at: &usize| {
+            self.mostly(*at, |field| field.starts_with('[') && !field.ends_with(']'))
+                && self.mostly(at + 1, |field| field.ends_with(']'))
+        };
+        found.extend(
+            dates
+                .iter()
+                .copied()
+                .chain(whole)
+                .find(is_split)
+                .filter(|_| found.is_empty())
+                .map(|at| self.combined(vec![(at, Part::After("")), (at + 1, Part::After(" "))])),
+        );
         if found.is_empty() && dates.iter().all(|at| self.is_serial(*at)) && whole.is_none() {
             found.extend(self.calendar().or_else(|| self.unnamed_calendar()));
         }
