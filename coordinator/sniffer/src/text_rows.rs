@@ -89,6 +89,21 @@ impl<R: BufRead> Rows<R> {
             && self.layout.number_columns.iter().all(|at| Class::of(record.get(*at)) != Class::Text)
     }
 
+    /// Monitors repeat their header with the current time in it.
+    fn repeats_names(&self, header: &Record, record: &Record) -> bool {
+        let is_same = |at: &usize| header.get(*at) == record.get(*at);
+        Some(header.line) == self.layout.header_line
+            && header.len() == record.len()
+            && self
+                .layout
+                .number_columns
+                .last()
+                .is_some_and(|at| is_same(at) && Class::of(record.get(*at)) == Class::Text)
+            && (0..header.len()).all(|at| {
+                is_same(&at) || Class::of(header.get(at)).is_value() || ["AM", "PM"].contains(&header.get(at))
+            })
+    }
+
     fn note_zone(&mut self, remark: &Record) {
         if self.stated_zone.is_none() && (remark.filled_len() <= 2 || self.layout.separator == SPACES) {
             self.stated_zone = properties::zone(&[remark], &[]);
@@ -149,7 +164,11 @@ impl<R: BufRead> Rows<R> {
 impl<R: BufRead> Reader for Rows<R> {
     fn read(&mut self) -> anyhow::Result<Option<Record>> {
         while let Some(record) = self.next()? {
-            let is_header = self.layout.header.iter().any(|line| line.fields().eq(record.fields()));
+            let is_header = self
+                .layout
+                .header
+                .iter()
+                .any(|line| line.fields().eq(record.fields()) || self.repeats_names(line, &record));
             match self.fault(&record) {
                 None if !is_header || self.layout.names.len() == 1 => {
                     self.count += 1;

@@ -10,7 +10,7 @@ use crate::names::{Timeliness, has_word, is_bookkeeping, is_only_about_time, pla
 use crate::number::{self, Decimal, is_unit};
 use crate::options::ReadOptions;
 use crate::properties;
-use crate::record::{COLUMNS_MAX, Record, excerpt};
+use crate::record::{COLUMNS_MAX, Record, SPACES, excerpt};
 use crate::time::moment;
 use anyhow::{Context, bail};
 use split::{Line, Split, may_be_row};
@@ -108,6 +108,9 @@ pub fn find(sample: &str, start_line: u64, options: &ReadOptions) -> anyhow::Res
         }
     }
     let mut layout = table.layout(header, first);
+    if header.is_none() {
+        table.allow_optional_fields(&mut layout, options);
+    }
     layout.first_line = options.first_row.unwrap_or(layout.first_line);
     layout.is_given = options.header_line.or(options.first_row).is_some() || !options.existing.is_empty();
     if let Some(line) =
@@ -194,6 +197,14 @@ impl<'a> Table<'a> {
                         && moment::digits(line.record.get(at)).0.len() > 1
                         && line.values_count() > 0
             }
+            // Monitors write the time of day before their names too.
+            None if self.split.separator == SPACES
+                && line.record.get(0).contains(':')
+                && line.classes[1..].iter().all(|class| *class == Class::Text)
+                && own.len() > 1 =>
+            {
+                false
+            }
             None => {
                 line.record.len() >= self.used
                     && 2 * own.iter().filter(|(class, _)| class.is_value()).count() >= own.len()
@@ -274,6 +285,22 @@ impl<'a> Table<'a> {
         let are_dates =
             (last - 1..=last).all(|at| line.class(at) == Class::Moment && self.classes.get(at) == Some(&Class::Number));
         are_dates || !line.class(0).is_value() && year(0).is_some() && year(0) == year(1) && year(0) == year(2)
+    }
+
+    /// The lines of a log, whose time is in brackets, may have further fields at their end.
+    fn allow_optional_fields(&self, layout: &mut Layout, options: &ReadOptions) {
+        let is_entry = |line: &&Line| {
+            self.anchor.is_some_and(|at| line.class(at) == Class::Moment && line.record.get(at).starts_with('['))
+        };
+        let widths = self.split.lines.iter().filter(is_entry).map(|line| line.record.len()).collect::<BTreeSet<_>>();
+        if let Some((&min, &max)) =
+            widths.first().zip(widths.last()).filter(|(min, max)| min < max && **max <= COLUMNS_MAX)
+            && (options.existing.is_empty() || options.existing(&format!("column_{max}")).is_some())
+        {
+            (layout.names, layout.labels, layout.fields_min) =
+                (vec![String::new(); max], vec![String::new(); max], min);
+            layout.notes.push(format!("the rows have {min} to {max} fields, and those missing at the end are NULL"));
+        }
     }
 
     /// Devices list their settings as rows without a time, before readings that all have one.

@@ -160,11 +160,25 @@ fn choose<'a>(all: &'a [Part<'a>], text: &str, options: &ReadOptions) -> anyhow:
     let shape = &best.candidates[0].shape;
     let is_top = match (best.path.is_empty(), text.starts_with('[')) {
         (true, true) => shape.rows.first().is_some_and(|row| row.starts_with('{')),
-        (true, false) => !best.has_times && parts(text).iter().any(|(_, value)| !is_nested(value)),
+        (true, false) => {
+            !best.has_times
+                && parts(text).iter().any(|(_, value)| !is_nested(value))
+                && best.rows_count < SERIES_ROWS_MIN
+        }
         (false, is_array) => {
             !best.has_times && (if is_array { all.iter().any(|part| part.path.is_empty()) } else { has_time(text) })
         }
     };
+    let is_one_row = is_top && (text.starts_with('{') || items(text).len() == 1);
+    if is_one_row
+        && options.existing.is_empty()
+        && all.iter().any(|part| !part.path.is_empty() && part.rows_count >= SERIES_ROWS_MIN)
+    {
+        bail!(
+            "which part of it has the rows? Say --rows-in . for a single row, or --rows-in with one of {}",
+            sizes(all.iter())
+        );
+    }
     Ok((!is_top).then_some(best))
 }
 

@@ -88,11 +88,23 @@ struct Periods {
     first_end_us: Option<i64>,
     /// The ends differ by more than summer time explains.
     has_varied_ends: bool,
+    /// The values that end as `08-09` does, and the last hour of the previous one.
+    hours_count: u64,
+    last_hour: u8,
+    /// One of those begins where the previous one ends, which hours and minutes do not.
+    has_adjacent_hours: bool,
 }
 
 impl Periods {
     fn note(&mut self, field: &str) {
         const HOUR_US: i64 = DAY_US / 24;
+        if let Some((_, start, end)) = moment::hour_period(field)
+            .filter(|(_, start, end)| (*start..=25).contains(end) || *end == 0 && *start >= 12)
+        {
+            self.hours_count += 1;
+            self.has_adjacent_hours |= start > 0 && start < end && start == self.last_hour;
+            self.last_hour = end;
+        }
         let Some((_, start_us, end_us)) = moment::period(field) else { return };
         self.count += 1;
         self.has_long |= (end_us - start_us).rem_euclid(DAY_US) > HOUR_US;
@@ -223,7 +235,8 @@ impl TimeProfile {
         }
         let Periods { count, has_long, has_overnight, is_certain, has_varied_ends, .. } = self.periods;
         // Beside values such as `08:00+01:00`, all have offsets.
-        let are_periods = has_long && is_certain && (count == self.count || self.offset_count < self.count);
+        let are_periods = has_long && is_certain && (count == self.count || self.offset_count < self.count)
+            || self.periods.has_adjacent_hours && self.periods.hours_count == self.count;
         if has_long && !is_certain && count == self.count && (has_varied_ends || !has_overnight) {
             bail!(
                 "is {:?} a period, or a time with an offset? Say --time-format with a pattern such as \

@@ -48,7 +48,10 @@ impl Form {
         let (local_us, offset) = match self {
             Form::Written(order) => return moment::parse(text, *order),
             Form::Period(order) => {
-                return moment::parse(moment::period(text).map_or(text, |(start, ..)| start), *order);
+                let start = moment::period(text)
+                    .map(|(start, ..)| start)
+                    .or(moment::hour_period(text).map(|(start, ..)| start));
+                return moment::parse(start.unwrap_or(text), *order);
             }
             Form::Pattern(pattern) => return by_pattern(text, pattern),
             Form::Unix(unit) => (unix_us(text, *unit)?, Offset::Seconds(0)),

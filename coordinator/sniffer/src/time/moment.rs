@@ -160,6 +160,12 @@ pub fn period(text: &str) -> Option<(&str, i64, i64)> {
     Some((start, read(start.rsplit_once(' ')?.1)?.local_us, read(end)?.local_us))
 }
 
+/// Splits a text such as `2024-01-05 08-09` into its start and its two hours. The second may also be a minute.
+pub fn hour_period(text: &str) -> Option<(&str, u8, u8)> {
+    let (start, end) = text.rsplit_once('-')?;
+    Some((start, start.rsplit_once(' ')?.1.parse().ok()?, end.parse().ok()?))
+}
+
 /// A warning if the text has two digits for a year that may well be a century earlier.
 pub fn century_warning(year: i64, text: &str) -> Option<String> {
     ((2040..2070).contains(&year) && !text.contains(&year.to_string())).then(|| {
@@ -321,6 +327,11 @@ pub fn offset(text: &str, local_us: i64) -> Option<Offset> {
     }
     let before_name = text.split_once([' ', '[']).filter(|(_, name)| !name.contains(char::is_numeric));
     if let Some(seconds) = offset_seconds(before_name.map_or(text, |(offset, _)| offset)) {
+        return Some(Offset::Seconds(seconds));
+    }
+    // In `CEST+0200`, the offset is that of the abbreviation.
+    let after_name = text.trim_start_matches(|c: char| c.is_ascii_uppercase());
+    if let Some(seconds) = offset_seconds(after_name).filter(|_| after_name.len() >= 5) {
         return Some(Offset::Seconds(seconds));
     }
     let zone = match text {
