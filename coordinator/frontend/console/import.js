@@ -51,6 +51,7 @@ async function send(isPreview) {
 function previewNewFile() {
   const name = field("file").files?.[0]?.name ?? "";
   field("target").value = name.toLowerCase().replace(/\..*/, "").replace(/[^\p{L}\d]+/gu, "_").slice(0, 63) || "imported";
+  for (const id of ["import-key", "duplicates"]) field(id).value = "";
   send(true).catch(report);
 }
 

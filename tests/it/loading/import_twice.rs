@@ -59,7 +59,7 @@ async fn without_flags_equal_rows_are_skipped_one_to_one_and_doubts_stop_the_imp
         it.import(ADMIN, &[file("1,a,0.5 2,,1.5 2,,1.5"), file("2,,1.50 2,,1.5 2,,1.5 3,a,")], "--create").unwrap();
     assert!(said.contains("2 rows are in the table already") && said.contains("2 rows loaded"), "{said}");
     let said = it.import(ADMIN, &[file("1,b,0.5 3,b,")], "").unwrap();
-    assert!(!said.contains("already"), "{said}");
+    assert!(!said.contains("already") && said.contains("2 rows from the same period"), "{said}");
     it.stops(ADMIN, "1,a,0.5 3,a,7.5 4,a,1", "", "--key time,sensor --duplicates replace");
     it.stops(ADMIN, "1,c,1 1,a,0.5 2,c,1", "", "by chance");
     it.stops(ADMIN, "9,a,0.5", "--skip time", "by chance");
@@ -74,6 +74,10 @@ async fn without_flags_equal_rows_are_skipped_one_to_one_and_doubts_stop_the_imp
     it.stops(ADMIN, "1,a,2.5", "--key time --duplicates replace", "does not tell apart");
     it.loads(ADMIN, "1,a,2.5", "--key time,sensor --duplicates replace", "1 replaced");
     assert_eq!(it.rows().await, "1,a,2.5 1,b,0.5 1,b,0.5 3,b,");
+
+    it.session.run("ALTER TABLE t ADD unit text").await;
+    let said = it.import(ADMIN, &[file("1,a,2.5,kW").replace(",v", ",v,unit")], "").unwrap_err();
+    assert!(said.contains("--key time,sensor --duplicates replace"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

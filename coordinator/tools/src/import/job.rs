@@ -59,8 +59,11 @@ impl Destination<'_> {
         if loaded.contains(&WHOLE) {
             return Ok(None);
         }
-        let comparison =
+        let mut comparison =
             duplicates::compare(connection, &target, &input, self.options, &loaded, self.temporary_bytes_max).await?;
+        if !loaded.is_empty() {
+            comparison.remarks.push("an earlier import has loaded a part of it, which is left out".to_owned());
+        }
         let remarks = comparison.remarks.iter().map(|remark| format!("{}: {remark}\n", outline.label)).collect();
         let can_resume = !comparison.is_partial || self.notes.is_some();
         let (writer, parts) = Writer::new(target, input, comparison, action);

@@ -20,10 +20,13 @@ pub struct Identity {
     likely_key: Vec<usize>,
     /// The likely key tells the first rows of the file apart.
     pub is_likely_unique: bool,
+    /// The file has measurements that the stored rows have too, and others that they all lack.
+    pub has_gained_columns: bool,
 }
 
 impl Identity {
-    pub fn new(target: &Target, given: Option<Vec<usize>>, first_rows: &[Row]) -> Identity {
+    /// `new_columns` have no values in the table, so they do not name its series.
+    pub fn new(target: &Target, given: Option<Vec<usize>>, first_rows: &[Row], new_columns: &[usize]) -> Identity {
         let all = Vec::from_iter(0..target.columns.len());
         let sample = &first_rows[..first_rows.len().min(SAMPLE_VALUES / all.len())];
         let distinct = |key: &[usize]| {
@@ -32,21 +35,41 @@ impl Identity {
         };
         let (are_nulls_distinct, key) = (given.is_none(), given.or_else(|| target.key.clone()));
         let Some(time) = target.time else {
-            return Identity { key, are_nulls_distinct, likely_key: all, is_likely_unique: false };
+            return Identity {
+                key,
+                are_nulls_distinct,
+                likely_key: all,
+                is_likely_unique: false,
+                has_gained_columns: false,
+            };
         };
         let class = |at: usize| target.columns[at].class;
+        let others = all.iter().filter(|at| **at != time && !new_columns.contains(at));
         let mut likely_key = vec![time];
-        likely_key.extend(all.iter().filter(|at| **at != time && class(**at) == Class::Label));
+        likely_key.extend(others.clone().filter(|at| class(**at) == Class::Label));
         let mut keys_count = distinct(&likely_key);
-        for &at in all.iter().filter(|at| **at != time && !matches!(class(**at), Class::Float | Class::Label)) {
+        for &at in others.filter(|at| !matches!(class(**at), Class::Float | Class::Label)) {
             let count = distinct(&[&likely_key[..], &[at]].concat());
-            // The file of one sensor has the same number in every row.
-            if count > keys_count || class(at) == Class::Integer && distinct(&[at]) == 1 {
+            let is_part = match (class(at), distinct(&[at])) {
+                // The file of one sensor has the same number in every row.
+                (Class::Integer, 1) => true,
+                // A series has several rows, unless the file has only one time. This is a row number or a measurement.
+                (_, values_count) if values_count == sample.len() && distinct(&[time]) > 1 => false,
+                _ => count > keys_count,
+            };
+            if is_part {
                 likely_key.push(at);
                 keys_count = count;
             }
         }
-        Identity { key, are_nulls_distinct, likely_key, is_likely_unique: keys_count == distinct(&all) }
+        let has_gained_columns = !new_columns.is_empty() && likely_key.len() + new_columns.len() < all.len();
+        Identity {
+            key,
+            are_nulls_distinct,
+            likely_key,
+            is_likely_unique: keys_count == distinct(&all),
+            has_gained_columns,
+        }
     }
 
     /// A stored row is of interest only if it has the values of a row of the file in these columns.

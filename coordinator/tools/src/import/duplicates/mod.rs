@@ -1,26 +1,27 @@
 //! Finds the rows of a file that the table has already, before any is written, and decides whether the import may go on.
 //!
-//! `identity` says which rows are the same. The server converts the file's values to the table's types, and sends the stored rows
+//! `identity` says which rows are the same, and `probes` whether the table has any near the file's times.
+//! The server converts the file's values to the table's types, and sends the stored rows
 //! of the file's extent. `matching` pairs the two with a `sorter`. So each side is read once, in whatever order the file is, and
 //! the role needs no table to stage rows in. The price is 48 bytes of temporary space for each row of either side.
 
 mod identity;
 mod matching;
+mod probes;
 mod sorter;
 
 pub use matching::{Verdict, Verdicts};
 
-use super::connection::{Connection, SqlError, texts};
-use super::extent::{Extent, between};
+use super::connection::{Connection, SqlError};
+use super::extent::Extent;
 use super::input::{Input, batches};
 use super::options::{Action, LoadOptions};
-use super::target::{Class, Target};
+use super::target::Target;
 use anyhow::{Context, bail};
 use futures::TryStreamExt;
 use identity::Identity;
 use matching::{Counts, Hashes, Matching};
 use proto::SqlState;
-use sniffer::DAY_US;
 use std::collections::BTreeSet;
 use tokio::task::block_in_place;
 
@@ -55,23 +56,30 @@ pub async fn compare(
     let mut parts = (input.parts)();
     let mut part = parts.try_next().await?;
     let Some(first_rows) = &part else { return Ok(Comparison::default()) };
-    let identity = block_in_place(|| Identity::new(target, given, first_rows));
+    let (near, is_keyless) = (probes::near(target, &input.outline), given.is_none() && target.key.is_none());
+    let new_columns = match &near {
+        Some(near) if is_keyless => probes::new_columns(connection, target, near, first_rows).await?,
+        _ => Vec::new(),
+    };
+    let identity = block_in_place(|| Identity::new(target, given, first_rows, &new_columns));
     let mut comparison = limits(target, &identity, options)?;
     // With a key and a flag, the rows of the file are also compared with each other.
-    let is_requested = identity.key.is_some() && *options != LoadOptions::default();
-    if !target.can_read(identity.columns())
-        || !is_requested && !may_overlap(connection, target, input, &identity).await?
-    {
+    let is_requested = !is_keyless && *options != LoadOptions::default();
+    let near =
+        near.as_deref().filter(|_| target.time.is_some_and(|at| identity.columns().contains(&at))).unwrap_or("true");
+    if !target.can_read(identity.columns()) || !is_requested && probes::count(connection, target, near, 1).await? == 0 {
         return Ok(comparison);
     }
 
     connection.run("SET extra_float_digits = 1; SET DateStyle = ISO").await?;
     let mut matching = Matching::new(loaded, action == Some(Action::Replace), temporary_bytes_max);
     let mut extent = Extent::new(target, identity.columns());
+    let mut period = target.time.filter(|_| is_keyless).map(|at| Extent::new(target, &[at]));
     while let Some(rows) = part {
         for rows in batches(&rows) {
             let converted = target.convert(connection, rows, |row, values| {
                 extent.add(values);
+                period.iter_mut().for_each(|period| period.add(values));
                 matching.add_from_file(row.number, identity.hashes(values))
             });
             converted.await.with_context(|| input.outline.lines(rows))?;
@@ -80,13 +88,24 @@ pub async fn compare(
     }
     read_stored(connection, target, extent, &identity, &mut matching).await?;
     let (mut counts, verdicts) = block_in_place(|| matching.finish())?;
-    if identity.key.is_some() {
+    if !is_keyless {
         counts.similar = 0;
     }
     if let Some(question) = question(&counts, target, &identity, action) {
         bail!(SqlError::new(SqlState::UNIQUE_VIOLATION, format!("nothing was loaded: {question}")));
     }
     comparison.remarks.extend(remarks(&counts, target, &identity, action));
+    // The likely key can be wrong, so the stored rows that it has ruled out are reported too.
+    let (matched, rows_count) = (counts.of(Verdict::Stored) + counts.similar, input.outline.rows_count);
+    if let Some(period) = period.filter(|_| matched < rows_count && loaded.is_empty())
+        && let count @ 1.. = probes::count_in(connection, target, period, rows_count).await?.saturating_sub(matched)
+    {
+        comparison.remarks.push(format!(
+            "the table has at least {count} rows from the same period that differ from the file's in {}. They count as other \
+             rows; if they are the same, --key must name the columns that identify a row",
+            identity.names(target)
+        ));
+    }
     if target.has_trigger {
         comparison.remarks.push("warning: rows that the table's trigger has changed are not recognized".to_owned());
     }
@@ -127,22 +146,6 @@ fn limits(target: &Target, identity: &Identity, options: &LoadOptions) -> anyhow
     };
     let (is_partial, remarks) = (warning.is_some(), Vec::from_iter(warning.filter(|_| !is_enforced)));
     Ok(Comparison { verdicts: None, key, is_partial, remarks })
-}
-
-/// Whether the table has any row near the file's times. No clock is two days off UTC.
-async fn may_overlap(
-    connection: &mut dyn Connection,
-    target: &Target,
-    input: &Input,
-    identity: &Identity,
-) -> anyhow::Result<bool> {
-    let time = target.time.filter(|at| identity.columns().contains(at) && target.columns[*at].class == Class::Time);
-    let near = time.and_then(|at| {
-        let (first, last) = input.outline.bounds_us[at]?;
-        Some(between(&target.columns[at], (first.saturating_sub(2 * DAY_US), last.saturating_add(2 * DAY_US))))
-    });
-    let any = format!("SELECT ''::text FROM {} AS t WHERE {} LIMIT 1", target.name, near.as_deref().unwrap_or("true"));
-    Ok(!texts::<1>(connection, &any).await?.is_empty())
 }
 
 async fn read_stored(
@@ -190,10 +193,11 @@ fn question(counts: &Counts, target: &Target, identity: &Identity, action: Optio
             "{contradicted} rows have the {key} of another row of the file, but other values. Name more columns with --key, \
              or say --duplicates skip to keep the first of such rows, or --duplicates replace to keep the last"
         ),
-        None if stored > 0 && similar > 0 && identity.is_likely_unique => format!(
-            "{stored} rows are in the table already, and {similar} more have the {key} of a row there but other values. \
+        None if (stored > 0 || identity.has_gained_columns) && similar > 0 && identity.is_likely_unique => format!(
+            "{} rows are in the table already by their {key}, and {similar} of them have other values. \
              Say --key {key} --duplicates replace to take the file's values, --key {key} --duplicates skip to keep the \
-             table's, or --duplicates add to add all rows"
+             table's, or --duplicates add to add all rows",
+            stored + similar
         ),
         None if stored > 0 && may_be_chance => format!(
             "{stored} rows are in the table already, or equal to rows there by chance. \
