@@ -194,6 +194,7 @@ async fn aggregates_keep_the_buckets_whose_rows_are_gone() {
     ] {
         assert!(!done && ahead.contains(line), "{line}: {said}");
     }
+    assert!(!said.contains("will be left out: history"), "{said}");
     assert_eq!(sides.target.value("SELECT count(*) FROM hourly").await, "23080");
     sides.source.run("CALL refresh_continuous_aggregate('hundreds', 300, 400)").await;
     let questions = [
@@ -204,6 +205,8 @@ async fn aggregates_keep_the_buckets_whose_rows_are_gone() {
         "TABLE peaks ORDER BY 1, 2",
         "TABLE sides ORDER BY 1, 2",
         "TABLE total",
+        "TABLE means ORDER BY 1",
+        "TABLE sums ORDER BY 1",
         "TABLE yearly",
         "TABLE hundreds ORDER BY 1",
     ];

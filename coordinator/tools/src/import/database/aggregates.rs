@@ -4,8 +4,10 @@
 use super::super::connection::server_error;
 use super::rows::pass_on;
 use super::source::SourceDatabase;
+use super::steps::Step;
 use super::target::Target;
 use anyhow::Context;
+use std::collections::HashMap;
 use tokio_postgres::Row;
 
 /// About so many rows are imported in one transaction.
@@ -33,9 +35,11 @@ struct Buckets {
     rows_count: i64,
     /// No row is later than the last one, so that this may not be complete yet.
     is_open: bool,
+    /// In the units of `history.sql`: the start of the last copied bucket before the input ends, or of the first outdated one.
+    edge: Option<i64>,
 }
 
-/// Those that no earlier run has filled, each after the one that it reads. The source computes each of them once.
+/// Those that no earlier run has filled, each after the one that it reads. The source runs their queries for this.
 ///
 /// # Errors
 /// The source's.
@@ -45,11 +49,23 @@ pub async fn read(source: &SourceDatabase, target: Option<&Target>) -> anyhow::R
     for facts in rows {
         let (name, lower): (String, Option<String>) = (facts.get("name"), facts.get("lower"));
         let source_name = lower.unwrap_or_else(|| facts.get("input"));
-        let mut aggregate = Aggregate { name, source: source_name, facts, history: Vec::new(), outdated: None };
-        if !target.is_some_and(|target| target.is_done(&aggregate.done())) {
-            let found = aggregate.find_history(source).await;
-            found.with_context(|| format!("cannot read the source's {}", super::printable(&aggregate.name)))?;
-            all.push(aggregate);
+        all.push(Aggregate { name, source: source_name, facts, history: Vec::new(), outdated: None });
+    }
+    let is_due = |aggregate: &Aggregate| !target.is_some_and(|target| target.is_done(&aggregate.done()));
+    // Rows that one aggregate shows to be gone are also gone for the others over the same source.
+    let mut losses = all.iter().filter(|it| is_due(it)).map(|it| (it.source.clone(), None)).collect::<HashMap<_, _>>();
+    for aggregate in &mut all {
+        if let Some(lost_until) = losses.get_mut(&aggregate.source) {
+            aggregate.find_history(source, i64::MIN).await?;
+            *lost_until = aggregate.history.iter().map(|piece| piece.edge).fold(*lost_until, Ord::max);
+        }
+    }
+    all.retain(is_due);
+    for aggregate in &mut all {
+        if let Some(lost_until) = losses[&aggregate.source]
+            && aggregate.outdated.as_ref().is_some_and(|outdated| outdated.edge <= Some(lost_until))
+        {
+            aggregate.find_history(source, lost_until).await?;
         }
     }
     Ok(all)
@@ -57,19 +73,22 @@ pub async fn read(source: &SourceDatabase, target: Option<&Target>) -> anyhow::R
 
 impl Aggregate {
     /// Where the aggregate's query cannot be run, the source's chunks alone tell what is gone.
-    async fn find_history(&mut self, source: &SourceDatabase) -> anyhow::Result<()> {
-        let direct = self.facts.get("direct");
-        let mut rows = source.client.query(&self.history_query(direct), &[]).await;
+    async fn find_history(&mut self, source: &SourceDatabase, lost_until: i64) -> anyhow::Result<()> {
+        let (direct, lost_until) = (self.facts.get("direct"), lost_until.to_string());
+        let mut rows = source.client.query(&self.history_query(direct, &lost_until), &[]).await;
         if rows.is_err() && direct.is_some() {
             source.recover().await?;
-            rows = source.client.query(&self.history_query(None), &[]).await;
+            rows = source.client.query(&self.history_query(None, &lost_until), &[]).await;
         }
-        for row in rows.map_err(|error| server_error(&error))? {
+        let rows = rows.map_err(|error| server_error(&error));
+        (self.history, self.outdated) = (Vec::new(), None);
+        for row in rows.with_context(|| format!("cannot read the source's {}", super::printable(&self.name)))? {
             let buckets = Buckets {
                 first: row.get("first"),
                 last: row.get("last"),
                 rows_count: row.get("rows_count"),
                 is_open: row.get("is_open"),
+                edge: row.get("edge"),
             };
             match row.get("is_copied") {
                 true => self.history.push(buckets),
@@ -80,11 +99,12 @@ impl Aggregate {
     }
 
     /// Fills the template in one pass, because names may contain braces.
-    fn history_query(&self, direct: Option<&str>) -> String {
+    fn history_query(&self, direct: Option<&str>, lost_until: &str) -> String {
         let parts = include_str!("history.sql").split(['{', '}']).enumerate().map(|(at, part)| match part {
             text if at % 2 == 0 => text,
             "computed" => direct.unwrap_or_else(|| self.facts.get("stored")),
             "is_compared" => direct.map_or("false", |_| "true"),
+            "lost_until" => lost_until,
             "piece_rows" => PIECE_ROWS,
             "pieces_max" => PIECES_MAX,
             fact => self.facts.get::<_, Option<&str>>(fact).unwrap_or_default(),
@@ -104,7 +124,9 @@ impl Aggregate {
         }
         if let Some(Buckets { first, last, rows_count, .. }) = &self.outdated {
             let rows = described(*rows_count, first, last);
-            remarks.push(format!("{rows} may change, as in a refresh at the source"));
+            remarks.push(format!(
+                "{rows} may change, as in a refresh at the source; import_buckets can store the old values instead"
+            ));
         }
         remarks
     }
@@ -119,6 +141,28 @@ impl Aggregate {
         Some(format!("{why}; export its rows from {first} to {last} at the source to keep them"))
     }
 
+    /// A step that fails if the server will not take its history, and is to be rolled back.
+    pub fn trial(&self) -> Option<Step> {
+        let statements = self.statements(self.copied().first()?, false).into();
+        Some(Step {
+            what: format!("history of {}", self.name),
+            relation: Some(self.name.clone()),
+            statements,
+            obstacle: None,
+            vital: false,
+        })
+    }
+
+    /// The rows are copied after the first of them.
+    fn statements(&self, piece: &Buckets, replaces: bool) -> [String; 3] {
+        let [view, first, last] = [&self.name, &piece.first, &piece.last].map(|text| literal(text));
+        [
+            format!("CREATE TEMPORARY TABLE {STAGING} AS SELECT * FROM {} WITH NO DATA", self.name),
+            format!("CALL pg_catalog.import_buckets({view}, '{STAGING}', {first}, {last}, {replaces})"),
+            format!("DROP TABLE {STAGING}"),
+        ]
+    }
+
     /// Returns how many rows it has copied. After an interruption it copies all of them again.
     ///
     /// # Errors
@@ -126,18 +170,19 @@ impl Aggregate {
     pub async fn fill(&self, source: &SourceDatabase, target: &Target) -> anyhow::Result<u64> {
         let [columns, stored, bucket] =
             ["columns", "stored", "bucket"].map(|fact| self.facts.get::<_, Option<&str>>(fact).unwrap_or_default());
-        let (name, view, begun) = (&self.name, literal(&self.name), format!("first history of {}", self.name));
+        let (view, begun) = (literal(&self.name), format!("first history of {}", self.name));
         let run =
             async |statement: &str| target.client.execute(statement, &[]).await.map_err(|error| server_error(&error));
         let (is_resumed, mut count) = (target.is_done(&begun), 0);
         for piece in self.copied() {
             let (first, last) = (literal(&piece.first), literal(&piece.last));
+            let [create, import, remove] = self.statements(piece, is_resumed);
             run("BEGIN").await?;
-            run(&format!("CREATE TEMPORARY TABLE {STAGING} AS SELECT * FROM {name} WITH NO DATA")).await?;
+            run(&create).await?;
             let query = format!("SELECT {columns} FROM {stored} AS rows WHERE {bucket} BETWEEN {first} AND {last}");
             count += pass_on(source, &query, &target.client, &format!("{STAGING} ({columns})")).await?;
-            run(&format!("CALL pg_catalog.import_buckets({view}, '{STAGING}', {first}, {last}, {is_resumed})")).await?;
-            run(&format!("DROP TABLE {STAGING}")).await?;
+            run(&import).await?;
+            run(&remove).await?;
             target.note(&begun).await.map_err(|error| server_error(&error))?;
             run("COMMIT").await?;
         }

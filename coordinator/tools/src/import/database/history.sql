@@ -34,6 +34,7 @@ compared AS (
         (bucket <= newest) IS NOT TRUE AS is_beyond, s.digest IS DISTINCT FROM c.digest OR NOT {is_compared} AS differs,
         (c.groups IS NULL OR lead(start) OVER (ORDER BY bucket) <= (SELECT min(high) FROM gaps) AND NOT {is_compared}) IS TRUE AS is_gone,
         c.groups < s.groups OR c.counted < s.counted AS has_shrunk,
+        c.weight < 0.9999 * s.weight OR start <= {lost_until} AS is_suspect,
         c.counted > s.counted OR (bucket = newest AND c.weight > s.weight) AS has_grown
     FROM stored s FULL JOIN computed c USING (bucket), LATERAL (SELECT ({start})::numeric) AS own (start),
         (SELECT max(bucket) FROM stored WHERE bucket <= (SELECT max(bucket) FROM computed)) AS last (newest)
@@ -51,7 +52,7 @@ placed AS (
     FROM bounded),
 -- The newest bucket may still get rows, which would not count once it is copied. A few deleted rows are no reason for that.
 judged AS (
-    SELECT *, differs AND (is_gone OR (NOT is_newest AND (has_shrunk OR is_beside_gone)) OR (has_grown IS NOT TRUE
+    SELECT *, differs AND (is_gone OR (NOT is_newest AND (has_shrunk OR is_beside_gone OR (has_changed AND is_suspect))) OR (has_grown IS NOT TRUE
         AND (is_beside_gone OR (has_changed AND EXISTS (SELECT FROM gaps g, invalidated i
             WHERE g.low < finish AND g.high > start AND i.low < least(g.high, finish) AND i.high >= greatest(g.low, start)))))) AS shows_loss
     FROM placed),
@@ -63,14 +64,14 @@ numbered AS (
         div(coalesce(sum(groups) OVER w, 0), {piece_rows}) AS piece
     FROM chosen WINDOW w AS (ORDER BY bucket)),
 pieces AS (
-    SELECT min(bucket) AS first, max(bucket) AS last, coalesce(sum(groups), 0) AS groups,
+    SELECT min(bucket) AS first, max(bucket) AS last, coalesce(sum(groups), 0) AS groups, max(start) FILTER (WHERE NOT is_beyond) AS edge,
         max(bucket) >= ALL (SELECT max(bucket) FROM computed HAVING count(*) > 0) AS is_open, ntile({pieces_max}) OVER (ORDER BY min(bucket)) AS number
     FROM numbered WHERE is_copied GROUP BY run, piece)
 -- The ranges to copy, and one around the other buckets that differ.
 SELECT true AS is_copied, min(first)::text AS first, max(last)::text AS last, sum(groups)::bigint AS rows_count,
-    bool_or(is_open) AS is_open, number
+    bool_or(is_open) AS is_open, max(edge)::bigint AS edge, number
 FROM pieces GROUP BY number
 UNION ALL
-SELECT false, min(bucket)::text, max(bucket)::text, sum(groups)::bigint, false, 0
+SELECT false, min(bucket)::text, max(bucket)::text, sum(groups)::bigint, false, min(start)::bigint, 0
 FROM chosen WHERE NOT is_copied AND (has_changed OR has_shrunk OR (differs AND {has_join})) HAVING sum(groups) > 0
 ORDER BY number

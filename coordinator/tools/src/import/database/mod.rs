@@ -127,6 +127,7 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
             Omissions { attempt: Attempt::Trial, relations: omissions.relations.clone(), ..Omissions::default() };
         target.client.batch_execute("BEGIN").await?;
         apply(&target, &definitions, &mut trial).await?;
+        apply(&target, &aggregates.iter().filter_map(Aggregate::trial).collect::<Vec<_>>(), &mut trial).await?;
         target.recover().await?;
     }
     for table in &tables {
