@@ -122,7 +122,7 @@ def a_dropped_file_is_previewed_and_loaded(page, session):
 
     data = page.evaluate_handle(drop, "time;kWh\n2024-01-15 10:00;1,5\n2024-01-15 11:00;2,5\n2024-01-15 12:00;1\n")
     page.dispatch_event("body", "drop", {"dataTransfer": data})
-    expect(page.get_by_text("1 rows are in the table already")).to_be_visible()
+    expect(page.get_by_text("2 rows are in the table already")).to_be_visible()
     page.get_by_label("--key").fill("time")
     page.get_by_label("--duplicates").select_option("replace")
     page.get_by_role("button", name="Preview").click()
