@@ -97,7 +97,7 @@ impl Split {
         let splits = SEPARATORS.into_iter().map(|separator| Split::at(separator, sample, start_line, options));
         let best = splits.max_by_key(|split| {
             let (count, percent) = split.merits();
-            (count * (50 + percent), split.width)
+            (!split.is_at_padding(), count * (50 + percent), split.width)
         });
         let (best, spaces) = (best.expect("there are separators"), Split::at(SPACES, sample, start_line, options));
         let ((count, percent), (spaces_count, spaces_percent)) = (best.merits(), spaces.merits());
@@ -127,6 +127,14 @@ impl Split {
 
     pub fn usual(&self) -> impl Iterator<Item = &Line> {
         self.lines.iter().filter(|line| line.record.len() == self.width)
+    }
+
+    /// Whether the real separator follows each of its own. Exports end fields with a tab so that a spreadsheet leaves them as text.
+    fn is_at_padding(&self) -> bool {
+        let continues = |field: &str| field.is_empty() || field.starts_with([',', ';']);
+        self.separator == b'\t'
+            && self.usual().any(|line| line.classes.iter().skip(1).any(|class| *class == Class::Text))
+            && self.usual().all(|line| line.record.fields().skip(1).all(continues))
     }
 
     fn valued_count(&self) -> usize {
