@@ -136,6 +136,11 @@ impl Clocks {
         Some(now_us.saturating_add(agreed.certain_us()))
     }
 
+    /// Whether the clock of another voter counts for the agreed time.
+    pub fn knows_others(&self) -> bool {
+        !self.state.lock().readings.is_empty()
+    }
+
     /// Whether rows may be dropped by this time, which was read from this member's clock some time ago.
     pub(crate) fn vouches_for(&self, time_us: i64) -> bool {
         let state = self.state.lock();

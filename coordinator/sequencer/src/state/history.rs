@@ -240,7 +240,15 @@ impl History {
     pub(crate) fn note_moment(&mut self, mirror: &Mirror) {
         // Without a past to read, a commit need not pay for comparing clocks.
         let agreed_us = if self.wanted_us == 0 { None } else { mirror.agreed_now_us() };
-        self.note(agreed_us, mirror.clock.elapsed(), mirror.sequence.snapshot());
+        let (elapsed, last_us) = (mirror.clock.elapsed(), self.moments.back().expect("it is never empty").0);
+        // A leader whose clock was ahead has left moments in the future. A single server cannot tell that from being behind now.
+        if agreed_us.is_some_and(|now_us| last_us - now_us > JUMP_MIN_US)
+            && mirror.clocks.get().is_some_and(|clocks| clocks.knows_others())
+        {
+            let now_us = self.follow_clock(agreed_us, elapsed);
+            self.moments.iter_mut().for_each(|(time_us, _)| *time_us = now_us.min(*time_us));
+        }
+        self.note(agreed_us, elapsed, mirror.sequence.snapshot());
     }
 }
 
