@@ -47,6 +47,7 @@ pub async fn change_servers(session: &Session, cluster: &Arc<Cluster>) -> Result
     } else if staying.len() <= 3 {
         return Ok(());
     } else if percent(35) {
+        staying.retain(|number| session.world.known_numbers.lock().contains(number));
         (ServerChange::SetLeaving { number: one_of(&staying), is_leaving: true }, "removal begun")
     } else {
         let count = if staying.len() >= 5 && percent(50) { 5 } else { 3 };

@@ -63,6 +63,8 @@ pub struct World {
     pub network: Arc<Network>,
     /// The indexes of those that were started and have not been removed. A server's number is its index plus one.
     pub machines: Mutex<Vec<usize>>,
+    /// The numbers that their servers know. A server that was removed before it learned its number would join again with another one.
+    pub known_numbers: Mutex<BTreeSet<u64>>,
     pub servers: Mutex<[Weak<Server>; MACHINES_MAX]>,
     pub nodes: [Mutex<Option<Node>>; MACHINES_MAX],
     /// The hosts that are paused or dead.
@@ -109,6 +111,7 @@ impl World {
             has_separate_nodes: !workload.has_joins() && percent(30),
             network: Arc::default(),
             machines: Mutex::default(),
+            known_numbers: Mutex::default(),
             servers: Mutex::default(),
             nodes: Default::default(),
             stricken: Mutex::default(),
