@@ -44,7 +44,7 @@ async fn statements_that_succeed_are_counted_once_without_their_constants() {
     let (mut socket, body) = (TcpStream::connect(http).unwrap(), "m v=1 1\nm v=2 2");
     write!(socket, "POST /write HTTP/1.0\r\nHost: {http}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
     socket.read_to_end(&mut Vec::new()).unwrap();
-    assert_eq!(session.number("SELECT rows FROM pg_stat_statements WHERE query LIKE 'COPY m %'").await, 2);
+    assert_eq!(session.number("SELECT rows FROM pg_stat_statements WHERE query = 'HTTP write to m'").await, 2);
 
     session
         .run("CREATE VIEW texts AS SELECT query, queryid FROM pg_stat_statements; GRANT SELECT ON texts TO app")
