@@ -175,7 +175,10 @@ fn substitute(node: &Plan, shortcuts: Shortcuts) -> Result<Option<Plan>> {
     }
     let window =
         node.downcast_ref().and_then(|window| shortcuts.attempt(Shortcut::OwnWindows, || WindowFunctions::of(window)));
-    Ok(window.map(|own| SubstituteExec::plan(node, Arc::clone(input), own)))
+    Ok(match window {
+        Some(own) => Some(SubstituteExec::plan(node, Arc::clone(input), own)),
+        None => window::held::in_place_of(node, input).filter(|_| shortcuts.allows(Shortcut::OwnWindows)),
+    })
 }
 
 fn own_aggregate(node: &Plan, aggregate: &AggregateExec, input: Plan) -> Result<Option<Plan>> {

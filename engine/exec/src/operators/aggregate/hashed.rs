@@ -117,6 +117,10 @@ impl Work {
             if let Some(ready) = self.ready.take() {
                 let rows = ready.num_rows().min(self.batch_rows);
                 self.ready = (rows < ready.num_rows()).then(|| ready.slice(rows, ready.num_rows() - rows));
+                // Groups take memory until the last of them has left.
+                if self.ready.is_none() {
+                    self.reservation.free();
+                }
                 return Ok(Some(ready.slice(0, rows)));
             }
             let Some(input) = &mut self.input else { return Ok(None) };
@@ -126,7 +130,7 @@ impl Work {
             match (batch, &self.bare) {
                 (None, _) => {
                     self.input = None;
-                    self.ready = self.table.emit(self.partial)?;
+                    self.emit(self.partial)?;
                 }
                 (Some(batch), Bare::Yes) => self.ready = Some(self.table.bare(&batch)?).filter(|b| b.num_rows() > 0),
                 (Some(batch), Bare::Undecided { .. }) => self.add(&batch)?,
@@ -160,9 +164,7 @@ impl Work {
                 if self.table.merges {
                     return self.pass_on();
                 }
-                self.ready = self.table.emit(true)?;
-                self.reservation.free();
-                Ok(())
+                self.emit(true)
             }
             outcome => outcome,
         }
@@ -171,8 +173,12 @@ impl Work {
     /// The groups so far leave, and all further rows by themselves.
     fn pass_on(&mut self) -> Result<()> {
         self.bare = Bare::Yes;
-        self.ready = self.table.emit(true)?;
-        self.reservation.free();
+        self.emit(true)
+    }
+
+    fn emit(&mut self, states: bool) -> Result<()> {
+        self.ready = self.table.emit(states)?;
+        self.reservation.resize(self.ready.as_ref().map_or(0, resources::bytes_of).min(self.reservation.size()));
         Ok(())
     }
 }

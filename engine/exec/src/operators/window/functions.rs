@@ -2,6 +2,7 @@
 //! window partitions it has. DataFusion keeps a state for each partition, which costs microseconds: as much as hundreds of rows.
 
 use super::aggregates::{Frame, Running, WindowAggregate};
+use super::held::counted;
 use crate::operators::substitute::{Operator, Run};
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, Scalar, UInt32Array, UInt64Array};
 use arrow::buffer::BooleanBuffer;
@@ -128,11 +129,13 @@ impl Operator for WindowFunctions {
         let schema = Arc::clone(&run.schema);
         let (carried, ranks) = (RecordBatch::new_empty(input.schema()), vec![0; self.functions.len()]);
         let running = self.functions.iter().map(|_| Running::default()).collect();
-        let work =
-            Work { window: self.clone(), input: Some(input), carried, done: 0, row_number: 0, ranks, running, run };
-        let batches =
-            stream::try_unfold(work, |mut work| async move { Ok(work.next().await?.map(|batch| (batch, work))) });
-        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
+        counted(input, &Arc::clone(&run.context), |input| {
+            let (window, input) = (self.clone(), Some(input));
+            let work = Work { window, input, carried, done: 0, row_number: 0, ranks, running, run };
+            let batches =
+                stream::try_unfold(work, |mut work| async move { Ok(work.next().await?.map(|batch| (batch, work))) });
+            Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
+        })
     }
 }
 

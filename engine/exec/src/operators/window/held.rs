@@ -1,0 +1,138 @@
+//! The rows that windows hold. DataFusion counts none of them as memory, and reads its whole input for a function that needs
+//! only a whole window partition.
+
+use crate::operators::buckets::{Batches, HELD_BYTES_MIN, taken, with_columns};
+use crate::operators::feed::Feed;
+use crate::operators::substitute::{Operator, Run, SubstituteExec};
+use arrow::array::{Array, RecordBatch};
+use arrow::compute::{SortColumn, concat, concat_batches};
+use datafusion::common::Result;
+use datafusion::common::utils::evaluate_partition_ranges;
+use datafusion::execution::memory_pool::MemoryConsumer;
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::physical_expr::window::WindowExpr;
+use datafusion::physical_plan::execution_plan::replace_children_if_necessary;
+use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
+use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
+use resources::bytes_of;
+use semantics::plans::Plan;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// `None` unless `node` is one of DataFusion's windows.
+pub(crate) fn in_place_of(node: &Plan, input: &Plan) -> Option<Plan> {
+    let input = Arc::clone(input);
+    match node.downcast_ref::<WindowAggExec>() {
+        Some(window) => Some(SubstituteExec::plan(node, input, WholePartitions(window.window_expr().into()))),
+        None => node.is::<BoundedWindowAggExec>().then(|| SubstituteExec::plan(node, input, Bounded(Arc::clone(node)))),
+    }
+}
+
+/// Runs a `window` over `input`. The rows that have entered it and not left count as memory when it asks for more.
+pub(super) fn counted(
+    input: SendableRecordBatchStream,
+    context: &TaskContext,
+    window: impl FnOnce(SendableRecordBatchStream) -> Result<SendableRecordBatchStream>,
+) -> Result<SendableRecordBatchStream> {
+    let memory = Arc::new(MemoryConsumer::new("Window").register(context.memory_pool()));
+    let held = Arc::new(Mutex::new((0_usize, 0_usize)));
+    let (kept, leaving) = (Arc::clone(&memory), Arc::clone(&held));
+    let enter = move |batch: Result<RecordBatch>| -> Result<RecordBatch> {
+        let (batch, (rows_count, bytes)) = (batch?, &mut *held.lock());
+        memory.try_resize(bytes.saturating_sub(HELD_BYTES_MIN))?;
+        *rows_count += batch.num_rows();
+        *bytes += bytes_of(&batch);
+        Ok(batch)
+    };
+    let leave = move |batch: &RecordBatch| {
+        // The input may end long before the output.
+        let (_kept, (rows_count, bytes)) = (&kept, &mut *leaving.lock());
+        let row_bytes = *bytes / (*rows_count).max(1);
+        *rows_count = rows_count.saturating_sub(batch.num_rows());
+        *bytes = *rows_count * row_bytes;
+    };
+    let output = window(with_columns(input.schema(), input.map(enter)))?;
+    Ok(with_columns(output.schema(), output.inspect_ok(leave)))
+}
+
+/// DataFusion's operator for frames that end before their window partition does.
+struct Bounded(Plan);
+
+impl Operator for Bounded {
+    fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
+        counted(input, &run.context, |input| {
+            let feed = Feed::like(self.0.children()[0]);
+            feed.put(run.stream, input);
+            let window = replace_children_if_necessary(Arc::clone(&self.0), vec![feed as Plan])?;
+            let output = window.execute(run.stream, Arc::clone(&run.context))?;
+            window.metrics().unwrap_or_default().iter().for_each(|metric| run.all_metrics.register(Arc::clone(metric)));
+            Ok(output)
+        })
+    }
+}
+
+/// Computes each window partition as soon as it has ended. Its input is sorted by them.
+#[derive(Clone)]
+struct WholePartitions(Arc<[Arc<dyn WindowExpr>]>);
+
+impl Operator for WholePartitions {
+    fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
+        let (window, context, schema) = (self.clone(), Arc::clone(&run.context), Arc::clone(&run.schema));
+        counted(input, &context, |input| {
+            let mut open = Vec::new();
+            let blocks = input.map_ok(Some).chain(stream::iter([Ok(None)])).map(move |batch| -> Result<Batches> {
+                let ended = match batch? {
+                    Some(batch) => window.ended_by(batch, &mut open)?,
+                    None => std::mem::take(&mut open),
+                };
+                window.computed(ended, &run)
+            });
+            Ok(with_columns(schema, blocks.try_flatten()))
+        })
+    }
+}
+
+impl WholePartitions {
+    /// Adds `batch` to the rows of the `open` window partition, and takes out those of all but the last one.
+    fn ended_by(&self, batch: RecordBatch, open: &mut Vec<RecordBatch>) -> Result<Vec<RecordBatch>> {
+        let Some(last) = self.partitions(&batch)?.pop().filter(|last| !last.is_empty()) else { return Ok(Vec::new()) };
+        if let Some(before) = open.last().filter(|_| last.start == 0) {
+            let seam = concat_batches(batch.schema_ref(), &[before.slice(0, 1), batch.slice(0, 1)])?;
+            if self.partitions(&seam)?.len() == 1 {
+                open.push(batch);
+                return Ok(Vec::new());
+            }
+        }
+        open.extend((last.start > 0).then(|| batch.slice(0, last.start)));
+        Ok(std::mem::replace(open, vec![batch.slice(last.start, last.len())]))
+    }
+
+    fn partitions(&self, rows: &RecordBatch) -> Result<Vec<Range<usize>>> {
+        let keys = self.0[0].partition_by().iter().map(|key| key.evaluate(rows)?.into_array(rows.num_rows()));
+        let keys = keys.map(|values| Ok(SortColumn { values: values?, options: None })).collect::<Result<Vec<_>>>()?;
+        evaluate_partition_ranges(rows.num_rows(), &keys)
+    }
+
+    fn computed(&self, batches: Vec<RecordBatch>, run: &Run) -> Result<Batches> {
+        let Some(first) = batches.first() else { return Ok(stream::empty().boxed()) };
+        let _busy = run.metrics.elapsed_compute().timer();
+        let rows = concat_batches(first.schema_ref(), &batches)?;
+        drop(batches);
+        let (partitions, mut columns) = (self.partitions(&rows)?, rows.columns().to_vec());
+        for function in self.0.iter() {
+            let values = partitions.iter().map(|own| function.evaluate(&rows.slice(own.start, own.len())));
+            let values = values.collect::<Result<Vec<_>>>()?;
+            columns.push(concat(&values.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>())?);
+        }
+        let (all, batch_rows) = (RecordBatch::try_new(Arc::clone(&run.schema), columns)?, run.batch_rows());
+        run.metrics.record_output(all.num_rows());
+        if all.num_rows() <= 2 * batch_rows {
+            return Ok(stream::iter([Ok(all)]).boxed());
+        }
+        // Copies, because operators count a slice as all of its batch.
+        let end = all.num_rows() as u32;
+        let starts = stream::iter((0..end).step_by(batch_rows));
+        Ok(starts.map(move |start| taken(&all, (start..end).take(batch_rows).collect())).boxed())
+    }
+}
