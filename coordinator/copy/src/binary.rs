@@ -13,6 +13,7 @@ use super::RECORD_BYTES_MAX;
 use crate::parse::malformed;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{Schema, SchemaRef};
+use proto::budget::Load;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use types::{ColumnBinary, ColumnBuilder, PgType, TimeContext};
@@ -37,6 +38,7 @@ pub struct BinaryParser {
     line: u64,
     rows_count: usize,
     bytes_count: usize,
+    load: Load,
 }
 
 enum State {
@@ -58,6 +60,7 @@ impl BinaryParser {
             line: 1,
             rows_count: 0,
             bytes_count: 0,
+            load: Load::begin(),
         }
     }
 
@@ -69,10 +72,10 @@ impl BinaryParser {
         self.pending.extend_from_slice(bytes);
         let pending = std::mem::take(&mut self.pending);
         let mut full = Vec::new();
-        let mut at = 0;
+        let (mut at, bytes_max) = (0, self.load.block_bytes(BATCH_BYTES_MAX));
         while let Some(length) = self.take(&pending[at..])? {
             at += length;
-            if self.rows_count >= BATCH_ROWS_MAX || self.bytes_count >= BATCH_BYTES_MAX {
+            if self.rows_count >= BATCH_ROWS_MAX || self.bytes_count >= bytes_max {
                 full.extend(self.batch()?);
             }
         }

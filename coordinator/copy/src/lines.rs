@@ -33,7 +33,7 @@ pub struct LineSplitter {
     /// The end-of-data marker has been seen; the rest is ignored.
     ended: bool,
     /// Bytes to gather before a block is cut.
-    block_bytes_min: usize,
+    pub block_bytes_min: usize,
 }
 
 impl LineSplitter {
@@ -50,11 +50,6 @@ impl LineSplitter {
             ended: false,
             block_bytes_min: 0,
         }
-    }
-
-    /// Blocks but the last have at least so many bytes.
-    pub fn with_block_bytes_min(self, block_bytes_min: usize) -> LineSplitter {
-        LineSplitter { block_bytes_min, ..self }
     }
 
     /// Takes bytes in and gives the records they complete, all of them in one block.

@@ -6,7 +6,7 @@
 
 use super::{Block, BlockParser, CopyOptions, LineSplitter};
 use arrow::array::RecordBatch;
-use proto::budget::{self, Buffered};
+use proto::budget::{self, Buffered, Load};
 use proto::{Error, Result};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,12 +14,13 @@ use tokio::task::JoinHandle;
 use types::{PgType, TimeContext};
 
 /// Clients send lines or a few KiB at a time; a block should be worth a thread's while and give a batch of some size.
-fn block_bytes_min() -> usize {
-    budget::share(512, 512 << 10..=2 << 20)
+fn block_bytes_min(load: &Load) -> usize {
+    load.block_bytes(budget::share(512, 512 << 10..=2 << 20))
 }
 
 pub struct ParallelParser {
     splitter: LineSplitter,
+    load: Load,
     options: Arc<CopyOptions>,
     columns: Vec<(String, PgType)>,
     context: TimeContext,
@@ -46,11 +47,12 @@ impl ParallelParser {
         workers_max: usize,
     ) -> Result<ParallelParser> {
         assert!(workers_max > 0, "somebody must parse");
-        let splitter = LineSplitter::new(&options).with_block_bytes_min(block_bytes_min());
+        let splitter = LineSplitter::new(&options);
         let options = Arc::new(options);
         let first = BlockParser::new(Arc::clone(&options), &columns, context, table)?;
         Ok(ParallelParser {
             splitter,
+            load: Load::begin(),
             options,
             columns,
             context,
@@ -66,6 +68,7 @@ impl ParallelParser {
     /// # Errors
     /// What PostgreSQL gives for the data, with its `CONTEXT`.
     pub async fn push(&mut self, bytes: &[u8]) -> Result<Vec<RecordBatch>> {
+        self.splitter.block_bytes_min = block_bytes_min(&self.load);
         let Some(block) = self.splitter.push(bytes)? else { return Ok(Vec::new()) };
         let mut ready = Vec::new();
         while self.under_way.len() >= if Buffered::has_room() { self.workers_max } else { 1 } {

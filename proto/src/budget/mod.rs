@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 static BYTES: AtomicUsize = AtomicUsize::new(usize::MAX);
 static BUFFERED_BYTES: AtomicUsize = AtomicUsize::new(0);
+static LOADS_COUNT: AtomicUsize = AtomicUsize::new(0);
 
 pub fn set(bytes: usize) {
     BYTES.store(bytes, Ordering::Relaxed);
@@ -20,6 +21,28 @@ pub fn set(bytes: usize) {
 /// The budget divided by `divisor`, but within `bytes`. Without a budget it is the end of that range.
 pub fn share(divisor: usize, bytes: RangeInclusive<usize>) -> usize {
     (BYTES.load(Ordering::Relaxed) / divisor).clamp(*bytes.start(), *bytes.end())
+}
+
+/// A load that is under way. It holds several blocks between its client and the nodes, so many loads take smaller blocks. They do not
+/// wait for each other, because one client may feed several in turn.
+pub struct Load(());
+
+impl Load {
+    pub fn begin() -> Load {
+        LOADS_COUNT.fetch_add(1, Ordering::Relaxed);
+        Load(())
+    }
+
+    /// How much input to gather for the next block.
+    pub fn block_bytes(&self, bytes_max: usize) -> usize {
+        share(128 * LOADS_COUNT.load(Ordering::Relaxed).max(1), 32 << 10..=bytes_max)
+    }
+}
+
+impl Drop for Load {
+    fn drop(&mut self) {
+        LOADS_COUNT.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// Rows that a load holds on their way to the nodes. It counts against what all loads of the process may hold, until it is dropped.
