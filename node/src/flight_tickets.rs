@@ -1,11 +1,16 @@
 //! Rows that clients fetch here themselves: fragments that a coordinator has left with a ticket, until their time is over.
 //! Whoever has the ticket may read them, again and again; each time the same, for they have one snapshot.
 
+use crate::queries::Queries;
 use bytes::Bytes;
 use exec::client::ClientRows;
+use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use proto::{Clock, Error, FragmentRequest, Offer, Result, SqlState};
+use proto::{Clock, Error, FragmentMessage, FragmentRequest, Offer, Result, SqlState};
+use resources::queue::{Meter, Profile, Query, Queue};
+use resources::workers::Rows;
 use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +21,8 @@ const BYTES_MAX: usize = 64 << 20;
 pub(crate) struct Offers {
     clock: Arc<dyn Clock>,
     kept: Mutex<HashMap<Bytes, Kept>>,
+    /// No coordinator sees these queries run, so they wait here.
+    queue: Arc<Queue>,
 }
 
 struct Kept {
@@ -25,8 +32,8 @@ struct Kept {
 }
 
 impl Offers {
-    pub(crate) fn new(clock: Arc<dyn Clock>) -> Offers {
-        Offers { clock, kept: Mutex::default() }
+    pub(crate) fn new(query_memory_bytes: usize, clock: Arc<dyn Clock>) -> Offers {
+        Offers { queue: Queue::new(query_memory_bytes, Arc::clone(&clock)), clock, kept: Mutex::default() }
     }
 
     /// # Errors
@@ -54,5 +61,44 @@ impl Offers {
             Error::new(SqlState::INVALID_CURSOR_NAME, "these rows are not kept here, or nobody came in time")
                 .hint("Run the query again.")
         })
+    }
+
+    /// The rows of a fragment that was found, once its turn has come.
+    pub(crate) fn run(&self, queries: &Arc<Queries>, fragment: FragmentRequest, columns: ClientRows) -> Result<Rows> {
+        let meter = self.queue.meter();
+        let query = Redeemed { queries: Arc::clone(queries), fragment, columns, meter: Arc::clone(&meter) };
+        let rows = query.rows()?;
+        Ok(self.queue.admit(query, rows, &meter, false))
+    }
+}
+
+#[derive(Clone)]
+struct Redeemed {
+    queries: Arc<Queries>,
+    fragment: FragmentRequest,
+    columns: ClientRows,
+    meter: Arc<Meter>,
+}
+
+impl Redeemed {
+    fn rows(&self) -> Result<Rows> {
+        let Redeemed { queries, fragment, columns, meter } = self.clone();
+        let messages = stream::once(async move { queries.start(fragment) }).flatten().inspect_ok(move |message| {
+            if let FragmentMessage::Memory(share) = message {
+                meter.note(*share);
+            }
+        });
+        columns.of_fragment(&self.fragment, messages.boxed())
+    }
+}
+
+impl Query for Redeemed {
+    fn profile(&self) -> Profile {
+        let hash = |bytes: &Bytes| BuildHasherDefault::<DefaultHasher>::default().hash_one(bytes);
+        Profile { shape: hash(&self.fragment.plan), values: hash(&self.fragment.values), is_repeatable: true }
+    }
+
+    async fn restart(&mut self) -> Result<Rows> {
+        self.rows()
     }
 }

@@ -3,6 +3,7 @@
 use crate::chunks::Chunks;
 use crate::disks::WatchedDisk;
 use crate::flight_tickets::Offers;
+use crate::imports::Imports;
 use crate::queries::Queries;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -27,7 +28,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use storage::participant::{Resolve, change, stage, step_all};
+use storage::participant::{Resolve, change, stage, staged, step_all};
 use storage::{StorageError, Store, StoreOptions, Vfs};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
@@ -62,9 +63,10 @@ pub struct Node {
     store: Arc<Store>,
     /// See `NodeControl::process`.
     process: u64,
-    queries: Queries,
+    queries: Arc<Queries>,
     resolver: Arc<Resolve<'static>>,
     offers: Offers,
+    imports: Arc<Imports>,
     flight_addr: OnceLock<String>,
     disk: Option<Arc<WatchedDisk>>,
     /// A commit of one round waits for its fsync on the caller's thread.
@@ -95,15 +97,16 @@ impl Node {
         let executor = executor.with_publishers(publishers);
         let resolver = Resolver::new(Arc::new(Chunks(Arc::clone(&store))));
         let resolver = Arc::new(move |txn, change: &ChunkWrite| resolver.resolve(txn, change));
-        let offers = Offers::new(Arc::clone(&clock));
+        let offers = Offers::new(engine.memory_bytes, Arc::clone(&clock));
         let queries = Queries::new(executor, options.query_threads, options.reader_threads, clock)
             .map_err(|error| Error::new(SqlState::INTERNAL_ERROR, format!("could not start query threads: {error}")))?;
         Ok(Node {
             store,
             process,
-            queries,
+            queries: Arc::new(queries),
             resolver,
             offers,
+            imports: Arc::default(),
             flight_addr: OnceLock::new(),
             disk: None,
             commits_inline: true,
@@ -204,6 +207,24 @@ fn streamed<T: Send + 'static>(
     try_unfold(items, |mut items| blocking(move || Ok(items.next().transpose()?.map(|item| (item, items))))).boxed()
 }
 
+/// So that small writes share a change of threads.
+fn in_groups(
+    mut writes: impl Iterator<Item = Result<ChunkWrite, StorageError>>,
+) -> impl Iterator<Item = Result<Vec<ChunkWrite>, StorageError>> {
+    const GROUP_BYTES: usize = 256 << 10;
+    let mut next = move || {
+        let (mut group, mut bytes) = (Vec::new(), 0);
+        while bytes < GROUP_BYTES
+            && let Some(write) = writes.next().transpose()?
+        {
+            bytes += write.body.len();
+            group.push(write);
+        }
+        Ok((!group.is_empty()).then_some(group))
+    };
+    std::iter::from_fn(move || next().transpose())
+}
+
 #[async_trait]
 impl NodeControl for Node {
     async fn hello(&self) -> Result<NodeStatus> {
@@ -266,8 +287,10 @@ impl NodeTransactions for Node {
         self.stored_here(move |store| store.check_unremoved(txn, &rows)).await
     }
 
-    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
-        self.stored(move |store| store.staged(txn, replica).map(streamed)).await
+    async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream> {
+        METRICS.node_calls.add(1);
+        let groups = streamed(in_groups(staged(Arc::clone(&self.store), txn, replicas)));
+        Ok(groups.map_ok(|writes| futures::stream::iter(writes).map(Ok)).try_flatten().boxed())
     }
 
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
@@ -361,8 +384,8 @@ impl NodeChunks for Node {
         Ok(())
     }
 
-    async fn index_sizes(&self) -> Result<Vec<proto::IndexSize>> {
-        self.stored(|store| Ok(store.index_sizes())).await
+    async fn index_sizes(&self, chunks: Vec<ReplicaId>) -> Result<Vec<proto::IndexSize>> {
+        self.stored(move |store| Ok(store.index_sizes(chunks))).await
     }
 
     async fn changed_series(&self, request: ChangesRequest) -> Result<Vec<ChangedSeries>> {
@@ -394,7 +417,8 @@ impl NodeReplicas for Node {
         while let Some(frame) = frames.try_next().await? {
             import = blocking(move || import.push(&frame).map(|()| import)).await?;
         }
-        blocking(move || import.finish()).await
+        let imports = Arc::clone(&self.imports);
+        self.stored(move |store| imports.finish(store, import)).await
     }
 
     async fn digest(&self, replica: ReplicaId, snapshot: CommitSeq) -> Result<Digest> {
@@ -407,8 +431,8 @@ impl NodeReplicas for Node {
 impl TicketServer for Node {
     async fn redeem(&self, ticket: &Bytes) -> Result<(SchemaRef, BatchStream)> {
         let (fragment, rows) = self.offers.find(ticket)?;
-        let messages = self.execute(fragment.clone()).await?;
-        Ok((rows.schema(), rows.of_fragment(&fragment, messages)?))
+        self.store.check_epoch(fragment.snapshot.epoch())?;
+        Ok((rows.schema(), self.offers.run(&self.queries, fragment, rows)?))
     }
 }
 

@@ -96,9 +96,14 @@ impl QueryId {
         QueryId((lease << Self::COUNTER_BITS) | (counter & ((1 << Self::COUNTER_BITS) - 1)))
     }
 
+    /// That of the gateway which runs the query.
+    pub fn lease(self) -> u64 {
+        self.0 >> Self::COUNTER_BITS
+    }
+
     /// A number for a shuffle of this query. No other gateway has the same one in this epoch.
     pub fn exchange(self, counter: u64) -> u64 {
-        QueryId::new(self.0 >> Self::COUNTER_BITS, counter).0
+        QueryId::new(self.lease(), counter).0
     }
 }
 

@@ -49,9 +49,9 @@ pub mod wire;
 
 pub use data_node::{
     Changed, ChunkLayout, ChunkStats, ChunkWrite, CommitMode, DataNode, Digest, FragmentMessage, FragmentRequest,
-    FragmentStream, FrameStream, MemoryQuota, NodeChunks, NodeControl, NodeIdentity, NodeQueries, NodeReplicas,
-    NodeStatus, NodeTransactions, NodeUsage, Offer, Resolved, Round, ScanChunks, Traffic, TxnOutcome, TxnStep,
-    UniqueKey, WriteKind, WriteStream,
+    FragmentStream, FrameStream, MemoryQuota, MemoryShare, NodeChunks, NodeControl, NodeIdentity, NodeQueries,
+    NodeReplicas, NodeStatus, NodeTransactions, NodeUsage, Offer, Resolved, Round, ScanChunks, Traffic, TxnOutcome,
+    TxnStep, UniqueKey, WriteKind, WriteStream,
 };
 pub use env::{Clock, Rng, SystemClock, SystemRng};
 pub use error::{Error, Reaction, Result, SqlState};

@@ -132,10 +132,14 @@ pub struct Metrics {
     /// Points that were left out because their role had reached its limit of new series.
     pub points_over_limit: Counter,
     pub sessions: Gauge,
+    pub queries_waiting: Gauge,
+    pub queries_requeued: Counter,
     /// Of transactions that changed something.
     pub commits: Durations,
     pub fragments: Durations,
     pub node_calls: Counter,
+    pub catalog_steps: Counter,
+    pub catalog_reads: Counter,
     pub log_bytes: Counter,
     pub log_syncs: Counter,
     pub seals: Durations,
@@ -159,9 +163,13 @@ impl Metrics {
             rows_written: Counter::new(),
             points_over_limit: Counter::new(),
             sessions: Gauge::new(),
+            queries_waiting: Gauge::new(),
+            queries_requeued: Counter::new(),
             commits: Durations::new(),
             fragments: Durations::new(),
             node_calls: Counter::new(),
+            catalog_steps: Counter::new(),
+            catalog_reads: Counter::new(),
             log_bytes: Counter::new(),
             log_syncs: Counter::new(),
             seals: Durations::new(),
@@ -237,6 +245,7 @@ impl Metrics {
         for (name, counter, help) in [
             ("seriatim_result_rows_total", &self.rows_sent, "Rows of results."),
             ("seriatim_result_bytes_total", &self.bytes_sent, "Their size as columns."),
+            ("seriatim_requeued_queries_total", &self.queries_requeued, "Queries that went back into the queue."),
             ("seriatim_written_rows_total", &self.rows_written, "Rows inserted, copied and updated."),
             (
                 "seriatim_series_limit_dropped_points_total",
@@ -247,6 +256,12 @@ impl Metrics {
                 "seriatim_node_calls_total",
                 &self.node_calls,
                 "Calls of statements that this process got as a data node.",
+            ),
+            ("seriatim_catalog_steps_total", &self.catalog_steps, "Steps of walks over the catalog."),
+            (
+                "seriatim_catalog_reads_total",
+                &self.catalog_reads,
+                "Rows of system catalogs that were made, and objects that were listed for them.",
             ),
             ("seriatim_log_syncs_total", &self.log_syncs, "Times the log was made durable."),
             ("seriatim_log_bytes_total", &self.log_bytes, "Bytes appended to the log."),
@@ -272,6 +287,11 @@ impl Metrics {
         let own = [
             Sampled::labelled("seriatim_build_info", "Always 1. The label has the version.", "version", version),
             Sampled::single("seriatim_sessions", "Open sessions.", Some(self.sessions.value() as f64)),
+            Sampled::single(
+                "seriatim_waiting_queries",
+                "Queries that wait in the queue.",
+                Some(self.queries_waiting.value() as f64),
+            ),
         ];
         for Sampled { name, help, samples } in own.iter().chain(sampled) {
             head(&mut out, name, "gauge", help);

@@ -23,15 +23,17 @@ use definitions::cache::Cache;
 use definitions::{Settings, Stage};
 use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
+use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
 use proto::metrics::METRICS;
 use proto::{
-    Clock, Error, FetchRequest, FragmentMessage, FragmentRequest, FragmentStream, Publishers, Reaction, Shortcut,
-    Shuffle, SqlState,
+    Clock, Error, FetchRequest, FragmentMessage, FragmentRequest, FragmentStream, MemoryShare, Publishers, Reaction,
+    Shortcut, Shuffle, SqlState,
 };
 use resources::admission::Admission;
 use resources::cooperative::Scheduling;
 use resources::memory::SharedMemory;
+use resources::queue::Meters;
 use resources::quota::Quotas;
 use resources::spill::Spill;
 use resources::unread::{Unread, bytes_of};
@@ -39,6 +41,7 @@ use semantics::plans::Plan;
 use semantics::registry::FUNCTIONS;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::task::Poll;
 use types::{Styles, TimeZone};
 
 /// Answers are cut into batches of at most about this size: large enough to hide what a message costs, small enough for many
@@ -129,6 +132,7 @@ pub struct Executor {
     clock: Arc<dyn Clock>,
     runtime: Arc<RuntimeEnv>,
     quotas: Quotas,
+    meters: Arc<Meters>,
     published: Sources,
     /// By the bytes of a plan, and whether it runs in one stream.
     decoded: Cache<(Bytes, bool), Plan>,
@@ -138,7 +142,8 @@ impl Executor {
     pub fn new(store: Arc<dyn ChunkStore>, clock: Arc<dyn Clock>, options: &EngineOptions) -> Executor {
         let (published, runtime) = (Sources::default(), runtime(options));
         let quotas = Quotas::new(&runtime.memory_pool);
-        Executor { store, clock, runtime, quotas, published, decoded: Cache::new(Shortcut::NodeCache, Stage::Planning) }
+        let (meters, decoded) = (Meters::new(options.memory_bytes), Cache::new(Shortcut::NodeCache, Stage::Planning));
+        Executor { store, clock, runtime, quotas, meters, published, decoded }
     }
 
     /// Finds the nodes that fragments fetch rows from.
@@ -174,9 +179,10 @@ impl Executor {
         }
         let admission = admission.filter(|_| request.shuffle == Shuffle::default());
         let (settings, runtime) = (settings_of(request), self.runtime_of(request));
+        let (meter, reports) = self.meters.of(request.query);
         let context = task(
             config(&settings),
-            &runtime,
+            &meter.measuring(&runtime),
             Scheduling { clock: Arc::clone(&self.clock), admission: admission.cloned() },
         );
         let plan = self.decoded(request, &settings, &runtime)?;
@@ -204,7 +210,7 @@ impl Executor {
             let elapsed_us = elapsed.as_micros() as u64;
             Ok(FragmentMessage::Metrics(fragment_metrics(plan.as_ref(), elapsed_us).encode(), None))
         });
-        Ok(batches.chain(metrics).boxed())
+        Ok(with_reports(batches, reports.boxed()).chain(metrics).boxed())
     }
 
     /// A stream of what a fragment publishes here. The work of that fragment happens where the stream is polled.
@@ -263,6 +269,17 @@ impl Executor {
         }
         Ok(plan)
     }
+}
+
+/// Ends when the `batches` do.
+fn with_reports(
+    mut batches: FragmentStream,
+    mut reports: BoxStream<'static, MemoryShare>,
+) -> impl Stream<Item = proto::Result<FragmentMessage>> + Send {
+    stream::poll_fn(move |context| match reports.poll_next_unpin(context) {
+        Poll::Ready(Some(share)) => Poll::Ready(Some(Ok(FragmentMessage::Memory(share)))),
+        _ => batches.poll_next_unpin(context),
+    })
 }
 
 fn settings_of(request: &FragmentRequest) -> Settings {

@@ -10,7 +10,7 @@
 //!   lock each other out.
 //! - Waiting is part of the statement's time, ends with it, and has a bound.
 //!
-//! It is not about memory: those who wait keep what they have.
+//! It is not about memory: those who wait keep what they have. The `queue` limits how many there are.
 
 use parking_lot::Mutex;
 use proto::{Clock, Error, Result, SqlState};

@@ -1,7 +1,8 @@
 //! What keeps one query from hurting the others.
 //!
 //! `memory` is what all queries of a process share, `unread` counts the rows that wait for their reader, and `spill` says where
-//! the rest goes. `admission` decides who computes next. `cooperative` lets joins be stopped in their middle, and `interrupt` and
+//! the rest goes. The `queue` decides which queries run, and `admission` which of their fragments computes next.
+//! `cooperative` lets joins be stopped in their middle, and `interrupt` and
 //! `abandon` let planning and loops be. `workers` are the threads that queries run on.
 //! A `spool` keeps the rows that a statement needs later, in memory or on disk, and a `memo` those that it can compute again.
 //! `quota` limits one role's part of the memory. `huge_pages` are used while queries hold much of it.
@@ -19,6 +20,7 @@ pub mod huge_pages;
 pub mod interrupt;
 pub mod memo;
 pub mod memory;
+pub mod queue;
 pub mod quota;
 pub mod spill;
 pub mod spool;

@@ -60,14 +60,14 @@ struct Held {
     bytes: usize,
 }
 
+/// What those that can spill may fill together.
+pub(crate) fn room(bytes_max: usize) -> usize {
+    bytes_max - bytes_max / RESERVED_PART
+}
+
 impl SharedMemory {
     pub fn new(bytes_max: usize) -> SharedMemory {
         SharedMemory { bytes_max, state: Mutex::default() }
-    }
-
-    /// What those that can spill may fill together.
-    fn room(&self) -> usize {
-        self.bytes_max - self.bytes_max / RESERVED_PART
     }
 
     fn may_grow(&self, state: &State, reservation: &MemoryReservation, additional: usize) -> bool {
@@ -84,11 +84,11 @@ impl SharedMemory {
         let held = state.held.get(&consumer.id()).map_or(0, |held| held.bytes);
         let holders = state.holders + usize::from(held == 0);
         let others = state.used - state.spillable;
-        let part = self.room().saturating_sub(others) / holders;
+        let part = room(self.bytes_max).saturating_sub(others) / holders;
         // With little in its hands it would not spill, but fail; so would a merge of what it has spilled, for which it has
         // another reservation.
         let little = reservation.size() == 0 || reservation.size() < part / 2;
-        used <= self.room() || held < part || little
+        used <= room(self.bytes_max) || held < part || little
     }
 }
 

@@ -223,6 +223,16 @@ pub enum FragmentMessage {
     /// Last message: the fragment's metrics, in the engine's encoding, and what came over the network for it; `None`
     /// from a node in the same process.
     Metrics(Bytes, Option<Traffic>),
+    /// The fragment's query is large, and has come to hold so much on this node. A reader may ignore it.
+    Memory(MemoryShare),
+}
+
+/// A part of the memory that a coordinator's queries can fill in one process before they spill.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MemoryShare(pub u32);
+
+impl MemoryShare {
+    pub const WHOLE: MemoryShare = MemoryShare(1024);
 }
 
 /// Messages of one fragment as they were encoded, without what the connection adds.

@@ -259,8 +259,10 @@ impl NodeTransactions for GrpcNode {
         self.call_identify(txn, rows, true).await.map(drop)
     }
 
-    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
-        let request = v1::StagedRequest { txn: Some(convert::txn_to(txn)), replica: replica.0 };
+    async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream> {
+        let mut ids = replicas.iter().map(|replica| replica.0);
+        let Some(replica) = ids.next() else { return Ok(futures::stream::empty().boxed()) };
+        let request = v1::StagedRequest { txn: Some(convert::txn_to(txn)), replica, more_replicas: ids.collect() };
         let writes = self.queries.clone().staged(request).await.map_err(retry)?.into_inner();
         Ok(writes.map(|write| convert::write_from(write.map_err(retry)?)).boxed())
     }
@@ -369,8 +371,9 @@ impl NodeChunks for GrpcNode {
         Ok(())
     }
 
-    async fn index_sizes(&self) -> Result<Vec<crate::IndexSize>> {
-        convert::indexes_from(self.client().index_sizes(v1::Empty {}).await.map_err(retry)?.get_ref())
+    async fn index_sizes(&self, chunks: Vec<ReplicaId>) -> Result<Vec<crate::IndexSize>> {
+        let request = v1::ChunksRequest { chunks: convert::chunks_to(chunks) };
+        convert::indexes_from(self.client().index_sizes(request).await.map_err(retry)?.get_ref())
     }
 
     async fn changed_series(&self, request: ChangesRequest) -> Result<Vec<ChangedSeries>> {
@@ -453,6 +456,9 @@ fn decoded(messages: Messages, traffic: Traffic) -> impl futures::Stream<Item = 
                         .map_err(|error| retry(Status::internal(error.to_string())))?;
                     let batches = state.decoder.decode(message.ipc)?;
                     state.ready.extend(batches.into_iter().map(FragmentMessage::Batch));
+                    if message.memory > 0 {
+                        state.ready.push_back(FragmentMessage::Memory(crate::MemoryShare(message.memory)));
+                    }
                     if !message.metrics.is_empty() {
                         state.ready.push_back(FragmentMessage::Metrics(message.metrics, Some(state.traffic)));
                     }

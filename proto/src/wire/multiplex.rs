@@ -264,6 +264,7 @@ async fn whole_answer(node: &dyn DataNode, request: v1::FragmentRequest) -> crat
     while let Some(message) = messages.next().await {
         match message? {
             FragmentMessage::Metrics(metrics, _) => return Ok(Some(v1::WholeAnswer { bodies, metrics })),
+            FragmentMessage::Memory(_) => {}
             // Such a batch is no body by itself.
             FragmentMessage::Batch(batch) if batch.num_columns() == 0 => break,
             FragmentMessage::Batch(batch) => {

@@ -199,8 +199,9 @@ impl Service for Adapter<dyn DataNode> {
         empty(self.node.set_indexes(list).await)
     }
 
-    async fn index_sizes(&self, _: Request<v1::Empty>) -> Reply<v1::Indexes> {
-        Ok(Response::new(convert::indexes_to(&self.node.index_sizes().await.map_err(error::to_status)?)))
+    async fn index_sizes(&self, request: Request<v1::ChunksRequest>) -> Reply<v1::Indexes> {
+        let chunks = convert::chunks_from(request.into_inner().chunks);
+        Ok(Response::new(convert::indexes_to(&self.node.index_sizes(chunks).await.map_err(error::to_status)?)))
     }
 
     async fn sample(&self, request: Request<v1::Json>) -> Reply<v1::Json> {
@@ -237,9 +238,10 @@ impl Service for Adapter<dyn DataNode> {
     type StagedStream = BoxStream<'static, Result<v1::ChunkWrite, Status>>;
 
     async fn staged(&self, request: Request<v1::StagedRequest>) -> Reply<Self::StagedStream> {
-        let v1::StagedRequest { txn, replica } = request.into_inner();
+        let v1::StagedRequest { txn, replica, more_replicas } = request.into_inner();
+        let replicas = [replica].into_iter().chain(more_replicas).map(ReplicaId).collect();
         let txn = convert::txn_from(txn).map_err(error::to_status)?;
-        let writes = self.node.staged(txn, ReplicaId(replica)).await.map_err(error::to_status)?;
+        let writes = self.node.staged(txn, replicas).await.map_err(error::to_status)?;
         Ok(Response::new(writes.map(|write| write.map(convert::write_to).map_err(error::to_status)).boxed()))
     }
 
@@ -299,8 +301,13 @@ fn packed(message: FragmentMessage, encoder: &mut Option<BatchEncoder>) -> crate
         FragmentMessage::Metrics(metrics, _) => {
             let ipc = encoder.take().map(BatchEncoder::finish).transpose()?.unwrap_or_default();
             let mut last = Pieces::default();
-            last.push_message(&v1::FragmentMessage { ipc, metrics }.encode_to_vec(), Pieces::default());
+            last.push_message(&v1::FragmentMessage { ipc, metrics, memory: 0 }.encode_to_vec(), Pieces::default());
             Ok(last)
+        }
+        FragmentMessage::Memory(share) => {
+            let (mut pieces, report) = (Pieces::default(), v1::FragmentMessage { memory: share.0, ..<_>::default() });
+            pieces.push_message(&report.encode_to_vec(), Pieces::default());
+            Ok(pieces)
         }
         FragmentMessage::Batch(batch) => {
             let encoder = match encoder {

@@ -3,9 +3,11 @@
 pub mod bad_input;
 pub mod capacity;
 pub mod container;
+pub mod large_catalog;
 pub mod large_results;
 pub mod large_statements;
 pub mod long_statements;
 pub mod memory;
 pub mod overload;
+pub mod queue;
 pub mod spilling;

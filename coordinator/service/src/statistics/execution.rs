@@ -25,6 +25,7 @@ pub struct SessionWait(Arc<Mutex<Option<WaitEvent>>>);
 impl SessionWait {
     pub const CLIENT_READ: WaitEvent = ("Client", "ClientRead");
     pub const CLIENT_WRITE: WaitEvent = ("Client", "ClientWrite");
+    pub const QUEUE: WaitEvent = ("IPC", "QueryQueue");
     pub const SLEEP: WaitEvent = ("Timeout", "PgSleep");
 
     pub fn get(&self) -> Option<WaitEvent> {
@@ -57,6 +58,15 @@ impl Execution {
     pub fn finish(&self, calls: u64, rows: u64) {
         if calls > 0 {
             self.statistics.record(self.key, &self.sql, calls, rows, self.elapsed());
+        }
+    }
+
+    /// It has done the work of these statements, each with its rows. They are counted in its place, and share its time by rows.
+    pub fn finish_as(&self, parts: &[(String, u64)]) {
+        let (took, all_rows) = (self.elapsed(), parts.iter().map(|(_, rows)| rows).sum::<u64>().max(1));
+        for (sql, rows) in parts {
+            let key = Key { query_id: query_id(sql), ..self.key };
+            self.statistics.record(key, sql, 1, *rows, took.mul_f64(*rows as f64 / all_rows as f64));
         }
     }
 

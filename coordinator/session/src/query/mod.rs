@@ -105,11 +105,12 @@ async fn context_noting(
     let unstored = writes.unstored.clone();
     let relations = StatementRelations::new(txn, client, host, &snapshot, own, unstored, reads.clone());
     let relations = Arc::new(relations.await?);
+    let (links, wait) = (relations.replicas.links(), client.presence.wait.clone());
     let context = QueryContext {
         settings,
         relations: relations.clone(),
         snapshot: snapshot.seq(),
-        nodes: Arc::new(ClusterNodes { cluster: txn.cluster.clone(), links: relations.replicas.links(), reads }),
+        nodes: Arc::new(ClusterNodes { cluster: txn.cluster.clone(), links, reads, wait }),
         txn: changes,
         query: txn.cluster.next_query(),
     };
@@ -201,7 +202,11 @@ async fn start(
             (Err(error), Some(start)) => {
                 Box::pin(start.again(&mut session.txn, &mut session.client, error, false)).await?
             }
-            (started, _) => return started,
+            (started, Some(start)) => {
+                start.keep_turn(&mut session.txn).await;
+                return started;
+            }
+            (started, None) => return started,
         }
     }
 }

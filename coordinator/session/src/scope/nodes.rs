@@ -6,8 +6,9 @@ use datafusion::scalar::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
 use gateway::{Cluster, StatementLinks};
 use planner::{Nodes, Prepared, QueryContext};
-use proto::{Error, NodeAddress, NodeIdentity, NodeName, NodeQueries, Result, SqlState};
+use proto::{Error, NodeAddress, NodeIdentity, NodeName, NodeQueries, QueryId, Result, SqlState};
 use service::RowStream;
+use service::statistics::SessionWait;
 use state::ServerState;
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ pub struct ClusterNodes {
     pub links: StatementLinks,
     /// Of a SERIALIZABLE transaction.
     pub reads: Option<Arc<Reads>>,
+    pub wait: SessionWait,
 }
 
 impl Nodes for ClusterNodes {
@@ -33,6 +35,14 @@ impl Nodes for ClusterNodes {
 
     fn have_other_release(&self) -> bool {
         self.cluster.nodes().have_other_release()
+    }
+
+    fn next_query(&self) -> Option<QueryId> {
+        Some(self.cluster.next_query())
+    }
+
+    fn note_queued(&self, is_waiting: bool) {
+        self.wait.set(is_waiting.then_some(SessionWait::QUEUE));
     }
 
     fn addresses(&self, names: &[NodeName]) -> Option<Vec<NodeAddress>> {

@@ -58,12 +58,15 @@ impl ClientRows {
             let schema = Arc::clone(&schema);
             async move {
                 let (mut messages, rows) = state?;
-                match messages.next().await.unwrap_or_else(|| Err(cut_short())) {
-                    Ok(FragmentMessage::Metrics(..)) => None,
-                    Ok(FragmentMessage::Batch(batch)) => {
-                        Some((rows.converted(&batch, &schema, &context), Some((messages, rows))))
+                loop {
+                    match messages.next().await.unwrap_or_else(|| Err(cut_short())) {
+                        Ok(FragmentMessage::Metrics(..)) => return None,
+                        Ok(FragmentMessage::Memory(_)) => {}
+                        Ok(FragmentMessage::Batch(batch)) => {
+                            return Some((rows.converted(&batch, &schema, &context), Some((messages, rows))));
+                        }
+                        Err(error) => return Some((Err(error), None)),
                     }
-                    Err(error) => Some((Err(error), None)),
                 }
             }
         });

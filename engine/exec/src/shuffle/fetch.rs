@@ -102,7 +102,7 @@ fn rows(
             match messages.next().await.transpose()? {
                 Some(FragmentMessage::Batch(batch)) => Ok(Some((conformed(batch, &schema)?, messages))),
                 Some(FragmentMessage::Metrics(..)) => Ok(None),
-                None => Err(cut_short()),
+                Some(FragmentMessage::Memory(_)) | None => Err(cut_short()),
             }
         }
     })

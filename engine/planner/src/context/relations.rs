@@ -1,18 +1,17 @@
 //! What a statement needs from the outside: relations by name, nodes by name, a snapshot. The coordinator's session
 //! implements the traits; nothing here keeps a catalog.
 
+use super::catalog_table::CatalogTable;
 use super::restricted::Restricted;
 use crate::target::Narrowing;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use binder::Catalog;
-use datafusion::common::ScalarValue;
 use definitions::continuous::ContinuousDef;
-use definitions::{ChunkDef, Settings, TableDef};
+use definitions::{Settings, SharedMap, TableChunks, TableDef};
 use functions::sequences::Sequences;
 use proto::{CommitSeq, NodeAddress, NodeName, NodeQueries, OwnChanges, QueryId, Result, TableId, TimeRanges};
 use resources::Spool;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::RelationName;
 use types::PgType;
@@ -32,6 +31,14 @@ pub trait Nodes: Send + Sync {
     fn have_other_release(&self) -> bool {
         false
     }
+
+    /// A new id for a query that runs again.
+    fn next_query(&self) -> Option<QueryId> {
+        None
+    }
+
+    /// Tells the session whether its query waits in the queue.
+    fn note_queued(&self, _is_waiting: bool) {}
 
     /// Where these nodes find each other, in this order; `None` when they cannot.
     fn addresses(&self, names: &[NodeName]) -> Option<Vec<NodeAddress>> {
@@ -76,7 +83,10 @@ pub trait Relations: Send + Sync {
 /// The continuous aggregates as one statement sees them.
 pub trait Aggregates {
     /// By their views.
-    fn all(&self) -> &BTreeMap<TableId, Arc<ContinuousDef>>;
+    fn all(&self) -> &SharedMap<TableId, Arc<ContinuousDef>>;
+
+    /// Those that have this relation as their hypertable, their source or their partials.
+    fn using(&self, relation: TableId) -> Vec<&Arc<ContinuousDef>>;
 
     /// The name that users know.
     fn name(&self, relation: TableId) -> String;
@@ -88,41 +98,17 @@ pub trait Aggregates {
     fn dirty(&self, aggregate: &ContinuousDef) -> TimeRanges;
 }
 
-pub trait CatalogTable: Send + Sync {
-    /// The columns, and after them the system columns.
-    fn schema(&self) -> SchemaRef;
-
-    /// How many of the last columns are system columns such as `tableoid`, which `*` leaves out.
-    fn system_columns_count(&self) -> usize;
-
-    /// Whether it has no rows in any state of the catalog. Joins and sub-queries over it are then not planned at all.
-    fn is_always_empty(&self) -> bool;
-
-    /// The `columns` of at least those rows that all `keys` allow.
-    ///
-    /// # Errors
-    /// `42501` when the reader may not read it.
-    fn rows(&self, columns: &[usize], keys: &[Key]) -> proto::Result<Vec<RecordBatch>>;
-}
-
-/// The only values that a scan wants in one column.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Key {
-    pub column: usize,
-    pub values: Vec<ScalarValue>,
-}
-
 #[derive(Clone)]
 pub enum Relation {
     /// `chunks` must hold every chunk with rows visible at the statement's snapshot.
     Table {
         def: Arc<TableDef>,
-        chunks: Arc<Vec<Arc<ChunkDef>>>,
+        chunks: TableChunks,
     },
     /// A table with the definition and the rows that it had at an earlier snapshot.
     Past {
         def: Arc<TableDef>,
-        chunks: Arc<Vec<Arc<ChunkDef>>>,
+        chunks: TableChunks,
         snapshot: CommitSeq,
     },
     View {
@@ -142,7 +128,7 @@ pub enum Relation {
     /// A table whose rows are to be changed: like `Table`, with the addresses of its rows (`target::ADDRESS`).
     Target {
         def: Arc<TableDef>,
-        chunks: Arc<Vec<Arc<ChunkDef>>>,
+        chunks: TableChunks,
         /// Only these rows are wanted.
         only: Arc<Vec<Narrowing>>,
     },

@@ -6,6 +6,7 @@ use cost::{StatisticsCache, TableStatistics};
 use definitions::continuous::Imported;
 use parking_lot::Mutex;
 use proto::{Result, Shortcut, Shortcuts, TableId};
+use resources::queue::Meter;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -25,6 +26,8 @@ pub(crate) struct Scope {
     pub volatile_reads: Mutex<Vec<TableId>>,
     /// Set if the answers of the only fragment go to a reader that takes dictionaries.
     pub takes_dictionaries: AtomicBool,
+    /// Set when its plan is ready to run.
+    pub meter: OnceLock<Arc<Meter>>,
     next_scan: AtomicU32,
     /// What EXPLAIN says of continuous aggregates.
     notes: Mutex<Vec<String>>,
@@ -39,6 +42,7 @@ impl Scope {
             answers: Mutex::default(),
             volatile_reads: Mutex::default(),
             takes_dictionaries: AtomicBool::new(false),
+            meter: OnceLock::new(),
             next_scan: AtomicU32::new(0),
             notes: Mutex::default(),
         }
@@ -96,12 +100,10 @@ impl Scope {
         self.relations.lock().insert(name, Some(relation));
     }
 
-    /// Whether the statement has asked for the table so far.
-    pub fn reads(&self, table: TableId) -> bool {
-        self.relations
-            .lock()
-            .values()
-            .any(|found| matches!(found, Some(Relation::Table { def, .. }) if def.id == table))
+    /// The tables that the statement has asked for so far.
+    pub fn tables_read(&self) -> Vec<TableId> {
+        let id = |found: &Relation| if let Relation::Table { def, .. } = found { Some(def.id) } else { None };
+        self.relations.lock().values().flatten().filter_map(id).collect()
     }
 
     /// Whether the statement has asked for a relation of which it may see only some rows.

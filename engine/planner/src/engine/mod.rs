@@ -1,8 +1,9 @@
-//! The coordinator's door to all of this: prepare a statement (`preparing`), plan a run of it (`planning`), run it, explain it.
+//! The coordinator's door to all of this: prepare a statement (`preparing`), plan a run of it (`planning`), run it (`queued`), explain it.
 
 mod planning;
 mod prepared;
 mod preparing;
+mod queued;
 mod session_calls;
 mod statement_memory;
 
@@ -32,9 +33,9 @@ use lowering::Surroundings;
 use planning::state;
 use proto::{Clock, MemoryQuota, Result, Shortcut};
 use resources::cooperative::Scheduling;
+use resources::queue::{Meter, Queue};
 use resources::quota::Quotas;
-use resources::workers::{Rows, Workers};
-use semantics::host;
+use resources::workers::Workers;
 use session_calls::{only_calls_first, waits_for_session};
 use statement_memory::StatementMemory;
 use std::sync::Arc;
@@ -61,7 +62,10 @@ pub struct Engine {
     /// The prepared scans of PromQL. A role uses about eight in a database.
     scans: Arc<Cache<Scan, Arc<Prepared>>>,
     clock: Arc<dyn Clock>,
-    /// `None`: queries are computed where their rows are asked for.
+    queue: Arc<Queue>,
+    /// Of the query that this copy of the engine runs.
+    meter: Option<Arc<Meter>>,
+    /// `None`: queries are computed where their rows are asked for, and never wait.
     workers: Option<Arc<Workers>>,
 }
 
@@ -77,6 +81,8 @@ impl Engine {
             statements,
             statistics,
             scans: Arc::new(Cache::new(Shortcut::StatementCache, Stage::Binding)),
+            queue: Queue::new(options.memory_bytes, Arc::clone(&clock)),
+            meter: None,
             clock,
             workers: None,
         }
@@ -139,41 +145,17 @@ impl Engine {
         context: &QueryContext,
         texts: TextForm,
     ) -> Result<QueryResult> {
-        let engine = self.limited(context.settings.quota.as_ref());
+        let engine = self.for_query(context);
         let planned = engine.planned(prepared, params, context).await?;
-        if waits_for_session(&planned.plan) {
-            let only_calls_first = only_calls_first(&planned.plan);
-            let stream = host::workers()?.carry(planned.interruptible()?.rows(), &engine.runtime.memory_pool);
-            let stream = with_record_fields(stream, &prepared.columns);
-            return Ok(QueryResult {
-                columns: prepared.columns.clone(),
-                stream,
-                direct: None,
-                calls_session: true,
-                only_calls_first,
-            });
-        }
-        let (small, direct) = (planned.small, Direct::of(&planned.plan, &planned.task));
+        let calls_session = waits_for_session(&planned.plan);
+        let only_calls_first = calls_session && only_calls_first(&planned.plan);
+        let direct = Direct::of(&planned.plan, &planned.task).filter(|_| !calls_session);
         if let Some(direct) = &direct {
             direct.deliver(texts);
         }
-        let rows = planned.interruptible()?.rows();
-        Ok(QueryResult {
-            columns: prepared.columns.clone(),
-            stream: with_record_fields(engine.carried(rows, small), &prepared.columns),
-            direct,
-            calls_session: false,
-            only_calls_first: false,
-        })
-    }
-
-    /// The rows as they are computed on the workers, from now on; when they are `small`, from when they are not.
-    fn carried(&self, rows: Rows, small: bool) -> Rows {
-        match &self.workers {
-            Some(workers) if small => workers.carry_if_long(rows, &self.runtime.memory_pool, Arc::clone(&self.clock)),
-            Some(workers) => workers.carry(rows, &self.runtime.memory_pool),
-            None => rows,
-        }
+        let rows = engine.queued(planned.interruptible()?, calls_session, Some((prepared, params, texts)), context)?;
+        let stream = with_record_fields(rows, &prepared.columns);
+        Ok(QueryResult { columns: prepared.columns.clone(), stream, direct, calls_session, only_calls_first })
     }
 
     /// For expressions that the statement computes without a plan. The host answers for as long as the caller keeps `context`.
@@ -206,7 +188,7 @@ impl Engine {
         context: &QueryContext,
         options: &ExplainOptions,
     ) -> Result<Explained> {
-        let mut engine = self.limited(context.settings.quota.as_ref());
+        let mut engine = self.for_query(context);
         engine.statistics.is_for_explain = true;
         let started = self.clock.elapsed();
         let planned = with_large_stack_async(engine.plan(prepared, params, context)).await?;
@@ -218,10 +200,7 @@ impl Engine {
         let mut analyzed = None;
         if options.analyze {
             let started = self.clock.elapsed();
-            let mut stream = match waits_for_session(&plan) {
-                true => host::workers()?.carry(planned.rows(), &engine.runtime.memory_pool),
-                false => engine.carried(planned.rows(), false),
-            };
+            let mut stream = engine.queued(planned, waits_for_session(&plan), None, context)?;
             let mut rows = 0;
             while let Some(batch) = stream.next().await {
                 rows += batch?.num_rows();
@@ -245,12 +224,12 @@ impl Engine {
         query: &Maintenance,
         context: &QueryContext,
     ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
-        let engine = self.limited(context.settings.quota.as_ref());
+        let engine = self.for_query(context);
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &engine.runtime);
         let analyzed = with_large_stack(|| query.plan(aggregate, &state, &scope)).map_err(from_datafusion)?;
         let planned = with_large_stack_async(engine.over_partials(analyzed, &state, &scope)).await?;
-        Ok(engine.carried(planned.interruptible()?.rows(), false))
+        engine.queued(planned.interruptible()?, false, None, context)
     }
 }
 

@@ -196,7 +196,11 @@ impl Engine {
 
     fn ready(&self, Instance { plan, small }: Instance, mut config: SessionConfig) -> Planned {
         config.set_extension::<Box<dyn ScanRunner>>(Arc::new(Box::new(self.clone())));
-        Planned { plan, task: task(config, &self.runtime, self.scheduling()), small }
+        if let Some((scope, meter)) = config.get_extension::<Scope>().zip(self.meter.as_ref()) {
+            scope.meter.get_or_init(|| Arc::clone(meter));
+        }
+        let measuring = self.meter.as_ref().map(|meter| meter.measuring(&self.runtime));
+        Planned { plan, task: task(config, measuring.as_ref().unwrap_or(&self.runtime), self.scheduling()), small }
     }
 }
 
@@ -223,7 +227,7 @@ impl ScanRunner for Engine {
 /// Binds the statement again if its relations have changed, or if its plan holds settings, values or a time that are not those of the run.
 fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionState, scope: &Scope) -> Result<Lowered> {
     if prepared.dependencies.hold_in(scope) && prepared.holds_for(&scope.context.settings) {
-        let (plan, dependencies) = (prepared.plan.clone(), prepared.dependencies.clone());
+        let (plan, dependencies) = (LogicalPlan::clone(&prepared.plan), prepared.dependencies.clone());
         return Ok(Lowered { plan, dependencies, reads_clock: prepared.now_us.is_some(), params: None });
     }
     let reading = DateParsingContext::of(prepared.settings.settings());

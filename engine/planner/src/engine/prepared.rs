@@ -21,7 +21,7 @@ use types::{PgType, Zone};
 #[derive(Clone)]
 pub struct Prepared {
     pub(super) query: Arc<dyn Bindable>,
-    pub(super) plan: LogicalPlan,
+    pub(super) plan: Arc<LogicalPlan>,
     pub(super) params: Vec<PgType>,
     pub(super) columns: Vec<OutputColumn>,
     pub(super) dependencies: Dependencies,

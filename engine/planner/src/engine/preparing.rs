@@ -43,7 +43,7 @@ impl Engine {
             let planned = Planner::new(&state, &scope)?.plan(&*query)?;
             Ok(Prepared {
                 query,
-                plan: planned.plan,
+                plan: Arc::new(planned.plan),
                 params: planned.params,
                 columns: planned.columns,
                 dependencies: Dependencies::of(&scope),

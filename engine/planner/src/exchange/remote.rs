@@ -344,6 +344,7 @@ impl ExecutionPlan for RemoteExec {
                             return Ok(());
                         }
                     }
+                    FragmentMessage::Memory(share) => scope.meter.get().iter().for_each(|meter| meter.note(share)),
                     FragmentMessage::Metrics(bytes, traffic) => {
                         complete = true;
                         let waited_us = waited.value() as u64 / 1_000;

@@ -34,6 +34,7 @@ use functions::error::raise;
 use futures::StreamExt;
 use futures::future::try_join_all;
 use proto::{Error, FragmentMessage, FragmentStream, NodeAddress, NodeName, PublishingNode, Shuffle, ShuffledInput};
+use resources::queue::Meter;
 use semantics::plans::Plan;
 use std::fmt;
 use std::sync::Arc;
@@ -140,18 +141,19 @@ pub(crate) async fn start(input: &ExchangeInput, dispatch: Arc<Dispatch>, scope:
         let request = request(bytes.clone(), remote.fragment.values.clone(), part.scans.clone(), shuffle, scope);
         let node = scope.context.nodes.node(&part.node).map_err(failed)?;
         let messages = node.execute(request).await.map_err(failed)?;
-        Ok::<_, DataFusionError>(SpawnedTask::spawn(ended(messages, remote.clone(), at)))
+        Ok::<_, DataFusionError>(SpawnedTask::spawn(ended(messages, remote.clone(), at, scope.meter.get().cloned())))
     });
     let _publishing = try_join_all(publishing).await?;
     Ok(Started { input: input.clone(), exchange, sources, _publishing, _below: dispatch })
 }
 
 /// Waits until all was fetched. What goes wrong, those who fetch are told as well, and better.
-async fn ended(mut messages: FragmentStream, remote: RemoteExec, part: usize) {
+async fn ended(mut messages: FragmentStream, remote: RemoteExec, part: usize, meter: Option<Arc<Meter>>) {
     while let Some(message) = messages.next().await {
         match message {
             // Whoever waits for these rows is another node.
             Ok(FragmentMessage::Metrics(metrics, traffic)) => remote.answered(part, &metrics, 0, traffic),
+            Ok(FragmentMessage::Memory(share)) => meter.iter().for_each(|meter| meter.note(share)),
             Ok(FragmentMessage::Batch(_)) => {}
             Err(error) => tracing::debug!(%error, "a fragment that publishes has failed"),
         }
