@@ -19,6 +19,7 @@
 mod chunks;
 mod disks;
 mod flight_tickets;
+mod imports;
 mod node;
 mod peers;
 mod queries;

@@ -1,5 +1,6 @@
 //! Taking an export in. Frames become segments that nobody lists; at the end one edit of the manifest lists them all,
 //! with the removals and how far the replica has caught up. So a crash leaves what was before or what came after.
+//! Imports that finish together share that edit.
 //!
 //! Invariants
 //! - An import that comes late, or twice, changes nothing: the replica must have no commit that the export does not count on.
@@ -8,10 +9,10 @@
 use super::Head;
 use super::history::{Run, overlaps};
 use super::removals::{Removals, SpilledRemovals};
-use crate::deletes::{self, ChunkDeletes, Part, PartDeletes};
+use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part, PartDeletes};
 use crate::delta::bounds;
 use crate::error::{Result, SYNC, StorageError};
-use crate::manifest::{ChunkRecord, Edit};
+use crate::manifest::{ChunkRecord, Edit, Manifest};
 use crate::store::seal::Cause;
 use crate::store::state::{Chunk, Phase, State};
 use crate::store::{Core, Store};
@@ -26,6 +27,7 @@ use segment::{OpenSegment, Segment, SegmentRecord, SegmentRows, Seqs, Shape, com
 use std::io::Read;
 use std::path::PathBuf;
 use std::sync::Arc;
+use wal::Lsn;
 
 /// Dropped before `finish`, it removes what it wrote.
 pub struct Import {
@@ -44,6 +46,16 @@ pub struct Import {
     /// Files that nobody lists.
     unlisted: Vec<PathBuf>,
     is_complete: bool,
+    /// The replica is in `State::importing` on its behalf.
+    keeps_writers_out: bool,
+}
+
+/// What becomes of the rows that the replica has.
+enum Listing {
+    /// They stay as they are, sealed or not, because the import only adds rows.
+    Beside,
+    /// These segments are left of them, and this file has all removals.
+    Anew(Vec<Arc<Segment>>, Option<DeletesRecord>),
 }
 
 /// Rows for one segment.
@@ -74,7 +86,64 @@ impl Store {
             spilled: None,
             unlisted: Vec::new(),
             is_complete: false,
+            keeps_writers_out: false,
         })
+    }
+
+    /// As `Import::finish` of each, with one edit of the manifest. Returns their outcomes in the same order.
+    pub fn finish_imports(&self, imports: Vec<Import>) -> Vec<Result<(), StorageError>> {
+        self.core.finish_imports(imports)
+    }
+}
+
+impl Core {
+    fn finish_imports(&self, mut imports: Vec<Import>) -> Vec<Result<()>> {
+        let mut outcomes = imports.iter_mut().map(Import::keep_writers_out).collect::<Vec<_>>();
+        let all = imports.iter_mut().zip(&mut outcomes);
+        let due = all.filter(|(import, outcome)| import.keeps_writers_out && outcome.is_ok()).collect::<Vec<_>>();
+        if !due.is_empty() {
+            self.list_imports(due);
+        }
+        outcomes
+    }
+
+    fn list_imports(&self, imports: Vec<(&mut Import, &mut Result<()>)>) {
+        // Neither seals nor compactions change their replicas' segments from here on.
+        let _sealing = self.sealing.lock();
+        let listings = imports.into_iter().map(|(import, outcome)| (import.merge_with_replica(), import, outcome));
+        let (listings, dir) = (listings.collect::<Vec<_>>(), self.segments_dir());
+        let synced = self.vfs.sync_dir(&dir).map_err(StorageError::io(SYNC, &dir));
+        let synced = synced.inspect_err(|error| self.poison(error.to_string()));
+
+        let (mut durable, mut edit, mut listed) = (self.durable.lock(), Edit::default(), Vec::new());
+        for (listing, import, outcome) in listings {
+            match listing {
+                Err(error) => *outcome = Err(error),
+                Ok(_) if durable.dropped.contains(import.id) => *outcome = Err(StorageError::ChunkDropped(import.id)),
+                Ok(listing) => {
+                    let (id, Some(record)) = (import.id, import.record(&listing, &durable)) else { continue };
+                    let former = durable.chunks.get(&id).into_iter().flat_map(|former| former.file_names(id));
+                    let former = former.filter(|name| record.file_names(id).all(|kept| kept != *name));
+                    let former = former.map(|name| dir.join(name)).collect::<Vec<_>>();
+                    edit.imported.push((id, record.clone()));
+                    listed.push((import, outcome, listing, record, former));
+                }
+            }
+        }
+        if listed.is_empty() {
+            return;
+        }
+        let Err(error) = synced.and_then(|()| self.edit_manifest(&mut durable, edit)) else {
+            return listed
+                .into_iter()
+                .for_each(|(import, _, listing, record, former)| import.show(listing, record, former));
+        };
+        for (import, outcome, ..) in &mut listed {
+            // After any other failure the manifest on the disk may list the new files.
+            import.unlisted.retain(|_| error.is_disk_full());
+            **outcome = Err(import.refused("the manifest could not be written"));
+        }
+        *listed[0].1 = Err(error);
     }
 }
 
@@ -200,23 +269,32 @@ impl Import {
     ///
     /// # Errors
     /// `CatchUp` when frames are missing, or the replica is not where the export begins; `Fenced`; the disk's.
-    pub fn finish(mut self) -> Result<(), StorageError> {
-        let core = Arc::clone(&self.core);
-        core.check()?;
-        {
-            let mut state = core.state.lock();
-            self.check(&state)?;
-            if !self.is_whole() && self.segments.is_empty() && self.removals.by.is_empty() {
-                state.chunks.entry(self.id).and_modify(|chunk| chunk.caught_up = self.head.until);
-                return Ok(());
+    pub fn finish(self) -> Result<(), StorageError> {
+        Arc::clone(&self.core).finish_imports(vec![self]).pop().expect("there is one")
+    }
+
+    /// Until the import is dropped. One that changes nothing ends here instead.
+    fn keep_writers_out(&mut self) -> Result<()> {
+        self.core.check()?;
+        let mut state = self.core.state.lock();
+        self.check(&state)?;
+        if !self.is_whole() && self.segments.is_empty() && self.removals.by.is_empty() {
+            if let Some(chunk) = state.chunks.get_mut(&self.id) {
+                chunk.caught_up = self.head.until;
             }
-            writers(&state, self.id).into_iter().for_each(|(txn, _)| state.forget(txn));
-            state.importing.insert(self.id);
+            return Ok(());
         }
-        let listed = self.merge_with_replica();
-        core.state.lock().importing.remove(&self.id);
-        core.changed.notify_all();
-        listed
+        writers(&state, self.id).into_iter().for_each(|(txn, _)| state.forget(txn));
+        state.importing.insert(self.id);
+        self.keeps_writers_out = true;
+        let needs_seal = !self.is_whole() && state.chunks.get(&self.id).is_some_and(|chunk| !self.only_adds_to(chunk));
+        drop(state);
+        if needs_seal { self.core.seal(self.id, Cause::Asked).map(drop) } else { Ok(()) }
+    }
+
+    fn only_adds_to(&self, chunk: &Chunk) -> bool {
+        let removes = self.is_whole() || !self.removals.by.is_empty() || !self.deletes.is_empty();
+        !removes && chunk.damage.is_none() && self.head.layout.as_ref() == Some(&chunk.layout)
     }
 
     fn is_whole(&self) -> bool {
@@ -248,17 +326,15 @@ impl Import {
     }
 
     /// Nobody writes to the replica meanwhile.
-    fn merge_with_replica(&mut self) -> Result<()> {
+    fn merge_with_replica(&mut self) -> Result<Listing> {
         let core = Arc::clone(&self.core);
-        if !self.is_whole() {
-            core.seal(self.id, Cause::Asked)?;
-        }
-        // Neither seals nor compactions change its segments from here on.
-        let _sealing = core.sealing.lock();
         let mut kept = Vec::new();
         if let Some(chunk) = core.state.lock().chunks.get(&self.id) {
             self.head.layout.get_or_insert_with(|| chunk.layout.clone());
             self.head.horizon = self.head.horizon.max(chunk.horizon);
+            if self.only_adds_to(chunk) {
+                return Ok(Listing::Beside);
+            }
             if !self.is_whole() {
                 if chunk.unsealed() {
                     return Err(self.refused("its rows cannot be sealed yet"));
@@ -274,7 +350,14 @@ impl Import {
                 spilled.fill(&mut self.removals)?;
             }
         }
-        self.list(kept)
+        deletes::check(&self.deletes, &self.segments_with(&kept)).map_err(StorageError::BadWrite)?;
+        let deletes = (!self.deletes.is_empty()).then(|| core.write_deletes(self.id, &self.deletes)).transpose()?;
+        self.unlisted.extend(deletes.iter().map(|file| core.segments_dir().join(file.file_name(self.id))));
+        Ok(Listing::Anew(kept, deletes))
+    }
+
+    fn segments_with(&self, kept: &[Arc<Segment>]) -> Vec<SegmentRecord> {
+        kept.iter().map(|segment| &segment.record).chain(&self.segments).cloned().collect()
     }
 
     fn remove_rows(&mut self, Removals { groups, by }: Removals) -> Result<()> {
@@ -304,48 +387,42 @@ impl Import {
         Ok(())
     }
 
-    /// From now on the replica is the segments that are `kept`, and the new ones.
-    fn list(&mut self, mut kept: Vec<Arc<Segment>>) -> Result<()> {
-        let (core, id, dir) = (Arc::clone(&self.core), self.id, self.core.segments_dir());
-        let ExportHead { layout: Some(layout), horizon, until: caught_up, .. } = self.head.clone() else {
-            return Ok(());
+    /// What the manifest is to list. `None` for a replica that has never had a row.
+    fn record(&self, listing: &Listing, manifest: &Manifest) -> Option<ChunkRecord> {
+        let (sealed_before, segments, deletes) = match (listing, manifest.chunks.get(&self.id)) {
+            (Listing::Anew(kept, deletes), _) => (self.core.log.end(), self.segments_with(kept), deletes.clone()),
+            (Listing::Beside, Some(listed)) => {
+                (listed.sealed_before, [&listed.segments[..], &self.segments[..]].concat(), listed.deletes.clone())
+            }
+            (Listing::Beside, None) => (Lsn(0), self.segments.clone(), None),
         };
-        kept.extend(self.segments.drain(..).map(|record| Segment::new(record, &dir, id)));
-        let segments = kept.iter().map(|segment| segment.record.clone()).collect::<Vec<_>>();
-        deletes::check(&self.deletes, &segments).map_err(StorageError::BadWrite)?;
-        let deletes = (!self.deletes.is_empty()).then(|| core.write_deletes(id, &self.deletes)).transpose()?;
-        self.unlisted.extend(deletes.iter().map(|file| dir.join(file.file_name(id))));
-        core.vfs
-            .sync_dir(&dir)
-            .map_err(StorageError::io(SYNC, &dir))
-            .inspect_err(|error| core.poison(error.to_string()))?;
+        let ExportHead { layout, horizon, until: caught_up, .. } = self.head.clone();
+        Some(ChunkRecord { layout: layout?, sealed_before, segments, deletes, horizon, caught_up })
+    }
 
-        let mut durable = core.durable.lock();
-        if durable.dropped.contains(id) {
-            return Err(StorageError::ChunkDropped(id));
-        }
-        let sealed_before = core.log.end();
-        let record = ChunkRecord { layout, sealed_before, segments, deletes, horizon, caught_up };
-        let former = durable.chunks.get(&id).into_iter().flat_map(|former| former.file_names(id));
-        let former = former.filter(|name| record.file_names(id).all(|kept| kept != *name)).collect::<Vec<_>>();
-        let listing = Edit { imported: vec![(id, record.clone())], ..Edit::default() };
-        if let Err(error) = core.edit_manifest(&mut durable, Some((id, sealed_before)), listing) {
-            // After any other failure the manifest on the disk may list the new files.
-            self.unlisted.retain(|_| error.is_disk_full());
-            return Err(error);
-        }
-        self.unlisted = former.iter().map(|name| dir.join(name)).collect();
+    /// Lets readers see what the manifest lists now. It no longer lists the `former` files.
+    fn show(&mut self, listing: Listing, record: ChunkRecord, former: Vec<PathBuf>) {
+        let (core, id, dir) = (Arc::clone(&self.core), self.id, self.core.segments_dir());
+        let ChunkRecord { layout, sealed_before, horizon, caught_up, .. } = record;
+        self.unlisted = former;
         self.unlisted.extend(self.spilled.take().map(|spilled| spilled.path));
+        let added = std::mem::take(&mut self.segments).into_iter().map(|record| Segment::new(record, &dir, id));
+        let mut state = core.state.lock();
+        let Listing::Anew(kept, deletes_file) = listing else {
+            let chunk = state.chunks.get_mut(&id).expect("a chunk leaves only with the manifest locked");
+            chunk.segments = Arc::new(chunk.segments.iter().cloned().chain(added).collect());
+            (chunk.horizon, chunk.caught_up) = (chunk.horizon.max(horizon), caught_up);
+            return;
+        };
         let chunk = Chunk {
-            segments: Arc::new(kept),
+            segments: Arc::new(kept.into_iter().chain(added).collect()),
             deletes: Arc::new(std::mem::take(&mut self.deletes)),
-            deletes_file: record.deletes,
+            deletes_file,
             sealed_before,
             horizon,
             caught_up,
-            ..Chunk::new(record.layout)
+            ..Chunk::new(layout)
         };
-        let mut state = core.state.lock();
         if let Some(former) = state.chunks.insert(id, chunk) {
             state.bytes -= former.delta_bytes();
             // Only an import of the whole replica finds any.
@@ -354,12 +431,15 @@ impl Import {
         if self.is_whole() {
             state.damaged.remove(&id);
         }
-        Ok(())
     }
 }
 
 impl Drop for Import {
     fn drop(&mut self) {
+        if self.keeps_writers_out {
+            self.core.state.lock().importing.remove(&self.id);
+            self.core.changed.notify_all();
+        }
         // What stays behind is removed at the next start.
         self.unlisted.iter().for_each(|path| drop(self.core.vfs.remove(path)));
     }
@@ -378,7 +458,6 @@ fn unpacked(packed: &[u8], columns: usize) -> Option<(RecordBatch, Int64Array, I
 
 /// Open transactions that add, remove or lock rows of the replica.
 fn writers(state: &State, id: ReplicaId) -> Vec<(proto::TxnId, Phase)> {
-    let writers =
-        state.txns.iter().filter(|(_, txn)| txn.chunks().any(|chunk| chunk == id) || txn.claims(id).next().is_some());
+    let writers = state.txns.iter().filter(|(_, txn)| txn.staged.contains_key(&id) || txn.claims(id).next().is_some());
     writers.map(|(id, txn)| (*id, txn.phase)).collect()
 }

@@ -244,3 +244,38 @@ fn removals_of_a_chunk_that_left_no_trace_still_reach_the_other_replica() {
     other.import(&one.export(seq, seq + 30)).unwrap();
     assert_eq!(read(other.store(), 2, seq + 30).unwrap(), new);
 }
+
+#[test]
+fn imports_share_their_syncs_fail_alone_and_are_atomic_at_any_crash() {
+    let (seq, rows) = (CommitSeq::before(1).0 + 1, [row(1, "a", 1.0, 1), row(2, "b", 2.0, 2)]);
+    let source = Replica::new(1, 1);
+    (0..2).for_each(|at| insert(source.store(), 1 + at, seq + at, 1, &rows[at as usize..][..1]).unwrap());
+    for crash in (0..8).map(Some).chain([None]) {
+        let mut target = Replica::new(crash.unwrap_or(0), 1);
+        let imports = (1..=12).map(|id| {
+            insert(target.store(), id.into(), seq, id, &rows[..1]).unwrap();
+            if id % 3 == 0 {
+                target.store().seal(ReplicaId(id)).unwrap();
+            }
+            let frames = source.export(if id % 4 == 0 { 0 } else { seq }, seq + 1);
+            let mut import = target.store().import(ReplicaId(id), &frames[0]).unwrap();
+            // The first one is cut short.
+            frames[1..frames.len() - usize::from(id == 1)].iter().for_each(|frame| import.push(frame).unwrap());
+            import
+        });
+        let (imports, synced) = (imports.collect(), target.vfs.files_synced());
+        crash.inspect(|at| target.vfs.set_fault(Fault::Crash(*at)));
+        let outcomes = target.store().finish_imports(imports);
+        if crash.is_none() {
+            assert!(outcomes[0].is_err() && outcomes[1..].iter().all(Result::is_ok), "{outcomes:?}");
+            assert!(target.vfs.files_synced() - synced <= 3, "the log, the edit and a checkpoint");
+        }
+        target.restart();
+        for (id, outcome) in (1..).zip(outcomes) {
+            target.id = id;
+            let has_caught_up = target.caught_up() > 0;
+            assert!(has_caught_up || outcome.is_err());
+            assert_eq!(read(target.store(), id, seq + 1).unwrap(), rows[..=usize::from(has_caught_up)], "{crash:?}");
+        }
+    }
+}
