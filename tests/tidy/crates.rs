@@ -21,7 +21,13 @@ pub const CRATES: &[Crate] = &[
     Crate { name: "kernels", folder: "storage/kernels", edges: &[] },
     Crate { name: "encodings", folder: "storage/encodings", edges: &["kernels"] },
     Crate { name: "segment", folder: "storage/segment", edges: &["kernels", "proto", "vfs", "wal", "encodings"] },
-    Crate { name: "storage", folder: "storage", edges: &["proto", "vfs", "wal", "replication", "segment"] },
+    Crate { name: "agenda", folder: "storage/agenda", edges: &["proto", "wal"] },
+    Crate { name: "manifest", folder: "storage/manifest", edges: &["proto", "vfs", "wal", "segment"] },
+    Crate {
+        name: "storage",
+        folder: "storage",
+        edges: &["proto", "vfs", "wal", "replication", "segment", "manifest", "agenda"],
+    },
     Crate { name: "types", folder: "engine/types", edges: &["proto"] },
     Crate { name: "syntax", folder: "engine/syntax", edges: &["proto", "types"] },
     Crate { name: "syntax-fuzz", folder: "engine/syntax/fuzz", edges: &["syntax"] },
@@ -138,7 +144,7 @@ pub const CRATES: &[Crate] = &[
     Crate {
         name: "membership",
         folder: "coordinator/membership",
-        edges: &["proto", "vfs", "wal", "definitions", "consensus", "catalog", "cluster", "sequencer"],
+        edges: &["proto", "vfs", "wal", "consensus", "catalog", "cluster", "sequencer"],
     },
     Crate {
         name: "lease",
@@ -430,6 +436,8 @@ const WITHOUT_DATAFUSION: &[&str] = &[
     "kernels",
     "encodings",
     "segment",
+    "manifest",
+    "agenda",
     "storage",
     "types",
     "syntax",
@@ -478,25 +486,4 @@ pub fn crate_sizes(tree: &Tree) -> Vec<String> {
     });
     let large = sizes.filter(|(_, count)| *count > CRATE_LINES_MAX);
     large.map(|(name, count)| format!("{name} has {count} lines, and may have {CRATE_LINES_MAX}")).collect()
-}
-
-/// Folders of a crate from the top down. None imports one above it.
-const LAYERS: &[(&str, &[&str])] = &[("engine/exec/src/", &["operators", "fragment"])];
-
-pub fn layers(tree: &Tree) -> Vec<String> {
-    let mut found = Vec::new();
-    for (root, folders) in LAYERS {
-        for (level, folder) in folders.iter().enumerate() {
-            let inside = format!("{root}{folder}/");
-            let files = tree.rust().filter(|file| file.is_under(&inside) && !file.is_test()).collect::<Vec<_>>();
-            assert!(!files.is_empty(), "there is no {inside}");
-            for (file, (number, line)) in
-                files.iter().flat_map(|file| file.product_lines().map(move |line| (file, line)))
-            {
-                let above = folders[..level].iter().filter(|above| line.contains(&format!("crate::{above}::")));
-                found.extend(above.map(|above| format!("{}:{number}: {folder} must not import {above}", file.path)));
-            }
-        }
-    }
-    found
 }

@@ -1,13 +1,14 @@
 //! Answers from the change maps, and fills them with what only the nodes know.
 
 use crate::Sequencer;
+use catalog::CatalogState;
 use cluster::InjectedBug;
 use cluster::cells::MINUTE_US;
 use definitions::ChunkDef;
 use futures::future::join_all;
 use proto::failpoint::has_bug;
 use proto::{ChunkId, CommitSeq, NodeChunks, NodeName, Result, TableId, TimeRanges};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// For so long after a write, a chunk is expected to get another.
@@ -50,24 +51,30 @@ impl Sequencer {
 
     /// As long as the cluster is there.
     pub(crate) fn keep_change_maps(self: &Arc<Self>) {
-        let mut pruned = CommitSeq::ZERO;
+        // The chunks below aggregates that no node has been asked about, as of the catalog that was `seen`.
+        let (mut seen, mut unknown) = (Arc::new(CatalogState::new(self.id)), BTreeSet::new());
         self.repeat(self.options.check_interval, move |sequencer| {
-            let tip = sequencer.tip.lock();
-            if std::mem::replace(&mut pruned, tip.catalog.seq()) < tip.catalog.seq() {
-                sequencer.change_maps.write().prune(&tip.catalog);
-            }
-            drop(tip);
             let catalog = sequencer.catalog();
-            let tables = catalog.tables().filter(|table| catalog.aggregates_over(table.id).next().is_some());
-            let unknown = tables
-                .flat_map(|table| catalog.chunks(table.id).iter())
-                .filter(|chunk| !sequencer.change_maps.read().is_known(chunk.id));
+            let older = std::mem::replace(&mut seen, Arc::clone(&catalog));
+            if older.seq() != catalog.seq() {
+                let (former, current): (Vec<_>, Vec<_>) = catalog.changed_chunks(&older).into_iter().unzip();
+                let tip = sequencer.tip.lock();
+                sequencer.change_maps.write().prune(&tip.catalog, former.iter().flatten().map(|chunk| chunk.id));
+                drop(tip);
+                let is_source = |catalog: &CatalogState, table| catalog.aggregates_over(table).next().is_some();
+                let aggregates = catalog.aggregates().differences(older.aggregates()).into_iter();
+                let sources = aggregates.filter_map(|(_, new, _)| Some(new?.hypertable));
+                let chunks = sources.filter(|id| !is_source(&older, *id)).flat_map(|id| catalog.chunks(id).iter());
+                let added = current.iter().flatten().filter(|chunk| is_source(&catalog, chunk.table));
+                unknown.extend(chunks.chain(added).map(|chunk| chunk.id));
+            }
+            unknown.retain(|id| catalog.chunk_by_id(*id).is_some() && !sequencer.change_maps.read().is_known(*id));
             let at_sound = |chunk: &Arc<ChunkDef>| {
                 Some(Arc::new(
                     chunk.with(vec![chunk.in_sync().find(|replica| sequencer.nodes.is_sound(replica))?.clone()]),
                 ))
             };
-            let unknown = unknown.filter_map(at_sound).collect::<Vec<_>>();
+            let unknown = unknown.iter().filter_map(|id| at_sound(catalog.chunk_by_id(*id)?)).collect::<Vec<_>>();
             // A node that does not answer is asked again.
             async move { drop(sequencer.ask_last_commits(&unknown).await) }
         });

@@ -5,7 +5,7 @@ use crate::{Met, Sequencer};
 use cluster::clocks::Clocks;
 use cluster::runtime::{sleep, timeout};
 use cluster::status::Roster;
-use cluster::{ClusterOptions, NodeConnector};
+use cluster::{ClusterOptions, Link, NodeConnector};
 use futures::future::{join, join_all};
 use proto::{ClusterId, CommitSeq, NodeChunks, Result};
 use std::sync::Arc;
@@ -156,12 +156,14 @@ impl Sequencer {
 
     /// Tells the nodes, as long as the cluster is there, which versions of rows may go.
     fn advance_horizon(self: &Arc<Self>) {
-        let mut told = (CommitSeq::ZERO, CommitSeq::ZERO);
+        let mut told = None;
         self.repeat(self.options.horizon_interval, move |sequencer| {
             let kept_from = sequencer.age_history();
             let oldest_read = sequencer.sequence.oldest();
             let horizon = oldest_read.min(kept_from);
-            let is_news = std::mem::replace(&mut told, (horizon, oldest_read)) != (horizon, oldest_read);
+            // A node that has restarted has forgotten it.
+            let news = (horizon, oldest_read, sequencer.nodes.all().iter().map(Link::generation).collect::<Vec<_>>());
+            let is_news = told.replace(news) != told;
             async move {
                 let up = sequencer.nodes.all().into_iter().filter(|link| is_news && link.is_up());
                 let calls = join_all(up.map(|link| async move { link.advance_horizon(horizon, oldest_read).await }));

@@ -18,7 +18,7 @@
 //! - A commit is answered only after its record is committed, or its only participant has committed it.
 //! - A record is logged only after its changes passed `CatalogState::apply` on the newest state, so that replay never fails.
 //! - Only the leader opens and closes sequences, and it waits for no gateway in between.
-//! - Lock order: `tip`, `new_chunks`, `newest`; `owed`, a link; `running`, then `deciding` or a lease's holdings.
+//! - Lock order: `tip`, `new_chunks`, `newest`; `owed` or `inventory`, a link; `running`, then `deciding` or a lease's holdings.
 //!   None is held across an await.
 
 mod census;

@@ -4,15 +4,17 @@ use crate::ids::Ids;
 use crate::locks::LockTable;
 use crate::log::{DecisionLog, Machine};
 use crate::sequence_cache::SequenceCache;
-use crate::state::{CatalogLog, ChangeMaps, Changes, History, Leases, Mailboxes, NewChunks, Owed, Replication};
+use crate::state::{
+    CatalogLog, ChangeMaps, Changes, History, Inventory, Leases, Mailboxes, NewChunks, Owed, Replication,
+};
 use catalog::CatalogState;
 use cluster::clocks::Clocks;
 use cluster::leader::SharedSnapshot;
 use cluster::running::{OWN_LEASE, Phase};
 use cluster::status::Roster;
 use cluster::tasks::repeat_for;
-use cluster::{ClusterOptions, InjectedBug, Mirror, NodeConnector, Snapshot};
-use parking_lot::{Mutex, RwLock};
+use cluster::{ClusterOptions, InjectedBug, Link, Mirror, NodeConnector, Snapshot};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use proto::{CommitSeq, NodeName, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -47,6 +49,7 @@ pub struct Sequencer {
     pub(crate) mailboxes: Mailboxes,
     pub(crate) history: Mutex<History>,
     pub(crate) replication: Replication,
+    inventory: Mutex<Inventory>,
     pub(crate) ids: Ids,
     /// Names in the middle of `add_node`.
     pub(crate) joining: Mutex<BTreeSet<NodeName>>,
@@ -102,6 +105,7 @@ impl Sequencer {
                 &machine,
             )),
             replication: Replication { began: mirror.clock.elapsed(), ..Replication::default() },
+            inventory: Mutex::new(Inventory::new(&catalog, BTreeSet::new())),
             ids: Ids::new(&machine, &new_chunks),
             new_chunks,
             sequence_cache: SequenceCache::default(),
@@ -111,6 +115,18 @@ impl Sequencer {
             tip: Mutex::new(machine),
             mirror,
         }
+    }
+
+    /// As of the current catalog.
+    pub(crate) fn inventory(&self) -> MutexGuard<'_, Inventory> {
+        let mut inventory = self.inventory.lock();
+        inventory.follow(&self.catalog(), self.nodes.all().iter().flat_map(Link::damaged).collect());
+        inventory
+    }
+
+    /// For tests: whether the inventory agrees with a walk of the whole catalog.
+    pub fn is_inventory_exact(&self) -> bool {
+        self.inventory().is_exact()
     }
 
     pub(crate) fn repeat<F: Future<Output = ()> + Send>(

@@ -179,3 +179,24 @@ async fn only_a_server_with_a_certificate_of_the_cluster_joins() {
     join(&mut machines, 1, 0, "--tls ours/b.pem");
     machines.until_http(1, "/readyz", "ready").await;
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_server_gets_its_share_of_small_chunks_and_gives_it_back_in_a_few_batches() {
+    let (mut machines, _) = Machines::three(&BRISK).await;
+    let session = machines.until(0, THREE_UP).await;
+    session.run("CREATE TABLE t (time timestamptz NOT NULL, v bigint); SELECT create_hypertable('t', 'time')").await;
+    session
+        .run("INSERT INTO t SELECT timestamptz '2024-01-05' + n * interval '7 days', n FROM generate_series(1, 60) n")
+        .await;
+    join(&mut machines, 3, 0, "");
+    let shares = "SELECT count(*), max(state) FROM seriatim_information.replicas GROUP BY node_name";
+    until(&session, shares, &["30|in sync"; 4]).await;
+    session.run("SELECT seriatim.remove_server(4)").await;
+    until_whole(&session).await;
+    verify_all(&session).await;
+    assert_eq!(session.lines("SELECT count(*), sum(v) FROM t").await, ["60|1830"]);
+    let metrics = (0..3).map(|machine| machines.http_get(machine, "/metrics")).collect::<String>();
+    let counts = metrics.lines().filter_map(|line| line.strip_prefix("seriatim_replica_barrier_seconds_count "));
+    let batches_count = counts.map(|count| count.parse::<u32>().unwrap()).sum::<u32>();
+    assert!((2..=10).contains(&batches_count), "60 copies took {batches_count} batches");
+}

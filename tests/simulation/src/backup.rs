@@ -73,7 +73,7 @@ fn restore(backup: &Backup, catalog: &CatalogState) -> Rows {
     for chunk in catalog.all_chunks() {
         let id = ReplicaId::first_of(chunk.id);
         for frames in &backup.layers[&chunk.id] {
-            tables::import(&store, id, frames).expect("a backup can be restored");
+            tables::received(&store, id, frames).and_then(storage::Import::finish).expect("a backup can be restored");
         }
         rows.extend(tables::stored_rows(&store, chunk.table, id, backup.snapshot));
     }

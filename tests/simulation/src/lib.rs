@@ -9,7 +9,7 @@
 //! - A `workload` says what the sessions (`session`) do to the `tables`: `appends`, `updates`, `backup` and the calls of an
 //!   `operator`. `by_key` stands in for the engine. Meanwhile `faults` strike.
 //! - `history` judges the appends, `model` the updates, and `recovery` the state that the cluster ends in.
-//! - `run` goes through one seed. `tests` runs many, and checks that each injected bug is found. `regressions` are scripted.
+//! - `run` goes through one seed. `tests` runs many, and checks that each injected bug is found. `regressions` and `batches` are scripted.
 //!
 //! Invariants
 //! - A seed, a workload and a scenario of faults determine the whole run.
@@ -20,6 +20,7 @@
 
 mod appends;
 mod backup;
+mod batches;
 mod by_key;
 mod executor;
 mod faults;

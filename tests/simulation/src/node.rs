@@ -55,7 +55,8 @@ pub fn start(world: &Arc<World>, index: usize) {
             let _ = store.abort(txn);
         }
     }
-    *world.nodes[index].lock() = Some(Node { store, horizon: CommitSeq::ZERO, process: between(0..u64::MAX) });
+    *world.nodes[index].lock() =
+        Some(Node { store, imports: Vec::new(), horizon: CommitSeq::ZERO, process: between(0..u64::MAX) });
     world.history.lock().note_synced(index);
     spawn(host, keep_up(Arc::clone(world), index, sync_delay));
 }
@@ -233,9 +234,12 @@ impl NodeTransactions for Connection {
         self.call(Reaction::Retry, move |node| node.store.check_unremoved(txn, &rows)).await
     }
 
-    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
-        let writes: Vec<ChunkWrite> =
-            self.call(Reaction::Retry, move |node| node.store.staged(txn, replica)?.collect()).await?;
+    async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream> {
+        let writes: Vec<ChunkWrite> = self
+            .call(Reaction::Retry, move |node| {
+                storage::participant::staged(&node.store, txn, replicas.clone()).collect()
+            })
+            .await?;
         Ok(stream::iter(writes).map(Ok).boxed())
     }
 
@@ -313,7 +317,7 @@ impl NodeChunks for Connection {
         Ok(())
     }
 
-    async fn index_sizes(&self) -> Result<Vec<IndexSize>> {
+    async fn index_sizes(&self, _: Vec<ReplicaId>) -> Result<Vec<IndexSize>> {
         unreachable!("only SQL asks for it")
     }
 
@@ -349,8 +353,25 @@ impl NodeReplicas for Connection {
     async fn import(&self, replica: ReplicaId, frames: FrameStream) -> Result<()> {
         let frames: Vec<Bytes> = frames.try_collect().await?;
         self.world.count("round of a catch-up");
+        let (world, (sender, outcome)) = (Arc::clone(&self.world), oneshot::channel());
+        let receive = move |node: &mut Node| {
+            node.imports.push((tables::received(&node.store, replica, &frames)?, sender));
+            Ok(())
+        };
+        self.call(Reaction::Retry, receive).await?;
         sleep_ms(1..80).await;
-        self.critical_call(Reaction::Retry, move |store| tables::import(store, replica, &frames)).await
+        let finish = move |node: &mut Node| {
+            let (imports, senders): (Vec<_>, Vec<_>) = node.imports.drain(..).unzip();
+            (1..imports.len()).for_each(|_| world.count("import listed with another"));
+            senders
+                .into_iter()
+                .zip(node.store.finish_imports(imports))
+                .for_each(|(to, outcome)| drop(to.send(outcome)));
+            Ok(())
+        };
+        [self.from, Host::Node(self.index)].into_iter().for_each(|host| self.world.note_critical_step(host));
+        self.call(Reaction::Retry, finish).await?;
+        Ok(outcome.await.map_err(|_| lost(Reaction::Retry))??)
     }
 
     async fn digest(&self, replica: ReplicaId, snapshot: CommitSeq) -> Result<Digest> {

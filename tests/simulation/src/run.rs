@@ -104,6 +104,8 @@ async fn strike_until(world: &Arc<World>, scenario: Scenario, end: Duration) {
         scenario.strike(world).await;
         sleep_ms(100..700).await;
         world.history.lock().check_commits();
+        let mut leaders = (0..MACHINES_MAX).filter_map(|index| world.server(index)?.grantor.sequencer());
+        assert!(leaders.all(|leader| leader.is_inventory_exact()), "the inventory differs from the catalog");
     }
 }
 
@@ -120,7 +122,7 @@ pub async fn on_server<F: Future<Output = ()> + Send + 'static>(
     timeout(RECOVERY_MAX, is_done).await.expect("a statement hangs without a fault").unwrap();
 }
 
-async fn eventually<T>(check: impl Fn() -> Result<T, String>) -> T {
+pub async fn eventually<T>(check: impl Fn() -> Result<T, String>) -> T {
     let end = now() + RECOVERY_MAX;
     loop {
         match check() {

@@ -16,7 +16,7 @@ use proto::{
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use storage::{ScanColumn, ScanRequest, StorageError, Store};
+use storage::{Import, ScanColumn, ScanRequest, StorageError, Store};
 use types::PgType;
 use types::bucket::Width;
 
@@ -226,8 +226,8 @@ pub fn stored_rows(store: &Store, table: TableId, replica: ReplicaId, snapshot: 
     all
 }
 
-pub fn import(store: &Store, replica: ReplicaId, frames: &[Bytes]) -> Result<(), StorageError> {
+pub fn received(store: &Store, replica: ReplicaId, frames: &[Bytes]) -> Result<Import, StorageError> {
     let mut import = store.import(replica, &frames[0])?;
     frames[1..].iter().try_for_each(|frame| import.push(frame))?;
-    import.finish()
+    Ok(import)
 }

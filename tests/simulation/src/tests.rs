@@ -28,6 +28,7 @@ const EXPECTED: &[&str] = &[
     "change of voters",
     "compaction",
     "DDL",
+    "import listed with another",
     "move",
     "past given up for a short disk",
     "read of own changes",
@@ -38,6 +39,7 @@ const EXPECTED: &[&str] = &[
     "server joined",
     "server removed",
     "upsert on the nodes",
+    "write to several tables",
     "write by key",
     "write by key declined",
     "write by key with its commit",
@@ -110,6 +112,7 @@ const NAMED_BUGS: &[(&str, Workload, Scenario)] = &[
     ("on-commit-outlives-rollback", Workload::Definitions, Scenario::Leaders),
     ("staged-rows-not-handed-over", Workload::Moves, Scenario::Delays),
     ("in-sync-without-last-round", Workload::Moves, Scenario::Delays),
+    ("whole-batch-in-sync", Workload::Moves, Scenario::Delays),
     ("server-joins-twice", Workload::Membership, Scenario::Leaders),
     ("late-table-misses-servers", Workload::Growth, Scenario::Delays),
     ("server-leaves-with-its-vote", Workload::Membership, Scenario::Delays),
@@ -125,7 +128,7 @@ fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|number| number.parse().unwrap())
 }
 
-fn seeds(count: u64) -> Range<u64> {
+pub fn seeds(count: u64) -> Range<u64> {
     let first = number("SERIATIM_SEED").unwrap_or(0);
     first..first + number("SERIATIM_ROUNDS").unwrap_or(count)
 }

@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::vfs::Loss;
-use storage::{SimVfs, Store};
-use tokio::sync::Notify;
+use storage::{Import, SimVfs, StorageError, Store};
+use tokio::sync::{Notify, oneshot};
 
 pub const MACHINES_MAX: usize = 6;
 
@@ -44,6 +44,8 @@ pub struct Server {
 /// One run of a data node.
 pub struct Node {
     pub store: Store,
+    /// They have all their frames, and are finished together.
+    pub imports: Vec<(Import, oneshot::Sender<Result<(), StorageError>>)>,
     pub horizon: CommitSeq,
     pub process: u64,
 }
@@ -100,6 +102,7 @@ impl World {
             }),
             replicas: ReplicaOptions {
                 replace_after: Duration::from_secs(one_of(&[1, 300])),
+                imbalance_bytes_max: Some(1 << 30),
                 ..ReplicaOptions::default()
             },
             ..ClusterOptions::default()

@@ -148,6 +148,10 @@ impl Link {
         self.shared.state.read().damaged.contains(&replica)
     }
 
+    pub fn damaged(&self) -> BTreeSet<ReplicaId> {
+        self.shared.state.read().damaged.clone()
+    }
+
     /// The node's version and usage, as of its last hello.
     pub fn report(&self) -> Option<(String, NodeUsage)> {
         self.shared.state.read().report.clone()

@@ -2,7 +2,7 @@
 //! the replicated log, whose thread may be waiting for a disk.
 
 use super::fitness::{Fitness, Observation};
-use super::readiness::Backlogs;
+use super::readiness::backlogs;
 use crate::Coordinator;
 use crate::group_health::Handicap;
 use catalog::NodeDef;
@@ -30,10 +30,10 @@ impl Coordinator {
     pub async fn watch_health(self: Arc<Self>, disk: impl Fn() -> DiskHealth + Send + Sync, stop: CancellationToken) {
         // An operator who allows a silent leader more time allows it a slow disk too.
         let disk_timeout = self.options.timeouts.disk.max(self.options.raft_tick * ELECTION_TICKS);
-        let (mut fitness, mut backlogs) = (Fitness::new(self.driver.voters().len(), disk_timeout), Backlogs::default());
+        let mut fitness = Fitness::new(self.driver.voters().len(), disk_timeout);
         let assessing = async {
             while !stop.is_cancelled() {
-                self.assess(&mut fitness, &mut backlogs, disk());
+                self.assess(&mut fitness, disk());
                 sleep(ASSESS_INTERVAL).await;
             }
         };
@@ -85,7 +85,7 @@ impl Coordinator {
         reports
     }
 
-    fn assess(&self, fitness: &mut Fitness, backlogs: &mut Backlogs, disk: DiskHealth) {
+    fn assess(&self, fitness: &mut Fitness, disk: DiskHealth) {
         self.update_roster();
         fitness.follow_voters(self.driver.voters().len());
         self.note_disks(&disk);
@@ -109,7 +109,7 @@ impl Coordinator {
             may_lead: assessment.may_lead && leader.is_some() && self.clocks.verdict() != Verdict::Wrong,
             lacks_nodes: lacks(|link| link.disk_report().is_some()),
             reaches_nodes: reaches_nodes == Some(true),
-            backlogs: sequencer.as_ref().map(|sequencer| backlogs.of_servers(sequencer)).unwrap_or_default(),
+            backlogs: sequencer.as_deref().map(backlogs).unwrap_or_default(),
         };
         {
             let mut state = self.health.state.lock();

@@ -8,55 +8,25 @@ use catalog::node_of_member;
 use cluster::clocks::Verdict;
 use cluster::errors::refused;
 use cluster::runtime::sleep;
-use definitions::{ChunkDef, ReplicaState};
 use proto::health::{Backlog, MemberHealth, StopTarget};
-use proto::{CommitSeq, NodeName, Result};
+use proto::{NodeName, Result};
 use sequencer::Sequencer;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// How long the leader waits for new reports of the members before it takes them for missing.
 const REPORTS_TIMEOUT: Duration = Duration::from_secs(1);
 const REPORTS_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// The chunks with a replica that is not in sync. They are looked up once for each version of the catalog.
-#[derive(Default)]
-pub(super) struct Backlogs {
-    seq: CommitSeq,
-    chunks: Vec<Arc<ChunkDef>>,
-}
-
-impl Backlogs {
-    /// Leaves out moves.
-    pub(super) fn of_servers(&mut self, sequencer: &Sequencer) -> BTreeMap<u64, Backlog> {
-        let catalog = sequencer.catalog();
-        if std::mem::replace(&mut self.seq, catalog.seq()) != catalog.seq() {
-            self.chunks =
-                catalog.all_chunks().filter(|chunk| chunk.in_sync().count() < chunk.replicas.len()).cloned().collect();
-        }
-        let backlog = |node: NodeName| {
-            let mut backlog = Backlog::default();
-            if !sequencer.node_up(&node) {
-                return catalog.node(&node).is_ok_and(|node| !node.available).then_some(backlog);
-            }
-            for chunk in &self.chunks {
-                let Some(own) = chunk.replica_on(&node).filter(|own| !own.is_in_sync() && own.instead_of.is_none())
-                else {
-                    continue;
-                };
-                let has_source = chunk.in_sync().any(|source| sequencer.nodes.is_sound(source));
-                if has_source && own.state != ReplicaState::EMPTY {
-                    backlog.behind += 1;
-                } else {
-                    backlog.waiting += 1;
-                }
-            }
-            Some(backlog)
-        };
-        let with_data = catalog.servers().all().filter(|server| !server.nodes.is_empty());
-        with_data.filter_map(|server| Some((server.number, backlog(node_of_member(server.number))?))).collect()
-    }
+/// By the numbers of the servers whose data nodes are in use.
+pub(super) fn backlogs(sequencer: &Sequencer) -> BTreeMap<u64, Backlog> {
+    let catalog = sequencer.catalog();
+    let backlog = |node: NodeName| match sequencer.node_up(&node) {
+        true => Some(sequencer.backlog(&node)),
+        false => catalog.node(&node).is_ok_and(|node| !node.available).then(Backlog::default),
+    };
+    let with_data = catalog.servers().all().filter(|server| !server.nodes.is_empty());
+    with_data.filter_map(|server| Some((server.number, backlog(node_of_member(server.number))?))).collect()
 }
 
 impl Coordinator {

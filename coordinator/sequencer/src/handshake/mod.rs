@@ -18,8 +18,8 @@ use cluster::{Link, within};
 use consensus::DIVERGENCE_REMEDY;
 use futures::future::{join_all, try_join};
 use proto::{
-    ClusterId, CommitMode, CommitSeq, Error, NodeControl, NodeName, NodeStatus, NodeTransactions, Reaction, ReplicaId,
-    Result, SqlState, failpoint,
+    ClusterId, CommitMode, CommitSeq, Error, NodeChunks, NodeControl, NodeName, NodeStatus, NodeTransactions, Reaction,
+    ReplicaId, Result, SqlState, failpoint,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -267,24 +267,18 @@ impl Sequencer {
     /// catalogs do not count: a prepared statement keeps one for as long as its session lives. The history needs no replica that
     /// has moved, because its successor has the removed rows too.
     pub(crate) async fn drop_garbage(self: &Arc<Self>) {
-        let catalog = self.catalog();
-        let kept_from = self.history.lock().horizon();
-        let mut oldest = std::collections::BTreeMap::new();
-        let mut reachable_from = |replica: ReplicaId| {
-            *oldest.entry(catalog.garbage_database(replica)).or_insert_with_key(|own| {
-                let read_from = self.sequence.oldest_in(*own);
-                if own.is_some() { read_from.min(kept_from) } else { read_from }
-            })
-        };
-        for (name, chunks) in catalog.garbage() {
-            let droppable = chunks.iter().filter(|(replica, dropped)| **dropped <= reachable_from(**replica));
-            let chunks = droppable.map(|(chunk, _)| *chunk).take(DROPS_MAX).collect::<Vec<ReplicaId>>();
+        for node in self.nodes.all() {
+            let (name, kept_from) = (node.name(), self.history.lock().horizon());
+            let reachable_from = |database: Option<u32>| {
+                let read_from = self.sequence.oldest_in(database);
+                if database.is_some() { read_from.min(kept_from) } else { read_from }
+            };
+            let chunks = self.inventory().garbage_on(name, reachable_from).take(DROPS_MAX).collect::<Vec<ReplicaId>>();
             if chunks.is_empty() || !self.nodes.is_up(name) || !self.owed.lock().commits_of(name).is_empty() {
                 continue;
             }
-            let Ok(node) = self.nodes.get(name) else { continue };
             let forget = CatalogChange::ForgetGarbage { node: name.clone(), chunks: chunks.clone() };
-            let outcome = match node.drop_chunks(catalog.unlisted(name, chunks)).await {
+            let outcome = match node.drop_chunks(self.catalog().unlisted(name, chunks)).await {
                 Ok(()) => self.change(vec![forget]).await,
                 Err(error) => Err(error),
             };

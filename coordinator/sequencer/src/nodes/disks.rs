@@ -8,7 +8,7 @@ use crate::Sequencer;
 use cluster::errors::refused;
 use cluster::runtime::{sleep, timeout};
 use cluster::{DISK_CHECK_INTERVAL, DISK_REMEDY, DISK_STALL_TIMEOUTS, Link};
-use definitions::Replica;
+use definitions::{ChunkDef, Replica};
 use futures::future::join_all;
 use proto::health::DiskHealth;
 use proto::{DataNode, Error, NodeControl, NodeName, Reaction, Result, SqlState};
@@ -121,13 +121,13 @@ impl Sequencer {
 
     /// How many chunks have all their rows on this node, and on no other that is up and fit.
     fn chunks_depending_on(&self, node: &NodeName, is_fit: impl Fn(&Link) -> bool) -> usize {
-        let (catalog, mut others) = (self.catalog(), self.nodes.all());
+        let mut others = self.nodes.all();
         others.retain(|other| other.name() != node && other.is_up() && is_fit(other));
         let stands_in = |replica: &Replica| {
             others.iter().any(|other| *other.name() == replica.node && !other.is_damaged(replica.id))
         };
-        let held = catalog.all_chunks().filter(|chunk| chunk.nodes().any(|holder| holder == node));
-        held.filter(|chunk| !chunk.in_sync().any(stands_in)).count()
+        let depends = |chunk: &ChunkDef| chunk.nodes().any(|holder| holder == node) && !chunk.in_sync().any(stands_in);
+        self.inventory().groups_where(depends).map(|group| group.chunks().len()).sum()
     }
 
     /// Whether those that count are no majority of the data nodes in use.

@@ -2,14 +2,18 @@
 
 use crate::Sequencer;
 use catalog::CatalogState;
-use futures::future::join_all;
+use definitions::ChunkDef;
+use futures::future::{OptionFuture, join_all};
 use parking_lot::Mutex;
-use proto::{IndexList, NodeChunks, NodeName};
+use proto::{IndexKey, IndexList, NodeChunks, NodeName, ReplicaId, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// From this wire version on, a node can be told only what has changed.
+const PARTIAL_WIRE: u32 = 24;
+
 /// What a node has acknowledged: in which generation of its link, and as of which catalog.
-type Told = BTreeMap<NodeName, (u64, Arc<CatalogState>, IndexList)>;
+type Told = BTreeMap<NodeName, (u64, Arc<CatalogState>)>;
 
 impl Sequencer {
     pub(crate) fn announce_indexes(self: &Arc<Self>) {
@@ -20,17 +24,21 @@ impl Sequencer {
             let mut before = std::mem::take(&mut *told.lock());
             for link in sequencer.nodes.all() {
                 let Some(generation) = link.generation() else { continue };
-                let (is_known, list) = match before.remove(link.name()).filter(|(of, ..)| *of == generation) {
-                    Some((_, seen, list)) if Arc::ptr_eq(&seen, &catalog) => (true, list),
-                    known => {
-                        let list = list_for(&catalog, link.name());
-                        (known.is_some_and(|(.., known)| known == list), list)
+                let known = before.remove(link.name()).filter(|(of, _)| *of == generation);
+                let list = match known.map(|(_, seen)| changes_for(&catalog, &seen, link.name())) {
+                    Some(tables) if tables.is_empty() => None,
+                    Some(tables) if catalog.cluster_version() >= PARTIAL_WIRE => {
+                        Some(IndexList { version, tables, is_partial: true })
+                    }
+                    _ => {
+                        let tables = changes_for(&catalog, &CatalogState::new(sequencer.id), link.name());
+                        Some(IndexList { version, tables, is_partial: false })
                     }
                 };
                 let (told, catalog) = (Arc::clone(&told), Arc::clone(&catalog));
                 calls.push(async move {
-                    if is_known || link.set_indexes(IndexList { version, tables: list.tables.clone() }).await.is_ok() {
-                        told.lock().insert(link.name().clone(), (generation, catalog, list));
+                    if OptionFuture::from(list.map(|list| link.set_indexes(list))).await.transpose().is_ok() {
+                        told.lock().insert(link.name().clone(), (generation, catalog));
                     }
                 });
             }
@@ -39,11 +47,20 @@ impl Sequencer {
     }
 }
 
-fn list_for(catalog: &CatalogState, node: &NodeName) -> IndexList {
-    let tables = catalog.tables().filter_map(|table| {
-        let keys = Some(table.index_keys(None)).filter(|keys| !keys.is_empty())?;
-        let replicas = catalog.chunks(table.id).iter().flat_map(|chunk| &chunk.replicas);
-        Some((keys, replicas.filter(|replica| replica.node == *node).map(|replica| replica.id).collect::<Vec<_>>()))
-    });
-    IndexList { tables: tables.collect(), ..IndexList::default() }
+/// The node's replicas that have other keys than in the older catalog, by table.
+fn changes_for(catalog: &CatalogState, older: &CatalogState, node: &NodeName) -> Vec<(Vec<IndexKey>, Vec<ReplicaId>)> {
+    let keys = |catalog: &CatalogState, id| catalog.table_by_id(id).map(|it| it.index_keys(None)).unwrap_or_default();
+    let place = |chunk: &Arc<ChunkDef>| Some((chunk.table, chunk.replica_on(node)?.id));
+    let mut tables = BTreeMap::<TableId, Vec<ReplicaId>>::new();
+    for (old, new) in catalog.changed_chunks(older) {
+        if let Some((table, id)) = new.as_ref().and_then(place).filter(|new| Some(*new) != old.as_ref().and_then(place))
+        {
+            tables.entry(table).or_default().push(id);
+        }
+    }
+    tables.retain(|id, _| !keys(catalog, *id).is_empty());
+    for id in catalog.changed_tables(older).into_iter().filter(|id| keys(catalog, *id) != keys(older, *id)) {
+        tables.insert(id, catalog.chunks(id).iter().filter_map(place).map(|(_, id)| id).collect());
+    }
+    tables.into_iter().filter(|(_, ids)| !ids.is_empty()).map(|(id, ids)| (keys(catalog, id), ids)).collect()
 }

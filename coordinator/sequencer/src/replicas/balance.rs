@@ -2,24 +2,23 @@
 //!
 //! A replica is removed only when what takes its place is in sync: a node that is thought gone may be back first.
 
-use catalog::{CatalogChange, CatalogState, Placement, ReplicaChange, is_second_copy};
+use crate::state::Inventory;
+use catalog::{CatalogChange, Placement, ReplicaChange, is_second_copy};
 use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{CommitSeq, NodeName, ReplicaId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// In one commit.
-const CHANGES_MAX: usize = 1000;
-/// Nodes are level when they differ by less than one part in so many.
-const LEVEL_PARTS: u64 = 10;
+pub(super) const CHANGES_MAX: usize = 1000;
 
+#[derive(Clone)]
 pub(super) struct Situation<'a> {
-    pub(super) catalog: &'a CatalogState,
+    pub(super) inventory: &'a Inventory,
     pub(super) up: BTreeSet<NodeName>,
     /// Down for so long that nobody counts on them.
     pub(super) gone: BTreeSet<NodeName>,
     /// Down for so long that their replicas are replaced if they have missed commits.
     pub(super) away: BTreeSet<NodeName>,
-    pub(super) is_damaged: &'a dyn Fn(&Replica) -> bool,
     /// Replicas that got in sync up to here have been so for a moment. Short transactions that wrote without them have ended, and
     /// do not lose their locks when another replica leaves.
     pub(super) settled: CommitSeq,
@@ -29,21 +28,35 @@ pub(super) struct Situation<'a> {
 impl Situation<'_> {
     /// The next step for each chunk that is not as it should be.
     pub(super) fn repairs(&self) -> Vec<CatalogChange> {
-        let changes = self.catalog.tables().flat_map(|table| {
-            let placement = self.catalog.placement(table);
-            self.catalog.chunks(table.id).iter().filter_map(move |chunk| self.repair(chunk, &placement))
+        // The chunks of a group differ only in how long they have been in sync, and time never takes a step away.
+        let later = Situation { settled: CommitSeq::MAX, new_id: &|| ReplicaId::FURTHER, ..self.clone() };
+        let placement = |chunk: &ChunkDef| self.inventory.catalog.placement(self.inventory.table_of(chunk));
+        let groups = self.inventory.groups_where(|chunk| later.repair(chunk, &placement(chunk)).is_some());
+        let changes = groups.flat_map(|group| {
+            let placement = placement(group.sample());
+            group.chunks().filter_map(move |chunk| self.repair(chunk, &placement))
         });
         changes.take(CHANGES_MAX).collect()
     }
 
+    /// Whether all replicas can be read, and none is moving.
+    pub(super) fn is_calm(&self) -> bool {
+        let mut replicas = self.inventory.groups().flat_map(|group| &group.sample().replicas);
+        replicas.all(|replica| self.is_sound(replica) && replica.instead_of.is_none())
+    }
+
+    fn is_damaged(&self, replica: &Replica) -> bool {
+        self.up.contains(&replica.node) && self.inventory.is_damaged(replica)
+    }
+
     fn is_sound(&self, replica: &Replica) -> bool {
-        replica.is_in_sync() && self.up.contains(&replica.node) && !(self.is_damaged)(replica)
+        replica.is_in_sync() && self.up.contains(&replica.node) && !self.is_damaged(replica)
     }
 
     fn must_go(&self, replica: &Replica) -> bool {
         self.gone.contains(&replica.node)
             || replica.state > ReplicaState::EMPTY && self.away.contains(&replica.node)
-            || self.catalog.node(&replica.node).is_ok_and(|node| node.draining)
+            || self.inventory.catalog.node(&replica.node).is_ok_and(|node| node.draining)
     }
 
     fn repair(&self, chunk: &ChunkDef, placement: &Placement) -> Option<CatalogChange> {
@@ -54,7 +67,7 @@ impl Situation<'_> {
             self.is_sound(replica) && replica.state <= ReplicaState::InSync { since: self.settled }
         };
         if let Some(damaged) =
-            replicas().find(|replica| replica.state != ReplicaState::EMPTY && (self.is_damaged)(replica))
+            replicas().find(|replica| replica.state != ReplicaState::EMPTY && self.is_damaged(replica))
         {
             return Some(ReplicaChange::Damaged.of(chunk, damaged.id));
         }
@@ -85,54 +98,7 @@ impl Situation<'_> {
         free.filter(|_| staying().count() < placement.factor).map(|node| self.add(chunk, node, None))
     }
 
-    fn add(&self, chunk: &ChunkDef, node: &NodeName, instead_of: Option<ReplicaId>) -> CatalogChange {
+    pub(super) fn add(&self, chunk: &ChunkDef, node: &NodeName, instead_of: Option<ReplicaId>) -> CatalogChange {
         ReplicaChange::Add { node: node.clone(), instead_of }.of(chunk, (self.new_id)())
-    }
-
-    /// The one move that levels the nodes most, if all is well otherwise. What a node has of a table's hash slice moves as a
-    /// whole, so that the rows of a device stay on one node. Each move lowers the sum of the squares of the nodes' bytes:
-    /// nothing moves to and fro.
-    pub(super) fn rebalancing(
-        &self,
-        bytes: &BTreeMap<ReplicaId, u64>,
-        imbalance_bytes_max: impl Fn(&NodeName) -> u64,
-    ) -> Vec<CatalogChange> {
-        let bytes_of = |replica: &Replica| bytes.get(&replica.id).copied().unwrap_or(0);
-        let mut loads = self.up.iter().map(|node| (node, 0)).collect::<BTreeMap<_, u64>>();
-        for replica in self.catalog.all_chunks().flat_map(|chunk| &chunk.replicas) {
-            if !self.is_sound(replica) || replica.instead_of.is_some() {
-                return Vec::new();
-            }
-            *loads.entry(&replica.node).or_default() += bytes_of(replica);
-        }
-        let (mut best, mut gain_max) = (None, 0);
-        for table in self.catalog.tables() {
-            let has_space = table.hypertable.as_ref().is_some_and(|hypertable| hypertable.space.is_some());
-            let mut groups = BTreeMap::<_, Vec<_>>::new();
-            for chunk in self.catalog.chunks(table.id).iter() {
-                for replica in &chunk.replicas {
-                    groups
-                        .entry((&replica.node, chunk.slots, (!has_space).then_some(chunk.id)))
-                        .or_default()
-                        .push((chunk, replica));
-                }
-            }
-            for to in self.catalog.placement(table).nodes.iter().filter(|node| self.up.contains(node)) {
-                let tolerated = imbalance_bytes_max(to);
-                for ((from, ..), group) in &groups {
-                    let difference = loads[from].saturating_sub(loads[to]);
-                    let movable = group.iter().copied().filter(|(chunk, _)| chunk.replica_on(to).is_none());
-                    let moved = movable.clone().map(|(_, replica)| bytes_of(replica)).sum::<u64>();
-                    let gain = u128::from(moved) * u128::from(difference.saturating_sub(moved));
-                    let is_worth_it =
-                        difference > tolerated.max(loads[from] / LEVEL_PARTS) && moved + moved / 4 < difference;
-                    if is_worth_it && gain > gain_max {
-                        (best, gain_max) = (Some((to.clone(), movable.collect::<Vec<_>>())), gain);
-                    }
-                }
-            }
-        }
-        let Some((to, group)) = best else { return Vec::new() };
-        group.into_iter().map(|(chunk, replica)| self.add(chunk, &to, Some(replica.id))).collect()
     }
 }

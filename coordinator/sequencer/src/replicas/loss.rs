@@ -1,6 +1,7 @@
 //! Tells an operator which chunks depend on a node that is down, and what it would cost to give them up.
 
 use crate::Sequencer;
+use crate::state::Group;
 use catalog::CatalogState;
 use chrono::DateTime;
 use cluster::Link;
@@ -17,17 +18,18 @@ impl Sequencer {
         let node = link.name();
         // A new leader calls all nodes at once, so those with the other replicas may be about to come up.
         if self.nodes.all().iter().all(|other| other.name() == node || other.was_tried()) {
-            let catalog = self.catalog();
-            let stranded = catalog.all_chunks().filter(|chunk| {
+            let inventory = self.inventory();
+            let stranded = inventory.groups_where(|chunk| {
                 chunk.nodes().any(|holder| holder == node)
                     && !chunk.in_sync().any(|replica| self.nodes.is_sound(replica))
             });
-            let stranded = stranded.cloned().collect::<Vec<_>>();
+            let (catalog, stranded) = (&inventory.catalog, stranded.collect::<Vec<_>>());
             if !stranded.is_empty() {
-                error.hint = Some(self.remedy_for(&catalog, &stranded, error.hint.as_deref()));
+                error.hint = Some(self.remedy_for(catalog, &stranded, error.hint.as_deref()));
             }
             if let Some(hint) = error.hint.as_deref().filter(|hint| link.should_log_remedy(hint)) {
-                let mut tables = describe_chunks(&catalog, &stranded);
+                let chunks = stranded.into_iter().flat_map(Group::chunks).cloned().collect::<Vec<_>>();
+                let mut tables = describe_chunks(catalog, &chunks);
                 tables.truncate(LOGGED_TABLES_MAX);
                 tracing::warn!(%node, %error, hint, unavailable = %tables.join("; "), "a data node stays down");
             }
@@ -36,8 +38,12 @@ impl Sequencer {
     }
 
     /// Clients of all databases read it, so it names no table.
-    fn remedy_for(&self, catalog: &CatalogState, stranded: &[Arc<ChunkDef>], of_node: Option<&str>) -> String {
-        let stuck = stranded.iter().filter(|chunk| self.replaying(catalog, chunk).is_none()).collect::<Vec<_>>();
+    fn remedy_for(&self, catalog: &CatalogState, stranded: &[&Group], of_node: Option<&str>) -> String {
+        // The chunks of a group differ in their hints, which only those have that have missed commits.
+        let may_differ = |group: &Group| group.sample().replicas.iter().any(|it| it.state > ReplicaState::EMPTY);
+        let chunks =
+            stranded.iter().flat_map(|group| group.chunks().take(if may_differ(group) { usize::MAX } else { 1 }));
+        let stuck = chunks.filter(|chunk| self.replaying(catalog, chunk).is_none()).collect::<Vec<_>>();
         if stuck.is_empty() {
             return "Other nodes are catching up from hints. Try again in a moment.".to_owned();
         }
@@ -69,7 +75,7 @@ pub fn describe_chunks(catalog: &CatalogState, chunks: &[Arc<ChunkDef>]) -> Vec<
         if table.hypertable.is_none() {
             return Some(name);
         }
-        let (total, start, end) = (catalog.chunks(id).iter().count(), time_text(table, start), time_text(table, end));
+        let (total, start, end) = (catalog.chunks(id).len(), time_text(table, start), time_text(table, end));
         Some(format!("{name}: {count} of {total} chunks, between {start} and {end}"))
     });
     lines.collect()

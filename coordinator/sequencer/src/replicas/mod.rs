@@ -2,8 +2,9 @@
 //! no quorum and no raft group for a chunk, so that two copies survive the loss of one.
 //!
 //! On a gateway: `holders` which replicas have all its writes, and what its commit says of the others · `choice` which
-//! one a statement reads. In the background: `balance` decides what to add and remove, `upkeep` does it · `catch_up` brings a
-//! replica in sync, at the end under a barrier · `renewal` takes an empty disk for a lost one · `stale` renews a node
+//! one a statement reads. In the background: `balance` decides what to add and remove, `rebalance` what to move, and `upkeep`
+//! does it · `catch_up` chooses replicas that are behind, and `batch` brings them in sync, at the end under barriers ·
+//! `renewal` takes an empty disk for a lost one · `stale` renews a node
 //! that has lost commits · `scrub` checks files and compares. `hints` are the second copy while a node is away.
 //! `removed` repairs replicas that are listed although they were dropped. For people: `loss` and `status`.
 //!
@@ -18,9 +19,11 @@
 //! node's rows, and throttle and progress are in one place.
 
 mod balance;
+mod batch;
 mod catch_up;
 mod hints;
 mod loss;
+mod rebalance;
 mod removed;
 mod renewal;
 mod scrub;

@@ -1,11 +1,13 @@
 //! How replicas are, for people: in a view, and for a statement that waits for a copy, a move or a drain.
 
 use crate::Sequencer;
+use crate::state::Group;
 use catalog::{CatalogState, errors};
 use cluster::admin::{ListedReplica, ReplicaGoal};
 use cluster::errors::refused;
 use cluster::status::ReplicaReport;
 use definitions::{ChunkDef, Replica, ReplicaState};
+use proto::health::Backlog;
 use proto::{Error, NodeName, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,33 +42,49 @@ impl Sequencer {
     }
 
     pub fn replica_report(&self) -> ReplicaReport {
-        let (catalog, diverged) = (self.catalog(), self.replication.diverged.lock().clone());
         let (behind, longest) = self.note_behind();
         let mut report = ReplicaReport { behind, behind_seconds: longest.as_secs_f64(), ..ReplicaReport::default() };
-        for table in catalog.tables() {
-            let factor = catalog.due_factor(table);
-            for chunk in catalog.chunks(table.id).iter() {
-                let stored = chunk.in_sync().filter(|replica| !catalog.is_garbage(replica));
-                let healthy = stored.filter(|replica| self.nodes.is_sound(replica)).count();
-                let is_hinted = catalog.hints(chunk.id).is_some();
-                report.chunks += 1;
-                report.chunks_hinted += usize::from(is_hinted);
-                report.chunks_single_copy += usize::from(factor > 1 && chunk.in_sync().count() == 1 && !is_hinted);
-                report.chunks_under_replicated += usize::from(healthy < factor);
-                report.chunks_unavailable += usize::from(healthy == 0);
-                report.chunks_diverged += usize::from(diverged.contains(&chunk.id));
-            }
+        let inventory = self.inventory();
+        let catalog = &inventory.catalog;
+        for group in inventory.groups() {
+            let (chunk, count) = (group.sample(), group.chunks().len());
+            let factor = catalog.due_factor(inventory.table_of(chunk));
+            let stored = chunk.in_sync().filter(|replica| !catalog.is_garbage(replica));
+            let healthy = stored.filter(|replica| self.nodes.is_sound(replica)).count();
+            let may_have_hints = chunk.replicas.iter().any(|replica| replica.state > ReplicaState::EMPTY);
+            let hinted = group.chunks().take_while(|_| may_have_hints).filter_map(|it| catalog.hints(it.id)).count();
+            report.chunks += count;
+            report.chunks_hinted += hinted;
+            report.chunks_single_copy += (count - hinted) * usize::from(factor > 1 && chunk.in_sync().count() == 1);
+            report.chunks_under_replicated += count * usize::from(healthy < factor);
+            report.chunks_unavailable += count * usize::from(healthy == 0);
         }
+        report.chunks_diverged =
+            self.replication.diverged.lock().iter().filter_map(|id| catalog.chunk_by_id(*id)).count();
         report.hint_bytes = self.replication.hints.bytes.load(Ordering::Relaxed);
         report
     }
 
+    /// The node's replicas that are not in sync, except those of moves.
+    pub fn backlog(&self, node: &NodeName) -> Backlog {
+        let mut backlog = Backlog::default();
+        for group in self.inventory().groups() {
+            let (chunk, count) = (group.sample(), group.chunks().len() as u64);
+            let has_source = || chunk.in_sync().any(|source| self.nodes.is_sound(source));
+            match chunk.replica_on(node).filter(|own| !own.is_in_sync() && own.instead_of.is_none()) {
+                Some(own) if own.state != ReplicaState::EMPTY && has_source() => backlog.behind += count,
+                Some(_) => backlog.waiting += count,
+                None => {}
+            }
+        }
+        backlog
+    }
+
     /// Notes which replicas are behind. Returns their number, and the longest time for which one has been.
     pub(super) fn note_behind(&self) -> (usize, Duration) {
+        let (inventory, now) = (self.inventory(), self.clock.elapsed());
         let mut since = self.replication.behind_since.lock();
-        let (catalog, now) = (self.catalog(), self.clock.elapsed());
-        let behind = catalog.all_chunks().flat_map(|chunk| &chunk.replicas).filter(|replica| !replica.is_in_sync());
-        let noted = behind.map(|replica| (replica.id, since.get(&replica.id).copied().unwrap_or(now)));
+        let noted = inventory.behind().map(|(_, replica)| (replica.id, since.get(&replica.id).copied().unwrap_or(now)));
         let noted = noted.collect::<BTreeMap<_, _>>();
         *since = noted;
         (since.len(), now.saturating_sub(since.values().copied().min().unwrap_or(now)))
@@ -104,7 +122,8 @@ impl Sequencer {
                 let Some(chunk) = self.chunk_left_on(&catalog, node) else {
                     return Ok(true);
                 };
-                let placement = catalog.placement(catalog.table_by_id(chunk.table).expect("a chunk has a table"));
+                let Some(table) = catalog.table_by_id(chunk.table) else { return Ok(false) };
+                let placement = catalog.placement(table);
                 if placement.nodes.iter().filter(|node| self.node_up(node)).count() < placement.factor {
                     return Err(stalled("too few of the other data nodes are available"));
                 }
@@ -116,7 +135,9 @@ impl Sequencer {
     /// A chunk that keeps the node from being empty. Hints count while they can be read, because they may be the last copy.
     pub fn chunk_left_on(&self, catalog: &CatalogState, node: &NodeName) -> Option<Arc<ChunkDef>> {
         let hinted = catalog.hinted_on(node).next().filter(|_| self.node_up(node));
-        catalog.all_chunks().find(|chunk| chunk.replica_on(node).is_some()).or(hinted).cloned()
+        let inventory = self.inventory();
+        let held = inventory.groups_where(|chunk| chunk.replica_on(node).is_some()).map(Group::sample);
+        held.min_by_key(|chunk| chunk.id).or(hinted).cloned()
     }
 
     fn check_progress(&self, chunk: &ChunkDef, needed: &[NodeName]) -> Result<()> {

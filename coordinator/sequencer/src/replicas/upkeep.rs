@@ -2,18 +2,33 @@
 
 use super::balance::Situation;
 use super::catch_up::Lack;
+use super::rebalance::Rebalancing;
 use crate::Sequencer;
 use catalog::CatalogChange;
-use definitions::Replica;
+use cluster::Link;
 use proto::{CommitSeq, NodeName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Sizes are asked for, and chunks scrubbed, once in so many checks of the nodes.
+/// Chunks are scrubbed once in so many checks of the nodes, and their growth is measured no more often.
 const SELDOM: u32 = 15;
+/// On average. The more chunks there are, the less often they are measured.
+const MEASURED_CHUNKS_PER_CHECK: usize = 50;
+/// The moves that begin together take about so long at the full copy budget.
+const PLAN_SECONDS: u64 = 30;
 /// For an hour after a server has joined, it gets its share however little there is.
 const NEWCOMER_US: i64 = 3_600_000_000;
+
+/// How things were when the sizes last called for no move.
+#[derive(Default)]
+struct Level {
+    /// The nodes that were up, and `Inventory::placements_changed`.
+    places: (BTreeSet<NodeName>, CommitSeq),
+    snapshot: CommitSeq,
+    /// Before they are measured again, unless the places change.
+    checks_left: usize,
+}
 
 impl Sequencer {
     pub(crate) fn keep_replicas(self: &Arc<Self>) {
@@ -33,11 +48,25 @@ impl Sequencer {
             sequencer.carry_out(changes)
         });
         self.repeat(interval, |sequencer| {
-            let changes = sequencer.catalog().overdue_placements();
+            let changes = {
+                let inventory = sequencer.inventory();
+                let tables = inventory.overdue.iter().filter_map(|id| inventory.catalog.table_by_id(*id));
+                tables.flat_map(|table| inventory.catalog.overdue_placement(table)).collect()
+            };
             sequencer.carry_out(changes)
         });
-        if let Some(bytes_max) = self.options.replicas.imbalance_bytes_max {
-            self.repeat(interval * SELDOM, move |sequencer| sequencer.rebalance(bytes_max));
+        if let Some(imbalance_bytes_max) = self.options.replicas.imbalance_bytes_max {
+            let plan_bytes_max = self.options.replicas.copy_bytes_per_second.saturating_mul(PLAN_SECONDS);
+            let (newcomers, filling) = Default::default();
+            let rebalancing = Rebalancing { imbalance_bytes_max, plan_bytes_max, newcomers, filling };
+            let state = Arc::new(tokio::sync::Mutex::new((rebalancing, Level::default())));
+            self.repeat(interval, move |sequencer| {
+                let state = Arc::clone(&state);
+                async move {
+                    let (rebalancing, level) = &mut *state.lock().await;
+                    sequencer.rebalance(rebalancing, level).await;
+                }
+            });
         }
         self.repeat(interval, |sequencer| async move {
             let changes = sequencer.excess_hints().await;
@@ -50,35 +79,48 @@ impl Sequencer {
         });
     }
 
-    async fn rebalance(self: Arc<Self>, imbalance_bytes_max: u64) {
-        let catalog = self.catalog();
-        let stats = self.nodes.stats(catalog.all_chunks().collect()).await;
-        let bytes = stats.into_iter().map(|(id, stats)| (id, stats.disk_bytes)).collect();
-        let joined_us = |node: &NodeName| catalog.servers().of_node(node).and_then(|server| server.joined_us);
-        let new_from_us = Some(self.clock.now_us() - NEWCOMER_US);
-        let changes = self.decide_on(BTreeMap::new(), CommitSeq::ZERO, |situation| {
-            situation.rebalancing(&bytes, |to| if joined_us(to) > new_from_us { 0 } else { imbalance_bytes_max })
+    /// One plan follows the other until the nodes are level.
+    async fn rebalance(self: Arc<Self>, rebalancing: &mut Rebalancing, level: &mut Level) {
+        let places = self.decide_on(BTreeMap::new(), CommitSeq::ZERO, |now| {
+            now.is_calm().then(|| (now.up.clone(), now.inventory.placements_changed))
         });
+        let (catalog, snapshot) = (self.catalog(), self.snapshot());
+        level.checks_left = level.checks_left.saturating_sub(1);
+        let may_have_grown = level.checks_left == 0 && level.snapshot != snapshot;
+        let Some(places) = places.filter(|places| *places != level.places || may_have_grown) else { return };
+        let chunks = catalog.all_chunks().collect::<Vec<_>>();
+        let checks_left = (chunks.len() / MEASURED_CHUNKS_PER_CHECK).max(SELDOM as usize);
+        let generations = || self.nodes.all().iter().map(Link::generation).collect::<Vec<_>>();
+        let (before, stats) = (generations(), self.nodes.stats(chunks).await);
+        // A node that has not answered would look empty.
+        if generations() != before {
+            return;
+        }
+        let new_from_us = Some(self.clock.now_us() - NEWCOMER_US);
+        let new = catalog.servers().all().filter(|server| server.joined_us > new_from_us);
+        rebalancing.newcomers = new.flat_map(|server| &server.nodes).cloned().collect();
+        let planned = self
+            .decide_on(BTreeMap::new(), CommitSeq::ZERO, |now| now.is_calm().then(|| rebalancing.plan(now, &stats)));
+        let Some(changes) = planned else { return };
+        *level = if changes.is_empty() { Level { places, snapshot, checks_left } } else { Level::default() };
         self.carry_out(changes).await;
     }
 
-    fn decide_on(
+    fn decide_on<T>(
         &self,
         down_for: BTreeMap<NodeName, Duration>,
         settled: CommitSeq,
-        decide: impl FnOnce(&Situation<'_>) -> Vec<CatalogChange>,
-    ) -> Vec<CatalogChange> {
-        let up = self.nodes.all().into_iter().filter(|link| link.is_up());
-        let up = up.map(|link| (link.name().clone(), link)).collect::<BTreeMap<_, _>>();
+        decide: impl FnOnce(&Situation<'_>) -> T,
+    ) -> T {
+        let up = self.nodes.all().into_iter().filter(Link::is_up);
         let down_at_least = |limit: Duration| -> BTreeSet<NodeName> {
             down_for.iter().filter(|(_, time)| **time >= limit).map(|(node, _)| node.clone()).collect()
         };
         decide(&Situation {
-            catalog: &self.catalog(),
-            up: up.keys().cloned().collect(),
+            inventory: &self.inventory(),
+            up: up.map(|link| link.name().clone()).collect(),
             gone: down_at_least(self.options.replicas.replace_after),
             away: down_at_least(self.options.replicas.replace_behind_after),
-            is_damaged: &|replica: &Replica| up.get(&replica.node).is_some_and(|link| link.is_damaged(replica.id)),
             settled,
             new_id: &|| self.new_replica_id(),
         })

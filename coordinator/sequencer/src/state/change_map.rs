@@ -9,7 +9,7 @@ use cluster::cells::{CELLS_COUNT, Cells, Written, cell_range, set_bits};
 use definitions::ChunkDef;
 use proto::failpoint::has_bug;
 use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TimeRange};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 #[derive(Default)]
 struct ChangeMap {
@@ -26,18 +26,25 @@ struct ChangeMap {
 
 pub(crate) struct ChangeMaps {
     maps: HashMap<ChunkId, ChangeMap>,
+    /// The chunks whose maps may have something to prune.
+    unpruned: BTreeSet<ChunkId>,
     /// All commits of earlier leaders are below it, and all their chunks below that.
     leadership: (CommitSeq, ChunkId),
 }
 
 impl ChangeMaps {
     pub(crate) fn new(epoch: u64, catalog: &CatalogState) -> ChangeMaps {
-        ChangeMaps { maps: HashMap::new(), leadership: (CommitSeq::before(epoch), ChunkId(catalog.next_chunk())) }
+        ChangeMaps {
+            maps: HashMap::new(),
+            unpruned: BTreeSet::new(),
+            leadership: (CommitSeq::before(epoch), ChunkId(catalog.next_chunk())),
+        }
     }
 
     /// Under the commit lock, as the commit takes its place.
     pub(crate) fn note(&mut self, written: &Written, seq: CommitSeq, now_us: i64) {
         for (chunk, cells) in written {
+            self.unpruned.insert(*chunk);
             let inherited = (*chunk >= self.leadership.1).then_some(CommitSeq::ZERO);
             let map = self.maps.entry(*chunk).or_insert_with(|| ChangeMap { inherited, ..ChangeMap::default() });
             (map.newest, map.newest_us) = (seq, Some(now_us));
@@ -53,6 +60,7 @@ impl ChangeMaps {
 
     /// A node's newest commit on the chunk.
     pub(crate) fn learn(&mut self, chunk: ChunkId, last: CommitSeq) {
+        self.unpruned.insert(chunk);
         let map = self.maps.entry(chunk).or_insert_with(|| ChangeMap { inherited: Some(last), ..ChangeMap::default() });
         map.inherited.get_or_insert(last.min(self.leadership.0));
     }
@@ -84,19 +92,19 @@ impl ChangeMaps {
     }
 
     /// Forgets chunks that are gone, and cells that all aggregates have taken in.
-    pub(crate) fn prune(&mut self, newest: &CatalogState) {
-        let mut kept = HashMap::with_capacity(self.maps.len());
-        for table in newest.tables() {
-            let points = newest.aggregates_over(table.id).map(|aggregate| aggregate.coverage.refreshed);
-            let refreshed = points.filter(|point| *point > CommitSeq::ZERO).min().unwrap_or(CommitSeq::MAX);
-            for (id, mut map) in newest.chunks(table.id).iter().filter_map(|chunk| self.maps.remove_entry(&chunk.id)) {
-                if map.newest <= refreshed {
-                    (map.whole, map.cells) = (map.newest, Vec::new());
-                }
-                kept.insert(id, map);
+    pub(crate) fn prune(&mut self, newest: &CatalogState, dropped: impl Iterator<Item = ChunkId>) {
+        self.unpruned.extend(dropped);
+        self.unpruned.retain(|id| {
+            let (Some(chunk), Some(map)) = (newest.chunk_by_id(*id), self.maps.get_mut(id)) else {
+                self.maps.remove(id);
+                return false;
+            };
+            let points = newest.aggregates_over(chunk.table).map(|aggregate| aggregate.coverage.refreshed);
+            if points.filter(|point| *point > CommitSeq::ZERO).all(|refreshed| map.newest <= refreshed) {
+                (map.whole, map.cells) = (map.newest, Vec::new());
             }
-        }
-        self.maps = kept;
+            !map.cells.is_empty()
+        });
     }
 
     /// Under the commit lock.

@@ -1,4 +1,5 @@
-//! Which chunks were changed lately. The reads of a serializable transaction are checked against that.
+//! Which chunks were changed lately. The reads of a serializable transaction are checked against that, and a catch-up
+//! skips the others.
 
 use catalog::CatalogState;
 use cluster::ReadSet;
@@ -39,12 +40,17 @@ impl Changes {
         }
     }
 
+    /// The caller must hold this snapshot, or an older one.
+    pub(crate) fn is_changed_after(&self, chunk: ChunkId, snapshot: CommitSeq) -> bool {
+        self.youngest.get(&chunk).is_some_and(|(seq, _)| *seq > snapshot)
+    }
+
     /// Under the commit lock, before the commit takes its place.
     ///
     /// # Errors
     /// `40001` when something that it read has changed.
     pub(crate) fn check(&self, reads: &ReadSet, newest: &CatalogState) -> Result<()> {
-        let changed = |chunk: &ChunkId| self.youngest.get(chunk).is_some_and(|(seq, _)| *seq > reads.snapshot);
+        let changed = |chunk: &ChunkId| self.is_changed_after(*chunk, reads.snapshot);
         if !reads.chunks.iter().any(changed) && !reads.has_other_chunks_in(newest) {
             return Ok(());
         }
