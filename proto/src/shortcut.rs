@@ -73,6 +73,8 @@ shortcuts! {
     ChunkExclusion = "chunk_exclusion",
     /// Scans skip rows by statistics, dictionaries and indexes.
     ScanPredicates = "scan_predicates",
+    /// System catalogs make only the rows that conditions, join keys and the arguments of functions ask for.
+    CatalogLookups = "catalog_lookups",
     /// A query for the first or last row of each series skips the other rows.
     LastPoints = "last_points",
     /// A query for the first rows in time order reads from one end of time.
@@ -125,9 +127,11 @@ shortcuts! {
     WritesByKey = "writes_by_key",
     /// Data nodes replace the rows of simple upserts and of agents, without a join.
     Overwrites = "overwrites",
+    /// An agent's request sends its rows for all tables and replicas of a data node in one call.
+    CombinedWrites = "combined_writes",
     /// The series keys that the server has made for an agent's points are not computed again.
     TrustedSeriesKeys = "trusted_series_keys",
-    /// Statements that want the same row queue for it on their server.
+    /// Statements that want the same row queue for it.
     RowQueues = "row_queues",
     /// A few rows are sent together with their commit.
     RowsWithCommit = "rows_with_commit",

@@ -17,7 +17,7 @@ pub enum AdminRequest {
     AddNode(NewNode),
     RestoreStaleNode { node: NodeName, accept_data_loss: bool },
     Verify(ChunkKey),
-    Replicas { database: String },
+    Replicas { database: String, tables: Option<Vec<proto::TableId>> },
     HasReached(ReplicaGoal),
     Status { asking_pid: Option<i32> },
     Waits,

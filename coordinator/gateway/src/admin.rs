@@ -55,9 +55,13 @@ impl Cluster {
         Ok(Verified { digests, differ })
     }
 
-    /// The committed replicas of a database.
-    pub async fn replicas(&self, database: &str) -> Result<BTreeMap<ReplicaId, ListedReplica>> {
-        let request = AdminRequest::Replicas { database: database.to_owned() };
+    /// The committed replicas of these tables. A leader of the previous release lists those of the whole database.
+    pub async fn replicas(
+        &self,
+        database: &str,
+        tables: &[proto::TableId],
+    ) -> Result<BTreeMap<ReplicaId, ListedReplica>> {
+        let request = AdminRequest::Replicas { database: database.to_owned(), tables: Some(tables.to_vec()) };
         Ok(self.admin::<Vec<(ReplicaId, ListedReplica)>>(request).await?.into_iter().collect())
     }
 

@@ -1,18 +1,21 @@
 //! The rows of the catalogs as one statement sees them. A relation has up to two parts: rows that are the same in every
 //! database, which the process keeps, and rows that are made for the statement.
 
-use super::relations;
-use super::schema::{self, Filler, Keys, RelationDef, column_of};
+use super::schema::{self, Filler, RelationDef, column_of};
+use super::selection::Selection;
 use super::system::SystemCatalog;
 use super::value::{KeyValue, Row, Value};
+use super::{lookups, relations};
 use arrow::array::ArrayRef;
 use parking_lot::Mutex;
+use planner::Key;
 use proto::Result;
+use proto::metrics::METRICS;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, OnceLock};
 
-/// A statement makes a relation for so many different keys. After that it makes all of it, once.
-const KEYED_PARTS_MAX: usize = 4;
+/// The functions of a statement remember the rows of so many keys.
+const FOUND_PARTS_MAX: usize = 1_024;
 
 /// By the relation's oid: without and with the relations that come with TimescaleDB.
 static CONSTANT_PARTS: LazyLock<HashMap<u32, [OnceLock<Arc<Part>>; 2]>> =
@@ -20,8 +23,10 @@ static CONSTANT_PARTS: LazyLock<HashMap<u32, [OnceLock<Arc<Part>>; 2]>> =
 
 pub struct Catalogs {
     system: Arc<dyn SystemCatalog>,
-    /// By the relation's oid, and by the keys that they were made for.
-    made: Mutex<HashMap<u32, HashMap<Keys, Arc<Part>>>>,
+    /// All rows, by the relation's oid.
+    whole: Mutex<HashMap<u32, Arc<Part>>>,
+    /// By the relation's oid, a column and its value.
+    found: Mutex<HashMap<(u32, usize, KeyValue), Arc<Part>>>,
 }
 
 /// Rows of one relation.
@@ -34,38 +39,52 @@ pub(super) struct Part {
 
 impl Catalogs {
     pub fn new(system: Arc<dyn SystemCatalog>) -> Catalogs {
-        Catalogs { system, made: Mutex::default() }
+        Catalogs { system, whole: Mutex::default(), found: Mutex::default() }
     }
 
     pub(super) fn system(&self) -> &dyn SystemCatalog {
         &*self.system
     }
 
-    /// At least the rows that `keys` allow.
-    pub(super) fn parts(&self, def: &'static RelationDef, keys: Keys) -> impl Iterator<Item = Arc<Part>> {
-        self.constant_part(def).into_iter().chain(std::iter::once_with(move || self.made_part(def, keys)).flatten())
+    /// At least the rows that `key` allows.
+    pub(super) fn parts(&self, def: &'static RelationDef, key: Option<&Key>) -> Vec<Arc<Part>> {
+        self.constant_part(def).into_iter().chain(self.made_part(def, key)).collect()
     }
 
     fn constant_part(&self, def: &'static RelationDef) -> Option<Arc<Part>> {
         let (make, timescaledb) = (relations::constant_maker(def)?, self.system.timescaledb());
         let part = &CONSTANT_PARTS[&def.oid][usize::from(timescaledb)];
-        Some(Arc::clone(part.get_or_init(|| Part::new(def, make(&Filler::new(def, Keys::new()), timescaledb)))))
+        Some(Arc::clone(part.get_or_init(|| Part::new(def, make(&Filler::new(def, Selection::ALL), timescaledb)))))
     }
 
-    fn made_part(&self, def: &'static RelationDef, mut keys: Keys) -> Option<Arc<Part>> {
-        let make = relations::maker(def)?;
-        keys.retain(|(column, _)| relations::key_columns(def).contains(column));
-        if let Some(made) = self.made.lock().get(&def.oid) {
-            if let Some(part) = made.get(&Keys::new()).or_else(|| made.get(&keys)) {
-                return Some(Arc::clone(part));
-            }
-            if made.len() >= KEYED_PARTS_MAX {
-                keys.clear();
-            }
+    fn made_part(&self, def: &'static RelationDef, key: Option<&Key>) -> Option<Arc<Part>> {
+        if let Some(whole) = self.whole.lock().get(&def.oid) {
+            return Some(Arc::clone(whole));
         }
-        // The lock is not held here, because a maker may wait for the data nodes.
-        let part = Part::new(def, make(&Filler::new(def, keys.clone()), self.system()));
-        Some(Arc::clone(self.made.lock().entry(def.oid).or_default().entry(keys).or_insert(part)))
+        let make = relations::maker(def)?;
+        let fill = Filler::new(def, key.map_or(Selection::ALL, |key| lookups::by_key(self.system(), def, key)));
+        // No lock is held here, because a maker may wait for the data nodes.
+        let part = Part::new(def, make(&fill, self.system()));
+        METRICS.catalog_reads.add(part.rows.len() as u64);
+        Some(if fill.selection.0.is_some() {
+            part
+        } else {
+            Arc::clone(self.whole.lock().entry(def.oid).or_insert(part))
+        })
+    }
+
+    fn found_part(&self, def: &'static RelationDef, column: usize, value: KeyValue) -> Option<Arc<Part>> {
+        let (whole, key) = (self.whole.lock().get(&def.oid).cloned(), (def.oid, column, value));
+        if let Some(known) = whole.or_else(|| self.found.lock().get(&key).cloned()) {
+            return Some(known);
+        }
+        let part = self.made_part(def, Some(&vec![(column, key.2.alone())]))?;
+        let mut found = self.found.lock();
+        if found.len() >= FOUND_PARTS_MAX {
+            found.clear();
+        }
+        found.insert(key, Arc::clone(&part));
+        Some(part)
     }
 
     /// What `read` makes of each row of a `pg_catalog` relation whose `column` has this value.
@@ -79,7 +98,8 @@ impl Catalogs {
         let def = schema::find(None, relation).expect("looked-up catalogs are recorded");
         let position = def.index_of(column).expect("looked-up columns are recorded");
         KeyValue::of(key).into_iter().flat_map(move |key| {
-            self.parts(def, vec![(column, vec![key.clone()])]).flat_map(move |part| {
+            let made = std::iter::once(key.clone()).filter_map(move |key| self.found_part(def, position, key));
+            self.constant_part(def).into_iter().chain(made).flat_map(move |part| {
                 part.positions(position, &key).iter().map(|row| read(&part.rows[*row])).collect::<Vec<_>>()
             })
         })

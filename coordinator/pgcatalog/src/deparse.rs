@@ -159,7 +159,7 @@ impl Names for PathNames<'_> {
                 let mut schemas = self.catalog.database(self.database).ok()?.schemas.iter();
                 schemas.find(|(_, schema)| schema.oid == oid).map(|(name, _)| quote_ident(name))
             }
-            _ => self.catalog.roles().find(|role| role.oid == oid).map(|role| quote_ident(&role.name)),
+            _ => self.catalog.role_by_oid(oid).map(|role| quote_ident(&role.name)),
         }
     }
 }

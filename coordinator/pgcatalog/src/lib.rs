@@ -3,15 +3,16 @@
 //! The life of `\d t`:
 //! 1. The binder asks for `pg_class`, and gets a `table` with the columns that `schema` has recorded from PostgreSQL 15. It
 //!    asks `names` for the oid of `'t'::regclass`.
-//! 2. The engine plans a scan. The statement's [`Catalogs`] has `relations` make the rows from a [`SystemCatalog`], and `arrow`
-//!    turns them into a batch.
+//! 2. The engine plans a scan, with a key from its conditions and joins. `lookups` finds the `selection` of objects that can have
+//!    it. The statement's [`Catalogs`] has `relations` make their rows from a [`SystemCatalog`], and `arrow` turns these into a batch.
 //! 3. The plan calls `format_type` and the like on the coordinator, where `functions` answers them.
 //!
 //! `deparse` prints stored definitions, and `label` describes hypertables to `pg_dump`. The crate runs no queries, reads no
 //! SQL and knows no session.
 //!
 //! Invariants
-//! - The rows of a relation are made at most once for each statement and set of keys, and only if something reads them.
+//! - All rows of a relation are made at most once for each statement, and only if something reads them.
+//! - Rows are made of the selected objects. What else they need is looked up, and never searched among all tables, chunks or roles.
 //! - A value of `regclass` or another object identifier type is an oid here, never a name.
 
 pub mod acl;
@@ -21,10 +22,13 @@ pub mod deparse;
 pub mod extensions;
 mod functions;
 mod label;
+mod lookups;
 mod names;
+mod oids;
 pub mod privileges;
 mod relations;
 mod schema;
+mod selection;
 mod system;
 mod table;
 mod value;
@@ -37,8 +41,8 @@ pub use catalogs::Catalogs;
 pub use extensions::extension_comment;
 pub use functions::{answers, call, call_rows};
 pub use label::{AggregateLabel, CompressionLabel, HypertableLabel};
+pub use oids::chunk as chunk_oid;
 pub use registry::{Activity, ActivityDetails};
-pub use relations::oids::chunk as chunk_oid;
 pub use relations::{constraint_oid, sequence_rows};
 pub use schema::is_system_schema;
 pub use system::{

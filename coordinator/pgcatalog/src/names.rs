@@ -1,9 +1,10 @@
 //! Oids to names and back: the input and output of `regclass`, `regtype` and their kin.
 
 use super::catalogs::Catalogs;
-use super::relations::oids;
 use super::schema::column_of;
+use super::selection::Selection;
 use super::value::{Row, Value};
+use super::{lookups, oids};
 use functions::{quote_ident, split_ident};
 use proto::{Error, Result, SqlState};
 use types::{PgType, TimeLimits};
@@ -40,7 +41,9 @@ impl Catalogs {
             Some((name, true)) => Some(quote_ident(name.as_str())),
             Some((name, false)) => self.qualified(&self.lookup_value("pg_class", "oid", &key, "relnamespace")?, &name),
             None => {
-                let (_, schema, name) = self.unlisted_classes().find(|(own, ..)| i64::from(*own) == oid)?;
+                let (_, schema, name) = self
+                    .unlisted_classes(lookups::by_oid(self.system(), oid))
+                    .find(|(own, ..)| i64::from(*own) == oid)?;
                 Some(format!("{}.{}", quote_ident(&schema), quote_ident(&name)))
             }
         }
@@ -48,9 +51,9 @@ impl Catalogs {
 
     /// The oid, schema and name of the tables that hold the partials of continuous aggregates, and of their chunks. They are not
     /// in `pg_class`, but TimescaleDB's functions and views name them.
-    fn unlisted_classes(&self) -> impl Iterator<Item = (u32, String, String)> {
-        self.system().views().into_iter().filter_map(|view| view.continuous).flat_map(|(_, table)| {
-            let chunks = self.system().chunks(table.id).into_iter().filter_map(|chunk| {
+    fn unlisted_classes(&self, among: Selection) -> impl Iterator<Item = (u32, String, String)> {
+        among.views(self.system()).into_iter().filter_map(|view| view.continuous).flat_map(move |(_, table)| {
+            let chunks = among.chunks(self.system(), table.id).into_iter().filter_map(|chunk| {
                 let hypertable = table.hypertable.as_ref()?;
                 Some((oids::chunk(chunk.id), hypertable.chunk_schema.clone(), chunk.name(hypertable)))
             });
@@ -178,8 +181,9 @@ impl Catalogs {
         let listed = self.find_in_path("pg_class", ["relname", "relnamespace"], schema.as_deref(), &name, |_| true);
         Ok(listed.or_else(|| {
             let schema = schema?;
-            let (oid, ..) =
-                self.unlisted_classes().find(|(_, own_schema, own)| *own_schema == schema && *own == name)?;
+            let (oid, ..) = self
+                .unlisted_classes(lookups::by_name(self.system(), &name))
+                .find(|(_, own_schema, own)| *own_schema == schema && *own == name)?;
             Some(oid.into())
         }))
     }

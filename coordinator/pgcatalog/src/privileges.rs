@@ -1,7 +1,7 @@
 //! Who may do what, as clients ask for it and as the catalogs show it.
 
 use crate::acl;
-use catalog::{CatalogState, Database, Grantee, Grants, Privilege, Right, Rights, Securable};
+use catalog::{CatalogState, Database, Grantee, Grants, Privilege, Relation, Right, Rights, Securable};
 use definitions::TableDef;
 use proto::{ColumnId, Error, NodeName, SqlState, TableId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -93,9 +93,10 @@ pub fn has(
         ("role", false) if privilege == "MEMBER" => {
             let owner =
                 catalog.database(database).ok().filter(|_| name == catalog::DATABASE_OWNER).map(|own| &own.owner);
-            catalog.memberships(role).iter().any(|held| held == name || Some(held) == owner)
+            let held = catalog.memberships(role);
+            held.contains(name) || owner.is_some_and(|owner| held.contains(owner))
         }
-        ("role", false) => catalog.inherited_in(role, database).iter().any(|held| held == name),
+        ("role", false) => catalog.inherited_in(role, database).contains(name),
         ("schema", true) => catalog.owns_schema(role, database, name),
         ("schema", false) => catalog.may_in_schema(role, database, name, right),
         ("database", true) => catalog.database(name).is_ok_and(|database| catalog.acts_as(role, &database.owner)),
@@ -129,7 +130,10 @@ fn has_granted(
     let has = |column| match to_grant {
         true => {
             catalog.owner_of(object).is_some_and(|owner| catalog.acts_as(role, owner))
-                || catalog.grants(object).grantor(&catalog.inherited(role), privilege, column).is_some()
+                || catalog
+                    .inherited(role)
+                    .iter()
+                    .any(|held| catalog.grants(object).may_pass_on(held, privilege, column))
         }
         false => catalog.may_on(role, object, privilege, column),
     };
@@ -157,7 +161,7 @@ pub fn granted_acl(catalog: &CatalogState, oid: u32, place: Option<usize>) -> Op
     let (owner, grants) = (catalog.owner_of(object)?, catalog.grants(object));
     let (all, usual) = match object {
         Securable::Function(_) => (acl::all_letters('f'), Grants::of_new_function()),
-        Securable::Relation(id) if catalog.sequences().any(|sequence| sequence.id == id) => {
+        Securable::Relation(id) if matches!(catalog.relation_by_id(id), Some(Relation::Sequence(_))) => {
             (acl::all_letters('s'), Grants::default())
         }
         Securable::Relation(_) => (acl::all_letters('r'), Grants::default()),
@@ -258,35 +262,39 @@ fn letter(privilege: Privilege) -> char {
     }
 }
 
-/// All roles, the predefined ones among them.
-pub fn listed_roles(catalog: &CatalogState) -> Vec<crate::Role> {
-    let roles = catalog.roles().chain(catalog::predefined());
-    roles
-        .map(|role| crate::Role {
-            oid: role.oid,
-            name: role.name.clone(),
-            superuser: role.superuser,
-            inherit: role.inherit,
-            create_role: role.create_role,
-            create_db: role.create_db,
-            login: role.login,
-            connection_limit: role.connection_limit,
-            valid_until_us: role.valid_until_us,
-            settings: {
-                let of_databases =
-                    catalog.databases().filter_map(|of| Some((of.oid, role.database_settings.get(&of.name)?)));
-                let all =
-                    [(0, &role.settings)].into_iter().chain(of_databases).filter(|(_, settings)| !settings.is_empty());
-                all.map(|(oid, settings)| {
-                    (oid, settings.iter().map(|(name, value)| format!("{name}={value}")).collect())
-                })
+pub fn listed_schema(name: &str, schema: &catalog::Schema) -> crate::Schema {
+    let for_all = [(&Grantee::Public, 'U'), (&Grantee::Public, 'C')];
+    let acl = match &schema.rights {
+        None => (name == "public").then(|| listed(&schema.owner, "UC", for_all.into_iter())),
+        Some(rights) if rights.is_empty() => None,
+        Some(rights) => Some(rights_acl(&schema.owner, rights, &[(Right::Usage, 'U'), (Right::Create, 'C')])),
+    };
+    crate::Schema { oid: schema.oid, name: name.to_owned(), owner: schema.owner.clone(), acl }
+}
+
+pub fn listed_role(catalog: &CatalogState, role: &catalog::Role) -> crate::Role {
+    crate::Role {
+        oid: role.oid,
+        name: role.name.clone(),
+        superuser: role.superuser,
+        inherit: role.inherit,
+        create_role: role.create_role,
+        create_db: role.create_db,
+        login: role.login,
+        connection_limit: role.connection_limit,
+        valid_until_us: role.valid_until_us,
+        settings: {
+            let of_databases =
+                catalog.databases().filter_map(|of| Some((of.oid, role.database_settings.get(&of.name)?)));
+            let all =
+                [(0, &role.settings)].into_iter().chain(of_databases).filter(|(_, settings)| !settings.is_empty());
+            all.map(|(oid, settings)| (oid, settings.iter().map(|(name, value)| format!("{name}={value}")).collect()))
                 .collect()
-            },
-            member_of: role.member_of.iter().cloned().collect(),
-            admin_of: role.admin_of.iter().cloned().collect(),
-            // The first role owns what a fresh cluster has, and may do everything.
-            bypass_rls: role.bypass_rls || role.oid == 10,
-            replication: role.replication || role.oid == 10,
-        })
-        .collect()
+        },
+        member_of: role.member_of.iter().cloned().collect(),
+        admin_of: role.admin_of.iter().cloned().collect(),
+        // The first role owns what a fresh cluster has, and may do everything.
+        bypass_rls: role.bypass_rls || role.oid == 10,
+        replication: role.replication || role.oid == 10,
+    }
 }

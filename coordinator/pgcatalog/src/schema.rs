@@ -1,7 +1,8 @@
 //! The relations there are: PostgreSQL 15's catalogs and views with their recorded OIDs and columns, and TimescaleDB's
 //! views. Relations nobody fills answer with no rows and the right columns.
 
-use super::value::{KeyValue, Row, Value};
+use super::selection::Selection;
+use super::value::{Row, Value};
 use arrow::datatypes::{Schema, SchemaRef};
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -24,9 +25,6 @@ pub(crate) const PG_CATALOG: &str = "pg_catalog";
 /// What each table has besides its columns. Views have none of them.
 pub(super) static SYSTEM_COLUMNS: [(&str, PgType); 4] =
     [("tableoid", PgType::Oid), ("xmin", PgType::Xid), ("xmax", PgType::Xid), ("ctid", PgType::Text)];
-
-/// The only values that are wanted in some columns.
-pub(super) type Keys = Vec<(&'static str, Vec<KeyValue>)>;
 
 #[derive(Debug, PartialEq)]
 pub(crate) struct RelationDef {
@@ -154,30 +152,18 @@ pub(crate) fn static_rows(relation: &str) -> impl Iterator<Item = Vec<&'static s
 /// Builds rows of one relation by column name: what is not said is the type's empty value, or NULL where it may be.
 pub(crate) struct Filler {
     pub def: &'static RelationDef,
-    keys: Keys,
+    /// What the rows are to be made of.
+    pub selection: Selection,
     empty: Row,
     index: HashMap<&'static str, usize>,
 }
 
 impl Filler {
-    pub(super) fn new(def: &'static RelationDef, keys: Keys) -> Filler {
+    pub(super) fn new(def: &'static RelationDef, selection: Selection) -> Filler {
         let empty = def.columns.iter().map(|column| if column.not_null { zero(&column.ty) } else { Value::Null });
         let empty = empty.collect();
         let index = def.columns.iter().enumerate().map(|(i, column)| (column.name.as_str(), i)).collect();
-        Filler { def, keys, empty, index }
-    }
-
-    /// Whether rows with this oid in `column` are wanted. The column is one of the relation's `key_columns`.
-    pub(crate) fn wants_oid(&self, column: &str, oid: u32) -> bool {
-        self.wants(column, |value| *value == KeyValue::Int(oid.into()))
-    }
-
-    pub(crate) fn wants_name(&self, column: &str, name: &str) -> bool {
-        self.wants(column, |value| matches!(value, KeyValue::Text(text) if **text == *name))
-    }
-
-    fn wants(&self, column: &str, is_it: impl Fn(&KeyValue) -> bool) -> bool {
-        self.keys.iter().all(|(own, values)| *own != column || values.iter().any(&is_it))
+        Filler { def, selection, empty, index }
     }
 
     pub(crate) fn row<'a>(&self, values: impl IntoIterator<Item = (&'a str, Value)>) -> Row {

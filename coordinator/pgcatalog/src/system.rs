@@ -1,16 +1,17 @@
 //! What the catalogs are made from: the objects that exist, and the session that asks. It is synchronous, and blocks where it
 //! has to ask the data nodes or the leader.
 
-use catalog::{DomainDef, FunctionDef, Job, SequenceDef, SequencePosition, TypeDef};
+use catalog::{CatalogState, DomainDef, FunctionDef, Job, SequenceDef, SequencePosition, TypeDef, ViewDef};
 use cluster::admin::ListedReplica;
 use cluster::locks::Wanted;
-use definitions::{ChunkDef, Replica, TableDef};
+use definitions::{ChunkDef, TableDef};
 use gateway::Cluster;
 use jobs::History;
-use proto::{ChunkStats, Result, TableId};
+use proto::{ChunkStats, ReplicaId, Result, TableId};
 use registry::Activity;
 use service::access::Line;
 use service::statistics::StatementStatistics;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use tree::Stored;
 use types::PgType;
@@ -38,6 +39,23 @@ pub struct View {
     pub reads: Vec<TableId>,
     /// Of a continuous aggregate, with the table of its partials.
     pub continuous: Option<(Arc<definitions::continuous::ContinuousDef>, Arc<TableDef>)>,
+}
+
+impl View {
+    pub fn of(catalog: &CatalogState, view: &ViewDef) -> View {
+        let aggregate = catalog.aggregates().get(&view.id);
+        View {
+            oid: view.id.0,
+            continuous: aggregate.map(|own| (Arc::clone(own), Arc::clone(catalog.partials_of(own)))),
+            reads: view.query.reads().into_iter().collect(),
+            options: view.options.clone(),
+            check_option: view.check_option.map(|it| if it == tree::CheckOption::Local { "local" } else { "cascaded" }),
+            schema: view.schema.clone(),
+            name: view.name.clone(),
+            owner: view.owner.clone(),
+            columns: view.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect(),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -136,6 +154,10 @@ impl std::iter::Sum for Bytes {
 
 /// What exists in the session's database and cluster, and who asks.
 pub trait SystemCatalog: Send + Sync {
+    /// The catalog in whose indexes objects are looked up. With `None`, all objects are listed instead.
+    fn indexed(&self) -> Option<&CatalogState> {
+        None
+    }
     fn tables(&self) -> Vec<Arc<TableDef>>;
     fn table(&self, id: TableId) -> Option<Arc<TableDef>> {
         self.tables().into_iter().find(|table| table.id == id)
@@ -150,21 +172,28 @@ pub trait SystemCatalog: Send + Sync {
     fn updatable_columns(&self, view: TableId) -> Vec<String>;
     /// All but `pg_catalog`, `information_schema`, `pg_toast` and TimescaleDB's own.
     fn schemas(&self) -> Vec<Schema>;
+    /// Of one of these.
+    fn schema_oid(&self, name: &str) -> Option<u32>;
+    /// Each schema that hypertables name for their chunks, with the first of these tables.
+    fn chunk_schemas(&self) -> Vec<(String, TableId)>;
     fn roles(&self) -> Vec<Role>;
+    fn role_oid(&self, name: &str) -> Option<u32>;
+    fn role_name(&self, oid: u32) -> Option<String>;
     fn databases(&self) -> Vec<Database>;
     fn data_nodes(&self) -> Vec<DataNodeServer>;
     fn chunks(&self, table: TableId) -> Vec<Arc<ChunkDef>>;
+    fn chunks_count(&self, table: TableId) -> usize;
     /// Of this database, by number, with what became of their runs.
-    fn jobs(&self) -> Vec<(Arc<Job>, Option<History>)>;
+    fn jobs(&self, only: Option<&BTreeSet<u32>>) -> Vec<(Arc<Job>, Option<History>)>;
     /// Whether `CREATE EXTENSION timescaledb` was run in this database.
     fn timescaledb(&self) -> bool;
     fn user_types(&self) -> Vec<Arc<TypeDef>>;
-    /// The class, the oid and the comment of each database and role that has one.
-    fn shared_comments(&self) -> Vec<(&'static str, u32, String)> {
+    /// The class, the oid and the comment of each database, and of each of these roles, that has one.
+    fn shared_comments(&self, _roles: &[Role]) -> Vec<(&'static str, u32, String)> {
         Vec::new()
     }
     /// Class, oid and part of what has a comment that no other method tells, and the comment.
-    fn comments(&self) -> Vec<(String, u32, u32, String)> {
+    fn comments(&self, _only: Option<&BTreeSet<u32>>) -> Vec<(String, u32, u32, String)> {
         Vec::new()
     }
     fn domains(&self) -> Vec<Arc<DomainDef>> {
@@ -202,9 +231,9 @@ pub trait SystemCatalog: Send + Sync {
     fn index_bytes(&self, _table: TableId, _oid: u32) -> u64 {
         0
     }
-    /// The rows of this database's tables and chunks, by their oids. Those that a node fails to count are left out.
-    fn row_counts(&self) -> std::collections::HashMap<u32, u64> {
-        std::collections::HashMap::new()
+    /// The rows of the tables and chunks with these oids. Those that a node fails to count are left out.
+    fn row_counts(&self, _oids: &[u32]) -> HashMap<u32, u64> {
+        HashMap::new()
     }
     fn database_bytes(&self, name: &str) -> u64;
     /// The sessions of all servers.
@@ -248,13 +277,16 @@ pub trait SystemCatalog: Send + Sync {
     fn sequences(&self) -> Vec<Arc<SequenceDef>> {
         Vec::new()
     }
+    fn owned_sequences(&self, _table: TableId) -> Vec<Arc<SequenceDef>> {
+        Vec::new()
+    }
     /// The last number that each has given.
     fn positions(&self, sequences: &[Arc<SequenceDef>]) -> Vec<SequencePosition> {
         sequences.iter().map(|sequence| sequence.position).collect()
     }
-    /// How it is, and what its node says of it.
-    fn replica(&self, _replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
-        (ListedReplica::default(), None)
+    /// The state of each replica of these tables, and what its node says of it.
+    fn replicas(&self, _tables: &[TableId]) -> HashMap<ReplicaId, (ListedReplica, Option<ChunkStats>)> {
+        HashMap::new()
     }
     /// Those that the user may see.
     fn slow_queries(&self) -> Vec<SlowQuery> {

@@ -1,13 +1,12 @@
 //! A relation of the catalogs as the engine scans it.
 
 use super::catalogs::{Catalogs, Part};
-use super::relations;
 use super::schema::{self, PG_CATALOG, RelationDef, SYSTEM_COLUMNS};
-use super::value::{KeyValue, Value};
+use super::value::Value;
+use super::{lookups, relations};
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
-use datafusion::common::ScalarValue;
-use planner::{CatalogTable, Key, Relation};
+use planner::{CatalogTable, Effort, Key, Relation};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
@@ -39,16 +38,16 @@ impl CatalogTable for Table {
         relations::maker(self.def).is_none() && relations::constant_maker(self.def).is_none() && self.is_readable
     }
 
-    fn rows(&self, columns: &[usize], keys: &[Key]) -> Result<Vec<RecordBatch>> {
+    fn effort(&self, key: Option<&Key>) -> Effort {
+        lookups::effort(self.def, key)
+    }
+
+    fn rows(&self, columns: &[usize], key: Option<&Key>) -> Result<Vec<RecordBatch>> {
         if !self.is_readable {
             let kind = if self.def.kind == 'v' { "view" } else { "table" };
             let message = format!("permission denied for {kind} {}", self.def.name);
             return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
         }
-        let keys = keys.iter().filter_map(|key| {
-            let values = key.values.iter().map(key_value).collect::<Option<_>>()?;
-            Some((self.def.columns.get(key.column)?.name.as_str(), values))
-        });
         let misfit = |error| Error::internal(format!("the rows of {} do not fit its columns: {error}", self.def.name));
         let schema = Arc::new(self.schema().project(columns).map_err(misfit)?);
         let batch = |part: Arc<Part>| {
@@ -56,7 +55,7 @@ impl CatalogTable for Table {
             let options = RecordBatchOptions::new().with_row_count(Some(part.rows.len()));
             RecordBatch::try_new_with_options(Arc::clone(&schema), arrays, &options).map_err(misfit)
         };
-        let parts = self.catalogs.parts(self.def, keys.collect()).collect::<Vec<_>>();
+        let parts = self.catalogs.parts(self.def, key);
         self.catalogs.system().check_complete()?;
         parts.into_iter().filter(|part| !part.rows.is_empty()).map(batch).collect()
     }
@@ -65,11 +64,9 @@ impl CatalogTable for Table {
 impl Table {
     /// `pg_class.reltuples`. The nodes are asked only by a statement that reads the column.
     fn row_counts(&self, part: &Part, ty: &types::PgType) -> Result<ArrayRef> {
-        let counts = self.catalogs.system().row_counts();
-        let values = part.rows.iter().map(|row| {
-            let count = if let Value::Int(oid) = &row[0] { counts.get(&(*oid as u32)) } else { None };
-            Value::Float(count.map_or(-1.0, |rows| *rows as f64))
-        });
+        let oids = part.rows.iter().map(|row| row[0].as_int().unwrap_or(0) as u32).collect::<Vec<_>>();
+        let counts = self.catalogs.system().row_counts(&oids);
+        let values = oids.iter().map(|oid| Value::Float(counts.get(oid).map_or(-1.0, |rows| *rows as f64)));
         super::column(&values.collect::<Vec<_>>(), ty)
     }
 
@@ -90,12 +87,5 @@ impl Table {
             _ => Value::text("(0,1)"),
         };
         super::column(std::iter::repeat_n(&value, part.rows.len()), ty)
-    }
-}
-
-fn key_value(value: &ScalarValue) -> Option<KeyValue> {
-    match value {
-        ScalarValue::UInt32(Some(oid)) => Some(KeyValue::Int((*oid).into())),
-        text => Some(KeyValue::Text(text.try_as_str()??.into())),
     }
 }

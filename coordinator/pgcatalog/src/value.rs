@@ -1,6 +1,7 @@
 //! The values of catalog rows, and of the arguments and results of the coordinator's functions. A value does not know its type.
 //! All integers, `oid` and the object identifier types are `Int`.
 
+use planner::Allowed;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -107,6 +108,13 @@ pub(super) enum KeyValue {
 }
 
 impl KeyValue {
+    pub fn alone(&self) -> Allowed {
+        match self {
+            KeyValue::Int(number) => Allowed::Numbers([*number].into()),
+            KeyValue::Text(text) => Allowed::Names([text.to_string()].into()),
+        }
+    }
+
     pub fn of(value: &Value) -> Option<KeyValue> {
         match value {
             Value::Int(number) => Some(KeyValue::Int(*number)),

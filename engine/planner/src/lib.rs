@@ -51,7 +51,9 @@ mod titles;
 mod tests;
 
 pub use bindable::{Bindable, ForClient};
-pub use context::{Aggregates, CatalogTable, Dependencies, Key, Nodes, QueryContext, Relation, Relations, Restricted};
+pub use context::{
+    Aggregates, Allowed, CatalogTable, Dependencies, Effort, Key, Nodes, QueryContext, Relation, Relations, Restricted,
+};
 pub use continuous::{Layout, Maintenance, Series, SeriesKey};
 pub use engine::{Engine, Memory, Prepared, QueryResult};
 pub use exchange::direct::{Direct, TextForm};

@@ -33,7 +33,14 @@ pub(crate) fn parameter(number: usize, field: FieldRef) -> Expr {
     Expr::Placeholder(Placeholder::new_with_field(format!("?{number}"), Some(field)))
 }
 
+pub(crate) fn is_parameter(expr: &Expr) -> bool {
+    slot_of(expr).is_some()
+}
+
 fn slot_of(expr: &Expr) -> Option<Slot> {
+    if let Expr::ScalarFunction(call) = expr {
+        return call.func.inner().downcast_ref::<Opaque>().map(|opaque| opaque.slot.clone());
+    }
     let Expr::Placeholder(Placeholder { id, field: Some(field) }) = expr else { return None };
     Some(Slot { number: id.strip_prefix('?')?.parse().ok()?, field: Arc::clone(field) })
 }

@@ -2,6 +2,7 @@
 
 use crate::inner_plan::CutInnerPlans;
 use crate::prometheus;
+use crate::scans::catalog_table::narrowed;
 use crate::scans::statistics::Needs;
 use datafusion::catalog::Session;
 use datafusion::common::{DFSchema, Result};
@@ -45,7 +46,8 @@ fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session) -> BoxFuture<'a,
         }
         let cheaper = needs.and_then(|needs| needs.optimized(plan, session));
         let plan = cheaper.as_ref().unwrap_or(plan);
-        let buffered = with_buffers(plan)?;
+        let narrowed = narrowed(plan, session)?;
+        let buffered = with_buffers(narrowed.as_ref().unwrap_or(plan))?;
         let planner = DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(OwnNodes)]);
         without_barriers(planner.create_physical_plan(with_own_nodes(&buffered)?.as_ref(), session).await?)
     })

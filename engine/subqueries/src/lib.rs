@@ -39,7 +39,7 @@ mod wanted;
 pub use exec::ApplyExec;
 pub use lift::{lift_subqueries, seal_subqueries};
 pub use node::Apply;
-pub use outer::OuterRowExec;
+pub use outer::{OuterRowExec, outer_row_number};
 pub use planner::physical;
 pub use runs::InnerPlans;
 pub use shared::with_buffers;

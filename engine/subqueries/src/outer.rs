@@ -9,10 +9,10 @@ use async_trait::async_trait;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, ExprSchema, Result, Spans};
-use datafusion::datasource::provider_as_source;
+use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Subquery, TableType};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Subquery, TableScan, TableType};
 use datafusion::physical_plan::execution_plan::SchedulingType;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBatchStream};
@@ -178,6 +178,11 @@ impl OuterRows {
         let (task, session) = (context.task_id(), context.session_id());
         Arc::new(TaskContext::new(task, session, config, scalar, higher, aggregate, window, context.runtime_env()))
     }
+}
+
+/// The number of the `Apply` whose outer row `scan` reads.
+pub fn outer_row_number(scan: &TableScan) -> Option<usize> {
+    source_as_provider(&scan.source).ok()?.downcast_ref::<OuterRow>().map(|row| row.number)
 }
 
 /// One row: what an inner plan uses of the query around it.

@@ -2,6 +2,7 @@
 //! shortcuts it has taken.
 
 mod cache_keys;
+mod catalogs;
 
 use crate::cluster::{Process, RawClient, Session, binary, connect, free_addrs, scratch_dir};
 use crate::flight::client::Client;

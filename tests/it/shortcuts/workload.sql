@@ -39,6 +39,8 @@ SET LOCAL seriatim.shuffle = on; SELECT count(*) FROM readings a JOIN readings b
 SELECT (SELECT region FROM sites WHERE site = d.site), (SELECT max(site) FROM (SELECT site FROM sites WHERE site < d.site ORDER BY 1 LIMIT d.site) s)
 FROM devices d WHERE id IN ('d3', 'd23') ORDER BY id
 
+SELECT attname FROM pg_class c JOIN pg_attribute ON attrelid = c.oid WHERE relname = 'devices' ORDER BY attnum
+
 INSERT INTO notes VALUES ('constant')
 
 INSERT INTO notes VALUES (repeat('x', 2))

@@ -1,9 +1,9 @@
 //! Definitions as SQL: `pg_get_indexdef`, `pg_get_viewdef` and their kin.
 
 use super::Eval;
-use crate::relations::{Index, Parameter, constraint_definition, indexes, oids, parameters, view_definition};
+use crate::relations::{Index, Parameter, constraint_definition, indexes, parameters, view_definition};
 use crate::schema::column_of;
-use crate::{Catalogs, ListedFunction, Value, quote_ident};
+use crate::{Catalogs, ListedFunction, Value, lookups, oids, quote_ident};
 use catalog::FunctionDef;
 use definitions::{ColumnDef, IndexItem, TableDef};
 use proto::Result;
@@ -116,7 +116,7 @@ fn relation_name(catalogs: &Catalogs, oid: &Value, only_if_needed: bool) -> Stri
 fn find_index(catalogs: &Catalogs, oid: &Value) -> Option<(Arc<TableDef>, Index)> {
     let is_it = |index: &Index| Some(i64::from(index.oid)) == oid.as_int();
     let of = |table: Arc<TableDef>| indexes(&table).into_iter().find(is_it).map(|index| (table, index));
-    catalogs.system().tables().into_iter().find_map(of)
+    lookups::by_oid(catalogs.system(), oid.as_int()?).tables(catalogs.system()).into_iter().find_map(of)
 }
 
 fn index_definition(catalogs: &Catalogs, oid: &Value, column: i64, pretty: bool) -> Value {
@@ -146,7 +146,7 @@ fn own(catalogs: &Catalogs, oid: &Value) -> Option<Arc<FunctionDef>> {
 }
 
 fn own_trigger(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String> {
-    let tables = catalogs.system().tables();
+    let tables = lookups::by_oid(catalogs.system(), oid.as_int()?).tables(catalogs.system());
     let all = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table, trigger)));
     let (table, trigger) = all.into_iter().find(|(_, trigger)| Some(i64::from(trigger.oid)) == oid.as_int())?;
     let function = catalogs.system().routines().into_iter().find(|own| own.oid == trigger.function)?;

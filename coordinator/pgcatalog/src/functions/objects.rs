@@ -1,8 +1,8 @@
 //! What an oid means: names, visibility, comments, properties and sizes.
 
 use super::Eval;
-use crate::relations::{Viewer, oids, serial_sequence, tables_with_partials};
-use crate::{Bytes, Catalogs, Value, acl, schema};
+use crate::relations::{Viewer, serial_sequence, tables_with_partials};
+use crate::{Bytes, Catalogs, Value, acl, lookups, oids, schema};
 use proto::{Error, Result, SqlState, TableId};
 use types::PgType;
 
@@ -39,7 +39,7 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         Ok(found.map_or(Value::Null, Value::text))
     }),
     ("pg_sequence_last_value", |catalogs, args| {
-        let sequences = catalogs.system().sequences();
+        let sequences = lookups::by_oid(catalogs.system(), args[0].as_int().unwrap_or(0)).sequences(catalogs.system());
         let found = sequences.iter().find(|sequence| Some(i64::from(sequence.id.0)) == args[0].as_int());
         if let Some(denied) = found.filter(|own| !Viewer::of(catalogs.system()).may_read_sequence(own.id.0)) {
             let message = format!("permission denied for sequence {}", denied.name);
@@ -150,7 +150,8 @@ fn size(catalogs: &Catalogs, oid: &Value, part: fn(Bytes) -> u64) -> Result<Valu
     let Some(oid) = oid.as_int() else {
         return Ok(Value::Null);
     };
-    for table in tables_with_partials(catalogs.system()) {
+    let selection = lookups::by_oid(catalogs.system(), oid);
+    for table in tables_with_partials(&selection, catalogs.system()) {
         if table.id.0 as i64 == oid {
             return Ok(Value::Int(part(catalogs.system().table_bytes(table.id)) as i64));
         }
@@ -160,7 +161,8 @@ fn size(catalogs: &Catalogs, oid: &Value, part: fn(Bytes) -> u64) -> Result<Valu
                 part(Bytes { table: catalogs.system().index_bytes(table.id, index), index: 0 }) as i64
             ));
         }
-        if let Some(chunk) = catalogs.system().chunks(table.id).iter().find(|chunk| oids::chunk(chunk.id) as i64 == oid)
+        if let Some(chunk) =
+            selection.chunks(catalogs.system(), table.id).iter().find(|chunk| oids::chunk(chunk.id) as i64 == oid)
         {
             return Ok(Value::Int(part(catalogs.system().chunk_bytes(chunk)) as i64));
         }

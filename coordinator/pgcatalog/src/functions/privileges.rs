@@ -38,9 +38,7 @@ fn role_name(catalogs: &Catalogs, given: &str) -> Result<String> {
         Ok(oid) => Ok(catalogs
             .lookup_value("pg_roles", "oid", &Value::Int(oid), "rolname")
             .map_or_else(String::new, |name| name.as_str().to_owned())),
-        Err(_) if given == "public" || catalogs.system().roles().iter().any(|role| role.name == given) => {
-            Ok(given.to_owned())
-        }
+        Err(_) if given == "public" || catalogs.system().role_oid(given).is_some() => Ok(given.to_owned()),
         Err(_) => Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("role \"{given}\" does not exist"))),
     }
 }

@@ -50,8 +50,7 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("xid_age", |_, _| Ok(Value::Int(0))),
     ("pg_my_temp_schema", |catalogs, _| {
         let own = catalogs.system().temporary_schema();
-        let found = catalogs.system().schemas().into_iter().find(|schema| Some(&schema.name) == own.as_ref());
-        Ok(Value::Int(found.map_or(0, |schema| i64::from(schema.oid))))
+        Ok(Value::Int(own.and_then(|name| catalogs.system().schema_oid(&name)).map_or(0, i64::from)))
     }),
     ("pg_is_other_temp_schema", |_, _| Ok(Value::Bool(false))),
     ("pg_client_encoding", |_, _| Ok(Value::text("UTF8"))),

@@ -10,7 +10,7 @@ use definitions::Firing;
 use std::collections::BTreeSet;
 
 pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let tables = catalog.tables();
+    let tables = fill.selection.tables(catalog);
     let own = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table, trigger)));
     let rows = own.map(|(table, trigger)| {
         let enabled = match trigger.firing {
@@ -45,12 +45,12 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 /// The oids of all that comments may be about and that is still there.
-fn commented(catalog: &dyn SystemCatalog) -> BTreeSet<u32> {
-    let mut there = classes(catalog).iter().map(|class| class.oid).collect::<BTreeSet<_>>();
+fn commented(fill: &Filler, catalog: &dyn SystemCatalog) -> BTreeSet<u32> {
+    let mut there = classes(&fill.selection, catalog).iter().map(|class| class.oid).collect::<BTreeSet<_>>();
     there.extend(catalog.routines().iter().map(|own| own.oid));
     there.extend(catalog.user_types().iter().map(|own| own.ty.oid));
     there.extend(catalog.domains().iter().map(|own| own.oid));
-    for table in catalog.tables() {
+    for table in fill.selection.tables(catalog) {
         there.extend(table.constraints().map(super::constraint_oid));
         there.extend(table.security.policies.iter().map(|policy| policy.oid));
         there.extend(table.triggers.iter().map(|trigger| trigger.oid));
@@ -74,10 +74,10 @@ pub(super) fn descriptions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Ro
     if catalog.timescaledb() {
         rows.push(row(oids::TIMESCALEDB_EXTENSION, "pg_extension", 0, super::TIMESCALEDB_COMMENT));
     }
-    if let Some(public) = catalog.schemas().iter().find(|schema| schema.name == "public") {
-        rows.push(row(public.oid, "pg_namespace", 0, "standard public schema"));
+    if let Some(public) = catalog.schema_oid("public") {
+        rows.push(row(public, "pg_namespace", 0, "standard public schema"));
     }
-    for table in catalog.tables() {
+    for table in fill.selection.tables(catalog) {
         if let Some(comment) = &table.comment {
             rows.push(row(table.id.0, "pg_class", 0, comment));
         }
@@ -87,9 +87,9 @@ pub(super) fn descriptions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Ro
             }
         }
     }
-    let comments = catalog.comments();
+    let comments = catalog.comments(fill.selection.oids());
     if !comments.is_empty() {
-        let there = commented(catalog);
+        let there = commented(fill, catalog);
         let own = comments.iter().filter(|(_, oid, ..)| there.contains(oid));
         rows.extend(own.map(|(class, oid, part, text)| row(*oid, class, i64::from(*part), text)));
     }
@@ -97,7 +97,7 @@ pub(super) fn descriptions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Ro
 }
 
 pub(super) fn rewrites(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let views = classes(catalog).into_iter().filter(|class| matches!(class.kind, 'v' | 'm'));
+    let views = classes(&fill.selection, catalog).into_iter().filter(|class| matches!(class.kind, 'v' | 'm'));
     let rows = views.map(|class| {
         fill.row([
             ("oid", rule_oid(class.oid)),

@@ -1,8 +1,8 @@
 //! Values that the rows of many relations have.
 
-use crate::schema;
 use crate::system::SystemCatalog;
 use crate::value::Value;
+use crate::{oids, schema};
 use types::PgType;
 
 pub(super) fn int(n: impl Into<i64>) -> Value {
@@ -18,11 +18,11 @@ pub(super) fn relation_oid(name: &str) -> Value {
 }
 
 pub(super) fn rule_oid(view: u32) -> Value {
-    Value::Int(0x2000_0000 | i64::from(view))
+    int(oids::rule(view))
 }
 
 pub(super) fn default_oid(relation: u32, number: i64) -> Value {
-    Value::Int((relation as i64) << 11 & 0xffff_ffff | number)
+    int(oids::default(relation, number as u32))
 }
 
 pub(super) fn yes_or_no(yes: bool) -> Value {

@@ -1,7 +1,7 @@
 //! What belongs to the cluster rather than to one table: roles, databases, servers, extensions, settings, backends.
 
 use super::cells::{int, relation_oid};
-use super::model::Names;
+use super::model::{role_oid, schema_oid};
 use super::{Maker, TIMESCALEDB_VERSION, oids};
 use crate::extensions::AVAILABLE;
 use crate::schema::Filler;
@@ -40,7 +40,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
 
 fn roles(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let relation = fill.def.name.as_str();
-    let roles = catalog.roles().into_iter().map(|role| {
+    let roles = fill.selection.roles(catalog).into_iter().map(|role| {
         let config = config(&role);
         let mut row = fill.row([
             ("oid", int(role.oid)),
@@ -63,7 +63,7 @@ fn roles(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         }
         row
     });
-    let has_owner = catalog.roles().iter().any(|role| role.oid == 6171);
+    let has_owner = catalog.role_name(6171).is_some();
     let owner = (!has_owner).then(|| {
         fill.row([
             ("oid", int(6171)),
@@ -85,8 +85,9 @@ fn config(role: &crate::system::Role) -> Value {
 
 fn role_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let of_databases = catalog.databases().into_iter().map(|database| (database.oid, 0, database.settings));
-    let of_roles = catalog
-        .roles()
+    let of_roles = fill
+        .selection
+        .roles(catalog)
         .into_iter()
         .flat_map(|role| role.settings.into_iter().map(move |(database, settings)| (database, role.oid, settings)));
     let rows = of_databases.chain(of_roles).filter(|(_, _, settings)| !settings.is_empty()).map(
@@ -98,14 +99,14 @@ fn role_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn descriptions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.shared_comments().into_iter().map(|(class, oid, text)| {
+    let rows = catalog.shared_comments(&fill.selection.roles(catalog)).into_iter().map(|(class, oid, text)| {
         fill.row([("objoid", int(oid)), ("classoid", relation_oid(class)), ("description", Value::text(text))])
     });
     rows.collect()
 }
 
 fn users(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let users = catalog.roles().into_iter().filter(|role| role.login).map(|role| {
+    let users = fill.selection.roles(catalog).into_iter().filter(|role| role.login).map(|role| {
         fill.row([
             ("useconfig", config(&role)),
             ("usename", Value::text(role.name)),
@@ -122,12 +123,11 @@ fn users(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let oids = Names::roles(catalog);
     let mut rows = Vec::new();
-    for role in catalog.roles() {
+    for role in fill.selection.roles(catalog) {
         rows.extend(role.member_of.iter().map(|group| {
             fill.row([
-                ("roleid", Value::Int(oids.oid(group))),
+                ("roleid", Value::Int(role_oid(catalog, group))),
                 ("member", int(role.oid)),
                 ("grantor", int(10)),
                 ("admin_option", Value::Bool(role.admin_of.contains(group))),
@@ -138,7 +138,6 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn databases(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let roles = Names::roles(catalog);
     let rows = catalog.databases().into_iter().map(|database| {
         let template = matches!(database.name.as_str(), "template0" | "template1");
         let acl = template.then(|| {
@@ -147,7 +146,7 @@ fn databases(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         });
         fill.row([
             ("oid", int(database.oid)),
-            ("datdba", Value::Int(roles.oid(&database.owner))),
+            ("datdba", Value::Int(role_oid(catalog, &database.owner))),
             ("encoding", int(6)),
             ("datlocprovider", Value::text("c")),
             ("datistemplate", Value::Bool(template)),
@@ -179,13 +178,12 @@ fn databases_statistics(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
 }
 
 fn extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let schemas = Names::schemas(catalog);
     let extension = |oid: u32, name: &str, schema: &str, version: &str| {
         fill.row([
             ("oid", int(oid)),
             ("extname", Value::text(name)),
             ("extowner", int(10)),
-            ("extnamespace", Value::Int(schemas.oid(schema))),
+            ("extnamespace", Value::Int(schema_oid(catalog, schema))),
             ("extrelocatable", Value::Bool(false)),
             ("extversion", Value::text(version)),
         ])
@@ -227,11 +225,10 @@ fn wrappers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn servers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let roles = Names::roles(catalog);
     let rows = catalog.data_nodes().into_iter().map(|server| {
         fill.row([
             ("oid", int(server.oid)),
-            ("srvowner", Value::Int(roles.oid(&server.owner))),
+            ("srvowner", Value::Int(role_oid(catalog, &server.owner))),
             ("srvfdw", int(oids::TIMESCALEDB_FDW)),
             ("srvoptions", super::timescale::options(&server)),
             ("srvacl", server.acl.as_ref().map_or(Value::Null, Value::texts)),
@@ -335,12 +332,11 @@ fn locks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn default_acls(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (roles, schemas) = (Names::roles(catalog), Names::schemas(catalog));
     let rows = (1..).zip(catalog.default_acls()).map(|(number, (role, schema, kind, acl))| {
         fill.row([
             ("oid", int(oids::DEFAULT_ACLS + number)),
-            ("defaclrole", Value::Int(roles.oid(&role))),
-            ("defaclnamespace", schema.map_or(int(0), |schema| Value::Int(schemas.oid(&schema)))),
+            ("defaclrole", Value::Int(role_oid(catalog, &role))),
+            ("defaclnamespace", schema.map_or(int(0), |schema| Value::Int(schema_oid(catalog, &schema)))),
             ("defaclobjtype", Value::text(kind.to_string())),
             ("defaclacl", Value::texts(acl)),
         ])
@@ -393,14 +389,14 @@ fn access_rules(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn activity(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (databases, roles) = (catalog.databases(), Names::roles(catalog));
+    let databases = catalog.databases();
     let rows = catalog.activity().into_iter().map(|backend| {
         let database = databases.iter().find(|database| database.name == backend.database);
         let mut row = fill.row([
             ("datid", database.map_or(Value::Null, |database| int(database.oid))),
             ("datname", Value::text(backend.database)),
             ("pid", int(backend.pid)),
-            ("usesysid", Value::Int(roles.oid(&backend.user))),
+            ("usesysid", Value::Int(role_oid(catalog, &backend.user))),
             ("usename", Value::text(backend.user)),
             ("application_name", Value::text(backend.application)),
             ("query", Value::text("<insufficient privilege>")),

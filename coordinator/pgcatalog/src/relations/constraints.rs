@@ -1,15 +1,14 @@
 //! Constraints in `pg_constraint`, as SQL, and in `information_schema`.
 
 use super::cells::{char, int, yes_or_no};
-use super::model::{Index, Names, indexes};
+use super::model::{Index, indexes, schema_oid};
 use super::{Maker, Viewer, domains, oids, partitions};
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
-use crate::{Catalogs, quote_ident};
+use crate::{Catalogs, lookups, quote_ident};
 use definitions::{CheckDef, Constraint, ForeignKeyDef, KeyDef, KeyKind, ReferenceAction, TableDef};
 use proto::ColumnId;
-use std::sync::Arc;
 use types::PgType;
 
 /// Its oid in `pg_constraint`.
@@ -18,14 +17,13 @@ pub fn constraint_oid(constraint: Constraint<'_>) -> u32 {
 }
 
 pub(super) fn pg_constraint(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (schemas, tables) = (Names::schemas(catalog), catalog.tables());
     let mut rows = domains::constraints(fill, catalog);
-    for table in tables.iter().filter(|table| fill.wants_oid("conrelid", table.id.0)) {
+    for table in &fill.selection.tables(catalog) {
         for constraint in table.constraints() {
             let mut values = vec![
                 ("oid", int(constraint_oid(constraint))),
                 ("conname", Value::text(constraint.name())),
-                ("connamespace", Value::Int(schemas.oid(&table.schema))),
+                ("connamespace", Value::Int(schema_oid(catalog, &table.schema))),
                 ("convalidated", Value::Bool(constraint.is_validated())),
                 ("conrelid", int(table.id.0)),
                 ("connoinherit", Value::Bool(!matches!(constraint, Constraint::Check(_)))),
@@ -42,7 +40,7 @@ pub(super) fn pg_constraint(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<R
                     ('c', |_| 0)
                 }
                 Constraint::ForeignKey(key) => {
-                    values.extend(foreign_key_values(table, key, other(key, &tables).map(Arc::as_ref)));
+                    values.extend(foreign_key_values(table, key, catalog.table(key.references).as_deref()));
                     ('f', |oid| oid)
                 }
             };
@@ -98,7 +96,7 @@ pub(crate) fn constraint_definition(catalogs: &Catalogs, oid: i64, pretty: bool)
     let of_check = |check: &CheckDef, table: Option<&TableDef>| {
         format!("CHECK ({})", system.expression_text(&check.condition, table, pretty))
     };
-    let (tables, domains) = (system.tables(), system.domains());
+    let (tables, domains) = (lookups::by_oid(system, oid).tables(system), system.domains());
     let found =
         tables.iter().find_map(|table| Some((table, table.constraints().find(|it| constraint_oid(*it) == oid)?)));
     let Some((table, constraint)) = found else {
@@ -109,7 +107,9 @@ pub(crate) fn constraint_definition(catalogs: &Catalogs, oid: i64, pretty: bool)
     let validity = if constraint.is_validated() { "" } else { " NOT VALID" };
     Some(match constraint {
         Constraint::Check(check) => of_check(check, Some(table)) + validity,
-        Constraint::ForeignKey(key) => foreign_key_definition(catalogs, table, key, other(key, &tables)?) + validity,
+        Constraint::ForeignKey(key) => {
+            foreign_key_definition(catalogs, table, key, &*system.table(key.references)?) + validity
+        }
         Constraint::Key(key) => {
             let kind = if key.kind == KeyKind::Primary { "PRIMARY KEY" } else { "UNIQUE" };
             format!("{kind} ({})", (0..).map_while(|at| item(at, false)).collect::<Vec<_>>().join(", "))
@@ -176,16 +176,13 @@ fn of_each_table(
     is_shown: fn(&Viewer, &TableDef) -> bool,
     rows: fn(&TableDef, &ViewInputs<'_>) -> Vec<Row>,
 ) -> Vec<Row> {
-    let tables = catalog.tables();
-    let source =
-        ViewInputs { tables: &tables, schemas: Names::schemas(catalog), viewer: Viewer::of(catalog), fill, catalog };
+    let tables = fill.selection.tables(catalog);
+    let source = ViewInputs { viewer: Viewer::of(catalog), fill, catalog };
     tables.iter().filter(|table| is_shown(&source.viewer, table)).flat_map(|table| rows(table, &source)).collect()
 }
 
 /// What the rows are made of.
 struct ViewInputs<'a> {
-    tables: &'a [Arc<TableDef>],
-    schemas: Names,
     viewer: Viewer<'a>,
     fill: &'a Filler,
     catalog: &'a dyn SystemCatalog,
@@ -218,15 +215,15 @@ fn unique_keys(table: &TableDef) -> impl Iterator<Item = (&str, &'static str, &[
 }
 
 /// NOT NULL is a CHECK to the standard: its name as PostgreSQL makes it up, and the column.
-fn not_null<'a>(table: &'a TableDef, schemas: &Names) -> impl Iterator<Item = (String, &'a str)> {
-    let schema = schemas.oid(&table.schema);
+fn not_null<'a>(table: &'a TableDef, catalog: &dyn SystemCatalog) -> impl Iterator<Item = (String, &'a str)> {
+    let schema = schema_oid(catalog, &table.schema);
     let columns = table.columns.iter().enumerate().filter(|(_, column)| !column.nullable);
     columns.map(move |(at, column)| (format!("{schema}_{}_{}_not_null", table.id.0, at + 1), &*column.name))
 }
 
 fn table_constraints(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
     let ViewInputs { fill, catalog, .. } = *from;
-    let not_null = not_null(table, &from.schemas).collect::<Vec<_>>();
+    let not_null = not_null(table, catalog).collect::<Vec<_>>();
     let not_null = not_null.iter().map(|(name, _)| (&**name, "CHECK", (false, false)));
     let keys = unique_keys(table).map(|(name, kind, _)| (name, kind, (false, false)));
     let checks = table.checks.iter().map(|check| (&*check.name, "CHECK", (false, false)));
@@ -249,16 +246,12 @@ fn check_constraints(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
     let checks = table.checks.iter().map(|check| {
         (check.name.clone(), format!("({})", catalog.expression_text(&check.condition, Some(table), false)))
     });
-    let not_null = not_null(table, &from.schemas).map(|(name, column)| (name, format!("{column} IS NOT NULL")));
+    let not_null = not_null(table, catalog).map(|(name, column)| (name, format!("{column} IS NOT NULL")));
     let rows = checks.chain(not_null).map(|(name, clause)| {
         let clause = ("check_clause", Value::text(clause));
         fill.row(named(table, &name, catalog).into_iter().chain([clause]))
     });
     rows.collect()
-}
-
-fn other<'a>(key: &ForeignKeyDef, tables: &'a [Arc<TableDef>]) -> Option<&'a Arc<TableDef>> {
-    tables.iter().find(|table| table.id == key.references)
 }
 
 /// The unique key of the other table that a foreign key refers to.
@@ -270,7 +263,7 @@ fn unique_key<'a>(key: &ForeignKeyDef, table: &'a TableDef) -> Option<(&'a str, 
 }
 
 fn key_column_usage(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
-    let ViewInputs { tables, fill, catalog, .. } = *from;
+    let ViewInputs { fill, catalog, .. } = *from;
     let row = |name: &str, place: usize, column: &ColumnId, referred: Option<usize>| {
         let position = table.columns.iter().position(|own| own.id == *column)?;
         let column = from.viewer.sees_column(table.id.0, position).then(|| &table.columns[position])?;
@@ -287,7 +280,8 @@ fn key_column_usage(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
         rows.extend(columns.iter().enumerate().filter_map(|(place, column)| row(name, place, column, None)));
     }
     for key in &table.foreign_keys {
-        let unique = other(key, tables).and_then(|other| unique_key(key, other));
+        let other = catalog.table(key.references);
+        let unique = other.as_ref().and_then(|other| unique_key(key, other));
         let place_there = |place: usize| unique?.1.iter().position(|column| *column == key.referenced[place]);
         let columns = key.columns.iter().enumerate();
         rows.extend(columns.filter_map(|(place, column)| row(&key.name, place, column, place_there(place))));
@@ -296,7 +290,7 @@ fn key_column_usage(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
 }
 
 fn referential_constraints(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
-    let ViewInputs { tables, fill, catalog, .. } = *from;
+    let ViewInputs { fill, catalog, .. } = *from;
     let rule = |action: ReferenceAction| {
         Value::text(match action {
             ReferenceAction::NoAction => "NO ACTION",
@@ -307,8 +301,9 @@ fn referential_constraints(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> 
         })
     };
     let rows = table.foreign_keys.iter().map(|key| {
-        let other = other(key, tables);
-        let unique = other.and_then(|other| unique_key(key, other)).map_or(Value::Null, |(name, _)| Value::text(name));
+        let other = catalog.table(key.references);
+        let unique =
+            other.as_ref().and_then(|other| unique_key(key, other)).map_or(Value::Null, |(name, _)| Value::text(name));
         let rest = [
             ("unique_constraint_catalog", Value::text(catalog.current_database())),
             ("unique_constraint_schema", other.map_or(Value::Null, |other| Value::text(&other.schema))),
@@ -324,7 +319,7 @@ fn referential_constraints(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> 
 
 /// The columns that a constraint reads: of a foreign key, those that it refers to.
 fn constraint_column_usage(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
-    let ViewInputs { tables, fill, catalog, .. } = *from;
+    let ViewInputs { fill, catalog, .. } = *from;
     let row = |name: &str, of: &TableDef, column: &ColumnId| {
         let column = ("column_name", Value::text(&of.column_by_id(*column).filter(|_| owns(&from.viewer, of))?.name));
         Some(fill.row(table_named(of, catalog).into_iter().chain([column]).chain(named(table, name, catalog))))
@@ -334,10 +329,10 @@ fn constraint_column_usage(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> 
         rows.extend(columns.iter().filter_map(|column| row(name, table, column)));
     }
     for key in &table.foreign_keys {
-        let Some(other) = other(key, tables) else {
+        let Some(other) = catalog.table(key.references) else {
             continue;
         };
-        rows.extend(key.referenced.iter().filter_map(|column| row(&key.name, other, column)));
+        rows.extend(key.referenced.iter().filter_map(|column| row(&key.name, &other, column)));
     }
     rows
 }

@@ -1,21 +1,30 @@
 //! TimescaleDB's view of continuous aggregates.
 
-use crate::SystemCatalog;
 use crate::schema::Filler;
+use crate::selection::Selection;
 use crate::system::View;
 use crate::value::{Row, Value};
+use crate::{SystemCatalog, lookups};
 use definitions::TableDef;
 use std::sync::Arc;
 
 /// The users' tables, and those of partials, which only TimescaleDB's views show.
-pub(crate) fn tables_with_partials(catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
-    catalog.tables().into_iter().chain(catalog.views().iter().filter_map(partials).map(Arc::new)).collect()
+pub(crate) fn tables_with_partials(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
+    selection
+        .tables(catalog)
+        .into_iter()
+        .chain(selection.views(catalog).iter().filter_map(partials).map(Arc::new))
+        .collect()
 }
 
 /// The same tables, with partials under the name of their aggregate.
-pub(super) fn tables_and_aggregates(catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
+pub(super) fn tables_and_aggregates(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
     let renamed = |view: View| partials(&view).map(|table| TableDef { schema: view.schema, name: view.name, ..table });
-    catalog.tables().into_iter().chain(catalog.views().into_iter().filter_map(renamed).map(Arc::new)).collect()
+    selection
+        .tables(catalog)
+        .into_iter()
+        .chain(selection.views(catalog).into_iter().filter_map(renamed).map(Arc::new))
+        .collect()
 }
 
 /// Their time column is called as the view calls its bucket.
@@ -29,15 +38,13 @@ fn partials(view: &View) -> Option<TableDef> {
 }
 
 pub(super) fn aggregates(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (tables, views) = (catalog.tables(), catalog.views());
+    let views = fill.selection.views(catalog);
     let rows = views.iter().filter_map(|view| {
         let (aggregate, partials) = view.continuous.as_ref()?;
-        let lower = views
-            .iter()
-            .filter_map(|lower| lower.continuous.as_ref())
-            .find(|(lower, _)| lower.view == aggregate.source);
-        let source =
-            lower.map(|(_, partials)| partials).or_else(|| tables.iter().find(|table| table.id == aggregate.source))?;
+        let source = catalog.table(aggregate.source).or_else(|| {
+            let lower = lookups::by_oid(catalog, aggregate.source.0).views(catalog);
+            Some(lower.into_iter().find(|lower| lower.oid == aggregate.source.0)?.continuous?.1)
+        })?;
         Some(fill.row([
             ("hypertable_schema", Value::text(&source.schema)),
             ("hypertable_name", Value::text(&source.name)),

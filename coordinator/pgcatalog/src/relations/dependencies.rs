@@ -45,7 +45,7 @@ fn needs(fill: &Filler, (class, object): (&str, Value), relation: TableId, kind:
 /// Sequences come before the defaults that take numbers from them.
 fn of_defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for table in catalog.tables() {
+    for table in fill.selection.tables(catalog) {
         for (place, column) in table.columns.iter().enumerate() {
             for sequence in column.default.iter().flat_map(|default| default.dependencies().named.iter().copied()) {
                 let default = || ("pg_attrdef", default_oid(table.id.0, place as i64 + 1));
@@ -69,7 +69,7 @@ fn of_routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             row
         }));
     }
-    for table in catalog.tables() {
+    for table in fill.selection.tables(catalog) {
         let defaults = (1..).zip(&table.columns).filter_map(|(number, column)| {
             Some((("pg_attrdef", default_oid(table.id.0, number)), column.expression()?))
         });
@@ -102,7 +102,7 @@ fn of_domains(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn of_policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for table in catalog.tables() {
+    for table in fill.selection.tables(catalog) {
         for policy in &table.security.policies {
             rows.push(needs(fill, ("pg_policy", int(policy.oid)), table.id, "a"));
             rows.extend(policy.reads().iter().map(|read| needs(fill, ("pg_policy", int(policy.oid)), *read, "n")));
@@ -113,8 +113,8 @@ fn of_policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 /// A view's query is a rule of it, and that needs what it reads.
 fn of_views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let views = catalog.views().into_iter().map(|view| (TableId(view.oid), view.reads));
-    let stored = catalog.tables().into_iter().filter_map(|table| {
+    let views = fill.selection.views(catalog).into_iter().map(|view| (TableId(view.oid), view.reads));
+    let stored = fill.selection.tables(catalog).into_iter().filter_map(|table| {
         let query = table.query.as_ref()?;
         Some((table.id, query.query.reads().into_iter().collect()))
     });
@@ -132,7 +132,7 @@ fn of_views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let servers = catalog.data_nodes().into_iter().map(|server| ("pg_foreign_server", int(server.oid)));
     let servers = servers.chain([("pg_foreign_data_wrapper", int(oids::TIMESCALEDB_FDW))]);
-    let chunks = classes(catalog).into_iter().filter(|class| matches!(class.what, What::Chunk(..)));
+    let chunks = classes(&fill.selection, catalog).into_iter().filter(|class| matches!(class.what, What::Chunk(..)));
     let homes = chunk_schemas(catalog).into_values().map(|oid| ("pg_namespace", int(oid)));
     let made = servers.chain(chunks.map(|chunk| ("pg_class", int(chunk.oid)))).chain(homes);
     let member = |extension: u32, (class, oid): (&str, Value)| {
@@ -156,10 +156,10 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn labels(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let of_tables = hypertables_of(catalog).into_iter().filter_map(|(table, hypertable)| {
+    let of_tables = hypertables_of(&fill.selection, catalog).into_iter().filter_map(|(table, hypertable)| {
         Some((table.id.0, "table", table.name.clone(), HypertableLabel::of(&table, &hypertable)?.to_string()))
     });
-    let of_views = catalog.views().into_iter().filter_map(|view| {
+    let of_views = fill.selection.views(catalog).into_iter().filter_map(|view| {
         let (aggregate, _) = view.continuous?;
         let label = AggregateLabel { materialized_only: aggregate.materialized_only, reading: None };
         Some((view.oid, "view", view.name, serde_json::to_string(&label).ok()?))

@@ -1,7 +1,7 @@
 //! Domains in `pg_type`, `pg_constraint` and `information_schema`.
 
 use super::cells::{char, data_type, int, type_schema};
-use super::model::Names;
+use super::model::{role_oid, schema_oid};
 use crate::schema::{Filler, column_of};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
@@ -9,7 +9,6 @@ use catalog::DomainDef;
 
 /// As the types they are made of, which are built in or among `enums`.
 pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog, enums: &[Row]) -> Vec<Row> {
-    let (schemas, roles) = (Names::schemas(catalog), Names::roles(catalog));
     let domains = catalog.domains();
     let built_in = if domains.is_empty() { Vec::new() } else { super::recorded(fill.def) };
     let rows = domains.into_iter().filter_map(|own| {
@@ -18,8 +17,8 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog, enums: &[Row]) -
         for (name, value) in [
             ("oid", int(own.oid)),
             ("typname", Value::text(&own.name)),
-            ("typnamespace", Value::Int(schemas.oid(&own.schema))),
-            ("typowner", Value::Int(roles.oid(&own.owner))),
+            ("typnamespace", Value::Int(schema_oid(catalog, &own.schema))),
+            ("typowner", Value::Int(role_oid(catalog, &own.owner))),
             ("typtype", char('d')),
             ("typarray", int(0)),
             ("typnotnull", Value::Bool(!own.nullable)),
@@ -40,13 +39,13 @@ fn default(catalog: &dyn SystemCatalog, domain: &DomainDef) -> Value {
 }
 
 pub(super) fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (schemas, mut rows) = (Names::schemas(catalog), Vec::new());
+    let mut rows = Vec::new();
     for own in catalog.domains() {
         rows.extend(own.checks.iter().map(|check| {
             fill.row([
                 ("oid", int(check.oid)),
                 ("conname", Value::text(&check.name)),
-                ("connamespace", Value::Int(schemas.oid(&own.schema))),
+                ("connamespace", Value::Int(schema_oid(catalog, &own.schema))),
                 ("contype", char('c')),
                 ("convalidated", Value::Bool(true)),
                 ("contypid", int(own.oid)),

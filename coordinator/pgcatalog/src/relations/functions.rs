@@ -1,7 +1,7 @@
 //! `pg_proc`: the input and output functions of types, PostgreSQL's functions as far as they exist here, TimescaleDB's.
 
 use super::cells::{char, int};
-use super::model::Names;
+use super::model::{role_oid, schema_oid};
 use super::oids;
 use crate::schema::{self, Filler};
 use crate::system::SystemCatalog;
@@ -129,9 +129,9 @@ pub(super) fn built_in(fill: &Filler) -> Vec<Row> {
 
 /// The users' functions, and TimescaleDB's.
 pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (schemas, roles, mut rows) = (Names::schemas(catalog), Names::roles(catalog), Vec::new());
+    let mut rows = Vec::new();
     let procedure = |oid: Value, name: &str, schema: &str, language: i32| {
-        procedure_row(fill, oid, name, schemas.oid(schema), language)
+        procedure_row(fill, oid, name, schema_oid(catalog, schema), language)
     };
     for own in catalog.routines() {
         let language = if own.language == "sql" { SQL } else { PLPGSQL };
@@ -155,7 +155,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         let defaults = defaults.map(|value| catalog.expression_text(value, None, false)).collect::<Vec<_>>();
         let settings = own.settings.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>();
         let set = [
-            ("proowner", Value::Int(roles.oid(&own.owner))),
+            ("proowner", Value::Int(role_oid(catalog, &own.owner))),
             ("prosrc", Value::text(&own.body)),
             ("proacl", catalog.acl(own.oid, None).map_or(Value::Null, Value::texts)),
             ("prokind", char(if own.is_procedure { 'p' } else { 'f' })),

@@ -11,7 +11,7 @@ use types::PgType;
 
 pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for table in catalog.tables().into_iter().filter(|table| fill.wants_oid("indrelid", table.id.0)) {
+    for table in fill.selection.tables(catalog) {
         for index in indexes(&table) {
             let count = index.columns.len() as i64;
             let type_at =

@@ -6,15 +6,21 @@ use crate::value::{Interval, Row, Value};
 use catalog::Job;
 use definitions::TableDef;
 use jobs::History;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 /// With its table, if it is about one.
 type Entry = (Arc<Job>, Option<History>, Option<Arc<TableDef>>);
 
-fn entries(catalog: &dyn SystemCatalog) -> Vec<Entry> {
-    let tables = super::continuous::tables_and_aggregates(catalog);
-    let table_of = |job: &Job| tables.iter().find(|table| Some(table.id) == job.table).cloned();
-    catalog.jobs().into_iter().map(|(job, history)| (job.clone(), history, table_of(&job))).collect()
+fn entries(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Entry> {
+    let tables = super::continuous::tables_and_aggregates(&fill.selection, catalog);
+    let tables = tables.into_iter().map(|table| (table.id, table)).collect::<HashMap<_, _>>();
+    let table_of = |job: &Job| tables.get(&job.table?).cloned();
+    catalog
+        .jobs(fill.selection.jobs())
+        .into_iter()
+        .map(|(job, history)| (job.clone(), history, table_of(&job)))
+        .collect()
 }
 
 fn interval(months: i32, days: i32, micros: i64) -> Value {
@@ -31,7 +37,7 @@ fn next_start(job: &Job, history: &Option<History>) -> Option<i64> {
 }
 
 pub(super) fn jobs(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = entries(catalog).into_iter().map(|(job, history, table)| {
+    let rows = entries(fill, catalog).into_iter().map(|(job, history, table)| {
         let hypertable = table.as_ref().and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
         let table = table.as_deref();
         let owner = job.own_place().map(|(_, owner)| owner).or(table.map(|table| &table.owner));
@@ -64,8 +70,8 @@ pub(super) fn jobs(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 /// The jobs of continuous aggregates.
 pub(super) fn policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let views = catalog.views();
-    let rows = entries(catalog).into_iter().filter_map(|(job, _, table)| {
+    let views = fill.selection.views(catalog);
+    let rows = entries(fill, catalog).into_iter().filter_map(|(job, _, table)| {
         let (table, every) = (table?, job.schedule_interval);
         let view = views.iter().find(|view| view.continuous.iter().any(|(_, partials)| partials.id == table.id))?;
         let (_, partials) = view.continuous.as_ref()?;
@@ -86,7 +92,7 @@ pub(super) fn policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 /// Jobs that ran or know when they will.
 pub(super) fn job_stats(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let known = |(job, history, _): &Entry| history.is_some() || job.next_start_us.is_some();
-    let rows = entries(catalog).into_iter().filter(known).map(|(job, history, table)| {
+    let rows = entries(fill, catalog).into_iter().filter(known).map(|(job, history, table)| {
         let next_start = next_start(&job, &history);
         let history = history.unwrap_or_default();
         let status = match (history.running(), job.scheduled) {
@@ -121,7 +127,7 @@ pub(super) fn job_stats(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
 /// `job_history`, or without successes `job_errors`.
 pub(super) fn runs(fill: &Filler, catalog: &dyn SystemCatalog, with_successes: bool) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (job, history, table) in entries(catalog) {
+    for (job, history, table) in entries(fill, catalog) {
         let hypertable = table.and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
         for run in history.unwrap_or_default().log.iter().filter(|run| with_successes || run.error.is_some()) {
             let (code, message) = run.error.clone().unzip();

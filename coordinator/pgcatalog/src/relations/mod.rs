@@ -15,7 +15,6 @@ mod index_rows;
 mod jobs;
 mod model;
 mod objects;
-pub(crate) mod oids;
 mod partitions;
 mod programs;
 mod security;
@@ -39,6 +38,7 @@ pub(crate) use timescale::{TIMESCALEDB_COMMENT, TIMESCALEDB_VERSION};
 pub(super) use views::view_definition;
 pub(super) use visible::Viewer;
 
+use super::oids;
 use super::schema::{self, Filler, PG_CATALOG, RelationDef, is_integer};
 use super::system::SystemCatalog;
 use super::value::{Interval, Row, Value};
@@ -83,19 +83,6 @@ pub(super) fn constant_maker(def: &RelationDef) -> Option<ConstantMaker> {
         | "pg_type" => |fill, _| recorded(fill.def),
         _ => return None,
     })
-}
-
-/// The columns in which a relation's maker leaves out the values that are not wanted.
-pub(super) fn key_columns(def: &RelationDef) -> &'static [&'static str] {
-    match def.name.as_str() {
-        "pg_class" => &["oid", "relname"],
-        "pg_attribute" => &["attrelid"],
-        "pg_attrdef" => &["adrelid"],
-        "pg_constraint" => &["conrelid"],
-        "pg_index" => &["indrelid"],
-        "columns" => &["table_name"],
-        _ => &[],
-    }
 }
 
 /// Rows as PostgreSQL 15 has them in every database.

@@ -1,11 +1,12 @@
 //! What exists, as `pg_class` would say it: one `Class` for each table, view, chunk and index.
 
 use super::oids;
+use crate::selection::Selection;
 use crate::system::{Schema, SystemCatalog};
 use crate::{quote_ident, schema};
 use definitions::{ChunkDef, ColumnDef, IndexDef, IndexItem, KeyKind, TableDef};
 use proto::ColumnId;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::signatures::Kind;
 use tree::{Expr, ExprKind};
@@ -141,9 +142,9 @@ fn default_indexes(table: &TableDef) -> Vec<Index> {
     table.default_indexes().into_iter().map(index).collect()
 }
 
-pub(super) fn classes(catalog: &dyn SystemCatalog) -> Vec<Class> {
+pub(super) fn classes(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec<Class> {
     let mut classes = Vec::new();
-    for table in catalog.tables() {
+    for table in selection.tables(catalog) {
         let own = |oid, schema: &str, name: String, kind, what| Class {
             oid,
             schema: schema.to_owned(),
@@ -168,14 +169,14 @@ pub(super) fn classes(catalog: &dyn SystemCatalog) -> Vec<Class> {
             ));
         }
         if let Some(hypertable) = &table.hypertable {
-            for chunk in catalog.chunks(table.id) {
+            for chunk in selection.chunks(catalog, table.id) {
                 let (oid, name) = (oids::chunk(chunk.id), chunk.name(hypertable));
                 let what = What::Chunk(table.clone(), chunk);
                 classes.push(own(oid, &hypertable.chunk_schema, name, chunk_kind(&table), what));
             }
         }
     }
-    for sequence in catalog.sequences() {
+    for sequence in selection.sequences(catalog) {
         classes.push(Class {
             oid: sequence.id.0,
             schema: sequence.schema.clone(),
@@ -185,7 +186,7 @@ pub(super) fn classes(catalog: &dyn SystemCatalog) -> Vec<Class> {
             what: What::Sequence,
         });
     }
-    for view in catalog.views() {
+    for view in selection.views(catalog) {
         classes.push(Class {
             oid: view.oid,
             schema: view.schema,
@@ -217,53 +218,40 @@ pub(super) fn system_schema_oid(name: &str) -> u32 {
     SYSTEM_SCHEMAS.iter().chain(&TIMESCALEDB_SCHEMAS).find(|(_, own)| *own == name).map_or(0, |(oid, _)| *oid)
 }
 
-/// All schemas, the system's first.
-pub(super) fn schemas(catalog: &dyn SystemCatalog) -> Vec<Schema> {
-    let superuser =
-        catalog.roles().into_iter().find(|role| role.oid == 10).map_or("postgres".to_owned(), |role| role.name);
+/// The system's schemas, and then the selected ones.
+pub(super) fn schemas(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec<Schema> {
+    let superuser = catalog.role_name(10).unwrap_or_else(|| "postgres".to_owned());
     let own = |oid, name: &str| Schema { oid, name: name.to_owned(), owner: superuser.clone(), acl: None };
-    let system = SYSTEM_SCHEMAS.iter().chain(TIMESCALEDB_SCHEMAS.iter().filter(|_| catalog.timescaledb()));
-    let mut schemas = system.map(|(oid, name)| own(*oid, name)).collect::<Vec<_>>();
+    let mut schemas = system_schemas(catalog).map(|(oid, name)| own(oid, name)).collect::<Vec<_>>();
     schemas.extend(chunk_schemas(catalog).into_iter().map(|(name, oid)| own(oid, &name)));
     let known: Vec<String> = schemas.iter().map(|schema| schema.name.clone()).collect();
-    schemas.extend(catalog.schemas().into_iter().filter(|schema| !known.contains(&schema.name)));
+    schemas.extend(selection.schemas(catalog).into_iter().filter(|schema| !known.contains(&schema.name)));
     schemas
 }
 
 /// The schemas that chunks are in although nobody created them, with their OIDs. Hypertables work without the extension,
 /// and `associated_schema_name` may name any schema; `pg_dump` fails on a relation whose schema it does not find.
 pub(super) fn chunk_schemas(catalog: &dyn SystemCatalog) -> BTreeMap<String, u32> {
-    let mut homes = BTreeMap::new();
-    for table in catalog.tables() {
-        match table.hypertable.as_ref().map(|hypertable| hypertable.chunk_schema.as_str()) {
-            None => {}
-            Some("_timescaledb_internal") if catalog.timescaledb() => {}
-            Some(name) if schema::is_system_schema(name) => {}
-            Some(name) => {
-                homes.entry(name.to_owned()).or_insert(oids::chunk_schema(table.id));
-            }
-        }
-    }
-    for created in catalog.schemas() {
-        homes.remove(&created.name);
-    }
-    homes
+    let is_there = |name: &str| {
+        (name == "_timescaledb_internal" && catalog.timescaledb())
+            || schema::is_system_schema(name)
+            || catalog.schema_oid(name).is_some()
+    };
+    let homes = catalog.chunk_schemas().into_iter().filter(|(name, _)| !is_there(name));
+    homes.map(|(name, table)| (name, oids::chunk_schema(table))).collect()
 }
 
-/// OIDs by name; 0 where a name is unknown.
-pub(super) struct Names(HashMap<String, u32>);
+fn system_schemas(catalog: &dyn SystemCatalog) -> impl Iterator<Item = (u32, &'static str)> {
+    SYSTEM_SCHEMAS.into_iter().chain(catalog.timescaledb().then_some(TIMESCALEDB_SCHEMAS).into_iter().flatten())
+}
 
-impl Names {
-    pub(super) fn schemas(catalog: &dyn SystemCatalog) -> Names {
-        Names(schemas(catalog).into_iter().map(|schema| (schema.name, schema.oid)).collect())
-    }
+/// 0 for an unknown name.
+pub(super) fn schema_oid(catalog: &dyn SystemCatalog, name: &str) -> i64 {
+    let system = system_schemas(catalog).find(|(_, own)| *own == name).map(|(oid, _)| oid);
+    system.or_else(|| catalog.schema_oid(name)).or_else(|| chunk_schemas(catalog).remove(name)).map_or(0, i64::from)
+}
 
-    pub(super) fn roles(catalog: &dyn SystemCatalog) -> Names {
-        Names(catalog.roles().into_iter().map(|role| (role.name, role.oid)).collect())
-    }
-
-    pub(super) fn oid(&self, name: &str) -> i64 {
-        let predefined = (name == "pg_database_owner").then_some(6171);
-        self.0.get(name).copied().or(predefined).unwrap_or(0) as i64
-    }
+/// 0 for an unknown name.
+pub(super) fn role_oid(catalog: &dyn SystemCatalog, name: &str) -> i64 {
+    catalog.role_oid(name).or((name == catalog::DATABASE_OWNER).then_some(6171)).map_or(0, i64::from)
 }

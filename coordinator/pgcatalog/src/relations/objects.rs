@@ -1,13 +1,14 @@
 //! `pg_class` and what hangs on it.
 
 use super::cells::{char, default_oid, int};
-use super::model::{Class, Names, What, classes, indexes, schemas, system_schema_oid};
+use super::model::{Class, What, classes, indexes, role_oid, schema_oid, schemas, system_schema_oid};
 use super::sequences::identity;
 use super::{Maker, attached, domains, index_rows, oids, partitions, user_types};
 use crate::schema::{self, Filler, RelationDef};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 use definitions::{ColumnDef, ColumnSource, TableDef};
+use std::collections::HashMap;
 use types::PgType;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
@@ -39,10 +40,9 @@ fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn namespaces(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let roles = Names::roles(catalog);
-    let rows = schemas(catalog).into_iter().map(|schema| {
+    let rows = schemas(&fill.selection, catalog).into_iter().map(|schema| {
         let acl = schema.acl.map_or(Value::Null, Value::texts);
-        let owner = Value::Int(roles.oid(&schema.owner));
+        let owner = Value::Int(role_oid(catalog, &schema.owner));
         fill.row([
             ("oid", int(schema.oid)),
             ("nspname", Value::text(schema.name)),
@@ -68,12 +68,14 @@ pub(super) fn system_classes(fill: &Filler, timescaledb: bool) -> Vec<Row> {
 }
 
 fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (schema_oids, roles) = (Names::schemas(catalog), Names::roles(catalog));
-    let is_wanted = |class: &Class| fill.wants_oid("oid", class.oid) && fill.wants_name("relname", &class.name);
-    let view_options =
-        catalog.views().into_iter().filter(|view| !view.options.is_empty()).map(|view| (view.oid, view.options));
-    let view_options = view_options.collect::<Vec<(u32, Vec<String>)>>();
-    let rows = classes(catalog).into_iter().filter(is_wanted).map(|class| {
+    let view_options = fill
+        .selection
+        .views(catalog)
+        .into_iter()
+        .filter(|view| !view.options.is_empty())
+        .map(|view| (view.oid, view.options));
+    let view_options = view_options.collect::<HashMap<u32, Vec<String>>>();
+    let rows = classes(&fill.selection, catalog).into_iter().map(|class| {
         let columns = match &class.what {
             What::Table(table) | What::Chunk(table, _) => table.columns.len(),
             What::View(columns) => columns.len(),
@@ -85,10 +87,10 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             What::Table(table) => (!indexes(table).is_empty(), super::model::has_triggers(table)),
             _ => (false, false),
         };
-        let has_children = matches!(&class.what, What::Table(table) if !catalog.chunks(table.id).is_empty());
+        let has_children = matches!(&class.what, What::Table(table) if catalog.chunks_count(table.id) > 0);
         let set = [
-            ("relnamespace", Value::Int(schema_oids.oid(&class.schema))),
-            ("relowner", Value::Int(roles.oid(&class.owner))),
+            ("relnamespace", Value::Int(schema_oid(catalog, &class.schema))),
+            ("relowner", Value::Int(role_oid(catalog, &class.owner))),
             ("relhasindex", Value::Bool(has_index)),
             ("relhastriggers", Value::Bool(has_trigger)),
             ("relhassubclass", Value::Bool(has_children)),
@@ -101,7 +103,7 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             fill.set(&mut row, "relforcerowsecurity", Value::Bool(table.security.is_forced));
         }
         partitions::describe_class(fill, catalog, &class, &mut row);
-        if let Some((_, options)) = view_options.iter().find(|(oid, _)| *oid == class.oid) {
+        if let Some(options) = view_options.get(&class.oid) {
             fill.set(&mut row, "reloptions", Value::texts(options.clone()));
         }
         if let Some(acl) = catalog.acl(class.oid, None) {
@@ -170,7 +172,7 @@ pub(super) fn system_attributes(fill: &Filler, timescaledb: bool) -> Vec<Row> {
 
 fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for class in classes(catalog).into_iter().filter(|class| fill.wants_oid("attrelid", class.oid)) {
+    for class in classes(&fill.selection, catalog) {
         let plain = |name, ty, not_null| Attribute {
             name,
             ty,
@@ -266,8 +268,8 @@ fn attribute_row(fill: &Filler, relation: u32, at: usize, attribute: &Attribute)
 }
 
 /// The tables and chunks that have a column default.
-fn with_columns(catalog: &dyn SystemCatalog) -> impl Iterator<Item = (Class, std::sync::Arc<TableDef>)> {
-    classes(catalog).into_iter().filter_map(|class| {
+fn with_columns(fill: &Filler, catalog: &dyn SystemCatalog) -> impl Iterator<Item = (Class, std::sync::Arc<TableDef>)> {
+    classes(&fill.selection, catalog).into_iter().filter_map(|class| {
         let table = match &class.what {
             What::Table(table) | What::Chunk(table, _) => table.clone(),
             _ => return None,
@@ -284,7 +286,7 @@ pub(super) fn shown_expression(catalog: &dyn SystemCatalog, table: &TableDef, co
 
 fn defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (class, table) in with_columns(catalog).filter(|(class, _)| fill.wants_oid("adrelid", class.oid)) {
+    for (class, table) in with_columns(fill, catalog) {
         for (at, column) in table.columns.iter().enumerate() {
             if let Some(default) = shown_expression(catalog, &table, column) {
                 let number = at as i64 + 1;
@@ -301,7 +303,7 @@ fn defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn inherits(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = classes(catalog).into_iter().filter_map(|class| {
+    let rows = classes(&fill.selection, catalog).into_iter().filter_map(|class| {
         let parent = if let What::Chunk(table, _) = &class.what { table.id.0 } else { partitions::parent_of(&class)? };
         Some(fill.row([("inhrelid", int(class.oid)), ("inhparent", int(parent)), ("inhseqno", int(1))]))
     });
@@ -311,7 +313,7 @@ fn inherits(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 /// A chunk's first replica is its server.
 fn foreign_tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let servers = catalog.data_nodes();
-    let rows = classes(catalog).into_iter().filter(|class| class.kind == 'f').filter_map(|class| {
+    let rows = classes(&fill.selection, catalog).into_iter().filter(|class| class.kind == 'f').filter_map(|class| {
         let What::Chunk(_, chunk) = &class.what else {
             return None;
         };

@@ -13,7 +13,7 @@ use types::PgType;
 
 pub(super) fn partitioned_tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for table in catalog.tables() {
+    for table in fill.selection.tables(catalog) {
         let Some(scheme) = &table.partition.scheme else { continue };
         let (mut numbers, mut classes, mut collations, mut expressions) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
@@ -92,7 +92,7 @@ pub(super) fn dependencies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Ro
         ])
     };
     let mut rows = Vec::new();
-    for table in catalog.tables() {
+    for table in fill.selection.tables(catalog) {
         let Some(parent) = table.partition.parent() else { continue };
         rows.push(needs(table.id.0, parent.0, 'a'));
         for index in indexes(&table) {

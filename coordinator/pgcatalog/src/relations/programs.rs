@@ -103,7 +103,7 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let (functions, mut rows) = (catalog.routines(), Vec::new());
     let database = || Value::text(catalog.current_database());
     let viewer = Viewer::of(catalog);
-    for table in catalog.tables().into_iter().filter(|table| viewer.may_change(table.id.0)) {
+    for table in fill.selection.tables(catalog).into_iter().filter(|table| viewer.may_change(table.id.0)) {
         for trigger in &table.triggers {
             let Some(function) = functions.iter().find(|own| own.oid == trigger.function) else {
                 continue;

@@ -2,7 +2,7 @@
 
 use super::Maker;
 use super::cells::{char, int, yes_or_no};
-use super::model::{Names, What, classes};
+use super::model::{What, classes, role_oid};
 use crate::acl;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
@@ -26,7 +26,7 @@ fn each_policy(
     catalog: &dyn SystemCatalog,
     row: fn(&Filler, &dyn SystemCatalog, &TableDef, &PolicyDef) -> Row,
 ) -> Vec<Row> {
-    let tables = catalog.tables();
+    let tables = fill.selection.tables(catalog);
     tables
         .iter()
         .flat_map(|table| table.security.policies.iter().map(move |policy| row(fill, catalog, table, policy)))
@@ -48,7 +48,6 @@ fn condition(catalog: &dyn SystemCatalog, table: &TableDef, condition: Option<&t
 }
 
 fn stored_policy(fill: &Filler, catalog: &dyn SystemCatalog, table: &TableDef, policy: &PolicyDef) -> Row {
-    let roles = Names::roles(catalog);
     let everybody = policy.roles.is_empty().then_some(0);
     fill.row([
         ("oid", int(policy.oid)),
@@ -56,7 +55,10 @@ fn stored_policy(fill: &Filler, catalog: &dyn SystemCatalog, table: &TableDef, p
         ("polrelid", int(table.id.0)),
         ("polcmd", char(command(policy).0)),
         ("polpermissive", Value::Bool(policy.is_permissive)),
-        ("polroles", Value::array(policy.roles.iter().map(|role| roles.oid(role)).chain(everybody).map(Value::Int))),
+        (
+            "polroles",
+            Value::array(policy.roles.iter().map(|role| role_oid(catalog, role)).chain(everybody).map(Value::Int)),
+        ),
         ("polqual", condition(catalog, table, policy.using.as_ref())),
         ("polwithcheck", condition(catalog, table, policy.check.as_ref())),
     ])
@@ -105,7 +107,7 @@ fn granted(
 
 fn relation_grants(fill: &Filler, catalog: &dyn SystemCatalog, of_columns: bool) -> Vec<Row> {
     let mut rows = Vec::new();
-    for class in classes(catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'p' | 'v')) {
+    for class in classes(&fill.selection, catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'p' | 'v')) {
         let columns = match &class.what {
             What::Table(table) => table.columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>(),
             What::View(columns) => columns.iter().map(|(name, _)| name.clone()).collect(),

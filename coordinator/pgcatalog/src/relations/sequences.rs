@@ -2,10 +2,10 @@
 
 use super::cells::{int, relation_oid};
 use super::{Maker, Viewer};
-use crate::quote_ident;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
+use crate::{lookups, quote_ident};
 use arrow::array::{BooleanArray, Int64Array, RecordBatch};
 use arrow::datatypes::Schema;
 use catalog::{SequenceDef, SequencePosition};
@@ -17,16 +17,19 @@ use types::PgType;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
-        "pg_sequence" => |fill, catalog| catalog.sequences().iter().map(|own| definition(fill, own)).collect(),
+        "pg_sequence" => {
+            |fill, catalog| fill.selection.sequences(catalog).iter().map(|own| definition(fill, own)).collect()
+        }
         "pg_sequences" => |fill, catalog| {
             let viewer = Viewer::of(catalog);
-            let sequences = catalog.sequences();
+            let sequences = fill.selection.sequences(catalog);
             let positioned = sequences.iter().zip(catalog.positions(&sequences));
             positioned.map(|(own, position)| listed(fill, &viewer, own, position)).collect()
         },
         "sequences" => |fill, catalog| {
             let is_held = |oid: u32| Viewer::of(catalog).has_any("sequence", oid, &["SELECT", "UPDATE", "USAGE"]);
-            let shown = catalog.sequences().into_iter().filter(|own| !own.is_identity && is_held(own.id.0));
+            let shown =
+                fill.selection.sequences(catalog).into_iter().filter(|own| !own.is_identity && is_held(own.id.0));
             shown.map(|own| standard(fill, catalog, &own)).collect()
         },
         _ => return None,
@@ -65,12 +68,12 @@ fn listed(fill: &Filler, viewer: &Viewer, sequence: &SequenceDef, position: Sequ
 
 /// That they go with their columns.
 pub(super) fn dependencies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    catalog.sequences().iter().filter_map(|sequence| dependency(fill, catalog, sequence)).collect()
+    fill.selection.sequences(catalog).iter().filter_map(|sequence| dependency(fill, catalog, sequence)).collect()
 }
 
 fn dependency(fill: &Filler, catalog: &dyn SystemCatalog, sequence: &SequenceDef) -> Option<Row> {
     let (table, column) = sequence.owned_by?;
-    let table = catalog.tables().into_iter().find(|other| other.id == table)?;
+    let table = catalog.table(table)?;
     let place = table.columns.iter().position(|other| other.id == column)?;
     let class = relation_oid("pg_class");
     Some(fill.row([
@@ -116,9 +119,9 @@ pub(super) fn identity(column: &ColumnDef) -> &'static str {
 
 /// `pg_get_serial_sequence`.
 pub(crate) fn serial_sequence(catalog: &dyn SystemCatalog, table: TableId, column: &str) -> Option<String> {
-    let table = catalog.tables().into_iter().find(|other| other.id == table)?;
+    let table = catalog.table(table)?;
     let owner = (table.id, table.column(column)?.id);
-    let sequences = catalog.sequences();
+    let sequences = catalog.owned_sequences(table.id);
     let sequence = sequences.iter().find(|sequence| sequence.owned_by == Some(owner))?;
     Some(format!("{}.{}", quote_ident(&sequence.schema), quote_ident(&sequence.name)))
 }
@@ -130,7 +133,7 @@ pub fn sequence_rows(catalog: &dyn SystemCatalog, id: TableId) -> Relation {
         PgType::Int8.field("log_cnt", false),
         PgType::Bool.field("is_called", false),
     ];
-    let mut sequences = catalog.sequences();
+    let mut sequences = lookups::by_oid(catalog, id.0).sequences(catalog);
     sequences.retain(|sequence| sequence.id == id);
     let found = catalog.positions(&sequences);
     let last = Int64Array::from_iter_values(found.iter().map(|position| position.last));

@@ -30,7 +30,8 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         }
         "enabled_roles" => |fill, catalog| {
             let viewer = Viewer::of(catalog);
-            let held = catalog.roles().into_iter().map(|role| role.name).filter(|role| viewer.acts_as(role));
+            let held =
+                fill.selection.roles(catalog).into_iter().map(|role| role.name).filter(|role| viewer.acts_as(role));
             held.map(|role| fill.row([("role_name", Value::text(role))])).collect()
         },
         _ => return super::constraints::maker(name),
@@ -40,7 +41,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
 fn applicable_roles(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let (viewer, mut rows) = (Viewer::of(catalog), Vec::new());
     let database = catalog.databases().into_iter().find(|database| database.name == catalog.current_database());
-    for mut role in catalog.roles().into_iter().filter(|role| viewer.acts_as(&role.name)) {
+    for mut role in fill.selection.roles(catalog).into_iter().filter(|role| viewer.acts_as(&role.name)) {
         let is_owner = database.as_ref().is_some_and(|database| database.owner == role.name);
         role.member_of.extend(is_owner.then(|| catalog::DATABASE_OWNER.to_owned()));
         rows.extend(role.member_of.iter().map(|group| {
@@ -56,8 +57,9 @@ fn applicable_roles(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn schemata(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let viewer = Viewer::of(catalog);
-    let shown =
-        schemas(catalog).into_iter().filter(|schema| viewer.has_any("schema", &schema.name, &["USAGE", "CREATE"]));
+    let shown = schemas(&fill.selection, catalog)
+        .into_iter()
+        .filter(|schema| viewer.has_any("schema", &schema.name, &["USAGE", "CREATE"]));
     let rows = shown.map(|schema| {
         fill.row([
             ("catalog_name", Value::text(catalog.current_database())),
@@ -69,9 +71,9 @@ fn schemata(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 /// Tables, chunks and views; indexes and sequences are no tables, and materialized views are unknown to the standard.
-fn tabular(catalog: &dyn SystemCatalog) -> impl Iterator<Item = Class> {
+fn tabular(fill: &Filler, catalog: &dyn SystemCatalog) -> impl Iterator<Item = Class> {
     let viewer = Viewer::of(catalog);
-    classes(catalog)
+    classes(&fill.selection, catalog)
         .into_iter()
         .filter(move |class| !matches!(class.kind, 'i' | 'I' | 'S' | 'm') && viewer.sees_relation(granted_oid(class)))
 }
@@ -81,7 +83,7 @@ fn is_updatable(catalog: &dyn SystemCatalog, view: u32) -> bool {
 }
 
 fn tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = tabular(catalog).map(|class| {
+    let rows = tabular(fill, catalog).map(|class| {
         let kind = match class.kind {
             'v' => "VIEW",
             'f' => "FOREIGN",
@@ -102,7 +104,7 @@ fn tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let viewer = Viewer::of(catalog);
-    let rows = catalog.views().into_iter().filter(|view| viewer.sees_relation(view.oid)).map(|view| {
+    let rows = fill.selection.views(catalog).into_iter().filter(|view| viewer.sees_relation(view.oid)).map(|view| {
         let definition = viewer.acts_as(&view.owner).then(|| super::view_definition(catalog, view.oid, false));
         fill.row([
             ("table_catalog", Value::text(catalog.current_database())),
@@ -134,12 +136,11 @@ struct Column {
 }
 
 fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (mut rows, sequences, viewer) = (Vec::new(), catalog.sequences(), Viewer::of(catalog));
+    let (mut rows, viewer) = (Vec::new(), Viewer::of(catalog));
     let sequence_of = |table: TableId, column: ColumnId| {
-        let found = sequences.iter().find(|own| own.is_identity && own.owned_by == Some((table, column)));
-        found.map(Arc::clone)
+        catalog.owned_sequences(table).into_iter().find(|own| own.is_identity && own.owned_by == Some((table, column)))
     };
-    for class in tabular(catalog).filter(|class| fill.wants_name("table_name", &class.name)) {
+    for class in tabular(fill, catalog) {
         let columns: Vec<Column> = match &class.what {
             What::Table(table) | What::Chunk(table, _) => {
                 let stored = table.columns.iter().map(|column| Column {

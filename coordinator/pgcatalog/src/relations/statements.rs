@@ -2,22 +2,23 @@
 //! So are those of planning, as by default in PostgreSQL.
 
 use super::cells::int;
-use super::model::Names;
-use crate::schema::{self, Filler, Keys};
+use super::model::role_oid;
+use crate::schema::{self, Filler};
+use crate::selection::Selection;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 use types::PgType;
 
 pub(crate) fn rows(catalog: &dyn SystemCatalog, shows_text: bool) -> Vec<Row> {
     let Some(statistics) = catalog.statement_statistics() else { return Vec::new() };
-    let fill = Filler::new(schema::find(None, "pg_stat_statements").expect("it is recorded"), Keys::new());
+    let fill = Filler::new(schema::find(None, "pg_stat_statements").expect("it is recorded"), Selection::ALL);
     let zeros = fill.def.columns.iter().map(|column| match column.ty {
         PgType::Int8 => Value::Int(0),
         PgType::Float8 => Value::Float(0.0),
         _ => Value::Numeric(0, 0),
     });
     let zeros = zeros.collect::<Row>();
-    let (own_oid, sees_all) = (Names::roles(catalog).oid(&catalog.current_user()), catalog.reads_all_stats());
+    let (own_oid, sees_all) = (role_oid(catalog, &catalog.current_user()), catalog.reads_all_stats());
     let rows = statistics.entries().into_iter().map(|(key, entry)| {
         let (query_id, text) = match sees_all || i64::from(key.role_oid) == own_oid {
             true => (Value::Int(key.query_id), Value::Text(entry.text.clone())),

@@ -5,6 +5,7 @@ use super::cells::int;
 use super::continuous::{tables_and_aggregates, tables_with_partials};
 use crate::quote_ident;
 use crate::schema::Filler;
+use crate::selection::Selection;
 use crate::system::{Bytes, DataNodeServer, SystemCatalog};
 use crate::value::{Interval, Row, Value};
 use cluster::leader::wait;
@@ -108,8 +109,8 @@ fn servers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows.collect()
 }
 
-pub(super) fn hypertables_of(catalog: &dyn SystemCatalog) -> Vec<(Arc<TableDef>, Hypertable)> {
-    hypertables_among(catalog.tables())
+pub(super) fn hypertables_of(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec<(Arc<TableDef>, Hypertable)> {
+    hypertables_among(selection.tables(catalog))
 }
 
 fn hypertables_among(tables: Vec<Arc<TableDef>>) -> Vec<(Arc<TableDef>, Hypertable)> {
@@ -125,7 +126,7 @@ fn names<S: AsRef<str>>(names: impl IntoIterator<Item = S>) -> Value {
 }
 
 fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = hypertables_of(catalog).into_iter().map(|(table, hypertable)| {
+    let rows = hypertables_of(&fill.selection, catalog).into_iter().map(|(table, hypertable)| {
         let (distributed, time) = (hypertable.distributed, time_column(&table, &hypertable));
         let nodes = names(hypertable.data_nodes.iter().map(|node| node.as_str()));
         fill.row([
@@ -133,7 +134,7 @@ fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("hypertable_name", Value::text(&table.name)),
             ("owner", Value::text(&table.owner)),
             ("num_dimensions", Value::Int(hypertable.declared().count() as i64)),
-            ("num_chunks", Value::Int(catalog.chunks(table.id).len() as i64)),
+            ("num_chunks", Value::Int(catalog.chunks_count(table.id) as i64)),
             ("compression_enabled", Value::Bool(hypertable.compression.is_some())),
             ("is_distributed", Value::Bool(distributed)),
             (
@@ -149,8 +150,8 @@ fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn hypertables_beta(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = hypertables_of(catalog).into_iter().map(|(table, hypertable)| {
-        let chunks = catalog.chunks(table.id).len() as i64;
+    let rows = hypertables_of(&fill.selection, catalog).into_iter().map(|(table, hypertable)| {
+        let chunks = catalog.chunks_count(table.id) as i64;
         let bytes = catalog.table_bytes(table.id);
         // Nothing to measure before the first chunk.
         let size = |bytes: u64| {
@@ -183,9 +184,9 @@ fn data_nodes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn data_nodes_beta(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = catalog.data_nodes().into_iter().map(|server| {
         let holds = |hypertable: &Hypertable| hypertable.data_nodes.iter().any(|node| node.as_str() == server.name);
-        let tables = hypertables_of(catalog).into_iter().filter(|(_, hypertable)| holds(hypertable));
+        let tables = hypertables_of(&fill.selection, catalog).into_iter().filter(|(_, hypertable)| holds(hypertable));
         let tables: Vec<_> = tables.collect();
-        let chunks = tables.iter().flat_map(|(table, _)| catalog.chunks(table.id));
+        let chunks = tables.iter().flat_map(|(table, _)| fill.selection.chunks(catalog, table.id));
         let chunks = chunks.filter(|chunk| chunk.nodes().any(|node| node.as_str() == server.name));
         let (count, bytes) = chunks.fold((0i128, 0u64), |(count, bytes), chunk| {
             let Bytes { table, index } = catalog.chunk_bytes(&chunk);
@@ -216,12 +217,12 @@ fn is_time(ty: &PgType) -> bool {
 
 fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
+    for (table, hypertable) in hypertables_among(tables_with_partials(&fill.selection, catalog)) {
         let Some(time) = time_column(&table, &hypertable) else {
             continue;
         };
         let timed = is_time(&time.ty);
-        for chunk in catalog.chunks(table.id) {
+        for chunk in fill.selection.chunks(catalog, table.id) {
             let bound = |wanted: bool, at: i64| match (wanted, timed) {
                 (false, _) => Value::Null,
                 (true, true) => Value::Timestamp(at),
@@ -251,7 +252,7 @@ fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
+    for (table, hypertable) in hypertables_among(tables_with_partials(&fill.selection, catalog)) {
         for (dimension, number) in hypertable.declared().zip(1..) {
             let Some(column) = table.column_by_id(dimension.column) else {
                 continue;
@@ -281,7 +282,7 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn compression_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
+    for (table, hypertable) in hypertables_among(tables_with_partials(&fill.selection, catalog)) {
         let Some(compression) = &hypertable.compression else {
             continue;
         };
@@ -310,19 +311,20 @@ fn compression_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
 
 /// A row for each hypertable, also for those without compression.
 fn hypertable_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = hypertables_among(tables_with_partials(catalog)).into_iter().map(|(table, hypertable)| {
-        let [segment_by, order_by] = settings(&table, hypertable.compression.as_ref());
-        fill.row([("hypertable", int(table.id.0)), ("segmentby", segment_by), ("orderby", order_by)])
-    });
+    let rows =
+        hypertables_among(tables_with_partials(&fill.selection, catalog)).into_iter().map(|(table, hypertable)| {
+            let [segment_by, order_by] = settings(&table, hypertable.compression.as_ref());
+            fill.row([("hypertable", int(table.id.0)), ("segmentby", segment_by), ("orderby", order_by)])
+        });
     rows.collect()
 }
 
 /// A row for each compressed chunk, with the settings that its hypertable has now.
 fn chunk_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
+    for (table, hypertable) in hypertables_among(tables_with_partials(&fill.selection, catalog)) {
         let [segment_by, order_by] = settings(&table, hypertable.compression.as_ref());
-        for chunk in catalog.chunks(table.id).into_iter().filter(|chunk| chunk.compressed) {
+        for chunk in fill.selection.chunks(catalog, table.id).into_iter().filter(|chunk| chunk.compressed) {
             rows.push(fill.row([
                 ("hypertable", int(table.id.0)),
                 ("chunk", int(super::oids::chunk(chunk.id))),
@@ -364,10 +366,11 @@ fn interval(micros: i64) -> Interval {
 
 fn replication(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in
-        hypertables_among(tables_with_partials(catalog)).into_iter().filter(|(_, hypertable)| hypertable.distributed)
+    for (table, hypertable) in hypertables_among(tables_with_partials(&fill.selection, catalog))
+        .into_iter()
+        .filter(|(_, hypertable)| hypertable.distributed)
     {
-        for chunk in catalog.chunks(table.id) {
+        for chunk in fill.selection.chunks(catalog, table.id) {
             let without = hypertable.data_nodes.iter().filter(|node| chunk.nodes().all(|other| other != *node));
             rows.push(fill.row([
                 ("hypertable_schema", Value::text(&table.schema)),
@@ -388,11 +391,13 @@ fn replication(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn replicas(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let number = |number: Option<u64>| number.map_or(Value::Null, |number| Value::Int(number as i64));
     let mut rows = Vec::new();
-    for table in tables_and_aggregates(catalog) {
-        for chunk in catalog.chunks(table.id) {
+    let tables = tables_and_aggregates(&fill.selection, catalog);
+    let mut states = catalog.replicas(&tables.iter().map(|table| table.id).collect::<Vec<_>>());
+    for table in tables {
+        for chunk in fill.selection.chunks(catalog, table.id) {
             let name = table.hypertable.as_ref().map_or(Value::Null, |hypertable| Value::text(chunk.name(hypertable)));
             rows.extend(chunk.replicas.iter().map(|replica| {
-                let (listed, stats) = catalog.replica(replica);
+                let (listed, stats) = states.remove(&replica.id).unwrap_or_default();
                 let replaced = replica.instead_of.and_then(|old| chunk.replica(old));
                 fill.row([
                     ("table_schema", Value::text(&table.schema)),

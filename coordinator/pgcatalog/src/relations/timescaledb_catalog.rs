@@ -5,6 +5,7 @@ use super::Maker;
 use super::cells::int;
 use super::timescale::hypertables_of;
 use crate::schema::Filler;
+use crate::selection::Selection;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 
@@ -22,7 +23,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
 }
 
 fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = hypertables_of(catalog).into_iter().map(|(table, hypertable)| {
+    let rows = hypertables_of(&fill.selection, catalog).into_iter().map(|(table, hypertable)| {
         let copies = hypertable.distributed.then(|| int(hypertable.replication_factor));
         fill.row([
             ("id", int(hypertable.id)),
@@ -43,7 +44,7 @@ fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 /// Numbered through all hypertables; the numbers are their order and nothing that lasts.
 fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_of(catalog) {
+    for (table, hypertable) in hypertables_of(&fill.selection, catalog) {
         for dimension in hypertable.declared() {
             let Some(column) = table.column_by_id(dimension.column) else {
                 continue;
@@ -79,8 +80,8 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_of(catalog) {
-        rows.extend(catalog.chunks(table.id).into_iter().map(|chunk| {
+    for (table, hypertable) in hypertables_of(&fill.selection, catalog) {
+        rows.extend(fill.selection.chunks(catalog, table.id).into_iter().map(|chunk| {
             fill.row([
                 ("id", int(chunk.id.0)),
                 ("hypertable_id", int(hypertable.id)),
@@ -97,8 +98,8 @@ fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 /// The range of time of each chunk, under the chunk's number. Hash slots are no ranges, so a space dimension has no slices.
 fn slices(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let (mut rows, mut dimension) = (Vec::new(), 1_i64);
-    for (table, hypertable) in hypertables_of(catalog) {
-        rows.extend(catalog.chunks(table.id).into_iter().map(|chunk| {
+    for (table, hypertable) in hypertables_of(&Selection::ALL, catalog) {
+        rows.extend(fill.selection.chunks(catalog, table.id).into_iter().map(|chunk| {
             fill.row([
                 ("id", int(chunk.id.0)),
                 ("chunk_id", int(chunk.id.0)),
@@ -113,7 +114,9 @@ fn slices(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let chunks = hypertables_of(catalog).into_iter().flat_map(|(table, _)| catalog.chunks(table.id));
+    let chunks = hypertables_of(&fill.selection, catalog)
+        .into_iter()
+        .flat_map(|(table, _)| fill.selection.chunks(catalog, table.id));
     let rows = chunks.map(|chunk| {
         let name = Value::text(format!("constraint_{}", chunk.id));
         fill.row([("chunk_id", int(chunk.id.0)), ("dimension_slice_id", int(chunk.id.0)), ("constraint_name", name)])

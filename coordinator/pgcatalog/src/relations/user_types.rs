@@ -1,7 +1,7 @@
 //! The user's own types in `pg_type`, `pg_enum` and `pg_range`.
 
 use super::cells::int;
-use super::model::Names;
+use super::model::{role_oid, schema_oid};
 use crate::schema::{Filler, static_rows};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
@@ -16,15 +16,14 @@ const DEFAULT_COLLATION: u32 = 100;
 
 /// Each with its array type.
 pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (schemas, roles) = (Names::schemas(catalog), Names::roles(catalog));
     let mut rows = Vec::new();
     for own in catalog.user_types() {
         let common = |oid: u32, name: &str| {
             [
                 ("oid", int(oid)),
                 ("typname", Value::text(name)),
-                ("typnamespace", Value::Int(schemas.oid(&own.schema))),
-                ("typowner", Value::Int(roles.oid(&own.owner))),
+                ("typnamespace", Value::Int(schema_oid(catalog, &own.schema))),
+                ("typowner", Value::Int(role_oid(catalog, &own.owner))),
                 ("typisdefined", Value::Bool(true)),
                 ("typdelim", Value::text(",")),
                 ("typalign", Value::text("i")),

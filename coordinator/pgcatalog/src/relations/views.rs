@@ -28,21 +28,22 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
 }
 
 fn tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = classes(catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'p')).map(|class| {
-        let (has_index, has_trigger) = match &class.what {
-            What::Table(table) => (!indexes(table).is_empty(), super::model::has_triggers(table)),
-            _ => (false, false),
-        };
-        fill.row([
-            ("schemaname", Value::text(class.schema)),
-            ("tablename", Value::text(class.name)),
-            ("tableowner", Value::text(class.owner)),
-            ("hasindexes", Value::Bool(has_index)),
-            ("hasrules", Value::Bool(false)),
-            ("hastriggers", Value::Bool(has_trigger)),
-            ("rowsecurity", Value::Bool(matches!(&class.what, What::Table(table) if table.security.is_enabled))),
-        ])
-    });
+    let rows =
+        classes(&fill.selection, catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'p')).map(|class| {
+            let (has_index, has_trigger) = match &class.what {
+                What::Table(table) => (!indexes(table).is_empty(), super::model::has_triggers(table)),
+                _ => (false, false),
+            };
+            fill.row([
+                ("schemaname", Value::text(class.schema)),
+                ("tablename", Value::text(class.name)),
+                ("tableowner", Value::text(class.owner)),
+                ("hasindexes", Value::Bool(has_index)),
+                ("hasrules", Value::Bool(false)),
+                ("hastriggers", Value::Bool(has_trigger)),
+                ("rowsecurity", Value::Bool(matches!(&class.what, What::Table(table) if table.security.is_enabled))),
+            ])
+        });
     rows.collect()
 }
 
@@ -52,7 +53,7 @@ pub(crate) fn view_definition(catalog: &dyn SystemCatalog, oid: u32, pretty: boo
 }
 
 fn views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.views().into_iter().map(|view| {
+    let rows = fill.selection.views(catalog).into_iter().map(|view| {
         fill.row([
             ("schemaname", Value::text(view.schema)),
             ("viewname", Value::text(view.name)),
@@ -64,7 +65,7 @@ fn views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn materialized_views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let tables = catalog.tables();
+    let tables = fill.selection.tables(catalog);
     let views = tables.iter().filter_map(|table| Some((table, table.query.as_ref()?)));
     let rows = views.map(|(table, query)| {
         fill.row([
@@ -81,7 +82,7 @@ fn materialized_views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn index_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for table in catalog.tables() {
+    for table in fill.selection.tables(catalog) {
         for index in indexes(&table) {
             let relation = format!("{}.{}", quote_ident(&table.schema), quote_ident(&table.name));
             rows.push(fill.row([
@@ -97,7 +98,7 @@ fn index_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 /// Nothing is counted yet: the relations of these `kinds` with zeros, which is what a fresh PostgreSQL shows.
 fn statistics(fill: &Filler, catalog: &dyn SystemCatalog, kinds: &str) -> Vec<Row> {
-    let rows = classes(catalog).into_iter().filter(|class| kinds.contains(class.kind)).map(|class| {
+    let rows = classes(&fill.selection, catalog).into_iter().filter(|class| kinds.contains(class.kind)).map(|class| {
         let mut values = match &class.what {
             What::Index(table, _) => vec![
                 ("relid", int(table.id.0)),

@@ -184,7 +184,27 @@ impl SystemCatalog for Tutorial {
         vec![node(16394, "dn1", 5501), node(16395, "dn2", 5502)]
     }
 
-    fn jobs(&self) -> Vec<(Arc<catalog::Job>, Option<jobs::History>)> {
+    fn schema_oid(&self, name: &str) -> Option<u32> {
+        self.schemas().into_iter().find(|schema| schema.name == name).map(|schema| schema.oid)
+    }
+
+    fn chunk_schemas(&self) -> Vec<(String, TableId)> {
+        vec![("_timescaledb_internal".to_owned(), TableId(CONDITIONS))]
+    }
+
+    fn role_oid(&self, name: &str) -> Option<u32> {
+        self.roles().into_iter().find(|role| role.name == name).map(|role| role.oid)
+    }
+
+    fn role_name(&self, oid: u32) -> Option<String> {
+        self.roles().into_iter().find(|role| role.oid == oid).map(|role| role.name)
+    }
+
+    fn chunks_count(&self, table: TableId) -> usize {
+        self.chunks(table).len()
+    }
+
+    fn jobs(&self, _: Option<&std::collections::BTreeSet<u32>>) -> Vec<(Arc<catalog::Job>, Option<jobs::History>)> {
         Vec::new()
     }
 

@@ -91,17 +91,6 @@ fn every_relation_can_be_read() {
         let Some(Relation::Catalog(table)) = relation(Some(&def.schema), &def.name, None, &catalogs) else {
             panic!("{}", def.name)
         };
-        table.rows(&(0..table.schema().fields().len()).collect::<Vec<_>>(), &[]).unwrap();
+        table.rows(&(0..table.schema().fields().len()).collect::<Vec<_>>(), None).unwrap();
     }
-}
-
-/// `\d` must not make the rows of thousands of other tables.
-#[test]
-fn a_key_limits_the_rows_that_are_made() {
-    let catalogs = Arc::new(Catalogs::new(Arc::new(Tutorial::finished())));
-    let Some(Relation::Catalog(table)) = relation(None, "pg_attribute", None, &catalogs) else {
-        panic!("it is a catalog")
-    };
-    let key = planner::Key { column: 0, values: vec![fake::DEVICES.into()] };
-    assert_eq!(table.rows(&[0], &[key]).unwrap().last().unwrap().num_rows(), 4);
 }

@@ -27,10 +27,11 @@ impl Sequencer {
                 let verified = self.verify(chunk).await;
                 answer(Ok((verified.digests, verified.differ)))
             }
-            AdminRequest::Replicas { database } => {
+            AdminRequest::Replicas { database, tables } => {
                 let (catalog, mut listed) = (self.catalog(), Vec::new());
-                for table in catalog.tables().filter(|table| table.database == database) {
-                    for chunk in catalog.chunks(table.id).iter() {
+                let all = || catalog.tables_with(catalog::Tag::Database(&database)).map(|table| table.id).collect();
+                for table in tables.unwrap_or_else(all) {
+                    for chunk in catalog.chunks(table).iter() {
                         listed.extend(chunk.replicas.iter().map(|one| (one.id, self.replica_status(chunk, one))));
                     }
                 }

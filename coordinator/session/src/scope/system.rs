@@ -3,13 +3,12 @@
 
 use catalog::temporary::with_own;
 use catalog::{
-    CatalogState, DomainDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition, TypeDef,
-    everybody,
+    CatalogState, DomainDef, Extension, FunctionDef, Job, Right, SequenceDef, SequencePosition, Tag, TypeDef, everybody,
 };
 use cluster::admin::ListedReplica;
 use cluster::leader::wait;
 use cluster::locks::Object;
-use definitions::{ChunkDef, Replica, TableDef};
+use definitions::{ChunkDef, TableDef};
 use gateway::Cluster;
 use jobs::History;
 use management::{Statistics, bytes_of};
@@ -18,13 +17,14 @@ use pgcatalog::{
     Activity, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor, PreparedStatement, Role, Schema,
     SlowQuery, SystemCatalog, View, deparse, privileges,
 };
-use proto::{ChunkStats, ReplicaId, TableId};
+use proto::metrics::METRICS;
+use proto::{ChunkStats, ReplicaId, Shortcut, TableId};
 use service::access::Line;
 use service::statistics::StatementStatistics;
 use service::{Notice, Statements};
 use settings::{SERVER_VERSION, Shown, Variables};
 use state::{Client, Cursors, Declared, ServerState, TransactionState};
-use std::collections::BTreeMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 use tree::Stored;
 
@@ -35,7 +35,6 @@ pub struct System {
     notices: Arc<Mutex<Vec<Notice>>>,
     /// Of the first request to the leader that has failed.
     failure: OnceLock<proto::Error>,
-    replicas: OnceLock<BTreeMap<ReplicaId, ListedReplica>>,
     /// At the start of the statement. Its privileges decide what the catalogs show.
     current_user: String,
     database: String,
@@ -64,7 +63,6 @@ impl System {
             cluster: txn.cluster.clone(),
             notices: client.late_notices.clone(),
             failure: OnceLock::new(),
-            replicas: OnceLock::new(),
             current_user: txn.current_user().to_owned(),
             database: txn.database.clone(),
             variables: Mutex::new(txn.variables_now()),
@@ -91,8 +89,14 @@ impl System {
     }
 }
 
+fn counted<T>(objects: impl Iterator<Item = T>) -> Vec<T> {
+    let objects = objects.collect::<Vec<_>>();
+    METRICS.catalog_reads.add(objects.len() as u64);
+    objects
+}
+
 fn reads_all_stats(catalog: &CatalogState, user: &str) -> bool {
-    catalog.is_superuser(user) || catalog.inherited(user).iter().any(|role| role == "pg_read_all_stats")
+    catalog.is_superuser(user) || catalog.inherited(user).contains("pg_read_all_stats")
 }
 
 /// Whether `user` may see what a role runs.
@@ -103,12 +107,13 @@ fn sees_statements(catalog: &CatalogState, user: &str) -> impl Fn(&String) -> bo
 }
 
 impl SystemCatalog for System {
+    fn indexed(&self) -> Option<&CatalogState> {
+        self.variables.lock().shortcuts().allows(Shortcut::CatalogLookups).then_some(&*self.catalog)
+    }
+
     fn tables(&self) -> Vec<Arc<TableDef>> {
-        let own = self
-            .catalog
-            .tables()
-            .filter(|table| table.database == self.database && self.catalog.aggregate_in(table.id).is_none());
-        own.cloned().collect()
+        let own = self.catalog.tables_with(Tag::Database(&self.database));
+        counted(own.filter(|table| self.catalog.aggregate_in(table.id).is_none()).cloned())
     }
 
     fn table(&self, id: TableId) -> Option<Arc<TableDef>> {
@@ -132,29 +137,15 @@ impl SystemCatalog for System {
     }
 
     fn views(&self) -> Vec<View> {
-        let own = self.catalog.views().filter(|view| view.database == self.database);
-        own.map(|view| View {
-            oid: view.id.0,
-            continuous: self
-                .catalog
-                .aggregates()
-                .get(&view.id)
-                .map(|aggregate| (Arc::clone(aggregate), Arc::clone(self.catalog.partials_of(aggregate)))),
-            reads: view.query.reads().into_iter().collect(),
-            options: view.options.clone(),
-            check_option: view
-                .check_option
-                .map(|option| if option == tree::CheckOption::Local { "local" } else { "cascaded" }),
-            schema: view.schema.clone(),
-            name: view.name.clone(),
-            owner: view.owner.clone(),
-            columns: view.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect(),
-        })
-        .collect()
+        counted(self.catalog.views_with(Tag::Database(&self.database)).map(|view| View::of(&self.catalog, view)))
     }
 
     fn sequences(&self) -> Vec<Arc<SequenceDef>> {
-        self.catalog.sequences().filter(|sequence| sequence.database == self.database).cloned().collect()
+        counted(self.catalog.sequences_with(Tag::Database(&self.database)).cloned())
+    }
+
+    fn owned_sequences(&self, table: TableId) -> Vec<Arc<SequenceDef>> {
+        self.catalog.sequences_with(Tag::Uses(table.0)).cloned().collect()
     }
 
     fn positions(&self, sequences: &[Arc<SequenceDef>]) -> Vec<SequencePosition> {
@@ -172,39 +163,35 @@ impl SystemCatalog for System {
     }
 
     fn schemas(&self) -> Vec<Schema> {
-        let Ok(database) = self.catalog.database(&self.database) else { return Vec::new() };
-        let schemas = database.schemas.iter();
-        schemas
-            .map(|(name, schema)| Schema {
-                oid: schema.oid,
-                name: name.clone(),
-                owner: schema.owner.clone(),
-                acl: match &schema.rights {
-                    None => (name == "public").then(|| {
-                        privileges::listed(
-                            &schema.owner,
-                            "UC",
-                            [(&Grantee::Public, 'U'), (&Grantee::Public, 'C')].into_iter(),
-                        )
-                    }),
-                    Some(rights) if rights.is_empty() => None,
-                    Some(rights) => Some(privileges::rights_acl(
-                        &schema.owner,
-                        rights,
-                        &[(Right::Usage, 'U'), (Right::Create, 'C')],
-                    )),
-                },
-            })
-            .collect()
+        let schemas = self.catalog.database(&self.database).into_iter().flat_map(|database| database.schemas.iter());
+        schemas.map(|(name, schema)| privileges::listed_schema(name, schema)).collect()
+    }
+
+    fn schema_oid(&self, name: &str) -> Option<u32> {
+        Some(self.catalog.database(&self.database).ok()?.schemas.get(name)?.oid)
+    }
+
+    fn chunk_schemas(&self) -> Vec<(String, TableId)> {
+        self.catalog.chunk_schemas(&self.database).map(|(name, table)| (name.to_owned(), table)).collect()
     }
 
     fn roles(&self) -> Vec<Role> {
-        privileges::listed_roles(&self.catalog)
+        let roles = self.catalog.roles().chain(catalog::predefined());
+        counted(roles.map(|role| privileges::listed_role(&self.catalog, role)))
     }
 
-    fn shared_comments(&self) -> Vec<(&'static str, u32, String)> {
+    fn role_oid(&self, name: &str) -> Option<u32> {
+        self.catalog.role(name).ok().map(|role| role.oid)
+    }
+
+    fn role_name(&self, oid: u32) -> Option<String> {
+        self.catalog.role_by_oid(oid).map(|role| role.name.clone())
+    }
+
+    fn shared_comments(&self, roles: &[Role]) -> Vec<(&'static str, u32, String)> {
         let databases = self.catalog.databases().map(|database| ("pg_database", database.oid, &database.comment));
-        let roles = self.catalog.roles().map(|role| ("pg_authid", role.oid, &role.comment));
+        let roles = roles.iter().filter_map(|role| self.catalog.role_by_oid(role.oid));
+        let roles = roles.map(|role| ("pg_authid", role.oid, &role.comment));
         databases.chain(roles).filter_map(|(class, oid, comment)| Some((class, oid, comment.clone()?))).collect()
     }
 
@@ -250,12 +237,17 @@ impl SystemCatalog for System {
     }
 
     fn chunks(&self, table: TableId) -> Vec<Arc<ChunkDef>> {
-        self.catalog.chunks(table).iter().cloned().collect()
+        counted(self.catalog.chunks(table).iter().cloned())
     }
 
-    fn jobs(&self) -> Vec<(Arc<Job>, Option<History>)> {
+    fn chunks_count(&self, table: TableId) -> usize {
+        self.catalog.chunks(table).len()
+    }
+
+    fn jobs(&self, only: Option<&BTreeSet<u32>>) -> Vec<(Arc<Job>, Option<History>)> {
         let own = |job: &&Arc<Job>| self.catalog.job_owner(job).is_some_and(|(database, _)| *database == self.database);
-        let jobs = self.catalog.jobs().filter(own);
+        let all = only.is_none().then(|| self.catalog.jobs()).into_iter().flatten();
+        let jobs = all.chain(only.into_iter().flatten().filter_map(|id| self.catalog.job(*id))).filter(own);
         let user = self.current_user();
         let (held, is_superuser) = (self.catalog.memberships(&user), self.catalog.is_superuser(&user));
         // Errors may tell of rows: only who may act as its owner sees a job's runs.
@@ -276,9 +268,12 @@ impl SystemCatalog for System {
         self.catalog.functions(&self.database).cloned().collect()
     }
 
-    fn comments(&self) -> Vec<(String, u32, u32, String)> {
+    fn comments(&self, only: Option<&BTreeSet<u32>>) -> Vec<(String, u32, u32, String)> {
         let owned = |(class, oid, part, text): (&str, u32, u32, &str)| (class.to_owned(), oid, part, text.to_owned());
-        self.catalog.comments().map(owned).collect()
+        match only {
+            Some(oids) => oids.iter().flat_map(|oid| self.catalog.comments_about(*oid)).map(owned).collect(),
+            None => self.catalog.comments().map(owned).collect(),
+        }
     }
 
     fn domains(&self) -> Vec<Arc<DomainDef>> {
@@ -361,13 +356,13 @@ impl SystemCatalog for System {
 
     fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes {
         Bytes {
-            table: self.statistics.chunk_stats(chunk).map_or(0, bytes_of),
+            table: self.statistics.chunk_stats(chunk).as_ref().map_or(0, bytes_of),
             index: self.statistics.chunk_index_bytes(chunk, None),
         }
     }
 
-    fn row_counts(&self) -> std::collections::HashMap<u32, u64> {
-        self.statistics.row_counts()
+    fn row_counts(&self, oids: &[u32]) -> HashMap<u32, u64> {
+        self.statistics.row_counts(oids)
     }
 
     fn database_bytes(&self, name: &str) -> u64 {
@@ -387,14 +382,19 @@ impl SystemCatalog for System {
         listed.collect()
     }
 
-    fn replica(&self, replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
-        let committed = self.replicas.get_or_init(|| self.asked(self.cluster.replicas(&self.database)));
-        let listed = committed.get(&replica.id).cloned().unwrap_or_else(|| ListedReplica {
-            state: if replica.is_in_sync() { "in sync" } else { "behind" }.to_owned(),
-            node_up: self.cluster.node_up(&replica.node),
-            ..ListedReplica::default()
-        });
-        (listed, self.statistics.stats().get(&replica.id).copied())
+    fn replicas(&self, tables: &[TableId]) -> HashMap<ReplicaId, (ListedReplica, Option<ChunkStats>)> {
+        let (mut committed, mut all) = (self.asked(self.cluster.replicas(&self.database, tables)), HashMap::new());
+        for chunk in tables.iter().flat_map(|table| self.catalog.chunks(*table).iter()) {
+            for replica in &chunk.replicas {
+                let listed = committed.remove(&replica.id).unwrap_or_else(|| ListedReplica {
+                    state: if replica.is_in_sync() { "in sync" } else { "behind" }.to_owned(),
+                    node_up: self.cluster.node_up(&replica.node),
+                    ..ListedReplica::default()
+                });
+                all.insert(replica.id, (listed, self.statistics.replica_stats(chunk, replica.id)));
+            }
+        }
+        all
     }
 
     fn cluster(&self) -> Option<&Cluster> {

@@ -13,7 +13,7 @@ use crate::exchange::small_query::Load;
 use crate::join::Join;
 use crate::parameters::slot_for;
 use crate::scans::provider::{Located, narrowed};
-use crate::scans::rows_scan::RowsScan;
+use crate::scans::rows_scan::{CatalogRows, RowsScan};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
@@ -126,7 +126,7 @@ impl Template {
 
     /// The plan of one run, cut. `None` when its joins were planned for inputs of very different sizes.
     pub fn instance(&self, values: &[ScalarValue], scope: &Scope, options: &ConfigOptions) -> Result<Option<Instance>> {
-        let Some(inputs) = self.inputs(values, scope)? else { return Ok(None) };
+        let Some(inputs) = self.inputs(values, scope, options)? else { return Ok(None) };
         let is_narrowed = inputs.tables.values().any(|table| table.narrowing.is_some());
         let cut = (!is_narrowed && !self.has_subqueries).then(|| self.cut(&inputs, scope, options)).transpose()?;
         let Some((Some(wide), cut)) = cut.as_ref().map(|cut| (&cut.plan, cut)) else {
@@ -162,7 +162,8 @@ impl Template {
         Ok(Some(Instance { plan: parameter::instance(plan, &values, leaf)?, small }))
     }
 
-    fn inputs(&self, values: &[ScalarValue], scope: &Scope) -> Result<Option<Inputs<'_>>> {
+    fn inputs(&self, values: &[ScalarValue], scope: &Scope, options: &ConfigOptions) -> Result<Option<Inputs<'_>>> {
+        let catalogs = CatalogRows::of(&self.leaves, values, scope, options)?;
         let mut inputs = Inputs::default();
         for leaf in &self.leaves {
             let sizes = if let Some(scan) = leaf.downcast_ref::<ChunkScan>() {
@@ -181,7 +182,7 @@ impl Template {
                 sizes
             } else {
                 let scan = leaf.downcast_ref::<RowsScan>().expect("there are two kinds of leaves");
-                let (rows, rows_count) = scan.read(values, scope)?;
+                let (rows, rows_count) = scan.read(catalogs.as_ref(), scope)?;
                 inputs.rows.push((leaf, rows));
                 [scan.rows_count, rows_count]
             };

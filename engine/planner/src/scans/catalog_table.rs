@@ -1,20 +1,24 @@
 //! Tables whose rows the coordinator makes from its catalog: those of `pg_catalog`, `information_schema` and TimescaleDB.
 //!
-//! Binding a statement needs only their columns. Rows are made for each run of a scan, and the scan tells which values its
-//! conditions allow in a column, so that the others need not be made.
+//! Binding a statement needs only their columns. Rows are made for each run of a plan, and only those that [`narrowed`] leaves.
 
-use super::rows_scan::RowsScan;
+use super::catalog_lookups::{Scan, graph_of};
+use super::provider::scope;
+use super::rows_scan::{CatalogRows, RowsScan};
 use crate::context::CatalogTable;
-use arrow::datatypes::{Schema, SchemaRef};
+use crate::parameters::{TemplateValues, map_inner};
+use arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{DFSchema, Result, TableReference};
-use datafusion::datasource::provider_as_source;
-use datafusion::logical_expr::{
-    BinaryExpr, EmptyRelation, Expr, LogicalPlan, LogicalPlanBuilder, Operator, TableProviderFilterPushDown, TableType,
-};
+use datafusion::datasource::{provider_as_source, source_as_provider};
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, LogicalPlanBuilder, TableScan, TableType};
 use futures::future::{BoxFuture, ready};
-use semantics::plans::Plan;
-use std::sync::Arc;
+use proto::Shortcut;
+use semantics::plans::{Plan, any_node};
+use std::sync::{Arc, OnceLock};
+use subqueries::Apply;
 use tree::RelationName;
 
 /// The plan that reads `table`, whose columns are qualified by `reference`.
@@ -28,14 +32,73 @@ pub(crate) fn catalog_plan(
         let schema = Arc::new(DFSchema::try_from_qualified_schema(reference, &schema)?);
         return Ok(LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema }));
     }
-    let provider = CatalogProvider { name: name.clone(), schema };
+    let provider = CatalogProvider { name: name.clone(), schema, narrowed: None };
     LogicalPlanBuilder::scan(reference, provider_as_source(Arc::new(provider)), None)?.build()
 }
 
-#[derive(Debug)]
+/// The optimized `plan` for one physical plan, with the rows that its scans of catalogs need. `None` if they need all.
+pub(crate) fn narrowed(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<LogicalPlan>> {
+    let state = session.as_any().downcast_ref::<SessionState>();
+    let Some(state) = state.filter(|_| reads_whole_catalog(plan)) else { return Ok(None) };
+    let scope = scope(session);
+    scope.shortcuts().try_attempt(Shortcut::CatalogLookups, || {
+        let (mut scans, shared) = (Vec::new(), Arc::new(OnceLock::new()));
+        let plan = numbered(plan.clone(), state, &mut scans, &shared)?;
+        let graph = graph_of(&plan, scans, |scan| Some(provider_of(scan)?.narrowed?.1));
+        if !graph.has_clauses() {
+            return Ok(None);
+        }
+        let values = TemplateValues::of(session).map_or_else(Vec::new, |values| values.0.clone());
+        let rows = CatalogRows::read(Arc::new(graph), &values, &scope, state.config_options())?;
+        shared.get_or_init(|| rows);
+        Ok(Some(plan))
+    })
+}
+
+/// An inner plan is planned by itself, but has been narrowed with the plan around it.
+fn reads_whole_catalog(plan: &LogicalPlan) -> bool {
+    any_node(plan, |node| match node {
+        LogicalPlan::TableScan(scan) => provider_of(scan).is_some_and(|own| own.narrowed.is_none()),
+        node => Apply::of(node).is_some_and(|apply| reads_whole_catalog(&apply.inner)),
+    })
+}
+
+/// Lists the scans of catalogs, and tells each where it will find its rows.
+fn numbered(
+    plan: LogicalPlan,
+    state: &SessionState,
+    scans: &mut Vec<Scan>,
+    rows: &Arc<OnceLock<CatalogRows>>,
+) -> Result<LogicalPlan> {
+    let plan = plan.transform_up_with_subqueries(|node| {
+        if let LogicalPlan::TableScan(scan) = &node
+            && let Some(provider) = provider_of(scan)
+        {
+            let columns = scan.projection.clone().unwrap_or_else(|| (0..provider.schema.fields().len()).collect());
+            let narrowed = Some((Arc::clone(rows), scans.len()));
+            scans.push(Scan { relation: provider.name.clone(), columns });
+            let source = provider_as_source(Arc::new(CatalogProvider { narrowed, ..provider }));
+            return Ok(Transformed::yes(LogicalPlan::TableScan(TableScan { source, ..scan.clone() })));
+        }
+        let is_optimized = Apply::of(&node).is_some_and(|apply| apply.is_optimized);
+        map_inner(node, |inner| {
+            let inner = if is_optimized { inner } else { state.optimizer().optimize(inner, state, |_, _| {})? };
+            numbered(inner, state, scans, rows)
+        })
+    });
+    plan.data()
+}
+
+fn provider_of(scan: &TableScan) -> Option<CatalogProvider> {
+    source_as_provider(&scan.source).ok()?.downcast_ref::<CatalogProvider>().cloned()
+}
+
+#[derive(Debug, Clone)]
 pub(super) struct CatalogProvider {
     name: RelationName,
     schema: SchemaRef,
+    /// The rows of its plan, and the number of its scan.
+    narrowed: Option<(Arc<OnceLock<CatalogRows>>, usize)>,
 }
 
 impl TableProvider for CatalogProvider {
@@ -48,19 +111,11 @@ impl TableProvider for CatalogProvider {
         TableType::View
     }
 
-    fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
-        let support = |filter: &&Expr| match key(filter, &self.schema) {
-            Some(_) => TableProviderFilterPushDown::Inexact,
-            None => TableProviderFilterPushDown::Unsupported,
-        };
-        Ok(filters.iter().map(support).collect())
-    }
-
     fn scan<'a, 'b, 'c, 'd, 'future>(
         &'a self,
         state: &'b dyn Session,
         projection: Option<&'c [usize]>,
-        filters: &'d [Expr],
+        _: &'d [Expr],
         _: Option<usize>,
     ) -> BoxFuture<'future, Result<Plan>>
     where
@@ -69,25 +124,7 @@ impl TableProvider for CatalogProvider {
         'c: 'future,
         'd: 'future,
     {
-        Box::pin(ready(RowsScan::planned(&self.name, &self.schema, projection, filters, state)))
-    }
-}
-
-/// The column that `column = constant` is about, or IN, or an OR of these, and the constants. They may be parameters.
-pub(crate) fn key<'a>(filter: &'a Expr, schema: &Schema) -> Option<(usize, Vec<&'a Expr>)> {
-    let among = |column: &Expr, values: Vec<&'a Expr>| {
-        let column = schema.index_of(&column.try_as_col()?.name).ok()?;
-        values.iter().all(|value| matches!(value, Expr::Literal(..) | Expr::Placeholder(_))).then_some((column, values))
-    };
-    match filter {
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
-            among(left, vec![right]).or_else(|| among(right, vec![left]))
-        }
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
-            let ((column, values), (other, more)) = (key(left, schema)?, key(right, schema)?);
-            (column == other).then(|| (column, [values, more].concat()))
-        }
-        Expr::InList(list) if !list.negated => among(&list.expr, list.list.iter().collect()),
-        _ => None,
+        let narrowed = self.narrowed.as_ref().and_then(|(rows, number)| Some((rows.get()?, *number)));
+        Box::pin(ready(RowsScan::planned(&self.name, &self.schema, projection, narrowed, state)))
     }
 }

@@ -198,10 +198,14 @@ impl Located {
         let mut predicates = bounds::predicates(&table, zone, &conditions);
         let excludes = scope.shortcuts().takes(Shortcut::ChunkExclusion, !predicates.is_empty());
         let excluding = if excludes { &predicates[..] } else { &[] };
-        let (chunks_total, chunks) = (chunks.len(), bounds::surviving(&table, &chunks, excluding));
+        let (chunks_total, chunks) = (chunks.count(), bounds::surviving(&table, &chunks, excluding));
         let (relation, filters) = (name.clone(), filters.to_vec());
         let aggregate = scope.context.relations.aggregates().and_then(|aggregates| {
-            aggregates.all().values().find(|own| own.partials == table.id).map(|own| aggregates.name(own.view))
+            aggregates
+                .using(table.id)
+                .into_iter()
+                .find(|own| own.partials == table.id)
+                .map(|own| aggregates.name(own.view))
         });
         let mut source =
             ScanSource { table, aggregate, chunks, chunks_total, relation, filters, as_of, estimate: None };
@@ -257,6 +261,6 @@ impl TableProvider for RowsProvider {
         _: &[Expr],
         _: Option<usize>,
     ) -> Result<Plan> {
-        RowsScan::planned(&self.name, &self.schema, projection, &[], state)
+        RowsScan::planned(&self.name, &self.schema, projection, None, state)
     }
 }

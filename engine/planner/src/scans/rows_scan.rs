@@ -1,29 +1,63 @@
 //! Scans of rows that the coordinator has: a catalog table's, or those that a write brings along. A template has a
 //! [`RowsScan`] in their place, which each run replaces by its own rows. Rows that have spilled are read by a copy of it.
 
-use super::catalog_table::key;
+use super::catalog_lookups::{self, Graph};
 use super::provider::{changed, scope};
-use crate::context::{Key, Relation, Scope};
-use crate::parameters::{TemplateValues, with_values};
+use crate::context::{Relation, Scope};
+use crate::parameters::TemplateValues;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use datafusion::catalog::Session;
 use datafusion::catalog::memory::MemorySourceConfig;
+use datafusion::common::config::ConfigOptions;
 use datafusion::common::stats::Precision;
 use datafusion::common::{Result, ScalarValue, Statistics};
 use datafusion::execution::TaskContext;
-use datafusion::logical_expr::Expr;
 use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBatchStream};
 use exec::fragment::scan::{RelationName, scan_properties};
 use functions::error::raise;
 use futures::StreamExt;
-use proto::{Error, Shortcut};
+use proto::Error;
 use resources::Spool;
 use semantics::plans::Plan;
 use semantics::{display_by_name, operator_methods};
 use std::sync::Arc;
+
+/// The rows of all scans of catalogs in one run of a plan.
+#[derive(Debug)]
+pub(crate) struct CatalogRows {
+    graph: Arc<Graph>,
+    /// By the number of the scan.
+    rows: Vec<Vec<RecordBatch>>,
+}
+
+impl CatalogRows {
+    pub(super) fn read(
+        graph: Arc<Graph>,
+        values: &[ScalarValue],
+        scope: &Scope,
+        options: &ConfigOptions,
+    ) -> Result<CatalogRows> {
+        let rows = catalog_lookups::read(&graph, values, options, |name| match scope.relation(name) {
+            Some(Relation::Catalog(table)) => Ok(table),
+            _ => Err(changed()),
+        })?;
+        Ok(CatalogRows { graph, rows })
+    }
+
+    /// For another run of a template with these leaves.
+    pub fn of(
+        leaves: &[Plan],
+        values: &[ScalarValue],
+        scope: &Scope,
+        options: &ConfigOptions,
+    ) -> Result<Option<CatalogRows>> {
+        let narrowed = leaves.iter().find_map(|leaf| leaf.downcast_ref::<RowsScan>()?.narrowed.clone());
+        narrowed.map(|(graph, _)| CatalogRows::read(graph, values, scope, options)).transpose()
+    }
+}
 
 #[derive(Debug, Clone)]
 pub(crate) struct RowsScan {
@@ -31,7 +65,8 @@ pub(crate) struct RowsScan {
     /// All columns of the relation.
     whole: SchemaRef,
     columns: Vec<usize>,
-    filters: Vec<Expr>,
+    /// The graph of its plan, and its number there.
+    narrowed: Option<(Arc<Graph>, usize)>,
     /// How many rows there were when the template was made. Planners must take it for a guess.
     pub rows_count: usize,
     spilled: Option<Arc<Spool>>,
@@ -44,28 +79,26 @@ impl RowsScan {
         relation: &RelationName,
         whole: &SchemaRef,
         projection: Option<&[usize]>,
-        filters: &[Expr],
+        narrowed: Option<(&CatalogRows, usize)>,
         state: &dyn Session,
     ) -> Result<Plan> {
         let columns = projection.map_or_else(|| (0..whole.fields().len()).collect(), <[usize]>::to_vec);
         let properties = Arc::new(scan_properties(Arc::new(whole.project(&columns)?), 1));
-        let (relation, whole, filters) = (relation.clone(), Arc::clone(whole), filters.to_vec());
-        let scan = RowsScan { relation, whole, columns, filters, rows_count: 0, spilled: None, properties };
-        match TemplateValues::of(state) {
-            Some(values) => Ok(Arc::new(RowsScan { rows_count: scan.read(&values.0, &scope(state))?.1, ..scan })),
-            None => Ok(scan.read(&[], &scope(state))?.0),
-        }
+        let (relation, whole, catalogs) = (relation.clone(), Arc::clone(whole), narrowed.map(|(all, _)| all));
+        let narrowed = narrowed.map(|(all, number)| (Arc::clone(&all.graph), number));
+        let scan = RowsScan { relation, whole, columns, narrowed, rows_count: 0, spilled: None, properties };
+        let (rows, rows_count) = scan.read(catalogs, &scope(state))?;
+        Ok(if TemplateValues::of(state).is_some() { Arc::new(RowsScan { rows_count, ..scan }) } else { rows })
     }
 
     /// The operator that has the rows of this run, and their number.
-    pub fn read(&self, values: &[ScalarValue], scope: &Scope) -> Result<(Plan, usize)> {
+    pub fn read(&self, catalogs: Option<&CatalogRows>, scope: &Scope) -> Result<(Plan, usize)> {
         let chosen = |rows: &RecordBatch| rows.project(&self.columns);
         let batches = match scope.relation(&self.relation) {
-            Some(Relation::Catalog(table)) => {
-                let keys =
-                    if scope.shortcuts().allows(Shortcut::ScanPredicates) { self.keys(values)? } else { Vec::new() };
-                table.rows(&self.columns, &keys).map_err(raise)?
-            }
+            Some(Relation::Catalog(table)) => match (catalogs, &self.narrowed) {
+                (Some(all), Some((_, number))) => all.rows[*number].clone(),
+                _ => table.rows(&self.columns, None).map_err(raise)?,
+            },
             Some(Relation::Rows(rows)) if rows.schema() == self.whole => vec![chosen(&rows)?],
             Some(Relation::Changed { schema, rows, .. } | Relation::Spooled { schema, rows })
                 if schema == self.whole =>
@@ -80,14 +113,6 @@ impl RowsScan {
         };
         let rows_count = batches.iter().map(RecordBatch::num_rows).sum();
         Ok((MemorySourceConfig::try_new_exec(&[batches], self.schema(), None)?, rows_count))
-    }
-
-    fn keys(&self, values: &[ScalarValue]) -> Result<Vec<Key>> {
-        let key = |filter: &Expr| {
-            let (column, values) = key(filter, &self.whole)?;
-            Some(Key { column, values: values.iter().map(|value| value.as_literal().cloned()).collect::<Option<_>>()? })
-        };
-        Ok(with_values(&self.filters, values)?.iter().filter_map(key).collect())
     }
 }
 

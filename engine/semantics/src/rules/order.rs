@@ -148,7 +148,7 @@ pub(crate) fn in_order(sort: LogicalPlan) -> LogicalPlan {
 }
 
 /// Whether it is the node that keeps a sort; it holds nothing of its own.
-fn is_in_order(node: &dyn UserDefinedLogicalNode) -> bool {
+pub fn is_in_order(node: &dyn UserDefinedLogicalNode) -> bool {
     node.as_any().is::<InOrder>()
 }
 

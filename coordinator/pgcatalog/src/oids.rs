@@ -54,3 +54,29 @@ pub(crate) fn index(table: TableId, number: u32) -> u32 {
 pub fn constraint(index: u32) -> u32 {
     catalog::KEY_CONSTRAINT_BITS | index
 }
+
+/// The rule that holds the query of a view.
+pub(crate) fn rule(view: u32) -> u32 {
+    0x2000_0000 | view
+}
+
+/// The default of column `number`. The highest bits of the relation's oid are lost.
+pub(crate) fn default(relation: u32, number: u32) -> u32 {
+    relation << 11 | number
+}
+
+/// In ascending order, the oids of tables and the numbers of chunks that may have the default with this oid.
+pub(crate) fn owners_of_default(oid: u32) -> impl Iterator<Item = u32> {
+    (0..1 << 11).map(move |lost: u32| lost << 21 | oid >> 11)
+}
+
+/// The oids of the catalog from which this one may be derived, if it is not one of them itself.
+pub(crate) fn stored(oid: u32) -> Vec<u32> {
+    let low = oid & 0x1fff_ffff;
+    match oid {
+        0x8000_0000.. => vec![(oid & 0x7fff_ffff) >> 2],
+        _ if constraint(oid) == oid => vec![low, oid & !catalog::KEY_CONSTRAINT_BITS],
+        _ if rule(low) == oid => vec![low],
+        _ => vec![oid],
+    }
+}

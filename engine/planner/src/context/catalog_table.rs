@@ -1,0 +1,62 @@
+//! A system catalog as the planner reads it, and the keys by which it asks for some of its rows.
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+use proto::Result;
+use std::collections::BTreeSet;
+
+pub trait CatalogTable: Send + Sync {
+    /// The columns, and after them the system columns.
+    fn schema(&self) -> SchemaRef;
+
+    /// How many of the last columns are system columns such as `tableoid`, which `*` leaves out.
+    fn system_columns_count(&self) -> usize;
+
+    /// Whether it has no rows in any state of the catalog. Joins and sub-queries over it are then not planned at all.
+    fn is_always_empty(&self) -> bool;
+
+    /// What `rows` would take.
+    fn effort(&self, key: Option<&Key>) -> Effort;
+
+    /// The `columns` of at least those rows that `key` allows.
+    ///
+    /// # Errors
+    /// `42501` when the reader may not read it.
+    fn rows(&self, columns: &[usize], key: Option<&Key>) -> Result<Vec<RecordBatch>>;
+}
+
+/// A row is wanted if one of these columns has a value that is allowed there.
+pub type Key = Vec<(usize, Allowed)>;
+
+/// NULL is never allowed.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Allowed {
+    Numbers(BTreeSet<i64>),
+    Names(BTreeSet<String>),
+    /// The characters of a whole name, where `None` stands for any one.
+    Pattern(Vec<Option<char>>),
+}
+
+/// The scans of a plan are read in this order, because each may give keys to the later ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Effort {
+    /// So many values are looked up.
+    Lookups(usize),
+    /// All rows are made, with any key.
+    Fixed,
+    /// All rows are made, which another key would avoid.
+    Whole,
+}
+
+impl Allowed {
+    pub(crate) fn has_name(&self, name: &str) -> bool {
+        match self {
+            Allowed::Numbers(_) => false,
+            Allowed::Names(names) => names.contains(name),
+            Allowed::Pattern(pattern) => {
+                name.chars().count() == pattern.len()
+                    && name.chars().zip(pattern).all(|(own, wanted)| wanted.is_none_or(|wanted| wanted == own))
+            }
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! The expressions of one operator: where their values come from, and which clauses follow if one is true.
+
+use super::graph::{Clause, Graph, Place, Source, SourceId, Test};
+use crate::parameters::is_parameter;
+use arrow::datatypes::{DataType, FieldRef};
+use datafusion::common::DFSchema;
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, ScalarUDF, ident};
+use functions::arrays::quantified::ANY;
+use functions::internal::column_type::COLUMN_TYPE;
+use functions::internal::subquery::OUTCOME;
+use functions::scalar::Function;
+use semantics::host::HostFunction;
+use semantics::registry::FUNCTIONS;
+use std::sync::Arc;
+use tree::stack::with_large_stack;
+
+/// An OR multiplies the clauses of its sides. Leaving some out is always right.
+const CLAUSES_OF_OR_MAX: usize = 16;
+
+/// What is known of a column or an expression.
+#[derive(Clone, Default)]
+pub(super) struct Origin {
+    pub values: Option<SourceId>,
+    /// If a scan leaves out the rows with some value at one of these, the only effect here is that rows with that value are missing.
+    pub places: Vec<Place>,
+}
+
+/// What the expressions of an operator can read.
+#[derive(Clone, Copy)]
+pub(super) struct Operands<'a> {
+    pub inputs: &'a [(&'a DFSchema, Vec<Origin>)],
+    pub subqueries: &'a [(Arc<LogicalPlan>, Origin)],
+}
+
+impl<'a> Operands<'a> {
+    pub fn origin(self, expr: &Expr, graph: &mut Graph) -> Origin {
+        let values = match expr {
+            Expr::Alias(alias) => return self.origin(&alias.expr, graph),
+            Expr::ScalarFunction(call) if call.name() == COLUMN_TYPE => return self.origin(&call.args[0], graph),
+            Expr::Cast(cast)
+                if let Some((field, origin)) = self.operand(&cast.expr)
+                    && keeps_values(field.data_type(), cast.field.data_type()) =>
+            {
+                return origin.clone();
+            }
+            _ if let Some((_, origin)) = self.operand(expr) => return origin.clone(),
+            Expr::Literal(value, _) => Some(Source::Constant(value.clone())),
+            _ => self.computed(expr),
+        };
+        Origin { values: values.map(|source| graph.add(source)), places: Vec::new() }
+    }
+
+    /// The values of any of the expressions.
+    pub fn union<'e>(self, exprs: impl IntoIterator<Item = &'e Expr>, graph: &mut Graph) -> Option<SourceId> {
+        let parts = exprs.into_iter().map(|expr| self.origin(expr, graph).values).collect::<Option<_>>()?;
+        Some(graph.add(Source::Union(parts)))
+    }
+
+    /// What holds for each row for which `condition` is true.
+    pub fn clauses(self, condition: &Expr, graph: &mut Graph) -> Vec<Clause> {
+        let (operand, test) = match condition {
+            Expr::Alias(alias) => return self.clauses(&alias.expr, graph),
+            Expr::BinaryExpr(BinaryExpr { left, op: op @ (Operator::And | Operator::Or), right }) => {
+                let [left, right] = [left, right].map(|side| with_large_stack(|| self.clauses(side, graph)));
+                return if *op == Operator::And {
+                    left.into_iter().chain(right).collect()
+                } else {
+                    either(&left, &right)
+                };
+            }
+            Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
+                return equal(&self.origin(left, graph), &self.origin(right, graph));
+            }
+            Expr::InList(list) if !list.negated => (&*list.expr, self.union(&list.list, graph).map(Test::Among)),
+            Expr::Like(like) if !like.negated && !like.case_insensitive && like.escape_char.is_none() => {
+                (&*like.expr, text_of(&like.pattern).and_then(|text| pattern(text, '_', "%")))
+            }
+            Expr::ScalarFunction(call) if is_built_in(&call.func) => match (call.name(), &call.args[..]) {
+                ("regexp_is_match", [text, regex]) => (text, text_of(regex).and_then(whole_name)),
+                (ANY, [value, array, operator]) if text_of(operator) == Some("=") => {
+                    let arrays = self.origin(array, graph).values;
+                    (value, arrays.map(|arrays| Test::Among(graph.add(Source::Elements(arrays)))))
+                }
+                _ => return Vec::new(),
+            },
+            _ => return Vec::new(),
+        };
+        passing(&self.origin(operand, graph), test)
+    }
+
+    /// A column, or the result of a subquery.
+    fn operand(self, expr: &Expr) -> Option<(FieldRef, &'a Origin)> {
+        match expr {
+            Expr::Column(column) => {
+                let mut found = self.inputs.iter().filter_map(|(schema, origins)| {
+                    let at = schema.maybe_index_of_column(column)?;
+                    Some((Arc::clone(schema.field(at)), &origins[at]))
+                });
+                found.next().filter(|_| found.next().is_none())
+            }
+            Expr::ScalarSubquery(own) => {
+                let (plan, origin) = self.subqueries.iter().find(|(plan, _)| Arc::ptr_eq(plan, &own.subquery))?;
+                Some((Arc::clone(plan.schema().field(0)), origin))
+            }
+            // The origin of an outcome is that of the value in it.
+            Expr::ScalarFunction(call) if call.name() == OUTCOME => {
+                Some((expr.to_field(&DFSchema::empty()).ok()?.1, self.operand(&call.args[0])?.1))
+            }
+            _ => None,
+        }
+    }
+
+    fn computed(self, expr: &Expr) -> Option<Source> {
+        let (mut operands, mut inputs, mut is_known) = (Vec::new(), Vec::new(), true);
+        let renamed = expr.clone().transform_down(|part| {
+            let Some((field, Origin { values: Some(values), .. })) = self.operand(&part) else {
+                is_known &= match &part {
+                    Expr::Column(_) | Expr::ScalarSubquery(_) => false,
+                    Expr::ScalarFunction(call) => {
+                        is_parameter(&part) || (is_built_in(&call.func) && !part.is_volatile_node())
+                    }
+                    _ => true,
+                };
+                return Ok(Transformed::no(part));
+            };
+            let number = operands.iter().position(|known| *known == part).unwrap_or(operands.len());
+            if number == operands.len() {
+                let field = field.as_ref().clone().with_name(number.to_string()).with_nullable(true);
+                inputs.push((Arc::new(field), *values));
+                operands.push(part);
+            }
+            Ok(Transformed::new(ident(number.to_string()), true, TreeNodeRecursion::Jump))
+        });
+        is_known.then_some(Source::Computed(renamed.ok()?.data, inputs))
+    }
+}
+
+/// The clauses of `left = right`.
+pub(super) fn equal(left: &Origin, right: &Origin) -> Vec<Clause> {
+    [passing(left, right.values.map(Test::Among)), passing(right, left.values.map(Test::Among))].concat()
+}
+
+fn passing(operand: &Origin, test: Option<Test>) -> Vec<Clause> {
+    let clause = |place: &Place| Some(Clause { scan: place.scan, tests: vec![(place.position, test.clone()?)] });
+    operand.places.iter().filter_map(clause).collect()
+}
+
+/// The clauses of an OR. One about a column is paired with another about that column, if there is one.
+fn either(left: &[Clause], right: &[Clause]) -> Vec<Clause> {
+    let paired = left.iter().flat_map(|own| {
+        let others = right.iter().filter(move |other| other.scan == own.scan);
+        let is_alike = move |other: &Clause| other.tests[0].0 == own.tests[0].0;
+        let has_alike = others.clone().any(is_alike);
+        let partners = others.filter(move |other| !has_alike || is_alike(other));
+        partners.map(move |other| Clause { scan: own.scan, tests: [&own.tests[..], &other.tests[..]].concat() })
+    });
+    paired.take(CLAUSES_OF_OR_MAX).collect()
+}
+
+fn keeps_values(from: &DataType, to: &DataType) -> bool {
+    (from.is_integer() && to.is_integer()) || (from.is_string() && to.is_string())
+}
+
+/// A user's function is never computed in advance, and may have the name of a built-in one.
+fn is_built_in(function: &ScalarUDF) -> bool {
+    function.inner().is::<Function>()
+        || HostFunction::of(function).is_some_and(|own| !own.needs_session())
+        || FUNCTIONS.scalar(function.name()).is_some_and(|known| **known == *function)
+}
+
+fn text_of(expr: &Expr) -> Option<&str> {
+    expr.as_literal()?.try_as_str()?
+}
+
+/// `^(name)$`, as psql writes it.
+fn whole_name(regex: &str) -> Option<Test> {
+    pattern(regex.strip_prefix("^(")?.strip_suffix(")$")?, '.', "^$[]()|*+?{}")
+}
+
+/// A pattern that has none of the `special` characters, and in which `any` stands for one character.
+fn pattern(text: &str, any: char, special: &str) -> Option<Test> {
+    let (mut characters, mut pattern) = (text.chars(), Vec::new());
+    while let Some(character) = characters.next() {
+        pattern.push(match character {
+            '\\' => Some(characters.next().filter(|next| [any, '\\'].contains(next) || special.contains(*next))?),
+            _ if special.contains(character) => return None,
+            _ => (character != any).then_some(character),
+        });
+    }
+    Some(Test::Like(pattern))
+}

@@ -1,0 +1,89 @@
+//! What a plan's conditions say about its scans of catalogs. It holds for all values of the plan's parameters.
+
+use arrow::datatypes::FieldRef;
+use datafusion::common::ScalarValue;
+use datafusion::logical_expr::Expr;
+use std::collections::BTreeSet;
+use tree::RelationName;
+
+#[derive(Debug)]
+pub(crate) struct Graph {
+    pub(super) scans: Vec<Scan>,
+    pub(super) clauses: Vec<Clause>,
+    /// A call of the session may change what the functions of the catalog answer, so these cannot be computed in advance.
+    pub(super) calls_session: bool,
+    /// Each with the scans that must be read before its values are known.
+    sources: Vec<(Source, BTreeSet<usize>)>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Scan {
+    pub relation: RelationName,
+    pub columns: Vec<usize>,
+}
+
+/// A column of a scan, by its position among those that are read.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Place {
+    pub scan: usize,
+    pub position: usize,
+}
+
+/// Only those rows of the scan matter that pass one of the tests, each of the column at its position.
+#[derive(Debug, Clone)]
+pub(super) struct Clause {
+    pub scan: usize,
+    pub tests: Vec<(usize, Test)>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Test {
+    Among(SourceId),
+    /// As `Allowed::Pattern`.
+    Like(Vec<Option<char>>),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct SourceId(usize);
+
+/// At least the values that an expression has in any row, including NULL.
+#[derive(Debug)]
+pub(super) enum Source {
+    Column(Place),
+    Constant(ScalarValue),
+    /// The results for all combinations of the inputs, which are the columns of the expression.
+    Computed(Expr, Vec<(FieldRef, SourceId)>),
+    /// The elements of arrays.
+    Elements(SourceId),
+    Union(Vec<SourceId>),
+}
+
+impl Graph {
+    pub(super) fn new(scans: Vec<Scan>) -> Graph {
+        Graph { scans, clauses: Vec::new(), calls_session: false, sources: Vec::new() }
+    }
+
+    pub fn has_clauses(&self) -> bool {
+        !self.clauses.is_empty()
+    }
+
+    pub(super) fn add(&mut self, source: Source) -> SourceId {
+        let scans = match &source {
+            Source::Column(place) => BTreeSet::from([place.scan]),
+            Source::Constant(_) => BTreeSet::new(),
+            Source::Computed(_, inputs) => inputs.iter().flat_map(|(_, input)| self.scans_of(*input)).collect(),
+            Source::Elements(arrays) => self.scans_of(*arrays).collect(),
+            Source::Union(parts) => parts.iter().flat_map(|part| self.scans_of(*part)).collect(),
+        };
+        self.sources.push((source, scans));
+        SourceId(self.sources.len() - 1)
+    }
+
+    pub(super) fn source(&self, id: SourceId) -> &Source {
+        &self.sources[id.0].0
+    }
+
+    pub(super) fn scans_of(&self, id: SourceId) -> impl Iterator<Item = usize> {
+        self.sources[id.0].1.iter().copied()
+    }
+}

@@ -1,0 +1,29 @@
+//! Conditions and join keys narrow the scans of system catalogs before their rows are made. It is a semi-join reduction.
+//!
+//! 1. `flow` follows each column up through the optimized plan, and notes where its values come from.
+//! 2. `conditions` turns the equalities of filters and joins into the clauses of a `graph`: "of this scan, only the rows matter
+//!    that have in this column one of the values of that source".
+//! 3. For each run, `reading` reads the scan with the best key first. Its rows give keys to other scans, and so on.
+//!
+//! The rows of users' tables are not known in advance, so they narrow nothing.
+//!
+//! Invariants
+//! - The plan keeps all its operators and conditions. Only its scans have fewer rows.
+//! - A clause does not change the output of the filter or join that it comes from.
+
+mod conditions;
+mod flow;
+mod graph;
+mod reading;
+
+pub(crate) use graph::{Graph, Scan};
+pub(crate) use reading::read;
+
+use datafusion::logical_expr::{LogicalPlan, TableScan};
+
+/// The clauses that `plan` has for its `scans`. `number_of` gives the position of a scan among them.
+pub(crate) fn graph_of(plan: &LogicalPlan, scans: Vec<Scan>, number_of: fn(&TableScan) -> Option<usize>) -> Graph {
+    let mut flow = flow::Flow::new(Graph::new(scans), number_of);
+    flow.columns(plan);
+    flow.graph
+}
