@@ -37,16 +37,23 @@ fn client(shape: u64, work: u32, memory: u32) -> Client {
     Client { shape, work, memory, ..Client::default() }
 }
 
+fn is_blocked(own: &Client, all: &[Client]) -> bool {
+    own.done >= own.work / 2 && own.waits_for.is_some_and(|other| all[other].ended.is_none())
+}
+
 /// Runs until all but the endless clients have ended.
 fn simulate(clients: &mut [Client]) -> Totals {
-    let (mut core, mut totals, mut running_count) = (Core::new(PLACES), Totals::default(), PLACES);
+    let (mut core, mut totals) = (Core::new(PLACES), Totals::default());
     for now in (0..20_000).map(|step| STEP * step) {
-        let (work, mut held) = (STEP_WORK / running_count.max(1), Vec::new());
         core.schedule(now);
+        let ids =
+            clients.iter().filter(|own| own.ended.is_none() && !is_blocked(own, clients)).filter_map(|own| own.id);
+        let running_count = ids.filter(|id| core.stage(*id) != Stage::Waiting).count() as u32;
+        let (work, mut held) = (STEP_WORK / running_count.max(1), Vec::new());
         for at in 0..clients.len() {
-            let is_blocked = clients[at].waits_for.is_some_and(|other| clients[other].ended.is_none());
+            let is_blocked = is_blocked(&clients[at], clients);
             let own = &mut clients[at];
-            if own.arrives > now || own.ended.is_some() || (is_blocked && own.done >= own.work / 2) {
+            if own.arrives > now || own.ended.is_some() || is_blocked {
                 continue;
             }
             let profile = Profile { shape: own.shape, values: 0, is_repeatable: !own.has_effects };
@@ -69,7 +76,6 @@ fn simulate(clients: &mut [Client]) -> Totals {
                 own.ended = Some(now);
             }
         }
-        running_count = held.len() as u32;
         totals.running_max = totals.running_max.max(held.len());
         totals.memory_max = totals.memory_max.max(held.iter().sum());
         if clients.iter().all(|client| client.ended.is_some() || client.work == ENDLESS) {
